@@ -1,6 +1,8 @@
-//! Compares moving an app and `bramble app cp` with `tar` piped through TLS, and a published port with nginx's stream proxy.
+//! Benchmarks app moves and `bramble app cp` against `tar` piped through TLS, and a published port against nginx's
+//! stream proxy.
 //!
-//! `make bench PART=apps` runs it, as root. `PART="apps copies"` runs one section: `ports`, `moves` or `copies`.
+//! Run it as root with `make bench PART=apps`. To run one section (`ports`, `moves` or `copies`), add its name, as in
+//! `PART="apps copies"`.
 
 #![expect(
     clippy::print_stdout,
@@ -73,7 +75,8 @@ fn tar_through_tls(bramble: &Bramble, from: usize, key: &str) -> f64 {
     seconds
 }
 
-/// Returns the seconds from the request until the app runs on the other host, and the most KiB that either node gained.
+/// Moves the app. Returns the seconds until it runs on the other host, and the peak memory growth of either node in
+/// KiB.
 fn move_app(bramble: &Bramble, to: usize) -> (f64, u64) {
     let memory = |host: usize| bramble.lan.hosts[host].memory_kib().1;
     let (before, mut growth, began) = ([memory(0), memory(1)], 0, Instant::now());
@@ -211,7 +214,7 @@ fn start_nginx(bramble: &Bramble, key: &str) {
              events {{}} stream {{ server {{ {server} }} }}"
         );
         fs::write(host.folder().join("nginx.conf"), config).unwrap();
-        // It ends with its host.
+        // nginx exits when its host is stopped.
         host.run(&format!(
             "nginx -e {folder}/nginx.log -c {folder}/nginx.conf >/dev/null 2>&1"
         ));

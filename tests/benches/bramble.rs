@@ -1,7 +1,8 @@
-//! Figures of a whole bramble, from the programs as released: the invocation path beside nginx, queued calls beside direct ones,
-//! memory of nodes, the cost of open pages, and the first call to a frozen replica.
+//! Benchmarks a whole bramble, using release builds: the invocation path against nginx, queued calls against direct
+//! calls, node memory, the cost of open pages, and the first call to a frozen replica.
 //!
-//! `make bench` runs it; `cargo bench -p tests --bench bramble waking` one part. Absolute figures depend on the machine; the ratios are of one run on one machine.
+//! Run it with `make bench`, or one section with `cargo bench -p tests --bench bramble waking`. Absolute figures depend
+//! on the machine. Each ratio compares measurements from the same run.
 
 #![expect(
     clippy::print_stdout,
@@ -28,16 +29,16 @@ const CONNECTIONS: [u32; 3] = [1, 16, 64];
 const SECONDS: u64 = 1;
 const ROUNDS: usize = 11;
 
-/// Calls of each kind that are compared, and how many are sent at the same time: as many as the queue makes at once for as many
-/// replicas.
+/// The number of calls of each kind. `CLIENTS` of them are sent at once, which matches the queue's concurrency for
+/// `REPLICAS` replicas.
 const CALLS: usize = 4_000;
 const CLIENTS: usize = 4 * REPLICAS;
 const REPLICAS: usize = 4;
 
-/// Functions that are put to sleep, and then called once.
+/// The number of functions that are put to sleep and then called.
 const SLEEPERS: usize = 40;
 
-/// The 30 s after which replicas are frozen, and time to freeze them all.
+/// Covers the 30 s of idle time after which replicas are frozen, plus the time to freeze them all.
 const FALL_ASLEEP: Duration = Duration::from_secs(45);
 
 /// The results of one wrk run, and the resource usage of the processes between wrk and the function.
@@ -84,7 +85,7 @@ fn wrk(url: &str, connections: u32, pids: &[i32]) -> Run {
     }
 }
 
-/// nginx as a plain reverse proxy to `upstream`, with two workers and kept connections.
+/// nginx as a plain reverse proxy, with two workers and keep-alive connections.
 struct Nginx {
     child: Child,
     url: String,
@@ -149,7 +150,7 @@ fn median(mut runs: Vec<Run>) -> Run {
 
 /// Deploys one replica, and returns its address, its URLs on its own node and on the other one, and the nodes' processes.
 fn deploy_echo(demo: &Demo) -> (String, [String; 2], Vec<i32>) {
-    // With more replicas, each node would serve some calls itself and hand on others.
+    // With more replicas, each node would serve some calls locally and forward others.
     let labels = json!({"com.openfaas.scale.max": "1"});
     demo.deploy(json!({"service": "echo", "image": "bramble/echo:latest", "labels": labels}));
     let placement = demo.function("echo")["placements"][0].clone();
@@ -164,7 +165,7 @@ fn deploy_echo(demo: &Demo) -> (String, [String; 2], Vec<i32>) {
     (upstream, [url(&home), url(&away)], nodes)
 }
 
-/// Also measures the program that `BRAMBLE_RELEASED` names, if it is set.
+/// Compares the gateway with nginx, and with the program in `BRAMBLE_RELEASED` if that is set.
 fn invocation_path() {
     let demo = Demo::builder().nodes(2).start();
     let (upstream, [local, hop], nodes) = deploy_echo(&demo);
@@ -205,7 +206,7 @@ fn invocation_path() {
             } else {
                 format!("{:.0} µs", run.cpu_us)
             };
-            // Round by round: the machine may be slower in one than in the next.
+            // Compare within each round, because the machine's speed can vary between rounds.
             let rounds = own.iter().zip(&runs[1]);
             let mut ratios: Vec<_> = rounds
                 .map(|(own, nginx)| own.per_second / nginx.per_second)
@@ -278,7 +279,7 @@ fn open_pages() {
     }
 }
 
-/// The first answer of functions that sleep frozen, beside their second one.
+/// Compares the first response time of frozen functions with the second.
 fn waking() {
     let demo = Demo::start();
     let client = demo.client();
@@ -316,7 +317,7 @@ fn waking() {
     );
 }
 
-/// Queued calls, from the first request to the end of the last run, beside those that wait for their answers.
+/// Compares the throughput of queued and direct calls, from the first request until the last call finishes.
 fn queued_calls() {
     let demo = Demo::builder().nodes(3).controllers(3).start();
     let replicas = REPLICAS.to_string();

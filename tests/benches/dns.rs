@@ -22,7 +22,7 @@ use tests::apps::Bramble;
 const ROUNDS: u32 = 5;
 const CLIENTS: u32 = 8;
 
-/// The lookups of one client in one round, for 100,000 in all.
+/// The number of lookups per client and round, for a total of 100,000.
 const LOOKUPS: u32 = 100_000 / ROUNDS / CLIENTS;
 
 /// A lookup counts as lost after this time, and is not repeated.
@@ -30,7 +30,7 @@ const LIMIT: Duration = Duration::from_secs(2);
 
 const NGINX_PORT: u16 = 5300;
 
-/// A DNS server that knows one name, and asks no other server. The Mosquitto image has all of the host's programs.
+/// A DNS server with one record and no upstream server. The Mosquitto image contains all of the host's programs.
 const COMPOSE: &str = r#"services:
   dns:
     image: bramble/mosquitto:latest
@@ -38,7 +38,7 @@ const COMPOSE: &str = r#"services:
     ports: ["53:53/udp"]
 "#;
 
-/// Returns whether a lookup from a new socket gets its answer.
+/// Returns whether a lookup from a new socket succeeds.
 fn look_up(server: (Ipv4Addr, u16)) -> bool {
     let mut query = Packet::new_query(fastrand::u16(..));
     let name = Name::new("pi.test").unwrap();
@@ -95,7 +95,7 @@ fn start_nginx(bramble: &Bramble) {
              events {{}} stream {{ server {{ listen {NGINX_PORT} udp reuseport; proxy_responses 1; proxy_pass {upstream}; }} }}"
         );
         fs::write(host.folder().join("nginx.conf"), config).unwrap();
-        // It ends with its host.
+        // nginx exits when its host is shut down.
         host.run(&format!(
             "nginx -e {folder}/nginx.log -c {folder}/nginx.conf >/dev/null 2>&1"
         ));

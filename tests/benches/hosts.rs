@@ -1,8 +1,8 @@
-//! Figures of hosts on a real network, from the program as released: how long cards take to be one bramble, memory of
-//! nodes, what an idle bramble writes to its cards, and how soon changes are kept again after the leader was killed.
+//! Benchmarks the release build on a real network: the time to form a bramble, node memory, disk writes while idle, and
+//! the failover time after the leader is killed.
 //!
-//! `make bench` runs it; needs root. `BRAMBLE_IDLE_SECONDS=600` looks for ten minutes at what an idle bramble writes,
-//! `BRAMBLE_KILLS=300` kills the leader more often, and `BRAMBLE_FAILOVERS_ONLY=1` does nothing else.
+//! Run it as root with `make bench`. `BRAMBLE_IDLE_SECONDS=600` measures idle writes for ten minutes,
+//! `BRAMBLE_KILLS=300` kills the leader more often, and `BRAMBLE_FAILOVERS_ONLY=1` measures only failovers.
 
 #![expect(clippy::print_stdout, reason = "a benchmark prints")]
 
@@ -23,13 +23,12 @@ const IDLE: Duration = Duration::from_secs(60);
 /// The default number of times that the leader is killed.
 const KILLS: usize = 100;
 
-/// Returns a number that the user can override.
 fn told(name: &str) -> Option<u64> {
     std::env::var(name).ok().and_then(|text| text.parse().ok())
 }
 
-/// Kills the leader of four hosts with three controllers again and again; says how long it took each time until a change
-/// was acknowledged that was asked for after it.
+/// Repeatedly kills the leader of four hosts with three controllers, and prints the time until a new write is
+/// acknowledged.
 fn failovers() {
     let Some((mut lan, _)) = founded(4) else { return };
     let kills = told("BRAMBLE_KILLS").map_or(KILLS, |kills| usize::try_from(kills).unwrap_or(KILLS));
@@ -41,7 +40,7 @@ fn failovers() {
         let other = (leader + 1) % lan.hosts.len();
         lan.hosts[leader].unplug();
         let killed = Instant::now();
-        // A request that was on its way to the dead leader is not waited for.
+        // The short timeout abandons requests that were forwarded to the dead leader.
         let changes = lan.hosts[other].client().patient(Duration::from_millis(250));
         for attempt in 0.. {
             let secret = format!(r#"{{"name": "kill-{kill}-{attempt}", "value": "x"}}"#);
@@ -66,7 +65,7 @@ fn failovers() {
     );
 }
 
-/// Powers on `count` cards at once.
+/// Powers on `count` hosts at once. Returns their network and the time they took to form a bramble.
 fn founded(count: usize) -> Option<(Lan, Duration)> {
     let mut lan = Lan::lay()?;
     lan.add(count, CARD);

@@ -14,7 +14,7 @@ use tests::hosts::{
 
 const LIMIT: Duration = Duration::from_secs(600);
 
-/// Long enough for queries to back off, and for the bramble to stop counting as young.
+/// Long enough for queries to back off, and for the bramble to no longer count as newly formed.
 const SETTLING: Duration = Duration::from_secs(180);
 
 /// A multiple of the 96 seconds after which nodes refresh each other's records.

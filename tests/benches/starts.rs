@@ -21,7 +21,8 @@ const DEPLOYMENTS: u32 = 50;
 const HANDLER: &str =
     "word = open('/var/openfaas/secrets/word').read()\ndef handle(event, context):\n    return word\n";
 
-/// Prints what Docker adds for a network like a node's, on which it sets up a name server for each container.
+/// Prints the overhead of a separate Docker network like a node's, where Docker sets up a name server for each
+/// container.
 fn own_network() {
     let network = docker(&["network", "create", &format!("bench-{}", std::process::id())]);
     let (own, bare) = (0..ROUNDS)
@@ -35,7 +36,8 @@ fn print_row(name: &str, time: f64, bare: f64) {
     println!("{name:<46} {time:>7.0} ms {bare:>7.0} ms {:>7.2}", time / bare);
 }
 
-/// Returns a Python function. No sandbox suits one that names its user, so that starts as if the pool were empty.
+/// Returns a Python function. Unless `is_pooled`, it sets a user id that no sandbox matches, so it starts as if the
+/// pool were empty.
 fn function(namespace: &str, is_pooled: bool) -> Value {
     let mut function = python("timed", namespace, HANDLER);
     function["secrets"] = json!(["word"]);
@@ -219,7 +221,7 @@ fn main() {
         &json!({"name": "lab", "annotations": {"openfaas": "1"}}),
     );
     bench.add_secret("lab");
-    // These two create the images and the pools.
+    // These two deployments create the images and the sandbox pools.
     bench
         .demo
         .deploy(json!({"service": "echo", "image": "bramble/echo:latest"}));

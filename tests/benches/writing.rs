@@ -1,7 +1,8 @@
-//! Figures of functions that people write: how soon saved code answers, what calls and replicas in Python cost, beside a process for
-//! each call, and how long a bramble builds, beside `docker build`.
+//! Benchmarks functions deployed from source code: the time from save to response, the memory of a Python replica, call
+//! latency against one process per call, and build time against `docker build`.
 //!
-//! `make bench` runs it. Absolute figures depend on the machine; the ratios are of one run on one machine.
+//! Run it with `make bench`. Absolute figures depend on the machine. Each ratio compares measurements from the same
+//! run.
 
 #![expect(
     clippy::print_stdout,
@@ -27,10 +28,11 @@ const SAVES: usize = 31;
 const CALLS: usize = 200;
 const BUILDS: usize = 7;
 
-/// Until a replica has been at rest when what it uses is measured.
+/// How long a replica is left idle before its memory is measured.
 const AT_REST: Duration = Duration::from_secs(15);
 
-/// Runs `index.py` for each call, as OpenFaaS's template `python3` does. Without a space, since the watchdog splits commands there.
+/// Runs `index.py` for each call, like OpenFaaS's `python3` template. The code contains no spaces, because the watchdog
+/// splits commands on them.
 const FOR_EACH_CALL: &str = "python3 -c exec(open('/home/app/function/'+open('/home/app/function/current').read()+'/index.py').read())";
 
 const INDEX: &str = r#"
@@ -47,12 +49,12 @@ fn median(mut times: Vec<Duration>) -> f64 {
     times[times.len() / 2].as_secs_f64() * 1000.0
 }
 
-/// A function that answers with `word`.
+/// Returns the files of a function that responds with `word`.
 fn files(word: &str) -> Value {
     json!({"handler.py": format!("def handle(req):\n    return '{word}'\n"), "index.py": INDEX})
 }
 
-/// From the request that saves code to its first answer.
+/// Saves new code, and returns the time until its first response.
 fn save(client: &Client, word: &str) -> Duration {
     let began = Instant::now();
     let path = "/api/v1/functions/openfaas-fn/hello/source";
@@ -135,7 +137,7 @@ fn builds() {
         docker(&["build", "--tag", "bench-theirs", folder.path().to_str().unwrap()]);
         theirs.push(began.elapsed());
     }
-    // The first one made the base.
+    // Skip the first round, which built the base image.
     let [ours, theirs] = [ours, theirs].map(|times| median(times[1..].to_vec()));
     println!("\nA build of two steps (median of {BUILDS})");
     println!("bramble                {ours:>6.0} ms");

@@ -1,4 +1,4 @@
-//! `make plot`: load, replicas and latency while one of a class's loops runs, as `docs/pictures/scaling.svg`.
+//! `make plot`: plots load, replicas and latency during a classroom load loop, and writes `docs/pictures/scaling.svg`.
 
 #![expect(clippy::print_stdout, reason = "says where the picture is")]
 
@@ -20,7 +20,7 @@ const TITLE: &str = "A call every 0.1 s that takes 1 s, on four nodes";
 const LOOP: Loop = Loop::Every(Duration::from_millis(100));
 const CALL_TAKES: Duration = Duration::from_secs(1);
 
-/// The seconds in which the loop begins and ends, and the last one: by then there is a single replica again.
+/// The times, in seconds, at which the load starts and stops and the plot ends. By the end, only one replica is left.
 const BEGINS: u64 = 5;
 const ENDS: u64 = 40;
 const LAST: u64 = 90;

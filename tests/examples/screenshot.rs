@@ -33,7 +33,7 @@ fn main() {
     for folder in [&pictures.join("pages"), &all] {
         fs::create_dir_all(folder).expect("the repository can be written");
     }
-    // The README's picture needs a quiet computer, so it can be taken alone.
+    // The README's picture needs an idle computer, so there is an option to take only that one.
     let only_race = std::env::args().any(|argument| argument == "race");
     if !only_race {
         first_visit(&pictures.join("pages"));
@@ -85,7 +85,7 @@ fn main() {
     );
 }
 
-/// The pages of a new Pi, and how far it is from there to the first answer.
+/// Captures the pages of a new Pi, and prints the clicks, keys and time needed to get a first response.
 fn first_visit(pictures: &Path) {
     let browser = Browser::start();
     browser.screen(Screen::LAPTOP);
@@ -121,7 +121,7 @@ fn every_page(demo: &Demo, browser: &Browser, pictures: &Path, all: &Path) {
         browser.requests();
         browser.open(&format!("{}{}", demo.portal, page.path));
         browser.wait(page.path, page.whole);
-        // Pictures and details come a moment later.
+        // Images and details load shortly after the page.
         thread::sleep(Duration::from_secs(1));
         browser.picture(&pictures.join(format!("pages/{}.png", page.name)));
         let sent = browser.requests();

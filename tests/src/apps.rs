@@ -36,7 +36,7 @@ pub fn test_images() -> PathBuf {
 /// A bramble whose hosts are identified by their index.
 #[derive(Debug)]
 pub struct Bramble {
-    /// Its network and hosts.
+    /// The network and its hosts.
     pub lan: Lan,
 }
 
@@ -53,7 +53,7 @@ impl Bramble {
         Self::start_on(lan, prepare)
     }
 
-    /// Does the same with the hosts of `lan`, which must be switched off.
+    /// Like [`Self::start_with`], but uses the hosts of `lan`, which must be powered off.
     pub fn start_on(mut lan: Lan, prepare: impl Fn(&Host)) -> Option<Self> {
         lan.hosts.iter_mut().for_each(|host| host.start_docker(&[]));
         for host in &lan.hosts {
@@ -82,7 +82,7 @@ impl Bramble {
         self.lan.hosts[host].name().expect("it has started")
     }
 
-    /// Sends a request to the hosts that are on until one of them can handle it.
+    /// Retries a request on the running hosts until one responds without a server error.
     pub fn send(&self, method: &str, path: &str, body: &Value) -> Answer {
         let body = if body.is_null() {
             String::new()
@@ -127,7 +127,7 @@ impl Bramble {
             .expect("it is on a host")
     }
 
-    /// Asks for a move, as soon as the bramble accepts it.
+    /// Requests a move, retrying until the bramble accepts it.
     pub fn begin_move(&self, name: &str, to: usize) {
         let (path, place) = (
             format!("/api/v1/apps/{name}/move"),

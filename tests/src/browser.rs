@@ -27,8 +27,8 @@ use wait::{Check, Wait};
 
 use crate::preload;
 
-/// Scrolls an element clear of the sticky bars, and lets it capture the pointer. The driver takes long to click after it has
-/// aimed, so a banner or a live update could otherwise send the click to another element.
+/// Scrolls an element clear of the sticky bars, and makes it capture the pointer. The driver clicks some time after
+/// locating the element, so a banner or a live update could otherwise send the click elsewhere.
 const PREPARE_CLICK: &str = "
     const [element] = arguments;
     element.scrollIntoView({ block: 'center', inline: 'center' });
@@ -40,20 +40,19 @@ const PREPARE_CLICK: &str = "
     }, { capture: true, once: true, signal: aiming.signal });
 ";
 
-/// A name that leads to this computer, and that the browser does not trust as it trusts `localhost`: just as
-/// `http://bramble.local` is to the browsers of its users.
+/// A host name that resolves to this computer but, like `http://bramble.local`, is not a secure context.
 pub const UNTRUSTED_HOST: &str = "bramble.test";
 
 /// A screen size and colour scheme.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Screen {
-    /// In words.
+    /// A label for failure messages.
     pub name: &'static str,
-    /// In CSS pixels.
+    /// The width in CSS pixels.
     pub width: u32,
-    /// In CSS pixels.
+    /// The height in CSS pixels.
     pub height: u32,
-    /// Whether the device wishes for dark colours.
+    /// Whether the device prefers a dark colour scheme.
     pub dark: bool,
 }
 
@@ -102,7 +101,7 @@ impl Screen {
     pub const SIZES: [Self; 3] = [Self::phone(false), Self::TABLET, Self::LAPTOP];
 }
 
-/// A command beyond the standard's, below the session's address.
+/// A non-standard WebDriver command. The path is relative to the session's URL.
 #[derive(Debug)]
 struct Extension {
     path: &'static str,
@@ -124,7 +123,7 @@ impl WebDriverCompatibleCommand for Extension {
 pub struct Sent {
     /// The request's URL.
     pub url: String,
-    /// Bytes of the answer on the wire, head and body, where it came to its end.
+    /// The response's size on the wire, including headers, or 0 if it did not finish.
     pub bytes: u64,
 }
 
@@ -132,7 +131,7 @@ pub struct Sent {
 #[derive(Debug)]
 pub struct Browser {
     client: Client,
-    /// Its own, so that it is driven from the network of the thread that uses it.
+    /// A dedicated runtime, so that the driver is reached from the calling thread's network namespace.
     runtime: Runtime,
     driver: Child,
     clicks: Cell<u32>,
@@ -142,13 +141,13 @@ pub struct Browser {
     steady_network: Option<TempPath>,
 }
 
-/// Chromium without windows, as Debian has it: not the script in `/usr/bin`, which the driver would end in its place.
+/// Debian's headless Chromium binary. With the wrapper script in `/usr/bin`, the driver would kill only the script.
 const PROGRAM: &str = "/usr/lib/chromium/chromium-headless-shell";
 
-/// Two drivers that start at once may choose the same port; one of them gives up.
+/// Two drivers that start at once may choose the same port, in which case one exits.
 const DRIVER_ATTEMPTS: u32 = 5;
 
-/// Starts a driver; answers it with its port.
+/// Starts chromedriver, and returns its process and port.
 fn start_driver(preload: &Path) -> Option<(Child, u16)> {
     let cure = "On Debian, as root: apt-get install chromium-headless-shell chromium-driver";
     let mut driver = Command::new("chromedriver")
@@ -174,7 +173,7 @@ fn start_driver(preload: &Path) -> Option<(Child, u16)> {
 }
 
 impl Browser {
-    /// Starts one, with nothing remembered.
+    /// Starts Chromium with an empty profile.
     pub fn start() -> Self {
         let steady_network = preload::library("steady_network");
         let (driver, port) = (0..DRIVER_ATTEMPTS)
@@ -182,7 +181,7 @@ impl Browser {
             .expect("chromedriver finds a port");
 
         let args = [
-            // By this, the driver knows where to look for pages.
+            // The driver needs this flag to find the pages.
             "--headless",
             "--no-sandbox",
             "--disable-gpu",
@@ -209,7 +208,7 @@ impl Browser {
         browser
     }
 
-    /// Has a running driver start its browser.
+    /// Connects to a running driver, which starts its browser.
     fn connect(mut driver: Child, port: u16, wishes: &Value, steady_network: Option<TempPath>) -> Self {
         let wishes = wishes.as_object().expect("written so").clone();
         let runtime = Builder::new_current_thread()
@@ -242,12 +241,12 @@ impl Browser {
             .unwrap_or_else(|error| panic!("{path}: {error}"))
     }
 
-    /// A command of the Chrome DevTools Protocol.
+    /// Runs a Chrome DevTools Protocol command.
     pub fn cdp(&self, command: &str, params: Value) -> Value {
         self.extension("goog/cdp/execute", json!({"cmd": command, "params": params}))
     }
 
-    /// Looks through this screen from now on.
+    /// Emulates the given screen size and colour scheme.
     pub fn screen(&self, screen: Screen) {
         let phone = screen.width < 600;
         self.cdp(
@@ -264,7 +263,7 @@ impl Browser {
         );
     }
 
-    /// Asks for pages in this language from now on, such as `de`.
+    /// Sets the preferred language, such as `de`.
     pub fn speak(&self, language: &str) {
         let agent = self.value("navigator.userAgent");
         self.cdp(
@@ -273,7 +272,7 @@ impl Browser {
         );
     }
 
-    /// Whether all of an element is on the screen, with nothing in front of its upper and lower edge.
+    /// Returns whether an element is fully on screen, with its top and bottom edges uncovered.
     pub fn is_in_view(&self, selector: &str) -> bool {
         let script = "const it = document.querySelector(arguments[0]);
             const { left, right, top, bottom } = it.getBoundingClientRect();
@@ -282,7 +281,7 @@ impl Browser {
         self.run(script, vec![json!(selector)]) == true
     }
 
-    /// Presses keys, wherever the cursor is. `\n` is the Enter key, `\t` the tabulator.
+    /// Sends key presses to the focused element. `\n` is Enter, and `\t` is Tab.
     pub fn press(&self, keys: &str) {
         let keys = keys.replace('\n', "\u{e007}").replace('\t', "\u{e004}");
         let strokes = keys
@@ -292,16 +291,16 @@ impl Browser {
         self.extension("actions", json!({"actions": [keyboard]}));
     }
 
-    /// Goes to an address and waits until it is loaded.
+    /// Navigates to `url`, and waits for the page to load.
     pub fn open(&self, url: &str) {
         self.runtime
             .block_on(self.client.goto(url))
             .unwrap_or_else(|error| panic!("{url}: {error}"));
     }
 
-    /// Opens another tab and looks at that one from now on; those before are hidden.
+    /// Hides the current tab, and switches to a new one.
     pub fn new_tab(&self) {
-        // Without windows, a tab is never hidden, so its page must be notified explicitly.
+        // Headless tabs are never hidden, so simulate the visibility change.
         let hide = "Object.defineProperty(document, 'hidden', { value: true });
             document.dispatchEvent(new Event('visibilitychange'));";
         self.run(hide, Vec::new());
@@ -322,19 +321,19 @@ impl Browser {
         url.to_string()
     }
 
-    /// Runs `script` in the page and answers what it returns; `arguments` are its arguments.
+    /// Runs `script` in the page, and returns its result.
     pub fn run(&self, script: &str, arguments: Vec<Value>) -> Value {
         self.runtime
             .block_on(self.client.execute(script, arguments))
             .unwrap_or_else(|error| panic!("{script}: {error}"))
     }
 
-    /// The value of an expression in the page.
+    /// Evaluates a JavaScript expression in the page.
     pub fn value(&self, expression: &str) -> Value {
         self.run(&format!("return {expression};"), Vec::new())
     }
 
-    /// Waits until an expression in the page is true as JavaScript sees it, which an empty text and 0 are not; returns its value.
+    /// Waits until a JavaScript expression is truthy, and returns its value.
     pub fn wait(&self, for_what: &str, expression: &str) -> Value {
         self.wait_up_to(self.patience, for_what, expression)
     }
@@ -370,7 +369,7 @@ impl Browser {
         )
     }
 
-    /// The first visible element of a CSS selector, waiting for it.
+    /// Waits for a visible element that matches `selector`, and returns the first.
     fn find(&self, selector: &str) -> Element {
         self.until(&format!("{selector} to be visible"), || {
             let found = self.runtime.block_on(async {
@@ -457,12 +456,12 @@ impl Browser {
             .collect()
     }
 
-    /// Clicks so far.
+    /// Returns the number of clicks so far.
     pub fn clicks(&self) -> u32 {
         self.clicks.get()
     }
 
-    /// Types into a field after what is in it. `\n` is the Enter key.
+    /// Appends text to a field. `\n` is the Enter key.
     pub fn type_into(&self, selector: &str, text: &str) {
         let element = self.find(selector);
         self.runtime
@@ -470,7 +469,7 @@ impl Browser {
             .unwrap_or_else(|error| panic!("{selector}: {error}"));
     }
 
-    /// Types into a field in place of what is in it.
+    /// Replaces the text in a field.
     pub fn fill(&self, selector: &str, text: &str) {
         let element = self.find(selector);
         self.runtime
@@ -481,7 +480,7 @@ impl Browser {
             .unwrap_or_else(|error| panic!("{selector}: {error}"));
     }
 
-    /// Chooses an entry of a list by its words.
+    /// Selects an option by its label.
     pub fn choose(&self, selector: &str, words: &str) {
         let element = self.find(selector);
         self.runtime
@@ -489,7 +488,7 @@ impl Browser {
             .unwrap_or_else(|error| panic!("{selector}: {error}"));
     }
 
-    /// The words of an element, as they are seen.
+    /// Returns the visible text of an element.
     pub fn text(&self, selector: &str) -> String {
         self.runtime
             .block_on(self.find(selector).text())
@@ -505,7 +504,7 @@ impl Browser {
         value.as_str().unwrap_or_default().to_owned()
     }
 
-    /// Loads the page again.
+    /// Reloads the page.
     pub fn reload(&self) {
         self.runtime
             .block_on(self.client.refresh())
@@ -529,7 +528,7 @@ impl Browser {
             .collect()
     }
 
-    /// The requests that were made since it was last asked.
+    /// Returns the requests made since the last call.
     pub fn requests(&self) -> Vec<Sent> {
         let mut sent: Vec<(String, Sent)> = Vec::new();
         for message in self.events() {
@@ -568,7 +567,7 @@ impl Browser {
         serde_json::from_value(self.run(script, Vec::new())).expect("it is a list of texts")
     }
 
-    /// Keeps a picture of the screen.
+    /// Saves a screenshot.
     pub fn picture(&self, path: &Path) {
         let picture = self
             .runtime
@@ -580,7 +579,7 @@ impl Browser {
 
 impl Drop for Browser {
     fn drop(&mut self) {
-        // Ending the session ends chromium; the driver is ours alone.
+        // Closing the session stops Chromium. The driver is not shared, so stop it too.
         _ = self.runtime.block_on(self.client.clone().close());
         _ = self.driver.kill();
         _ = self.driver.wait();

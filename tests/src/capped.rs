@@ -18,7 +18,7 @@ const V1: &str = "/sys/fs/cgroup/memory";
 /// A running demo, and the groups that limit it.
 #[derive(Debug)]
 pub struct CappedDemo {
-    /// Declared first, because the groups can only be removed after it has stopped.
+    /// The demo. Declared first, because it must stop before the groups can be removed.
     pub demo: Demo,
     /// One group for each node.
     pub groups: Vec<MemoryGroup>,
@@ -80,7 +80,7 @@ impl MemoryGroup {
         Self { node, folder }
     }
 
-    /// Returns the most memory that the group has used, including cached files.
+    /// Returns the group's peak memory use, including cached files.
     pub fn peak(&self) -> Memory {
         let file = by_version("memory.max_usage_in_bytes", "memory.peak");
         Memory::from_bytes(number(&self.folder.join(file), "").expect("the kernel records the peak"))

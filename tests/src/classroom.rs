@@ -85,7 +85,7 @@ impl Demo {
         let wait = Wait::up_to(3 * PATIENCE).every(Duration::from_secs(5));
         wait.until("the containers to stop changing", || {
             let current = self.containers("");
-            // A node without any may still be building its first image.
+            // A node without containers may still be building its first image.
             if current != known || current.iter().any(Vec::is_empty) {
                 (known, since) = (current, Instant::now());
             }
@@ -95,8 +95,8 @@ impl Demo {
 
     /// Waits until every node has exactly `count` unused sandboxes, and returns their ids.
     pub fn wait_for_sandboxes(&self, count: usize) -> Vec<String> {
-        // The runtime's image comes first, and the sandboxes start one at a time.
-        // Listing them competes with starting them.
+        // This is slow, because the runtime's image is built first and sandboxes start one at a time. Frequent polling
+        // would slow it further.
         let wait = Wait::up_to(3 * PATIENCE).every(Duration::from_secs(2));
         wait.until(&format!("{count} sandboxes on each node"), || {
             let nodes = self.containers("sandbox-");

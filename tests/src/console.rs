@@ -20,9 +20,9 @@ use crate::{
 pub struct Console {
     /// The run's path in the API.
     pub path: String,
-    /// The name of its node.
+    /// The name of the node that runs the program.
     pub node: String,
-    /// Its output so far.
+    /// The output so far.
     pub output: String,
     client: Client,
     stream: Option<(Incoming, BytesMut)>,

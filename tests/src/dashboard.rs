@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-/// The queries of its graphs, with values in place of Grafana's variables.
+/// Returns the queries of all panels, with Grafana's variables substituted.
 pub fn queries() -> Vec<String> {
     let dashboard: Value = serde_json::from_str(include_str!("../../docs/operating/grafana-dashboard.json"))
         .expect("it is JSON");

@@ -23,7 +23,7 @@ pub use crate::http_client::{Answer, Client};
 /// The time limit for any step of a bramble.
 pub const PATIENCE: Duration = wait::LIMIT;
 
-/// The engine that the tests of this run use: process where they run with no Docker reachable.
+/// Returns the engine for this test run: `process` if `BRAMBLE_TEST_WITHOUT_DOCKER` is set, and otherwise `docker`.
 pub fn engine() -> &'static str {
     if std::env::var_os("BRAMBLE_TEST_WITHOUT_DOCKER").is_some() {
         "process"
@@ -32,7 +32,7 @@ pub fn engine() -> &'static str {
     }
 }
 
-/// The folder with the programs as built, beside this test program's own.
+/// Returns `target/PROFILE`, which contains the built programs.
 fn target_dir() -> PathBuf {
     let this = std::env::current_exe().expect("a test program knows itself");
     this.ancestors()
@@ -41,7 +41,7 @@ fn target_dir() -> PathBuf {
         .to_owned()
 }
 
-/// The `bramble` program.
+/// Returns the path of the `bramble` program.
 pub fn program() -> PathBuf {
     let path = target_dir().join("bramble");
     assert!(
@@ -52,8 +52,8 @@ pub fn program() -> PathBuf {
     path
 }
 
-/// The node folders of a stopped demo of this size that was started in `data`. A node that is given simulated
-/// machine files ([`machine_says`]) before it restarts uses them.
+/// Starts and stops a demo in `data`, and returns its node folders. Files added with [`write_machine_files`] take
+/// effect when the demo restarts.
 pub fn node_folders(data: &Path, nodes: u16) -> Vec<PathBuf> {
     let demo = Demo::builder().data(data).nodes(nodes).engine("process").start();
     let names = demo.node_names();
@@ -61,7 +61,7 @@ pub fn node_folders(data: &Path, nodes: u16) -> Vec<PathBuf> {
     names.iter().map(|name| data.join("nodes").join(name)).collect()
 }
 
-/// Has the kernel of a virtual Pi's machine say this from now on.
+/// Writes simulated kernel files, such as those in `/proc` and `/sys`, for a virtual Pi.
 pub fn machine_says(node_folder: &Path, files: &[(&str, &str)]) {
     for (file, text) in files {
         let path = node_folder.join("machine").join(file);
@@ -79,15 +79,15 @@ pub struct Demo {
     pub portal: String,
     /// The admin's password.
     pub password: String,
-    /// Its `Engine:` line.
+    /// The value of the `Engine:` line in the demo's output.
     pub engine: String,
-    /// Its folder.
+    /// The data folder.
     pub data: PathBuf,
     lines: Arc<Mutex<Vec<String>>>,
     _temporary: Option<tempfile::TempDir>,
 }
 
-/// Settings of a demo to start.
+/// Configures and starts a [`Demo`].
 #[derive(Debug, Default)]
 pub struct DemoBuilder {
     data: Option<PathBuf>,
@@ -119,19 +119,19 @@ impl DemoBuilder {
         self
     }
 
-    /// By another `bramble` program than this build's.
+    /// Runs the given `bramble` program instead of this build's.
     pub fn program(mut self, program: &Path) -> Self {
         self.program = Some(program.to_owned());
         self
     }
 
-    /// Keeps everything in `data`, instead of a folder that goes with the demo.
+    /// Uses `data` as the data folder, instead of a temporary one.
     pub fn data(mut self, data: &Path) -> Self {
         self.data = Some(data.to_owned());
         self
     }
 
-    /// With this admin password.
+    /// Sets the admin password.
     pub fn password(mut self, password: &str) -> Self {
         self.password = Some(password.to_owned());
         self
@@ -143,13 +143,14 @@ impl DemoBuilder {
         self
     }
 
-    /// With this engine, whatever the run's is.
+    /// Overrides the test run's default engine.
     pub fn engine(mut self, engine: &'static str) -> Self {
         self.engine = Some(engine);
         self
     }
 
-    /// Starts it, and waits until all nodes that are plugged in are up, or it says that none of them can lead.
+    /// Starts the demo, and waits until all plugged-in nodes are up or it reports that too many are unplugged to elect
+    /// a leader.
     pub fn start(self) -> Demo {
         let temporary = self
             .data
@@ -173,7 +174,7 @@ impl DemoBuilder {
             .args(["--controllers", &self.controllers.unwrap_or(1).to_string()])
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
-            // Not a flag, which released programs would refuse.
+            // Use the environment, because earlier releases would reject the `--cpu` flag.
             .env("BRAMBLE_CPU_SHARES", self.cpu.as_deref().unwrap_or("off"))
             .envs(self.env)
             .env_remove("BRAMBLE_ADMIN_PASSWORD");
@@ -227,17 +228,17 @@ fn read_lines(
 }
 
 impl Demo {
-    /// Settings to choose from.
+    /// Returns a builder with default settings.
     pub fn builder() -> DemoBuilder {
         DemoBuilder::default()
     }
 
-    /// Four nodes on this run's engine.
+    /// Starts four nodes on the test run's default engine.
     pub fn start() -> Self {
         Self::builder().start()
     }
 
-    /// All that it has said, and the ends of its nodes' logs.
+    /// Returns the demo's output and the tail of each node's log.
     pub fn story(&self) -> String {
         let mut story = self.lines.lock().join("\n");
         for name in self.node_names() {
@@ -249,7 +250,7 @@ impl Demo {
         story
     }
 
-    /// Names of its nodes, sorted.
+    /// Returns the node names, sorted.
     pub fn node_names(&self) -> Vec<String> {
         let Ok(entries) = std::fs::read_dir(self.data.join("nodes")) else {
             return Vec::new();
@@ -262,12 +263,12 @@ impl Demo {
         names
     }
 
-    /// A file of a node.
+    /// Returns the path of a file in a node's folder.
     pub fn node_file(&self, node: &str, file: &str) -> PathBuf {
         self.data.join("nodes").join(node).join(file)
     }
 
-    /// The process id of a node, waiting for it to run.
+    /// Waits for a node to start, and returns its process id.
     pub fn pid(&self, node: &str) -> i32 {
         wait_for(&format!("{node} to run"), || {
             std::fs::read_to_string(self.node_file(node, "pid"))
@@ -278,12 +279,12 @@ impl Demo {
         })
     }
 
-    /// A client that is signed in.
+    /// Returns a client that is signed in as admin.
     pub fn client(&self) -> Client {
         Client::new(&self.portal).signed_in("admin", &self.password)
     }
 
-    /// A client of one node's own address, signed in.
+    /// Returns a client for one node, signed in as admin.
     pub fn node_client(&self, node: &str) -> Client {
         self.node_visitor(node).signed_in("admin", &self.password)
     }
@@ -296,13 +297,13 @@ impl Demo {
         Client::new(address.trim())
     }
 
-    /// All nodes as the API shows them.
+    /// Returns all nodes from the API.
     pub fn nodes(&self) -> Vec<Value> {
         let answer = self.client().get("/api/v1/nodes");
         answer.json().as_array().cloned().unwrap_or_default()
     }
 
-    /// Name of the node that leads.
+    /// Returns the leader's name.
     pub fn leader(&self) -> String {
         let leader = self
             .nodes()
@@ -312,7 +313,7 @@ impl Demo {
         leader["name"].as_str().expect("nodes have names").to_owned()
     }
 
-    /// A function as `/api/v1/` shows it.
+    /// Returns a function's details from `/api/v1/functions`.
     pub fn function(&self, name: &str) -> Value {
         self.client()
             .get(&format!("/api/v1/functions/openfaas-fn/{name}"))
@@ -365,7 +366,7 @@ impl Demo {
         Wait::up_to(PATIENCE).until_or_explain(what, check, || self.story())
     }
 
-    /// Ends it as Ctrl-C does; answers its exit code.
+    /// Stops the demo as Ctrl-C does, and returns its exit code.
     pub fn end(mut self) -> Option<i32> {
         self.interrupt()
     }

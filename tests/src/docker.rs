@@ -1,4 +1,4 @@
-//! A Docker Engine that is a test's own: folder, socket and containers, which all go with it.
+//! A private Docker Engine for one test, with its own folder and socket. Its containers are removed on drop.
 
 use std::{
     fs::{self, File},
@@ -25,8 +25,8 @@ pub struct DockerEngine {
 }
 
 impl DockerEngine {
-    /// Starts one that keeps everything in `folder`, whose path has to be short: a socket is in it. `dockerd` runs the
-    /// program, with `more` arguments. [`wait`](Self::wait) until it answers.
+    /// Runs `dockerd` with `extra_args` and its data in `folder`, whose path must be short enough for a socket. Call
+    /// [`wait`](Self::wait) before using the engine.
     pub fn start(mut dockerd: Command, folder: PathBuf, more: &[&str]) -> Self {
         fs::create_dir_all(&folder).expect("the test's folder is its own");
         let place = format!("unix://{}/docker.sock", folder.display());
@@ -57,7 +57,7 @@ impl DockerEngine {
         }
     }
 
-    /// Ends dockerd with `signal`, and waits until it is gone.
+    /// Sends `signal` to dockerd, and waits for it to exit.
     pub fn stop(&mut self, signal: Signal) {
         if let Ok(None) = self.child.try_wait() {
             _ = kill_process(Pid::from_child(&self.child), signal);
@@ -72,23 +72,24 @@ impl DockerEngine {
         fs::write(self.folder.join("daemon.json"), options.to_string()).expect("the folder exists");
     }
 
-    /// Starts it again after [`stop`](Self::stop), and waits until it responds.
+    /// Restarts dockerd after [`stop`](Self::stop), and waits until it responds.
     pub fn start_again(&mut self) {
-        // A killed dockerd takes its containerd along. The next one would wait for that in vain until it has been reaped.
+        // Killing dockerd also kills containerd. With the stale pid file, the next dockerd would wait for that process
+        // until it is reaped.
         _ = fs::remove_file(self.folder.join("exec/containerd/containerd.pid"));
         self.child = self.command.spawn().expect("it has started before");
         self.wait();
     }
 
-    /// Returns its address in the format of `DOCKER_HOST`.
+    /// Returns the engine's address in the format of `DOCKER_HOST`.
     pub fn place(&self) -> &str {
         &self.place
     }
 
-    /// Runs the docker command on it; answers what that prints.
+    /// Runs a `docker` command against this engine, and returns its stdout.
     ///
     /// # Errors
-    /// Returns the command's output if it fails.
+    /// Returns stderr if the command fails.
     pub fn docker(&self, args: &[&str]) -> Result<String, String> {
         let output = Command::new("docker")
             .args(["-H", &self.place])
@@ -109,7 +110,7 @@ impl DockerEngine {
         fs::write(self.folder.join("config.json"), config).expect("the test's folder is its own");
     }
 
-    /// Waits until it answers.
+    /// Waits until dockerd responds.
     pub fn wait(&self) {
         wait_for("dockerd to answer", || self.docker(&["version"]).ok());
     }

@@ -15,7 +15,7 @@ use tokio::task::JoinHandle;
 
 use crate::{demo::PATIENCE, http_client::runtime};
 
-/// Reads along until it is dropped, which hangs up.
+/// A response that is read line by line in the background. Dropping it closes the connection.
 #[derive(Debug)]
 pub struct Following {
     /// The status.
@@ -63,7 +63,7 @@ impl Following {
         }
     }
 
-    /// The next line; `None` when there will be no more.
+    /// Returns the next line, or `None` at the end of the stream.
     pub fn line(&self) -> Option<String> {
         match self.lines.recv_timeout(PATIENCE) {
             Ok(line) => {
@@ -78,12 +78,12 @@ impl Following {
         }
     }
 
-    /// The next line that `is_wanted`; `None` where the answer ends before.
+    /// Returns the next line that matches `predicate`, or `None` if the stream ends first.
     pub fn find(&self, is_wanted: impl Fn(&str) -> bool) -> Option<String> {
         std::iter::from_fn(|| self.line()).find(|line| is_wanted(line))
     }
 
-    /// All lines until the end.
+    /// Reads all remaining lines.
     pub fn rest(&self) -> Vec<String> {
         std::iter::from_fn(|| self.line()).collect()
     }
@@ -95,12 +95,12 @@ impl Following {
         read.iter().map(|line| line.len() + 1).sum()
     }
 
-    /// Whether nothing comes for this long.
+    /// Returns whether the stream stays open for `time` without sending a line.
     pub fn is_silent_for(&self, time: Duration) -> bool {
         self.lines.recv_timeout(time) == Err(RecvTimeoutError::Timeout)
     }
 
-    /// The next server-sent event, with what it carries; `None` when there will be no more.
+    /// Returns the name and data of the next server-sent event, or `None` at the end of the stream.
     pub fn event(&self) -> Option<(String, Value)> {
         let mut kind = String::new();
         loop {

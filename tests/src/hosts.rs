@@ -1,17 +1,17 @@
-//! Hosts on one network: each is a machine of its own as the kernel sees it (interfaces, addresses, host name), and runs
-//! the real program. They find each other by real multicast.
+//! Hosts on a virtual network. Each has its own interfaces, addresses and host name, and runs the real program. They
+//! discover each other by real multicast.
 //!
 //! ```text
-//!   test program ──► laptop ─┐   (asks for names, carries HTTP on)
+//!   test program ──► laptop ─┐   (resolves names, forwards HTTP)
 //!                            ├── switch: a bridge, which has no address
 //!   host ── eth0 ────────────┤
 //!   host ── eth0 ────────────┘
 //! ```
 //!
-//! Nothing of it is seen on the machine that the tests run on, and nothing is left when a [`Lan`] goes out of scope,
-//! also where a test fails. Needs root, and the programs `unshare`, `nsenter` and `ip`.
+//! The network is isolated from the test machine, and is removed when its [`Lan`] is dropped, even if the test fails.
+//! It needs root, `unshare`, `nsenter` and `ip`.
 //!
-//! Not here: delay and reordering, which this kind of network does not have (the simulation does, [`crate::sim`]).
+//! Packets are never delayed or reordered. Use [`crate::sim`] to test that.
 
 mod blocked_start;
 mod host;
@@ -43,10 +43,10 @@ use crate::inbox::Inbox;
 use laptop::{Destination, Laptop};
 use machine::Machine;
 
-/// The admin's password in brambles of these tests.
+/// The admin password of every test host.
 pub const PASSWORD: &str = "correct horse";
 
-/// The laptop's last byte in 10.77.0.0/24; hosts have others.
+/// The last byte of the laptop's address in 10.77.0.0/24.
 const LAPTOP: u8 = 254;
 
 /// A switch with hosts plugged into it.
@@ -62,12 +62,12 @@ pub struct Lan {
 }
 
 impl Lan {
-    /// A network without hosts. Where there can be none it says so, as one line of the tests' output.
+    /// Creates a network without hosts. Prints a note and returns `None` if network namespaces are not available.
     pub fn lay() -> Option<Self> {
         match Self::try_lay() {
             Ok(lan) => Some(lan),
             Err(why) => {
-                // Not by `eprintln!`, which is only shown of tests that fail.
+                // Avoid `eprintln!`, whose output is shown only for failing tests.
                 _ = std::io::stderr()
                     .write_all(format!("\nnot run: hosts on a real network ({why})\n").as_bytes());
                 None
@@ -87,7 +87,7 @@ impl Lan {
             laptop,
             switch,
             leases,
-            // A socket's path may have 108 characters at the most.
+            // Socket paths are limited to 108 bytes.
             folder: tempfile::Builder::new()
                 .prefix("bramble-hosts-")
                 .tempdir_in("/tmp")
@@ -100,8 +100,7 @@ impl Lan {
         Ok(lan)
     }
 
-    /// Adds hosts with this on their cards, switched off. They differ in nothing but the hardware address of their
-    /// interface, and in what the network lends them.
+    /// Adds powered-off hosts with `card` as their `bramble.toml`. They differ only in their MAC and IP addresses.
     pub fn add(&mut self, count: usize, card: &str) {
         for _ in 0..count {
             let number = self.hosts.len();
@@ -118,7 +117,7 @@ impl Lan {
         }
     }
 
-    /// A cable between a machine and the switch.
+    /// Connects a machine to the switch with a veth pair.
     fn plug_in(&self, machine: &Machine, interface: &str, port: &str) {
         let mac: Vec<_> = (0..5).map(|_| format!("{:02x}", fastrand::u8(..))).collect();
         // A locally administered unicast address.
@@ -150,7 +149,7 @@ impl Lan {
         }
     }
 
-    /// Starts a resolver on the laptop, whose host name is `name`. [`Self::ask`] cannot be used while it runs.
+    /// Starts a resolver on the laptop, whose host name is `name`. [`Self::resolve`] cannot be used while it runs.
     pub fn resolver(&self, software: Software, name: &str) -> Resolver {
         Resolver::start(&self.laptop.machine, software, name)
     }
@@ -204,7 +203,7 @@ impl Lan {
         self.switch.run(&format!("ip link set port{host} {master}"));
     }
 
-    /// Cuts a host off from the other hosts, or ends that. The laptop reaches it all the time.
+    /// Isolates a host from the other hosts, or reconnects it. The laptop can always reach it.
     pub fn cut_off(&self, host: usize, is_cut: bool) {
         let change = if is_cut { "-A" } else { "-D" };
         self.hosts[host].run(&format!(
@@ -218,12 +217,12 @@ impl Lan {
         self.hosts.iter_mut().for_each(Host::power_on);
     }
 
-    /// Asks the network for the addresses of a name such as `bramble.local`.
+    /// Looks up a name such as `bramble.local` by multicast DNS.
     pub fn ask(&self, name: &str) -> BTreeSet<Answer> {
         self.laptop.ask(name)
     }
 
-    /// Runs code as another computer on this network, on a thread in that computer's network namespace.
+    /// Runs `work` on a thread in the laptop's network namespace.
     pub fn elsewhere<T: Send>(&self, work: impl FnOnce() -> T + Send) -> T {
         self.laptop.machine.inside(work)
     }
@@ -234,8 +233,8 @@ impl Lan {
         Wait::up_to(limit).until(what, || check(self))
     }
 
-    /// Waits until all hosts that are switched on are one bramble and say so: all are up, at the addresses that they
-    /// have, and the same one leads. Answers the nodes.
+    /// Waits until every running host reports the same leader, and lists all running hosts as up at their current
+    /// addresses. Returns the nodes.
     pub fn wait_for_one_bramble(&self, within: Duration) -> Vec<Value> {
         let on = || self.hosts.iter().filter(|host| host.is_on());
         let nodes = self.wait("one bramble of all hosts", within, |_| {
@@ -259,7 +258,7 @@ impl Lan {
             .collect()
     }
 
-    /// The memory of each host's node, in lines for people.
+    /// Returns a readable report of memory use, with one line per node.
     pub fn memory(&self) -> String {
         let nodes = self.hosts.first().map(Host::nodes).unwrap_or_default();
         let line = |host: &Host| {
@@ -282,7 +281,7 @@ impl Lan {
         lines.concat()
     }
 
-    /// The nodes as `host` shows them, if those are all hosts that are switched on, and one leads.
+    /// Returns `host`'s node list, if exactly the running hosts are up and there is one leader.
     fn whole_bramble(&self, host: &Host) -> Option<Vec<Value>> {
         let nodes = host.nodes();
         let up: BTreeSet<_> = nodes
@@ -296,7 +295,7 @@ impl Lan {
         (up == wanted && leaders == 1).then_some(nodes)
     }
 
-    /// The host whose node leads, among nodes as the API shows them.
+    /// Returns the index of the leader's host, given a node list from the API.
     pub fn leader_among(&self, nodes: &[Value]) -> Option<usize> {
         let leader = nodes.iter().find(|node| node["leader"] == true)?;
         let address = address(leader)?;
@@ -318,7 +317,7 @@ impl Lan {
 
 impl Drop for Lan {
     fn drop(&mut self) {
-        // All at once: one after the other, each would miss those before.
+        // Stop the hosts together, or each would react to the loss of the others.
         self.hosts
             .iter_mut()
             .filter(|host| host.docker.is_none())

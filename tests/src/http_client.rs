@@ -18,7 +18,7 @@ use tokio::{
 
 use crate::following::Following;
 
-/// One runtime for all clients of a test program.
+/// Returns the runtime that all clients in this process share.
 pub fn runtime() -> &'static Runtime {
     static RUNTIME: OnceLock<Runtime> = OnceLock::new();
     RUNTIME.get_or_init(|| {
@@ -30,7 +30,7 @@ pub fn runtime() -> &'static Runtime {
     })
 }
 
-/// Speaks to one address.
+/// An HTTP client for one base URL.
 #[derive(Clone, Debug)]
 pub struct Client {
     base: String,
@@ -51,7 +51,7 @@ pub struct Answer {
 }
 
 impl Answer {
-    /// The body as text.
+    /// Returns the body as text.
     pub fn text(&self) -> String {
         String::from_utf8_lossy(&self.body).into_owned()
     }
@@ -61,7 +61,7 @@ impl Answer {
         serde_json::from_slice(&self.body).unwrap_or(Value::Null)
     }
 
-    /// A header as text; empty where it is absent.
+    /// Returns a header's value, or an empty string if it is absent.
     pub fn header(&self, name: &str) -> &str {
         self.headers
             .get(name)
@@ -71,7 +71,7 @@ impl Answer {
 }
 
 impl Client {
-    /// For `http://host:port`.
+    /// Creates a client for a base URL such as `http://host:port`.
     pub fn new(base: &str) -> Self {
         let pool = Pool::builder(TokioExecutor::new()).build_http();
         Self {
@@ -106,19 +106,19 @@ impl Client {
         self.with("cookie", cookie.expect("a cookie"))
     }
 
-    /// The same, at another address.
+    /// Replaces the base URL.
     pub fn at(mut self, base: &str) -> Self {
         base.trim_end_matches('/').clone_into(&mut self.base);
         self
     }
 
-    /// The same, for paths below this one.
+    /// Appends `path` to the base URL.
     pub fn below(mut self, path: &str) -> Self {
         self.base.push_str(path);
         self
     }
 
-    /// The same, from this address of the computer.
+    /// Sets the local address that connections come from.
     pub fn from_address(mut self, address: IpAddr) -> Self {
         let mut connector = HttpConnector::new();
         connector.set_local_address(Some(address));
@@ -157,7 +157,7 @@ impl Client {
         response.status().is_success().then(|| response.into_body())
     }
 
-    /// The exchange that [`Self::try_send`] waits for, for a runtime of the caller's choice.
+    /// Like [`Self::try_send`], but asynchronous and without a timeout, so that it can run on any runtime.
     pub fn exchange(
         &self,
         method: &str,
@@ -187,23 +187,23 @@ impl Client {
         })
     }
 
-    /// Sends a request.
+    /// Sends a request, and panics if there is no response.
     pub fn send(&self, method: &str, path: &str, body: impl Into<Bytes>) -> Answer {
         self.try_send(method, path, body)
             .unwrap_or_else(|| panic!("no response to {method} {}{path}", self.base))
     }
 
-    /// GET.
+    /// Sends a GET request.
     pub fn get(&self, path: &str) -> Answer {
         self.send("GET", path, Bytes::new())
     }
 
-    /// POST.
+    /// Sends a POST request.
     pub fn post(&self, path: &str, body: impl Into<Bytes>) -> Answer {
         self.send("POST", path, body)
     }
 
-    /// POST of JSON.
+    /// Sends a POST request with a JSON body.
     pub fn post_json(&self, path: &str, body: &Value) -> Answer {
         self.post(path, body.to_string())
     }

@@ -1,8 +1,8 @@
-//! Several whole nodes in this process, on a clock that the test moves.
+//! Runs several whole nodes in the test process, on a simulated clock.
 //!
-//! Files, sockets, TLS and Raft are real; time and the engine are not. Each node has a runtime of its own with a paused
-//! clock, and all clocks move together in steps of some milliseconds: in each step every node does all that it can. So a minute of a
-//! bramble takes about a second, and nothing depends on how busy the machine is.
+//! Files, sockets, TLS and Raft are real, while time and the engine are simulated. Each node has its own runtime with a
+//! paused clock. All clocks advance together in steps of a few milliseconds, and in each step every node runs until it
+//! is idle. A simulated minute takes about a second, and results do not depend on the machine's load.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -47,16 +47,16 @@ pub use slots::Firmware;
 /// The step by which the clocks advance. A node sees another node's action in the same step or the next.
 const STEP: Duration = Duration::from_millis(5);
 
-/// How long a bramble may take for anything, by its own clock.
+/// The time limit for any wait, in simulated time.
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// Nodes that know each other's addresses.
+/// A group of in-process nodes, configured as each other's peers.
 #[derive(Debug)]
 pub struct Nodes {
     nodes: Vec<Node>,
-    /// Runs what is no node: the test's requests, and what answers in place of replicas.
+    /// Runs everything outside the nodes: the test's requests and the fake replicas.
     outside: Runtime,
-    /// The time that has passed.
+    /// The elapsed simulated time.
     now: Duration,
     /// How long replicas take for an invocation, in milliseconds.
     takes: Arc<AtomicU64>,
@@ -70,15 +70,15 @@ struct Node {
     http: SocketAddr,
     node_port: SocketAddr,
     metrics: SocketAddr,
-    /// Its `bramble.toml`.
+    /// The content of `bramble.toml`.
     card: String,
     serial: String,
     engine: SharedFakeEngine,
     network: Network,
     running: Option<Running>,
-    /// Whether its program stands still, as on a card that does not answer.
+    /// Whether the program is paused, as if its card had stalled.
     frozen: bool,
-    /// The version of the program that ends at once here.
+    /// A program version that crashes at start-up on this node.
     broken: Option<Version>,
     /// The firmware, if the card has two system slots.
     firmware: Option<Firmware>,
@@ -94,11 +94,11 @@ struct Running {
     ended: JoinHandle<anyhow::Result<End>>,
 }
 
-/// A request that was sent.
+/// A request in flight.
 #[derive(Debug)]
 pub struct Sent(JoinHandle<Option<Answer>>);
 
-/// Clients that invoke a function again and again.
+/// Clients that invoke a function in a loop.
 #[derive(Debug, Default)]
 pub struct Clients {
     stop: CancellationToken,
@@ -107,14 +107,14 @@ pub struct Clients {
 }
 
 impl Sent {
-    /// Whether the request has been answered, or has failed.
+    /// Returns whether the request has completed or failed.
     pub fn is_finished(&self) -> bool {
         self.0.is_finished()
     }
 }
 
 impl Clients {
-    /// Ends them; returns how many invocations were answered, and how many failed.
+    /// Stops the clients, and returns the numbers of successful and failed invocations.
     pub fn end(self) -> (u64, u64) {
         (self.answered.load(Relaxed), self.failed.load(Relaxed))
     }
@@ -127,12 +127,12 @@ impl Drop for Clients {
 }
 
 impl Nodes {
-    /// Creates this many nodes, all powered off and with these settings on their cards.
+    /// Creates `count` powered-off nodes, with `card` as their `bramble.toml`.
     pub fn set(count: usize, card: &str) -> Self {
         Self::set_apart(&[count], card)
     }
 
-    /// Creates several groups of this size. Each node knows only the addresses of its own group.
+    /// Creates groups of the given sizes. Each node has only its own group as peers.
     pub fn set_apart(groups: &[usize], card: &str) -> Self {
         let outside = runtime();
         let listener = outside.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
@@ -144,7 +144,7 @@ impl Nodes {
             Arc::clone(&takes),
             Arc::clone(&received),
         ));
-        // In memory where the system has such a folder: all clocks wait for each sync.
+        // Prefer a folder in memory, because every disk sync stalls all nodes.
         let memory = PathBuf::from("/dev/shm");
         let folder = if memory.is_dir() {
             tempfile::tempdir_in(memory)
@@ -153,7 +153,7 @@ impl Nodes {
         };
         let folder = folder.unwrap();
         fs::write(folder.path().join("update.pub"), PUBLIC_KEY).unwrap();
-        // New versions of the program: not every system runs programs from memory.
+        // Store program updates on disk, because `/dev/shm` may be mounted `noexec`.
         let versions = tempfile::tempdir().unwrap();
         let mut nodes = Vec::new();
         for count in groups {
@@ -197,7 +197,7 @@ impl Nodes {
         }
     }
 
-    /// Moves all clocks by one step.
+    /// Advances all clocks by one step.
     fn step(&mut self) {
         for node in &mut self.nodes {
             node.step();
@@ -206,7 +206,7 @@ impl Nodes {
         self.now += STEP;
     }
 
-    /// Lets so much time pass.
+    /// Advances simulated time.
     pub fn pass(&mut self, time: Duration) {
         let until = self.now + time;
         while self.now < until {
@@ -231,12 +231,12 @@ impl Nodes {
         inbox
     }
 
-    /// The time that has passed since the beginning.
+    /// Returns the elapsed simulated time.
     pub fn now(&self) -> Duration {
         self.now
     }
 
-    /// Lets time pass until `there` answers, and returns that.
+    /// Advances time until `check` returns a value.
     pub fn wait<T>(&mut self, what: &str, mut there: impl FnMut(&mut Self) -> Option<T>) -> T {
         let until = self.now + PATIENCE;
         loop {
@@ -258,7 +258,7 @@ impl Nodes {
         self.answer_to(sent)
     }
 
-    /// Sends a request. Time passes later.
+    /// Starts a JSON request without advancing time.
     pub fn send(&self, client: &Client, method: &str, path: &str, body: &Value) -> Sent {
         let body = if body.is_null() {
             String::new()
@@ -268,7 +268,7 @@ impl Nodes {
         self.send_bytes(client, method, path, body)
     }
 
-    /// Sends a request with any body. Time passes later.
+    /// Starts a request with a raw body, without advancing time.
     pub fn send_bytes(&self, client: &Client, method: &str, path: &str, body: impl Into<Bytes>) -> Sent {
         let _outside = self.outside.enter();
         Sent(self.outside.spawn(client.exchange(method, path, body.into())))
@@ -287,7 +287,7 @@ impl Nodes {
         self.outside.block_on(exchange).unwrap()
     }
 
-    /// The address at which a node answers people.
+    /// Returns a node's HTTP address.
     pub fn http(&self, node: usize) -> SocketAddr {
         self.nodes[node].http
     }
@@ -328,19 +328,19 @@ impl Nodes {
         self.answer(&prometheus, "GET", "/metrics", &Value::Null).text()
     }
 
-    /// The answer to a request of `client`.
+    /// Sends a request with `client`, and advances time until the response arrives.
     pub fn answer(&mut self, client: &Client, method: &str, path: &str, body: &Value) -> Answer {
         self.try_send(client, method, path, body)
             .unwrap_or_else(|| panic!("no response to {method} {path}{}", self.last_lines()))
     }
 
-    /// The answer of a node to a request of the admin.
+    /// Sends a request to a node as admin, and returns the response.
     pub fn ask(&mut self, node: usize, method: &str, path: &str, body: &Value) -> Answer {
         let admin = self.visitor(node).signed_in("admin", PASSWORD);
         self.answer(&admin, method, path, body)
     }
 
-    /// The answer of a node to the admin, who sends a file.
+    /// Uploads a file to a node as admin, and returns the response.
     pub fn upload(&mut self, node: usize, path: &str, file: Vec<u8>) -> Answer {
         let admin = self.visitor(node).signed_in("admin", PASSWORD);
         let sent = {
@@ -350,32 +350,32 @@ impl Nodes {
         self.answer_to(sent).expect("the node answers")
     }
 
-    /// The admin changes something through a node, which has to take it.
+    /// Sends a request as admin, and asserts that it succeeds.
     pub fn change(&mut self, node: usize, method: &str, path: &str, body: &Value) {
         let answer = self.ask(node, method, path, body);
         assert!(answer.status.is_success(), "{method} {path}: {}", answer.text());
     }
 
-    /// Whether a function answers when a node's gateway is asked for it.
+    /// Calls a function through a node's gateway, and returns whether the status is 200.
     pub fn invoke(&mut self, node: usize, function: &str) -> bool {
         let visitor = self.visitor(node);
         let answer = self.try_send(&visitor, "GET", &format!("/function/{function}"), &Value::Null);
         answer.is_some_and(|answer| answer.status == 200)
     }
 
-    /// The invocations that replicas have received.
+    /// Returns the invocations that replicas have received.
     pub fn received(&self) -> Vec<Invocation> {
         self.received.lock().clone()
     }
 
-    /// Has every invocation take so long from now on.
+    /// Sets how long each subsequent invocation takes.
     pub fn invocations_take(&self, time: Duration) {
         let millis = u64::try_from(time.as_millis()).unwrap();
         self.takes.store(millis, Relaxed);
     }
 
-    /// Has clients invoke a function through a node until the returned value is dropped: each waits for its answer, then
-    /// so long, and begins again.
+    /// Starts `count` clients that invoke a function through a node until the returned value is dropped. Each waits for
+    /// `pause` after every response.
     pub fn clients(&self, node: usize, function: &str, count: usize, pause: Duration) -> Clients {
         let (visitor, path) = (self.visitor(node), format!("/function/{function}"));
         let clients = Clients::default();
@@ -401,7 +401,7 @@ impl Nodes {
         clients
     }
 
-    /// A list that a node answers with; empty where it answers with none.
+    /// Fetches a JSON array as admin. Returns an empty list if the request fails.
     pub fn list(&mut self, node: usize, path: &str) -> Vec<Value> {
         let admin = self.visitor(node).signed_in("admin", PASSWORD);
         let answer = self.try_send(&admin, "GET", path, &Value::Null);
@@ -411,7 +411,7 @@ impl Nodes {
         })
     }
 
-    /// The first visitor chooses the password.
+    /// Sets the admin password with the first-visit code.
     pub fn first_visit(&mut self, node: usize) {
         let code = self.wait("the code of the first visit", |nodes| {
             let log = nodes.log(node);
@@ -423,7 +423,7 @@ impl Nodes {
         assert_eq!(answer.status, 204, "{}", answer.text());
     }
 
-    /// The nodes that are up, as `node` answers.
+    /// Returns the nodes that `node` reports as up.
     pub fn up(&mut self, node: usize) -> Vec<Value> {
         let mut nodes = self.list(node, "/api/v1/nodes");
         nodes.retain(|node| node["phase"] == "up");
@@ -438,7 +438,7 @@ impl Nodes {
         })
     }
 
-    /// The number of the node that `entry` of the API's list is about.
+    /// Returns the index of the node that an entry of `/api/v1/nodes` describes.
     pub fn number(&self, entry: &Value) -> usize {
         let is_it = |node: &Node| entry["address"] == node.node_port.to_string();
         self.nodes.iter().position(is_it).expect("it is one of them")

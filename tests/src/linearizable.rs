@@ -1,5 +1,5 @@
-//! Clients of the key-value store, and the check whether what they saw is linearizable: whether each request can have taken effect
-//! at one moment between its beginning and its answer. Porcupine searches for such an order.
+//! Clients for the key-value store, and a check that their history is linearizable: each request must appear to take
+//! effect at one instant between its start and its response. Porcupine searches for such an order.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -14,25 +14,24 @@ use crate::http_client::{Answer, Client};
 
 const KEYS: usize = 4;
 
-/// How long a client waits for an answer.
 const PATIENCE: Duration = Duration::from_secs(8);
 
-/// The time limit of the search for an order. If there is none, the search may try very many.
+/// Limits the search for a valid order, which can take very long if none exists.
 const SEARCH: Duration = Duration::from_secs(120);
 
 /// Written values are distinct multiples of this, so that a later value shows which one it derives from.
 const APART: i64 = 1000;
 
-/// A request, with its answer.
+/// A request and its result.
 #[derive(Clone, Copy, Debug)]
 enum Request {
     Get(i64),
     Put(i64),
-    /// Adds one; without an answer, the sum is unknown.
+    /// An increment by one, with the new value if there was a response.
     Add(Option<i64>),
 }
 
-/// One key. No value counts as zero.
+/// The model of one key. A missing value counts as zero.
 #[derive(Clone, Debug)]
 struct Register;
 
@@ -54,7 +53,7 @@ impl Model for Register {
     }
 }
 
-/// The end of a write without an answer: it may take effect at any later time, or never.
+/// The return time of a write that got no response. Such a write may take effect at any later time, or never.
 const NEVER: i64 = i64::MAX;
 
 /// The clients' requests and their results. Clones share the data.
@@ -63,16 +62,18 @@ pub struct Requests(Arc<Mutex<Recorded>>);
 
 #[derive(Debug, Default)]
 struct Recorded {
-    /// Counts beginnings and answers: only their order matters.
+    /// A logical clock that orders requests and responses.
     clock: i64,
     keys: [Vec<Operation<Register>>; KEYS],
 }
 
 impl Requests {
-    /// Reads and writes the keys below the client's address until `stop`, with up to `pause` in between.
+    /// Reads and writes keys under the client's base URL until `stop` is cancelled, waiting up to `pause` between
+    /// requests.
     pub async fn make(self, client: Client, seed: u64, pause: Duration, stop: CancellationToken) {
         let mut random = Rng::with_seed(seed);
-        // Each write without an answer multiplies the orders to try: who gets none only reads for now.
+        // After a failure, send only reads until one succeeds, because each unacknowledged write multiplies the orders
+        // to search.
         let mut is_served = false;
         while !stop.is_cancelled() {
             let key = random.usize(..KEYS);
@@ -85,7 +86,7 @@ impl Requests {
         }
     }
 
-    /// Reads every key and writes one; says whether all that was answered.
+    /// Reads every key and writes one. Returns whether all requests succeeded.
     pub async fn is_served(&self, client: &Client) -> bool {
         for key in 0..KEYS {
             if !self.read(client, key).await {
@@ -115,7 +116,7 @@ impl Requests {
         let (ended, request) = match answer {
             Some(answer) if answer.status == 200 => (self.now(), Request::Add(Some(number(&answer)))),
             Some(answer) if answer.status == 204 => (self.now(), request),
-            // The store is taken at its word.
+            // These responses guarantee that nothing was written.
             Some(answer) if matches!(answer.status.as_u16(), 403 | 507) => return false,
             Some(answer) if answer.text().contains("nothing was read or written") => return false,
             _ => (NEVER, request),
@@ -124,7 +125,7 @@ impl Requests {
         ended != NEVER
     }
 
-    /// How many writes were acknowledged.
+    /// Returns the number of acknowledged writes.
     pub fn written(&self) -> usize {
         let recorded = self.0.lock();
         let all = recorded.keys.iter().flatten();
@@ -132,8 +133,10 @@ impl Requests {
             .count()
     }
 
+    /// Checks that the history of every key is linearizable.
+    ///
     /// # Errors
-    /// The requests for a key that no order explains.
+    /// Lists the requests of the first key for which no valid order was found.
     pub fn check(&self) -> Result<(), String> {
         for (key, requests) in self.0.lock().keys.iter().enumerate() {
             let requests = without_unseen(requests);
@@ -209,13 +212,13 @@ mod tests {
     }
 
     #[test]
-    fn an_old_value_may_be_read_only_until_the_new_one_is_acknowledged() {
+    fn stale_read_after_acknowledged_write_is_rejected() {
         assert!(is_linearizable(&[(1, 4, Put(1000)), (2, 3, Get(0))]));
         assert!(!is_linearizable(&[(1, 2, Put(1000)), (3, 4, Get(0))]));
     }
 
     #[test]
-    fn a_write_without_an_answer_counts_late_or_never_but_not_twice() {
+    fn unacknowledged_write_takes_effect_at_most_once() {
         assert!(is_linearizable(&[(1, NEVER, Put(1000)), (2, 3, Get(0))]));
         assert!(is_linearizable(&[
             (1, NEVER, Put(1000)),

@@ -22,12 +22,12 @@ use crate::{
 /// The function that loops call. It runs for the requested time.
 const FUNCTION: &str = "sleep";
 
-/// The deployment of the function that loops call, with these labels.
+/// Returns the deployment of the function that loops call.
 pub fn function(labels: &Value) -> Value {
     json!({"service": FUNCTION, "image": "bramble/sleep:latest", "labels": labels})
 }
 
-/// The nodes on which it is ready, each as often as it has replicas there.
+/// Returns the node name of each ready replica of the function.
 pub fn ready(demo: &Demo) -> Vec<String> {
     let function = demo.function(FUNCTION);
     let placements = function["placements"].as_array().into_iter().flatten();
@@ -42,13 +42,13 @@ pub fn ready(demo: &Demo) -> Vec<String> {
 pub enum Loop {
     /// `while true; do curl …; sleep PAUSE; done`: each call waits for the one before.
     InTurn(Duration),
-    /// `while true; do curl … & sleep PAUSE; done`: calls begin at regular times.
+    /// `while true; do curl … & sleep PAUSE; done`: calls start at a fixed interval.
     Every(Duration),
-    /// This many concurrent calls, and no more.
+    /// A single burst of this many concurrent calls.
     AtOnce(usize),
 }
 
-/// A loop that runs.
+/// A handle to a running [`Loop`].
 #[derive(Debug)]
 pub struct RunningLoop {
     stop: CancellationToken,
@@ -56,7 +56,7 @@ pub struct RunningLoop {
     end: JoinHandle<()>,
 }
 
-/// The calls of a loop until now.
+/// The results of a loop's calls so far.
 #[derive(Debug, Default)]
 pub struct Calls {
     /// The number of calls in progress.
@@ -68,10 +68,10 @@ pub struct Calls {
 }
 
 impl Loop {
-    /// Begins to call the function, which takes `takes` each time.
+    /// Starts the loop. Each call runs for `call_duration`.
     pub fn run(self, demo: &Demo, takes: Duration) -> RunningLoop {
         let client = Client::new(&demo.portal)
-            // Each call has a connection of its own, as with curl.
+            // Use a new connection for each call, as curl does.
             .with("connection", "close")
             .with("x-sleep", &format!("{}ms", takes.as_millis()));
         let (stop, calls) = (CancellationToken::new(), Arc::default());
@@ -81,17 +81,17 @@ impl Loop {
 }
 
 impl RunningLoop {
-    /// Its calls until now.
+    /// Returns the results so far.
     pub fn calls(&self) -> MutexGuard<'_, Calls> {
         self.calls.lock()
     }
 
-    /// Begins no more calls.
+    /// Stops starting new calls.
     pub fn stop(&self) {
         self.stop.cancel();
     }
 
-    /// Begins no more calls, and waits for those under way.
+    /// Stops the loop, waits for the calls in flight, and returns the results.
     pub fn end(mut self) -> Calls {
         self.stop();
         runtime().block_on(&mut self.end).expect("a loop does not panic");

@@ -1,8 +1,8 @@
-//! Curves over time as an SVG picture for the docs: one below the other, each with an axis of its own.
+//! Draws time series as an SVG chart for the docs. The curves are stacked vertically, each with its own axis.
 
 use std::fmt::Write as _;
 
-/// By the order of the curves: legible on the light ground and on the dark one.
+/// One colour per curve, legible on both light and dark backgrounds.
 const COLOURS: [&str; 3] = ["#2f7ed8", "#c2570c", "#059669"];
 
 const STYLE: &str = "<style>
@@ -16,7 +16,6 @@ const WIDTH: f64 = 720.0;
 const LEFT: f64 = 56.0;
 const RIGHT: f64 = 700.0;
 
-/// Heights: of the title, of a legend, of the curve below it, and of the times below all.
 const TITLE: f64 = 40.0;
 const LEGEND: f64 = 36.0;
 const CURVE: f64 = 84.0;
@@ -27,7 +26,7 @@ const TIMES: f64 = 48.0;
 pub struct Curve {
     /// The name, including the unit.
     pub name: &'static str,
-    /// Seconds since the beginning, and the value, if there was one.
+    /// The samples, as elapsed seconds and a value. `None` leaves a gap.
     pub points: Vec<(f64, Option<f64>)>,
 }
 
@@ -102,7 +101,7 @@ pub fn draw(title: &str, curves: &[Curve]) -> String {
     svg + "</svg>\n"
 }
 
-/// Round numbers from zero to `most` or a little more: two to seven.
+/// Returns two to seven round tick values, from zero to at least `max`.
 fn ticks(most: f64) -> Vec<f64> {
     let mut steps = (0..).flat_map(|power| [1.0, 2.0, 5.0].map(|digit| digit * 10_f64.powi(power)));
     let step = steps.find(|step| step * 6.0 >= most).unwrap_or(most);
@@ -118,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn axes_have_a_few_round_numbers_up_to_the_largest_value() {
+    fn ticks_are_round_numbers_that_cover_the_maximum() {
         assert_eq!(ticks(0.0), [0.0, 1.0]);
         assert_eq!(ticks(4.0), [0.0, 1.0, 2.0, 3.0, 4.0]);
         assert_eq!(ticks(90.0), [0.0, 20.0, 40.0, 60.0, 80.0, 100.0]);
@@ -126,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn a_curve_has_its_legend_and_a_gap_where_there_was_no_value() {
+    fn curve_has_a_legend_and_gaps_for_missing_values() {
         let points = vec![
             (0.0, Some(0.0)),
             (10.0, Some(2.0)),
@@ -136,7 +135,7 @@ mod tests {
         let name = "load, in requests";
         let svg = draw("A loop", &[Curve { name, points }]);
         assert!(svg.contains(">load, in requests</text>") && svg.contains(">seconds</text>"));
-        // From the lower left corner, and again from where there is a value.
+        // The path starts in the lower left corner, and restarts after the gap.
         assert!(svg.contains(r#"d="M56.0 160.0L270.7 76.0M700.0 118.0""#), "{svg}");
         assert!(svg.ends_with("</svg>\n"));
     }

@@ -7,14 +7,14 @@ use crate::{
     demo::{Client, Demo},
 };
 
-/// One page, or one state of it.
+/// A portal page, or one state of a page.
 #[derive(Clone, Copy, Debug)]
 pub struct Page {
-    /// The name of its screenshot.
+    /// The name of the page's screenshot.
     pub name: &'static str,
-    /// Its address.
+    /// The URL path.
     pub path: &'static str,
-    /// An expression that is true once it is whole, in any language.
+    /// A JavaScript expression that is true once the page has rendered, in any language.
     pub whole: &'static str,
 }
 
@@ -22,10 +22,10 @@ const fn page(name: &'static str, path: &'static str, whole: &'static str) -> Pa
     Page { name, path, whole }
 }
 
-/// The functions that [`furnish`] deploys, with their replicas. One more cannot run: `broken`.
+/// The working functions that [`populate`] deploys, with their replica counts.
 const FUNCTIONS: [(&str, u32); 2] = [("env", 3), ("sleep", 0)];
 
-/// All of them, for an admin of a demo with four Pis after [`furnish`].
+/// Every page, as an admin sees it in a four-node demo after [`populate`].
 #[rustfmt::skip] // One line each.
 pub const PAGES: &[Page] = &[
     page("overview", "/ui/", "document.querySelectorAll('.board').length === 4 && !!document.querySelector('.legend .dot')"),
@@ -69,7 +69,7 @@ pub const PAGES: &[Page] = &[
     page("sign-in", "/ui/sign-in", "!!document.querySelector('[name=password]')"),
 ];
 
-/// Deploys functions that run, sleep and cannot run, and starts a lesson with a class.
+/// Deploys a running, a sleeping and an unplaceable function, and starts a lesson with a class.
 pub fn furnish(demo: &Demo) {
     for (name, replicas) in FUNCTIONS {
         demo.deploy(json!({"service": name, "image": format!("bramble/{name}:latest")}));

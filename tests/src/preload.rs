@@ -1,10 +1,10 @@
-//! Libraries for `LD_PRELOAD`, which replace a part of the system. Their sources are in `preload/`.
+//! `LD_PRELOAD` libraries that override system calls. Their sources are in `preload/`.
 
 use std::{path::Path, process::Command};
 
 use tempfile::{NamedTempFile, TempPath};
 
-/// Builds `preload/NAME.c`. The library is there as long as the returned value.
+/// Builds `preload/NAME.c`. The library is deleted when the returned path is dropped.
 pub fn library(name: &str) -> TempPath {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("preload/{name}.c"));
     let library = NamedTempFile::with_suffix(".so").expect("a file can be made");

@@ -1,7 +1,7 @@
-//! Addresses for programs that a test starts.
+//! Reserves addresses for programs that a test starts.
 //!
-//! A port that was free a moment ago may be taken by the time the program listens on it: other tests run beside this
-//! one, and every connection that is made takes a port, too.
+//! Without a reservation, a parallel test or an outgoing connection could take a free port before the program listens
+//! on it.
 
 use std::net::{Ipv4Addr, SocketAddr};
 
@@ -17,7 +17,7 @@ pub struct Reserved {
 }
 
 impl Reserved {
-    /// One that is free.
+    /// Reserves a free port.
     #[expect(clippy::new_without_default, reason = "each is another one")]
     pub fn new() -> Self {
         let reserve = || {

@@ -17,7 +17,7 @@ use transport::{
     serve_with,
 };
 
-/// The secret of a join key, or of the one that stands on a card.
+/// Derives the secret from a join key, or from a `bramble.toml` that contains one.
 pub fn secret(key: &str) -> Arc<JoinSecret> {
     let on_card = key.lines().find_map(|line| line.strip_prefix("join_key = "));
     let key = on_card.map_or(key, |quoted| quoted.trim_matches('"'));
@@ -27,18 +27,18 @@ pub fn secret(key: &str) -> Arc<JoinSecret> {
 /// The leader of a rogue bramble, which would admit any node. It stops when this value is dropped.
 #[derive(Debug)]
 pub struct Rogue {
-    /// The address that it listens on.
+    /// The listening address.
     pub address: SocketAddr,
-    /// Its announcement to nodes that are searching for a bramble.
+    /// The announcement for nodes that are searching for a bramble.
     pub announcement: Announcement,
     _stop: DropGuard,
 }
 
 impl Rogue {
-    /// Listens there as the leader of a bramble of `key`, and looks better than the `real` one.
+    /// Poses as the leader of a bramble with the join key `key`, ranked above the `real` one.
     pub async fn listen(at: SocketAddr, real: BrambleId, key: &str) -> Self {
         let id = |authority: &Authority| BrambleId::from_authority(authority.certificate());
-        // Of two brambles that people have used, cards try the one with the lower id first.
+        // If two brambles have both been used, nodes try the one with the lower id first.
         let authority = loop {
             let authority = Authority::create().expect("keys can be made");
             if id(&authority) < real {
@@ -87,7 +87,7 @@ impl Rogue {
     }
 }
 
-/// Its door.
+/// The rogue's admission handler, which panics if a node trusts it with a join request.
 struct Gullible {
     me: HostSelf,
 }

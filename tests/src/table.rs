@@ -1,4 +1,4 @@
-//! Pis on a table, each with a card in it: real processes, with the process engine, that know each other's addresses.
+//! Nodes that run as real processes on loopback, with the process engine, and are configured as each other's peers.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -17,38 +17,38 @@ use crate::{
     reserved::Reserved,
 };
 
-/// A join key, as it stands on a card.
+/// The `bramble.toml` line that sets the join key.
 pub const KEY: &str = "join_key = \"otter paper violet engine\"\n";
 
-/// The password that the first visitor chooses.
+/// The admin password that is set on the first visit.
 pub const PASSWORD: &str = "correct horse";
 
-/// One Pi on the table, with a card in it.
+/// One node process and its files.
 #[derive(Debug)]
 pub struct Pi {
-    /// Its card.
+    /// The folder that represents the SD card.
     pub folder: PathBuf,
-    /// Its HTTP address.
+    /// The HTTP address.
     pub http: SocketAddr,
-    /// Its address for other nodes.
+    /// The address for node-to-node traffic.
     pub node_port: SocketAddr,
     /// The board's serial number.
     pub serial: String,
-    /// The `bramble` program on its card: this build's, if not said otherwise.
+    /// The `bramble` program to run. Defaults to this build's.
     pub program: PathBuf,
-    /// More words of its command line.
+    /// Additional command-line arguments.
     pub words: Vec<String>,
-    /// Additional environment variables for its program.
+    /// Additional environment variables.
     pub environment: Vec<(String, String)>,
     child: Option<Child>,
-    /// Its addresses stay its own, also while it is unplugged.
+    /// Reserves both addresses, even while the Pi is unplugged.
     _reserved: [Reserved; 2],
 }
 
-/// Some Pis that know each other's addresses.
+/// A group of Pis that are configured as each other's peers.
 #[derive(Debug)]
 pub struct Table {
-    /// All of them.
+    /// The Pis, in order of creation.
     pub pis: Vec<Pi>,
     _folder: tempfile::TempDir,
 }
@@ -81,7 +81,7 @@ impl Table {
         Self { pis, _folder: folder }
     }
 
-    /// Like `set`, but with different boards.
+    /// Like [`Self::new`], but with different serial numbers.
     pub fn set_elsewhere(count: usize, card: &str) -> Self {
         let mut table = Self::set(count, card);
         for (number, pi) in table.pis.iter_mut().enumerate() {
@@ -90,7 +90,7 @@ impl Table {
         table
     }
 
-    /// Has the Pis of both tables know each other from their next start on.
+    /// Makes the Pis of both groups each other's peers, from their next start.
     pub fn connect(&self, other: &Self) {
         let all = self.pis.iter().chain(&other.pis);
         let peers: Vec<_> = all.clone().map(|pi| pi.node_port.to_string()).collect();
@@ -108,12 +108,12 @@ impl Table {
         }
     }
 
-    /// Plugs all in at the same time.
+    /// Powers on all Pis at once.
     pub fn power_on(&mut self) {
         self.pis.iter_mut().for_each(Pi::power_on);
     }
 
-    /// Waits until each Pi has a controller that votes.
+    /// Waits until every Pi is a voting controller.
     pub fn wait_for_votes(&self) {
         wait_for("all to vote", || {
             let nodes = self.pis[0].nodes();
@@ -126,7 +126,7 @@ impl Table {
 }
 
 impl Pi {
-    /// Plugs it in.
+    /// Starts the node's process.
     pub fn power_on(&mut self) {
         let log = fs::File::options()
             .create(true)
@@ -134,7 +134,8 @@ impl Pi {
             .open(self.folder.join("log"))
             .unwrap();
         let board = json!({"short": "pi-4b", "model": "Raspberry Pi 4 Model B", "memory_bytes": 1_u64 << 30, "cores": 4, "serial": self.serial});
-        // A file that grows beyond a limit is an error to the program, as on a full card, and not its end.
+        // Ignore SIGXFSZ, so that exceeding the file size limit fails the write, as on a full card, instead of killing
+        // the node.
         let child = Command::new("sh")
             .args(["-c", r#"trap "" XFSZ; exec "$0" "$@""#])
             .arg(&self.program)
@@ -164,7 +165,7 @@ impl Pi {
         self.child = Some(child);
     }
 
-    /// Takes its power away.
+    /// Kills the node, as a power cut would.
     pub fn unplug(&mut self) {
         if let Some(mut child) = self.child.take() {
             child.kill().unwrap();
@@ -172,7 +173,7 @@ impl Pi {
         }
     }
 
-    /// Has its program end in good order.
+    /// Shuts the node down gracefully.
     pub fn end(&mut self) {
         if let Some(mut child) = self.child.take() {
             // The node exits when its standard input is closed.
@@ -181,7 +182,7 @@ impl Pi {
         }
     }
 
-    /// Pauses it completely, like a Pi that is waiting for its card, or resumes it.
+    /// Pauses the node as if its card had stalled, or resumes it.
     pub fn stall(&self, stalled: bool) {
         let child = self.child.as_ref().expect("it is plugged in");
         let pid = Pid::from_raw(i32::try_from(child.id()).unwrap()).unwrap();
@@ -189,17 +190,17 @@ impl Pi {
         kill_process(pid, signal).unwrap();
     }
 
-    /// Returns its log since it was first plugged in.
+    /// Returns the node's whole log, including earlier runs.
     pub fn log(&self) -> String {
         fs::read_to_string(self.folder.join("log")).unwrap_or_default()
     }
 
-    /// Returns the message on its screen.
+    /// Returns the message on the Pi's screen.
     pub fn sign(&self) -> String {
         fs::read_to_string(self.folder.join("sign")).unwrap_or_default()
     }
 
-    /// Returns its portal's address.
+    /// Returns the portal's URL.
     pub fn portal(&self) -> String {
         format!("http://{}", self.http)
     }
@@ -209,12 +210,12 @@ impl Pi {
         Client::new(&self.portal())
     }
 
-    /// The admin.
+    /// Returns a client with the admin's Basic credentials.
     pub fn admin(&self) -> Client {
         self.client().signed_in("admin", PASSWORD)
     }
 
-    /// The admin, signed in to the portal.
+    /// Returns a client with an admin session cookie.
     pub fn admin_in_portal(&self) -> Client {
         self.client().with_session("admin", PASSWORD)
     }
@@ -235,7 +236,7 @@ impl Pi {
         assert_eq!(answer.status, 204, "{}", answer.text());
     }
 
-    /// The nodes, as this Pi answers; none where it does not.
+    /// Returns this Pi's node list, or an empty list if the request fails.
     pub fn nodes(&self) -> Vec<Value> {
         let answer = self.admin().try_send("GET", "/api/v1/nodes", "");
         let list = answer.filter(|answer| answer.status == 200);
@@ -251,7 +252,7 @@ impl Pi {
 }
 
 impl Pi {
-    /// How many replicas run on it: the program's children.
+    /// Returns the number of running replicas, which are the node's child processes.
     pub fn replicas(&self) -> usize {
         let Some(child) = &self.child else { return 0 };
         let parent = format!("PPid:\t{}\n", child.id());
@@ -261,14 +262,14 @@ impl Pi {
         statuses.filter(alive).count()
     }
 
-    /// Gives it a reflashed card with the same settings.
+    /// Simulates reflashing the card with the same settings.
     pub fn flash(&mut self) {
         self.unplug();
         fs::remove_dir_all(self.folder.join("state")).unwrap();
         fs::rename(self.folder.join("log"), self.folder.join("log-before")).unwrap();
     }
 
-    /// Limits the size of each file on its card, in bytes. `None` removes the limit.
+    /// Limits the size of each file that the node writes, in bytes. `None` removes the limit.
     pub fn fill_card(&self, bytes: Option<u64>) {
         let child = self.child.as_ref().expect("it is plugged in");
         let pid = Pid::from_raw(i32::try_from(child.id()).unwrap());
@@ -279,20 +280,19 @@ impl Pi {
         prlimit(pid, Resource::Fsize, limit).unwrap();
     }
 
-    /// Flips a bit of what its controller wrote first.
+    /// Flips a bit near the start of the newest Raft log segment.
     pub fn damage_log(&self) {
         damage_log(&self.folder.join("state/raft"));
     }
 
-    /// Whether `text` is in its controller's log, if it has one.
+    /// Returns whether the node has a Raft log whose newest segment contains `text`.
     pub fn has_logged(&self, text: &str) -> bool {
         let is_in = |log: Vec<u8>| log.windows(text.len()).any(|bytes| bytes == text.as_bytes());
         let raft = self.folder.join("state/raft");
         raft.is_dir() && fs::read(last_log(&raft)).is_ok_and(is_in)
     }
 
-    /// Loses the end of its controller's log, as a card does that had not written what it said it had: all from where
-    /// `text` stands first.
+    /// Zeroes the newest Raft log segment from the first occurrence of `text`, like a card that loses synced writes.
     pub fn lose_log_from(&self, text: &str) {
         let last = last_log(&self.folder.join("state/raft"));
         let mut log = fs::read(&last).unwrap();
@@ -302,7 +302,7 @@ impl Pi {
         fs::write(last, log).unwrap();
     }
 
-    /// Changes what its card says.
+    /// Edits the Pi's `bramble.toml`.
     pub fn rewrite(&self, change: impl FnOnce(String) -> String) {
         let file = self.folder.join("bramble.toml");
         let card = fs::read_to_string(&file).unwrap();
@@ -310,14 +310,14 @@ impl Pi {
     }
 }
 
-/// The newest file of the log of a controller whose directory is `raft`.
+/// Returns the newest log segment in the folder `raft`.
 fn last_log(raft: &Path) -> PathBuf {
     let files = fs::read_dir(raft).unwrap().map(|file| file.unwrap().path());
     let segments = files.filter(|file| file.file_name().unwrap().to_string_lossy().starts_with("log-"));
     segments.max().expect("a controller has a log")
 }
 
-/// Flips a bit at the beginning of that file.
+/// Flips a bit near the start of the newest log segment in the folder `raft`.
 pub(crate) fn damage_log(raft: &Path) {
     let log = last_log(raft);
     let mut bytes = fs::read(&log).unwrap();

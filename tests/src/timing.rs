@@ -11,18 +11,18 @@ pub fn milliseconds(work: impl FnOnce()) -> f64 {
     began.elapsed().as_secs_f64() * 1000.0
 }
 
-/// Returns the smallest of `values` that `percent` of them do not exceed.
+/// Returns the nearest-rank percentile of `values`.
 pub fn percentile(mut values: Vec<f64>, percent: usize) -> f64 {
     values.sort_by(f64::total_cmp);
     values[(values.len() * percent).div_ceil(100) - 1]
 }
 
-/// Returns the middle one of `values`.
+/// Returns the median of `values`.
 pub fn median(values: Vec<f64>) -> f64 {
     percentile(values, 50)
 }
 
-/// Returns the milliseconds of one `docker run -d`. A node must have built the image `bramble/echo`.
+/// Returns the duration of one `docker run -d` in milliseconds. A node must have built the image `bramble/echo`.
 pub fn docker_run(network: &str) -> f64 {
     let image = "bramble/echo:latest";
     let mut id = String::new();

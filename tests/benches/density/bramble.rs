@@ -17,7 +17,7 @@ use crate::{
     table,
 };
 
-/// A gigabyte, less the most that `scripts/boot-test` allows an idle card to use.
+/// 1 GiB, minus the maximum that `scripts/boot-test` allows an idle node to use.
 const NODE_MEMORY: Memory = Memory::from_mib(1024 - 160);
 
 const PARALLEL_DEPLOYMENTS: usize = 16;
@@ -33,7 +33,7 @@ pub(crate) struct Bramble {
 }
 
 impl Bramble {
-    /// Starts a bramble with this many namespaces. Each has a secret and, being new, a closed network.
+    /// Starts a bramble with the given number of namespaces. Each has a secret and, by default, a closed network.
     pub(crate) fn start(builder: DemoBuilder, namespaces: usize) -> Self {
         let capped = CappedDemo::start(builder.controllers(3), NODE_MEMORY);
         let (demo, admin) = (&capped.demo, capped.demo.client());
@@ -48,7 +48,7 @@ impl Bramble {
             let secret = json!({"name": "word", "namespace": name, "value": secret(&name)});
             change(&admin, "POST", "/system/secrets", &secret);
         }
-        // These two create the images and the pools.
+        // These two deployments create the images and the sandbox pools.
         let warm = Function::new("warm", 0);
         let deployment = warm.deployment(json!({"com.openfaas.scale.factor": "0"}));
         change(&admin, "POST", "/system/functions", &deployment);
@@ -99,7 +99,7 @@ impl Bramble {
         });
     }
 
-    /// Waits for the pools to fill, and returns the milliseconds of a bare `docker run`.
+    /// Waits for the pools to fill, and returns the duration of a bare `docker run` in milliseconds.
     pub(crate) fn docker_run_at_rest(&self) -> f64 {
         self.demo().wait_for_stable_containers();
         median((0..5).map(|_| bare_docker_run()).collect())
@@ -107,7 +107,7 @@ impl Bramble {
 
     /// Runs `work`, and then prints how the nodes coped with it.
     pub(crate) fn watch(&self, work: impl FnOnce()) {
-        // The list of events would be too short, because every start adds to it.
+        // Read the logs, because replica starts push older entries out of the event list.
         let troubles = || ["became the leader", " as down"].map(|text| self.times_logged(text));
         let (before, pids, kills) = (troubles(), self.pids(), oom_kills());
         work();
@@ -142,7 +142,8 @@ impl Bramble {
     }
 }
 
-/// A node's folder in `/run`. That is in memory on a card, but on some computers it would count as writes to the disk.
+/// A node's folder in `/run`, moved to memory as on a Pi. On some computers, writes to `/run` would otherwise count as
+/// disk writes.
 struct RunFolder {
     link: PathBuf,
     _target: TempDir,

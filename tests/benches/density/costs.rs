@@ -32,7 +32,7 @@ impl Costs {
 
 pub(crate) struct Meter<'a> {
     bramble: &'a Bramble,
-    /// Follows Docker's events, because it stores too few to count them afterwards.
+    /// A `docker events` process. Docker stores too few events to count them afterwards.
     follower: Child,
     events: NamedTempFile,
 }

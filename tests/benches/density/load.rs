@@ -1,4 +1,4 @@
-//! Sends calls at a fixed rate, however slowly they are answered, and verifies the responses.
+//! Sends calls at a fixed rate, regardless of latency, and verifies the responses.
 
 use std::{
     collections::BTreeMap,
@@ -19,7 +19,7 @@ const TIME_LIMIT: Duration = Duration::from_secs(60);
 
 /// A finished call.
 pub(crate) struct Call {
-    /// The time since it was due, which includes any delay in sending it.
+    /// The latency from the scheduled start, which includes any delay in sending.
     pub(crate) milliseconds: f64,
     answer: Option<Answer>,
     pub(crate) is_correct: bool,
@@ -47,7 +47,7 @@ impl Call {
         }
     }
 
-    /// Whether it received 429 or 503, with `Retry-After`.
+    /// Returns whether the response is 429 or 503, with `Retry-After`.
     pub(crate) fn is_refused(&self) -> bool {
         self.answer.as_ref().is_some_and(|answer| {
             matches!(answer.status.as_u16(), 429 | 503) && !answer.header("retry-after").is_empty()

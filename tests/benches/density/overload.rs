@@ -1,4 +1,4 @@
-//! One namespace asks for far more starts than the nodes can manage, while others carry on.
+//! One namespace requests far more starts than the nodes can handle, while other functions are called normally.
 
 use std::{iter, thread};
 

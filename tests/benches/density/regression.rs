@@ -11,7 +11,7 @@ use tests::{
 
 use crate::{bramble::Bramble, costs::Meter, function::Function, load, options, table};
 
-/// Starts come a second apart, which lets the pool refill.
+/// The number of cold starts. They are a second apart, so that the pool can refill.
 const STARTS: u16 = 9;
 
 pub(crate) fn run() {

@@ -20,7 +20,7 @@ pub(crate) fn thousand() {
     }
 }
 
-/// Only the nodes' syncs are slow, not Docker's.
+/// Runs the load with slow disk syncs for the nodes. Docker's syncs are unaffected.
 pub(crate) fn slow() {
     let library = preload::library("slow_syncs");
     for namespaces in options::layouts() {
@@ -87,7 +87,7 @@ impl Run {
             table::ratio("Median", load::percentile(&calls, 50), docker_run, 0.25);
             table::ratio("99th percentile", load::percentile(&calls, 99), docker_run, 2.0);
             load::print_failures("Calls that failed", &calls);
-            // At first, most calls are their function's first. The last third also pays for any backlog.
+            // The first third is mostly cold starts. The last third includes the effect of any backlog.
             let third = calls.len() / 3;
             for (name, calls, before, after) in [
                 ("First third", &calls[..third], &start, &thirds[0]),

@@ -1,4 +1,4 @@
-//! Prints results beside their aims.
+//! Prints results next to their targets.
 
 use std::fmt::Display;
 

@@ -1,7 +1,7 @@
-//! A card: a file system in memory, and what of it would outlast a power cut.
+//! A simulated SD card: an in-memory file system that tracks which data would survive a power cut.
 //!
-//! Of bytes that were not synced, any sectors may be lost. Names change in order, as in the journal of ext4: the sync of any
-//! folder keeps them all.
+//! Any unsynced sector may be lost. Directory changes are ordered, as in the ext4 journal, so syncing any folder
+//! persists all of them.
 
 use std::{
     collections::BTreeMap,
@@ -18,13 +18,13 @@ use parking_lot::Mutex;
 const SECTOR: usize = 512;
 const SIZE: &str = "size=8g";
 
-/// The inode of each file; none for a folder.
+/// Maps each path to its inode, or to `None` for a folder.
 type Names = BTreeMap<PathBuf, Option<u64>>;
 
-/// The content of each file; none for a folder.
+/// Maps each path to its content, or to `None` for a folder.
 type Image = BTreeMap<PathBuf, Option<Vec<u8>>>;
 
-/// Clones are the same card.
+/// A handle to a card. Clones share its state.
 #[derive(Clone)]
 pub(crate) struct Card {
     pub(crate) folder: PathBuf,
@@ -40,9 +40,9 @@ struct State {
 
 enum Power {
     On,
-    /// Until the middle of the next sync.
+    /// The power will fail during the next sync.
     Failing,
-    /// With what the next start finds.
+    /// Holds the files that survived the power cut.
     Off(Image),
 }
 
@@ -67,7 +67,7 @@ impl Card {
         file.metadata().unwrap().dev() == self.folder.metadata().unwrap().dev()
     }
 
-    /// Syncs a file or a folder, if the power lasts.
+    /// Syncs a file or a folder. Returns `false` if the power has failed.
     pub(crate) fn sync(&self, path: &Path) -> bool {
         if !matches!(self.state.lock().power, Power::On) {
             self.cut_power();
@@ -92,7 +92,7 @@ impl Card {
         matches!(self.state.lock().power, Power::Off(_))
     }
 
-    /// Nothing that is written from now on counts.
+    /// Decides which data survives. All later writes are lost.
     pub(crate) fn cut_power(&self) {
         if self.has_lost_power() {
             return;
@@ -117,12 +117,12 @@ impl Card {
         state.power = Power::Off(image.collect());
     }
 
-    /// After a power cut, leaves only what outlasted it.
+    /// Resets the file system to the data that survived the power cut, if there was one.
     pub(crate) fn power_on(&self) {
         let Power::Off(image) = std::mem::replace(&mut self.state.lock().power, Power::On) else {
             return;
         };
-        // An empty one, over the old one.
+        // Mount an empty file system over the old one.
         self.mount(SIZE);
         self.state.lock().synced_bytes.clear();
         for (path, content) in image {
@@ -135,7 +135,7 @@ impl Card {
         self.sync(&self.folder);
     }
 
-    /// The next start finds it empty.
+    /// Erases the card, with effect from the next power-on.
     pub(crate) fn flash(&self) {
         self.state.lock().power = Power::Off(Image::new());
     }

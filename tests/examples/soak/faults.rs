@@ -18,12 +18,12 @@ pub(crate) enum Kind {
     PowerCut,
     /// A power cut in the middle of the next sync.
     TornWrite,
-    /// Of all nodes, each in the middle of a sync or soon after.
+    /// A power cut on all nodes, each during a sync or soon after.
     Blackout,
     Partition,
     HearsNobody,
     HeardByNobody,
-    /// Between two nodes, which both reach all others.
+    /// Two nodes cannot reach each other, but can reach all other nodes.
     BrokenLink,
     SlowNetwork,
     SlowCard,
@@ -50,7 +50,7 @@ const KINDS: [Kind; 13] = {
     ]
 };
 
-/// Some of the kinds: a history with few of them gets deeper into each.
+/// Picks a random subset of fault kinds. A history with fewer kinds tests each more thoroughly.
 pub(crate) fn some_kinds(random: &mut Rng) -> Vec<Kind> {
     let count = random.usize(3..=KINDS.len());
     random.choose_multiple(KINDS, count)
@@ -64,7 +64,8 @@ pub(crate) struct Fault {
 }
 
 impl Fault {
-    /// Shorter than an election, or than the wait for a node, or than that for a controller; or longer.
+    /// Creates a fault with a random duration, which may fall on either side of the election, node and controller
+    /// timeouts.
     pub(crate) fn new(kind: Kind, node: usize, now: Duration, random: &mut Rng) -> Self {
         let longest = match kind {
             Kind::Blackout => 1000,
@@ -101,7 +102,7 @@ impl Fault {
 
     pub(crate) fn end(&self, pis: &mut [Pi], switch: &Switch, now: Duration) {
         for link in self.links(pis) {
-            // Once: another fault may have cut it, too.
+            // Remove only one entry, because another fault may have cut the same link.
             let cut = &mut switch.links().cut;
             cut.swap_remove(cut.iter().position(|other| *other == link).unwrap());
         }
@@ -122,7 +123,7 @@ impl Fault {
         }
     }
 
-    /// The links that it cuts.
+    /// Returns the links that this fault cuts.
     fn links(&self, pis: &[Pi]) -> Vec<(IpAddr, IpAddr)> {
         let address = |node: usize| IpAddr::from(pis[node % pis.len()].address);
         let (own, next) = (address(self.node), address(self.node + 1));

@@ -34,7 +34,7 @@ pub(crate) struct History {
     pis: Vec<Pi>,
     switch: Switch,
     users: Users,
-    /// Runs what is no node.
+    /// Runs everything outside the nodes: the switch, the users and the fake replicas.
     outside: Turns,
     journal: Journal,
 }
@@ -70,10 +70,10 @@ impl History {
         }
     }
 
-    /// Says what happened.
+    /// Runs the history and returns a summary.
     ///
     /// # Panics
-    /// At the first promise that is broken.
+    /// If an invariant is violated.
     pub(crate) fn run(&mut self) -> String {
         self.pis.iter_mut().for_each(|pi| pi.power_on(self.now));
         self.wait(|history| history.controllers().map(drop));
@@ -82,7 +82,7 @@ impl History {
             .outside
             .spawn(self.users.clone().work(self.random.u8(..4) == 0));
         self.pass(Duration::from_secs(2));
-        // Only now: later, a single card may have all that was acknowledged.
+        // Replace a card only before the faults start. Later, it might hold the only copy of an acknowledged write.
         if self.pis.len() >= 3 && self.random.u8(..4) == 0 {
             self.replace_a_node();
         }
@@ -111,7 +111,7 @@ impl History {
         self.pis[node].unplug();
         self.pis[node].card.flash();
         self.pis[node].power_on(self.now);
-        // If it discovered no other node, it would found another bramble, with a log of its own.
+        // Wait for the node to join. If a fault hid its peers, it would found a second bramble with a separate log.
         let certificate = self.pis[node].card.folder.join("identity/authority.pem");
         self.wait(|_| {
             certificate
@@ -121,7 +121,7 @@ impl History {
         });
     }
 
-    /// Returns how many faults there were. All of them have ended then.
+    /// Runs the fault phase, ends all remaining faults, and returns the number injected.
     fn storm(&mut self) -> u32 {
         let (kinds, end) = (some_kinds(&mut self.random), self.now + STORM);
         let longest_pause = self.random.u64(3000..12_000);
@@ -145,7 +145,7 @@ impl History {
         count
     }
 
-    /// The latest leader, or any node.
+    /// Picks the latest leader half of the time, and otherwise a random node.
     fn victim(&mut self) -> usize {
         if self.random.bool() {
             *self
@@ -160,7 +160,8 @@ impl History {
         }
     }
 
-    /// The nodes with controllers, once all are up and enough vote. A node with a new card takes over its old identity.
+    /// Returns the controller nodes, or an error unless all nodes are up and there are enough voters. Also gives a
+    /// reflashed node its previous identity.
     fn controllers(&mut self) -> Result<Vec<usize>, String> {
         let admin = self.users.any_node().clone();
         let nodes = self.finish(async move {
@@ -196,7 +197,7 @@ impl History {
     fn is_at_rest(&mut self) -> Result<(), String> {
         let controllers = self.controllers()?;
         let wanted = self.finish(self.users.clone().look())?;
-        // Until all have heard of the last write.
+        // Let the last write reach every node.
         self.pass(Duration::from_millis(500));
         let mut running = BTreeMap::new();
         for replica in self
@@ -239,7 +240,7 @@ impl History {
         }
     }
 
-    /// Lets time pass until users have done this.
+    /// Advances the simulation until `work` completes.
     fn finish<T: Send + 'static>(&mut self, work: impl Future<Output = T> + Send + 'static) -> T {
         let work = self.outside.spawn(work);
         while !work.is_finished() {

@@ -18,7 +18,7 @@ use tracing_subscriber::{
     util::SubscriberInitExt,
 };
 
-/// Clones are the same journal.
+/// A handle to the merged log. Clones share its state.
 #[derive(Clone, Default)]
 pub(crate) struct Journal(Arc<Mutex<Seen>>);
 
@@ -31,14 +31,14 @@ pub(crate) struct Seen {
     pub(crate) leaders: BTreeMap<u64, usize>,
     /// The last entry that each node has applied.
     pub(crate) applied: BTreeMap<usize, u64>,
-    /// By the index of an entry: its term and the checksum of the state after it, and who applied it first.
+    /// Maps an entry's index to its term, the resulting state checksum, and the node that applied it first.
     states: BTreeMap<u64, ((u64, u64), usize)>,
     lines: DefaultHasher,
     prints: bool,
 }
 
 impl Journal {
-    /// Takes all that this process logs from now on.
+    /// Installs a new journal as the global tracing subscriber.
     pub(crate) fn begin(prints: bool) -> Self {
         let journal = Self::default();
         journal.lock().prints = prints;
@@ -63,7 +63,7 @@ impl Seen {
         }
     }
 
-    /// Differs as soon as any line does, or its time.
+    /// Returns a hash of all lines and their timestamps.
     pub(crate) fn checksum(&self) -> u64 {
         self.lines.finish()
     }

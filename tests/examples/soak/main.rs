@@ -1,17 +1,20 @@
-//! Whole nodes in simulation: the program that Pis run, on a network, cards, clocks and random numbers that follow from a seed.
+//! Simulates whole nodes deterministically. The real node code runs with a network, cards, clocks and random numbers
+//! derived from a seed.
 //!
 //! ```text
-//!   users ─► node ⇄ switch ⇄ node …      faults strike all of them
-//!             ├─ card: forgets what was not synced
+//!   users ─► node ⇄ switch ⇄ node …      faults affect all of them
+//!             ├─ card: loses unsynced data
 //!             └─ fake engine
 //! ```
 //!
-//! - [`history`]: founding, a minute of faults, rest; [`faults`]; [`users`], and what they were promised
-//! - [`pi`]: one node's machine; [`turns`]: its threads run one at a time; [`card`]; [`switch`]
-//! - [`journal`]: what nodes log, and what has to hold of that
-//! - [`system`]: how the simulation gets between the nodes and the kernel
+//! - [`history`]: one run, with founding, a minute of [`faults`], and recovery
+//! - [`users`]: the workload, and checks of acknowledged writes
+//! - [`pi`], [`card`], [`switch`]: the simulated hardware
+//! - [`turns`]: runs a node's threads one at a time
+//! - [`journal`]: the nodes' merged log, and its invariants
+//! - [`system`]: intercepts the nodes' system calls
 //!
-//! `make soak` runs it, see docs/internals/testing.md.
+//! Run it with `make soak`. See docs/internals/testing.md.
 
 #![expect(
     clippy::print_stdout,
@@ -40,12 +43,12 @@ use history::History;
 use system::Simulator;
 
 struct Options {
-    /// Of the first history.
+    /// The seed of the first history.
     seed: u64,
     histories: u64,
-    /// Three to six by the seed, if not said.
+    /// The number of nodes. By default, the seed selects three to six.
     nodes: Option<u8>,
-    /// Whether all that happens is printed.
+    /// Whether to print the full log.
     log: bool,
 }
 
@@ -78,7 +81,7 @@ fn main() -> ExitCode {
         process::exit(2)
     });
     if let Some(seed) = system::seed() {
-        // Also the panic of a node's task, which its runtime would swallow.
+        // Exit on any panic, including one in a node's task, which the runtime would otherwise swallow.
         std::panic::set_hook(Box::new(move |panic| {
             println!("seed {seed} FAILED: {panic}");
             process::exit(1);

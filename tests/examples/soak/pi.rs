@@ -30,26 +30,25 @@ use crate::{
 
 const HTTP_PORT: u16 = 8080;
 
-/// The longest time that a card takes for a write while it is well.
+/// The maximum write latency of a healthy card.
 pub(crate) const WRITE: Duration = Duration::from_millis(60);
 
-/// After so long, systemd starts a program again that has failed.
+/// The delay before systemd restarts a failed program.
 const RESTART: Duration = Duration::from_secs(2);
 
 pub(crate) struct Pi {
     pub(crate) address: Ipv4Addr,
     pub(crate) card: Card,
     pub(crate) engine: SharedFakeEngine,
-    /// Whether its program is paused. Its clocks keep running.
+    /// Whether the program is paused. The clocks keep running.
     pub(crate) is_paused: bool,
-    /// The offset of its wall clock from the simulation's time.
+    /// The offset of the wall clock from simulated time.
     pub(crate) wall: Duration,
-    /// The longest time that its card takes for a write.
     pub(crate) write: Duration,
     next_write: Duration,
-    /// Its `bramble.toml`.
+    /// The content of `bramble.toml`.
     settings: String,
-    /// The files of its kernel.
+    /// The root folder that contains the fake `/proc`.
     root: PathBuf,
     switch: Switch,
     on_since: Option<Duration>,
@@ -68,7 +67,7 @@ fn address(number: u8) -> Ipv4Addr {
 }
 
 impl Pi {
-    /// One of `count`, without power.
+    /// Creates Pi `number` of `count`, powered off.
     pub(crate) fn new(number: u8, count: u8, switch: Switch, random: Rng) -> Self {
         let root = PathBuf::from(format!("/run/pi{number}"));
         fs::create_dir_all(root.join("proc")).unwrap();
@@ -90,7 +89,7 @@ impl Pi {
         }
     }
 
-    /// The admin, at this node.
+    /// Returns an admin client for this node.
     pub(crate) fn client(&self) -> Client {
         Client::new(&format!("http://{}:{HTTP_PORT}", self.address)).signed_in("admin", PASSWORD)
     }
@@ -119,7 +118,7 @@ impl Pi {
         (self.program, self.next_start) = (None, until);
     }
 
-    /// Does all that it can do at this time.
+    /// Runs the node at time `now` until it is idle.
     pub(crate) fn take_turn(&mut self, now: Duration) {
         let Some(on_since) = self
             .on_since
@@ -152,13 +151,13 @@ impl Pi {
         self.program = Some(program);
     }
 
-    /// The memory that its replicas request. They use all of it.
+    /// Returns the total memory that the replicas request. Simulated replicas use all of it.
     pub(crate) fn requested(&self) -> Memory {
         Memory::from_mib(u32::try_from(self.engine.lock().list().len()).unwrap() * REQUEST_MIB)
     }
 
     fn show_kernel(&self, on_for: Duration) {
-        // A Pi takes some twenty seconds until it starts the program, and its system takes some 100 MiB.
+        // A Pi takes about 20 seconds to boot, and its operating system uses about 100 MiB.
         let uptime = on_for.as_secs() + 20;
         let available = Memory::from_mib(924).saturating_sub(self.requested()).bytes() >> 10;
         let memory = format!("MemTotal: 1048576 kB\nMemAvailable: {available} kB\n");

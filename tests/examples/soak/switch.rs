@@ -1,7 +1,7 @@
-//! The network between the nodes: each of their connections leads through here.
+//! The simulated network, which proxies every connection between nodes.
 //!
-//! As with TCP, bytes arrive in order or not at all; those of different connections overtake each other. What is sent into a
-//! partition arrives when that ends, however old it is by then.
+//! As with TCP, bytes arrive in order or not at all, but there is no ordering between connections. Data sent during a
+//! partition arrives when the partition heals, however old it is by then.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -24,21 +24,21 @@ use tokio::{
 /// The port to which `preload/simulated.c` redirects connections.
 const PORT: u16 = 7444;
 
-/// The longest time after which lost bytes are sent again.
+/// The maximum delay before lost bytes are retransmitted.
 const RESEND: Duration = Duration::from_millis(800);
 
 /// The current network faults.
 #[derive(Default)]
 pub(crate) struct Links {
-    /// Nothing gets from the first to the second.
+    /// Blocked links, as `(source, destination)`.
     pub(crate) cut: Vec<(IpAddr, IpAddr)>,
-    /// The longest delay of what a node sends and receives.
+    /// The maximum delay of each slow node's traffic, in both directions.
     pub(crate) slow: BTreeMap<IpAddr, Duration>,
-    /// Nodes without power: they do not even close their connections.
+    /// Nodes without power. Their connections hang instead of closing.
     pub(crate) off: BTreeSet<IpAddr>,
 }
 
-/// Clones are the same switch.
+/// A handle to the network. Clones share its state.
 #[derive(Clone, Default)]
 pub(crate) struct Switch(Arc<Mutex<Links>>);
 
@@ -83,7 +83,7 @@ impl Switch {
         }
     }
 
-    /// Waits as long as bytes take from one node to another.
+    /// Waits for the link's delay, and then for any partition to heal.
     async fn cross(&self, from: IpAddr, to: IpAddr) {
         if from == to {
             return;

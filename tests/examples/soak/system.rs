@@ -1,7 +1,6 @@
-//! Gets the simulation between the nodes and the kernel.
+//! Intercepts the nodes' system calls, together with `preload/simulated.c`.
 //!
-//! Each history is a process in namespaces of its own, so its addresses and paths are the same each time. It runs with
-//! `preload/simulated.c`, of which this is the other half.
+//! Each history runs as a process in separate Linux namespaces, so its addresses and paths are the same in every run.
 
 use std::{
     env,
@@ -20,7 +19,7 @@ use tempfile::TempPath;
 
 const SEED: &str = "SIMULATED_SEED";
 
-/// Loopback is to hand over at once whatever is written: buffers that grow, and pacing, go by the kernel's clock.
+/// Configures loopback to deliver writes immediately, because buffer autotuning and pacing depend on the real clock.
 const PREPARE: &str = r#"set -e
     PATH=$PATH:/usr/sbin:/sbin
     mount -t tmpfs tmpfs /run
@@ -58,12 +57,12 @@ impl Simulator {
     }
 }
 
-/// The seed, if this process is simulated.
+/// Returns the seed, if this process is simulated.
 pub(crate) fn seed() -> Option<u64> {
     env::var(SEED).ok()?.parse().ok()
 }
 
-/// Says what the clocks show from now on, and which node runs, if any.
+/// Sets the simulated clocks, and the node that is running, if any.
 pub(crate) fn begin_turn(monotonic: Duration, wall: Duration, node: Option<Ipv4Addr>) {
     static TURN: LazyLock<File> = LazyLock::new(|| File::options().write(true).open("/run/turn").unwrap());
     let nanos = |time: Duration| u64::try_from(time.as_nanos()).unwrap().to_ne_bytes();
@@ -72,7 +71,7 @@ pub(crate) fn begin_turn(monotonic: Duration, wall: Duration, node: Option<Ipv4A
         .unwrap();
 }
 
-/// Calls `sync` in place of each sync of a file or folder. It returns whether the sync succeeded.
+/// Replaces every sync of a file or folder with the callback `sync`, which returns whether it succeeded.
 pub(crate) fn on_sync(sync: impl Fn(&Path) -> bool + Send + 'static) {
     let listener = UnixListener::bind("/run/syncs").unwrap();
     thread::spawn(move || {

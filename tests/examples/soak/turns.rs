@@ -1,4 +1,5 @@
-//! A runtime whose tasks and whose blocking work take turns, so that their order does not depend on the kernel.
+//! A runtime that alternates between async tasks and blocking work, so that their order does not depend on the kernel's
+//! scheduler.
 
 use std::{
     sync::{Arc, mpsc},
@@ -13,7 +14,7 @@ use tokio::{
 };
 
 pub(crate) struct Turns {
-    /// Keeps the only thread for blocking work waiting. It is dropped first: the runtime waits for that thread.
+    /// Keeps the only blocking thread parked. Must be dropped before the runtime, which waits for that thread.
     hold: mpsc::Sender<()>,
     runtime: Runtime,
     idle: Arc<Notify>,
@@ -51,7 +52,7 @@ impl Turns {
         self.runtime.block_on(task).unwrap()
     }
 
-    /// Moves the clock, and lets the tasks do all that they can.
+    /// Advances the clock, and runs the tasks until all are idle.
     pub(crate) fn run_tasks(&self, after: Duration) {
         self.runtime.block_on(async {
             advance(after).await;
@@ -59,7 +60,7 @@ impl Turns {
         });
     }
 
-    /// Does the blocking work that has gathered: above all, writes to the card.
+    /// Runs the queued blocking work, which is mostly writes to the card.
     pub(crate) fn run_blocking_work(&mut self) {
         let ((hold, held), (tell, done)) = (mpsc::channel(), mpsc::channel());
         self.runtime.spawn_blocking(move || {
@@ -72,7 +73,7 @@ impl Turns {
 }
 
 impl Drop for Turns {
-    /// Else what has gathered would run beside the end of the tasks.
+    /// Finishes queued blocking work, which would otherwise race with the shutdown of the tasks.
     fn drop(&mut self) {
         self.run_blocking_work();
     }

@@ -1,4 +1,4 @@
-//! Users who work through any node while things go wrong, and what they were promised.
+//! Simulated users, who send requests through random nodes during faults and check that no acknowledged write is lost.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -24,13 +24,14 @@ use tokio_util::sync::CancellationToken;
 /// The address that serves all replicas.
 pub(crate) const REPLICAS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 9000);
 
-/// The first one uses the key-value store; the others are deployed again and again, with up to as many replicas as there are nodes.
+/// The first function uses the key-value store. The others are redeployed repeatedly, with at most as many replicas as
+/// there are nodes.
 const FUNCTIONS: [&str; 4] = ["store", "red", "green", "blue"];
 
 /// Each replica's resource request. Five fit on a node, so all of them fit only while most nodes are up.
 pub(crate) const REQUEST_MIB: u32 = 160;
 
-/// Clones are the same users.
+/// A handle to the simulated users. Clones share their state.
 #[derive(Clone)]
 pub(crate) struct Users {
     nodes: Arc<[Client]>,
@@ -47,12 +48,12 @@ struct Promises {
     calls: BTreeMap<String, String>,
     /// For each function, the number of the last deployment that was acknowledged.
     deployed: BTreeMap<&'static str, u64>,
-    /// Deployments that were not acknowledged: they may count at any later time.
+    /// Unacknowledged deployments, which may still take effect at any time.
     in_doubt: BTreeSet<u64>,
     last_number: u64,
 }
 
-/// The answer, if it came in time and says yes.
+/// Sends a request, and returns the response if it succeeds within five seconds.
 pub(crate) async fn ask(node: &Client, method: &str, path: &str, body: Value) -> Option<Answer> {
     let body = if body.is_null() {
         String::new()
@@ -94,7 +95,8 @@ impl Users {
         }
     }
 
-    /// Works until `stop`. With `ballast` the log grows so fast that snapshots are written and sent.
+    /// Sends requests until `stop` is cancelled. `ballast` adds large writes, which force snapshots to be written and
+    /// sent.
     pub(crate) async fn work(self, ballast: bool) {
         let mut users = JoinSet::new();
         for node in self.nodes.iter().take(6) {
@@ -186,7 +188,8 @@ impl Users {
         }
     }
 
-    /// Looks for all that was acknowledged, and has each function answer through each node. Returns how many replicas each is to have.
+    /// Checks that every acknowledged write exists, and that every function responds through every node. Returns the
+    /// expected replica count of each function.
     pub(crate) async fn look(self) -> Result<BTreeMap<String, usize>, String> {
         let node = self.any_node();
         let secrets = list(node, "/system/secrets").await?;
@@ -222,7 +225,7 @@ impl Users {
         }
     }
 
-    /// Each has reached a replica.
+    /// Checks that every acknowledged queued call has reached a replica.
     fn find_calls(&self, listed: &[Value]) -> Result<(), String> {
         let received = self.received.lock();
         for (id, path) in &self.promises.lock().calls {

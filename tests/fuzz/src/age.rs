@@ -1,5 +1,6 @@
-//! The input is read as an age file, and is also encrypted so that it reaches the chunk reader and the tar reader. Content
-//! survives a round trip however it arrives. A modified file is refused, and releases nothing but a prefix of its content.
+//! Fuzzes age decryption. The input is read as an age file, and is also encrypted so that it reaches the chunk reader
+//! and the tar reader. Content must survive a round trip at any read size. A modified file must be rejected, and may
+//! yield only a prefix of its content.
 
 use api::backup::{AGE_MAGIC, Header};
 use controller::fuzz::{decrypt_age, encrypt_age, read_archive};
@@ -22,7 +23,7 @@ pub(crate) fn run(input: &[u8]) {
         );
     }
 
-    // Inputs are short, so padding takes them to either side of a chunk's end.
+    // Inputs are short, so pad them to within one byte of a chunk boundary.
     let mut content = content.to_vec();
     let length = (choices.below(4) * CHUNK + choices.below(3)).saturating_sub(1);
     content.resize(length.max(content.len()), 0);
@@ -62,7 +63,7 @@ fn modify(file: &[u8], content: &[u8], choices: &mut Choices<'_>) -> Vec<u8> {
         4 => _ = chunks.remove(one),
         5 => chunks.insert(other, chunks[one].clone()),
         6 => chunks.push(choices.0.to_vec()),
-        // USB backups share their key, so the head of one must not open another.
+        // USB backups share a key, so one backup's header must not decrypt another backup.
         _ => head = encrypt_age(&[])[..head.len()].to_vec(),
     }
     [head, chunks.concat()].concat()

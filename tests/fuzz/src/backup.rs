@@ -1,5 +1,6 @@
-//! A backup's content is sealed here, so that it reaches the JSON reader and the state. What is read can be written and read again,
-//! restoring it twice changes nothing, and the resulting state survives a snapshot. A damaged file is always refused.
+//! Fuzzes the backup reader. The input is encrypted first, so that it reaches the JSON reader and the state. A parsed
+//! backup must survive a round trip, restoring must be idempotent, and the restored state must survive a snapshot. A
+//! damaged file must be rejected.
 
 use api::{
     Revision, Timestamp,
@@ -47,7 +48,7 @@ fn restore(backup: Vec<Item>) {
     };
     let command = Command::by_user("admin", Timestamp::default(), action);
     let mut state = State::default();
-    // As every controller gets it: from the log.
+    // Encode and decode the command, because controllers read it from the log.
     let logged = decode(&encode(&command)).expect("the command cannot be read from the log");
     if state.apply(logged).into_result().is_err() {
         assert_eq!(items(&state), [], "a refused backup has left something");

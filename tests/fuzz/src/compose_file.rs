@@ -1,4 +1,5 @@
-//! A Compose file is either refused with a reason, or gives a model with safe names and paths. A zero byte starts its `.env`.
+//! Fuzzes the Compose parser. A file must either be rejected with a reason, or produce a model with safe names and
+//! paths. Input after a zero byte is the `.env` file.
 
 use api::apps::{File, Project};
 

@@ -1,5 +1,6 @@
-//! The resolver uses only an answer to its own question, reads it alike over UDP and TCP, and can send every query that `resolv.conf`
-//! leads to. The input is read as a packet and as both files.
+//! Fuzzes the DNS resolver. It must accept only responses to its own question, parse them identically over UDP and TCP,
+//! and be able to send every query that `resolv.conf` produces. The input is used as a packet, as `resolv.conf` and as
+//! the hosts file.
 
 use ::dns::fuzz::{QUERY_ID, answer, candidates};
 

@@ -48,7 +48,7 @@ pub(crate) fn run(input: &[u8]) {
     }
 }
 
-/// The instructions, without the declarations of platform arguments, which each pass adds.
+/// Returns the instructions, without the platform argument declarations that each pass adds.
 fn instructions(text: &str) -> Vec<&str> {
     let is_declaration = |line: &str| line.starts_with("ARG TARGET") || line.starts_with("ARG BUILD");
     let lines = text.lines().map(str::trim);

@@ -60,7 +60,7 @@ pub(crate) fn run(input: &[u8]) {
     let (mut choices, mut sectors) = (Choices(input), SECTORS.clone());
     let operation = choices.below(4);
     if operation == 0 {
-        // Only reading: a file system of 1,200 sectors is much quicker.
+        // This operation only reads, so shrink the file system to 1,200 sectors for speed.
         sectors[0].1[32..36].copy_from_slice(&1200_u32.to_le_bytes());
     }
     while !choices.is_empty() {
@@ -75,7 +75,7 @@ pub(crate) fn run(input: &[u8]) {
         match choices.below(4) {
             0 => sector[at % 16 * 4..][..4].copy_from_slice(&cluster),
             1 => sector[at % 16 * 32 + 26] = cluster[0],
-            // The fields of the first sector, and the first entries of a folder.
+            // Target the boot sector's fields and a folder's first entries.
             2 => sector[at % 64] = byte,
             _ => sector[at] = byte,
         }

@@ -22,7 +22,7 @@ use crate::{
     wire::{Wire, sorted, until_idle},
 };
 
-/// hyper's default number of headers.
+/// The header count matches hyper's default limit.
 const LIMIT: HeadLimit = HeadLimit {
     bytes: 64 << 10,
     headers: 100,
@@ -82,7 +82,7 @@ fn has_long_number(bytes: &[u8]) -> bool {
 #[derive(Debug, PartialEq)]
 struct Received {
     status: StatusCode,
-    /// Without those that frame the body.
+    /// Excludes the headers that frame the body.
     headers: Vec<(String, Bytes)>,
     body: Bytes,
 }
@@ -101,7 +101,7 @@ impl Received {
     }
 }
 
-/// The response, and whether the connection may be reused.
+/// Returns the response, and whether the connection may be reused.
 fn by_us(wire: &Wire, method: &Method) -> Result<(Received, bool), Error> {
     let request = RequestHead {
         method,

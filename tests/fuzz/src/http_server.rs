@@ -28,7 +28,7 @@ use crate::{
 
 pub(crate) fn run(input: &[u8]) {
     let (bytes, cuts) = split(input);
-    // hyper answers no invalid request if the preface of HTTP/2 happens to be next in its buffer.
+    // hyper does not respond to an invalid request if the HTTP/2 preface happens to be next in its buffer.
     if bytes.windows(5).any(|bytes| bytes == b"PRI *") {
         return;
     }
@@ -66,7 +66,7 @@ pub(crate) fn run(input: &[u8]) {
     assert_eq!(ended, hyper_ended, "end of the connection");
 }
 
-/// The lines that were written, sorted because the two order headers differently.
+/// Returns the written lines, sorted because `http1` and hyper order headers differently.
 fn lines(wire: &Wire) -> Vec<String> {
     let written = wire.written();
     let mut lines: Vec<_> = String::from_utf8_lossy(&written)
@@ -82,11 +82,11 @@ struct Received {
     method: Method,
     target: String,
     headers: Vec<(String, Bytes)>,
-    /// `None` if it was invalid.
+    /// `None` if the body was invalid.
     body: Option<Bytes>,
 }
 
-/// Records requests, and answers each with its number.
+/// Records requests, and responds to each with its sequence number.
 #[derive(Default)]
 struct Recorder {
     requests: RefCell<Vec<Received>>,

@@ -1,4 +1,5 @@
-//! The form that most inputs share: content for the parser, then a line `%%`, then bytes that make the target's choices.
+//! The input format of most targets: content for the parser, a `%%` line, and then bytes that drive the target's
+//! choices.
 
 const SEPARATOR: &[u8] = b"\n%%\n";
 
@@ -26,7 +27,7 @@ impl Choices<'_> {
         self.0.split_off_first().copied().unwrap_or(0)
     }
 
-    /// A number below `bound`.
+    /// Returns a number below `bound`.
     pub(crate) fn below(&mut self, bound: usize) -> usize {
         let high = if bound > 256 { self.byte() } else { 0 };
         usize::from(u16::from_be_bytes([high, self.byte()])) % bound.max(1)

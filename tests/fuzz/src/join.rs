@@ -1,8 +1,9 @@
-//! Both sides of the join protocol read the input, bare and with a valid proof around it. Only a proof makes a request count as proved,
-//! a certificate is issued only for the joiner's key, and a joiner accepts only its host and that host's authority.
+//! Fuzzes both sides of the join protocol, with and without a valid proof around the input. A request must count as
+//! proved only with a proof, a certificate may be issued only for the joiner's key, and a joiner may accept only its
+//! host and that host's authority.
 //!
-//! Keys differ from run to run, so the input names them: `$JOINER`, `$HOST`, `$BRAMBLE`, and in Base64 `$AUTHORITY`, `$CERTIFICATE`
-//! and `$REQUEST`. The choices damage the last three.
+//! Keys differ between runs, so the input uses placeholders: `$JOINER`, `$HOST`, `$BRAMBLE`, and in Base64
+//! `$AUTHORITY`, `$CERTIFICATE` and `$REQUEST`. The choices damage the last three.
 
 use std::sync::{Arc, LazyLock};
 
@@ -77,7 +78,7 @@ pub(crate) fn run(input: &[u8]) {
     }
     check_round_trips(text.as_bytes());
 
-    // A whole conversation from a stranger: as it is, and with each line as a frame.
+    // Send the input as an unauthenticated peer, both raw and with each line as a frame.
     let frame = |line: &str| [&u32::try_from(line.len()).unwrap().to_be_bytes(), line.as_bytes()].concat();
     let frames: Vec<_> = text.lines().map(frame).collect();
     for stream in [content, &frames.concat()] {

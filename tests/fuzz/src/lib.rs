@@ -17,7 +17,7 @@ mod join;
 mod raft_log;
 mod wire;
 
-/// The target with this name, which is also the name of its folder in `seeds/`.
+/// Returns the target with this name, which is also the name of its folder in `seeds/`.
 pub fn target(name: &str) -> Option<fn(&[u8])> {
     Some(match name {
         "age" => age::run,

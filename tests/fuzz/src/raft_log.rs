@@ -62,7 +62,7 @@ pub(crate) fn run(input: &[u8]) {
 struct Contents {
     vote: Value,
     indexes: Vec<u64>,
-    /// The entries and everything else.
+    /// The entries, and the purged, last and committed log ids.
     rest: Value,
 }
 
@@ -124,7 +124,7 @@ fn segments(frames: &[Frame]) -> Vec<Vec<u8>> {
     files.map(bytes).collect()
 }
 
-/// The log that the letters so far describe: it has the entries `first..next`.
+/// The expected state of the log, which has the entries `first..next`.
 #[derive(Default)]
 struct Model {
     term: u64,
@@ -133,7 +133,8 @@ struct Model {
 }
 
 impl Model {
-    /// A batch: `s` first begins a segment, `v` is a vote, `t` truncates, `p` purges, `c` commits, and anything else is an entry.
+    /// Builds a batch from letters. A leading `s` starts a segment, `v` votes, `t` truncates, `p` purges, `c` commits,
+    /// and anything else appends an entry.
     fn batch(&mut self, letters: &[u8], is_first: bool) -> Frame {
         let mut records = Vec::new();
         if is_first || letters.starts_with(b"s") {
@@ -183,7 +184,7 @@ fn vote(term: u64) -> Value {
     json!({"leader_id": leader(term), "committed": false})
 }
 
-/// The id of the entry before `index`, if there is one.
+/// Returns the id of the entry before `index`, or null if there is none.
 fn before(index: u64) -> Value {
     let id = |index| json!({"leader_id": leader(1), "index": index});
     index.checked_sub(1).map_or(Value::Null, id)

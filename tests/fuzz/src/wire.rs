@@ -1,4 +1,4 @@
-//! A connection that delivers prescribed bytes in prescribed pieces, and an executor in which no time passes.
+//! A fake connection that delivers scripted chunks, and an executor with a frozen clock.
 
 use std::{
     cell::RefCell,
@@ -29,16 +29,17 @@ pub(crate) struct Wire(Rc<RefCell<State>>);
 #[derive(Default)]
 struct State {
     pieces: VecDeque<Bytes>,
-    /// Whether the next read has to wait, as it does between two pieces.
+    /// Whether the next read returns `Pending`, which happens between chunks.
     pauses: bool,
-    /// Whether the peer is a server: it sends nothing before a request, and closes the connection after its last piece.
+    /// Whether the peer is a server, which waits for a request and closes the connection after its last chunk.
     is_server: bool,
     written: Vec<u8>,
     reader: Option<Waker>,
 }
 
 impl Wire {
-    /// A client that sends `bytes` and then waits. Each choice is the length of one piece; the rest arrives at once.
+    /// Simulates a client that sends `bytes` and then waits. Each choice is the length of one chunk, and the rest
+    /// arrives at once.
     pub(crate) fn from_client(bytes: &[u8], mut cuts: Choices<'_>) -> Self {
         let (wire, mut rest) = (Self::default(), Bytes::copy_from_slice(bytes));
         while !rest.is_empty() {
@@ -52,7 +53,7 @@ impl Wire {
         wire
     }
 
-    /// A server that answers a request with `bytes`, and then closes the connection.
+    /// Simulates a server that responds with `bytes` and then closes the connection.
     pub(crate) fn from_server(bytes: &[u8], cuts: Choices<'_>) -> Self {
         let wire = Self::from_client(bytes, cuts);
         wire.0.borrow_mut().is_server = true;
@@ -63,7 +64,7 @@ impl Wire {
         self.0.borrow().written.clone()
     }
 
-    /// The number of bytes that have not been read.
+    /// Returns the number of unread bytes.
     pub(crate) fn unread(&self) -> usize {
         self.0.borrow().pieces.iter().map(Bytes::len).sum()
     }
@@ -123,7 +124,7 @@ impl Wake for Woken {
     }
 }
 
-/// Polls `future` for as long as it is woken; `None` if it is then still waiting. Timers never expire.
+/// Polls `future` until it is no longer woken. Returns `None` if it is still pending. Timers never expire.
 pub(crate) fn until_idle<F: Future>(future: F) -> Option<F::Output> {
     static TIMERS: LazyLock<Runtime> =
         LazyLock::new(|| Builder::new_current_thread().enable_time().build().unwrap());
@@ -138,7 +139,7 @@ pub(crate) fn until_idle<F: Future>(future: F) -> Option<F::Output> {
     None
 }
 
-/// Headers in a form that can be compared: only the order among those of one name counts.
+/// Sorts headers by name for comparison. Values of the same name keep their order.
 pub(crate) fn sorted(headers: &HeaderMap) -> Vec<(String, Bytes)> {
     let mut lines: Vec<_> = headers
         .iter()

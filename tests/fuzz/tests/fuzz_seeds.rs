@@ -18,7 +18,7 @@ fn seeds() -> Vec<Vec<u8>> {
     files.iter().map(|file| fs::read(file).unwrap()).collect()
 }
 
-/// Changes a few places of a seed, and gives it new choices.
+/// Mutates a seed in a few places, and appends new choices.
 fn mutate(seed: &[u8], random: &mut Rng) -> Vec<u8> {
     let mut input = seed.to_vec();
     for _ in 0..random.usize(..4) {
@@ -40,7 +40,7 @@ fn mutate(seed: &[u8], random: &mut Rng) -> Vec<u8> {
 }
 
 #[test]
-fn the_age_seeds_pass_and_reach_the_volumes() {
+fn age_seeds_pass_and_exercise_the_volume_reader() {
     for seed in seeds() {
         fuzz::target("age").unwrap()(&seed);
     }

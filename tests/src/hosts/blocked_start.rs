@@ -12,7 +12,7 @@ use super::{Host, Lan};
 
 const CARD: &str = "engine = \"process\"\njoin_key = \"otter paper violet engine\"\n";
 
-/// The time limit for each step, on a busy machine. A host that missed the end of its bramble waits three minutes.
+/// The time limit for each step, on a busy machine. A host that misses its bramble being dissolved waits three minutes.
 const LIMIT: Duration = Duration::from_secs(300);
 
 /// Hosts that are switched on together while the switch blocks all their ports.

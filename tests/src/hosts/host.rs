@@ -1,4 +1,4 @@
-//! One host: a machine with a cable, an address that it was lent, and a card.
+//! A test host: a machine with a network link, a leased address and a card.
 
 use std::{
     fs,
@@ -25,17 +25,17 @@ use crate::{
 /// The response timeout. A host that is cut off never responds.
 const ANSWER: Duration = Duration::from_secs(15);
 
-/// One host.
+/// A machine that runs one node.
 #[derive(Debug)]
 pub struct Host {
-    /// Its Docker Engine, where it has one.
+    /// The host's Docker Engine, if any.
     pub docker: Option<DockerEngine>,
-    /// The program that its next start runs.
+    /// The program to run at the next start.
     pub program: PathBuf,
-    /// Additional environment variables for its next start.
+    /// Additional environment variables for the next start.
     pub environment: Vec<(&'static str, String)>,
     pub(super) machine: Machine,
-    /// The interface that has its address.
+    /// The interface that has the leased address.
     uplink: String,
     lease: Lease,
     way: SocketAddr,
@@ -61,33 +61,33 @@ impl Host {
         }
     }
 
-    /// Writes its card.
+    /// Writes the host's `bramble.toml`.
     pub fn set_card(&self, card: &str) {
         fs::write(self.folder.join("bramble.toml"), card).expect("the test's folder is its own");
     }
 
-    /// Adds the usual HTTPS port to its card.
+    /// Adds the default HTTPS port to `bramble.toml`.
     pub fn enable_https(&self) {
         let card = fs::read_to_string(self.folder.join("bramble.toml")).expect("it has a card");
         self.set_card(&format!("{card}https_port = 443\n"));
     }
 
-    /// Returns the folder with its files.
+    /// Returns the folder with the host's files.
     pub fn folder(&self) -> &Path {
         &self.folder
     }
 
-    /// Returns the folder in which its node looks for devices, if it exists at power-on.
+    /// Returns the folder in which the node looks for devices. It is used only if it exists at power-on.
     pub fn root(&self) -> PathBuf {
         self.folder.join("root")
     }
 
-    /// Switches it on: the one program that a Pi starts, with nothing but its card.
+    /// Starts the node with the settings on its card, as a Pi does.
     pub fn power_on(&mut self) {
         self.start(&[]);
     }
 
-    /// Powers it on as the only node, so that it searches only briefly before it founds a bramble.
+    /// Starts the node with a short discovery phase, so that it founds a bramble quickly.
     pub fn power_on_alone(&mut self) {
         self.start(&["--brisk"]);
     }
@@ -96,7 +96,7 @@ impl Host {
         let board = json!({"short": "pi-4b", "model": "Raspberry Pi 4 Model B", "memory_bytes": 1_u64 << 30, "cores": 4});
         let mut command = self.machine.command(&self.program);
         command
-            // As the appliance's unit and the demo start it.
+            // The appliance's systemd unit and the demo use the same settings.
             .envs([
                 ("MALLOC_MMAP_THRESHOLD_", "262144"),
                 ("MALLOC_TRIM_THRESHOLD_", "1048576"),
@@ -124,7 +124,7 @@ impl Host {
             .stdout(Stdio::null())
             .stderr(Stdio::piped());
         let mut node = command.spawn().expect("nsenter is there where unshare is");
-        // Not into a file: what a node writes to its card is counted.
+        // Collect the log in memory, because a file would count towards the node's disk writes.
         let lines = BufReader::new(node.stderr.take().expect("piped above")).lines();
         let log = Arc::clone(&self.log);
         thread::spawn(move || {
@@ -137,17 +137,17 @@ impl Host {
         self.node = Some(node);
     }
 
-    /// Pulls its plug: everything that runs on it ends at once.
+    /// Kills every process on the host.
     pub fn unplug(&mut self) {
         if let Some(mut node) = self.node.take() {
-            // Whatever the node had started may not see that it ended first.
+            // The node's children may not notice that it has exited, so kill them too.
             _ = node.kill();
             self.machine.end_everything();
             _ = node.wait();
         }
     }
 
-    /// Stops its node gracefully.
+    /// Stops the node gracefully.
     pub fn shut_down(&mut self) {
         if let Some(mut node) = self.node.take() {
             drop(node.stdin.take());
@@ -155,17 +155,17 @@ impl Host {
         }
     }
 
-    /// Starts avahi or systemd-resolved beside its node.
+    /// Starts avahi or systemd-resolved on the host.
     pub fn resolver(&self, software: Software, name: &str) -> Resolver {
         Resolver::start(&self.machine, software, name)
     }
 
-    /// Returns what its node tells the screen and the status file about the bramble's name.
+    /// Returns the bramble name that the node reports for the screen and the status file.
     pub fn name_on_screen(&self) -> String {
         fs::read_to_string(self.folder.join("sign.name")).unwrap_or_default()
     }
 
-    /// Kills its node, its containers and its Docker Engine, and discards the files that the node kept in memory.
+    /// Kills the node, the containers and the Docker Engine, and discards the node's in-memory files.
     pub fn cut_power(&mut self) {
         self.pause(true);
         let engine = self.docker.as_mut().expect("it has Docker");
@@ -177,46 +177,47 @@ impl Host {
         _ = fs::remove_dir_all(format!("/run/bramble-{}", key.id()));
     }
 
-    /// Starts its Docker Engine and its node after [`Self::cut_power`].
+    /// Restarts the Docker Engine and the node after [`Self::cut_power`].
     pub fn restore_power(&mut self) {
         self.docker.as_mut().expect("it has Docker").start_again();
         self.power_on();
     }
 
-    /// Pauses its node with all connections open, or resumes it.
+    /// Pauses or resumes the node. Its connections stay open.
     pub fn pause(&self, is_paused: bool) {
         let node = Pid::from_child(self.node.as_ref().expect("it is switched on"));
         let signal = if is_paused { Signal::STOP } else { Signal::CONT };
         kill_process(node, signal).expect("it is this program's child");
     }
 
-    /// Whether it is switched on.
+    /// Returns whether the host is powered on.
     pub fn is_on(&self) -> bool {
         self.node.is_some()
     }
 
-    /// Starts a Docker Engine that is this host's alone, with `more` arguments.
+    /// Starts a dedicated Docker Engine for this host.
     pub fn start_docker(&mut self, more: &[&str]) {
         let command = self.machine.command_in_network("dockerd");
         self.docker = Some(DockerEngine::start(command, self.folder.join("docker"), more));
     }
 
-    /// Does something in its network, and on a thread there: sockets that are made stay in it, and so do programs.
+    /// Runs `work` on a thread in the host's network namespace. Any sockets and processes that it creates stay in that
+    /// namespace.
     pub fn inside<T: Send>(&self, work: impl FnOnce() -> T + Send) -> T {
         self.machine.inside(work)
     }
 
-    /// Runs a command line on it, which has to work; answers what it prints.
+    /// Runs a shell command that must succeed, and returns its output.
     pub fn run(&self, line: &str) -> String {
         self.machine.run(line)
     }
 
-    /// The address that it was lent.
+    /// Returns the host's leased address.
     pub fn address(&self) -> Ipv4Addr {
         *self.lease.lock()
     }
 
-    /// Changes its address and leaves the old one unused.
+    /// Changes the host's address. The old address is not reused.
     pub fn lend(&mut self, address: Ipv4Addr) {
         let uplink = &self.uplink;
         self.run(&format!(
@@ -225,7 +226,7 @@ impl Host {
         *self.lease.lock() = address;
     }
 
-    /// Plugs its cable into a bridge of its own, which has the address from now on.
+    /// Adds `eth0` to a new bridge, and moves the host's address to that bridge.
     pub fn put_bridge_before_cable(&mut self, bridge: &str) {
         let address = self.address();
         self.run(&format!(
@@ -236,31 +237,31 @@ impl Host {
         self.lend(address);
     }
 
-    /// All that its node has said since the beginning.
+    /// Returns the node's whole log, including earlier runs.
     pub fn log(&self) -> String {
         self.log.lock().clone()
     }
 
-    /// Its node's name, as its log says it.
+    /// Returns the node's name, parsed from its log.
     pub fn name(&self) -> Option<String> {
         let log = self.log();
         let (_, name) = log.split_once("starts name=\"")?;
         Some(name.split_once('"')?.0.to_owned())
     }
 
-    /// Returns the URL at which the test program reaches its portal.
+    /// Returns the URL at which the test program reaches the host's portal.
     pub fn url(&self) -> String {
         format!("http://{}", self.way)
     }
 
-    /// A client of this host, signed in.
+    /// Returns a client for this host, signed in as admin.
     pub fn client(&self) -> Client {
         Client::new(&self.url())
             .signed_in("admin", PASSWORD)
             .patient(ANSWER)
     }
 
-    /// The bramble's nodes as this host shows them; none while it does not answer.
+    /// Returns this host's node list, or an empty list if the request fails.
     pub fn nodes(&self) -> Vec<Value> {
         let answer = self.client().try_send("GET", "/api/v1/nodes", "");
         let list = answer.filter(|answer| answer.status == 200);
@@ -268,22 +269,22 @@ impl Host {
             .unwrap_or_default()
     }
 
-    /// The certificate of the authority of its bramble, which no other bramble has; none while it is part of none.
+    /// Returns the CA certificate that identifies the host's bramble, or `None` if it is not in one.
     pub fn authority(&self) -> Option<Vec<u8>> {
         fs::read(self.folder.join("state/identity/authority.pem")).ok()
     }
 
-    /// Bytes that its node has given the kernel to write to its card since it was switched on.
+    /// Returns the number of bytes that the node has written to disk since it started.
     pub fn written_bytes(&self) -> u64 {
         self.figure("io", "write_bytes:")
     }
 
-    /// Memory of its node in KiB: all of it, and what of it no file backs.
+    /// Returns the node's total and anonymous resident memory, in KiB.
     pub fn memory_kib(&self) -> (u64, u64) {
         (self.figure("status", "VmRSS:"), self.figure("status", "RssAnon:"))
     }
 
-    /// A number that the kernel has of its node.
+    /// Reads the number after `label` in one of the node's `/proc` files.
     fn figure(&self, file: &str, label: &str) -> u64 {
         let node = self.node.as_ref().expect("it is switched on");
         let text = fs::read_to_string(format!("/proc/{}/{file}", node.id())).unwrap_or_default();

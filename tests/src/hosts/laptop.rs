@@ -28,13 +28,12 @@ const PORT: u16 = 5353;
 /// How long to wait for responses: a little over a second, because a record is multicast at most once a second.
 const ANSWERS: Duration = Duration::from_millis(1600);
 
-/// The port on which hosts take HTTP.
 const HTTP_PORT: u16 = 8080;
 
 /// A host's address, which may change.
 pub(super) type Lease = Arc<Mutex<Ipv4Addr>>;
 
-/// How long a connection by name waits for the name to lead to a running host, as a user who reloads the page would.
+/// How long a connection retries until the name resolves to a running host, like a user who reloads the page.
 const NAME_LIMIT: Duration = Duration::from_secs(30);
 
 /// Where the laptop forwards connections to.
@@ -70,14 +69,14 @@ impl Destination {
     }
 }
 
-/// One record of an answer.
+/// An A record from a multicast DNS response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Answer {
     /// The responder's address.
     pub from: Ipv4Addr,
-    /// The address that the name has.
+    /// The address that the name resolves to.
     pub address: Ipv4Addr,
-    /// For how many seconds that holds.
+    /// The time to live, in seconds.
     pub ttl_s: u32,
 }
 
@@ -91,7 +90,7 @@ pub(super) struct Laptop {
 }
 
 impl Laptop {
-    /// A computer that has this address, once it is plugged in.
+    /// Starts the laptop's proxy thread. The caller must assign `address` to the machine.
     pub(super) fn new(machine: Machine, address: Ipv4Addr) -> Self {
         let (ways, mut new_ways) = unbounded_channel::<(TcpListener, Destination)>();
         let network = machine.network();
@@ -129,7 +128,7 @@ impl Laptop {
         here
     }
 
-    /// Asks everybody on the network for the addresses of a name; answers all that is said.
+    /// Sends a multicast query for `name`, and returns all address records received.
     pub(super) fn ask(&self, name: &str) -> BTreeSet<Answer> {
         let question = Question::new(
             Name::new(name).expect("a name as DNS has them").into_owned(),
@@ -186,7 +185,7 @@ fn records(packet: &[u8], name: &str, from: Ipv4Addr) -> Vec<Answer> {
         .collect()
 }
 
-/// Carries every connection on to where the host is.
+/// Forwards each accepted connection to the destination.
 async fn carry(listener: TcpListener, to: Destination) {
     let listener = tokio::net::TcpListener::from_std(listener).expect("within a runtime");
     while let Ok((mut here, _)) = listener.accept().await {

@@ -1,7 +1,7 @@
 //! A simulated machine with its own network, host name and mounts.
 //!
-//! A process that does nothing holds the namespaces. It ends when the test program does, however that ends, and with
-//! it everything goes that was plugged in.
+//! An idle process holds the namespaces. It exits with the test program, even after a crash, which removes the
+//! machine's interfaces.
 
 use std::{
     fs::{self, File},
@@ -24,7 +24,7 @@ pub const HOSTNAME: &str = "raspberrypi";
 /// How long killed processes may take to exit.
 const DYING: Duration = Duration::from_secs(10);
 
-/// A machine without interfaces, but for the loopback.
+/// A machine that starts with only a loopback interface.
 #[derive(Debug)]
 pub(super) struct Machine {
     holder: Child,
@@ -32,7 +32,7 @@ pub(super) struct Machine {
 }
 
 impl Machine {
-    /// `Err` says why there can be none here.
+    /// Creates the namespaces, or returns the reason why that is not possible.
     pub(super) fn start() -> Result<Self, String> {
         // The interfaces in /sys are those of the namespace that mounted it.
         let begin = format!(
@@ -63,12 +63,12 @@ impl Machine {
         }
     }
 
-    /// The process that stands for this machine, for `ip link add … netns PID`.
+    /// Returns the id of the process that holds the namespaces, for `ip link add … netns PID`.
     pub(super) fn pid(&self) -> u32 {
         self.holder.id()
     }
 
-    /// A command that runs on this machine.
+    /// Returns a command that runs on this machine.
     pub(super) fn command(&self, program: impl AsRef<std::ffi::OsStr>) -> Command {
         let mut command = Command::new("nsenter");
         command
@@ -78,9 +78,9 @@ impl Machine {
         command
     }
 
-    /// A command in this machine's network, with the files of the computer that the test runs on.
+    /// Returns a command that uses this machine's network, but the test program's mounts.
     pub(super) fn command_in_network(&self, program: &str) -> Command {
-        // A daemon must not outlive the test, whatever becomes of it.
+        // A daemon must not outlive the test, even if the test is killed.
         let mut command = Command::new("setpriv");
         command
             .args(["--pdeathsig", "TERM", "nsenter"])
@@ -89,7 +89,7 @@ impl Machine {
         command
     }
 
-    /// Runs a command line on this machine, which has to work; answers what it prints.
+    /// Runs a shell command that must succeed, and returns its output.
     pub(super) fn run(&self, line: &str) -> String {
         let output = self.command("sh").args(["-c", line]).output();
         let output = output.expect("nsenter and sh are there where unshare is");
@@ -98,7 +98,7 @@ impl Machine {
         text(&output.stdout)
     }
 
-    /// Does something in this machine's network: sockets that are made stay in it.
+    /// Runs `work` in this machine's network namespace. Any sockets that it creates stay in that namespace.
     pub(super) fn inside<T: Send>(&self, work: impl FnOnce() -> T + Send) -> T {
         thread::scope(|scope| {
             let worker = scope.spawn(|| {
@@ -109,12 +109,12 @@ impl Machine {
         })
     }
 
-    /// This machine's network, to [`enter`].
+    /// Returns a handle to the network namespace, for [`enter`].
     pub(super) fn network(&self) -> File {
         self.network.try_clone().expect("there are file descriptors left")
     }
 
-    /// Ends whatever runs on this machine, as if its plug were pulled.
+    /// Kills every process on this machine, as a power cut would.
     pub(super) fn end_everything(&self) {
         let deadline = Instant::now() + DYING;
         loop {
@@ -123,14 +123,14 @@ impl Machine {
                 return;
             }
             for pid in left {
-                // It may have ended meanwhile.
+                // The process may have exited already.
                 _ = kill_process(pid, Signal::KILL);
             }
             thread::sleep(Duration::from_millis(10));
         }
     }
 
-    /// All processes in this machine's network, but the one that holds it.
+    /// Returns all processes in the network namespace, except its holder.
     fn processes(&self) -> Vec<Pid> {
         let inode = |metadata: fs::Metadata| (metadata.dev(), metadata.ino());
         let ours = self.network.metadata().map(inode).ok();
@@ -154,7 +154,7 @@ impl Drop for Machine {
     }
 }
 
-/// Takes this thread, and it alone, into a network.
+/// Moves only the current thread into a network namespace.
 pub(super) fn enter(network: &File) {
     move_into_link_name_space(network.as_fd(), Some(LinkNameSpaceType::Network))
         .expect("who made a namespace may enter it");

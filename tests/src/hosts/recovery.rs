@@ -26,15 +26,15 @@ const FOUNDING: Wait = Wait::up_to(Duration::from_secs(180));
 /// This is half of the 120 seconds for which a client would keep a stale address from version 0.7.
 const RECOVERY: Wait = Wait::up_to(Duration::from_secs(60)).every(Duration::from_millis(50));
 
-/// A network, and something that goes wrong on it.
+/// A network layout, and a fault to inject into it.
 #[derive(Clone, Copy, Debug)]
 pub struct Scenario {
-    /// The label of its row in the benchmark.
+    /// The row label in the benchmark's output.
     pub title: &'static str,
     pis: usize,
     /// Changes the network before the Pis start. The first Pi founds the bramble.
     layout: fn(&mut Lan),
-    /// Strikes the host that the laptop has just visited, at this address.
+    /// Injects the fault, given the host and address that the laptop last visited.
     fault: fn(&mut Lan, usize, IpAddr),
 }
 
@@ -114,8 +114,8 @@ pub const BRIDGES: Scenario = Scenario {
     ..UNPLUGGED
 };
 
-/// The Pis have Ethernet and Wi-Fi in one subnet, and the connection that the laptop used is lost. Its address goes with it,
-/// as with systemd-networkd.
+/// The Pis have Ethernet and Wi-Fi in one subnet, and the connection that the laptop used is lost. Its address is
+/// removed too, as with systemd-networkd.
 pub const CABLE_PULLED: Scenario = Scenario {
     title: "one of two connections lost",
     layout: |lan| (0..3).for_each(|host| lan.add_wifi(host)),

@@ -1,5 +1,5 @@
-//! Runs other people's mDNS resolvers on a simulated machine, with Debian's default settings. Each has its own `/run` and resolver
-//! files, in a private mount namespace.
+//! Runs third-party mDNS resolvers on a simulated machine, with Debian's default settings. Each has its own `/run` and
+//! resolver files, in a private mount namespace.
 
 use std::{
     fs,
@@ -15,9 +15,9 @@ use super::machine::Machine;
 pub enum Software {
     /// avahi with libnss-mdns.
     Avahi,
-    /// The same, asking only over IPv4.
+    /// avahi with queries over IPv4 only.
     AvahiOverIpv4,
-    /// The same, asking only over IPv6.
+    /// avahi with queries over IPv6 only.
     AvahiOverIpv6,
     /// avahi that also copies mDNS packets between its interfaces.
     AvahiReflector,
@@ -115,7 +115,7 @@ impl Resolver {
         resolver
     }
 
-    /// Returns everything that it has printed.
+    /// Returns the resolver's log.
     pub fn log(&self) -> String {
         fs::read_to_string(self.log.path()).unwrap_or_default()
     }

@@ -15,7 +15,7 @@ impl Nodes {
         self.nodes[node].power_on();
     }
 
-    /// Has two groups of nodes know each other's addresses from their next start on.
+    /// Makes the nodes of all groups each other's peers, from their next start.
     pub fn connect(&mut self) {
         let peers: Vec<_> = self.nodes.iter().map(|node| node.node_port.to_string()).collect();
         for node in &mut self.nodes {
@@ -24,12 +24,12 @@ impl Nodes {
         }
     }
 
-    /// Plugs all in at the same moment.
+    /// Powers on all nodes at once.
     pub fn power_on_all(&mut self) {
         self.nodes.iter_mut().for_each(Node::power_on);
     }
 
-    /// Has a node's program end in good order.
+    /// Shuts a node down gracefully.
     pub fn end(&mut self, node: usize) {
         let running = self.nodes[node].running.as_ref().expect("it is plugged in");
         running.stop.cancel();
@@ -45,7 +45,7 @@ impl Nodes {
         self.nodes[node].unplug();
     }
 
-    /// Whether a node's machine is on.
+    /// Returns whether a node is powered on.
     pub fn is_on(&self, node: usize) -> bool {
         self.nodes[node].running.is_some()
     }
@@ -55,24 +55,24 @@ impl Nodes {
         self.nodes[node].frozen = frozen;
     }
 
-    /// Has a version of the program end at once on a node.
+    /// Makes a program version crash at start-up on a node.
     pub fn break_version(&mut self, node: usize, version: &str) {
         self.nodes[node].broken = Some(Version::of(version));
     }
 
-    /// Has a node's engine give no answer from now on.
+    /// Makes a node's engine unreachable.
     pub fn break_engine(&self, node: usize) {
         self.nodes[node].engine.set_reachable(false);
     }
 
-    /// Keeps a node's controller from starting again.
+    /// Prevents a node's controller from restarting.
     pub fn break_controller(&self, node: usize) {
         let lock = self.nodes[node].folder.join("raft/lock");
         fs::remove_file(&lock).unwrap();
         fs::create_dir(lock).unwrap();
     }
 
-    /// Cuts the network between these nodes and all others; with none, it is whole again.
+    /// Partitions the `isolated` nodes from all others. An empty list heals the network.
     pub fn cut_off(&self, apart: &[usize]) {
         for (number, node) in self.nodes.iter().enumerate() {
             let others = self.nodes.iter().enumerate();
@@ -89,7 +89,7 @@ impl Nodes {
         self.nodes[node].log.0.lock().clear();
     }
 
-    /// Flips a bit of what a node's controller wrote first.
+    /// Flips a bit near the start of a node's newest Raft log segment.
     pub fn damage_log(&self, node: usize) {
         damage_log(&self.nodes[node].folder.join("raft"));
     }
@@ -98,7 +98,7 @@ impl Nodes {
     pub fn damage_files(&self, node: usize, folder: &str) {
         for entry in fs::read_dir(self.nodes[node].folder.join(folder)).unwrap() {
             let path = entry.unwrap().path();
-            // Not of folders, and of what was removed just now.
+            // Skip folders, and files that have just been removed.
             if let Ok(mut bytes) = fs::read(&path)
                 && let Some(at) = bytes.len().checked_sub(8)
             {
@@ -108,12 +108,12 @@ impl Nodes {
         }
     }
 
-    /// Returns the folder that stands for a node's card.
+    /// Returns a node's state folder.
     pub fn folder(&self, node: usize) -> PathBuf {
         self.nodes[node].folder.clone()
     }
 
-    /// Changes what a node's card says.
+    /// Edits a node's `bramble.toml`.
     pub fn rewrite(&mut self, node: usize, change: impl FnOnce(&str) -> String) {
         self.nodes[node].card = change(&self.nodes[node].card);
     }
@@ -123,7 +123,7 @@ impl Nodes {
         String::from_utf8_lossy(&self.nodes[node].log.0.lock()).into_owned()
     }
 
-    /// The message on a node's screen; empty if there is none.
+    /// Returns the message on a node's screen, or an empty string.
     pub fn screen(&self, node: usize) -> String {
         fs::read_to_string(self.nodes[node].screen()).unwrap_or_default()
     }
@@ -133,12 +133,12 @@ impl Nodes {
         self.nodes[node].engine.lock().images = images;
     }
 
-    /// How many replicas run on a node.
+    /// Returns the number of replicas on a node.
     pub fn replicas(&self, node: usize) -> usize {
         self.nodes[node].engine.lock().list().len()
     }
 
-    /// How many replicas on a node are frozen.
+    /// Returns the number of frozen replicas on a node.
     pub fn frozen(&self, node: usize) -> usize {
         let replicas = self.nodes[node].engine.lock().list();
         let frozen = replicas
@@ -147,7 +147,7 @@ impl Nodes {
         frozen.count()
     }
 
-    /// How many replicas on a node are stopped because they were idle.
+    /// Returns the number of replicas on a node that were stopped for being idle.
     pub fn stopped(&self, node: usize) -> usize {
         let replicas = self.nodes[node].engine.lock().list();
         let stopped = replicas.values().filter(|seen| seen.state == State::Unloaded);
@@ -159,13 +159,13 @@ impl Nodes {
         self.nodes[node].machine()
     }
 
-    /// Leaves so much of 1 GB of memory to a node's machine; before its first start, and at any time from then on.
+    /// Sets how much of a node's 1 GiB of memory is available. The first call must come before the node starts.
     pub fn leave_memory(&self, node: usize, mib: u32) {
         let (machine, folder) = (self.nodes[node].machine(), &self.nodes[node].folder);
         fs::create_dir_all(machine.join("proc")).unwrap();
         let text = format!("MemTotal: {} kB\nMemAvailable: {} kB\n", 1 << 20, mib << 10);
         fs::write(machine.join("proc/meminfo"), text).unwrap();
-        // Else the node measures the card of the machine that the test is on.
+        // Without this file, the node would benchmark the test machine's disk.
         let speed = json!({"card": null, "writes": 200, "p50_us": 4000, "p99_us": 9000});
         fs::create_dir_all(folder).unwrap();
         fs::write(folder.join("card-speed.json"), speed.to_string()).unwrap();

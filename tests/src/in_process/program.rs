@@ -1,4 +1,4 @@
-//! The program of one node: its start, its steps, its end and its log.
+//! Starts, steps and stops one in-process node, and captures its log.
 
 use std::{
     io,
@@ -67,7 +67,7 @@ pub(super) fn runtime() -> Runtime {
         .unwrap()
 }
 
-/// The program that came with the card in `folder`.
+/// Returns the program that the card in `folder` was flashed with.
 fn first_program(folder: &Path) -> Program {
     Program {
         version: Version::own(),
@@ -76,7 +76,8 @@ fn first_program(folder: &Path) -> Program {
     }
 }
 
-/// A Pi 4 with 1 GB and this `bramble.toml`, which has no addresses yet.
+/// Returns the configuration of a 1 GB Pi 4 with `card` as its `bramble.toml`. The caller must set the listening
+/// addresses.
 pub fn node_config(folder: &Path, card: &str, serial: &str, engine: &SharedFakeEngine) -> NodeConfig {
     let (settings, problems) = file::read(card);
     assert!(problems.is_empty(), "{problems:?}");
@@ -116,17 +117,17 @@ impl Node {
         self.folder.with_extension("screen")
     }
 
-    /// The files of its machine, if the test gives it any.
+    /// Returns the folder for simulated machine files, which exists only if the test provides any.
     pub(super) fn machine(&self) -> PathBuf {
         self.folder.with_extension("machine")
     }
 
-    /// Returns the program that runs the node next, which its card determines at each start.
+    /// Selects the program for the next start from the versions on the card.
     fn program(&self) -> Program {
         let first = first_program(&self.folder);
         let kept = KeptVersions::new(&self.folder, first.key.clone()).on_machine(&self.machine());
         while let Some(chosen) = kept.choose(Version::own()) {
-            // A broken one ends, and the card decides again.
+            // A broken version would crash, which triggers another selection.
             if self.broken != Some(chosen.version) {
                 return Program {
                     version: chosen.version,

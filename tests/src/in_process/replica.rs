@@ -28,14 +28,14 @@ pub struct Invocation {
     pub body: String,
 }
 
-/// The error in a replica's code.
+/// The error message that a failing replica returns.
 const ERROR: &str = "handler.py, line 3: there is nothing called `marker-error`.";
 
 /// The invocations so far.
 pub type Received = Arc<Mutex<Vec<Invocation>>>;
 
-/// Answers every request with `hello`, as a replica would: invocations after the given delay, probes immediately. It is too
-/// busy for the first request for `/busy`, and reports an error as a runtime would if the body contains `raise`.
+/// Responds to every request with `hello`: to invocations after `latency_ms`, and to probes immediately. The first
+/// request for `/busy` gets 503, and a body that contains `raise` gets a runtime error.
 pub async fn answer_as_replica(listener: TcpListener, takes: Arc<AtomicU64>, received: Received) {
     let hello = move |request: Request<Incoming>| {
         let is_probe = matches!(request.uri().path(), "/_/health" | "/_/ready");

@@ -11,9 +11,9 @@ use super::{Node, Nodes};
 /// How a Pi's firmware responds to a request to try the other slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Firmware {
-    /// It starts the other slot once.
+    /// Boots the other slot once.
     ObeysTryboot,
-    /// It starts the default slot.
+    /// Boots the default slot.
     IgnoresTryboot,
 }
 

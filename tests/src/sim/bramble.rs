@@ -1,4 +1,4 @@
-//! The whole: lets events happen to controller and nodes, makes users and faults, and watches.
+//! The simulation's main loop, which dispatches events, generates user actions and faults, and checks invariants.
 
 mod load;
 
@@ -21,28 +21,27 @@ use super::{
 /// The interval at which an agent checks its state without being woken, in milliseconds.
 const AGENT_TICK_MS: u64 = 250;
 
-/// The controller's interval, which is the same as in the real controller.
+/// The tick interval of the real controller.
 const CONTROLLER_TICK_MS: u64 = 250;
 
-/// How long the bramble may take to settle after the last fault, in milliseconds: the longest pause after
-/// repeated failures is a minute.
+/// The time limit for settling after the last fault. It allows for the maximum back-off of one minute.
 const PATIENCE_MS: u64 = 180_000 + QUIET_MS;
 
-/// How long nothing must have changed until it is at rest, in milliseconds: longer than the autoscaler looks back, which is
-/// 6 s by the functions' labels and 5 s more for a rate, after the last message of the busy time.
+/// The time without changes after which the bramble counts as settled. It covers the busy phase's last message, plus
+/// the autoscaler's window: 6 s from the functions' labels, and 5 s to measure a rate.
 const QUIET_MS: u64 = 12_000 + AFTERMATH_MS;
 
-/// How long it is watched then, in milliseconds.
+/// How long a settled bramble is observed to check that it writes nothing.
 const REST_MS: u64 = 5_000;
 
-/// One bramble and what happens to it.
+/// The state of one simulation run.
 #[derive(Debug)]
 pub(super) struct Bramble {
     scenario: Scenario,
     world: World,
     controller: Controller,
     nodes: Vec<Node>,
-    /// Invocations that really ended, by function.
+    /// The true number of completed invocations, by function.
     truth: BTreeMap<Which, u64>,
     /// The number of attempts to queue a call.
     queued: u64,
@@ -185,7 +184,7 @@ impl Bramble {
         checks::at_rest(process, &self.nodes)
     }
 
-    /// Lets the next event happen.
+    /// Processes the next event.
     fn step(&mut self) -> Result<(), String> {
         let event = self.world.next().ok_or("nothing happens any more")?;
         let busy = self.world.now < self.scenario.busy_ms;
@@ -265,7 +264,7 @@ impl Bramble {
             self.reply(sender, answer);
         }
         if self.controller.begin_write() {
-            // An SD card that has to make room for itself stalls.
+            // SD cards occasionally stall during garbage collection.
             let stalls = self.world.unreliable && self.world.happens(0.05);
             let took = if stalls {
                 self.world.within(200..2_000)
@@ -514,7 +513,7 @@ impl Bramble {
         }
     }
 
-    /// Sometimes the card comes back in another Pi.
+    /// Cuts a node's power. Sometimes its card restarts in a Pi with a different amount of memory.
     fn power_fails(&mut self, number: NodeNumber) {
         if !self.nodes[number].powered {
             return;

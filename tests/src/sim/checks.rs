@@ -16,7 +16,7 @@ use super::{
     node::{Agent, Node, Which},
 };
 
-/// Everything that was acknowledged is in the log that was read back, in its place.
+/// Checks that the recovered log has every acknowledged command at its original index.
 pub(super) fn nothing_lost(acknowledged: &[Command], recovered: &[Command]) -> Result<(), String> {
     for (place, command) in acknowledged.iter().enumerate() {
         match recovered.get(place) {
@@ -36,7 +36,7 @@ pub(super) fn nothing_lost(acknowledged: &[Command], recovered: &[Command]) -> R
     Ok(())
 }
 
-/// A command that was applied did nothing that it must not.
+/// Checks that a command placed only current versions, and only on eligible nodes with enough capacity.
 pub(super) fn allowed(before: &State, after: &State, command: &Command) -> Result<(), String> {
     let Action::Placement(PlacementAction::Assign { place, .. }) = &command.action else {
         return Ok(());
@@ -78,7 +78,7 @@ fn within_capacity(state: &State, id: NodeId) -> Result<(), String> {
     }
 }
 
-/// Sandboxes use only the memory that the node's running replicas leave free.
+/// Checks that sandboxes use only the memory that the node's running replicas leave free.
 pub(super) fn sandboxes_fit(node: &Node) -> Result<(), String> {
     if node.sandboxes == 0 {
         return Ok(());
@@ -96,7 +96,7 @@ pub(super) fn sandboxes_fit(node: &Node) -> Result<(), String> {
     }
 }
 
-/// Every queued call that was accepted has had the last word of its function, or is kept as given up.
+/// Checks that every accepted queued call either got a final response or is stored as a dead letter.
 pub(super) fn calls_made(
     state: &State,
     acknowledged: &[Command],
@@ -210,8 +210,8 @@ pub(super) fn at_rest(process: &Process, nodes: &[Node]) -> Result<(), String> {
     Ok(())
 }
 
-/// Invocations were counted once, however often processes and leaders changed: never more than there were, and at
-/// least the total that the running processes have counted, and the highest total that any of them received.
+/// Checks that invocations were counted once, despite restarts. A total must not exceed the true count. It must be at
+/// least the sum of the running agents' counts, and at least the highest total that any of them received.
 pub(super) fn counted_once(
     process: &Process,
     nodes: &[Node],

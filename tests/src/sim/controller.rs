@@ -1,8 +1,8 @@
-//! The simulated controller: one voter, whose log is the real one on a disk that can lose power.
+//! The simulated controller: a single voter with the real log, on a disk that can lose power.
 //!
-//! Proposals wait for the disk, are written in batches, and are applied when the batch is safe; in the meantime the
-//! world keeps changing, which is where stale plans come from. The reconciler proposes one action at a time, as the real one
-//! does, and plans again when all are answered.
+//! Proposals are written in batches, and applied once their batch is durable. Other events happen in the meantime, so
+//! plans can become stale. Like the real reconciler, this one proposes one action at a time, and plans again once all
+//! are applied.
 
 mod queue;
 
@@ -36,25 +36,25 @@ use queue::Calls;
 
 type Log = Types<State>;
 
-/// The world's clock starts here: 2026-11-21.
+/// The simulation's start date, 2026-11-21.
 const START_MS: u64 = 1_795_219_200_000;
 
-/// The recipient of a response: the node's number, its process and its request.
+/// Identifies a request by its node number, agent boot count and request number.
 pub(super) type Sender = (usize, u64, u64);
 
 /// A controller and its disk.
 #[derive(Debug)]
 pub(super) struct Controller {
-    /// The node it runs on.
+    /// The node that the controller runs on.
     id: NodeId,
     bug: Option<Bug>,
     disk: SimDisk,
     /// The number of times that the process has started.
     pub(super) life: u64,
     pub(super) process: Option<Process>,
-    /// Everything that was acknowledged, in the order of the log.
+    /// All acknowledged commands, in log order.
     pub(super) acknowledged: Vec<Command>,
-    /// The state when the process was last alive.
+    /// The state at the time of the last crash.
     last_state: State,
     pub(super) stale: u64,
 }
@@ -84,13 +84,13 @@ struct Proposal {
     command: Command,
 }
 
-/// A sync request that waits for news.
+/// A sync request that is held open until there are new orders.
 #[derive(Debug)]
 struct Hanging {
     sender: Sender,
     request: Box<SyncRequest>,
     until: u64,
-    /// Its own proposals come first.
+    /// The last proposal that must be applied before responding.
     after: u64,
 }
 
@@ -116,7 +116,7 @@ impl Controller {
         }
     }
 
-    /// Begins the process: reads the log back and checks that nothing is missing.
+    /// Starts the process, replays the log, and checks that nothing was lost.
     pub(super) fn start(&mut self, now: u64) -> Result<(), String> {
         self.life += 1;
         let disk: Arc<dyn Disk> = Arc::new(self.disk.clone());
@@ -175,7 +175,8 @@ impl Controller {
         }
     }
 
-    /// Takes a sync request; the answer comes out of [`Self::answers`].
+    /// Handles a sync request. A rejection is returned at once, and any other response comes from
+    /// [`Self::due_responses`].
     pub(super) fn sync(
         &mut self,
         now: u64,
@@ -204,7 +205,7 @@ impl Controller {
         None
     }
 
-    /// The answers that are due.
+    /// Completes the long polls that are due, and returns their responses.
     pub(super) fn answers(&mut self, now: u64) -> Vec<(Sender, SyncAnswer)> {
         let Some(process) = &mut self.process else {
             return Vec::new();
@@ -256,7 +257,7 @@ impl Controller {
         }
     }
 
-    /// Lets the disk begin with what waits; `true` where it did.
+    /// Starts writing the queued proposals if the disk is idle. Returns whether a write started.
     pub(super) fn begin_write(&mut self) -> bool {
         let Some(process) = &mut self.process else {
             return false;
@@ -268,7 +269,7 @@ impl Controller {
         true
     }
 
-    /// The disk has done it: what it wrote is applied and acknowledged.
+    /// Completes the current write, then applies and acknowledges its proposals.
     pub(super) fn written(&mut self) -> Result<(), String> {
         let Some(process) = &mut self.process else {
             return Ok(());
@@ -293,7 +294,7 @@ impl Controller {
         Ok(())
     }
 
-    /// Whether nothing waits: neither for the disk nor for an answer to a proposal.
+    /// Returns whether the controller is running with no planned, queued or unwritten proposals.
     pub(super) fn is_idle(&self) -> bool {
         let idle = |process: &Process| {
             process.queue.is_empty() && process.writing.is_empty() && process.planned.is_empty()
@@ -318,7 +319,7 @@ impl Process {
     }
 }
 
-/// The world's time as the brain knows it.
+/// Converts simulated milliseconds to a [`Moment`].
 pub(super) fn moment(now: u64) -> Moment {
     Moment::new(Duration::from_millis(now))
 }
@@ -353,7 +354,7 @@ fn apply(state: &mut State, mut command: Command, bug: Option<Bug>) -> Outcome {
     state.apply(command)
 }
 
-/// The planted bug: makes every plan say that it relied on what is there now.
+/// Implements [`Bug::StaleAssign`] by rewriting a plan's preconditions to match the current state.
 fn forget_what_it_relied_on(state: &State, action: &mut Action) {
     let Action::Placement(PlacementAction::Assign { relies_on, place, .. }) = action else {
         return;

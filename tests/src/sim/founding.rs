@@ -1,25 +1,25 @@
-//! Identical cards that are switched on together, simulated: links that come up late, announcements and join requests that get
-//! lost, networks that fall apart and heal, and somebody who makes up candidates.
+//! Simulates identical cards that are powered on together, with late links, lost announcements and join requests,
+//! network partitions, and forged candidates.
 //!
 //! The real [`Bootstrap`](cluster::nodes::bootstrap::Bootstrap) and [`meet`](cluster::nodes::bootstrap::meet) make the
 //! decisions. In the end, every card must belong to one bramble. Unless the network was split or blocked, a card that
-//! has heard of another must never found a second one.
+//! has discovered another must never found a second bramble.
 //!
-//! Not here: what is said while joining (tested in `transport`), and real multicast (tested in `agent`).
+//! The join protocol is tested in `transport`, and real multicast in `agent`.
 
 mod world;
 
 use super::Violation;
 use world::World;
 
-/// What is simulated.
+/// The parameters of a founding simulation.
 #[derive(Clone, Copy, Debug)]
 pub struct Founding {
-    /// Everything follows from it.
+    /// The seed that determines the whole run.
     pub seed: u64,
-    /// How many cards there are.
+    /// The number of cards.
     pub cards: usize,
-    /// Whether they hold a join key.
+    /// Whether the cards have a join key.
     pub keyed: bool,
     /// The latest start of a card, in milliseconds.
     pub booted_within_ms: u64,
@@ -27,9 +27,9 @@ pub struct Founding {
     pub link_within_ms: u64,
     /// The share of announcements and join requests that get lost.
     pub loss: f64,
-    /// How often the network falls apart in two, at random moments for up to three minutes.
+    /// The number of network partitions. Each starts at a random time and lasts up to three minutes.
     pub splits: u32,
-    /// Whether a person uses the bramble that was founded last, before the network heals.
+    /// Whether a user modifies one of the brambles before the network heals.
     pub used: bool,
     /// The range of times for which the switch blocks each port after its link comes up, in milliseconds.
     pub blocked_ms: (u64, u64),
@@ -37,14 +37,14 @@ pub struct Founding {
     pub first_visit: bool,
     /// Whether the last card is switched on only after the others have been running for ten minutes.
     pub newcomer: bool,
-    /// Whether somebody makes up a candidate with a low id every second.
+    /// Whether an attacker announces a forged candidate with a low id every second.
     pub rogue: bool,
-    /// A mistake that the simulation has to find.
+    /// An injected bug that the simulation must detect.
     pub bug: Option<FoundingBug>,
 }
 
 impl Founding {
-    /// A classroom's cards on one power strip.
+    /// Returns a scenario in which a classroom's Pis share one power strip.
     pub fn new(seed: u64, cards: usize) -> Self {
         Self {
             seed,
@@ -64,14 +64,14 @@ impl Founding {
     }
 }
 
-/// A mistake that is made on purpose.
+/// A deliberate bug, used to test the simulation's checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FoundingBug {
-    /// The link counts as up before it is.
+    /// The link is treated as up while it is still down.
     LinkIsNotAsked,
     /// A founder does not wait for the votes of the others.
     NoPatience,
-    /// Brambles dissolve though a person has used them.
+    /// Brambles dissolve even if a user has modified them.
     WorkIsNotAsked,
     /// Leaders rely on the usual mDNS back-off to find each other.
     NoSearch,
@@ -79,15 +79,14 @@ pub enum FoundingBug {
     AgeIsIgnored,
 }
 
-/// What came of it.
+/// The statistics of a successful founding simulation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Founded {
-    /// How many brambles were ever founded.
+    /// The number of brambles founded, including those that later dissolved.
     pub brambles: usize,
-    /// From the first card's link being up to the first founding, in milliseconds.
+    /// The time from the first link coming up to the first founding, in milliseconds.
     pub first_founded_ms: u64,
-    /// From the last card's link being up (or the network being whole, or the last port opening) to everybody being
-    /// in the one bramble, in milliseconds.
+    /// The time from the network becoming fully connected until all cards are in one bramble, in milliseconds.
     pub complete_after_ms: u64,
 }
 

@@ -1,29 +1,29 @@
-//! One bramble, simulated: a controller on a disk that loses power, agents on nodes that come and go, a network that
-//! delays, loses, repeats and reorders, users who change their minds, and a clock that jumps from event to event.
+//! A discrete-event simulation of one bramble. The controller's disk loses power, nodes crash and return, users make
+//! random changes, and the network delays, drops, duplicates and reorders messages.
 //!
 //! ```text
-//!            users ─┐              ┌─ SimDisk: forgets what was not synced
+//!            users ─┐              ┌─ SimDisk: loses unsynced data
 //!   agents ⇄ network ⇄ controller ─┤
 //!     │      (lossy)               └─ cluster: State, plan, liveness, sync
-//!     └─ FakeEngine: containers outlive their agent, not the power
+//!     └─ FakeEngine: containers survive an agent crash, but not a power cut
 //! ```
 //!
 //! Only the environment is simulated. The real code makes the decisions: `cluster`, `agent::Replicas` and the log of
-//! `raft`. Everything follows from a seed, so that a run which finds something can be run again.
+//! `raft`. A seed determines the whole run, so failures are reproducible.
 //!
-//! First comes a busy time with faults, then a quiet one in which everything has to come right:
+//! A busy phase with faults is followed by a quiet phase, in which the bramble must converge. The invariants are:
 //!
-//! - what was acknowledged is there after every crash of the controller, and replaying the log gives the same state
-//! - no replica is placed where it must not go, and no node ever takes orders older than those it has
-//! - no accepted call of the queue is lost, and none runs twice at the same time under one leader
-//! - in the end every function that fits has its replicas ready and every other one says why not; nothing else runs;
-//!   no node has more than fits; all routes point to what answers; invocations were counted once
-//! - under a constant load the numbers of replicas settle, and a settled bramble writes nothing
+//! - Acknowledged commands survive every controller crash, and replaying the log gives the same state.
+//! - No replica is placed on an ineligible node, and no node accepts outdated orders.
+//! - No accepted queued call is lost, or runs twice concurrently under one leader.
+//! - In the end, every function has its replicas ready or reports why not, and nothing else runs.
+//! - In the end, no node is over capacity, all routes lead to running replicas, and invocations are counted once.
+//! - Replica counts settle under constant load, and a settled bramble writes nothing.
 //!
 //! Founding a bramble is simulated separately, in [`founding`].
 //!
-//! Not here: more than one controller, snapshots, the files with the requests of queued calls. The simulation of whole nodes has
-//! them (`examples/soak`), and takes some twenty times as long for a history.
+//! Multiple controllers, snapshots and the request files of queued calls are covered by the whole-node simulation in
+//! `examples/soak`, which is about twenty times slower.
 
 mod bramble;
 mod checks;
@@ -37,7 +37,7 @@ use std::fmt;
 /// The parameters of a simulation.
 #[derive(Clone, Copy, Debug)]
 pub struct Scenario {
-    /// Everything follows from it.
+    /// The seed that determines the whole run.
     pub seed: u64,
     /// The number of Pis.
     pub nodes: u16,
@@ -45,12 +45,12 @@ pub struct Scenario {
     pub functions: u16,
     /// The duration of user activity and faults, in milliseconds.
     pub busy_ms: u64,
-    /// A mistake that the simulation has to find.
+    /// An injected bug that the simulation must detect.
     pub bug: Option<Bug>,
 }
 
 impl Scenario {
-    /// A classroom's bramble for a busy minute.
+    /// Returns a classroom-sized scenario with one minute of activity.
     pub fn new(seed: u64) -> Self {
         Self {
             seed,
@@ -61,7 +61,7 @@ impl Scenario {
         }
     }
 
-    /// Adds a planted bug.
+    /// Injects a bug.
     #[must_use]
     pub fn with(self, bug: Bug) -> Self {
         Self {
@@ -71,14 +71,14 @@ impl Scenario {
     }
 }
 
-/// A mistake that is made on purpose.
+/// A deliberate bug, used to test the simulation's checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bug {
-    /// The disk says that it synced and did not.
+    /// The disk reports syncs as successful without performing them.
     SkippedSync,
-    /// Plans are carried out though what they relied on has changed.
+    /// Plans are applied even if their preconditions no longer hold.
     StaleAssign,
-    /// A queued call is noted as done when it begins.
+    /// A queued call is recorded as done when it starts.
     NotedEarly,
 }
 
@@ -87,9 +87,9 @@ pub enum Bug {
 pub struct Violation {
     /// The scenario's seed.
     pub seed: u64,
-    /// When, in milliseconds after the start.
+    /// The time of the violation, in milliseconds since the start.
     pub at_ms: u64,
-    /// What.
+    /// A description of the violation.
     pub what: String,
 }
 
@@ -105,9 +105,9 @@ impl fmt::Display for Violation {
 pub struct Summary {
     /// Commands that were applied.
     pub commands: u64,
-    /// Plans that came too late and were refused.
+    /// Plans that were refused as stale.
     pub stale: u64,
-    /// The most unused sandboxes that one node had.
+    /// The peak number of unused sandboxes on one node.
     pub sandboxes: u64,
     /// Crashes of the controller.
     pub controller_crashes: u64,
@@ -115,19 +115,19 @@ pub struct Summary {
     pub node_crashes: u64,
     /// Messages that were lost.
     pub lost_messages: u64,
-    /// Invocations that were answered.
+    /// Invocations that completed.
     pub invocations: u64,
-    /// How often the load changed a number of replicas.
+    /// How often the autoscaler changed a replica count.
     pub scaled: u64,
     /// Calls that were queued.
     pub queued: u64,
-    /// Queued calls that a function answered more than once, because a leader was lost.
+    /// Queued calls that ran more than once because the leader crashed.
     pub repeated: u64,
     /// The number of queued calls that failed permanently.
     pub given_up: u64,
     /// How long the bramble took to settle once the faults were over, in milliseconds.
     pub settled_after_ms: u64,
-    /// The last state, in its stored form.
+    /// The final state, encoded as on disk.
     pub state: Vec<u8>,
 }
 

@@ -1,5 +1,5 @@
-//! A simulated node: power, an engine whose containers outlive the agent's process, and the agent itself, whose
-//! thinking is the real one (`agent::Replicas`).
+//! A simulated node, with an engine whose containers outlive the agent's process, and an agent that runs the real
+//! `agent::Replicas` logic.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,7 +20,7 @@ use api::{
     nodes::facts::EngineKind,
 };
 
-/// The Pis of a classroom: short name, memory that the system sees, platforms.
+/// Typical classroom boards, as short name, usable memory in MiB, and platforms.
 const BOARDS: [(&str, u32, &[&str]); 5] = [
     ("pi-3b-plus", 924, &["linux/arm64", "linux/arm/v7"]),
     ("pi-3b", 924, &["linux/arm64", "linux/arm/v7"]),
@@ -32,7 +32,7 @@ const BOARDS: [(&str, u32, &[&str]); 5] = [
 /// How long an invocation waits for a replica before it gives up, in milliseconds.
 const PATIENCE_MS: u64 = 10_000;
 
-/// A function, and when it was deployed first: there may have been others of its name.
+/// A function's name and creation time, which distinguishes it from earlier functions of the same name.
 pub(super) type Which = (FunctionName, Option<Timestamp>);
 
 /// One Pi.
@@ -40,10 +40,10 @@ pub(super) type Which = (FunctionName, Option<Timestamp>);
 pub(super) struct Node {
     pub(super) id: NodeId,
     pub(super) facts: NodeFacts,
-    /// The number of times that it was powered on.
+    /// The number of times that the node has been powered on.
     pub(super) power: u64,
     pub(super) powered: bool,
-    /// Whether the network reaches it.
+    /// Whether the node is reachable over the network.
     pub(super) connected: bool,
     /// The number of times that the agent's process has started.
     pub(super) boot: u64,
@@ -51,7 +51,7 @@ pub(super) struct Node {
     /// The number of unused sandboxes, which outlive the agent like other containers.
     pub(super) sandboxes: u64,
     pub(super) agent: Option<Agent>,
-    /// The newest orders that any of its agents took over.
+    /// The newest generation of orders that the node has accepted, across agent restarts.
     newest: Generation,
 }
 
@@ -62,17 +62,17 @@ pub(super) struct Agent {
     pub(super) routes: Routes,
     routed: bool,
     requests: u64,
-    /// The request that is under way, and when it was sent.
+    /// The number and send time of the sync request in flight.
     pub(super) asked: Option<(u64, u64)>,
     /// Invocations that ended, by function.
     pub(super) ended: BTreeMap<Which, u64>,
     /// The totals that the leader last reported.
     told: Totals,
-    /// The highest total that it ever reported for each function.
+    /// The highest total that the leader has reported for each function.
     pub(super) most: BTreeMap<Which, u64>,
-    /// When each invocation that waits for a replica came.
+    /// The arrival times of invocations that are waiting for a replica.
     waiting: BTreeMap<Which, Vec<u64>>,
-    /// Clients that call again as soon as they are answered, by function.
+    /// The number of clients that call each function in a loop.
     pub(super) clients: BTreeMap<FunctionName, u32>,
     /// Queued calls that the leader makes through this gateway.
     pub(super) queued: BTreeMap<FunctionName, u32>,
@@ -111,7 +111,6 @@ impl Node {
         }
     }
 
-    /// The agent's process begins.
     pub(super) fn start_agent(&mut self) {
         self.boot += 1;
         self.agent = Some(Agent {
@@ -129,7 +128,7 @@ impl Node {
         });
     }
 
-    /// The power goes: the agent is gone, and every container has ended.
+    /// Kills the agent and all containers.
     pub(super) fn lose_power(&mut self) {
         self.powered = false;
         self.sandboxes = 0;
@@ -145,7 +144,7 @@ impl Node {
         }
     }
 
-    /// One look around: what the engine shows, what answers, what is to be done.
+    /// Observes the engine, probes the running replicas, and returns the next steps.
     pub(super) fn look(&mut self, now: u64, answers: &mut dyn FnMut() -> bool) -> Vec<Step> {
         let Some(agent) = &mut self.agent else {
             return Vec::new();
@@ -167,7 +166,7 @@ impl Node {
         agent.replicas.steps(time)
     }
 
-    /// A step came to its end. One whose agent has ended meanwhile may have happened all the same.
+    /// Completes a step. It can take effect even if the agent that started it has exited.
     pub(super) fn step_ends(&mut self, now: u64, boot: u64, step: &Step, fails: bool) {
         if !fails {
             self.engine.run(step);
@@ -186,10 +185,10 @@ impl Node {
         }
     }
 
-    /// The next sync request, where none is under way.
+    /// Returns the next sync request, unless one is in flight.
     pub(super) fn request(&mut self, now: u64) -> Option<(u64, Box<SyncRequest>)> {
         let agent = self.agent.as_mut()?;
-        // A request that hangs for a second and is not answered after three has been lost.
+        // A long poll lasts one second, so a request counts as lost after three.
         if agent.asked.is_some_and(|(_, since)| now < since + 3_000) {
             return None;
         }
@@ -216,7 +215,7 @@ impl Node {
         Some((agent.requests, Box::new(request)))
     }
 
-    /// Follows the orders; an answer that is not that of the present request is passed over.
+    /// Applies the orders, unless they belong to an earlier request.
     pub(super) fn take(&mut self, now: u64, number: u64, orders: Orders) -> Result<(), String> {
         let Some(agent) = &mut self.agent else {
             return Ok(());
@@ -264,7 +263,6 @@ impl Node {
         Ok(())
     }
 
-    /// The replicas that run here.
     pub(super) fn running(&self) -> BTreeSet<ReplicaId> {
         let running = |seen: &Seen| matches!(seen.state, State::Running { .. });
         self.engine
@@ -275,7 +273,8 @@ impl Node {
             .collect()
     }
 
-    /// Invocations that wait find a replica, or give up; returns how many of each function ended.
+    /// Completes the waiting invocations that have a ready replica or have timed out. Returns their number for each
+    /// function.
     pub(super) fn serve_waiting(&mut self, now: u64) -> Vec<(Which, u64)> {
         let Some(agent) = &mut self.agent else {
             return Vec::new();
@@ -300,7 +299,8 @@ impl Node {
 }
 
 impl Agent {
-    /// Takes an invocation at this node's gateway; says of which function it was where it ended at once, else it waits.
+    /// Handles an invocation at this node's gateway. Returns the function's key if it completes immediately. Without a
+    /// ready replica, the invocation waits.
     pub(super) fn invoke(&mut self, now: u64, name: &FunctionName) -> Option<Which> {
         let route = self.routes.functions.get(name)?;
         let which = (name.clone(), route.created);
@@ -312,7 +312,7 @@ impl Agent {
         Some(which)
     }
 
-    /// Whether invocations wait for a replica.
+    /// Returns whether any invocation is waiting for a replica.
     pub(super) fn is_waiting(&self) -> bool {
         !self.waiting.is_empty()
     }

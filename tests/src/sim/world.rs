@@ -1,22 +1,22 @@
-//! Time and chance: events in their order, and a network that cannot be relied on.
+//! The simulation's event queue, random numbers and unreliable network.
 
 use std::collections::BTreeMap;
 
 use agent::replicas::plan::Step;
 use api::leader::sync::{SyncAnswer, SyncRequest};
 
-/// No message is under way, and no step of an engine takes, longer than this, in milliseconds.
+/// The maximum duration of a message's delivery or an engine step.
 pub(super) const AFTERMATH_MS: u64 = 8_000;
 
-/// Which node, by its place in the list.
+/// An index into the list of nodes.
 pub(super) type NodeNumber = usize;
 
-/// Something that is going to happen.
+/// A scheduled event.
 #[derive(Clone, Debug)]
 pub(super) enum Event {
-    /// An agent's process begins, if the node has power.
+    /// An agent's process starts, after powering on its node if necessary.
     AgentStarts(NodeNumber),
-    /// An agent looks around; its process is the `boot`-th.
+    /// An agent's timer fires. `boot` identifies the agent's process.
     AgentTick { node: NodeNumber, boot: u64 },
     /// An agent's step finishes.
     StepEnds {
@@ -33,16 +33,16 @@ pub(super) enum Event {
         number: u64,
         request: Box<SyncRequest>,
     },
-    /// An answer reaches an agent.
+    /// A sync response reaches an agent.
     Answered {
         node: NodeNumber,
         boot: u64,
         number: u64,
         answer: Box<SyncAnswer>,
     },
-    /// The controller's process begins.
+    /// The controller's process starts.
     ControllerStarts,
-    /// The controller looks around; its process is the `life`-th.
+    /// The controller's timer fires. `incarnation` identifies the controller's process.
     ControllerTick { life: u64 },
     /// The disk has written and synced a batch.
     DiskDone { life: u64 },
@@ -50,28 +50,28 @@ pub(super) enum Event {
     UserActs,
     /// A user invokes a function.
     Invocation,
-    /// Clients that call a function again and again come or go.
+    /// The number of clients that call a function in a loop changes.
     LoadChanges,
     /// A user queues calls.
     CallsCome,
-    /// A queued call ends that the controller's `life`-th process made.
+    /// A queued call finishes. `incarnation` identifies the controller process that started it.
     CallEnds { life: u64, number: u64 },
-    /// Something breaks.
+    /// A random fault occurs.
     Fault,
-    /// A node is reached again.
+    /// A node becomes reachable again.
     Reconnects(NodeNumber),
 }
 
-/// The clock, what is going to happen, and luck.
+/// The clock, the event queue and the random number generator.
 #[derive(Debug)]
 pub(super) struct World {
     /// Milliseconds since the start.
     pub(super) now: u64,
     pub(super) luck: fastrand::Rng,
-    /// By time, then in the order in which they were thought of.
+    /// Ordered by time, then by insertion order.
     events: BTreeMap<(u64, u64), Event>,
     thought_of: u64,
-    /// Whether messages get lost and repeated.
+    /// Whether messages can be lost or duplicated.
     pub(super) unreliable: bool,
     pub(super) lost_messages: u64,
 }
@@ -88,30 +88,30 @@ impl World {
         }
     }
 
-    /// Lets `event` happen `after_ms` from now.
+    /// Schedules `event` for `after_ms` from now.
     pub(super) fn after(&mut self, after_ms: u64, event: Event) {
         self.thought_of += 1;
         self.events.insert((self.now + after_ms, self.thought_of), event);
     }
 
-    /// The next event; the clock jumps to it.
+    /// Returns the next event, and advances the clock to its time.
     pub(super) fn next(&mut self) -> Option<Event> {
         let ((at, _), event) = self.events.pop_first()?;
         self.now = at;
         Some(event)
     }
 
-    /// Whether something of this probability happens.
+    /// Returns `true` with the given probability.
     pub(super) fn happens(&mut self, probability: f64) -> bool {
         self.luck.f64() < probability
     }
 
-    /// A number from `range`.
+    /// Returns a random number in `range`.
     pub(super) fn within(&mut self, range: std::ops::Range<u64>) -> u64 {
         self.luck.u64(range)
     }
 
-    /// Sends a message over the network: it arrives soon, late, twice or never, and others may overtake it.
+    /// Sends a message, which may be delayed, duplicated, reordered or lost.
     pub(super) fn send(&mut self, message: Event) {
         if self.unreliable && self.happens(0.02) {
             self.lost_messages += 1;

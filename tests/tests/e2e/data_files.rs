@@ -1,4 +1,4 @@
-//! Which nodes can reach a function's data files, and how long they hold them.
+//! Tests which nodes can access a function's data files, and how long they retain them.
 
 use std::{sync::Arc, thread};
 
@@ -110,7 +110,7 @@ def handle(event, context):
 ";
 
 #[test]
-fn a_long_call_keeps_its_files_while_newer_versions_come_and_go() {
+fn running_call_keeps_its_data_files_across_uploads() {
     let demo = Demo::builder().nodes(1).start();
     demo.deploy(json!({
         "service": "quiz",

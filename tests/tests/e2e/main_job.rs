@@ -1,4 +1,4 @@
-//! The main job, end to end: a function deployed through the OpenFaaS API runs on a node that has room for it.
+//! The core use case, end to end. A function deployed through the OpenFaaS API runs on a node that has room for it.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -10,7 +10,7 @@ use tests::{
     loops::{Loop, function, ready},
 };
 
-/// Five megabytes that no text codec would leave alone.
+/// Returns 5 MB of binary data that any text decoding would corrupt.
 fn binary() -> Vec<u8> {
     (0..5_000_000u32)
         .map(|i| (i.wrapping_mul(2_654_435_761) >> 24) as u8)
@@ -28,7 +28,7 @@ fn by_node(function: &Value) -> BTreeMap<String, usize> {
 }
 
 #[test]
-fn the_first_functions_answer_text_and_five_megabytes() {
+fn built_in_functions_handle_text_and_large_binary_bodies() {
     let demo = Demo::start();
     let client = demo.client();
 
@@ -80,7 +80,7 @@ fn the_first_functions_answer_text_and_five_megabytes() {
 }
 
 #[test]
-fn replicas_spread_and_each_node_gives_its_reason_for_those_that_do_not_fit() {
+fn replicas_spread_evenly_and_placement_failures_are_explained() {
     let demo = Demo::start();
     demo.deploy(json!({"service": "env", "image": "bramble/env:latest"}));
     demo.scale("env", 6);
@@ -122,7 +122,7 @@ fn replicas_spread_and_each_node_gives_its_reason_for_those_that_do_not_fit() {
 }
 
 #[test]
-fn a_loop_of_calls_scales_up_across_all_nodes_and_down_afterwards() {
+fn function_scales_up_under_load_and_down_afterwards() {
     let demo = Demo::builder().nodes(2).start();
     demo.deploy(function(&json!({"com.openfaas.scale.down.window": "6s"})));
     // Twelve requests in flight.
@@ -141,7 +141,7 @@ fn a_loop_of_calls_scales_up_across_all_nodes_and_down_afterwards() {
 }
 
 #[test]
-fn an_unplugged_nodes_replicas_serve_elsewhere() {
+fn replicas_move_off_an_unplugged_node() {
     let demo = Demo::start();
     demo.deploy(json!({"service": "env", "image": "bramble/env:latest"}));
     demo.scale("env", 4);
@@ -197,7 +197,7 @@ fn killing_the_controllers_node_loses_nothing() {
     let before = demo.wait_for_ready("env", 3);
     let leader = demo.leader();
 
-    // The last thing acknowledged before the power goes.
+    // This is the last change to be acknowledged before the leader is killed.
     let answer = demo.client().post_json(
         "/system/functions",
         &json!({"service": "last", "image": "bramble/env:latest", "annotations": {"note": "acknowledged"}}),

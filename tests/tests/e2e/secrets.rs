@@ -20,10 +20,10 @@ use transport::{Identity, Peer};
 
 const SECRETS: &str = "/system/secrets";
 
-/// A value that stands nowhere else.
+/// A unique value that can be searched for in files and responses.
 const VALUE: &str = "correct horse battery staple 7f3a";
 
-/// A function that answers with what it can read of the secret `api-key`.
+/// Returns the spec of a function that responds with the contents of the secret `api-key`.
 fn reader(name: &str, secrets: &[&str]) -> Value {
     json!({"service": name, "image": "bramble/sh:latest", "envProcess": "cat /var/openfaas/secrets/api-key", "secrets": secrets})
 }
@@ -45,7 +45,7 @@ fn wait_until_read(demo: &Demo, function: &str, value: &str) {
     });
 }
 
-/// Every file below `folder`.
+/// Lists the files in `folder` recursively.
 fn files(folder: &Path) -> Vec<PathBuf> {
     let Ok(entries) = std::fs::read_dir(folder) else {
         return Vec::new();
@@ -62,9 +62,9 @@ fn files(folder: &Path) -> Vec<PathBuf> {
         .collect()
 }
 
-/// The value, however it may be written.
+/// Returns `value` in plain text, hex and base64.
 fn disguises(value: &str) -> Vec<String> {
-    // In base64, what stands before it shifts it.
+    // The base64 form depends on the length of the preceding data, so cover all three alignments.
     let shifted = (0..3).map(|shift| {
         let encoded = STANDARD.encode(format!("{}{value}", &"xxx"[..shift]));
         encoded[4..encoded.len() - 4].to_owned()
@@ -83,10 +83,10 @@ fn tells(text: &[u8], value: &str) -> bool {
 }
 
 #[test]
-fn secrets_are_managed_as_clients_expect() {
+fn secrets_api_is_compatible_with_openfaas_clients() {
     let demo = Demo::builder().nodes(2).start();
     let client = demo.client();
-    // (method, body, status, a word that the answer has)
+    // (method, body, expected status, expected text in the response)
     let rows: &[(&str, &str, u16, &str)] = &[
         ("GET", "", 200, "[]"),
         ("POST", r#"{"name":"api-key","value":"one"}"#, 202, ""),
@@ -195,7 +195,7 @@ fn secrets_are_managed_as_clients_expect() {
     assert_eq!(both.status, 400, "{}", both.text());
     assert_eq!(client.get("/system/secrets?namespace=other").status, 400);
 
-    // A mebibyte fits, also as text and base64 together, as the official client sends it; one byte more does not.
+    // The limit is exactly 1 MiB, even if the value is sent as both text and base64, as the official client does.
     let big = "x".repeat(1 << 20);
     let body = json!({"name": "big", "value": big, "rawValue": STANDARD.encode(&big)});
     assert_eq!(client.post_json(SECRETS, &body).status, 202);
@@ -291,12 +291,12 @@ fn a_function_reads_its_secret_and_a_new_value_without_restarting() {
         );
     }
 
-    // A password that Notepad saved, without its mark.
+    // The byte order mark that Notepad adds is stripped.
     let body = json!({"name": "api-key", "rawValue": STANDARD.encode("\u{feff}s3cret-k3y")}).to_string();
     assert_eq!(client.send("PUT", SECRETS, body).status, 202);
     wait_until_read(&demo, "reads", "s3cret-k3y");
 
-    // A binary one, too, byte for byte.
+    // A binary value arrives unchanged.
     let body = json!({"name": "api-key", "rawValue": STANDARD.encode([0, 255, 10, 13])}).to_string();
     assert_eq!(client.send("PUT", SECRETS, body).status, 202);
     demo.wait("the binary value", || {
@@ -344,7 +344,7 @@ fn running_replicas_keep_a_deleted_secret_and_the_status_explains_it() {
 }
 
 #[test]
-fn a_value_is_in_plain_text_only_for_its_function() {
+fn secret_values_do_not_leak_into_responses_events_or_files() {
     let demo = Demo::builder().nodes(2).start();
     let client = demo.client();
     create(&client, "api-key", VALUE);
@@ -352,7 +352,7 @@ fn a_value_is_in_plain_text_only_for_its_function() {
     assert_eq!(client.get("/function/reads").text(), VALUE);
     change(&client, "api-key", &format!("{VALUE} II"));
     wait_until_read(&demo, "reads", &format!("{VALUE} II"));
-    // A refused one is in no message either.
+    // Error messages do not contain a rejected value.
     let refused = client.post_json(SECRETS, &json!({"name": "api-key", "value": VALUE}));
     assert_eq!(
         (refused.status.as_u16(), tells(&refused.body, VALUE)),
@@ -385,7 +385,7 @@ fn a_value_is_in_plain_text_only_for_its_function() {
         assert!(!tells(what.to_string().as_bytes(), VALUE), "{kind}");
     }
 
-    // Nor in any file: log, snapshot, diary. What replicas are given lies in memory, or in a folder of that name.
+    // No log or snapshot contains the value. The replicas' copies are in memory or in a `secrets` folder.
     let all = files(&demo.data);
     let logs = all.iter().filter(|path| path.ends_with("log"));
     assert!(logs.count() >= 2, "the nodes' diaries are among {all:?}");
@@ -397,7 +397,7 @@ fn a_value_is_in_plain_text_only_for_its_function() {
 }
 
 #[test]
-fn a_node_receives_only_what_its_functions_need() {
+fn a_node_can_fetch_only_the_secrets_of_its_own_functions() {
     let demo = Demo::builder().nodes(2).start();
     create(&demo.client(), "api-key", VALUE);
     demo.deploy(reader("reads", &["api-key"]));

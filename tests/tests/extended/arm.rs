@@ -17,12 +17,12 @@ use tests::{
     http_client::Client,
 };
 
-/// One kind of Pi, and how its programs can be told from others'.
+/// A Pi architecture, and the values that identify its binaries.
 struct Arch {
     name: &'static str,
     /// Class and machine in an ELF file's header.
     elf: (u8, u16),
-    /// The architecture that a program reports there.
+    /// The architecture name that `nodeinfo` reports.
     calls_itself: &'static str,
 }
 
@@ -40,7 +40,7 @@ const ARCHS: [Arch; 2] = [
 ];
 
 impl Arch {
-    /// A program of this architecture: `bramble`, `builtin/fwatchdog` or `builtin/functions`.
+    /// Returns the path of a binary for this architecture: `bramble`, `builtin/fwatchdog` or `builtin/functions`.
     fn program(&self, name: &str) -> PathBuf {
         let dist = std::env::var_os("BRAMBLE_DIST_DIR").expect(
             "BRAMBLE_DIST_DIR has to name the folder with the programs for Pis: run `make test-all PART=arm`, or \
@@ -74,7 +74,7 @@ fn little_endian(bytes: &[u8]) -> u16 {
 }
 
 #[test]
-fn each_program_is_built_for_the_processor_that_its_folder_names() {
+fn binaries_match_their_target_architecture() {
     for arch in ARCHS {
         for name in ["bramble", "builtin/fwatchdog", "builtin/functions"] {
             let bytes = fs::read(arch.program(name)).unwrap();
@@ -90,8 +90,8 @@ fn each_program_is_built_for_the_processor_that_its_folder_names() {
 }
 
 #[test]
-fn bramble_needs_no_newer_c_library_than_raspberry_pis_have() {
-    // That of Debian 12.
+fn bramble_requires_at_most_glibc_2_36() {
+    // Debian 12 ships glibc 2.36.
     const NEWEST: u32 = 36;
     for arch in ARCHS {
         let bytes = fs::read(arch.program("bramble")).unwrap();
@@ -129,7 +129,7 @@ fn each_program_starts_and_prints_its_version() {
     }
 }
 
-/// A watchdog that ends with the test.
+/// A watchdog process that is killed on drop.
 struct Watchdog {
     child: Child,
     client: Client,
@@ -144,7 +144,7 @@ impl Drop for Watchdog {
 }
 
 impl Watchdog {
-    /// In a folder where `bin` has the tools `cat` and `functions`, and `site` a page.
+    /// Starts a watchdog with a temporary folder that has `cat` and `functions` in `bin`, and a page in `site`.
     fn start(arch: &Arch, variables: &[(&str, &str)]) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let functions = arch.program("builtin/functions").canonicalize().unwrap();
@@ -180,7 +180,7 @@ impl Watchdog {
                 break port.trim().parse().unwrap();
             }
         };
-        // The rest of its output must be drained.
+        // Drain the remaining output, so that the watchdog does not block.
         thread::spawn(move || lines.for_each(drop));
         let lock = folder.path().join(".lock");
         wait_for("the lock file", || lock.exists().then_some(()));
@@ -193,7 +193,7 @@ impl Watchdog {
 }
 
 #[test]
-fn the_watchdog_answers_in_every_mode() {
+fn the_watchdog_responds_in_every_mode() {
     for arch in ARCHS {
         for mode in ["serializing", "streaming"] {
             let watchdog = Watchdog::start(&arch, &[("mode", mode), ("fprocess", "cat")]);
@@ -203,7 +203,7 @@ fn the_watchdog_answers_in_every_mode() {
             assert_eq!(watchdog.client.get("/_/health").status, 200);
         }
 
-        // The server gets the watchdog's variables, but its port has to be another.
+        // The upstream server inherits the watchdog's environment, but needs a different port.
         let upstream = free_port();
         let script = tempfile::NamedTempFile::new().unwrap();
         fs::write(

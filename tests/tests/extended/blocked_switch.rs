@@ -13,7 +13,7 @@ const START: BlockedStart = BlockedStart {
 };
 
 #[test]
-fn unused_brambles_merge_when_the_switch_opens() {
+fn unused_brambles_merge_when_the_switch_starts_forwarding() {
     START.check();
 }
 

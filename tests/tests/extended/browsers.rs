@@ -93,7 +93,7 @@ fn append(browser: &Browser, text: &str) {
     browser.press(text);
 }
 
-/// The portal shows this banner after any uncaught error.
+/// Asserts that the banner for uncaught script errors is hidden.
 #[track_caller]
 fn assert_no_script_failed(browser: &Browser) {
     assert_eq!(browser.value("document.querySelector('#failed').hidden"), true);

@@ -20,8 +20,8 @@ const fn ms(ms: u64) -> Duration {
     Duration::from_millis(ms)
 }
 
-/// The loop brings replicas within 15 s, on several nodes, as many as `expected`. A minute after its end there is one again.
-/// No call fails, neither those of the loop nor those of another client while replicas are removed.
+/// Asserts that a call loop scales the function up to `expected` replicas within 15 s, spread over the nodes, and back
+/// to one within a minute of stopping. No call may fail, including another client's calls during the scale-down.
 fn replicas_follow(how: Loop, takes: Duration, expected: RangeInclusive<usize>) {
     let demo = Demo::start();
     demo.deploy(function(&json!({})));
@@ -34,7 +34,7 @@ fn replicas_follow(how: Loop, takes: Duration, expected: RangeInclusive<usize>) 
     println!("{how:?}, each {takes:?}: {nodes:?} after {took:?}");
     assert!(took <= ms(15_000), "{took:?}");
 
-    // If the load needs more, they start meanwhile.
+    // Allow time for any further replicas to start.
     sleep(ms(10_000));
     let nodes = ready(&demo);
     let different: BTreeSet<&String> = nodes.iter().collect();
@@ -53,36 +53,36 @@ fn replicas_follow(how: Loop, takes: Duration, expected: RangeInclusive<usize>) 
 }
 
 #[test]
-fn one_quick_call_after_the_other_grows_replicas() {
+fn fast_sequential_calls_scale_up() {
     replicas_follow(Loop::InTurn(ms(10)), ms(0), 4..=20);
 }
 
 #[test]
-fn a_call_every_tenth_of_a_second_that_takes_a_second_grows_replicas() {
+fn one_second_calls_every_100_ms_scale_up() {
     replicas_follow(Loop::Every(ms(100)), ms(1000), 4..=20);
 }
 
 #[test]
-fn three_hundred_calls_at_once_grow_replicas() {
+fn three_hundred_concurrent_calls_scale_up() {
     replicas_follow(Loop::AtOnce(300), ms(1000), 4..=20);
 }
 
-// Slower loops bring what the formula gives: requests in flight ÷ 3 or per second ÷ 5, whichever is more, rounded up. Where the
-// load is just at such a border, it is now above and now below.
+// Slower loops need max(requests in flight ÷ 3, requests per second ÷ 5) replicas, rounded up. A load exactly on a
+// threshold can yield either count.
 
 #[test]
-fn a_call_every_tenth_of_a_second_that_takes_a_fifth_needs_two_replicas() {
-    // 10 per second.
+fn short_calls_every_100_ms_need_two_or_three_replicas() {
+    // Ten calls per second is exactly the limit for two replicas.
     replicas_follow(Loop::Every(ms(100)), ms(200), 2..=3);
 }
 
 #[test]
-fn a_call_every_third_of_a_second_that_takes_a_second_needs_one_replica_or_two() {
-    // Three in flight, at times four.
+fn one_second_calls_every_300_ms_need_one_or_two_replicas() {
+    // Three calls are usually in flight, and sometimes four.
     replicas_follow(Loop::Every(ms(300)), ms(1000), 1..=2);
 }
 
 #[test]
-fn a_call_every_third_of_a_second_that_takes_a_fifth_needs_one_replica() {
+fn short_calls_every_300_ms_need_one_replica() {
     replicas_follow(Loop::Every(ms(300)), ms(200), 1..=1);
 }

@@ -39,7 +39,7 @@ fn has_apps() -> bool {
 fn leader(table: &Table) -> usize {
     let leader_of = |pi: &Pi| {
         let nodes = pi.nodes();
-        // 4e2c220 does not report which controllers vote.
+        // The first release (4e2c220) does not report which controllers vote.
         let well = nodes
             .iter()
             .filter(|it| it["controller"] == true && it["votes"] != false && it["phase"] == "up");
@@ -179,8 +179,8 @@ fn a_released_version_joins_this_one_and_takes_over() {
     run_side_by_side(program(), released());
 }
 
-/// Returns the time, actor and function of each event, newest first. The text is left out because each controller writes
-/// it in the words of its own version. The first release does not report the function.
+/// Returns the time, actor and function of each event, newest first. The text is omitted because its wording differs
+/// between versions. The first release does not report the function.
 fn events(pi: &Pi) -> Vec<Vec<Value>> {
     let fields = &["time", "actor", "function"][..if is_first_release() { 2 } else { 3 }];
     let events = get(pi, "/api/v1/activity?limit=400");

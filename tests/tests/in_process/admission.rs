@@ -46,7 +46,7 @@ fn a_node_without_the_key_waits_until_a_person_admits_it() {
 }
 
 #[test]
-fn admitting_a_list_leaves_out_a_node_that_started_waiting_later() {
+fn bulk_admission_admits_only_the_listed_nodes() {
     const PATH: &str = "/api/v1/waiting/admit-listed";
     let mut nodes = Nodes::set(4, KEY);
     for node in 1..4 {
@@ -92,7 +92,7 @@ fn admitting_a_list_leaves_out_a_node_that_started_waiting_later() {
 }
 
 #[test]
-fn a_node_with_another_key_stays_out_and_so_does_a_refused_one_which_is_reported() {
+fn refused_nodes_and_nodes_with_another_key_do_not_join() {
     let mut nodes = Nodes::set(3, KEY);
     nodes.rewrite(1, |card| {
         card.replace(KEY, "join_key = \"another key of some length\"\n")
@@ -104,7 +104,7 @@ fn a_node_with_another_key_stays_out_and_so_does_a_refused_one_which_is_reported
     nodes.power_on(2);
     let waiting = wait_for_waiting(&mut nodes);
     decide(&mut nodes, &waiting, "refuse");
-    // The other one founds a bramble of its own: the tag of the key tells it that this one is none of its business.
+    // The node with the other key ignores this bramble, because the key tags differ, and founds its own.
     nodes.wait("the one with another key to be a bramble of its own", |nodes| {
         nodes.log(1).contains("founding a new one").then_some(())
     });
@@ -121,7 +121,7 @@ fn a_node_with_another_key_stays_out_and_so_does_a_refused_one_which_is_reported
 }
 
 #[test]
-fn a_removed_node_stops_its_replicas_forgets_the_bramble_and_stays_out_until_a_person_admits_it_again() {
+fn a_removed_node_is_reset_and_needs_manual_admission_to_rejoin() {
     let mut nodes = Nodes::set(2, KEY);
     nodes.power_on(0);
     nodes.first_visit(0);
@@ -156,7 +156,8 @@ fn a_removed_node_stops_its_replicas_forgets_the_bramble_and_stays_out_until_a_p
     });
     assert_eq!(nodes.up(0).len(), 1);
 
-    // It holds the join key in vain, also after a restart, and when no other node is there.
+    // The join key no longer admits the node, even after a restart. The node does not found a bramble when alone
+    // either.
     for alone in [false, true] {
         let waiting = wait_for_waiting(&mut nodes);
         assert_eq!(

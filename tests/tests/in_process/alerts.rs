@@ -6,7 +6,7 @@ use tests::{in_process::Nodes, table::KEY};
 use super::env;
 
 #[test]
-fn an_alert_for_another_users_function_is_forbidden_and_the_other_alerts_still_count() {
+fn a_forbidden_alert_returns_403_but_other_alerts_are_applied() {
     let mut nodes = Nodes::set(1, KEY);
     nodes.power_on(0);
     nodes.first_visit(0);
@@ -22,7 +22,7 @@ fn an_alert_for_another_users_function_is_forbidden_and_the_other_alerts_still_c
         nodes.change(0, "POST", "/system/functions", &function);
     }
 
-    // A resolved alert would change nothing here, and is refused all the same.
+    // A resolved alert is rejected too, even though it would change nothing.
     for status in ["resolved", "firing"] {
         let alert = |name| json!({"status": status, "labels": {"function_name": name}});
         let alerts = json!({"alerts": [alert("env.openfaas-fn"), alert("env.ada")]});

@@ -1,4 +1,4 @@
-//! Backups: a bramble is lost, and a new one continues with all its data.
+//! Backing up a bramble, and restoring its data to a new one.
 
 use std::{
     fs,
@@ -19,7 +19,7 @@ use super::env;
 pub(super) const PASSPHRASE: &str = "green otter paper violet";
 const SOURCE: &str = "/api/v1/functions/openfaas-fn/hello/source";
 
-/// A bramble of one node, whose first visitor has come.
+/// Starts a one-node bramble and sets its admin password.
 pub(super) fn fresh() -> Nodes {
     let mut nodes = Nodes::set(1, KEY);
     nodes.power_on(0);
@@ -32,7 +32,7 @@ fn id(nodes: &mut Nodes) -> NodeId {
     serde_json::from_value(nodes.up(0)[0]["id"].clone()).unwrap()
 }
 
-/// A new backup.
+/// Creates a backup and returns its contents.
 pub(super) fn back_up(nodes: &mut Nodes) -> Bytes {
     let answer = nodes.ask(0, "POST", "/api/v1/backup", &json!({"passphrase": PASSPHRASE}));
     assert_eq!(answer.status, 200, "{}", answer.text());
@@ -41,7 +41,7 @@ pub(super) fn back_up(nodes: &mut Nodes) -> Bytes {
     answer.body
 }
 
-/// Has a bramble restore `file`; returns the status and the answer.
+/// Restores `file`, and returns the response's status and body.
 pub(super) fn restore(nodes: &mut Nodes, file: Bytes, passphrase: &str, confirmed: bool) -> (u16, Value) {
     let admin = nodes
         .visitor(0)
@@ -53,14 +53,14 @@ pub(super) fn restore(nodes: &mut Nodes, file: Bytes, passphrase: &str, confirme
     (answer.status.as_u16(), answer.json())
 }
 
-/// Has a bramble refuse `file` with these words.
+/// Asserts that restoring `file` fails with an error that contains `expected`.
 fn refused(nodes: &mut Nodes, file: Bytes, passphrase: &str, words: &str) {
     let (status, answer) = restore(nodes, file, passphrase, true);
     let error = answer["error"].as_str().unwrap_or_default();
     assert!(status == 400 && error.contains(words), "{status}: {answer}");
 }
 
-/// Fills a bramble; returns the code of its lesson.
+/// Fills a bramble with test data, and returns its lesson's join code.
 fn work_in(nodes: &mut Nodes) -> String {
     let code = |text: &str| json!({"handler.py": text});
     let hello = json!({"service": "hello", "source": {"runtime": "python", "files": code("one")}});
@@ -88,7 +88,7 @@ fn work_in(nodes: &mut Nodes) -> String {
     let replica = nodes.visitor(0);
     let kept = nodes.answer(&replica, "PUT", "/kv/~env/colour", &json!("red"));
     assert_eq!(kept.status, 204, "{}", kept.text());
-    // It is still under way when the bramble is lost.
+    // This queued call is still running when the bramble is lost.
     nodes.invocations_take(Duration::from_secs(3600));
     nodes.change(0, "POST", "/async-function/env/later", &json!("work"));
     lesson
@@ -144,7 +144,7 @@ fn a_new_bramble_restores_all_data_of_a_lost_one() {
 }
 
 #[test]
-fn a_file_that_cannot_be_restored_changes_nothing_and_the_reason_is_reported() {
+fn a_rejected_restore_changes_nothing_and_reports_the_reason() {
     let mut nodes = fresh();
     let short = nodes.ask(0, "POST", "/api/v1/backup", &json!({"passphrase": "hunter2"}));
     let reason = short.text();
@@ -175,7 +175,7 @@ fn a_file_that_cannot_be_restored_changes_nothing_and_the_reason_is_reported() {
     refused(&mut nodes, "a letter".into(), PASSPHRASE, "not a Bramble backup");
     assert!(nodes.list(0, "/api/v1/functions").is_empty());
 
-    // This bramble is already in use.
+    // Restoring to a bramble that is already in use needs confirmation.
     let mut other = env(1);
     other["service"] = json!("other");
     nodes.change(0, "POST", "/system/functions", &other);
@@ -199,7 +199,7 @@ fn a_file_that_cannot_be_restored_changes_nothing_and_the_reason_is_reported() {
     assert_eq!(nodes.list(0, "/api/v1/functions").len(), 2);
 }
 
-/// Plugs a USB stick into a machine that lends it; its files are in `stick`.
+/// Simulates plugging a USB stick into `machine`. The stick's files are in the `stick` folder.
 pub(crate) fn plug_in(machine: &Path) {
     fs::create_dir_all(machine.join("run/bramble-stick/asked")).unwrap();
     fs::create_dir_all(machine.join("stick")).unwrap();
@@ -216,7 +216,7 @@ pub(crate) fn plug_in(machine: &Path) {
     }
 }
 
-/// Does what `bramble-stick.service` does on a Pi: while the node asks for the stick, it is mounted.
+/// Simulates `bramble-stick.service`, which keeps the stick mounted for as long as the node requests it.
 pub(crate) fn lend(machine: &Path) {
     let (lent, away) = (machine.join("run/bramble-stick/lent"), machine.join("stick"));
     match machine.join("run/bramble-stick/asked/sda1").exists() {

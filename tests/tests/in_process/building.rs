@@ -1,4 +1,4 @@
-//! Requests for builds. Docker's builder itself is tested with Docker: `images`.
+//! Build requests. The `images` tests cover the builder itself, using Docker.
 
 use std::{io::Write as _, net::TcpStream, time::Duration};
 
@@ -6,7 +6,7 @@ use serde_json::json;
 use tests::{in_process::Nodes, table::KEY};
 
 #[test]
-fn a_request_that_is_still_arriving_holds_up_no_other_build() {
+fn a_slow_upload_does_not_block_other_builds() {
     let mut nodes = Nodes::set(1, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);

@@ -30,7 +30,7 @@ fn a_node_serves_the_names_on_its_card() {
 }
 
 #[test]
-fn a_chosen_name_replaces_the_one_on_the_card_in_the_certificate() {
+fn changing_the_local_name_updates_the_certificate() {
     const PATH: &str = "/api/v1/local-name";
     let (mut nodes, ports) = with_ports(1);
     nodes.rewrite(0, |card| format!("portal = 'lab'\n{card}"));

@@ -42,7 +42,7 @@ fn a_node_with_a_flipped_bit_in_every_file_keeps_its_identity_and_runs() {
 }
 
 #[test]
-fn a_damaged_card_is_reported_and_once_it_is_read_only_its_replicas_move_without_a_failed_call() {
+fn card_errors_are_reported_and_replicas_move_off_a_read_only_card() {
     let mut nodes = Nodes::set(2, KEY);
     nodes.leave_memory(1, 900);
     nodes.power_on(0);

@@ -24,7 +24,7 @@ fn order(time_ms: u64) -> Value {
     json!({"time": Timestamp::from_millis(time_ms).to_rfc3339()})
 }
 
-/// Gives a node a machine that has not reached a time server.
+/// Makes a node's simulated machine report that it has not reached a time server.
 fn without_time(nodes: &Nodes, node: usize, has_service: bool) {
     nodes.leave_memory(node, 800);
     let machine = nodes.machine(node);
@@ -111,7 +111,7 @@ fn an_admin_sets_all_clocks_and_a_node_that_was_down_gets_the_time_later() {
 }
 
 #[test]
-fn clocks_with_a_time_server_and_those_of_virtual_pis_are_left_alone() {
+fn synchronised_and_virtual_clocks_are_not_changed() {
     let mut nodes = Nodes::set(2, KEY);
     without_time(&nodes, 0, true);
     fs::write(nodes.machine(0).join("run/systemd/timesync/synchronized"), "").unwrap();

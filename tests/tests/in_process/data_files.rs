@@ -79,7 +79,7 @@ fn a_data_file_survives_older_clients_and_the_loss_of_the_leader() {
 }
 
 #[test]
-fn a_data_file_outlasts_the_clean_up_and_is_restored_from_a_backup() {
+fn a_data_file_survives_cleanup_and_is_restored_from_a_backup() {
     let mut lost = fresh();
     deploy_with_picture(&mut lost);
     lost.pass(Duration::from_secs(31 * 60));

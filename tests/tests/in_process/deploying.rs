@@ -4,7 +4,7 @@ use api::functions::images::HeldImage;
 use serde_json::json;
 use tests::{in_process::Nodes, table::KEY};
 
-/// On this machine alone, where nothing answers: no test asks a registry elsewhere.
+/// An image name that points to a closed local port, so that no test contacts an external registry.
 const NAME: &str = "127.0.0.1:1/hello:latest";
 
 /// Returns the images that an engine holds after a build.
@@ -24,7 +24,7 @@ fn built(number: u32) -> Vec<HeldImage> {
 }
 
 #[test]
-fn a_deployment_right_after_a_build_runs_what_was_built() {
+fn deploying_right_after_a_build_uses_the_new_image() {
     let mut nodes = Nodes::set(2, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);

@@ -16,7 +16,7 @@ fn check<'a>(report: &'a Value, part: &str) -> &'a Value {
 }
 
 #[test]
-fn an_admin_tests_any_node_and_learns_why_one_cannot_be_tested() {
+fn self_test_runs_on_any_node_and_reports_unreachable_nodes() {
     let mut nodes = Nodes::set(3, KEY);
     nodes.power_on(0);
     nodes.first_visit(0);

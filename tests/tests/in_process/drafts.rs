@@ -29,13 +29,13 @@ fn draft(text: &str) -> Value {
     json!({"source": {"runtime": "python", "files": {"handler.py": text}}})
 }
 
-/// Sends a draft of Ada's, and returns whether it is on the cards.
+/// Sends Ada's draft, and returns whether it has been written to disk.
 fn put(nodes: &mut Nodes, ada: &Client, editor: &str, text: &str) -> bool {
     let answer = nodes.answer(ada, "PUT", &format!("/api/v1/drafts/ada/{editor}"), &draft(text));
     answer.status == 200 && answer.json()["stored"] == true
 }
 
-/// Ada's drafts, as the teacher sees them.
+/// Returns the code of Ada's drafts, as the teacher sees it.
 fn texts(nodes: &mut Nodes, node: usize) -> Vec<Value> {
     let drafts = nodes.list(node, "/api/v1/drafts/ada");
     drafts
@@ -60,7 +60,7 @@ fn drafts_are_private_and_survive_a_power_cut_straight_after_closing() {
         assert_eq!(answer.status, 403, "{method}");
     }
 
-    // The last keystrokes arrive after the teacher has pressed the button.
+    // The last keystrokes arrive after the teacher has asked to close the class.
     let teacher = nodes.signed_in(0, "admin", PASSWORD);
     let closing = nodes.send(&teacher, "PATCH", &class, &json!({"closed": true}));
     nodes.pass(Duration::from_secs(1));
@@ -74,7 +74,7 @@ fn drafts_are_private_and_survive_a_power_cut_straight_after_closing() {
 }
 
 #[test]
-fn a_planned_stop_writes_the_drafts() {
+fn graceful_shutdown_flushes_drafts() {
     let mut nodes = Nodes::set(1, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
@@ -86,7 +86,7 @@ fn a_planned_stop_writes_the_drafts() {
 }
 
 #[test]
-fn a_repeated_draft_is_stored_by_the_next_leader() {
+fn a_resent_draft_is_stored_by_the_next_leader() {
     let mut nodes = Nodes::set(3, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);

@@ -1,4 +1,4 @@
-//! Requests wait out a short election.
+//! Requests wait for a short election to finish instead of failing.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use tests::{classroom::python, table::PASSWORD};
 use crate::standstill::{four_at_work, roles};
 
 #[test]
-fn saves_joins_jobs_and_writes_wait_for_the_next_leader_and_are_applied_once() {
+fn requests_during_an_election_wait_and_are_applied_once() {
     for is_silent in [false, true] {
         let mut nodes = four_at_work();
         let (leader, others, simple) = roles(&mut nodes);
@@ -18,7 +18,7 @@ fn saves_joins_jobs_and_writes_wait_for_the_next_leader_and_are_applied_once() {
         } else {
             nodes.unplug(leader);
         }
-        // This delays the election.
+        // Freeze a second controller to delay the election.
         nodes.freeze(others[1], true);
         let mut sent = Vec::new();
         for (node, name) in [(others[0], "ada"), (simple, "ben")] {

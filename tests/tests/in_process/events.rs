@@ -1,4 +1,4 @@
-//! Functions that the bramble's events trigger.
+//! Functions that are triggered by cluster events.
 
 use std::time::Duration;
 
@@ -40,7 +40,7 @@ fn the_loss_of_the_leader_triggers_a_function_once() {
     let entry = that(&up, "leader", true);
     let leader = nodes.number(&entry);
 
-    // The leader has hardly any time to handle this event.
+    // The leader is unplugged almost before it can handle this deployment's event.
     nodes.change(
         leader,
         "POST",

@@ -8,7 +8,7 @@ use tests::{in_process::Nodes, table::KEY};
 use crate::env;
 
 #[test]
-fn cards_that_know_addresses_and_a_key_become_one_bramble() {
+fn nodes_with_peer_addresses_and_a_join_key_form_one_bramble() {
     for count in [1, 2, 4, 12] {
         let mut nodes = Nodes::set(count, KEY);
         nodes.power_on_all();
@@ -21,7 +21,7 @@ fn cards_that_know_addresses_and_a_key_become_one_bramble() {
 }
 
 #[test]
-fn a_bramble_that_lost_all_power_at_once_comes_back_with_everything() {
+fn a_bramble_recovers_from_total_power_loss() {
     let mut nodes = Nodes::set(3, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
@@ -38,7 +38,7 @@ fn a_bramble_that_lost_all_power_at_once_comes_back_with_everything() {
 }
 
 #[test]
-fn an_idle_bramble_changes_nothing() {
+fn an_idle_bramble_records_no_events() {
     let mut nodes = Nodes::set(3, KEY);
     (0..3).for_each(|node| nodes.leave_memory(node, 900));
     nodes.power_on_all();

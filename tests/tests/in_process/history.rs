@@ -15,7 +15,7 @@ fn samples(nodes: &mut Nodes, node: usize, of: &str) -> Vec<Value> {
 }
 
 #[test]
-fn the_last_hour_of_functions_and_nodes_is_known_and_an_unplugged_node_leaves_a_gap() {
+fn history_covers_functions_and_nodes_with_gaps_for_downtime() {
     let mut nodes = Nodes::set(2, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);

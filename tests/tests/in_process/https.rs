@@ -35,7 +35,7 @@ pub(crate) struct Visitor {
 }
 
 impl Visitor {
-    /// The whole answer as text, or why the handshake failed.
+    /// Sends a request, and returns the raw response or the handshake error.
     pub(crate) fn send(
         &self,
         nodes: &mut Nodes,
@@ -71,7 +71,7 @@ impl Visitor {
         Ok(String::from_utf8(answer).unwrap())
     }
 
-    /// The status of the answer.
+    /// Sends a request, and returns the response's status code.
     pub(crate) fn status(&self, nodes: &mut Nodes, method: &str, path: &str, body: &str) -> u16 {
         self.send(nodes, method, path, body).unwrap()[9..12]
             .parse()
@@ -91,7 +91,7 @@ impl Visitor {
     }
 }
 
-/// Nodes without power, each with a port for HTTPS.
+/// Creates `count` powered-off nodes, each with a reserved HTTPS port.
 pub(crate) fn with_ports(count: usize) -> (Nodes, Vec<Reserved>) {
     let mut nodes = Nodes::set(count, KEY);
     let ports: Vec<_> = (0..count).map(|_| Reserved::new()).collect();
@@ -103,7 +103,7 @@ pub(crate) fn with_ports(count: usize) -> (Nodes, Vec<Reserved>) {
     (nodes, ports)
 }
 
-/// Founds the bramble, with the function `env`.
+/// Starts the bramble and deploys the function `env`.
 pub(crate) fn start(nodes: &mut Nodes, count: usize) {
     nodes.power_on_all();
     nodes.first_visit(0);
@@ -114,7 +114,7 @@ pub(crate) fn start(nodes: &mut Nodes, count: usize) {
     });
 }
 
-/// The admin at this port, on a device that trusts the bramble's authority.
+/// Returns an admin client for `port` that trusts the bramble's certificate authority.
 pub(crate) fn admin(nodes: &mut Nodes, port: &Reserved) -> Visitor {
     let anybody = nodes.visitor(0);
     let authority = nodes.answer(&anybody, "GET", "/api/v1/https/authority", &Value::Null);
@@ -130,14 +130,14 @@ pub(crate) fn admin(nodes: &mut Nodes, port: &Reserved) -> Visitor {
     }
 }
 
-/// The status of a plain request to `host`.
+/// Returns the status of a plain HTTP request to `host`.
 fn plain(nodes: &mut Nodes, node: usize, host: &str, path: &str) -> Option<u16> {
     let sent = nodes.send(&nodes.visitor(node).with("host", host), "GET", path, &Value::Null);
     nodes.answer_to(sent).map(|answer| answer.status.as_u16())
 }
 
 #[test]
-fn every_node_serves_portal_api_and_functions_by_its_names_and_addresses() {
+fn every_node_serves_https_for_its_names_and_addresses() {
     let (mut nodes, ports) = with_ports(2);
     start(&mut nodes, 2);
     for (port, version) in ports.iter().zip([&TLS12, &TLS13]) {
@@ -203,7 +203,7 @@ fn every_node_serves_portal_api_and_functions_by_its_names_and_addresses() {
 }
 
 #[test]
-fn https_only_is_enabled_over_https_survives_a_power_cut_and_can_be_undone() {
+fn https_only_mode_survives_a_power_cut_and_can_be_disabled() {
     let (mut nodes, ports) = with_ports(2);
     start(&mut nodes, 2);
     let refused = nodes.ask(0, "PUT", "/api/v1/https", &json!({"only": true}));
@@ -239,7 +239,7 @@ fn https_only_is_enabled_over_https_survives_a_power_cut_and_can_be_undone() {
         format!("https://{NAME}:{}/ui/store", admin.port)
     );
 
-    // The leader stays off: all that the other one knows is on its card.
+    // The leader stays off, so the follower must read the setting from its own card.
     (0..2).for_each(|node| nodes.unplug(node));
     nodes.power_on(follower);
     assert!(admin.send(&mut nodes, "GET", "/ui/", "").is_ok());
@@ -261,7 +261,7 @@ fn https_only_is_enabled_over_https_survives_a_power_cut_and_can_be_undone() {
 }
 
 #[test]
-fn a_given_certificate_is_served_for_its_name_is_never_shown_and_comes_back_with_a_backup() {
+fn a_custom_certificate_is_served_and_restored_without_leaking_its_key() {
     let (mut nodes, ports) = with_ports(1);
     start(&mut nodes, 1);
     let [site, other] =
@@ -304,7 +304,7 @@ fn a_given_certificate_is_served_for_its_name_is_never_shown_and_comes_back_with
 }
 
 #[test]
-fn a_node_keeps_running_while_its_https_port_is_in_use_and_serves_it_afterwards() {
+fn a_busy_https_port_is_retried_without_stopping_the_node() {
     let (mut nodes, ports) = with_ports(1);
     let other = TcpListener::bind(ports[0].address).unwrap();
     start(&mut nodes, 1);

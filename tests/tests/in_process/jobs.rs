@@ -1,4 +1,4 @@
-//! Jobs on whole nodes: their results, their limits, and pulled plugs.
+//! Jobs on a running bramble: results, limits and node failures.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -57,7 +57,7 @@ fn running_job(nodes: &mut Nodes) -> Value {
 }
 
 #[test]
-fn a_job_uses_the_nodes_that_it_may_and_its_workers_leave_afterwards() {
+fn a_job_respects_its_node_limit_and_its_workers_stop_afterwards() {
     let mut nodes = four_with_a_function();
     for (query, expected) in [("?nodes=1", 1), ("", 4), ("?nodes=2", 2)] {
         let job = start(&nodes, 1, query, 20);
@@ -68,7 +68,7 @@ fn a_job_uses_the_nodes_that_it_may_and_its_workers_leave_afterwards() {
 }
 
 #[test]
-fn each_result_is_delivered_once_although_the_leader_is_lost() {
+fn each_result_is_delivered_once_despite_leader_loss() {
     for is_silent in [false, true] {
         let mut nodes = four_with_a_function();
         let leader = that(&nodes.up(0), "leader", true);
@@ -143,7 +143,7 @@ fn a_job_ends_when_it_is_cancelled_abandoned_or_out_of_time() {
 }
 
 #[test]
-fn a_job_needs_a_sign_in_and_valid_input_and_its_items_carry_no_credentials() {
+fn job_requests_are_validated_and_credentials_are_not_forwarded() {
     let mut nodes = four_with_a_function();
     let visitor = nodes.visitor(1).with("x-bramble-task", "secret_helper");
     let admin = visitor.clone().signed_in("admin", PASSWORD);

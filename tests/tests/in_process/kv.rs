@@ -17,7 +17,7 @@ use super::that;
 
 const FUNCTIONS: [&str; 2] = ["counter", "other"];
 
-/// Starts this many nodes, each with a replica of both functions. With three or more nodes, three vote.
+/// Starts `count` nodes, each with a replica of both functions. With three or more nodes, waits for three voters.
 fn with_functions(count: usize) -> Nodes {
     let mut nodes = Nodes::set(count, KEY);
     nodes.power_on_all();
@@ -40,7 +40,7 @@ fn with_functions(count: usize) -> Nodes {
     nodes
 }
 
-/// A request of the replica of `function` on `node`.
+/// Sends a key-value request as the replica of `function` on `node`.
 fn ask(nodes: &mut Nodes, node: usize, function: &str, method: &str, rest: &str, value: &Value) -> Answer {
     let replica = nodes.visitor(node);
     nodes.answer(&replica, method, &format!("/kv/~{function}/{rest}"), value)
@@ -104,7 +104,7 @@ fn stopping_the_leader_neither_loses_nor_repeats_an_increment() {
 }
 
 #[test]
-fn concurrent_writes_cost_the_cards_no_more_than_one_write() {
+fn concurrent_writes_are_batched() {
     let mut nodes = with_functions(2);
     let began = nodes.now();
     for _ in 0..60 {
@@ -133,7 +133,7 @@ fn concurrent_writes_cost_the_cards_no_more_than_one_write() {
 }
 
 #[test]
-fn a_function_reaches_its_own_keys_and_nobody_else_does() {
+fn keys_are_private_to_their_function() {
     let mut nodes = with_functions(2);
     let colour = json!("red");
     assert_eq!(
@@ -179,7 +179,7 @@ fn a_function_reaches_its_own_keys_and_nobody_else_does() {
 }
 
 #[test]
-fn each_refusal_explains_what_is_valid() {
+fn invalid_requests_get_helpful_errors() {
     let mut nodes = with_functions(1);
     let mut refused = |method: &str, rest: &str, value: &Value, status: u16, words: &str| {
         let answer = ask(&mut nodes, 0, "counter", method, rest, value);

@@ -7,7 +7,7 @@ use tests::{in_process::Nodes, table::KEY};
 
 use crate::{env, name, that};
 
-/// Four nodes that are one bramble; three of them vote.
+/// Starts a bramble of four nodes, three of which vote.
 pub(crate) fn four_with_three_controllers() -> Nodes {
     let mut nodes = Nodes::set(4, KEY);
     nodes.power_on_all();
@@ -26,7 +26,7 @@ pub(crate) fn wait_for_three_votes(nodes: &mut Nodes) {
 }
 
 #[test]
-fn a_dead_leader_is_replaced_within_seconds_and_invocations_do_not_notice() {
+fn a_dead_leader_is_replaced_within_seconds_without_failed_calls() {
     let mut nodes = four_with_three_controllers();
     nodes.change(0, "POST", "/system/functions", &env(4));
     nodes.wait("a replica on each", |nodes| {
@@ -56,7 +56,7 @@ fn a_dead_leader_is_replaced_within_seconds_and_invocations_do_not_notice() {
 }
 
 #[test]
-fn a_leader_that_freezes_is_replaced_and_no_other_node_is_missed() {
+fn a_frozen_leader_is_replaced_without_marking_other_nodes_down() {
     let mut nodes = four_with_three_controllers();
     let up = nodes.up(0);
     let frozen = that(&up, "leader", true);
@@ -128,7 +128,7 @@ fn damaged_controllers_report_that_no_leader_can_send_them_a_copy() {
     damaged.iter().for_each(|node| nodes.damage_log(*node));
     for start in ["after the damage", "after another power cut"] {
         nodes.power_on_all();
-        // A leader may take that long.
+        // The controllers wait this long for a leader before reporting the problem.
         nodes.pass(Duration::from_secs(60));
         for node in damaged {
             nodes.wait(start, |nodes| {

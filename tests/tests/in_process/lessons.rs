@@ -12,19 +12,19 @@ use tests::{
     table::KEY,
 };
 
-/// Pupils who join at the same moment.
+/// Number of pupils who join at the same time.
 const CLASS: usize = 30;
 
-/// How long that may take.
+/// Time limit for all pupils to join and have a running function.
 const A_MINUTE: Duration = Duration::from_secs(60);
 
-/// A function of each pupil, in their own namespace.
+/// Returns the spec of a function that responds with the name of its namespace.
 fn hello(namespace: &str, name: &str) -> Value {
     let files = json!({"handler.py": format!("def handle(event, context):\n    return '{namespace}'\n")});
     json!({"service": name, "namespace": namespace, "source": {"runtime": "python", "files": files}})
 }
 
-/// A pupil's browser, after this answer to their request to join.
+/// Returns a pupil's client, signed in with the cookie from a join response.
 pub(super) fn joined(nodes: &Nodes, node: usize, answer: &Answer) -> Client {
     assert_eq!(answer.status, 200, "{}", answer.text());
     let cookie = answer.header("set-cookie").split(';').next().unwrap();
@@ -32,7 +32,7 @@ pub(super) fn joined(nodes: &Nodes, node: usize, answer: &Answer) -> Client {
     browser.with("sec-fetch-site", "same-origin")
 }
 
-/// Asks as `client`, who is refused with this status and these words.
+/// Asserts that a request from `client` fails with the given status and text.
 fn refused(
     nodes: &mut Nodes,
     client: &Client,
@@ -46,7 +46,7 @@ fn refused(
     assert!(text.contains(words), "{method} {path}: {text}");
 }
 
-/// Returns the pupils who can run their function, as seen from another node.
+/// Counts the pupils whose `hello` function is ready, as reported by node 1.
 fn running(nodes: &mut Nodes) -> usize {
     let functions = nodes.list(1, "/api/v1/functions");
     let ready = functions.iter().filter(|function| function["status"] == "ready");
@@ -54,7 +54,7 @@ fn running(nodes: &mut Nodes) -> usize {
 }
 
 #[test]
-fn thirty_pupils_join_at_once_and_each_changes_only_their_own_functions_until_the_lesson_ends() {
+fn thirty_pupils_join_a_lesson_and_work_in_separate_namespaces() {
     let mut nodes = Nodes::set(4, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
@@ -72,7 +72,7 @@ fn thirty_pupils_join_at_once_and_each_changes_only_their_own_functions_until_th
         "everybody sees it, so it is not the code"
     );
 
-    // All press the button at the same moment, at all nodes.
+    // All pupils join at the same time, spread over all nodes.
     let began = nodes.now();
     let joining: Vec<_> = (0..CLASS)
         .map(|number| {
@@ -212,7 +212,7 @@ fn thirty_pupils_join_at_once_and_each_changes_only_their_own_functions_until_th
     );
     let seventh = joined(&nodes, 0, &answer);
 
-    // The code opens nothing that needs a password.
+    // The join code gives no access to an account that needs a password.
     let eighth = "/api/v1/users/ada-8";
     let admin = nodes.ask(0, "PUT", eighth, &json!({"role": "admin"}));
     assert!(admin.text().contains("set a password"), "{}", admin.text());
@@ -227,7 +227,7 @@ fn thirty_pupils_join_at_once_and_each_changes_only_their_own_functions_until_th
     let again = json!({"role": "deployer", "namespaces": ["ada-8"]});
     nodes.change(0, "PUT", eighth, &again);
 
-    // One press, and everybody looks up.
+    // Pausing the lesson stops all functions and blocks deployments.
     nodes.change(0, "PUT", &format!("{lesson}/pause"), &json!({"paused": true}));
     nodes.wait("all functions to stop", |nodes| {
         (0..4).all(|node| nodes.replicas(node) == 0).then_some(())
@@ -244,7 +244,7 @@ fn thirty_pupils_join_at_once_and_each_changes_only_their_own_functions_until_th
         (running(nodes) == CLASS).then_some(())
     });
 
-    // One has no room for another function.
+    // The first pupil has reached the function quota, and cannot receive the copy.
     nodes.change(0, "POST", "/system/functions", &hello("openfaas-fn", "dice"));
     let copy = json!({"function": "dice.openfaas-fn"});
     let copied = nodes.ask(0, "POST", &format!("{lesson}/copy"), &copy).json();

@@ -57,7 +57,7 @@ mod writing;
 
 use serde_json::{Value, json};
 
-/// A function with a replica on each of this many nodes.
+/// Returns the spec of the `env` function with at least `replicas` replicas.
 fn env(replicas: usize) -> Value {
     json!({
         "service": "env",
@@ -70,7 +70,7 @@ fn name(node: &Value) -> String {
     node["name"].as_str().unwrap().to_owned()
 }
 
-/// The first node of which this is said.
+/// Returns the first node whose `field` equals `value`.
 fn that(nodes: &[Value], is: &str, so: bool) -> Value {
     nodes.iter().find(|node| node[is] == so).cloned().unwrap()
 }

@@ -22,7 +22,7 @@ fn an_unused_bramble_dissolves_into_one_that_is_in_use() {
         nodes.unplug(node);
         nodes.power_on(node);
     }
-    // The password of the one opens every node.
+    // The first bramble's password now works on every node.
     for node in 0..3 {
         nodes.wait_for_up(node, 3);
     }

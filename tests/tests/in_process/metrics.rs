@@ -6,7 +6,7 @@ use tests::{in_process::Nodes, table::KEY};
 use super::{env, name, that};
 
 #[test]
-fn each_node_counts_the_calls_it_received_and_the_leader_reports_the_rest() {
+fn call_metrics_are_per_node_and_cluster_metrics_come_from_the_leader() {
     let mut nodes = Nodes::set(2, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);

@@ -16,12 +16,12 @@ use crate::{
 
 const UPDATES: &str = "/api/v1/updates";
 
-/// A new version whose program runs wherever it is tried.
+/// Returns an update file whose binary is a shell script, so it runs on any architecture.
 fn new_version() -> Vec<u8> {
     UpdateFile::new("99.0.0", "#!/bin/sh\n").pack()
 }
 
-/// The versions that the Pis run, as far as one of them answers.
+/// Returns the versions that the Pis run, or an empty set if node 0 does not respond.
 fn versions(nodes: &mut Nodes) -> BTreeSet<String> {
     let list = nodes.list(0, "/api/v1/nodes");
     let versions = list
@@ -31,7 +31,7 @@ fn versions(nodes: &mut Nodes) -> BTreeSet<String> {
 }
 
 #[test]
-fn pis_are_updated_one_at_a_time_the_leader_last_while_functions_keep_running() {
+fn rolling_update_keeps_functions_running_and_updates_the_leader_last() {
     let mut nodes = Nodes::set(3, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
@@ -68,7 +68,7 @@ fn pis_are_updated_one_at_a_time_the_leader_last_while_functions_keep_running() 
 }
 
 #[test]
-fn an_update_stops_at_the_first_pi_that_goes_back_and_says_why() {
+fn an_update_stops_at_the_first_rollback_and_reports_the_reason() {
     let mut nodes = Nodes::set(2, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
@@ -156,7 +156,7 @@ fn a_version_that_cannot_use_its_engine_is_rolled_back_after_five_minutes() {
 }
 
 #[test]
-fn a_version_whose_controller_does_not_start_stays_on_trial_even_after_losing_that_role() {
+fn a_version_with_a_broken_controller_stays_on_trial_after_demotion() {
     let mut nodes = Nodes::set(2, KEY);
     nodes.power_on(0);
     nodes.first_visit(0);

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use tests::{http_client::Client, in_process::Nodes, reserved::Reserved, table::KEY};
 
-/// One node with these functions; the second is public.
+/// Starts one node with the private function `inner` and the public function `open`.
 fn with_functions() -> Nodes {
     let mut nodes = Nodes::set(1, KEY);
     nodes.power_on(0);
@@ -73,7 +73,7 @@ fn the_public_port_serves_public_functions_and_nothing_else() {
 
     let traceparent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
     let tracing = Client::new(&format!("http://{}", port.address)).with("traceparent", traceparent);
-    // The second request is too long to be ordinary, so the other server handles it.
+    // The second request is too large for the fast path, so both servers are covered.
     for size in [0, 20_000] {
         let sent = nodes.send_bytes(&tracing, "POST", "/function/open", vec![b'x'; size]);
         let answer = nodes.answer_to(sent).unwrap();

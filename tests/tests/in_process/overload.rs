@@ -1,4 +1,4 @@
-//! Far too many calls to one function.
+//! Behaviour when one function is overloaded.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use serde_json::json;
 use tests::{in_process::Nodes, table::KEY};
 
 #[test]
-fn a_burst_on_one_function_holds_up_neither_another_one_nor_the_management_api() {
+fn a_burst_does_not_block_other_functions_or_the_api() {
     const BURST: usize = 150;
     let mut nodes = Nodes::set(2, KEY);
     nodes.power_on_all();

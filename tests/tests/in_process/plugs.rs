@@ -7,10 +7,10 @@ use tests::{in_process::Nodes, table::KEY};
 
 use crate::{env, name, that};
 
-/// Time from one plug to the next.
+/// Time between unplugging one node and the next.
 const NEXT_PLUG: Duration = Duration::from_secs(30);
 
-/// Starts this many nodes, three of which vote.
+/// Starts `count` nodes, three of which vote.
 fn with_three_voters(count: usize) -> Nodes {
     let mut nodes = Nodes::set(count, KEY);
     nodes.power_on_all();
@@ -19,14 +19,14 @@ fn with_three_voters(count: usize) -> Nodes {
     nodes
 }
 
-/// Waits until this many nodes are up and three of them vote.
+/// Waits until `count` nodes are up and three of them vote.
 fn wait_for_voters(nodes: &mut Nodes, count: usize) {
     nodes.wait("three to vote", |nodes| {
         (nodes.up(0).len() == count && voters(nodes, 0).len() == 3).then_some(())
     });
 }
 
-/// The names of those that vote, as `node` answers.
+/// Returns the names of the voters, as reported by `node`.
 fn voters(nodes: &mut Nodes, node: usize) -> BTreeSet<String> {
     let up = nodes.up(node);
     up.iter().filter(|node| node["votes"] == true).map(name).collect()
@@ -39,7 +39,7 @@ fn the_last_of_five_nodes_still_accepts_changes_and_all_rejoin() {
     let mut on: Vec<usize> = (0..5).collect();
     let leads = |node: &Value| node["leader"] == true;
     let only_votes = |node: &Value| node["votes"] == true && node["leader"] == false;
-    // Of the last two, one decides alone.
+    // Only one of the last two nodes votes, so the other can be unplugged.
     let is_not_needed = |node: &Value| node["keep_on"] != true;
     let pulled: [fn(&Value) -> bool; 4] = [leads, only_votes, leads, is_not_needed];
     for (round, is_pulled) in pulled.into_iter().enumerate() {
@@ -119,7 +119,7 @@ fn three_controllers_vote_again_soon_after_an_even_split_has_healed() {
     nodes.wait_for_up(leader, 4);
     let heard = nodes.now();
     wait_for_voters(&mut nodes, 4);
-    // By the test's clock.
+    // This is simulated time.
     let took = nodes.now() - heard;
     assert!(took < Duration::from_secs(6), "{took:?}");
 }
@@ -129,7 +129,7 @@ fn a_controller_that_does_not_catch_up_is_reported_until_it_does() {
     let mut nodes = with_three_voters(3);
     let follower = that(&nodes.up(0), "leader", false);
     let number = nodes.number(&follower);
-    // It cannot remove this, and so cannot begin to take anything in pieces.
+    // The follower cannot remove this directory, so it cannot start a chunked transfer.
     let obstacle = nodes
         .machine(number)
         .with_extension("")

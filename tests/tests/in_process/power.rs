@@ -7,7 +7,7 @@ use tests::{in_process::Nodes, table::KEY};
 
 use crate::{env, name, that};
 
-/// Starts this many nodes, of which three vote, with a replica of `env` on each.
+/// Starts `count` nodes, three of which vote, with a replica of `env` on each.
 fn with_env(count: usize) -> Nodes {
     let mut nodes = Nodes::set(count, KEY);
     nodes.power_on_all();
@@ -26,7 +26,7 @@ fn with_env(count: usize) -> Nodes {
     nodes
 }
 
-/// Has the machine of `entry` do this; `asked` takes the request.
+/// Requests a power action for the node `entry`, through the node `via`.
 fn order(nodes: &mut Nodes, asked: usize, entry: &Value, action: &str) {
     let path = format!("/api/v1/nodes/{}/power", name(entry));
     let answer = nodes.ask(asked, "POST", &path, &json!({"action": action}));
@@ -34,7 +34,7 @@ fn order(nodes: &mut Nodes, asked: usize, entry: &Value, action: &str) {
 }
 
 #[test]
-fn a_leader_hands_over_before_shutting_down_and_stays_on_after_the_next_start() {
+fn leader_hands_over_before_shutdown_and_stays_up_once_restarted() {
     let mut nodes = with_env(3);
     let leader = that(&nodes.up(0), "leader", true);
     let (off, other) = (nodes.number(&leader), (nodes.number(&leader) + 1) % 3);
@@ -69,7 +69,7 @@ fn a_leader_hands_over_before_shutting_down_and_stays_on_after_the_next_start() 
 }
 
 #[test]
-fn all_nodes_shut_down_the_leader_last_and_everything_returns_with_the_power() {
+fn cluster_shutdown_stops_the_leader_last_and_preserves_placements() {
     let mut nodes = with_env(4);
     let up = nodes.up(0);
     let leader = nodes.number(&that(&up, "leader", true));

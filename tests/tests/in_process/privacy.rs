@@ -9,7 +9,7 @@ use crate::lessons::joined;
 
 const HELLO: &str = "/api/v1/functions/ada/hello";
 
-/// What Ada and the teacher have stored. Each is planted with the prefix `marker-`.
+/// The kinds of private data that Ada and the teacher store. Each is planted with the prefix `marker-`.
 const MARKERS: [&str; 11] = [
     "code", "old", "file", "variable", "secret", "key", "value", "body", "error", "answer", "draft",
 ];
@@ -32,7 +32,7 @@ fn succeed(nodes: &mut Nodes, client: &Client, method: &str, path: &str, body: &
     answer.json()
 }
 
-/// Two private classes on two nodes. Ada runs `hello` and `main`, and Ben runs `caller`.
+/// Starts two nodes with two private classes. Ada runs `hello` and `main`, and Ben runs `caller`.
 fn school() -> School {
     let mut nodes = Nodes::set(2, KEY);
     nodes.power_on_all();

@@ -85,7 +85,7 @@ fn a_lost_leader_sends_one_alert_and_one_all_clear_despite_a_power_cut() {
 }
 
 #[test]
-fn several_survivors_send_one_alert_and_the_all_clear_survives_their_restart() {
+fn quorum_loss_sends_one_alert_and_one_all_clear_across_restarts() {
     lose_three_of_five_controllers(false);
 }
 
@@ -122,7 +122,7 @@ fn lose_three_of_five_controllers(leader_survives: bool) {
 }
 
 #[test]
-fn an_outage_that_could_not_be_reported_is_reported_afterwards() {
+fn undelivered_outage_alerts_are_sent_later() {
     let mut nodes = four_with_three_controllers();
     let inbox = subscribe(&mut nodes);
     let (leader, others, _) = roles(&mut nodes);
@@ -152,7 +152,7 @@ fn an_isolated_controllers_alert_gets_an_all_clear_after_it_was_replaced() {
     assert_eq!(messages, [OUTAGE[0], &lost, OUTAGE[1], &back]);
 }
 
-/// Returns the time of the latest write below `path`, and checks that no file there contains the address.
+/// Returns the time of the latest write below `path`, and asserts that no file there contains the webhook's secret.
 fn last_write(path: &Path) -> Option<SystemTime> {
     if let Ok(entries) = fs::read_dir(path) {
         return entries

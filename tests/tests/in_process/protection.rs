@@ -71,7 +71,7 @@ fn received_caller(nodes: &mut Nodes, index: usize) -> String {
 }
 
 #[test]
-fn callers_without_access_are_refused_everywhere_and_wake_nothing() {
+fn unauthorised_calls_are_rejected_without_waking_the_function() {
     let mut nodes = home(2, &json!({"bramble.allow": "function:lamp"}));
     nodes.change(
         0,
@@ -130,7 +130,7 @@ fn callers_without_access_are_refused_everywhere_and_wake_nothing() {
 }
 
 #[test]
-fn a_protected_function_learns_its_caller_but_not_the_credentials() {
+fn a_protected_function_receives_the_caller_but_no_credentials() {
     let mut nodes = home(2, &json!({"bramble.auth": "required"}));
     let (bearer, _) = token(
         &mut nodes,
@@ -273,7 +273,7 @@ fn the_public_port_accepts_tokens_but_not_passwords() {
 }
 
 #[test]
-fn a_deployment_removes_only_the_protection_that_a_deployment_has_set() {
+fn redeploying_keeps_protection_only_if_it_was_set_by_patch() {
     let mut nodes = home(1, &json!({"bramble.auth": "required"}));
     let visitor = nodes.visitor(0);
     for (annotations, expected) in [
@@ -295,7 +295,7 @@ fn a_deployment_removes_only_the_protection_that_a_deployment_has_set() {
 }
 
 #[test]
-fn protecting_an_already_protected_function_outlasts_the_next_deployment() {
+fn protection_reapplied_by_patch_survives_redeployment() {
     let rules = json!({"bramble.auth": "required"});
     let mut nodes = home(1, &rules);
     nodes.change(0, "PATCH", DOOR, &json!({"annotations": rules}));

@@ -11,7 +11,7 @@ use tests::{in_process::Nodes, table::KEY};
 
 use super::{env, that};
 
-/// Starts this many nodes with a function on three of them.
+/// Starts `count` nodes, and deploys `env` with three replicas.
 pub(super) fn with_function(count: usize) -> Nodes {
     let mut nodes = Nodes::set(count, KEY);
     nodes.power_on_all();
@@ -29,7 +29,7 @@ pub(super) fn with_function(count: usize) -> Nodes {
 }
 
 #[test]
-fn a_queued_call_runs_and_its_result_goes_to_the_next_function() {
+fn a_queued_call_runs_and_its_result_goes_to_the_callback() {
     let mut nodes = with_function(4);
     let client = nodes
         .visitor(3)
@@ -74,7 +74,7 @@ fn a_failing_callback_is_retried_and_then_its_call_becomes_a_dead_letter() {
     let env = nodes.ask(0, "GET", "/api/v1/functions/openfaas-fn/env", &json!(null));
     let replica = env.json()["placements"][0]["address"].clone();
     let busy = format!("http://{}/busy", replica.as_str().unwrap());
-    // The longest body that a queued call may have.
+    // This body is exactly at the size limit for a queued call.
     let longest = json!("x".repeat((1 << 20) - 2));
     queue(&mut nodes, "/long", &busy, &longest);
     nodes.wait("an empty queue", |nodes| {
@@ -104,7 +104,7 @@ fn a_failing_callback_is_retried_and_then_its_call_becomes_a_dead_letter() {
 }
 
 #[test]
-fn a_request_that_is_corrupt_on_the_leaders_card_is_fetched_from_another_controller() {
+fn a_corrupt_queued_request_is_fetched_from_another_controller() {
     let mut nodes = with_function(3);
     let up = nodes.wait("three controllers that vote", |nodes| {
         let up = nodes.up(0);
@@ -125,9 +125,9 @@ fn a_request_that_is_corrupt_on_the_leaders_card_is_fetched_from_another_control
         assert_eq!(answer.status, 202, "{}", answer.text());
         nodes.wait(path, |nodes| (!received(nodes, path).is_empty()).then_some(()));
     };
-    // The function is too busy for it, so it is made again later.
+    // The function rejects this call as busy, so it is retried later.
     queue(&mut nodes, "/busy");
-    // Meanwhile, the leader's memory is needed for others.
+    // Other calls evict the request from the leader's memory in the meantime.
     for number in 0..4 {
         queue(&mut nodes, &format!("/other-{number}"));
     }
@@ -139,7 +139,7 @@ fn a_request_that_is_corrupt_on_the_leaders_card_is_fetched_from_another_control
     assert!(nodes.log(leader).contains("cannot read a file of queued calls"));
 }
 
-/// How often functions ran by a schedule.
+/// Counts the distinct scheduled runs.
 fn scheduled_runs(nodes: &Nodes) -> usize {
     let mut received = nodes.received();
     received.retain(|call| {
@@ -147,7 +147,7 @@ fn scheduled_runs(nodes: &Nodes) -> usize {
             .get("x-topic")
             .is_some_and(|topic| topic == "cron-function")
     });
-    // One that was under way when its leader was lost is made again.
+    // Deduplicate by call id, because a call that was in flight when the leader failed is retried.
     let runs: BTreeSet<_> = received.iter().map(|call| &call.headers["x-call-id"]).collect();
     runs.len()
 }
@@ -169,7 +169,7 @@ fn a_schedule_continues_under_the_next_leader_without_repeating_a_run() {
     let deployed = Instant::now();
     let wait_for_runs = |nodes: &mut Nodes, count: usize| {
         nodes.wait(&format!("{count} runs"), |nodes| {
-            // Schedules go by the system's clock, which the test does not move.
+            // Schedules use the real system clock, which the test does not advance.
             thread::sleep(Duration::from_millis(5));
             (scheduled_runs(nodes) >= count).then_some(())
         });
@@ -183,7 +183,7 @@ fn a_schedule_continues_under_the_next_leader_without_repeating_a_run() {
 }
 
 #[test]
-fn no_accepted_call_is_lost_with_a_leader_and_a_power_cut_of_all() {
+fn accepted_calls_survive_leader_loss_and_a_total_power_cut() {
     let mut nodes = with_function(5);
     nodes.invocations_take(Duration::from_millis(200));
     let up = nodes.wait("three controllers that vote", |nodes| {

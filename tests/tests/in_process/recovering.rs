@@ -8,7 +8,7 @@ use tests::{http_client::Answer, in_process::Nodes, table::KEY};
 
 use crate::{env, name};
 
-/// Starts this many nodes. `roles` specifies how many vote and how many run a controller.
+/// Starts `count` nodes, and waits until the numbers of voters and controllers equal `roles`.
 fn settled(count: usize, roles: (usize, usize)) -> Nodes {
     let mut nodes = Nodes::set(count, KEY);
     nodes.power_on_all();
@@ -18,12 +18,12 @@ fn settled(count: usize, roles: (usize, usize)) -> Nodes {
         let are = |what: &str| up.iter().filter(|node| node[what] == true).count();
         (up.len() == count && (are("votes"), are("controller")) == roles).then_some(())
     });
-    // A copy without a vote needs the key of all secrets, too.
+    // Give non-voting controllers time to receive the encryption key for secrets.
     nodes.pass(Duration::from_secs(2));
     nodes
 }
 
-/// The nodes, sorted: the leader, others that vote, others that run a controller, the rest.
+/// Returns the nodes in this order: the leader, other voters, non-voting controllers and workers.
 fn by_role(nodes: &mut Nodes) -> Vec<usize> {
     let mut up = nodes.up(0);
     up.sort_by_key(|node| {
@@ -53,7 +53,7 @@ fn wait_for_function(nodes: &mut Nodes, node: usize, service: &str) {
 }
 
 #[test]
-fn a_survivor_continues_and_controllers_that_return_late_follow_it() {
+fn recovery_promotes_a_survivor_and_returning_controllers_follow_it() {
     let mut nodes = settled(4, (3, 3));
     nodes.change(0, "POST", "/system/functions", &env(4));
     nodes.wait("a replica on each", |nodes| {
@@ -82,7 +82,7 @@ fn a_survivor_continues_and_controllers_that_return_late_follow_it() {
     let mistyped = recover(&mut nodes, survivor, "garden");
     assert_eq!(mistyped.status, 400, "{}", mistyped.text());
 
-    // Any node that is on passes it on to one with a copy.
+    // Any running node forwards the request to a node that has a copy of the state.
     let begun = recover(&mut nodes, simple, DEFAULT_NAME);
     assert_eq!(begun.status, 202, "{}", begun.text());
     deploy(&mut nodes, simple, "after");
@@ -90,7 +90,7 @@ fn a_survivor_continues_and_controllers_that_return_late_follow_it() {
     let told = nodes.ask(simple, "GET", "/api/v1/activity", &Value::Null).text();
     assert!(told.contains("was recovered from the copy on"), "{told}");
 
-    // They are a majority of what they know.
+    // The two returning controllers form a majority of the old membership.
     nodes.power_on(leader);
     nodes.power_on(other);
     nodes.wait("all to vote or follow as before", |nodes| {
@@ -105,8 +105,8 @@ fn a_survivor_continues_and_controllers_that_return_late_follow_it() {
 }
 
 #[test]
-fn a_controller_that_missed_the_recovery_stops_leading_when_it_learns_of_it() {
-    // One votes, and the other keeps a copy.
+fn an_old_leader_steps_down_when_it_detects_a_recovery() {
+    // One node votes, and the other holds a non-voting copy of the state.
     let mut nodes = settled(2, (1, 2));
     let [lost, survivor] = by_role(&mut nodes)[..] else {
         panic!("two nodes")
@@ -136,7 +136,7 @@ fn a_controller_that_missed_the_recovery_stops_leading_when_it_learns_of_it() {
 }
 
 #[test]
-fn recovery_is_refused_with_the_reason_if_no_remaining_node_has_a_copy() {
+fn recovery_fails_if_no_running_node_has_the_state() {
     let mut nodes = settled(4, (3, 3));
     let roles = by_role(&mut nodes);
     let (simple, controllers) = roles.split_last().unwrap();

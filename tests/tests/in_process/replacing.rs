@@ -23,7 +23,7 @@ fn a_reflashed_node_takes_over_its_old_identity_when_an_admin_confirms() {
 
     nodes.flash(1);
     nodes.power_on(1);
-    // It has the join key, so it is in; but a serial number alone does not prove who it was.
+    // The join key admits the node, but a serial number alone does not prove its old identity.
     let offered = nodes.wait("the offer", |nodes| {
         let up = nodes.up(0);
         up.into_iter().find(|node| node["replaces"] == "window")

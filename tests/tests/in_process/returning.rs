@@ -6,7 +6,7 @@ use serde_json::json;
 use tests::{in_process::Nodes, table::KEY};
 
 #[test]
-fn a_node_that_comes_back_gets_replicas_again_without_a_failed_invocation() {
+fn a_returning_node_gets_replicas_without_failed_calls() {
     let mut nodes = Nodes::set(2, KEY);
     nodes.power_on(0);
     nodes.first_visit(0);

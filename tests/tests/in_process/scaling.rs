@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::json;
 use tests::{in_process::Nodes, table::KEY};
 
-/// Four nodes and a function without any label that takes so long.
+/// Starts four nodes with an unlabelled function whose calls take `call_ms`.
 fn four_with_function(takes_ms: u64) -> Nodes {
     let mut nodes = Nodes::set(4, KEY);
     nodes.power_on_all();
@@ -24,14 +24,15 @@ fn replicas(nodes: &Nodes) -> Vec<usize> {
     (0..4).map(|node| nodes.replicas(node)).collect()
 }
 
-/// The load brings at least four replicas on several nodes within 15 s; a minute after its end there is one.
+/// Asserts that the load scales the function to at least four replicas on three nodes within 15 s, and back to one
+/// within a minute of stopping.
 fn replicas_come_and_go(takes_ms: u64, count: usize, pause_ms: u64) {
     let mut nodes = four_with_function(takes_ms);
     let (clients, began) = (
         nodes.clients(1, "env", count, Duration::from_millis(pause_ms)),
         nodes.now(),
     );
-    // One node may start its whole share before the others have received their orders.
+    // One node may start all its replicas before the others have received their assignments.
     let all = nodes.wait("four replicas on three nodes", |nodes| {
         let replicas = replicas(nodes);
         let used = replicas.iter().filter(|replicas| **replicas > 0).count();
@@ -52,22 +53,22 @@ fn replicas_come_and_go(takes_ms: u64, count: usize, pause_ms: u64) {
 }
 
 #[test]
-fn one_loop_of_quick_calls_grows_replicas() {
+fn fast_sequential_calls_scale_up() {
     replicas_come_and_go(5, 1, 10);
 }
 
 #[test]
-fn a_call_every_tenth_of_a_second_that_takes_a_second_grows_replicas() {
+fn one_second_calls_every_100_ms_scale_up() {
     replicas_come_and_go(1000, 11, 100);
 }
 
 #[test]
-fn a_burst_of_three_hundred_calls_grows_replicas() {
+fn a_burst_of_three_hundred_calls_scales_up() {
     replicas_come_and_go(1000, 300, 3_600_000);
 }
 
 #[test]
-fn queued_calls_grow_replicas_if_a_label_enables_it() {
+fn queued_calls_scale_up_when_the_scale_type_is_queue() {
     let mut nodes = four_with_function(1000);
     let function = json!({"service": "env", "image": "bramble/env:latest", "labels": {
         "com.openfaas.scale.type": "queue",

@@ -24,7 +24,7 @@ fn schedules_and_quiet_hours_use_the_time_zone() {
         "annotations": {"topic": "cron-function", "schedule": "0 8 * * *"},
     });
     nodes.change(0, "POST", "/system/functions", &bell);
-    // Neither has summer time.
+    // Neither zone has daylight saving time.
     for (zone, in_utc) in [("Asia/Kolkata", "T02:30:00Z"), ("Asia/Tokyo", "T23:00:00Z")] {
         nodes.change(0, "PUT", "/api/v1/time-zone", &json!({"zone": zone}));
         let next = &get(&mut nodes, "/api/v1/functions/openfaas-fn/bell")["trigger"]["next"];
@@ -59,7 +59,7 @@ fn schedules_and_quiet_hours_use_the_time_zone() {
 }
 
 #[test]
-fn the_name_of_the_portal_is_text_on_its_pages() {
+fn the_portal_name_is_html_escaped_and_can_be_reset() {
     let mut nodes = one_node();
     nodes.change(0, "PUT", "/api/v1/name", &json!({"name": "<i>Class 4b"}));
     let page = nodes.ask(0, "GET", "/ui/sign-in", &Value::Null).text();

@@ -13,7 +13,7 @@ use tests::{
     table::KEY,
 };
 
-/// One node with a lesson, and the browsers of Ada and Ben. Each of them has a function `env`, and so has the admin.
+/// Starts one node with a lesson, and returns clients for Ada and Ben. Both pupils and the admin have a function `env`.
 fn class() -> (Nodes, [Client; 2]) {
     let mut nodes = Nodes::set(1, KEY);
     nodes.power_on_all();
@@ -40,13 +40,13 @@ fn deploy(nodes: &mut Nodes, name: &str, namespace: &str, annotations: &Value) {
     });
 }
 
-/// Deploys a function whose every answer counts as a failure, so that its calls stay in the queue.
+/// Deploys a function whose responses all count as failures, so that its calls stay in the queue.
 fn deploy_failing(nodes: &mut Nodes, namespace: &str) {
     let retry = json!({"com.openfaas.retry.codes": "200", "com.openfaas.retry.min_wait": "1h"});
     deploy(nodes, "failing", namespace, &retry);
 }
 
-/// Queues `count` calls at once, and returns the status and text of each answer.
+/// Queues `count` calls at once, and returns the status and text of each response.
 fn queue(nodes: &mut Nodes, client: &Client, path: &str, count: usize) -> Vec<(u16, String)> {
     let path = format!("/async-function/{path}");
     let sent: Vec<_> = (0..count)
@@ -74,7 +74,7 @@ fn wait_for_call(nodes: &mut Nodes, path: &str) {
 }
 
 #[test]
-fn a_full_queue_affects_one_pupil_and_empties_in_bulk_or_with_its_function() {
+fn a_full_queue_affects_only_its_namespace_and_can_be_cleared() {
     let (mut nodes, [ada, ben]) = class();
     let anybody = nodes.visitor(0);
     deploy_failing(&mut nodes, "ada");
@@ -117,7 +117,7 @@ fn a_full_queue_affects_one_pupil_and_empties_in_bulk_or_with_its_function() {
 }
 
 #[test]
-fn concurrent_secrets_stay_within_a_share_that_only_an_admin_changes() {
+fn secret_storage_share_is_enforced_and_only_admins_can_change_it() {
     let (mut nodes, [ada, ben]) = class();
     let secret = |namespace: &str, name: &str| json!({"name": name, "namespace": namespace, "value": "x".repeat(200_000)});
     let sent = ["a", "b", "c", "d", "e"]
@@ -163,7 +163,7 @@ fn concurrent_secrets_stay_within_a_share_that_only_an_admin_changes() {
     );
 }
 
-/// A callback receiver that answers only when the test says so.
+/// Returns a listener for callbacks, and its address. The test writes any responses itself.
 fn receiver() -> (TcpListener, String) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     listener.set_nonblocking(true).unwrap();
@@ -184,7 +184,7 @@ fn callback(nodes: &mut Nodes, listener: &TcpListener) -> (TcpStream, String) {
 }
 
 #[test]
-fn a_hanging_callback_receiver_holds_up_only_its_own_function() {
+fn a_hanging_callback_blocks_only_its_own_function() {
     let (mut nodes, _) = class();
     deploy(&mut nodes, "other", "openfaas-fn", &json!({}));
     let (listener, address) = receiver();
@@ -200,13 +200,13 @@ fn a_hanging_callback_receiver_holds_up_only_its_own_function() {
         queue(&mut nodes, &anybody, &format!("{function}{path}"), 1);
         wait_for_call(&mut nodes, path);
     }
-    // No slot was freed for them: a callback that had timed out would have been given up.
+    // The other calls did not just take over a slot from a timed-out callback, which would have left a dead letter.
     assert_eq!(nodes.list(0, "/api/v1/calls?state=failed"), [Value::Null; 0]);
     drop(held);
 }
 
 #[test]
-fn a_callback_that_is_lost_in_flight_is_sent_again_with_its_credentials_as_basic_authentication() {
+fn callback_uses_url_credentials_and_is_retried_after_a_timeout() {
     let (mut nodes, _) = class();
     let (listener, address) = receiver();
     let client = nodes
@@ -225,7 +225,7 @@ fn a_callback_that_is_lost_in_flight_is_sent_again_with_its_credentials_as_basic
 }
 
 #[test]
-fn credentials_in_a_queued_call_are_shown_only_to_users_who_may_change_its_function() {
+fn queued_calls_are_redacted_for_users_without_write_access() {
     let (mut nodes, [ada, ben]) = class();
     deploy_failing(&mut nodes, "ada");
     let caller = nodes
@@ -243,7 +243,7 @@ fn credentials_in_a_queued_call_are_shown_only_to_users_who_may_change_its_funct
 }
 
 #[test]
-fn a_burst_that_cannot_be_stored_fast_enough_is_not_reported_as_a_full_queue() {
+fn storage_backpressure_is_not_reported_as_a_full_queue() {
     let mut nodes = super::queue::with_function(3);
     let up = nodes.wait("three controllers that vote", |nodes| {
         let up = nodes.up(0);
@@ -251,7 +251,7 @@ fn a_burst_that_cannot_be_stored_fast_enough_is_not_reported_as_a_full_queue() {
     });
     let leader = nodes.number(&super::that(&up, "leader", true));
     nodes.change(leader, "POST", "/system/namespace/", &json!({"name": "lab"}));
-    // Nothing can be stored while the other controllers stand still.
+    // Nothing can be stored while the other controllers are frozen.
     (0..3)
         .filter(|node| *node != leader)
         .for_each(|node| nodes.freeze(node, true));

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use tests::{in_process::Nodes, table::KEY};
 
 #[test]
-fn an_idle_function_is_frozen_then_removed_and_a_call_wakes_it_from_either_state() {
+fn an_idle_function_freezes_then_scales_to_zero_and_calls_wake_it() {
     let mut nodes = Nodes::set(2, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
@@ -24,7 +24,7 @@ fn an_idle_function_is_frozen_then_removed_and_a_call_wakes_it_from_either_state
     assert_eq!(frozen(&nodes), 0);
     nodes.pass(Duration::from_secs(15));
     assert_eq!(frozen(&nodes), 1);
-    // From the node that has it, and from the other one.
+    // Wake the replica through both its own node and the other node.
     for node in [0, 1] {
         let called = nodes.now();
         assert!(nodes.invoke(node, "env"));
@@ -63,7 +63,7 @@ fn a_node_that_stops_gracefully_leaves_no_replica_frozen() {
 }
 
 #[test]
-fn a_node_that_is_low_on_memory_stops_sleeping_replicas_and_accepts_no_new_ones() {
+fn a_low_memory_node_stops_idle_replicas_and_accepts_no_new_ones() {
     let mut nodes = Nodes::set(2, KEY);
     (0..2).for_each(|node| nodes.leave_memory(node, 600));
     nodes.power_on_all();
@@ -84,7 +84,7 @@ fn a_node_that_is_low_on_memory_stops_sleeping_replicas_and_accepts_no_new_ones(
 
     let status = nodes.ask(0, "GET", "/system/function/env", &json!(null)).json();
     assert_eq!(status["availableReplicas"], 1, "{status}");
-    // From the node that has it, and from the other one.
+    // Wake the replica through both its own node and the other node.
     for node in [0, 1] {
         let called = nodes.now();
         assert!(nodes.invoke(node, "env"));

@@ -18,7 +18,7 @@ use crate::{
 const SENTENCE: &str =
     "Too many Pis are offline to make changes. Functions keep running. Plug one of the Pis back in.";
 
-/// After this, everybody knows.
+/// Time within which every node detects a loss of quorum.
 const SOON: Duration = Duration::from_millis(4500);
 
 const STALE: &str = "x-bramble-stale";
@@ -37,7 +37,7 @@ pub(super) fn roles(nodes: &mut Nodes) -> (usize, [usize; 2], usize) {
     (leader, others, simple)
 }
 
-/// Four nodes with a replica on each.
+/// Starts four nodes with a replica on each.
 pub(super) fn four_at_work() -> Nodes {
     let mut nodes = four_with_three_controllers();
     nodes.change(0, "POST", "/system/functions", &env(4));
@@ -49,7 +49,7 @@ pub(super) fn four_at_work() -> Nodes {
     nodes
 }
 
-/// Unplugs these nodes; what each of the others says soon afterwards has to be true.
+/// Unplugs the nodes in `off`, and asserts that every remaining node reports the outage correctly.
 fn is_told(nodes: &mut Nodes, off: &[usize]) {
     let placements = nodes.wait("four ready replicas", |nodes| {
         let function = get(nodes, 0, "/api/v1/functions/openfaas-fn/env").json();
@@ -97,7 +97,7 @@ fn is_told(nodes: &mut Nodes, off: &[usize]) {
 }
 
 #[test]
-fn every_node_soon_reports_a_loss_of_quorum_and_shows_no_silent_node_as_up() {
+fn every_node_reports_quorum_loss_and_which_nodes_are_down() {
     let mut nodes = four_at_work();
     for case in ["the leader and another controller", "both others", "all but one"] {
         let (leader, others, simple) = roles(&mut nodes);
@@ -122,7 +122,7 @@ fn every_node_soon_reports_a_loss_of_quorum_and_shows_no_silent_node_as_up() {
 }
 
 #[test]
-fn a_leader_that_loses_its_majority_right_after_its_election_shows_the_remaining_nodes_as_up() {
+fn a_new_leader_that_loses_quorum_shows_the_remaining_nodes_as_up() {
     let mut nodes = four_at_work();
     let (lost, others, simple) = roles(&mut nodes);
     let elections = |nodes: &Nodes| others.map(|node| nodes.log(node).matches("became the leader").count());
@@ -141,12 +141,12 @@ fn a_leader_that_loses_its_majority_right_after_its_election_shows_the_remaining
 }
 
 #[test]
-fn nodes_have_time_to_report_again_when_quorum_returns() {
+fn nodes_get_a_grace_period_when_quorum_returns() {
     let mut nodes = four_at_work();
     let (leader, [returning, lost], simple) = roles(&mut nodes);
     nodes.unplug(returning);
     nodes.unplug(lost);
-    // This has the same effect as an agent that is still trying the lost controllers.
+    // Freezing the worker simulates an agent that is still trying to reach the lost controllers.
     nodes.freeze(simple, true);
     nodes.pass(2 * SOON);
     nodes.power_on(returning);
@@ -192,7 +192,7 @@ fn a_node_that_reaches_no_controller_reports_its_own_view() {
 }
 
 #[test]
-fn a_change_of_leader_raises_no_alarm() {
+fn a_leader_change_does_not_mark_responses_as_stale() {
     let mut nodes = four_at_work();
     let (leader, others, simple) = roles(&mut nodes);
     nodes.unplug(leader);
@@ -207,7 +207,7 @@ fn a_change_of_leader_raises_no_alarm() {
 }
 
 #[test]
-fn a_user_who_signs_in_without_a_leader_has_read_access_until_there_is_one() {
+fn signing_in_without_a_leader_grants_temporary_read_access() {
     let mut nodes = four_at_work();
     let (leader, others, _) = roles(&mut nodes);
     let before = nodes.signed_in(others[1], "admin", PASSWORD);
@@ -235,19 +235,19 @@ fn a_user_who_signs_in_without_a_leader_has_read_access_until_there_is_one() {
 }
 
 #[test]
-fn pages_show_a_silent_leader_as_down_after_three_seconds_although_the_next_one_is_younger() {
+fn a_frozen_leader_is_shown_as_down_after_3_s_despite_the_election() {
     let mut nodes = four_with_three_controllers();
     let (leader, others, _) = roles(&mut nodes);
-    // One of them will lead, and the other one follow.
+    // Check both controllers, because one becomes the leader and the other stays a follower.
     let sessions = others.map(|other| nodes.signed_in(other, "admin", PASSWORD));
     nodes.freeze(leader, true);
-    // Its last heartbeat is still on its way.
+    // Wait slightly over 3 s, because the leader's last heartbeat is still in flight.
     nodes.pass(Duration::from_millis(3200));
     let open = |session| nodes.send(session, "GET", "/api/v1/events", &Value::Null);
     let streams = sessions.each_ref().map(open);
     nodes.pass(Duration::from_millis(500));
     for (session, stream) in sessions.iter().zip(streams) {
-        // That ends the stream.
+        // Signing out ends the event stream.
         nodes.answer(session, "POST", "/ui/sign-out", &Value::Null);
         let events = nodes.answer_to(stream).unwrap().text();
         let (_, first) = events.split_once("event: nodes\ndata: ").unwrap();

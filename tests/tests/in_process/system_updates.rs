@@ -79,7 +79,7 @@ fn pis_with_slots_reboot_one_at_a_time_while_a_function_keeps_running() {
 }
 
 #[test]
-fn the_old_system_reports_a_firmware_that_ignores_the_request_to_try_the_new_one() {
+fn firmware_that_ignores_tryboot_is_reported_and_stops_the_update() {
     let mut nodes = one_pi(Firmware::IgnoresTryboot);
     assert_eq!(nodes.upload(0, UPDATES, new_system()).status, 202);
 
@@ -122,7 +122,7 @@ fn a_system_whose_engine_fails_is_never_committed_and_blocks_other_updates() {
 }
 
 #[test]
-fn a_system_update_is_installed_from_a_usb_stick_that_also_holds_the_program_update() {
+fn a_system_update_on_usb_is_preferred_over_a_program_update() {
     let mut nodes = one_pi(Firmware::ObeysTryboot);
     let machine = nodes.machine(0);
     plug_in(&machine);

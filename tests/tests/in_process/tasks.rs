@@ -1,4 +1,4 @@
-//! Tasks: handing them out, keeping their answers from pupils and replicas, and exporting them and the class's work.
+//! Handing out tasks, hiding their model answers from pupils and replicas, and exporting tasks and pupils' work.
 
 use std::{collections::BTreeMap, fs, process::Command, time::Duration};
 
@@ -230,7 +230,7 @@ fn a_task_and_a_closed_class_are_exported_as_zip_archives() {
 }
 
 #[test]
-fn checks_and_answers_are_not_copied_without_the_annotation() {
+fn handing_out_checks_or_model_answers_requires_the_task_annotation() {
     let mut nodes = fresh();
     let (_, class) = create_class(&mut nodes);
     for (service, file, status) in [

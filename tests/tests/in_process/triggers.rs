@@ -14,7 +14,7 @@ fn start(nodes: &mut Nodes) {
 }
 
 #[test]
-fn a_schedule_reports_a_restored_clock_until_a_time_server_answers() {
+fn a_schedule_shows_a_warning_until_the_clock_is_synchronised() {
     let mut nodes = Nodes::set(1, KEY);
     nodes.leave_memory(0, 800);
     let timesync = nodes.machine(0).join("run/systemd/timesync");
@@ -44,7 +44,7 @@ fn a_schedule_reports_a_restored_clock_until_a_time_server_answers() {
 }
 
 #[test]
-fn a_call_that_is_under_way_at_a_planned_stop_is_not_repeated() {
+fn an_in_flight_call_is_not_repeated_after_graceful_shutdown() {
     let mut nodes = Nodes::set(1, KEY);
     start(&mut nodes);
     nodes.change(0, "POST", "/system/functions", &env(1));

@@ -7,7 +7,7 @@ use tests::{in_process::Nodes, table::KEY};
 
 use crate::env;
 
-/// Deploys a new version, and waits until it has replaced the old one. At no moment is there no ready replica.
+/// Deploys a new version, and waits until it has replaced the old one. Asserts that a replica is ready at all times.
 fn update(nodes: &mut Nodes, function: &Value) {
     nodes.change(0, "PUT", "/system/functions", function);
     nodes.wait("the new version alone", |nodes| {
@@ -24,7 +24,7 @@ fn update(nodes: &mut Nodes, function: &Value) {
 }
 
 #[test]
-fn no_invocation_fails_during_updates_where_only_one_replica_fits_on_the_whole_bramble() {
+fn no_call_fails_during_an_update_when_only_one_replica_fits() {
     let mut nodes = Nodes::set(1, KEY);
     nodes.leave_memory(0, 900);
     nodes.power_on(0);

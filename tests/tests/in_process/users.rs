@@ -14,7 +14,7 @@ fn status(nodes: &mut Nodes, client: &Client, path: &str) -> u16 {
 }
 
 #[test]
-fn a_user_is_added_signs_in_changes_the_password_loses_the_old_sessions_and_is_removed() {
+fn changing_a_password_or_removing_a_user_ends_their_sessions() {
     let mut nodes = Nodes::set(2, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
@@ -55,7 +55,7 @@ fn a_user_is_added_signs_in_changes_the_password_loses_the_old_sessions_and_is_r
 }
 
 #[test]
-fn a_forgotten_admin_password_is_reset_by_a_line_on_any_card_which_works_once() {
+fn admin_password_on_any_card_resets_the_password_once() {
     let mut nodes = Nodes::set(2, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);

@@ -34,7 +34,7 @@ fn a_function_that_cannot_run_reports_why_immediately() {
 }
 
 #[test]
-fn a_function_whose_only_node_is_unplugged_fails_immediately_and_runs_when_it_returns() {
+fn a_pinned_function_fails_fast_until_its_node_returns() {
     let mut nodes = Nodes::set(2, KEY);
     nodes.power_on(0);
     nodes.first_visit(0);

@@ -13,7 +13,7 @@ fn files(text: &str) -> Value {
     json!({"handler.py": text})
 }
 
-/// A replica on each of two nodes.
+/// Returns the spec of a Python function with two replicas and `text` as its handler.
 fn hello(text: &str) -> Value {
     json!({
         "service": "hello",
@@ -43,7 +43,7 @@ fn replicas(nodes: &mut Nodes) -> BTreeSet<String> {
         .collect()
 }
 
-/// Saves `text` through a node; returns the status and the answer.
+/// Saves `text` through `node`, and returns the response's status and body.
 fn save(nodes: &mut Nodes, node: usize, text: &str, based_on: &Value) -> (u16, Value) {
     let answer = nodes.ask(
         node,
@@ -55,7 +55,7 @@ fn save(nodes: &mut Nodes, node: usize, text: &str, based_on: &Value) -> (u16, V
 }
 
 #[test]
-fn source_code_is_saved_edited_by_two_users_and_reverted_without_replacing_replicas() {
+fn source_code_is_edited_and_reverted_without_replacing_replicas() {
     let mut nodes = Nodes::set(2, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
@@ -82,7 +82,7 @@ fn source_code_is_saved_edited_by_two_users_and_reverted_without_replacing_repli
         json!({"runtime": "python", "version": shown["version"]})
     );
 
-    // Two people have it open.
+    // Two users edit the same version, so the second save conflicts.
     let (status, saved) = save(&mut nodes, 0, "two", &shown["version"]);
     assert_eq!(status, 200, "{saved}");
     let (status, conflict) = save(&mut nodes, 1, "other", &shown["version"]);

@@ -3,7 +3,7 @@
 use super::number;
 use tests::sim::founding::{Founded, Founding, FoundingBug, found};
 
-/// A quarter of these seeds; all of them where more is looked at than an ordinary change needs (`BRAMBLE_SIM_SEEDS`).
+/// Returns the seeds to run: a quarter of `seeds` by default, or all of them if `BRAMBLE_SIM_SEEDS` is set.
 fn some(seeds: u64) -> std::ops::Range<u64> {
     0..if number("BRAMBLE_SIM_SEEDS").is_some() {
         seeds
@@ -12,7 +12,7 @@ fn some(seeds: u64) -> std::ops::Range<u64> {
     }
 }
 
-/// Runs many seeds of one scene, and says what came of them.
+/// Runs a scenario with each seed, and returns the results or the first violation.
 fn all(seeds: std::ops::Range<u64>, scene: impl Fn(u64) -> Founding) -> Result<Vec<Founded>, String> {
     seeds
         .map(|seed| found(&scene(seed)).map_err(|violation| violation.to_string()))
@@ -25,7 +25,7 @@ fn median(mut numbers: Vec<u64>) -> u64 {
 }
 
 #[test]
-fn cards_that_boot_within_two_minutes_become_one_bramble_though_links_are_late_and_packets_lost() {
+fn pis_form_one_bramble_despite_late_links_and_packet_loss() {
     for (cards, seeds) in [(1, 20), (2, 200), (4, 200), (12, 60), (96, 6)] {
         for keyed in [true, false] {
             let scene = |seed| Founding {
@@ -44,7 +44,7 @@ fn cards_that_boot_within_two_minutes_become_one_bramble_though_links_are_late_a
 }
 
 #[test]
-fn cards_that_are_switched_on_at_once_found_within_half_a_minute() {
+fn pis_started_together_form_a_bramble_within_35_seconds() {
     for cards in [4, 12, 96] {
         let scene = |seed| Founding {
             booted_within_ms: 3_000,
@@ -70,7 +70,7 @@ fn cards_that_are_switched_on_at_once_found_within_half_a_minute() {
     }
 }
 
-/// Cards on one power strip, behind a switch that blocks every port for 45 s.
+/// Returns a scenario in which the Pis start together, behind a switch that blocks every port for 45 s.
 fn blocked(seed: u64, cards: usize) -> Founding {
     Founding {
         booted_within_ms: 3_000,
@@ -82,7 +82,7 @@ fn blocked(seed: u64, cards: usize) -> Founding {
 }
 
 #[test]
-fn cards_behind_a_blocking_switch_found_within_seconds_and_merge_when_it_opens() {
+fn pis_behind_a_blocking_switch_start_alone_and_merge_later() {
     for (cards, seeds) in [(1, 4), (2, 60), (4, 60), (12, 8)] {
         for keyed in [true, false] {
             for blocked_ms in [(45_000, 45_000), (0, 45_000), (45_000, 300_000)] {
@@ -119,7 +119,7 @@ fn merging_after_a_block_takes_seconds_because_leaders_keep_searching() {
 }
 
 #[test]
-fn a_card_that_is_added_behind_a_blocked_port_joins_even_an_unused_bramble() {
+fn a_new_pi_behind_a_blocked_port_joins_even_an_unused_bramble() {
     for cards in [2, 5] {
         for first_visit in [false, true] {
             let scene = |seed| Founding {
@@ -139,7 +139,7 @@ fn a_card_that_is_added_behind_a_blocked_port_joins_even_an_unused_bramble() {
 }
 
 #[test]
-fn networks_that_fall_apart_and_heal_end_up_with_one_bramble() {
+fn one_bramble_remains_after_network_partitions_heal() {
     for (cards, seeds) in [(2, 100), (4, 200), (12, 60), (96, 4)] {
         let scene = |seed| Founding {
             splits: 3,
@@ -152,7 +152,7 @@ fn networks_that_fall_apart_and_heal_end_up_with_one_bramble() {
 }
 
 #[test]
-fn the_bramble_that_is_in_use_is_the_one_that_remains() {
+fn the_bramble_in_use_survives_a_merge() {
     let scene = |seed| Founding {
         splits: 4,
         used: true,

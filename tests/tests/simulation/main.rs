@@ -20,7 +20,7 @@ fn seeds(usual: u64) -> std::ops::Range<u64> {
     }
 }
 
-/// The first violation that one of the first `seeds` seeds shows with `bug`.
+/// Runs up to `seeds` seeds with `bug` planted, and returns the first violation.
 fn found(bug: Bug, seeds: u64) -> Option<Violation> {
     (0..seeds).find_map(|seed| run(&Scenario::new(seed).with(bug)).err())
 }
@@ -63,7 +63,7 @@ fn the_same_seed_gives_the_same_result() {
 }
 
 #[test]
-fn a_sync_that_is_skipped_is_found() {
+fn a_skipped_sync_is_detected() {
     let violation = found(Bug::SkippedSync, 10).expect("a crash shows what was never written");
     println!("{violation}");
     assert!(
@@ -73,7 +73,7 @@ fn a_sync_that_is_skipped_is_found() {
 }
 
 #[test]
-fn a_stale_plan_that_is_carried_out_is_found() {
+fn applying_a_stale_plan_is_detected() {
     let violation = found(Bug::StaleAssign, 30).expect("some plan comes too late");
     println!("{violation}");
     assert!(
@@ -83,14 +83,14 @@ fn a_stale_plan_that_is_carried_out_is_found() {
 }
 
 #[test]
-fn a_queued_call_that_is_marked_as_done_too_early_is_found() {
+fn marking_a_queued_call_done_too_early_is_detected() {
     let violation = found(Bug::NotedEarly, 10).expect("some leader is lost while a call runs");
     println!("{violation}");
     assert!(violation.what.contains("but never ran"), "{violation}");
 }
 
 #[test]
-fn ninety_six_nodes_settle_too() {
+fn a_cluster_of_96_nodes_converges() {
     let scenario = Scenario {
         nodes: 96,
         functions: 20,

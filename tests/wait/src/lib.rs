@@ -1,4 +1,4 @@
-//! The tests' one way to wait for a condition that can only be polled.
+//! Helpers for tests that must poll for a condition.
 //!
 //! A check returns `true`, `Some` or `Ok` when the wait is over. Prefer a `Result`, because a timeout reports the last
 //! error. A check that finds a real failure should panic instead of returning "not yet".
@@ -17,10 +17,10 @@ pub trait Check {
     /// The value that ends the wait.
     type Value;
 
-    /// Returns that value.
+    /// Returns the value if the condition is met.
     ///
     /// # Errors
-    /// While the wait is not over. The text describes the current status, and can be empty.
+    /// If the condition is not met yet. The text describes the current status, and can be empty.
     fn ready(self) -> Result<Self::Value, String>;
 }
 
@@ -78,7 +78,8 @@ impl Wait {
         }
     }
 
-    /// Sets the longest pause between checks: short to see a brief state, or long if the check is expensive.
+    /// Sets the maximum pause between checks. Use a short one to catch a brief state, or a long one for an expensive
+    /// check.
     #[must_use]
     pub const fn every(self, longest_pause: Duration) -> Self {
         Self {

@@ -1,4 +1,4 @@
-//! The load on functions other than single invocations: clients that come and go, and queued calls.
+//! Generates sustained load and queued calls.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,19 +11,19 @@ use cluster::{
 use super::Bramble;
 use crate::sim::{checks, world::Event};
 
-/// Functions that calls are queued for: the first ones, which are never removed.
+/// The first this many functions receive queued calls, and are never removed.
 pub(super) const QUEUED: u16 = 2;
 
-/// The node whose gateway makes queued calls: the controller's.
+/// The controller's node, whose gateway runs the queued calls.
 const LEADER: usize = 0;
 
-/// The name of the function with this number.
 pub(super) fn name(function: u16) -> FunctionName {
     FunctionName::new(&format!("f{function}"), "").expect("a name")
 }
 
 impl Bramble {
-    /// Other clients than before call a function at a node, each again as soon as it is answered. Often there are none.
+    /// Changes the number of clients that call a random function in a loop on a random node. Half of the time, the new
+    /// number is zero.
     pub(super) fn load_changes(&mut self) {
         let (node, function) = (self.some_node(), self.some_function());
         let clients = if self.world.happens(0.5) {
@@ -60,7 +60,7 @@ impl Bramble {
         self.world.after(pause, Event::CallsCome);
     }
 
-    /// The queued calls that were given up.
+    /// Returns the queued calls that have failed permanently.
     pub(super) fn failed_calls(&self) -> BTreeSet<u64> {
         let processes = self.controller.process.iter();
         let calls = processes.flat_map(|process| process.state.queue().calls());
@@ -68,7 +68,7 @@ impl Bramble {
         failed.map(|(number, ..)| number).collect()
     }
 
-    /// The leader makes the queued calls whose turn it is.
+    /// Starts the queued calls that are due.
     pub(super) fn make_calls(&mut self) -> Result<(), String> {
         for number in self.controller.next_calls(self.world.now)? {
             let took = self.world.within(20..1_500);
@@ -81,7 +81,8 @@ impl Bramble {
         Ok(())
     }
 
-    /// A queued call is answered, unless its leader is gone: by its function, or by the gateway where no replica is ready.
+    /// Completes a queued call, unless the leader has restarted since. The response comes from the function, or from
+    /// the gateway if no replica is ready.
     pub(super) fn call_ends(&mut self, life: u64, number: u64) {
         if life != self.controller.life {
             return;
@@ -108,14 +109,14 @@ impl Bramble {
         }
     }
 
-    /// Checks that no accepted call was lost, and counts what happened to them and by the load.
+    /// Checks that no accepted call was lost, and adds queue and autoscaling statistics to the summary.
     pub(super) fn account_for_calls(&mut self) -> Result<(), String> {
         let process = self.controller.process.as_ref().ok_or("the controller is gone")?;
         let commands = &self.controller.acknowledged;
         checks::calls_made(&process.state, commands, &self.made)?;
         for command in commands {
             match &command.action {
-                // One replica is what an invocation wakes.
+                // Scaling to one replica is a wake-up, so it does not count as autoscaling.
                 Action::Placement(PlacementAction::Rescale {
                     reason,
                     replicas: 2..,

@@ -1,4 +1,4 @@
-//! The leader's side of queued calls: `cluster::queue` says which one is next, and what follows from its answer.
+//! The leader's handling of queued calls. `cluster::queue` selects the next call and interprets its response.
 
 use std::{collections::BTreeMap, mem::take};
 
@@ -12,16 +12,16 @@ use crate::sim::Bug;
 #[derive(Debug, Default)]
 pub(super) struct Calls {
     dispatcher: Dispatcher,
-    /// Those that run, or ended and are not noted in the state yet.
+    /// Calls that are running, or whose results are not yet recorded in the state.
     under_way: BTreeMap<u64, QueuedCall>,
-    /// The calls that have ended permanently.
+    /// Final results that have not been proposed yet.
     settled: Settled,
-    /// Those that are being noted, by the proposal with this number.
+    /// The results that are being recorded, with the number of their proposal.
     noting: Option<(u64, Settled)>,
 }
 
 impl Controller {
-    /// Has the state note the calls that ended; returns the numbers of those to make now.
+    /// Proposes the results of finished calls, and returns the numbers of the calls to start now.
     pub(in crate::sim) fn next_calls(&mut self, now: u64) -> Result<Vec<u64>, String> {
         let Some(process) = &mut self.process else {
             return Ok(Vec::new());
@@ -60,7 +60,7 @@ impl Controller {
         Ok(next)
     }
 
-    /// Takes in the answer to a call; returns the call's id if that was the last word of its function.
+    /// Handles the response to a call. Returns the call's id if it is done, and `None` if it failed or will be retried.
     pub(in crate::sim) fn call_ended(&mut self, now: u64, number: u64, answer: Answer) -> Option<String> {
         let process = self.process.as_mut()?;
         let calls = &mut process.calls;
@@ -79,13 +79,13 @@ impl Controller {
         None
     }
 
-    /// The function of a call that runs.
+    /// Returns the function of a call in flight.
     pub(in crate::sim) fn called(&self, number: u64) -> Option<&FunctionName> {
         let calls = &self.process.as_ref()?.calls;
         Some(&calls.under_way.get(&number)?.function)
     }
 
-    /// How many calls run, by function.
+    /// Returns the number of calls in flight, by function.
     pub(in crate::sim) fn calls_under_way(&self) -> BTreeMap<FunctionName, u32> {
         let mut running = BTreeMap::new();
         let processes = self.process.iter();

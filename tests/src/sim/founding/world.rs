@@ -1,4 +1,4 @@
-//! The network, the clock, and what happens when.
+//! The network, clock and event loop of the founding simulation.
 
 mod cards;
 
@@ -21,13 +21,13 @@ use super::{super::Violation, Founded, Founding, FoundingBug};
 
 const KEY: KeyTag = KeyTag::from_bytes([7; 8]);
 
-/// When multicast DNS asks who is there, in milliseconds after the link is up; every minute after that.
+/// The times of mDNS queries after the link comes up. Later queries follow once a minute.
 const QUERIES_MS: [u64; 7] = [0, 1_000, 3_000, 7_000, 15_000, 31_000, 63_000];
 
 /// How long a join request to an unreachable node takes, in milliseconds.
 const KNOCK_LIMIT_MS: u64 = 5_000;
 
-/// Time in which everything has to come right once nothing breaks any more, in milliseconds.
+/// The time limit for converging after the last fault.
 const PATIENCE_MS: u64 = 400_000;
 
 /// When a newcomer is switched on, in milliseconds.
@@ -45,18 +45,18 @@ struct Card {
     id: NodeId,
     life: Life,
     link: bool,
-    /// When the switch starts to forward its traffic.
+    /// When the switch starts to forward this card's traffic.
     port_opens: u64,
-    /// When it last founded or joined a bramble.
+    /// When the card last founded or joined a bramble.
     joined: u64,
-    /// When it last repeated its query and announcement as a leader.
+    /// When the card last repeated its query and announcement as a leader.
     searched: u64,
-    /// Whether another card has ever voted for it.
+    /// Whether this card has ever received another card's vote.
     had_vote: bool,
-    /// Grows with every new life, so that what was meant for the last one is not taken for this one's.
+    /// Incremented on every state change, so that events for an earlier state are ignored.
     number: u64,
     next_decision: u64,
-    /// What it has heard of each other's standing.
+    /// The last standing that each other card announced.
     heard: BTreeMap<usize, Standing>,
 }
 
@@ -65,7 +65,7 @@ enum Event {
     Boot(usize),
     LinkUp(usize),
     PortOpens(usize),
-    /// A card asks who is there.
+    /// A card sends its `nth` mDNS query.
     Query {
         card: usize,
         nth: usize,
@@ -95,7 +95,7 @@ enum Event {
         number: u64,
         bramble: BrambleId,
     },
-    /// A member asks its founder how things are; a bramble's founder looks at whom it has heard of.
+    /// A member syncs with its founder, or a founder checks for other brambles.
     Syncs(usize),
     Splits {
         until: u64,
@@ -110,7 +110,7 @@ pub(super) struct World {
     events: BTreeMap<(u64, u64), Event>,
     counted: u64,
     cards: Vec<Card>,
-    /// Who is on the other side of the gap, and until when.
+    /// The cards on one side of the partition, and the time at which it heals.
     apart: (BTreeSet<usize>, u64),
     founders: BTreeMap<BrambleId, usize>,
     used: BTreeSet<BrambleId>,

@@ -65,7 +65,7 @@ fn end(mut child: Child) {
 }
 
 #[test]
-fn an_admin_runs_commands_and_copies_files_through_any_node_and_links_stay_inside_their_volume() {
+fn exec_and_cp_work_via_any_node_and_symlinks_cannot_escape_volumes() {
     let Some(bramble) = start(2) else { return };
     bramble.push("tools");
     deploy(&bramble, "shop", COMPOSE, 1);
@@ -144,7 +144,7 @@ fn commands(bramble: &Bramble, operator: &Operator) {
         .unwrap();
     assert_eq!(output.stdout, b"9\n", "{output:?}");
 
-    // A command whose client vanishes is ended, and does not mistake that for the end of its input.
+    // If the client disconnects, the command is killed instead of seeing the end of its input.
     let mut client = operator.starts("app exec -u 12 shop sh -c 'echo $$; cat; touch /tmp/committed'");
     let pid = BufReader::new(client.stdout.as_mut().unwrap())
         .lines()
@@ -182,7 +182,7 @@ fn copies(bramble: &Bramble, operator: &Operator) {
     refused(operator, "app cp site shop:data/no/such", "does not exist");
     assert_eq!(operator.does("app cp shop:data/nothing .").code, 5);
 
-    // Docker mounts this file on its own.
+    // Docker bind-mounts `/etc/hostname` as a single file.
     operator.file("hostname", "renamed");
     operator.succeeds("app cp hostname shop:/etc");
     assert_eq!(bramble.exec("shop", "cat /etc/hostname"), "renamed");
@@ -263,7 +263,7 @@ fn unfinished_uploads(bramble: &Bramble, operator: &Operator) {
         "2097152\n"
     );
 
-    // A move interrupts it, because the rest would be written to the copy that is left behind.
+    // A move aborts an upload, because the rest would be written to the old copy of the volume.
     let (mut client, rest) = begin_upload(bramble, operator);
     bramble.move_to("shop", 0);
     _ = client.stdin.take().unwrap().write_all(&rest);

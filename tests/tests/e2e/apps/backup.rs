@@ -25,7 +25,7 @@ const PASSPHRASE: &str = "otter paper violet engine";
 /// A backup from version 0.7 of the app [`NOTES`], whose file `note` contains `hello`.
 const EXAMPLE: &str = "../controller/tests/golden/backup-3.bramble";
 
-/// The built-in image has the host's programs, and nothing needs to be pushed.
+/// Uses a built-in image, which has the host's programs and does not need to be pushed.
 const NOTES: &str = "services:
   keeper:
     image: bramble/mosquitto:latest
@@ -102,7 +102,7 @@ fn a_backup_from_version_0_7_is_restored() {
 }
 
 #[test]
-fn age_and_tar_open_a_backup_and_only_a_complete_one_starts_its_app() {
+fn backups_work_with_age_and_tar_and_truncated_backups_start_no_app() {
     let Some(bramble) = start(2) else { return };
     deploy(&bramble, "notes", NOTES, 1);
     bramble.exec("notes", FILL);
@@ -208,7 +208,7 @@ fn format_disk(bramble: &Bramble) {
 }
 
 #[test]
-fn an_app_on_a_usb_disk_is_restored_to_one_and_is_never_left_out_silently() {
+fn usb_disk_app_is_restored_to_usb_and_never_skipped_silently() {
     let Some(bramble) = start_with_disk() else { return };
     format_disk(&bramble);
     bramble.change(
@@ -261,7 +261,8 @@ fn plug_in(root: &Path, stick: &str) {
     write(root, &format!("sys/block/{stick}/removable"), "1");
 }
 
-/// Mounts a stick while the node asks for it. Otherwise returns the backup on it, if there is one.
+/// Simulates the mount service. Mounts the stick while the node requests it, and otherwise unmounts it and returns any
+/// backup on it.
 fn lend(root: &Path, stick: &str) -> Option<Vec<u8>> {
     let (lent, files) = (
         root.join("run/bramble-stick/lent"),
@@ -284,7 +285,7 @@ fn back_up_to_stick(bramble: &Bramble, stick: &str) -> Vec<u8> {
 }
 
 #[test]
-fn usb_sticks_get_the_volumes_whether_the_passphrase_was_set_before_or_after_the_first_app() {
+fn usb_backups_include_volumes_in_both_file_formats() {
     let Some(bramble) = start_with_disk() else { return };
     let settings = json!({"usb": true, "passphrase": PASSPHRASE});
     bramble.change("PUT", "/api/v1/backup/settings", &settings);
@@ -306,7 +307,7 @@ mod long {
     use super::*;
 
     #[test]
-    fn a_large_volume_is_backed_up_and_restored_without_being_held_in_memory() {
+    fn large_volume_is_backed_up_and_restored_in_bounded_memory() {
         let Some(bramble) = start(2) else { return };
         deploy(&bramble, "notes", NOTES, 1);
         bramble.exec("notes", "head -c 400M /dev/urandom >/data/large");
@@ -336,7 +337,7 @@ mod long {
     }
 
     #[test]
-    fn a_usb_backup_leaves_out_an_app_whose_disk_is_unplugged_and_reports_it() {
+    fn usb_backup_skips_and_reports_an_app_whose_disk_is_unplugged() {
         let Some(bramble) = start_with_disk() else { return };
         let root = bramble.lan.hosts[0].root();
         format_disk(&bramble);

@@ -1,4 +1,4 @@
-//! The acceptance test. It follows docs/apps/guestbook.md while guests keep signing.
+//! The acceptance test for apps. It follows docs/apps/guestbook.md while clients keep adding entries.
 
 use std::{
     collections::BTreeSet,
@@ -27,7 +27,7 @@ fn tutorial_file(name: &str) -> &'static str {
     rest.split("```").nth(1).unwrap().split_once('\n').unwrap().1
 }
 
-/// One guest per host, who signs the guestbook again and again.
+/// One client per host, each adding guestbook entries in a loop.
 struct Guests {
     acknowledged: Arc<Mutex<BTreeSet<String>>>,
     threads: Vec<(mpsc::Sender<()>, JoinHandle<()>)>,

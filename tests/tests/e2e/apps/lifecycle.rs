@@ -41,7 +41,7 @@ fn a_read_only_volume_can_be_read_and_survives_the_apps_removal() {
 }
 
 #[test]
-fn an_exited_service_is_not_called_running_and_can_be_started_again() {
+fn exited_service_is_not_reported_as_running_and_can_be_restarted() {
     let Some((bramble, operator)) = start_with_operator() else {
         return;
     };

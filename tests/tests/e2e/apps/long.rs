@@ -57,7 +57,7 @@ fn one_complete_copy_remains_after_a_power_cut_at_each_step_of_a_move() {
 }
 
 #[test]
-fn an_app_continues_from_its_standby_copy_only_after_its_isolated_pi_has_stopped_it() {
+fn standby_takes_over_only_after_the_isolated_node_stops_the_app() {
     let Some(bramble) = start(3) else { return };
     bramble.push("tools");
     deploy(&bramble, "files", FILES, 2);
@@ -72,7 +72,7 @@ fn an_app_continues_from_its_standby_copy_only_after_its_isolated_pi_has_stopped
 
     bramble.lan.cut_off(2, true);
     bramble.wait_for_status("files", "offline");
-    // Neither request may discard the only copy that is within reach.
+    // Neither request may discard the only reachable copy.
     bramble.change("PUT", "/api/v1/apps/files/standby", &json!({"every_minutes": 30}));
     let elsewhere = json!({"node": bramble.name(0), "every_minutes": 30});
     assert_eq!(
@@ -122,7 +122,7 @@ impl Drop for Mounted {
 }
 
 #[test]
-fn an_app_that_fills_the_card_is_stopped_while_the_controller_keeps_working() {
+fn app_that_fills_the_card_is_stopped_and_the_controller_survives() {
     if !has_docker() {
         return;
     }

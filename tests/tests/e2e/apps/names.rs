@@ -1,4 +1,4 @@
-//! Apps' names, as avahi and curl on another computer see them.
+//! Apps' host names, tested with avahi and curl from another computer.
 
 use std::{
     fs,
@@ -93,7 +93,7 @@ fn request_from_restricted_function(bramble: &Bramble) -> String {
 }
 
 #[test]
-fn a_web_app_answers_at_its_name_through_another_pi() {
+fn web_app_is_reachable_by_name_through_another_node() {
     let Some(bramble) = has_docker()
         .then(|| Bramble::start_with(2, Host::enable_https))
         .flatten()
@@ -119,7 +119,7 @@ fn a_web_app_answers_at_its_name_through_another_pi() {
     };
     let url = format!("http://{HOST}:8080");
 
-    // Both apps want port 80.
+    // Both apps request port 80.
     deploy(&bramble, "blog", &SITE.replace("APP", "blog"), 0);
     sign_in(&operator, &bramble, 0);
     operator.file("compose.yaml", &SITE.replace("APP", "shop"));
@@ -153,7 +153,8 @@ fn a_web_app_answers_at_its_name_through_another_pi() {
     );
     lan.elsewhere(|| exchange_over_websocket(entry));
 
-    // The first path would otherwise take the fast path for functions. All of them share one connection to the app.
+    // Bramble's own paths must reach the app too, including the fast path for functions. All requests share one
+    // connection to the app.
     let paths = ["/function/echo", "/ui/", "/api/v1/apps", "/healthz", "/kv/a"];
     let urls = paths.map(|path| format!("{url}{path}"));
     let responses = curl(&urls.each_ref().map(String::as_str));

@@ -1,4 +1,4 @@
-//! Published ports, used as a DNS server's are.
+//! Published ports, tested with traffic like a DNS server's.
 
 use std::{
     io::read_to_string,
@@ -33,7 +33,7 @@ const SERVER: &str = r#"services:
                 tcp.accept()[0].sendall(b"hello")
 "#;
 
-/// Whether a datagram from a new socket comes back from the address that it was sent to.
+/// Returns whether a datagram from a new socket is echoed from the address that it was sent to.
 fn echoes(address: IpAddr, port: u16, limit: Duration) -> bool {
     let socket = UdpSocket::bind(if address.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" }).unwrap();
     socket.set_read_timeout(Some(limit)).unwrap();
@@ -61,7 +61,7 @@ fn port_53_serves_any_number_of_clients_on_every_address() {
         wait_for_echo(address, 53);
         lan.elsewhere(|| {
             for client in 0..600 {
-                // Resolvers retry too. An idle client is forgotten only after two minutes.
+                // Retry, as real resolvers do. The proxy keeps an idle client's session for two minutes.
                 let has_echo = (0..30).any(|_| echoes(address, 53, Duration::from_secs(2)));
                 assert!(has_echo, "client {client} of {address}");
             }
@@ -77,7 +77,8 @@ fn port_53_serves_any_number_of_clients_on_every_address() {
     }
     bramble.wait("no warnings", || bramble.app("dns")["warnings"] == json!([]));
 
-    // Another app's deployment does not interrupt a client, which the server would see as a new sender.
+    // Deploying another app must not reset a client's session, which would change the source address that the server
+    // sees.
     let client = lan.elsewhere(|| UdpSocket::bind("0.0.0.0:0").unwrap());
     client.set_read_timeout(Some(Duration::from_secs(2))).unwrap();
     client.connect((lan.hosts[0].address(), 53)).unwrap();

@@ -8,7 +8,7 @@ use serde_json::json;
 use super::{FILES, start_with_operator};
 
 #[test]
-fn sent_files_are_replaced_unless_the_service_has_changed_or_deleted_them() {
+fn redeploy_replaces_files_unless_the_service_changed_or_deleted_them() {
     let Some((bramble, operator)) = start_with_operator() else {
         return;
     };
@@ -95,7 +95,7 @@ fn an_abandoned_volume_is_reported_until_it_is_used_again_or_deleted() {
 }
 
 #[test]
-fn the_project_name_variable_names_new_apps_but_not_those_of_0_7() {
+fn compose_project_name_applies_to_new_apps_but_not_apps_from_0_7() {
     let Some((bramble, operator)) = start_with_operator() else {
         return;
     };
@@ -112,7 +112,7 @@ fn the_project_name_variable_names_new_apps_but_not_those_of_0_7() {
         let done = operator.does(&format!("app up --no-wait {arguments}"));
         assert!(done.err.contains(expected), "{arguments}: {done:?}");
     };
-    // These are the requests of 0.7, with the variable in the shell and in .env.
+    // Deploy as version 0.7 did, first with the variable in the shell and then in `.env`.
     let env_file = json!({".env": {"content": STANDARD.encode("COMPOSE_PROJECT_NAME=photos")}});
     for (files, option) in [(json!({}), " -e COMPOSE_PROJECT_NAME=photos"), (env_file, "")] {
         bramble.change(

@@ -83,7 +83,7 @@ fn servers_keep_their_data_names_and_ports_when_they_move() {
     sign_in(&operator, &bramble, 0);
     let (first, second) = (bramble.name(0), bramble.name(1));
 
-    // Mosquitto needs no image.
+    // Mosquitto's image is built in, so it does not need to be pushed.
     operator.succeeds(&format!(
         "app up --store mosquitto -e MQTT_PASSWORD=s3cret --node {first}"
     ));
@@ -140,7 +140,7 @@ fn servers_keep_their_data_names_and_ports_when_they_move() {
 }
 
 #[test]
-fn an_app_is_closed_to_other_namespaces_and_never_starts_without_its_volume() {
+fn app_blocks_other_namespaces_and_never_starts_without_its_volume() {
     let Some(bramble) = start(1) else { return };
     bramble.push("tools");
     let greeter = FILES.replace(

@@ -1,4 +1,4 @@
-//! An app's use of the rest of the bramble: its image builder, its gateway and its devices.
+//! Apps that use the bramble's image builder, gateway and devices.
 
 use std::{fs, os::unix::fs::symlink};
 
@@ -33,7 +33,7 @@ fn plug_in_sensor(host: &Host) {
 }
 
 #[test]
-fn a_service_is_built_gets_its_device_only_when_allowed_and_calls_a_function() {
+fn built_service_gets_only_allowed_devices_and_can_call_functions() {
     let Some(bramble) = has_docker()
         .then(|| Bramble::start_with(1, plug_in_sensor))
         .flatten()

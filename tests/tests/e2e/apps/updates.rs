@@ -111,8 +111,8 @@ mod long {
     };
 
     #[test]
-    fn one_complete_copy_stays_in_use_after_a_power_cut_at_each_step() {
-        // The only Pi is also the leader, so each cut interrupts both.
+    fn update_and_rollback_survive_a_power_cut_at_each_step() {
+        // The app's node is also the leader, so each power cut interrupts both roles.
         let Some(mut bramble) = start(1) else { return };
         bramble.push("tools");
         release(&bramble, 1);

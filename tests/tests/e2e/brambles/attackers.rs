@@ -63,7 +63,7 @@ async fn asks_to_join(
     .await
 }
 
-/// Returns the response that a node gets when it connects as a member with the certificate that it has.
+/// Sends a request with this identity's certificate, and returns the status of the response, if any.
 async fn calls(identity: &Arc<Identity>, to: Peer, path: &str) -> Option<StatusCode> {
     let request = Request::post(path).body(Body::empty()).unwrap();
     let answer = Client::new(Arc::clone(identity)).request(to, request).await;
@@ -100,7 +100,7 @@ fn a_man_in_the_middle_learns_nothing_and_is_reported() {
     assert_eq!((bramble.nodes().len(), bramble.waiting().len()), (1, 0));
 }
 
-/// Two Pis of which the first leads, and the other runs no controller.
+/// Starts two Pis. The first is the leader, and the second runs no controller.
 fn two_pis() -> Table {
     let mut table = Table::set(2, KEY);
     table.pis[0].power_on();
@@ -110,7 +110,7 @@ fn two_pis() -> Table {
         let nodes = table.pis[0].nodes();
         (nodes.iter().filter(|node| node["phase"] == "up").count() == 2).then_some(nodes)
     });
-    // Else it keeps a copy.
+    // Exclude the second Pi, which would otherwise store a copy of the state.
     let other = nodes.iter().find(|node| node["leader"] == false).unwrap();
     let path = format!("/api/v1/nodes/{}/controller", other["name"].as_str().unwrap());
     let answer = table.pis[0].admin().send("PUT", &path, r#"{"wish":"excluded"}"#);
@@ -136,13 +136,13 @@ fn peer(pi: &Pi) -> Peer {
 }
 
 #[test]
-fn a_join_request_without_the_key_is_rejected_and_reported_at_any_node() {
+fn every_node_rejects_and_reports_joins_without_the_key() {
     let table = two_pis();
     let (leader, other) = (&table.pis[0], &table.pis[1]);
     let runtime = runtime();
     let key = NodeKey::generate().unwrap();
 
-    // With another key, it leaves on its own, because the bramble proves its key first.
+    // A node with the wrong key disconnects, because the bramble proves its key first.
     let wrong = secret("another key of some length");
     let error = runtime
         .block_on(asks_to_join(&key, leader.node_port, Some(wrong.clone())))
@@ -150,9 +150,9 @@ fn a_join_request_without_the_key_is_rejected_and_reported_at_any_node() {
     assert!(matches!(error, JoinError::WrongKey), "{error}");
     is_told(leader, "it may have a different join key");
 
-    // Use a node without a controller, although users query the leader. Each kind of attempt is reported once.
+    // Attempts at a node without a controller also reach the leader's activity list. Each kind is reported once.
     runtime.block_on(async {
-        // As a node of a bramble of its own, which does not mind who answers.
+        // Connect as a member of another bramble, without verifying the server.
         let mut stream = Forger::new().dial_for(other.node_port, b"h2").await.unwrap();
         assert_eq!(hear(&mut stream).await, None, "it is hung up on");
     });
@@ -165,7 +165,7 @@ fn a_join_request_without_the_key_is_rejected_and_reported_at_any_node() {
             .block_on(asks_to_join(&key, other.node_port, Some(wrong)))
             .is_err()
     );
-    // And with what was said elsewhere, or is made up.
+    // Replayed and forged proofs are rejected too.
     runtime.block_on(async {
         let forger = Forger::new();
         let mut stream = forger.dial(other.node_port).await.unwrap();
@@ -175,7 +175,7 @@ fn a_join_request_without_the_key_is_rejected_and_reported_at_any_node() {
         let proof = greeting.rsplit_once("\"proof\":\"").unwrap().1;
         let proof = proof.split_once('"').unwrap().0.to_owned();
 
-        // The bramble's own proof, played back to it.
+        // The first proof is the bramble's own, from the previous connection.
         for proof in [proof.as_str(), ZEROS] {
             let mut stream = forger.dial(other.node_port).await.unwrap();
             say(&mut stream, &hello).await;
@@ -205,11 +205,11 @@ fn a_join_request_without_the_key_is_rejected_and_reported_at_any_node() {
 }
 
 #[test]
-fn a_removed_node_with_its_certificate_or_the_key_is_rejected_everywhere_and_reported() {
+fn removed_node_is_rejected_everywhere_and_reported() {
     let mut table = two_pis();
     let admin = table.pis[0].admin();
     let runtime = runtime();
-    // One that the test plays itself, with the key.
+    // The test itself joins as a node, using the correct key.
     let key = NodeKey::generate().unwrap();
     let joined = runtime.block_on(asks_to_join(&key, table.pis[0].node_port, Some(secret(KEY))));
     let Answer::Admitted(admitted) = joined.unwrap() else {
@@ -230,7 +230,7 @@ fn a_removed_node_with_its_certificate_or_the_key_is_rejected_everywhere_and_rep
         "no controller runs there: another may be asked"
     );
 
-    // A connection that is open to it when it is removed is cut.
+    // Removing the node also cuts off its open connections.
     let name = format!("/api/v1/nodes/pi-4b-{}", key.id().tail());
     let answer = admin.send("DELETE", &name, "");
     assert_eq!(answer.status, 204, "{}", answer.text());
@@ -243,7 +243,7 @@ fn a_removed_node_with_its_certificate_or_the_key_is_rejected_everywhere_and_rep
     let answer = runtime.block_on(asks_to_join(&key, table.pis[0].node_port, Some(secret(KEY))));
     assert!(matches!(answer.unwrap(), Answer::Refused(Refusal::Removed)));
 
-    // Once this is stored, a node that restarts and reaches no other node still knows it.
+    // The removal is stored on disk, so it applies after a restart even if no other node is reachable.
     let kept = table.pis[1].folder.join("state/nodes");
     wait_for("the other one to have kept it", || {
         let known: serde_json::Value = serde_json::from_slice(&fs::read(&kept).ok()?).ok()?;
@@ -267,7 +267,7 @@ fn activity_is_there(pi: &Pi) -> bool {
 }
 
 #[test]
-fn a_node_reveals_nothing_to_a_rogue_bramble_reports_it_and_joins_its_own() {
+fn node_reports_a_rogue_bramble_and_joins_the_real_one() {
     let mut table = Table::set(2, KEY);
     let runtime = runtime();
     table.pis[0].power_on();
@@ -288,7 +288,7 @@ fn a_node_reveals_nothing_to_a_rogue_bramble_reports_it_and_joins_its_own() {
         });
         lines.collect::<Vec<_>>().join("\n") + "\n"
     });
-    // So that it sees the rogue first.
+    // Stall the real bramble, so that the new node finds the rogue first.
     table.pis[0].stall(true);
     table.pis[1].power_on();
     wait_for("it to distrust that address", || {
@@ -304,13 +304,13 @@ fn a_node_reveals_nothing_to_a_rogue_bramble_reports_it_and_joins_its_own() {
 }
 
 #[test]
-fn a_flood_of_join_requests_logs_few_events_and_nodes_with_the_key_still_join() {
+fn join_flood_logs_few_events_and_does_not_block_valid_joins() {
     let mut table = Table::set(2, KEY);
     table.pis[0].power_on();
     table.pis[0].first_visit();
     let runtime = runtime();
     let to = table.pis[0].node_port;
-    // Only starting the handshake is cheap for both sides, so this is a flood even on a slow machine.
+    // The forger only starts each handshake, which is cheap enough to cause a flood even on a slow machine.
     let forger = Forger::new();
     wait_for("the flood to be reported", || {
         runtime.block_on(forger.asks_to_join(to, 500));

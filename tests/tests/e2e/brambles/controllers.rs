@@ -53,7 +53,7 @@ fn a_controller_with_a_damaged_log_fetches_a_complete_copy() {
         has_problem(&table.pis[0], "controller-damaged")
     });
     wait_for("its gateway to answer", || answers(&table.pis[2]).then_some(()));
-    // It is listed as a voter all the time, and votes only once it has its copy.
+    // The node stays listed as a voter, but only votes once its copy is complete.
     wait_for("its copy to be complete", || {
         let nodes = table.pis[0].nodes();
         let is_whole = |node: &Value| {
@@ -62,7 +62,7 @@ fn a_controller_with_a_damaged_log_fetches_a_complete_copy() {
         (nodes.iter().filter(|node| is_whole(node)).count() == 3).then_some(())
     });
     table.wait_for_votes();
-    // It counts: with it and one more, changes are taken.
+    // The repaired controller and one other form a quorum.
     table.pis[0].unplug();
     wait_for("a change to be taken", || {
         let change = json!({"serviceName": "env", "replicas": 2}).to_string();
@@ -88,7 +88,7 @@ fn the_only_controller_reports_a_damaged_log_and_how_to_recover() {
 }
 
 #[test]
-fn with_three_full_cards_functions_keep_running_and_changes_wait_for_free_space() {
+fn full_cards_block_changes_but_functions_keep_running() {
     let table = controllers(3);
     let ballast = "x".repeat(30_000);
     for service in ["env", "second", "third"] {

@@ -29,7 +29,7 @@ fn call_counts_survive_an_unplugged_leader_and_a_planned_stop() {
             .start()
     };
     let demo = start();
-    // The demo reports that it is ready only when any node may be unplugged.
+    // The demo only reports that it is ready once it can survive the loss of any node.
     let nodes = demo.nodes();
     let votes = |node: &Value| node["controller"] == true && node["votes"] == true;
     assert!(nodes.iter().all(votes), "{nodes:#?}");
@@ -59,7 +59,7 @@ fn call_counts_survive_an_unplugged_leader_and_a_planned_stop() {
     let demo = start();
     waits_until_counted(&demo, INVOCATIONS);
 
-    // Another function, which only has the same name.
+    // A new function with the same name starts at zero.
     let remove = json!({"functionName": "env"}).to_string();
     assert_eq!(
         demo.client().send("DELETE", "/system/functions", remove).status,

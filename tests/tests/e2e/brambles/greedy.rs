@@ -16,10 +16,10 @@ use tokio::{
     time::sleep,
 };
 
-/// More connections than a node keeps.
+/// The number of idle connections to open, which exceeds a node's limit.
 const IDLE: usize = 10_000;
 
-/// How much clients may make a node's memory grow, at most (docs/reference/ports-and-limits.md).
+/// The maximum memory growth that clients may cause, in bytes (docs/reference/ports-and-limits.md).
 const BOUND: u64 = 200 << 20;
 
 /// An action that greedy clients repeat.
@@ -31,11 +31,11 @@ enum Habit {
     EndlessBody,
     /// Sends headers until the server stops reading.
     HeaderFlood,
-    /// Calls a function, and leaves at once.
+    /// Calls a function and disconnects immediately.
     HangsUp,
 }
 
-/// A connection of a greedy client, which is at another address than everybody else.
+/// Connects from `127.0.0.{from}`, so that greedy and normal clients have different addresses.
 async fn connect(from: u8, to: SocketAddr) -> io::Result<TcpStream> {
     let socket = TcpSocket::new_v4()?;
     socket.bind((Ipv4Addr::new(127, 0, 0, from), 0).into())?;
@@ -48,7 +48,7 @@ async fn act(habit: Habit, to: SocketAddr) -> io::Result<()> {
         Habit::Drips => {
             let head = "POST /api/v1/first-visit HTTP/1.1\r\nhost: a\r\ncontent-length: 900000\r\n\r\n";
             stream.write_all(head.as_bytes()).await?;
-            // So much of it comes quickly that it has to wait for a turn.
+            // Send enough up front that the request has to queue with the other large bodies.
             stream.write_all(&[b' '; 100_000]).await?;
             loop {
                 stream.write_all(b" ").await?;
@@ -80,7 +80,7 @@ async fn act(habit: Habit, to: SocketAddr) -> io::Result<()> {
     }
 }
 
-/// A figure of `/proc/PID/status`, in bytes.
+/// Returns a memory value from `/proc/PID/status`, in bytes.
 fn memory(pid: i32, key: &str) -> u64 {
     let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
     let line = status.lines().find_map(|line| line.strip_prefix(key)).unwrap();
@@ -90,7 +90,7 @@ fn memory(pid: i32, key: &str) -> u64 {
 
 #[test]
 fn greedy_clients_do_not_affect_others_and_use_bounded_memory() {
-    // For this program, and for those that it starts.
+    // Raise the open file limit for this process and its children.
     let files = getrlimit(Resource::Nofile);
     let all = Rlimit {
         current: files.maximum,
@@ -109,7 +109,7 @@ fn greedy_clients_do_not_affect_others_and_use_bounded_memory() {
     let others = Client::new(address.trim()).patient(wait::LIMIT);
     let address: SocketAddr = address.trim().trim_start_matches("http://").parse().unwrap();
     let pid = demo.pid(&name);
-    // Forgets the highest figure so far (proc(5), clear_refs): checking a password at the start took more.
+    // Reset the peak memory use (see `clear_refs` in proc(5)), which the initial password check has inflated.
     fs::write(format!("/proc/{pid}/clear_refs"), "5").unwrap();
     let before = memory(pid, "VmRSS");
 
@@ -128,7 +128,7 @@ fn greedy_clients_do_not_affect_others_and_use_bounded_memory() {
         for _ in 0..count {
             greedy.spawn(async move {
                 loop {
-                    // They are cut off, and begin again.
+                    // Reconnect whenever the node closes the connection.
                     _ = act(habit, address).await;
                     sleep(Duration::from_millis(20)).await;
                 }

@@ -27,7 +27,7 @@ fn node(demo: &Demo, name: &str) -> Option<Value> {
     demo.nodes().into_iter().find(|node| node["name"] == name)
 }
 
-/// Waits until the light of `name` says this.
+/// Waits until the light of node `name` shows `status`.
 fn wait_for_light(demo: &Demo, name: &str, says: &str) -> Value {
     demo.wait(&format!("the light of {name} to say {says}"), || {
         node(demo, name).filter(|node| node["light"]["says"] == says)
@@ -42,7 +42,8 @@ fn wait_for_brightness(demo: &Demo, percent: u8) {
     });
 }
 
-/// A time of day that is not now in any time zone, nor within the next minutes: zones differ by quarters of an hour.
+/// Returns a minute of the day that no time zone will reach in the next few minutes. This relies on zone offsets being
+/// multiples of 15 minutes.
 fn not_now() -> u64 {
     static CHOSEN: std::sync::OnceLock<u64> = std::sync::OnceLock::new();
     *CHOSEN.get_or_init(|| {
@@ -51,7 +52,7 @@ fn not_now() -> u64 {
     })
 }
 
-/// Hours in words, from a minute of the day to another.
+/// Formats two minutes of the day as `HH:MM-HH:MM`.
 fn hours(from: u64, until: u64) -> String {
     let [from, until] = [from, until].map(|minute| minute % (24 * 60));
     let words = |minute| format!("{:02}:{:02}", minute / 60, minute % 60);
@@ -74,7 +75,7 @@ fn a_weak_power_supply_is_reported_with_its_fix_and_shown_by_the_light() {
     let machine = demo.node_file(&name, "machine");
     demo.end();
 
-    // A temperature that is hot for a Pi is normal for other machines.
+    // Imitate a Pi, because other machines have different temperature limits.
     write(&machine, "proc/cpuinfo", "Revision : b03114\n");
     write(&machine, "sys/class/hwmon/hwmon0/name", "rpi_volt\n");
     write(&machine, ALARM, "0\n");
@@ -159,7 +160,7 @@ fn a_node_identifies_itself_on_request_and_lights_follow_their_settings() {
 const LED: &str = "sys/class/leds/ACT";
 
 #[test]
-fn a_light_reports_a_failure_once_freezes_when_the_node_is_killed_and_is_released() {
+fn light_logs_failure_once_freezes_on_kill_and_is_restored_on_exit() {
     let machine = tempfile::tempdir().unwrap();
     let led = |file: &str| fs::read_to_string(machine.path().join(LED).join(file)).unwrap();
     let kernel = |trigger: &str| {
@@ -167,7 +168,7 @@ fn a_light_reports_a_failure_once_freezes_when_the_node_is_killed_and_is_release
             write(machine.path(), &format!("{LED}/{file}"), text);
         }
     };
-    // Files remember no more than what was written last over what stood there.
+    // Unlike sysfs, these plain files keep the end of their old content after a shorter write.
     kernel("none timer mmc0 [heartbeat]");
     let mut table = Table::set(1, tests::table::KEY);
     let pi = &mut table.pis[0];
@@ -180,7 +181,7 @@ fn a_light_reports_a_failure_once_freezes_when_the_node_is_killed_and_is_release
     wait_for("the node to be up", || {
         pi.nodes().iter().any(|node| node["phase"] == "up").then_some(())
     });
-    // It blinks: both levels are seen.
+    // The LED blinks, so both levels appear.
     for level in ["0", "1", "0", "1"] {
         wait_for("the LED to change", || (led("brightness") == level).then_some(()));
     }
@@ -209,7 +210,7 @@ fn a_light_reports_a_failure_once_freezes_when_the_node_is_killed_and_is_release
         );
     }
 
-    // The kernel kept what the node had made of it.
+    // The kernel still has the trigger that the killed node set.
     kernel("[none] timer mmc0 heartbeat");
     pi.power_on();
     wait_for("the LED to blink", || (led("brightness") == "1").then_some(()));
@@ -233,7 +234,8 @@ fn a_pi_that_waits_for_admission_identifies_itself_on_request() {
     ] {
         write(machine.path(), &format!("{LED}/{file}"), text);
     }
-    // The fraction of a second that it is lit: a waiting board only blips, and one that identifies itself blinks evenly.
+    // Measures the percentage of a second for which the LED is on. A waiting Pi flashes briefly, and an identifying Pi
+    // blinks evenly.
     let lit = || {
         let file = machine.path().join(LED).join("brightness");
         let lit = (0..100).filter(|_| {
@@ -275,7 +277,7 @@ fn a_pi_that_waits_for_admission_identifies_itself_on_request() {
 }
 
 #[test]
-fn the_slow_card_warning_uses_the_same_limits_as_the_choice_of_leader() {
+fn slow_card_warning_and_leader_selection_use_the_same_limits() {
     use cluster::nodes::autopilot::{SLOW_CARD, STALLING_CARD};
     let root = tempfile::tempdir().unwrap();
     let told = |p50, p99| {

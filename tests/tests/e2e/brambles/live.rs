@@ -10,7 +10,7 @@ use tests::{
 
 const EVENTS: &str = "/api/v1/events";
 
-/// Pages that one bramble serves at the same time.
+/// The maximum number of concurrent event streams per bramble.
 const MOST_PAGES: usize = 128;
 
 fn names(list: &Value) -> Vec<&str> {
@@ -18,7 +18,7 @@ fn names(list: &Value) -> Vec<&str> {
     list.map(|each| each["name"].as_str().unwrap()).collect()
 }
 
-/// Reads events until one of this kind looks as wanted.
+/// Returns the next event of this kind that satisfies `is_wanted`.
 fn wait_for(page: &Following, kind: &str, is_wanted: impl Fn(&Value) -> bool) -> Value {
     let deadline = Instant::now() + PATIENCE;
     std::iter::from_fn(|| page.event())
@@ -65,7 +65,7 @@ fn a_stream_from_any_node_sends_the_full_state_and_then_every_change() {
         (&json!("ready"), &json!(1))
     );
 
-    // The first calls only show that there are calls. The rate is calculated by comparison.
+    // Two batches are needed, because the rate is calculated from the difference between totals.
     for total in [20.0, 40.0] {
         for _ in 0..20 {
             assert_eq!(demo.client().get("/function/env").status, 200);
@@ -74,7 +74,7 @@ fn a_stream_from_any_node_sends_the_full_state_and_then_every_change() {
             functions[0]["invocationCount"] == total
         });
     }
-    // One that was open all the time: a rate is of the last seconds.
+    // The rate only covers the last few seconds, so check a stream that was open during the calls.
     wait_for(&pages[1], "functions", |functions| {
         functions[0]["rate"].as_f64().unwrap() > 0.0
     });
@@ -88,7 +88,7 @@ fn a_stream_from_any_node_sends_the_full_state_and_then_every_change() {
 }
 
 #[test]
-fn changes_are_complete_and_sent_at_most_twice_a_second() {
+fn events_contain_the_full_list_and_are_sent_at_most_twice_a_second() {
     let demo = Demo::builder().nodes(2).start();
     demo.deploy(json!({"service": "env", "image": "bramble/env:latest"}));
     let page = demo.client().follow(EVENTS);

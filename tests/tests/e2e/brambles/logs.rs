@@ -6,7 +6,7 @@ use api::Timestamp;
 use serde_json::{Value, json};
 use tests::demo::{Client, Demo};
 
-/// A function that complains, on its standard error, about whatever the query of a request says.
+/// Starts a bramble with a function that writes each request's query to standard error.
 fn talker() -> Demo {
     let demo = Demo::builder().nodes(3).start();
     demo.deploy(json!({
@@ -15,7 +15,7 @@ fn talker() -> Demo {
     demo
 }
 
-/// Has some replica write a line with `word`.
+/// Makes one replica log a line that contains `word`.
 fn say(demo: &Demo, word: &str) {
     assert_eq!(demo.client().get(&format!("/function/talk?{word}")).status, 200);
 }
@@ -32,7 +32,7 @@ fn lines(client: &Client, query: &str) -> Vec<Value> {
 }
 
 fn said(lines: &[Value], word: &str) -> usize {
-    // The watchdog's own line about the request has the query, too.
+    // Match the error from `cat`, because the watchdog also logs the query.
     let complaint = format!("cat: /{word}");
     let says = |line: &&Value| line["text"].as_str().unwrap().contains(&complaint);
     lines.iter().filter(says).count()
@@ -56,7 +56,7 @@ fn every_log_line_has_its_time_and_its_replica() {
                 .replace("rr", "r")
         })
         .collect();
-    // Every node answers the same, also those that are no controllers.
+    // Every node returns the same lines, even if it is not a controller.
     for name in demo.node_names() {
         let client = demo.node_client(&name);
         let lines = demo.wait("all lines", || {
@@ -175,7 +175,7 @@ fn following_a_log_includes_replicas_that_start_later() {
         (instances.len() == 3).then_some(())
     });
 
-    // The end of the bramble is the end of the lines, and is not held up by them.
+    // Stopping the bramble ends the stream, and the stream does not delay the shutdown.
     assert_eq!(demo.end(), Some(0));
     following.rest();
 }
@@ -234,7 +234,7 @@ fn signing_out_ends_a_followed_log() {
 }
 
 #[test]
-fn a_reader_that_disconnects_leaves_nothing_behind() {
+fn disconnected_readers_do_not_leak_file_descriptors() {
     let demo = talker();
     say(&demo, "before");
     let open_files = |demo: &Demo| -> usize {
@@ -247,7 +247,7 @@ fn a_reader_that_disconnects_leaves_nothing_behind() {
         nodes.iter().map(of).sum()
     };
     let client = demo.client();
-    let ten_readers_come_and_go = || {
+    let open_and_close_readers = || {
         let reader = || {
             let reader = client.follow("/system/logs?name=talk&follow=1");
             assert!(reader.find(|line| line.contains("before")).is_some());
@@ -255,8 +255,8 @@ fn a_reader_that_disconnects_leaves_nothing_behind() {
         };
         drop((0..10).map(|_| reader()).collect::<Vec<_>>());
     };
-    // The first ones leave connections to the engine that are kept for a while, and used again.
-    ten_readers_come_and_go();
+    // Warm up first, because connections to the engine are pooled and stay open for a while.
+    open_and_close_readers();
     let before = demo.wait("the nodes to settle", || {
         let count = open_files(&demo);
         let is_same = (0..30).all(|_| {
@@ -265,7 +265,7 @@ fn a_reader_that_disconnects_leaves_nothing_behind() {
         });
         is_same.then_some(count)
     });
-    ten_readers_come_and_go();
+    open_and_close_readers();
     demo.wait("the streams to end at the nodes", || {
         (open_files(&demo) <= before + 2).then_some(())
     });

@@ -9,14 +9,14 @@ use std::{
 use serde_json::json;
 use tests::{dashboard, in_process::Nodes, table::KEY};
 
-/// Names that Prometheus's own tool does not like, and that OpenFaaS's clients know.
+/// Metric names that `promtool` rejects but OpenFaaS clients depend on.
 const FIXED_BY_OPENFAAS: [&str; 3] = [
     "gateway_function_invocation_started",
     "gateway_service_count",
     "gateway_service_ready_count",
 ];
 
-/// The names of the metrics that `promtool check metrics` complains about.
+/// Returns the names of the metrics that fail `promtool check metrics`.
 fn complaints(metrics: &str) -> BTreeSet<String> {
     let mut promtool = Command::new("promtool")
         .args(["check", "metrics"])

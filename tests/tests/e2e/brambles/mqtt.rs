@@ -1,4 +1,4 @@
-//! MQTT triggers and the helpers of functions, with Mosquitto as the broker.
+//! MQTT triggers and the helper library for functions, with Mosquitto as the broker.
 
 mod broker;
 mod delivery;
@@ -27,10 +27,10 @@ fn runs(client: &Client, function: &str) -> Option<f64> {
 }
 
 #[test]
-fn a_function_runs_for_each_message_of_its_topics() {
+fn function_runs_for_each_message_on_its_topics() {
     let (demo, broker) = (Demo::builder().nodes(1).start(), Broker::start(&[]));
     let client = demo.client();
-    // It complains if a file has the same name as its argument.
+    // The file does not exist, so `cat` logs an error that contains the header values.
     let says = "sh -c 'cat /$Http_X_Topic/$Http_X_Mqtt_Unit/$Http_Content_Type; echo'";
     demo.deploy(json!({
         "service": "water", "image": "bramble/sh:latest", "envProcess": says,
@@ -89,7 +89,7 @@ fn a_function_runs_for_each_message_of_its_topics() {
 
 #[test]
 fn brokers_with_tls_and_with_mqtt_3_are_supported() {
-    // As people make one by hand: it is its own authority, and names another host.
+    // A typical hand-made certificate, which is self-signed and names a different host.
     let key = KeyPair::generate().unwrap();
     let mut params = CertificateParams::new(["broker.garden".to_owned()]).unwrap();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);

@@ -11,7 +11,7 @@ use tests::{
 
 const UPDATES: &str = "/api/v1/updates";
 
-/// A Pi whose card has the key for updates, with its own bramble.
+/// Starts a single-node bramble that trusts the test's update key.
 fn one_pi() -> Table {
     let mut table = Table::set(1, KEY);
     let pi = &mut table.pis[0];
@@ -29,13 +29,13 @@ fn bring(pi: &Pi, file: &[u8]) -> (u16, String) {
     (answer.status.as_u16(), answer.text())
 }
 
-/// How often the Pi's log has this.
+/// Counts the occurrences of `text` in the Pi's log.
 fn logged(pi: &Pi, words: &str) -> usize {
     pi.log().matches(words).count()
 }
 
 #[test]
-fn a_new_version_takes_over_survives_a_power_cut_and_stays() {
+fn new_version_survives_a_power_cut_and_passes_its_trial() {
     let mut table = one_pi();
     let pi = &mut table.pis[0];
     let script = format!("#!/bin/sh\nexec '{}' \"$@\"\n", program().display());
@@ -46,7 +46,7 @@ fn a_new_version_takes_over_survives_a_power_cut_and_stays() {
     assert_eq!(bring(pi, &file).0, 202);
     let starts = "version=99.0.0";
     wait_for("it to take over", || (logged(pi, starts) == 1).then_some(()));
-    // Before it has proved itself.
+    // Cut the power during the trial period.
     pi.unplug();
     pi.power_on();
     let runs = |pi: &Pi| pi.nodes().first().is_some_and(|node| node["version"] == "99.0.0");
@@ -61,7 +61,7 @@ fn a_new_version_takes_over_survives_a_power_cut_and_stays() {
 }
 
 #[test]
-fn a_version_that_exits_immediately_is_rolled_back_after_three_starts_with_the_reason() {
+fn crashing_version_is_rolled_back_after_three_starts() {
     let mut table = one_pi();
     let pi = &mut table.pis[0];
     let script = "#!/bin/sh\n[ \"$1\" = --version ] && exit\necho 'cannot go on' >&2\nexit 1\n";
@@ -70,7 +70,7 @@ fn a_version_that_exits_immediately_is_rolled_back_after_three_starts_with_the_r
         wait_for("it to end", || {
             (logged(pi, "cannot go on") == start).then_some(())
         });
-        // As systemd does.
+        // Restart the node, as systemd would.
         pi.unplug();
         pi.power_on();
     }

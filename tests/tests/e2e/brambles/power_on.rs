@@ -10,14 +10,14 @@ use tests::{
 };
 
 #[test]
-fn cards_with_one_join_key_become_one_bramble_and_the_first_visitor_needs_the_code() {
+fn identical_cards_form_one_bramble_and_first_visit_needs_the_code() {
     let mut table = Table::set(4, &format!("bramble = \"garden\"\n{KEY}"));
     table.power_on();
     let [first, .., last] = &table.pis[..] else {
         unreachable!()
     };
 
-    // Every Pi shows the same code, and only with it a password is chosen.
+    // Every Pi shows the same code, which is required to set the password.
     let code = first.code();
     assert!(table.pis.iter().all(|pi| pi.code() == code));
     wait_for("it to be on every screen", || {
@@ -102,7 +102,7 @@ fn systemd_is_notified_of_readiness_and_then_receives_watchdog_messages() {
         pi.client().try_send("GET", "/", "").is_some(),
         "it answers, whatever it says"
     );
-    // It continues in every state: while searching for other nodes, as part of a bramble, and without a leader.
+    // Watchdog messages are sent in every state: while searching for other nodes, as a member, and without a leader.
     let beats = (0..5).filter(|_| hears() == "WATCHDOG=1\n").count();
     assert!(beats >= 3, "{beats}");
 }
@@ -122,7 +122,7 @@ fn guessing_the_first_visit_code_at_any_node_locks_out_only_that_client() {
     for _ in 0..5 {
         assert_eq!(visit(&first, 2, "k7q2-m9fd"), 403);
     }
-    // However it asks, it is one visitor: another node passes on who it is.
+    // The lockout applies at every node, because nodes forward the client's address.
     for at in [&first, &second] {
         assert_eq!(visit(at, 2, &code), 429, "also with the right one");
     }
@@ -130,7 +130,7 @@ fn guessing_the_first_visit_code_at_any_node_locks_out_only_that_client() {
     assert_eq!(visit(&first, 3, &code), 204);
 }
 
-/// Four Pis that are one bramble; three of them run controllers.
+/// Starts a bramble of four Pis, three of which run controllers.
 fn four_with_three_controllers() -> Table {
     let mut table = Table::set(4, KEY);
     table.power_on();
@@ -183,7 +183,7 @@ fn changes_and_calls_survive_the_loss_of_the_leader() {
     let page = table.pis[leader].admin_in_portal();
     table.pis[leader].unplug();
     let began = Instant::now();
-    // It has no copy of the replicated state and knows only the dead leader.
+    // This node has no copy of the replicated state, and has only been in contact with the dead leader.
     let other = &table.pis[simple];
     let (mut failed, mut refused) = (0, 0);
     wait_for("a change to be taken again", || {
@@ -215,7 +215,7 @@ fn changes_and_calls_survive_the_loss_of_the_leader() {
     });
     let session = page.at(&other.portal()).get("/api/v1/session");
     assert_eq!(session.json()["user"], "admin", "people stay signed in");
-    // It comes back as what it was.
+    // The former leader rejoins with the same identity.
     table.pis[leader].power_on();
     let other = &table.pis[simple];
     wait_for("all four to be up again", || {
@@ -225,7 +225,7 @@ fn changes_and_calls_survive_the_loss_of_the_leader() {
 }
 
 #[test]
-fn nothing_is_lost_in_a_power_cut_even_if_the_leader_loses_the_end_of_its_log() {
+fn changes_survive_a_power_cut_that_truncates_the_leaders_log() {
     let mut table = four_with_three_controllers();
     let deploy = |pi: &Pi, name: &str| {
         let deployment = json!({"service": name, "image": "bramble/env:latest"});
@@ -236,7 +236,8 @@ fn nothing_is_lost_in_a_power_cut_even_if_the_leader_loses_the_end_of_its_log() 
     deploy(&table.pis[0], "kept");
     let leader = pi_with(&table, "leader", true);
     deploy(&table.pis[0], "acknowledged-last");
-    // Two cards may lose nothing at once: acknowledged is what two of the three have.
+    // A change is acknowledged once two cards have it. Wait for the third, so that a majority still has it after the
+    // truncation.
     wait_for("all three controllers to have it", || {
         let have = table.pis.iter().filter(|pi| pi.has_logged("acknowledged-last"));
         (have.count() == 3).then_some(())

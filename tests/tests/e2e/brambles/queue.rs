@@ -1,7 +1,8 @@
-//! Queued calls while leaders are killed: each that was accepted runs. Real processes, with the process engine.
+//! Every accepted queued call runs, even while leaders are killed. The nodes are real processes and use the process
+//! engine.
 //!
-//! `BRAMBLE_QUEUED_CALLS=100000 cargo test -p tests --test e2e brambles::queue::` queues more of them, as
-//! `make test-all` does.
+//! `BRAMBLE_QUEUED_CALLS=100000 cargo test -p tests --test e2e brambles::queue::` queues more calls, as `make test-all`
+//! does.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -33,13 +34,13 @@ use tokio::{
 /// How many calls are sent at the same time.
 const CLIENTS: usize = 24;
 
-/// Time between the return of one leader and the end of the next.
+/// The delay between one leader rejoining and the next being killed.
 const PAUSE: Duration = Duration::from_secs(3);
 
-/// How often each call was made, by its id.
+/// How often each call has run, by call id.
 type Made = Arc<Mutex<BTreeMap<u64, u64>>>;
 
-/// Takes the results of queued calls, as their `X-Callback-Url`.
+/// An HTTP server that receives the results of queued calls through `X-Callback-Url`.
 struct Receiver {
     url: String,
     made: Made,
@@ -92,13 +93,13 @@ async fn receive(listener: TcpListener, made: Made) {
     }
 }
 
-/// Three Pis with controllers that vote, and a function on them.
+/// Starts three voting controllers and deploys a function.
 fn three_with_function() -> Table {
     let mut table = Table::set(3, KEY);
     table.power_on();
     table.pis[0].first_visit();
     table.wait_for_votes();
-    // Short pauses: with the usual ones, the last of the interrupted calls would end minutes later.
+    // With the default retry delays, the last interrupted calls would take minutes to finish.
     let function = json!({
         "service": "echo",
         "image": "bramble/echo:latest",
@@ -114,7 +115,7 @@ fn three_with_function() -> Table {
     table
 }
 
-/// The Pi whose controller leads.
+/// Returns the index of the Pi that is the leader.
 fn leader(table: &Table) -> usize {
     wait_for("a leader", || {
         let nodes = table.pis[0].nodes();
@@ -124,7 +125,7 @@ fn leader(table: &Table) -> usize {
     })
 }
 
-/// The calls that were sent, and those of them that were accepted.
+/// Assigns call ids and records which calls were accepted.
 #[derive(Default)]
 struct Sent {
     next: AtomicU64,

@@ -1,8 +1,8 @@
 //! Data and backups written by released versions open without loss.
 //!
-//! Each archive in `released/` is the data folder of a four-node demo of that release, with throwaway keys and passwords.
-//! The JSON file beside it records what the API of 0.6 returns for that data, without the values that change at run time.
-//! These files never change. The data of 0.7 is that of 0.6 with additions, so it shares that record.
+//! Each archive in `released/` is the data folder of a four-node demo of that release, with throwaway keys and
+//! passwords. The JSON file beside it records what the 0.6 API returns for that data, without the values that change at
+//! run time. These files never change. The 0.7 data extends the 0.6 data, so both use the same record.
 
 use std::{fs, path::Path, process::Command};
 
@@ -195,7 +195,7 @@ fn assert_contents_of_0_7_work(demo: &Demo) {
 
 #[test]
 fn the_data_of_982c826a_opens_without_loss() {
-    // Its nodes have the same ids, and the app has a fixed port.
+    // Share the lock with 0.6, whose archive has the same node ids. The app also uses a fixed port.
     let _lock = fixtures::lock("released-869adf19");
     let (folder, record) = unpack("982c826a");
     let demo = Demo::builder().data(&folder.path().join("data"));

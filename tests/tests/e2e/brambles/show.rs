@@ -9,7 +9,7 @@ use tests::{
 
 const LINK: &str = "/api/v1/show-link";
 
-/// Pages that may come by the link at the same time.
+/// The maximum number of concurrent viewers that use the link.
 const MOST_GUESTS: usize = 64;
 
 fn plug(client: &Client, node: &str, pulled: bool) -> u16 {
@@ -24,7 +24,7 @@ fn keys(object: &Value) -> Vec<&str> {
 }
 
 #[test]
-fn the_link_shows_only_the_scene_to_a_limited_number_of_viewers_until_it_is_revoked() {
+fn projector_link_hides_private_data_limits_viewers_and_is_revocable() {
     let demo = Demo::builder().nodes(1).engine("process").start();
     let (admin, guest) = (demo.client(), Client::new(&demo.portal));
     demo.deploy(json!({"service": "env", "image": "bramble/env:latest", "envVars": {"WORD": "hidden"}}));
@@ -163,7 +163,7 @@ fn nodes_can_be_plugged_in_again_while_there_is_no_leader() {
 }
 
 #[test]
-fn a_real_bramble_offers_no_plugs() {
+fn virtual_unplugging_is_unavailable_outside_the_demo() {
     let mut table = Table::set(1, KEY);
     table.power_on();
     let pi = &table.pis[0];

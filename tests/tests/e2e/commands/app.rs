@@ -60,7 +60,7 @@ fn check_collects_variables_and_files_and_reports_each_line() {
 }
 
 #[test]
-fn check_refuses_links_that_leave_the_folder() {
+fn check_rejects_symlinks_that_point_outside_the_folder() {
     let operator = Operator::new();
     let root = tempfile::tempdir().unwrap();
     let folder = root.path().join("shop");

@@ -9,7 +9,7 @@ fn a_dead_letter_is_listed_shown_retried_and_deleted() {
     let demo = Demo::builder().nodes(1).engine("process").start();
     let operator = Operator::new();
     operator.logs_in(&demo);
-    // Every answer counts as a failure, and there is one attempt.
+    // Status 200 counts as a failure, and only one attempt is allowed.
     operator.succeeds(
         "deploy --image bramble/env:latest --name env --annotation com.openfaas.retry.codes=200 \
          --annotation com.openfaas.retry.attempts=1",

@@ -27,7 +27,7 @@ fn a_function_that_needs_pins_waits_and_shows_how_to_allow_them() {
     });
     assert!(why.contains("install Docker on it"), "{why}");
 
-    // Allowed is not there: it waits on.
+    // The devices are allowed but missing, so the function keeps waiting.
     let out = operator.succeeds(&format!("nodes devices {node} --allow i2c,gpio"));
     assert!(
         out.contains(&format!("Functions can use gpio, i2c on {node}")),

@@ -24,7 +24,7 @@ fn every_failure_has_a_message_with_the_fix_and_an_exit_code() {
         "provider:\n  name: openfaas\nfunctions:\n  a:\n    lang: go\n",
     );
 
-    // Before anybody is signed in.
+    // These commands run before signing in.
     let rows: &[(&str, i32, &str)] = &[
         ("nodes -g GATEWAY", 4, "run `bramble login -g http://127.0.0.1:"),
         ("functions -g GATEWAY", 4, "Not signed in to http://127.0.0.1:"),
@@ -138,7 +138,7 @@ fn every_failure_has_a_message_with_the_fix_and_an_exit_code() {
     );
     check(&[("secret create twice --from-literal x", 1, "twice")]);
 
-    // A function's error response is not the command's error: it is printed, and reflected in the exit code.
+    // A function's error response is printed and results in exit code 1.
     let answer = operator.type_in(
         &[
             "deploy",
@@ -157,7 +157,7 @@ fn every_failure_has_a_message_with_the_fix_and_an_exit_code() {
     assert_eq!(done.code, 1, "{done:?}");
     assert!(done.err.contains("fails returned 500"), "{done:?}");
 
-    // A demo with another password: what was saved is no longer right.
+    // Invalidate the saved login, as if the demo had restarted with a different password.
     let file = operator.home.path().join("logins/config.yml");
     let saved = std::fs::read_to_string(&file).unwrap();
     std::fs::write(&file, saved.replace("token: ", "token: eDp5 # ")).unwrap();
@@ -165,7 +165,7 @@ fn every_failure_has_a_message_with_the_fix_and_an_exit_code() {
 }
 
 #[test]
-fn without_quorum_commands_show_the_last_known_state_and_a_one_line_notice() {
+fn commands_show_stale_state_and_a_notice_without_quorum() {
     let demo = Demo::builder().nodes(3).controllers(3).engine("process").start();
     let operator = Operator::new();
     operator.logs_in(&demo);

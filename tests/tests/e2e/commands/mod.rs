@@ -37,7 +37,7 @@ fn every_command_prints_the_expected_output() {
     operator.logs_in(&demo);
     operator.file("greeting.txt", "from a file");
 
-    // A line, and what its output has to hold.
+    // Each row is a command line and the strings that its output must contain.
     let rows: &[(&str, &[&str])] = &[
         ("version", &["bramble 0.", "gateway http://127.0.0.1:"]),
         ("version --client", &["bramble 0."]),
@@ -197,7 +197,7 @@ fn every_command_prints_the_expected_output() {
     for (line, expected) in rows {
         let line = line.split_whitespace().collect::<Vec<_>>().join(" ");
         let gateway = format!(" -g {}", demo.portal);
-        // Signed out, nothing says any more which gateway is meant.
+        // After signing out there is no default gateway, so name it explicitly.
         let line = if line == "logout" {
             format!("{line}{gateway}")
         } else {
@@ -212,7 +212,7 @@ fn every_command_prints_the_expected_output() {
 }
 
 #[test]
-fn a_login_is_stored_as_faas_cli_does_and_sent_only_to_its_gateway() {
+fn login_uses_the_faas_cli_format_and_is_sent_only_to_its_gateway() {
     let demo = Demo::builder().nodes(1).engine("process").password("abc").start();
     let operator = Operator::new();
     operator.logs_in(&demo);
@@ -258,7 +258,7 @@ fn a_login_is_stored_as_faas_cli_does_and_sent_only_to_its_gateway() {
     assert!(!operator.succeeds("invoke env --body x").contains("Authorization"));
 }
 
-/// A server that responds with 404 to everything and reports the requests.
+/// Starts a server that responds with 401 to everything. Returns its URL and a receiver for its requests.
 fn listener() -> (String, mpsc::Receiver<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = format!("http://{}", listener.local_addr().unwrap());
@@ -330,7 +330,8 @@ functions:
     assert_eq!(status["limits"], json!({"memory": "64Mi"}));
     assert_eq!(operator.type_in(&["invoke", "loud"], "hello").out, "HELLO");
 
-    // Deploy all of them, including an update. The file's gateway is a default that tools write automatically.
+    // Deploy all functions, which updates `loud`. The file's gateway is ignored, because it is the default that tools
+    // generate.
     let out = operator.succeeds("deploy --wait");
     assert!(
         out.contains("Deploying: loud.") && out.contains("Deploying: quiet."),
@@ -424,7 +425,7 @@ fn logs_are_shown_according_to_the_options() {
 }
 
 #[test]
-fn every_command_has_help_with_examples_and_shells_complete_them() {
+fn commands_have_help_examples_and_shell_completions() {
     let operator = Operator::new();
     let help = operator.succeeds("--help");
     assert!(

@@ -20,14 +20,14 @@ fn name(node: &Value) -> String {
     node["name"].as_str().unwrap().to_owned()
 }
 
-/// The names of who leads and of the other node: there is no third one.
+/// Returns the names of the leader and the other node in a two-node bramble.
 fn leader_and_other(nodes: &[Value]) -> (String, String) {
     assert_eq!(nodes.len(), 2, "{nodes:#?}");
     let one = |leads: bool| name(nodes.iter().find(|node| node["leader"] == leads).unwrap());
     (one(true), one(false))
 }
 
-/// The node that waits with the letters that this Pi shows.
+/// Returns the entry in `host`'s waiting list that has the fingerprint shown by `pi`.
 fn that_shows(host: &Pi, pi: &Pi) -> Value {
     wait_for("it to wait", || {
         let shown = pi.client().try_send("GET", "/ui/", "")?.text();
@@ -36,13 +36,13 @@ fn that_shows(host: &Pi, pi: &Pi) -> Value {
     })
 }
 
-/// The words of each line, however far apart.
+/// Splits `text` into lines and collapses the whitespace in each.
 fn words(text: &str) -> Vec<String> {
     let joined = |line: &str| line.split_whitespace().collect::<Vec<_>>().join(" ");
     text.lines().map(joined).collect()
 }
 
-/// Fails with this exit code and these words.
+/// Asserts that the command fails with this exit code and message.
 fn fails(operator: &Operator, line: &str, code: i32, words: &str) {
     let done = operator.does(line);
     assert_eq!(
@@ -192,7 +192,7 @@ fn a_node_is_renamed_cordoned_and_given_a_controller_preference() {
     let (leader, other) = leader_and_other(&up(host, 2));
     let operator = Operator::new();
     operator.logs_in_at(&host.portal(), PASSWORD);
-    // State and role of the node, as the table shows them.
+    // Returns the node's state and role from the output of `bramble nodes`.
     let shown = |node: &str| {
         let rows = words(&operator.succeeds("nodes"));
         let row = rows
@@ -318,9 +318,9 @@ fn a_pi_with_a_reflashed_card_is_recognised_by_its_board() {
         "there is nothing to replace",
     );
 
-    // It has the join key, so it is in.
+    // The new card has the join key, so the Pi joins automatically.
     table.pis[1].flash();
-    // Otherwise three nodes seem to be up, and the dead one can become a controller.
+    // Wait until the old node is down. Otherwise three nodes seem to be up, and the dead one can become a controller.
     up(&table.pis[0], 1);
     table.pis[1].power_on();
     let offered = wait_for("the offer", || {
@@ -340,7 +340,7 @@ fn a_pi_with_a_reflashed_card_is_recognised_by_its_board() {
         (leader.clone(), old.clone())
     );
 
-    // It has not, so it waits.
+    // Without the join key, the Pi waits for admission.
     table.pis[1].flash();
     table.pis[1].rewrite(|card| card.replace(KEY, ""));
     table.pis[1].power_on();

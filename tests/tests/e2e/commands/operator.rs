@@ -34,7 +34,7 @@ impl Operator {
         command
             .args(words)
             .current_dir(self.home.path())
-            // By a path that begins here, as in CI.
+            // Use a relative path, as in CI.
             .env("OPENFAAS_CONFIG", "logins")
             .env_remove("OPENFAAS_URL")
             .env_remove("OPENFAAS_STORE")
@@ -52,7 +52,7 @@ impl Operator {
             .unwrap();
         let mut stdin = child.stdin.take().unwrap();
         let input = input.into();
-        // A command that reads nothing closes its end.
+        // The write fails if the command closes its input without reading it.
         let writer = thread::spawn(move || _ = stdin.write_all(&input));
         let output = child.wait_with_output().unwrap();
         writer.join().unwrap();
@@ -68,21 +68,21 @@ impl Operator {
         self.type_in(&split(line), "")
     }
 
-    /// Types a line that has to succeed; answers what it prints.
+    /// Runs a command line that must succeed, and returns its standard output.
     pub(crate) fn succeeds(&self, line: &str) -> String {
         let done = self.does(line);
         assert_eq!(done.code, 0, "bramble {line}: {done:?}");
         done.out
     }
 
-    /// Runs a line that has to succeed with `input` on its standard input, and returns what it prints.
+    /// Like [`Self::succeeds`], with `input` as the standard input.
     pub(crate) fn succeeds_with(&self, line: &str, input: impl Into<Vec<u8>>) -> String {
         let done = self.type_in(&split(line), input);
         assert_eq!(done.code, 0, "bramble {line}: {}", done.err);
         done.out
     }
 
-    /// Starts a line with pipes for its standard streams.
+    /// Spawns a command line with piped standard streams.
     pub(crate) fn starts(&self, line: &str) -> Child {
         let mut command = self.command(&split(line));
         command
@@ -109,7 +109,7 @@ impl Operator {
     }
 }
 
-/// Words of a line; `'…'` keeps spaces.
+/// Splits a command line into arguments. Single quotes preserve spaces.
 fn split(line: &str) -> Vec<&str> {
     let mut words = Vec::new();
     for (i, part) in line.split('\'').enumerate() {

@@ -13,7 +13,8 @@ use hardware::light::{
 };
 use tests::{demo::program, preload};
 
-/// A machine with these chips, each with its label, its number of lines and what else its file says.
+/// A machine with fake GPIO chips. Each chip's file contains its label, its number of lines and any line that is in
+/// use.
 struct Machine {
     folder: tempfile::TempDir,
     fake: tempfile::TempPath,
@@ -35,7 +36,7 @@ impl Machine {
         self.folder.path().join("dev").join(file)
     }
 
-    /// Plays every message on this light; what the machine's `/dev` holds is what the program sees there.
+    /// Plays every signal on `light`, with this machine's `/dev` mounted over the real one.
     fn plays(&self, light: &str) -> Output {
         Command::new("unshare")
             .args(["--mount", "sh", "-c"])
@@ -67,7 +68,7 @@ fn succeeded(played: &Output) {
 const HEADER: &str = "pinctrl-bcm2835 54\n";
 
 #[test]
-fn an_led_blinks_through_the_headers_chip_whatever_its_number() {
+fn led_uses_the_gpio_header_chip_regardless_of_its_number() {
     let machine = Machine::with(&[
         ("gpiochip0", "raspberrypi-exp-gpio 8\n"),
         ("gpiochip4", "pinctrl-rp1 54\n"),
@@ -78,7 +79,7 @@ fn an_led_blinks_through_the_headers_chip_whatever_its_number() {
     assert_eq!(request, "request bramble 17");
     assert!(levels.iter().all(|levels| levels.len() == 1));
     let changes = levels.windows(2).filter(|pair| pair[0] != pair[1]).count();
-    // Fourteen messages of 0.6 s; each but the slowest goes dark within that.
+    // There are 14 signals of 0.6 s each, and all but the slowest switch off within that time.
     assert!(changes > 14, "{changes}");
     assert_eq!(levels.last().unwrap(), &[false], "dark in the end");
 }
@@ -89,7 +90,8 @@ fn three_pins_drive_an_rgb_led() {
     succeeded(&machine.plays("rgb:27,17,22"));
     let (request, levels) = machine.asked_of("gpiochip0");
     assert_eq!(request, "request bramble 17 22 27");
-    // By number: green, blue, red. Blue for a node of the bramble, white for one that starts, dark in the end.
+    // In pin order, the levels are green, blue and red. A joined node is blue, a starting node is white, and the LED is
+    // off at exit.
     for colour in [[false, true, false], [true, true, true]] {
         assert!(levels.contains(&colour.to_vec()), "{colour:?}");
     }
@@ -138,7 +140,7 @@ fn an_led_strip_receives_complete_frames_bit_by_bit() {
     assert_eq!(frames.last().unwrap()[..36], dark, "dark in the end");
 }
 
-/// Bits as bytes, the highest first; what is left over fills no byte and is padded with zeros.
+/// Packs bits into bytes, most significant bit first, and pads the last byte with zeros.
 fn bytes(bits: &[bool]) -> Vec<u8> {
     bits.chunks(8)
         .map(|bits| {
@@ -161,7 +163,7 @@ fn a_pin_that_another_program_uses_is_reported_with_the_fix() {
 }
 
 #[test]
-fn a_machine_whose_only_chip_is_not_the_headers_has_no_pins() {
+fn machine_without_a_gpio_header_chip_has_no_usable_pins() {
     let machine = Machine::with(&[("gpiochip0", "gpio-mockup-A 32\n")]);
     let played = machine.plays("gpio:17");
     assert!(!played.status.success());

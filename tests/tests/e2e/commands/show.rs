@@ -18,7 +18,7 @@ fn all_details_of_a_board_are_shown() {
     machine_says(
         &node,
         &[
-            // It was slow before anybody looked.
+            // The CPU was throttled before the first reading.
             (THROTTLED, "40000\n"),
             ("sys/block/mmcblk0/device/type", "SD\n"),
             ("sys/block/mmcblk0/device/name", "SC32G\n"),

@@ -30,7 +30,7 @@ fn a_function_is_written_deployed_and_changed_without_docker() {
     }
     assert_eq!(operator.type_in(&["invoke", "loud"], "hello").out, "HELLO");
 
-    // The same replica runs the next version as soon as that is reported as ready.
+    // The existing replica runs each new version as soon as `up` reports that it is ready.
     for (script, answer) in [("rev", "olleh"), ("cat nothing || wc -c", "5")] {
         operator.file("loud/handler.sh", script);
         operator.succeeds("up loud");
@@ -59,7 +59,7 @@ fn a_function_is_written_deployed_and_changed_without_docker() {
     assert!(operator.succeeds("up project").contains("as source code"));
     assert_eq!(operator.type_in(&["invoke", "cc"], "").out, "hello from common");
 
-    // A folder without a stack file selects no template. `lang` does, and the change is reported.
+    // Without a stack file, no template applies. Setting `lang` selects one, and the command reports the change.
     std::fs::create_dir(operator.home.path().join("classic")).unwrap();
     operator.file(
         "classic/handler.py",

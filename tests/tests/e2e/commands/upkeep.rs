@@ -48,7 +48,7 @@ fn the_last_pi_is_recovered_restarted_and_restored_from_a_backup() {
             .starts_with("Recovered")
     );
 
-    // The new leader has not found out yet that the others are down.
+    // The new leader has not yet marked the other nodes as down.
     let before = demo.pid(&last);
     operator.succeeds("reboot --all");
     demo.wait("it to start again", || (demo.pid(&last) != before).then_some(()));
@@ -63,7 +63,7 @@ fn the_last_pi_is_recovered_restarted_and_restored_from_a_backup() {
     demo.wait_for_ready("env", 1);
 }
 
-/// An address that leads on to this file.
+/// Serves `file` once, and returns a URL that redirects to it.
 fn offer(file: Vec<u8>) -> String {
     let server = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = format!("http://{}/latest", server.local_addr().unwrap());

@@ -14,7 +14,8 @@ mod cases;
 pub(crate) use cases::WELL;
 use cases::{CASES, Case, Sick};
 
-/// Board, system, the speed of the card and what happened before are looked at when a node starts, and not again.
+/// Returns whether the case is only detected when a node starts. The board, system, card speed and history are read
+/// just once.
 fn counts_from_the_start_only((sick, code, _): &Case) -> bool {
     match sick {
         Sick::Files(files) => {
@@ -26,7 +27,7 @@ fn counts_from_the_start_only((sick, code, _): &Case) -> bool {
     }
 }
 
-/// Stores a node's findings about its card where the node reads them.
+/// Stores a card speed measurement for the node to read when it starts.
 pub(crate) fn keep_card_speed(node: &Path, p50_ms: u64, p99_ms: u64) {
     let kept = json!({"card": null, "writes": 200, "p50_us": p50_ms * 1000, "p99_us": p99_ms * 1000});
     fs::write(node.join("card-speed.json"), kept.to_string()).unwrap();
@@ -69,7 +70,7 @@ fn is_told(demo: &Demo, node: &str, code: Code, words: &str) -> Option<String> {
     warnings.contains(&Value::from(text.as_str())).then_some(text)
 }
 
-/// A small file system of its own in memory, in place of a folder and with what that held.
+/// A small tmpfs that is mounted over a folder and holds a copy of its contents.
 struct SmallCard<'a>(&'a Path);
 
 impl<'a> SmallCard<'a> {
@@ -87,7 +88,7 @@ impl<'a> SmallCard<'a> {
         card
     }
 
-    /// Leaves this much of it free. The node may write between measuring and filling: then both are repeated.
+    /// Fills the card until `bytes` are free. Retries if the node uses up the space in the meantime.
     fn leaves(&self, bytes: u64) {
         let ballast = self.0.join("ballast");
         let free = || rustix::fs::statvfs(self.0).map(|space| space.f_bavail * space.f_frsize);
@@ -132,7 +133,8 @@ fn a_card_that_is_filling_up_is_reported_before_it_is_full() {
     let name = demo.node_names().remove(0);
     for (left, code) in [(10, Code::DiskNearlyFull), (2, Code::DiskFull)] {
         let text = demo.wait(&format!("{code} to be reported"), || {
-            // A controller keeps some megabytes for itself, and gives them back.
+            // Adjust on every poll, because the controller reserves a few megabytes and releases them when space runs
+            // low.
             card.leaves(left * SmallCard::MIB);
             is_told(&demo, &name, code, "nearly full")
         });
@@ -164,7 +166,7 @@ fn every_warning_appears_in_the_api_and_in_the_node_list() {
     let nodes = node_folders(data.path(), count);
     for node in &nodes {
         machine_says(node, WELL);
-        // Else they measure the card of the machine that the test is on.
+        // Otherwise the nodes would measure the test machine's disk.
         keep_card_speed(node, 4, 9);
     }
     let demo = || {

@@ -38,7 +38,7 @@ def handle(event, context):
         };
         let before = events();
         assert!(before[0] > 0, "elections are logged");
-        // The first round starts them, so that all are busy at once in the second.
+        // The first round starts the functions, so that all are busy at once in the second.
         for path in ["", "spin"] {
             all_at_once(&names, |name| {
                 assert_eq!(client.get(&format!("/function/{name}/{path}")).text(), "done")

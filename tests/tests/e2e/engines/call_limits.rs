@@ -1,4 +1,4 @@
-//! A call's deadline, and the clean start of each job and each version of the code.
+//! Call deadlines, and the fresh state that each job and each code version starts with.
 
 use serde_json::json;
 use tests::{
@@ -104,7 +104,7 @@ fn inner_calls_inherit_the_deadline_unless_they_are_background_work() {
 }
 
 #[test]
-fn branching_recursion_ends_with_its_first_call() {
+fn recursive_calls_stop_at_the_first_calls_deadline() {
     let (demo, client) = start();
     // Without a shared deadline, this makes more than a million calls.
     let code = "const bramble = require('bramble');\nmodule.exports = async (event) => {\n\
@@ -180,7 +180,7 @@ fn corrected_code_gets_an_empty_tmp_and_can_start_commands() {
 }
 
 #[test]
-fn a_teacher_can_race_one_program_during_a_pause() {
+fn teachers_job_lets_a_program_run_while_the_lesson_is_paused() {
     let (demo, client) = start();
     let (lesson, _) = demo.open_lesson(1);
     let function = python("race", "pupil-1", "import bramble\nprint(bramble.map(abs, [-1]))");

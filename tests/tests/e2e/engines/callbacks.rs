@@ -21,7 +21,7 @@ def handle(event, context):
 "#;
 
 #[test]
-fn a_callback_reaches_only_what_the_function_that_queued_it_reaches() {
+fn callbacks_obey_the_egress_rules_of_the_queuing_function() {
     if engine() != "docker" {
         _ = std::io::stderr().write_all(b"\nnot run: callbacks from closed networks (no Docker)\n");
         return;
@@ -37,7 +37,7 @@ fn a_callback_reaches_only_what_the_function_that_queued_it_reaches() {
             .status,
         201
     );
-    // On the other node, so that its requests are forwarded to the leader.
+    // Place the function on the other node, so that its requests are forwarded to the leader.
     let other = demo
         .node_names()
         .into_iter()
@@ -62,7 +62,7 @@ fn a_callback_reaches_only_what_the_function_that_queued_it_reaches() {
         refused.starts_with("403 ") && refused.contains("its egress is internet"),
         "{refused}"
     );
-    // A name is resolved only when the result is sent.
+    // A host name is only resolved when the result is sent, so these calls are accepted.
     let by_name = format!("http://localhost:{port}/");
     for mut headers in [
         json!({}),

@@ -64,7 +64,7 @@ fn class(demo: &Demo) -> (String, Client) {
 }
 
 #[test]
-fn checks_judge_real_runs_and_the_teacher_sees_the_results_after_a_restart() {
+fn checks_evaluate_real_runs_and_results_survive_a_restart() {
     let data = tempfile::tempdir().unwrap();
     let start = || Demo::builder().nodes(1).data(data.path()).start();
     let demo = start();

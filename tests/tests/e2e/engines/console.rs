@@ -14,7 +14,7 @@ use crate::commands::operator::Operator;
 const WORK: &str = "openfaas-fn/work";
 const SOURCE: &str = "/api/v1/functions/openfaas-fn/work/source";
 
-/// Keeps a sum in its memory, which proves that it is still the same process.
+/// A program that keeps a running total in memory, which shows that its process has not restarted.
 const ADDER: &str = "total = 0\nwhile True:\n    total += int(input(f'<{total}>'))";
 
 /// Uses `bramble run` on a terminal: corrects a typing mistake, and presses Ctrl+C.
@@ -134,7 +134,7 @@ fn bramble_run_works_with_pipes_and_a_terminal() {
 }
 
 #[test]
-fn stop_ends_every_process_and_keeps_only_ordinary_files() {
+fn stopping_a_run_kills_all_processes_and_saves_only_regular_files() {
     let demo = one_node(engine());
     let marker = format!("left-running-{}", std::process::id());
     let mut console = run(
@@ -250,7 +250,7 @@ fn runs_are_private_limited_and_ended_by_a_pause() {
 }
 
 #[test]
-fn a_run_survives_its_client_and_the_leader_and_reports_a_lost_pi() {
+fn run_survives_disconnect_and_leader_loss_and_reports_a_lost_host() {
     let demo = Demo::builder().nodes(4).controllers(3).engine("process").start();
     let names = |wanted: bool| -> Vec<String> {
         let nodes = demo

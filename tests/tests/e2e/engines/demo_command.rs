@@ -9,7 +9,7 @@ fn is_alive(pid: i32) -> bool {
     rustix::process::test_kill_process(rustix::process::Pid::from_raw(pid).unwrap()).is_ok()
 }
 
-/// Process ids whose command line names `folder`.
+/// Returns the ids of other processes whose command line or environment mentions `folder`.
 fn processes_of(folder: &std::path::Path) -> Vec<String> {
     let wanted = folder.to_string_lossy().into_owned();
     let mut found = Vec::new();
@@ -123,7 +123,7 @@ fn a_renamed_pi_is_available_under_its_new_name_immediately() {
         let answer = demo.client().get("/function/env");
         (answer.header("x-bramble-node") == "window").then_some(())
     });
-    // The plug has it, too.
+    // `bramble demo unplug` accepts the new name too.
     demo.plug("unplug", "window");
 }
 
@@ -212,7 +212,7 @@ fn command_line_errors_are_reported_with_the_fix() {
 }
 
 #[test]
-fn without_built_in_functions_the_demo_explains_how_to_build_them_and_exits() {
+fn demo_without_built_in_functions_exits_with_build_instructions() {
     let folder = tempfile::tempdir().unwrap();
     let alone = folder.path().join("bramble");
     std::fs::copy(program(), &alone).unwrap();
@@ -227,7 +227,7 @@ fn without_built_in_functions_the_demo_explains_how_to_build_them_and_exits() {
 }
 
 #[test]
-fn a_demo_with_a_cordoned_node_gets_ready_again() {
+fn demo_restarts_with_a_cordoned_node() {
     let data = tempfile::tempdir().unwrap();
     let start = || {
         Demo::builder()

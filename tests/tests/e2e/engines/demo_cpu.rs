@@ -10,7 +10,7 @@ use tests::{
     demo::{Demo, engine},
 };
 
-/// Only succeeds if the node recognises the replica as a caller.
+/// A handler that only succeeds if the node can identify the calling replica.
 const COUNTER: &str =
     "import bramble\ndef handle(event, context):\n    return str(bramble.kv.add('calls'))\n";
 
@@ -88,7 +88,7 @@ fn capped_containers_are_still_pooled_measured_and_frozen() {
 }
 
 #[test]
-fn a_demo_without_caps_says_so_and_removes_those_of_an_earlier_run() {
+fn uncapped_demo_reports_no_cap_and_removes_earlier_caps() {
     let data = tempfile::tempdir().unwrap();
     let start = || {
         Demo::builder()

@@ -4,7 +4,7 @@ use serde_json::json;
 use tests::demo::Demo;
 
 #[test]
-fn source_code_that_floods_its_log_loses_lines_but_not_its_last_one() {
+fn log_flood_drops_lines_but_keeps_the_last() {
     let demo = Demo::builder().nodes(1).start();
     let handler = "def handle(event, context):\n    for _ in range(200):\n        print(('x' * 99 + '\\n') * 1000, end='')\n    print('the end')\n    return 'ok'\n";
     demo.deploy(json!({

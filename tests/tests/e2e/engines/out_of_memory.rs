@@ -12,8 +12,8 @@ use tests::{
 
 const NODE_MEMORY: Memory = Memory::from_mib(256);
 
-/// Takes up to 512 MiB, and stops when it loses a process. Each of them is smaller than the node's, which the kernel
-/// would therefore kill if it went by size alone.
+/// Allocates up to 512 MiB in child processes, and stops when one is killed. Each child is smaller than the node
+/// process, so the kernel would kill the node if it chose by size alone.
 const GREEDY: &str = r#"
 import os, signal
 
@@ -51,7 +51,7 @@ fn a_node_that_runs_out_of_memory_loses_a_function_and_recovers() {
     let capped = CappedDemo::start(Demo::builder().nodes(1), NODE_MEMORY);
     let (demo, client) = (&capped.demo, capped.demo.client());
     let mut greedy = python("greedy", "openfaas-fn", GREEDY);
-    // It never reaches its own limit.
+    // The limit is high enough that the node runs out of memory first.
     greedy["limits"] = json!({"memory": "800Mi"});
     greedy["requests"] = json!({"memory": "24Mi"});
     greedy["envVars"] = json!({"exec_timeout": "2m"});
@@ -68,7 +68,7 @@ fn a_node_that_runs_out_of_memory_loses_a_function_and_recovers() {
 
     let answer = client.post("/function/greedy", "fill");
 
-    // The whole replica may end together with its process.
+    // The kernel may kill the whole replica along with the child process.
     assert!(
         answer.text() == "lost a process" || answer.status.is_server_error(),
         "{answer:?}"

@@ -51,7 +51,7 @@ pub(crate) fn file(name: &str) -> String {
     format!("{name}-1.0-py3-none-any.whl")
 }
 
-/// Starts an index that requires a password. Returns its address, and the paths that it is asked for.
+/// Starts an index that requires a password. Returns its URL and a log of the requested paths.
 fn index() -> (String, Arc<Mutex<Vec<String>>>) {
     let mut files = BTreeMap::new();
     for (name, file, content) in [
@@ -142,7 +142,7 @@ pub(crate) fn prevent_installation(demo: &Demo) {
     }
 }
 
-/// The files of a function that responds with the name of `package`.
+/// Returns the files of a function that responds with the name of `package`.
 fn files(package: &str, requirements: &str) -> Value {
     let handler = format!("import {package}\ndef handle(event, context):\n    return {package}.NAME\n");
     json!({"handler.py": handler, "requirements.txt": requirements})
@@ -172,7 +172,7 @@ fn responds(demo: &Demo, replicas: usize, expected: &str) {
 }
 
 #[test]
-fn packages_are_downloaded_once_and_failures_leave_the_running_version_alone() {
+fn packages_download_once_and_failures_keep_the_running_version() {
     let demo = Demo::builder().nodes(2).start();
     let (address, asked) = index();
     set_index(&demo, &[&address]);
@@ -185,7 +185,7 @@ fn packages_are_downloaded_once_and_failures_leave_the_running_version_alone() {
     demo.deploy(json!({"service": "game", "source": {"runtime": "python", "files": files("dice", "dice")}}));
     demo.scale("game", 2);
     responds(&demo, 2, "dice");
-    // The kit has requests.
+    // `requests` is preinstalled, so it is not downloaded.
     let expected =
         ["dice", "pips"].map(|name| [format!("/simple/{name}/"), format!("/files/{}", file(name))]);
     assert_eq!(*asked.lock(), expected.concat());
@@ -249,7 +249,7 @@ fn packages_are_downloaded_once_and_failures_leave_the_running_version_alone() {
 }
 
 #[test]
-fn uploaded_wheels_work_offline_survive_the_leader_and_are_restored_from_a_backup() {
+fn uploaded_wheels_work_offline_and_survive_failover_and_restore() {
     let demo = Demo::builder().nodes(3).controllers(3).start();
     set_index(&demo, &[]);
     let home = tempfile::tempdir().unwrap();
@@ -267,7 +267,7 @@ fn uploaded_wheels_work_offline_survive_the_leader_and_are_restored_from_a_backu
         String::from_utf8_lossy(&done.stdout).into_owned()
     };
     bramble(&["login", "-g", &demo.portal, "--password", &demo.password]);
-    // More than one piece of a backup.
+    // The wheel is larger than one backup chunk.
     std::fs::write(
         home.path().join(file("dice")),
         wheel_with("dice", "", "dice/random", 1),

@@ -69,7 +69,7 @@ fn newest_job(demo: &Demo) -> Value {
 }
 
 #[test]
-fn a_pupils_five_lines_use_all_four_nodes() {
+fn pupils_map_call_runs_on_all_four_nodes() {
     let demo = Demo::start();
     demo.open_lesson(1);
     let code = "import bramble\ndef square(n):\n    return n * n\nsquares = bramble.map(square, range(200))\nprint(sum(squares))";
@@ -170,7 +170,7 @@ const PYTHON: &[(&str, &str)] = &[
         "import random\nbramble.map(random.seed, [7])\nprint(bramble.map(lambda _: random.random(), [0]) != [random.Random(7).random()])",
         "True",
     ),
-    // Quick items travel in batches, which a slow item, a large result or a crash cuts short.
+    // Fast items are sent in batches. A slow item, a large result or a crash ends a batch early.
     (
         "def f(n):\n time.sleep(0.6 * (n == 5))\n return str(n) * (400000 if 6 < n < 10 else 1)\nprint(bramble.map(f, range(60)) == list(map(f, range(60))))",
         "True",
@@ -214,7 +214,7 @@ const PYTHON: &[(&str, &str)] = &[
 ];
 
 #[test]
-fn python_maps_functions_with_their_variables_and_explains_mistakes() {
+fn python_map_captures_variables_and_explains_errors() {
     let editor = Editor::new("python", "handler.py");
     editor.check("import bramble, time", PYTHON);
     editor.check(
@@ -281,6 +281,6 @@ const JAVASCRIPT: &[(&str, &str)] = &[
 ];
 
 #[test]
-fn javascript_maps_functions_with_their_variables_and_explains_mistakes() {
+fn javascript_map_captures_variables_and_explains_errors() {
     Editor::new("javascript", "handler.js").check("const bramble = require('bramble');", JAVASCRIPT);
 }

@@ -1,4 +1,4 @@
-//! Functions that take turns in one sandbox, on real containers.
+//! Reuse of one sandbox by several functions, on real containers.
 
 use std::{fs, thread};
 
@@ -9,7 +9,7 @@ use tests::{
     demo::{Client, Demo},
 };
 
-/// Leaves as much behind as it can, then runs the code in the request.
+/// Leaves behind files, processes, sockets and log output, then runs the code in the request.
 const UNTIDY: &str = r#"
 import bramble, os, resource, socket, struct, time
 
@@ -30,7 +30,7 @@ def handle(event, context):
     return socket.gethostname()
 "#;
 
-/// Describes its surroundings at the first moment at which its code runs.
+/// Reports the state of its sandbox at load time.
 const INSPECTOR: &str = r#"
 import bramble, os, resource, socket
 
@@ -103,7 +103,8 @@ impl Lab {
         response.text().to_owned()
     }
 
-    /// Checks that the inspector in `namespace` finds nothing of the untidy function. Returns whether it got its sandbox.
+    /// Asserts that the inspector in `namespace` finds no trace of the untidy function. Returns whether both ran in the
+    /// same sandbox.
     fn inherits_sandbox(&self, namespace: &str, code: &str) -> bool {
         let sandbox = self.call("untidy.lab", code);
         let report: Value = serde_json::from_str(&self.call(&format!("inspector.{namespace}"), "")).unwrap();
@@ -156,7 +157,8 @@ fn a_recycled_sandbox_has_no_trace_of_its_previous_function() {
         assert!(!lab.inherits_sandbox("lab", code), "{code}");
     }
 
-    // The first request displaces its sender, so the node reads the second when the inspector has the address.
+    // The first request evicts the function that sent it, so the node reads the second request after the inspector has
+    // taken over the address.
     let late = r#"
 connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
 connection.sendall(b"GET /function/inspector.lab HTTP/1.1\r\nHost: gateway\r\n\r\n"
@@ -167,7 +169,7 @@ connection.sendall(b"GET /function/inspector.lab HTTP/1.1\r\nHost: gateway\r\n\r
 }
 
 #[test]
-fn functions_take_turns_without_new_replicas_also_after_an_edit_a_restart_and_a_restore() {
+fn sandbox_recycling_survives_an_edit_a_restart_and_a_restore() {
     let lab = Lab::start();
     let code = |word: &str| format!("import bramble\nprint('{word}', bramble.kv.add('calls'))");
     for name in ["a", "b", "c"] {

@@ -7,7 +7,7 @@ use tests::{
     demo::Demo,
 };
 
-/// Records its surroundings while it is being loaded, which is the first moment at which any of its code runs.
+/// Records the state of its sandbox at load time, which is the earliest that function code can run.
 const INSPECTOR: &str = r#"
 import bramble, os, socket
 
@@ -30,7 +30,7 @@ def handle(event, context):
 "#;
 
 #[test]
-fn a_sandbox_serves_one_replica_with_its_settings_and_survives_the_agent() {
+fn sandbox_gets_replica_settings_and_survives_an_agent_restart() {
     let demo = Demo::builder().nodes(1).engine("docker").start();
     let client = demo.client();
     let (lesson, _) = demo.open_lesson(1);
@@ -99,7 +99,7 @@ fn a_sandbox_serves_one_replica_with_its_settings_and_survives_the_agent() {
     assert_eq!(call().json()["at_start"], expected);
     assert!(pool.contains(&container("inspect-r2")));
 
-    // Other limits need another container.
+    // A function with different limits needs its own container.
     function["service"] = "small".into();
     function["limits"] = json!({"memory": "48Mi"});
     change(&client, "POST", "/system/functions", &function);

@@ -12,7 +12,7 @@ use tests::demo::Demo;
 const GIGABYTE: u64 = 1 << 30;
 const MEGABYTE: u64 = 1 << 20;
 
-/// Sends `bytes` zeros to `path` and reads them back; answers how many came.
+/// Sends `bytes` zero bytes to `path`, and returns the length of the response body.
 fn send_and_count(address: &str, path: &str, bytes: u64) -> u64 {
     let stream = TcpStream::connect(address).unwrap();
     let mut sender = stream.try_clone().unwrap();
@@ -47,7 +47,7 @@ fn send_and_count(address: &str, path: &str, bytes: u64) -> u64 {
     count
 }
 
-/// A figure of `/proc/PID/status`, in bytes.
+/// Returns a memory value from `/proc/PID/status`, in bytes.
 fn memory(pid: i32, key: &str) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
     let line = status.lines().find_map(|line| line.strip_prefix(key)).unwrap();
@@ -60,7 +60,7 @@ fn memory(pid: i32, key: &str) -> u64 {
 }
 
 #[test]
-fn a_gigabyte_goes_through_with_less_than_eight_megabytes_of_growth() {
+fn streaming_a_gigabyte_uses_less_than_eight_megabytes() {
     let demo = Demo::builder().nodes(2).start();
     demo.deploy(json!({"service": "echo", "image": "bramble/echo:latest"}));
     let home = demo.function("echo")["placements"][0]["node"]
@@ -79,13 +79,13 @@ fn a_gigabyte_goes_through_with_less_than_eight_megabytes_of_growth() {
 
         let pids: Vec<_> = demo.node_names().iter().map(|node| demo.pid(node)).collect();
         for pid in &pids {
-            // Forgets the highest figure so far (proc(5), clear_refs): checking a password at the start took more.
+            // Reset the peak memory use (see `clear_refs` in proc(5)), which the initial password check has inflated.
             std::fs::write(format!("/proc/{pid}/clear_refs"), "5").unwrap();
         }
         let before: Vec<_> = pids.iter().map(|pid| memory(*pid, "RssAnon")).collect();
         assert_eq!(send_and_count(&address, "/function/echo", GIGABYTE), GIGABYTE);
         for (pid, before) in pids.iter().zip(before) {
-            // Without the pages of the program: the second node may start its controller just now.
+            // Exclude file-backed pages, because the second node may be starting its controller and paging in code.
             let growth = memory(*pid, "VmHWM").saturating_sub(before + memory(*pid, "RssFile"));
             assert!(growth < 8 * MEGABYTE, "{way}: grew by {} KiB", growth >> 10);
         }

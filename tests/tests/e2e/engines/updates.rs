@@ -18,7 +18,7 @@ fn update(demo: &Demo, function: &Value) {
     assert_eq!(answer.status, 202, "{}", answer.text());
 }
 
-/// Waits until the present version of a function has replaced all others.
+/// Waits until all replicas run the function's current version.
 fn wait_for_update(demo: &Demo, name: &str) {
     demo.wait("the new version alone", || {
         let function = demo.function(name);
@@ -30,14 +30,14 @@ fn wait_for_update(demo: &Demo, name: &str) {
 }
 
 #[test]
-fn ten_thousand_invocations_during_updates_all_succeed_where_only_one_replica_fits() {
+fn calls_succeed_during_updates_when_only_one_replica_fits() {
     let demo = Demo::builder().nodes(1).start();
     let function = |image: &str, version: u32| {
         json!({
             "service": "busy",
             "image": format!("bramble/{image}:latest"),
             "envVars": {"VERSION": version.to_string()},
-            // More than half of what this Pi has.
+            // More than half of the Pi's available memory.
             "requests": {"memory": "500Mi"},
         })
     };
@@ -62,7 +62,7 @@ fn ten_thousand_invocations_during_updates_all_succeed_where_only_one_replica_fi
 }
 
 #[test]
-fn a_version_that_never_becomes_ready_leaves_the_old_one_serving_and_reports_why() {
+fn failed_update_is_reported_and_the_old_version_keeps_serving() {
     let demo = Demo::builder().nodes(1).start();
     let function = |variables: Value| {
         json!({
@@ -73,7 +73,7 @@ fn a_version_that_never_becomes_ready_leaves_the_old_one_serving_and_reports_why
         })
     };
     demo.deploy(function(json!({"VERSION": "old"})));
-    // The watchdog of this one ends at once.
+    // `jwt_auth` makes this version's watchdog exit immediately.
     update(&demo, &function(json!({"VERSION": "new", "jwt_auth": "true"})));
     let sentences = demo.wait("the reason", || {
         let sentences = demo.function("env")["sentences"].to_string();

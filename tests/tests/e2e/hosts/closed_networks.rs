@@ -29,7 +29,7 @@ use tokio::{
 
 use super::{CARD, SOON, docker::has_docker};
 
-/// Reserved for documentation, so it is never in use.
+/// Stands in for an internet address. It is reserved for documentation, so it is never in use.
 const ON_THE_INTERNET: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 9);
 
 /// The port on which every computer responds. Only the node also responds on the gateway's port.
@@ -39,9 +39,9 @@ const GATEWAY_PORT: u16 = 8080;
 struct World {
     config: DockerConfig,
     engine: DockerEngine,
-    /// The host.
+    /// The host's own address.
     node: Ipv4Addr,
-    /// Two others in the local network.
+    /// `printer` and `camera` are other devices on the local network.
     printer: Ipv4Addr,
     camera: Ipv4Addr,
 }
@@ -106,7 +106,7 @@ fn on_a_host(networks: u8, test: impl AsyncFnOnce(&mut World) + Send) {
     });
 }
 
-/// Runs a command line in the network that this thread is in, which has to work; answers what it prints.
+/// Runs a shell command that must succeed in this thread's network namespace, and returns its output.
 fn run(line: &str) -> String {
     let output = Command::new("sh").args(["-c", line]).output().unwrap();
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
@@ -114,7 +114,7 @@ fn run(line: &str) -> String {
     text(&output.stdout)
 }
 
-/// Listens at all addresses of the network that this thread is in.
+/// Listens on all addresses in this thread's network namespace.
 fn listen(port: u16) -> io::Result<std::net::TcpListener> {
     let listener = std::net::TcpListener::bind((Ipv4Addr::UNSPECIFIED, port))?;
     listener.set_nonblocking(true)?;
@@ -135,7 +135,7 @@ async fn answer(listener: std::net::TcpListener) {
 }
 
 impl World {
-    /// The agent starts again: a new engine that knows nothing.
+    /// Simulates an agent restart by creating a new engine with no state.
     async fn restart_agent(&mut self) {
         self.engine = DockerEngine::new(self.config.clone());
         let opened = self.engine.open().await;
@@ -148,7 +148,7 @@ impl World {
         done.unwrap_or_else(|error| panic!("{}", api::ToMessage::message(&error)));
     }
 
-    /// Starts a function that reaches this; answers its address once it listens there.
+    /// Starts a replica with this egress setting, and returns its address once it is listening.
     async fn start(&self, replica: u64, egress: &str) -> SocketAddr {
         let text = r#"{"service": "curl", "image": "bramble/curl:latest"}"#;
         let written: FunctionDeployment = serde_json::from_str(text).unwrap();
@@ -187,7 +187,7 @@ impl World {
         .await;
     }
 
-    /// Waits until no rule of a node is left: Docker may hold on to a network for a moment.
+    /// Waits until all of Bramble's firewall rules are gone. Docker may take a moment to release a network.
     async fn no_rule_is_left(&self) {
         wait::Wait::up_to(SOON)
             .until_async("the rules to be removed", async || {
@@ -203,7 +203,7 @@ impl World {
     }
 }
 
-/// Whether the function at this address gets an answer from there.
+/// Returns whether the function at this address can reach `host` on `port`.
 async fn reaches(function: SocketAddr, host: impl Display, port: u16) -> bool {
     let place = format!("http://{host}:{port}/");
     let mut stream = TcpStream::connect(function).await.unwrap();
@@ -222,7 +222,7 @@ async fn reaches(function: SocketAddr, host: impl Display, port: u16) -> bool {
 }
 
 #[test]
-fn functions_reach_the_gateway_and_beyond_it_only_what_they_may() {
+fn functions_reach_only_the_gateway_and_their_allowed_egress() {
     on_a_host(8, async |world| {
         let (node, printer, camera) = (world.node, world.printer, world.camera);
         let open = world.start(1, "internet,lan").await;
@@ -240,7 +240,7 @@ fn functions_reach_the_gateway_and_beyond_it_only_what_they_may() {
         }
         assert!(!reaches(alone, ON_THE_INTERNET, PORT).await);
 
-        // The results for an open network show that the other targets would have responded too.
+        // The unrestricted function proves that each target is reachable.
         for (host, port) in [
             (node, GATEWAY_PORT),
             (node, PORT),
@@ -265,8 +265,8 @@ fn functions_reach_the_gateway_and_beyond_it_only_what_they_may() {
 }
 
 #[test]
-fn a_function_never_inherits_network_rules_and_the_last_one_removes_them() {
-    // One for functions that reach everything, and one for others, which therefore have the same addresses.
+fn network_rules_are_not_inherited_and_are_removed_when_unused() {
+    // One network is for unrestricted functions, so restricted functions must reuse the addresses of the other.
     on_a_host(2, async |world| {
         let (printer, camera) = (world.printer, world.camera);
         let first = world.start(1, &format!("internet,{printer}")).await;
@@ -279,14 +279,14 @@ fn a_function_never_inherits_network_rules_and_the_last_one_removes_them() {
         assert!(reaches(second, camera, PORT).await);
         assert!(!reaches(second, printer, PORT).await);
 
-        // The next agent finds them, and restores any that were removed in the meantime.
+        // A restarted agent adopts the rules, and restores any that were removed.
         for meanwhile in ["true", "iptables -P FORWARD ACCEPT && iptables -F"] {
             run(meanwhile);
             world.restart_agent().await;
             assert!(reaches(second, camera, PORT).await, "{meanwhile}");
             assert!(!reaches(second, printer, PORT).await, "{meanwhile}");
         }
-        // So does the next function that starts.
+        // Starting another function also restores the rules.
         run("iptables -F");
         assert!(reaches(second, printer, PORT).await, "nothing prevents it now");
         let third = world.start(3, &format!("internet,{camera}")).await;

@@ -7,7 +7,7 @@ use tests::hosts::{Host, Lan};
 
 use super::{CARD, FOUNDING, SOON};
 
-/// Whether there is Docker for these tests; says so where there is not.
+/// Returns whether Docker is available, and prints a notice if it is not.
 pub(crate) fn has_docker() -> bool {
     let why = if std::env::var_os("BRAMBLE_TEST_WITHOUT_DOCKER").is_some() {
         "BRAMBLE_TEST_WITHOUT_DOCKER=1"
@@ -20,7 +20,7 @@ pub(crate) fn has_docker() -> bool {
     false
 }
 
-/// The name of the container that answers through this host; none while none does.
+/// Calls the function through `host`, and returns the name of the container that responded, if any.
 fn answered_by(host: &Host) -> Option<String> {
     let answer = host.client().try_send("GET", "/function/nodeinfo", "")?;
     let text = answer.text();

@@ -1,4 +1,4 @@
-//! The settings that a card passes to its node through the system.
+//! Settings that the card image passes to its node through the environment.
 
 use std::{
     io::{BufRead as _, BufReader},

@@ -11,7 +11,7 @@ use tests::hosts::{BlockedStart, HOSTNAME, Lan};
 
 use super::{CARD, FOUNDING, SOON};
 
-/// So many cards at once; answers them, their nodes, and how long they took.
+/// Powers on `count` hosts at once. Returns the network, the nodes and the time that they took to form a bramble.
 fn powered_on(count: usize) -> Option<(Lan, Vec<Value>, Duration)> {
     let mut lan = Lan::lay()?;
     lan.add(count, CARD);
@@ -22,7 +22,7 @@ fn powered_on(count: usize) -> Option<(Lan, Vec<Value>, Duration)> {
 }
 
 #[test]
-fn four_identical_cards_that_are_powered_on_together_become_one_bramble() {
+fn four_cards_powered_on_together_form_one_bramble() {
     let Some((lan, nodes, took)) = powered_on(4) else {
         return;
     };
@@ -41,7 +41,7 @@ fn four_identical_cards_that_are_powered_on_together_become_one_bramble() {
 }
 
 #[test]
-fn cards_behind_a_blocking_switch_merge_into_the_bramble_that_a_user_reached_first() {
+fn cards_behind_a_blocking_switch_merge_into_the_bramble_in_use() {
     BlockedStart {
         hosts: 3,
         block: Duration::ZERO,
@@ -53,7 +53,7 @@ fn cards_behind_a_blocking_switch_merge_into_the_bramble_that_a_user_reached_fir
 }
 
 #[test]
-fn twelve_cards_that_are_powered_on_together_become_one_bramble() {
+fn twelve_cards_powered_on_together_form_one_bramble() {
     let Some((lan, _, took)) = powered_on(12) else {
         return;
     };
@@ -66,7 +66,7 @@ fn staggered_boots_and_a_late_cable_still_form_one_bramble() {
     let Some(mut lan) = Lan::lay() else { return };
     lan.add(4, CARD);
     let (late, early) = (3, 0..3);
-    // Without a cable there is nobody to lend an address.
+    // Without a cable, the host gets no DHCP lease.
     lan.cable(late, false);
     lan.hosts[late].run("ip addr flush dev eth0");
     lan.hosts[late].power_on();
@@ -96,7 +96,7 @@ fn staggered_boots_and_a_late_cable_still_form_one_bramble() {
 }
 
 #[test]
-fn on_a_network_that_loses_every_fifth_packet_cards_become_one_bramble() {
+fn cards_form_one_bramble_despite_20_percent_packet_loss() {
     let Some(mut lan) = Lan::lay() else { return };
     lan.add(3, CARD);
     for host in &lan.hosts {
@@ -120,7 +120,7 @@ fn on_a_network_that_loses_every_fifth_packet_cards_become_one_bramble() {
 }
 
 #[test]
-fn on_a_slow_network_cards_become_one_bramble() {
+fn cards_form_one_bramble_on_a_slow_network() {
     let Some(mut lan) = Lan::lay() else { return };
     lan.add(4, CARD);
     for host in &lan.hosts {

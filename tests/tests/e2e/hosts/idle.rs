@@ -12,7 +12,7 @@ fn nodes_of_an_idle_bramble_write_nothing_to_their_cards() {
         lan.hosts[leader].written_bytes() > 0,
         "founding a bramble writes, and that is counted here"
     );
-    // The last one to be made a controller learns what there is.
+    // The newest controller may still be copying the state.
     lan.wait("the writes to end", SOON, |lan| {
         lan.written_while_idle(Duration::from_secs(10)) == [0; 4]
     });

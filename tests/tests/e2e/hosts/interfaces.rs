@@ -4,14 +4,14 @@ use tests::hosts::{Host, Lan};
 
 use super::{CARD, FOUNDING, SOON};
 
-/// The addresses that the network hears for a host's name.
+/// Returns the addresses that a host's `.local` name resolves to.
 fn heard(lan: &Lan, host: &Host) -> Vec<String> {
     let name = host.name().map(|name| format!("{name}.local"));
     let answers = name.map(|name| lan.ask(&name)).unwrap_or_default();
     answers.iter().map(|answer| answer.address.to_string()).collect()
 }
 
-/// Returns the first response. A node is briefly silent when it founds or joins a bramble, and then responds again.
+/// Waits until the host's name resolves. A node briefly stops responding when it founds or joins a bramble.
 fn heard_at_last(lan: &Lan, host: usize) -> Vec<String> {
     lan.wait(&format!("host {host} to be heard"), SOON, |lan| {
         Some(heard(lan, &lan.hosts[host])).filter(|addresses| !addresses.is_empty())
@@ -22,7 +22,7 @@ fn heard_at_last(lan: &Lan, host: usize) -> Vec<String> {
 fn a_bridge_is_used_only_if_it_has_an_uplink() {
     let Some(mut lan) = Lan::lay() else { return };
     lan.add(2, CARD);
-    // As every machine with Docker has them: a bridge with containers' cables, and one of a network.
+    // Create the interfaces of a typical Docker host: the default bridge, a network's bridge and veth pairs.
     lan.hosts[0].run(
         "ip link add docker0 type bridge && ip addr add 172.17.0.1/16 dev docker0 && ip link set docker0 up \
          && ip link add veth1a2b3c4 type veth peer name inside && ip link set veth1a2b3c4 master docker0 \

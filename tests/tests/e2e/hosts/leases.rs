@@ -7,7 +7,7 @@ use tests::hosts::{Host, Lan};
 
 use super::{FOUNDING, SOON, bramble};
 
-/// Waits until the function answers through each host.
+/// Waits until the function responds through each host.
 fn wait_for_answers(lan: &Lan) {
     lan.wait("the function to answer through each host", SOON, |lan| {
         let answers = |host: &Host| {

@@ -5,7 +5,7 @@ use tests::hosts::{Host, Lan, PASSWORD};
 
 use super::{CARD, FOUNDING, SOON};
 
-/// Returns a host's response to a local request, because no other computer can reach it.
+/// Runs `curl` on the host itself, because the test cannot reach it over the network.
 fn ask(host: &Host, more: &str) -> String {
     host.run(&format!(
         "curl --silent --max-time 10 --user admin:'{PASSWORD}' {more} || true"
@@ -48,7 +48,7 @@ fn nodes_with_only_link_local_addresses_form_a_working_bramble() {
         (nodes.iter().filter(|node| node["votes"] == true).count() == 3).then_some(())
     });
 
-    // Calls go from each node to each.
+    // Every node can forward calls to every other node.
     let deployment = serde_json::json!({
         "service": "env", "image": "bramble/env:latest", "labels": {"com.openfaas.scale.min": "3"}
     });
@@ -74,7 +74,7 @@ fn nodes_with_only_link_local_addresses_form_a_working_bramble() {
         );
     }
 
-    // And the bramble outlives the one that leads.
+    // The bramble survives the loss of its leader.
     let leader = nodes(&lan.hosts[1])
         .into_iter()
         .find(|node| node["leader"] == true)

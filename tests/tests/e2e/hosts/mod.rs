@@ -26,10 +26,10 @@ const CARD: &str = "engine = \"process\"\njoin_key = \"otter paper violet engine
 /// How long cards may take to form one bramble. Discovery takes several seconds, and test machines are shared.
 const FOUNDING: Duration = Duration::from_secs(180);
 
-/// How long anything else may take.
+/// The time limit for all other waits.
 const SOON: Duration = Duration::from_secs(90);
 
-/// Returns this many hosts that already form one bramble, which the first host founded alone.
+/// Starts a bramble with this many hosts. The first host founds it, and the others join.
 fn bramble(hosts: usize) -> Option<Lan> {
     let mut lan = Lan::lay()?;
     lan.add(hosts, CARD);

@@ -10,19 +10,19 @@ use tests::hosts::{Host, Lan};
 
 use super::{SOON, bramble};
 
-/// Whether a change of this name is acknowledged.
+/// Creates a secret through `host`, and returns whether the change was acknowledged.
 fn keeps(host: &Host, name: &str) -> bool {
     let secret = serde_json::json!({"name": name, "value": "x"}).to_string();
     let answer = host.client().try_send("POST", "/system/secrets", secret);
     match answer.map(|answer| answer.status.as_u16()) {
         Some(200 | 202) => true,
-        // An attempt that got no answer may have been carried out all the same.
+        // An earlier attempt may have succeeded even though it got no response.
         Some(409) => kept(host).contains(&format!("\"{name}\"")),
         _ => false,
     }
 }
 
-/// Which of those changes a host knows of.
+/// Returns the host's list of secrets, or an empty string if it does not respond.
 fn kept(host: &Host) -> String {
     let answer = host.client().try_send("GET", "/system/secrets", "");
     answer.map_or_else(String::new, |answer| answer.text())
@@ -31,13 +31,13 @@ fn kept(host: &Host) -> String {
 /// The direction in which the leader's network is broken.
 #[derive(Clone, Copy, Debug)]
 enum Broken {
-    /// It cannot receive.
+    /// The leader cannot receive.
     Ears,
-    /// It cannot send.
+    /// The leader cannot send.
     Mouth,
 }
 
-/// Breaks it towards the other hosts; the laptop reaches everybody all the time.
+/// Blocks traffic between the leader and the other hosts in one direction. The test can still reach every host.
 fn break_network(lan: &Lan, leader: usize, what: Broken) {
     let (chain, side, device) = match what {
         Broken::Ears => ("INPUT", "-s", "-i"),
@@ -58,7 +58,7 @@ fn break_network(lan: &Lan, leader: usize, what: Broken) {
 #[derive(Default)]
 struct Healed(AtomicBool);
 
-/// Says so when it goes, also where a test fails: who asks meanwhile would do so for ever.
+/// Sets the flag when dropped, so that the background threads also stop if the test panics.
 struct HealedAtLast<'a>(&'a Healed);
 
 impl Drop for HealedAtLast<'_> {
@@ -103,7 +103,7 @@ fn a_leader_that_is_cut_off_one_way_acknowledges_nothing(broken: Broken) {
             "{broken:?} broken: host {new} leads and took a change {:?} later",
             began.elapsed()
         );
-        // Both sides have their chance for as long again.
+        // Keep writing to both sides of the partition for a few more seconds.
         for number in 0..5 {
             lan.wait("another change", SOON, |lan| {
                 keeps(&lan.hosts[rest[1]], &format!("new-{number}")).then_some(())
@@ -138,11 +138,11 @@ fn a_leader_that_cannot_send_acknowledges_nothing_and_rejoins() {
 }
 
 #[test]
-fn calls_to_replicas_on_other_nodes_succeed_while_the_leader_is_silent() {
+fn calls_succeed_while_the_leader_is_unreachable() {
     let Some(lan) = bramble(3) else { return };
     let leader = lan.wait_for_controllers(3, SOON);
     let rest: Vec<usize> = (0..3).filter(|host| *host != leader).collect();
-    // On the other two.
+    // Cordon the leader, so that the replicas run on the other two nodes.
     let client = lan.hosts[leader].client();
     let name = lan.hosts[leader].name().expect("it runs");
     assert_eq!(
@@ -194,7 +194,7 @@ fn calls_to_replicas_on_other_nodes_succeed_while_the_leader_is_silent() {
             leads.filter(|host| *host != leader)
         });
         println!("silent: another leads {:?} later", cut.elapsed());
-        // Until the old one counts as down, and for a while afterwards.
+        // Keep calling until some time after the old leader is marked as down.
         thread::sleep(Duration::from_secs(8));
         drop(healed_at_last);
         for caller in callers {

@@ -17,10 +17,10 @@ use super::{SOON, bramble};
 
 const MANUAL: &str = include_str!("../../../../docs/operating/metrics.md");
 
-/// Its listening address, on its own computer.
+/// The address that Prometheus listens on, inside its own network namespace.
 const ADDRESS: &str = "127.0.0.1:9090";
 
-/// Starts it with the manual's example, in a hurry.
+/// Starts Prometheus with the manual's example configuration and a shorter scrape interval.
 fn start(lan: &Lan, folder: &Path) -> Child {
     let (settings, password) = (folder.join("prometheus.yml"), folder.join("password"));
     let (_, example) = MANUAL.split_once("```yaml\n").expect("the manual has one");
@@ -57,7 +57,7 @@ fn ask(lan: &Lan, query: &str) -> Option<Vec<Value>> {
 }
 
 #[test]
-fn prometheus_discovers_all_nodes_and_reports_how_often_a_function_is_called() {
+fn prometheus_discovers_all_nodes_and_reports_call_rates() {
     let Some(lan) = bramble(2) else { return };
     let deployment = json!({"service": "env", "image": "bramble/env:latest"});
     let answer = lan.hosts[0].client().post_json("/system/functions", &deployment);

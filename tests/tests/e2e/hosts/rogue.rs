@@ -20,7 +20,7 @@ impl Drop for Until<'_> {
 }
 
 #[test]
-fn a_node_that_finds_a_rogue_by_multicast_reports_it_and_joins_its_own_bramble() {
+fn node_reports_a_rogue_found_by_mdns_and_joins_the_real_bramble() {
     let Some(mut lan) = bramble(1) else { return };
     lan.add(1, CARD);
     let authority = lan.hosts[0].authority().expect("it has founded a bramble");
@@ -49,7 +49,7 @@ fn a_node_that_finds_a_rogue_by_multicast_reports_it_and_joins_its_own_bramble()
         lan.wait("the rogue to be there", SOON, |_| {
             heard.is_cancelled().then_some(())
         });
-        // So that it meets the rogue first.
+        // Disconnect the real bramble, so that the new node finds the rogue first.
         lan.cable(0, false);
         joiner.power_on();
         lan.wait("it to distrust that address", SOON, |_| {

@@ -16,7 +16,7 @@ use super::{SOON, bramble};
 
 const HOSTS: usize = 4;
 
-/// Passes each request on to the function's store.
+/// Forwards each request to the function's key-value store.
 const HANDLER: &str = r#"module.exports = async (event, context) => {
   const address = process.env.kv_url + event.path + (event.query.add ? "?add=1" : "");
   const answer = await fetch(address, { method: event.method, body: event.method === "PUT" ? event.body : undefined });
@@ -82,7 +82,7 @@ fn reads_and_writes_are_linearizable_under_faults() {
         .post_json("/system/functions", &deployment);
     assert_eq!(answer.status, 202, "{}", answer.text());
     let (requests, stop) = (Requests::default(), CancellationToken::new());
-    let _also_where_the_test_fails = stop.clone().drop_guard();
+    let _stop_guard = stop.clone().drop_guard();
     wait_until_each_serves(&lan, &requests);
     let clients = lan.hosts.iter().cycle().take(2 * HOSTS).map(|host| {
         let pause = Duration::from_millis(400);
@@ -97,7 +97,7 @@ fn reads_and_writes_are_linearizable_under_faults() {
     let faults = std::env::var("BRAMBLE_FAULTS").map_or(FAULTS.len(), |count| count.parse().unwrap());
     for (round, fault) in FAULTS.into_iter().cycle().take(faults).enumerate() {
         let leader = lan.wait_for_controllers(3, SOON);
-        // Each fault strikes the leader first.
+        // Apply each kind of fault to the leader first, and then choose hosts at random.
         let host = if round < FAULTS.len() || fastrand::bool() {
             leader
         } else {

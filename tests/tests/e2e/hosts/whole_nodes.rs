@@ -4,7 +4,7 @@ use std::process::Command;
 
 use tests::demo::program;
 
-/// Returns its output for these histories, which must succeed.
+/// Runs the simulation, which must succeed, and returns its output without the summary line.
 fn soak(arguments: &[&str]) -> Vec<String> {
     let soak = program().with_file_name("examples/soak");
     let output = Command::new(soak)

@@ -22,7 +22,7 @@ fn folder(archive: &mut Builder<Vec<u8>>, name: &str, mode: u32) {
     archive.append_data(&mut header, name, io::empty()).unwrap();
 }
 
-/// The machine's architecture, in Docker's words.
+/// Returns Docker's name for this machine's architecture.
 pub(crate) fn architecture() -> &'static str {
     match std::env::consts::ARCH {
         "x86_64" => "amd64",
@@ -31,7 +31,7 @@ pub(crate) fn architecture() -> &'static str {
     }
 }
 
-/// An image `name` for `architecture` that answers every request with `says`, and has `ballast` random bytes.
+/// Returns an image that responds to every request with `response_body`, padded with `padding` random bytes.
 pub(crate) fn image(name: &str, architecture: &str, says: &str, ballast: usize) -> Vec<u8> {
     let mut layer = Builder::new(Vec::new());
     folder(&mut layer, "tmp/", 0o1777);

@@ -18,7 +18,7 @@ use super::{
 /// The secret that `faas-cli` reads from its file and trims.
 const SECRET: &str = "a long and random text";
 
-/// The archive that `faas-cli publish` makes of a folder.
+/// Returns a build archive like the one that `faas-cli publish` creates.
 fn request(image: &str, args: &Value, files: &[(&str, &str)]) -> Vec<u8> {
     let mut archive = Builder::new(Vec::new());
     let mut add = |name: &str, mode, bytes: &[u8]| {
@@ -36,7 +36,7 @@ fn request(image: &str, args: &Value, files: &[(&str, &str)]) -> Vec<u8> {
     archive.into_inner().unwrap()
 }
 
-/// Sends it as `faas-cli` does, signed with `secret`.
+/// Sends a build archive as `faas-cli` does, signed with `secret`.
 fn send(world: &World, node: usize, secret: &str, archive: Vec<u8>) -> Answer {
     let mut mac = Hmac::<Sha256>::new_from_slice(secret.as_bytes()).unwrap();
     mac.update(&archive);
@@ -49,7 +49,7 @@ fn send(world: &World, node: usize, secret: &str, archive: Vec<u8>) -> Answer {
         .post("/build", archive)
 }
 
-/// The lines of the log, and the last result.
+/// Parses a streamed build response into its log and final result.
 fn results(answer: &Answer) -> (String, Value) {
     assert_eq!(answer.status, 200, "{}", answer.text());
     let text = answer.text();
@@ -67,7 +67,7 @@ fn results(answer: &Answer) -> (String, Value) {
     (log, last)
 }
 
-/// Deploys it, and waits until every replica answers this.
+/// Deploys `image`, and waits until every replica responds with `expected`.
 fn runs(world: &World, name: &str, image: &str, replicas: usize, says: &str) {
     world.deploy(
         name,
@@ -82,10 +82,10 @@ fn runs(world: &World, name: &str, image: &str, replicas: usize, says: &str) {
 }
 
 #[test]
-fn an_image_built_for_faas_cli_runs_on_every_node_and_so_does_the_next_build() {
+fn faas_cli_builds_and_rebuilds_run_on_every_node() {
     let Some(_turn) = turn() else { return };
     let world = World::start(2);
-    // Stands for what would come from a registry.
+    // Loads an image directly, instead of pulling it from a registry.
     let load = |name: &str, says: &str| {
         let file = world.folder.path().join("image.tar");
         fs::write(&file, image(name, architecture(), says, 0)).unwrap();
@@ -146,7 +146,7 @@ fn an_image_built_for_faas_cli_runs_on_every_node_and_so_does_the_next_build() {
         "{built:?}"
     );
 
-    // Built by hand on a node, and deployed at once: `faas-cli up --skip-push`.
+    // Build directly on a node and deploy immediately, like `faas-cli up --skip-push`.
     load("hello:latest", "third");
     runs(&world, "hello", "hello:latest", 2, "third");
 }
@@ -155,7 +155,7 @@ fn an_image_built_for_faas_cli_runs_on_every_node_and_so_does_the_next_build() {
 fn a_built_in_image_works_as_a_base_offline_and_build_errors_are_reported() {
     let Some(_turn) = turn() else { return };
     let world = World::start(1);
-    // With the end that Dockerfiles for OpenFaaS have.
+    // The Dockerfile ends with the usual OpenFaaS `CMD`.
     let loud = "FROM bramble/sh\nENV fprocess=\"tr a-z A-Z\"\nCMD [\"fwatchdog\"]\n";
     let archive = |dockerfile| request("loud:latest", &json!({}), &[("Dockerfile", dockerfile)]);
     let build = |dockerfile| world.client(0).post("/build", archive(dockerfile));
@@ -178,7 +178,7 @@ fn a_built_in_image_works_as_a_base_offline_and_build_errors_are_reported() {
     let (has_worked, words) = world.bramble(0, &["up", folder.to_str().unwrap()]);
     assert!(has_worked && words.contains("quiet is ready"), "{words}");
     assert_eq!(world.client(0).post("/function/quiet", "HELLO").text(), "hello");
-    // So does what the templates of this program make of a handler.
+    // Images built from Bramble's own templates also work offline.
     for (runtime, file, handler) in [
         (
             "python",
@@ -222,7 +222,7 @@ fn a_built_in_image_works_as_a_base_offline_and_build_errors_are_reported() {
     }
     check_directories(&world);
     check_shared_files(&world);
-    // A client that leaves takes its build along, and the next one need not wait for that.
+    // Disconnecting cancels the build, so the next build does not have to wait.
     let patient = |seconds| world.client(0).patient(Duration::from_secs(seconds));
     let sleeps = archive("FROM bramble/sh\nRUN [\"/bin/sleep\", \"600\"]\n");
     assert!(patient(5).try_send("POST", "/build", sleeps).is_none());

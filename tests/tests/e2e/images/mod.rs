@@ -20,8 +20,8 @@ use registry::Registry;
 use serde_json::json;
 use world::World;
 
-/// Waits until no other test of this module runs, because each starts several Docker Engines. Returns `None` if this run
-/// has no Docker.
+/// Locks out the other tests in this module, because each starts several Docker Engines. Returns `None` if Docker tests
+/// are disabled.
 fn turn() -> Option<File> {
     if std::env::var_os("BRAMBLE_TEST_WITHOUT_DOCKER").is_some() {
         _ = std::io::stderr()
@@ -34,13 +34,13 @@ fn turn() -> Option<File> {
 const MB: usize = 1_000_000;
 
 #[test]
-fn a_pushed_image_reaches_every_node_and_survives_the_node_that_received_it() {
+fn pushed_image_reaches_every_node_and_survives_a_node_failure() {
     let Some(_turn) = turn() else { return };
     let mut world = World::start(3);
     let file = world.folder.path().join("hello.tar");
     std::fs::write(&file, image("team/hello:1", architecture(), "hello", 20 * MB)).unwrap();
 
-    // To a node that is no controller, which passes it on.
+    // Push to a node that is not a controller, so that the upload is forwarded.
     let began = Instant::now();
     let (done, words) = world.bramble(1, &["image", "push", file.to_str().unwrap()]);
     assert!(done, "{words}");
@@ -66,7 +66,7 @@ fn a_pushed_image_reaches_every_node_and_survives_the_node_that_received_it() {
     let refused = world.bramble(0, &["image", "remove", "team/hello:1"]);
     assert!(!refused.0 && refused.1.contains("used by hello"), "{}", refused.1);
 
-    // The node that received the image is removed. The image is still found, and is redeployed from the copies.
+    // Kill the node that received the image. The image can still be deployed from the other copies.
     let taker = world
         .nodes
         .iter()
@@ -152,10 +152,10 @@ fn an_interrupted_copy_resumes_when_its_source_node_returns() {
 }
 
 #[test]
-fn a_registry_is_asked_with_credentials_and_a_tag_that_moves_changes_nothing_until_the_next_deployment() {
+fn pulls_use_credentials_and_pin_the_tag_until_the_next_deployment() {
     let Some(_turn) = turn() else { return };
     let world = World::start(2);
-    // An image that was built on a node belongs only to that node.
+    // An image that was built on a node is not looked up in a registry.
     let file = world.folder.path().join("built.tar");
     std::fs::write(&file, image("built:1", architecture(), "built", 0)).unwrap();
     world.nodes[1]

@@ -16,7 +16,7 @@ pub(crate) struct Registry {
     _reserved: Reserved,
 }
 
-/// `lovelace`, as `htpasswd -B` writes it.
+/// The user `ada` with the password `lovelace`, hashed by `htpasswd -B`.
 const USERS: &str = "ada:$2y$05$aIZgzdonUb2Q2oeth7xGk.o2X.uZDPahHffq7Bx7z95Bctwjbc/He\n";
 
 impl Registry {

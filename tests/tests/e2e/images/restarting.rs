@@ -7,12 +7,12 @@ use super::{turn, world::World};
 
 const NAME: &str = "env";
 
-/// The ids of the running containers.
+/// Returns the ids of the running containers.
 fn containers(world: &World) -> String {
     world.nodes[0].engine.docker(&["ps", "-q"]).unwrap()
 }
 
-/// Restarts Docker once the node has noticed its absence, and waits until the function answers again.
+/// Stops Docker, starts it again once the node has reported the outage, and waits until the function responds.
 fn restart_docker(world: &mut World, signal: Signal, live_restore: bool) {
     let misses_docker = |world: &World| {
         let nodes = world.client(0).get("/api/v1/nodes").text();
@@ -49,7 +49,7 @@ fn assert_blameless(world: &World) {
 }
 
 #[test]
-fn a_replica_comes_back_once_after_a_restart_of_docker_and_is_not_blamed() {
+fn replica_recovers_from_a_docker_restart_without_counting_a_failure() {
     let Some(_turn) = turn() else { return };
     let mut world = World::start(1);
     world.deploy(NAME, "bramble/env:latest", &json!({}));
@@ -64,7 +64,7 @@ fn a_replica_comes_back_once_after_a_restart_of_docker_and_is_not_blamed() {
     restart_docker(&mut world, Signal::TERM, true);
     assert_eq!(steps(&world), [3, 0]);
 
-    // With live-restore, as on a card, the container stays.
+    // With `live-restore`, which the card image enables, the container keeps running.
     let container = containers(&world);
     restart_docker(&mut world, Signal::TERM, true);
     assert_eq!((containers(&world), steps(&world)), (container, [3, 0]));

@@ -20,7 +20,7 @@ use wait::Wait;
 
 pub(crate) const PASSWORD: &str = "correct horse";
 
-/// One node on an engine.
+/// A node and its Docker Engine.
 pub(crate) struct Node {
     pub(crate) name: String,
     pub(crate) http: SocketAddr,
@@ -43,7 +43,7 @@ fn end(child: &mut Child) {
     _ = child.wait();
 }
 
-/// An engine without networks but those that a node makes.
+/// Starts a Docker Engine without the default bridge, so its only networks are those that the node creates.
 fn start_engine(folder: PathBuf, number: usize) -> DockerEngine {
     // Another checkout may run these tests at the same time, so the address range depends on the process.
     let pool = format!(
@@ -107,7 +107,7 @@ impl World {
             nodes: nodes.collect(),
             folder,
         };
-        // The first founds, since it is alone.
+        // Start the first node alone, so that it founds the bramble.
         world.nodes[0].start();
         world.wait("the first node to lead", |world| {
             let one = json!({"count": 1}).to_string();
@@ -121,7 +121,7 @@ impl World {
         world.wait("all nodes to be up and to run Docker", |world| {
             let nodes = world.client(0).try_send("GET", "/api/v1/nodes", "")?.json();
             let up = nodes.as_array()?.iter().filter(|node| {
-                // Others may be true: of a card that is slow, since much runs at the same time.
+                // Ignore other warnings, because a busy test machine can trigger the slow card warning.
                 let without_docker = node["warnings"].to_string().contains("Docker");
                 node["phase"] == "up" && !without_docker
             });
@@ -134,7 +134,7 @@ impl World {
         Client::new(&format!("http://{}", self.nodes[node].http)).signed_in("admin", PASSWORD)
     }
 
-    /// Runs a command of `bramble` against a node; answers what it prints, and whether it worked.
+    /// Runs a `bramble` command against a node. Returns whether it succeeded, and its output.
     pub(crate) fn bramble(&self, node: usize, args: &[&str]) -> (bool, String) {
         let url = format!("http://{}", self.nodes[node].http);
         let run = |args: &[&str]| {
@@ -191,14 +191,14 @@ impl World {
         assert_eq!(answer.status, 202, "{}", answer.text());
     }
 
-    /// Nothing while the controller starts again.
+    /// Returns the function's status, or null while the controller is restarting.
     pub(crate) fn function(&self, name: &str) -> Value {
         let path = format!("/api/v1/functions/openfaas-fn/{name}");
         let answer = self.client(0).try_send("GET", &path, "");
         answer.map_or(Value::Null, |answer| answer.json())
     }
 
-    /// Waits until this many replicas are ready, each on a different node.
+    /// Waits until the function has exactly this many replicas, all of them ready.
     pub(crate) fn wait_for_ready(&self, name: &str, replicas: usize) {
         self.wait(&format!("{replicas} replicas of {name}"), |world| {
             let function = world.function(name);
@@ -208,7 +208,7 @@ impl World {
         });
     }
 
-    /// Returns the function's response.
+    /// Calls the function, and returns the response body.
     pub(crate) fn says(&self, name: &str) -> String {
         self.client(0).get(&format!("/function/{name}")).text()
     }
@@ -267,7 +267,8 @@ impl Node {
         self.child = Some(child);
     }
 
-    /// Takes back what it made outside its folder, as its package does when it is removed; answers what is said.
+    /// Removes everything that the node created outside its folder, as uninstalling the package does. Returns the error
+    /// output.
     pub(crate) fn clear(&self) -> String {
         let output = Command::new(program())
             .args(["node", "--clear", "--state"])

@@ -69,7 +69,7 @@ impl Classroom {
         enter_name(device, name);
     }
 
-    /// Waits until the tile of the pupil with this namespace shows `words`.
+    /// Waits until the tile of the pupil with this namespace shows `text`.
     pub(super) fn tile_shows(&self, namespace: &str, words: &str) {
         self.teacher.wait_for_text(&tile(namespace), words);
     }

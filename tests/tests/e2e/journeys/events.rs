@@ -1,4 +1,4 @@
-//! A user keeps a record of deployments with a function that events trigger.
+//! A user records deployments with an event-triggered function.
 
 use serde_json::json;
 

@@ -1,4 +1,5 @@
-//! Part of the teacher's journey: a pupil plays a guessing game, whose high score outlasts the Pi that it ran on.
+//! Part of the teacher's journey. A pupil plays a guessing game, and the high score survives the loss of the Pi that
+//! ran it.
 
 use serde_json::json;
 use tests::browser::{Browser, Screen};
@@ -45,7 +46,7 @@ fn take_tablet(target: &Target, room: &Classroom, code: &str) -> Browser {
     tablet
 }
 
-/// Returns the number of guesses.
+/// Wins the game by binary search, and returns the number of guesses.
 fn win(tablet: &Browser) -> u32 {
     let mut guess = 4;
     for (tries, step) in [(1, 2), (2, 1), (3, 0)] {

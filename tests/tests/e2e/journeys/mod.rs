@@ -1,6 +1,6 @@
-//! Three users, one after another on the same bramble, who leave their features in use for the next one.
+//! Three users work on the same bramble in turn, and each leaves their setup running for the next.
 //!
-//! The gate runs them on Docker. `scripts/boot-test` runs the same code on emulated cards (see [`target`]).
+//! The gate runs these journeys on Docker. `scripts/boot-test` runs the same code on emulated cards (see [`target`]).
 
 mod class;
 mod events;

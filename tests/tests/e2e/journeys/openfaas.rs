@@ -6,7 +6,7 @@ use super::{network::assert_access, target::Target};
 use crate::engines::contract::table::assert_conformance;
 
 pub(super) fn journey(target: &Target) {
-    // Nobody has changed the default namespace so far.
+    // The default namespace still has its initial settings.
     let rounds = [
         (Some("none"), "blocked"),
         (None, "connected"),

@@ -84,7 +84,7 @@ pub(super) fn teach_7b(target: &Target, room: &Classroom, code: &str) {
     wait_for_editor(pupil);
 }
 
-/// Deletes Class 7b, which leaves the Zoë of Class 8a alone.
+/// Deletes Class 7b, and checks that the Zoë in Class 8a is unaffected.
 pub(super) fn end_the_term(target: &Target, room: &Classroom) {
     let Classroom { teacher, pupil, .. } = room;
     target.open(pupil, "/ui/functions/zoe-b/hello/code");
@@ -95,7 +95,7 @@ pub(super) fn end_the_term(target: &Target, room: &Classroom) {
     confirm(teacher, "#remove");
     room.tile_shows("zoe-2", "hello");
     pupil.wait("the way back to a class", "location.pathname === '/ui/join'");
-    // A poll for results may cross with the deletion.
+    // A poll for results may race with the deletion.
     teacher.assert_no_errors("deleting the class", &["404 (Not Found)"]);
     for path in ["activity", "functions", "namespaces", "users"] {
         let response = target.get(&format!("/api/v1/{path}")).to_string();

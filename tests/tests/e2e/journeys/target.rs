@@ -92,7 +92,7 @@ impl Target {
     /// Waits until `check` succeeds. A timeout shows the latest events.
     #[track_caller]
     pub(super) fn wait<C: Check>(&self, what: &str, check: impl FnMut() -> C) -> C::Value {
-        // An emulated Pi has little time to spare for polls.
+        // Poll infrequently, because emulated Pis are slow.
         let wait = Wait::up_to(self.limit).every(self.limit / 600);
         wait.until_or_explain(what, check, || {
             let events = self.admin().try_send("GET", "/api/v1/activity?limit=15", "");

@@ -22,7 +22,7 @@ use crate::{
     },
 };
 
-/// The responses to the pupils' mistakes.
+/// HTTP errors that the pupils' deliberate mistakes cause.
 const MISTAKES: [&str; 5] = [
     "401 (Unauthorized)",
     "403 (Forbidden)",
@@ -34,7 +34,7 @@ const MISTAKES: [&str; 5] = [
 /// A solution to the course's first task.
 pub(super) const ANSWER: &str = "print('Welcome!')\nname = input('Who are you? ')\nprint(f'Hello, {name}!')";
 
-/// What Zoë B. is typing when the bell rings.
+/// Zoë B.'s unfinished code when the class closes.
 pub(super) const DRAFT: &str = "print('almost there')";
 
 /// A job whose workers use a package. The wheel `pathlib` must not hide Python's own module.
@@ -152,7 +152,7 @@ fn write_first_programs(target: &Target, room: &Classroom, code: &str) {
     wait_for_editor(pupil);
     room.tile_shows("pupil", "No functions yet");
 
-    // One press each for the whole class.
+    // Handing out a function and pausing each take one click for the whole class.
     teacher.choose("#function", "Roll dice (Python)");
     teacher.click("#copy button");
     room.tile_shows("pupil", "dice");
@@ -206,7 +206,7 @@ fn solve_a_task(target: &Target, room: &Classroom, code: &str) {
     teacher.wait_for_text(".cm-line.wrong", "nmae");
     room.picture(teacher, "teacher-helps-pupil");
 
-    // The homelab owner's app has made the portal require its session key.
+    // The portal now requires its session key, because the homelab owner has deployed an app.
     target.open(teacher, "/ui/show");
     let pis = target.nodes().len();
     teacher.wait(

@@ -5,7 +5,7 @@ use tests::{browser::Browser, portal::PAGES};
 
 use super::target::Target;
 
-/// The pages that [`PAGES`] lacks, because they show what the journeys have created.
+/// Pages that are not in [`PAGES`], because they only exist after the journeys have run.
 const MORE_PAGES: [&str; 7] = [
     "/ui/apps/shop",
     "/ui/apps/mosquitto",
@@ -36,7 +36,7 @@ pub(super) fn every_page_as_every_role(target: &Target, pupil: &Browser) {
         "{by_name}/ui/show?code={}",
         link["code"].as_str().unwrap()
     ));
-    // Not every tablet resolves the name.
+    // The QR code must use an IP address, because some tablets cannot resolve `.local` names.
     browser.wait(
         "an IP address in the QR code",
         r"/text=http%3A%2F%2F10\./.test(document.querySelector('#qr').src)",

@@ -73,7 +73,7 @@ fn access_to_a_device_is_revoked(visit: &Visit) {
         &format!("document.querySelector({}).hidden", json!(board("fieldset"))),
     );
 
-    // Nothing is there in a demo; what was allowed is shown all the same, and can be taken back.
+    // A demo has no devices, but allowed devices are still listed and can be revoked.
     let answer = demo
         .client()
         .send("PUT", &path, json!({"allow": ["gpio", "i2c"]}).to_string());

@@ -75,7 +75,7 @@ fn is_accessible(browser: &Browser) {
 }
 
 #[test]
-fn a_pasted_compose_file_becomes_an_app_that_is_moved_and_cannot_use_the_portals_cookie() {
+fn pasted_compose_app_is_managed_and_cannot_use_the_session_cookie() {
     let visit = start(2);
     let browser = &visit.browser;
     let unbound = Client::new(&visit.origin).with_session("admin", &visit.demo.password);
@@ -119,7 +119,7 @@ fn a_pasted_compose_file_becomes_an_app_that_is_moved_and_cannot_use_the_portals
     let first = home();
     browser.click("#tab-logs");
     says(browser, "#lines", "start 1 with blackberry and 32 characters");
-    // Images that use sudo need this, although a card's Docker defaults to the opposite.
+    // Images that use sudo need `NoNewPrivs` off, although Docker on a card turns it on by default.
     says(browser, "#lines", "NoNewPrivs: 0");
 
     browser.click("#tab-overview");
@@ -154,7 +154,7 @@ fn a_pasted_compose_file_becomes_an_app_that_is_moved_and_cannot_use_the_portals
     says(browser, "#kept", second);
     visit.no_complaints("managing an app", &UNAVAILABLE);
 
-    // The cookie stays useless after the app has been removed.
+    // The cookie alone is still rejected after the app has been removed.
     assert_eq!(unbound.get("/api/v1/nodes").status, 401);
     the_cookie_alone_is_refused(&visit);
     every_page_sends_the_session_key(&visit);

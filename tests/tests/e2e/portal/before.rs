@@ -28,7 +28,7 @@ fn assert_narrow_enough(browser: &Browser) {
     assert_eq!(wider, 0, "nothing sticks out");
 }
 
-/// Types a value into the dialog for a secret, and waits until the bramble has it.
+/// Enters a value in the secret dialog, and waits until it is saved.
 fn save_secret(browser: &Browser, value: &str) {
     browser.fill("dialog [name=value]", value);
     browser.click("dialog .primary");
@@ -79,7 +79,7 @@ fn the_deploy_form_previews_the_result_while_it_is_filled_in() {
         "asking changes nothing"
     );
 
-    // The session ends, and begins again in another tab.
+    // Sign out and back in, as if from another tab.
     browser.run(
         "return fetch('/ui/sign-out', { method: 'POST', redirect: 'manual' }).then(() => true);",
         Vec::new(),
@@ -106,7 +106,7 @@ fn the_deploy_form_previews_the_result_while_it_is_filled_in() {
     visit.open("/ui/deploy?store=figlet");
     says(browser, ".name-news", "Der Name figlet-3 ist frei.");
 
-    // The page of a function, of which nothing is known yet.
+    // The settings form stays disabled until the function has loaded.
     browser.cdp("Network.enable", json!({}));
     browser.cdp(
         "Network.setBlockedURLs",
@@ -133,7 +133,7 @@ functions:
 ";
 
 #[test]
-fn a_dropped_stack_file_is_deployed_and_its_secret_is_created_replaced_and_removed() {
+fn dropped_stack_file_is_deployed_and_its_secret_is_managed() {
     let visit = signed_in();
     let (browser, client) = (&visit.browser, visit.demo.client());
     visit.deploy("env", "env");

@@ -16,7 +16,7 @@ use super::{
 
 const BACKSPACE: &str = "\u{e003}";
 
-/// What the portal shows in one language.
+/// The portal's texts in one language.
 struct Wording {
     language: &'static str,
     done: &'static str,
@@ -65,7 +65,7 @@ pub(crate) fn paste(browser: &Browser, text: &str) {
 }
 
 #[test]
-fn a_beginner_goes_from_print_through_input_to_a_turtle_drawing_on_a_tablet() {
+fn print_input_and_turtle_programs_work_on_a_tablet() {
     let visit = Visit::signed_in();
     let browser = &visit.browser;
     browser.screen(Screen::TABLET);

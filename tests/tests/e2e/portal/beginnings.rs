@@ -7,12 +7,12 @@ use tests::{
     table::{KEY, PASSWORD, Pi, Table},
 };
 
-/// Boards that are shown as up.
+/// Returns a script that checks whether `count` Pis are shown as up.
 fn boards(count: usize) -> String {
     format!("document.querySelectorAll('.board.up').length === {count}")
 }
 
-/// Comes first, with the code that the Pi shows.
+/// Sets the first admin password, using the code that the Pi shows.
 fn first_visit(browser: &Browser, pi: &Pi) {
     let overview = format!("{}/ui/", pi.portal());
     let code = pi.code();
@@ -25,7 +25,7 @@ fn first_visit(browser: &Browser, pi: &Pi) {
     browser.open(&overview);
 }
 
-/// Signs in, once there is a bramble to sign in to.
+/// Waits until the portal is available, and signs in.
 pub(crate) fn sign_in(browser: &Browser, pi: &Pi) {
     wait_for("the Pi to answer", || {
         let answer = pi.client().try_send("GET", "/ui/", "")?;
@@ -40,7 +40,7 @@ pub(crate) fn sign_in(browser: &Browser, pi: &Pi) {
 }
 
 #[test]
-fn the_first_visitor_sets_a_password_and_admits_a_pi_before_and_after_a_card_change() {
+fn admin_admits_a_pi_and_readmits_it_after_a_card_change() {
     let mut table = Table::set(2, KEY);
     table.pis[1].rewrite(|card| card.replace(KEY, ""));
     table.pis[0].power_on();

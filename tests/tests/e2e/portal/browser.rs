@@ -9,7 +9,7 @@ use std::{
 use tests::{browser::Browser, hosts::Lan};
 
 #[test]
-fn the_browser_drops_no_request_when_its_computer_gets_another_address() {
+fn browser_drops_no_requests_when_an_ip_address_is_added() {
     let Some(mut lan) = Lan::lay() else { return };
     lan.add(1, "");
     let computer = &lan.hosts[0];
@@ -27,7 +27,7 @@ fn the_browser_drops_no_request_when_its_computer_gets_another_address() {
         });
         let browser = Browser::start();
         browser.open(&format!("http://{address}/"));
-        // More than it has connections for: some always wait.
+        // Send more requests than the browser has connections, so that some are always queued.
         let ask = "window.answered = window.dropped = 0;
             const ask = () => fetch('/', { method: 'POST' }).then(() => answered++, () => dropped++).then(ask);
             for (let count = 0; count < 20; count++) ask();";
@@ -41,7 +41,7 @@ fn the_browser_drops_no_request_when_its_computer_gets_another_address() {
 }
 
 #[test]
-fn a_button_is_pressed_exactly_once_whether_or_not_it_moves_during_the_click() {
+fn button_is_clicked_exactly_once_even_if_it_moves() {
     let browser = Browser::start();
     browser.open("about:blank");
     let page = "

@@ -9,7 +9,7 @@ use tests::{
 
 use super::visit::Visit;
 
-/// What a browser leaves of a 1366×768 screen.
+/// The browser viewport on a 1366×768 screen.
 const LAPTOP: Screen = Screen {
     name: "laptop",
     width: 1366,
@@ -175,7 +175,7 @@ fn a_pupil_sees_their_own_functions_first_and_can_filter_and_sort(visit: &Visit,
     wait_for_texts(browser, owners, &["Zoë", "Anna", "Ben", "Jörg", "Rosa"]);
     assert!(browser.text("#rows tr").contains("nmae"));
 
-    // The keyboard reverses the order, which is then kept in the address and remembered without it.
+    // Reverse the order with the keyboard. The order is stored in the URL, and remembered when the URL omits it.
     browser.run("document.querySelector('[data-sort=owner]').focus()", vec![]);
     browser.press(" ");
     let reversed = ["Rosa", "Jörg", "Ben", "Anna", "Zoë"];

@@ -11,7 +11,7 @@ use super::{
     visit::Visit,
 };
 
-/// Complaints of the browser about answers that belong to these tests.
+/// Console errors that these tests cause on purpose.
 const EXPECTED: [&str; 2] = ["409 (Conflict)", "500 (Internal Server Error)"];
 
 // Keys, as WebDriver names them.
@@ -27,13 +27,13 @@ pub(crate) fn write(browser: &Browser, code: &str) {
     browser.type_into(".cm-content", code);
 }
 
-/// Waits until the editor shows these words.
+/// Waits until the editor contains `text`.
 pub(crate) fn shows(browser: &Browser, words: &str) {
     let code = "document.querySelector('.cm-content')?.textContent";
     browser.wait(words, &format!("{code}.includes({})", json!(words)));
 }
 
-/// Presses *Run*, and waits for an answer with these words.
+/// Presses *Run*, and waits for a response that contains `text`.
 pub(crate) fn run(visit: &Visit, words: &str) {
     visit.invoke();
     let answer = "document.querySelector('#answer pre')?.textContent";
@@ -50,7 +50,7 @@ fn others_save(visit: &Visit, code: &str) {
     assert_eq!(saved.status, 200, "{}", saved.text());
 }
 
-/// Code in one language: one that has a mistake in its third line, and one that answers `Ada` and logs `Lovelace`.
+/// Two handlers in one language. `wrong` has a mistake in line 3, and `right` returns `Ada` and logs `Lovelace`.
 struct Lesson {
     language: &'static str,
     wrong: &'static str,
@@ -70,7 +70,7 @@ const LESSONS: [Lesson; 2] = [
     },
 ];
 
-/// From the first page of the editor to a link that shows the function to others.
+/// Writes, debugs and runs a new function, then checks that its URL shows the saved code.
 fn lesson(visit: &Visit, lesson: &Lesson, screen: Screen, name: &str) {
     let browser = &visit.browser;
     browser.screen(screen);
@@ -114,7 +114,7 @@ fn lesson(visit: &Visit, lesson: &Lesson, screen: Screen, name: &str) {
     visit.no_complaints(lesson.language, &EXPECTED);
 }
 
-/// Undoes, runs, and leaves the editor, in which Tab indents.
+/// Uses only the keyboard to undo, run and leave the editor, where Tab alone indents.
 fn the_keyboard_is_enough(browser: &Browser) {
     browser.wait("Run", "document.querySelector('#send')?.checkVisibility()");
     browser.type_into(".cm-content", "?");
@@ -131,7 +131,7 @@ fn the_keyboard_is_enough(browser: &Browser) {
     );
 }
 
-/// A user who may not change functions follows the link. The page shows this before its modules run.
+/// Simulates a read-only user by replacing the page's permissions before its modules run.
 fn a_viewer_reads_and_runs(visit: &Visit) {
     let browser = &visit.browser;
     let script = "document.addEventListener('readystatechange', () => {
@@ -148,7 +148,7 @@ fn a_viewer_reads_and_runs(visit: &Visit) {
     browser.cdp("Page.removeScriptToEvaluateOnNewDocument", viewer);
 }
 
-/// Two people change one function: the second one chooses, and what is not chosen is kept.
+/// When two users edit a function, the second chooses a version, and the other version stays available.
 fn the_second_editor_resolves_the_conflict(visit: &Visit) {
     let browser = &visit.browser;
     visit.open("/ui/functions/openfaas-fn/hello");
@@ -183,7 +183,7 @@ fn the_second_editor_resolves_the_conflict(visit: &Visit) {
         shows(browser, answer);
         run(visit, answer);
     }
-    // The text that was not chosen is offered, and the code that was not chosen is a version.
+    // The rejected edit is offered as a draft, and the overwritten code is in the version history.
     browser.click("#offers button:last-child");
     browser.wait("it to be gone", "!document.querySelector('#offers button')");
     browser.click("#saved > summary");
@@ -192,7 +192,7 @@ fn the_second_editor_resolves_the_conflict(visit: &Visit) {
     run(visit, "mine");
 }
 
-/// Text that was not saved outlasts a lost connection, a reload and the end of the session.
+/// Unsaved text survives a lost connection, a reload and the end of the session.
 fn unsaved_text_is_kept(visit: &Visit) {
     let browser = &visit.browser;
     write(browser, "def handle(event, context):\nreturn 'unsaved'");

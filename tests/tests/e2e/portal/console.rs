@@ -55,7 +55,8 @@ fn open_starter(language: &str) -> Visit {
     visit
 }
 
-/// Returns the value of `expression` for each case. It can use `input`, and the exports of a `module` of the console.
+/// Evaluates `expression` for each of `inputs`. The expression can use `input`, and the console module's exports as
+/// `module`.
 fn evaluate(browser: &Browser, module: &str, expression: &str, inputs: Value) -> Value {
     let script = format!(
         "const address = new URL('../console/{module}.js', document.querySelector('script[type=module]').src);
@@ -181,7 +182,7 @@ fn restarting_and_leaving_end_the_run_and_keep_its_files(visit: &Visit) {
 }
 
 #[test]
-fn a_script_talks_to_its_user() {
+fn scripts_run_interactively_in_the_console() {
     let visit = open_starter("Python");
     let browser = &visit.browser;
     assert_eq!(browser.text(".cm-content").trim().lines().count(), 2);

@@ -82,7 +82,7 @@ fn an_edited_counter_still_counts(visit: &Visit) {
     browser.fill("#data-value", "1,5");
     browser.click("#data-save");
     wait_for_text(browser, "#data-problem", "not a number");
-    // JavaScript's numbers would round this one.
+    // A JavaScript number would round this value.
     browser.fill("#data-value", "9007199254740993");
     save(browser, "#data-save");
     assert_eq!(call(visit), "[9007199254740994, None]");

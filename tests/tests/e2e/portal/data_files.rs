@@ -67,7 +67,7 @@ fn dropped_files_are_listed_shown_and_deleted_without_losing_typed_code() {
 }
 
 #[test]
-fn an_open_editor_does_not_undo_the_files_of_a_run_elsewhere() {
+fn saving_in_the_editor_keeps_files_written_by_another_run() {
     let visit = edit("for name in 'best.txt', 'log.txt': open(name, 'w').write('42')");
     let (browser, client) = (&visit.browser, visit.demo.client());
     let source = || client.get(&format!("{FUNCTION}/source")).json();
@@ -87,7 +87,7 @@ fn an_open_editor_does_not_undo_the_files_of_a_run_elsewhere() {
 }
 
 #[test]
-fn an_edited_data_file_keeps_its_line_endings_and_does_not_replace_a_newer_one() {
+fn editing_a_data_file_keeps_line_endings_and_detects_conflicts() {
     let visit = edit("print(1)");
     let (browser, client) = (&visit.browser, visit.demo.client());
     let path = format!("{FUNCTION}/files/scores.csv");

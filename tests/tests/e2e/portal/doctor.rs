@@ -1,4 +1,4 @@
-//! The self-test on a Pi's details.
+//! The self-test in a Pi's details panel.
 
 use std::fs;
 
@@ -8,7 +8,7 @@ use tests::demo::Demo;
 use super::visit::Visit;
 
 #[test]
-fn a_pi_is_checked_from_its_details_and_the_report_can_be_downloaded() {
+fn self_test_shows_results_and_its_report_can_be_downloaded() {
     let visit = Visit::of(Demo::builder().nodes(1).engine("process").start());
     visit.open("/ui/");
     visit.sign_in();

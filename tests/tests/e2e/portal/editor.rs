@@ -9,7 +9,7 @@ use super::{
     visit::Visit,
 };
 
-// Keys, as WebDriver names them.
+// WebDriver key codes.
 const ESCAPE: &str = "\u{e00c}";
 const DOWN: &str = "\u{e015}";
 
@@ -17,7 +17,7 @@ const SUGGESTED: &str =
     "[...document.querySelectorAll('.cm-tooltip-autocomplete:not([class*=disabled]) .cm-completionLabel')]
     .map((label) => label.textContent).sort().join(' ')";
 
-/// Phones upright, with the keyboard open, and in landscape, and a laptop.
+/// Screen sizes of phones (portrait, with the keyboard open, and landscape) and a laptop.
 const SIZES: [(u32, u32); 5] = [(390, 844), (360, 640), (360, 330), (640, 360), (1366, 768)];
 
 /// Deploys a function that is named after its runtime, and opens it in the editor.
@@ -41,7 +41,8 @@ fn says(browser: &Browser, selector: &str, words: &str) {
     browser.wait(words, &format!("{text}?.includes({})", json!(words)));
 }
 
-/// Responds with the public names of the object that the request names. `__all__` deliberately omits two of the module's.
+/// A handler that lists the public names of the object named in the request. It adds `map` and `Executor`, which
+/// `__all__` deliberately omits.
 const PYTHON_NAMES: &str = r#"import bramble
 
 def handle(event, context):
@@ -50,7 +51,7 @@ def handle(event, context):
     return " ".join(sorted(name for name in names if name[0] != "_" and hasattr(value, name)))
 "#;
 
-/// The same for JavaScript. The context's own fields are only storage for its methods.
+/// The JavaScript equivalent of `PYTHON_NAMES`. It skips the context's own fields, which are internal state.
 const JAVASCRIPT_NAMES: &str = r#"const bramble = require("bramble");
 
 module.exports = async (event, context) => {
@@ -87,7 +88,7 @@ fn suggestions_match_the_runtimes(visit: &Visit) {
             suggests(browser, &format!("{start}{path}."), &real(path));
         }
         if runtime == "python" {
-            // Of these objects, only the most useful methods are suggested.
+            // Only the most useful methods of these objects are suggested.
             for member in ["body", "query", "form", "files", "headers"] {
                 let names = if member == "body" {
                     "decode"
@@ -178,7 +179,7 @@ fn keys_and_touch_accept_suggestions_but_enter_starts_a_line(visit: &Visit) {
 }
 
 #[test]
-fn the_editor_suggests_what_the_runtimes_offer() {
+fn the_editor_autocompletes_the_runtime_apis() {
     let visit = Visit::signed_in();
     suggestions_match_the_runtimes(&visit);
     suggestions_follow_the_programs_own_names(&visit);
@@ -247,7 +248,7 @@ fn an_error_leads_to_its_line_from_the_history_and_the_functions_page(visit: &Vi
 }
 
 #[test]
-fn the_editor_shows_code_output_and_errors_without_http() {
+fn the_editor_shows_output_and_errors_without_http_details() {
     let visit = Visit::signed_in();
     let browser = &visit.browser;
     open(&visit, "python", "handler.py", "print('Hello')");

@@ -18,7 +18,7 @@ fn open_at_once(browser: &Browser, pi: &mut Pi) {
     browser.open(&pi.portal());
 }
 
-/// The page has the portal's look and the class's name, and `selector` needs no scrolling.
+/// Asserts that the page shows the logo and the bramble's name, and that `selector` is visible without scrolling.
 fn looks_right(browser: &Browser, selector: &str) {
     assert_eq!(browser.text("h1").trim(), "class-4b");
     browser.wait("the logo", "document.querySelector('h1 img').naturalWidth > 0");

@@ -26,7 +26,7 @@ const LEGACY_EVENTS: [(&str, &str); 5] = [
     ("Nobody wrote this.", "Nobody wrote this."),
 ];
 
-/// Adds events to the activity page as if they were older ones, and waits for it to show each expected text.
+/// Injects `events` into the activity page as older entries, and waits for each expected text.
 fn assert_events_are_shown(browser: &Browser, events: &[(Value, &str)]) {
     let add = "const older = arguments[0].map((event) => ({ ...event, time: '2026-03-01T10:00:00Z', actor: 'admin' }));
         const send = fetch;
@@ -44,7 +44,7 @@ fn assert_events_are_shown(browser: &Browser, events: &[(Value, &str)]) {
 }
 
 #[test]
-fn events_refusals_and_reasons_are_german_and_nothing_typed_is_lost() {
+fn events_and_errors_are_shown_in_german_and_input_is_preserved() {
     let visit = Visit::of(Demo::builder().nodes(1).engine("process").start());
     let browser = &visit.browser;
     browser.speak("de");
@@ -98,7 +98,7 @@ fn events_refusals_and_reasons_are_german_and_nothing_typed_is_lost() {
             list("Nested.", json!("<b>{name}</b>")),
             "Hallo sagen. <b>{name}</b>",
         ),
-        // A message from a newer version stays in English as a whole.
+        // A message that contains an unknown id from a newer version stays entirely in English.
         (
             list("Partly unknown.", json!({"id": "examples.newer"})),
             "Partly unknown.",
@@ -107,7 +107,7 @@ fn events_refusals_and_reasons_are_german_and_nothing_typed_is_lost() {
     events.extend(LEGACY_EVENTS.map(|(english, german)| (json!({"text": english}), german)));
     assert_events_are_shown(browser, &events);
 
-    // By keyboard alone: the cursor begins in the code, and goes back to it when it is wrong.
+    // The code field has the focus initially, and regains it after an incorrect code.
     for screen in Screen::SIZES {
         browser.screen(screen);
         visit.open("/ui/join");

@@ -28,7 +28,7 @@ fn assert_accessible(browser: &Browser) {
 }
 
 #[test]
-fn each_user_gets_first_steps_a_guide_for_the_page_and_explanations_of_terms() {
+fn each_role_gets_first_steps_page_guides_and_term_definitions() {
     let visit = start(1);
     let browser = &visit.browser;
     visit.open("/ui/");
@@ -45,7 +45,7 @@ fn each_user_gets_first_steps_a_guide_for_the_page_and_explanations_of_terms() {
     browser.click("#menu a[href='/ui/help']");
     assert_first_steps(browser, for_admins);
 
-    // A term opens with the keyboard, and Escape returns to it.
+    // A term's definition opens with the keyboard, and Escape returns the focus to the term.
     visit.open("/ui/images");
     browser.run("document.querySelector('.term').focus()", Vec::new());
     browser.press("\n");

@@ -25,7 +25,7 @@ fn an_uploaded_dockerfile_reaches_the_builder_and_its_errors_are_shown() {
         document.querySelector('#build [name=dockerfile]').files = chosen.files;";
     for (dockerfile, words) in [
         ("FROM bramble/sh\nCOPY --chmod=755 a /\n", "Dockerfile, line 2"),
-        // It was read, then.
+        // This error shows that the Dockerfile was parsed successfully.
         ("FROM bramble/sh\nENV fprocess=rev\n", "Pi runs Docker"),
     ] {
         browser.run(choose, vec![json!(dockerfile)]);

@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::visit::Visit;
 
-/// Refuses two requests as a controller does during an election, and notes what the page shows in between.
+/// A script that rejects two requests like a controller during an election, and records the page's text in between.
 const ELECTION: &str = "const real = fetch;
     window.refusals = 0;
     window.fetch = async (...request) => {

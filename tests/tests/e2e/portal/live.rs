@@ -6,7 +6,7 @@ use tests::demo::{Client, wait_for};
 use super::visit::Visit;
 
 #[test]
-fn pages_follow_replicas_nodes_logs_and_the_session() {
+fn pages_update_when_replicas_nodes_logs_or_the_session_change() {
     let visit = Visit::signed_in_with_nodes(4);
     visit.deploy("env", "env");
     scaling_and_an_unplugged_pi_are_shown(&visit);
@@ -56,7 +56,7 @@ fn scaling_and_an_unplugged_pi_are_shown(visit: &Visit) {
         "the page was never loaded again"
     );
 
-    // The function's own page: press plus, see it; type a number, see it.
+    // Scale from the function's page, with the buttons and by typing a number.
     visit.open("/ui/functions/openfaas-fn/env");
     browser.wait(
         "eight there too",
@@ -158,7 +158,7 @@ fn a_lost_leader_is_reported_and_signing_in_again_returns_to_the_same_page(visit
 
 fn tabs_of_one_browser_do_not_block_each_other(visit: &Visit) {
     let browser = &visit.browser;
-    // More than the connections that a browser makes to one place.
+    // Open more tabs than the browser's connection limit per host.
     for tab in 2..=9 {
         browser.new_tab();
         visit.open("/ui/");

@@ -14,7 +14,7 @@ fn invocations(visit: &Visit, function: &str) -> f64 {
     answer.json()["invocationCount"].as_f64().unwrap_or_default()
 }
 
-/// Counts the page's calls in progress in `calling`.
+/// A script that counts the page's in-flight calls in `window.calling`.
 const COUNT_CALLS: &str = "window.calling = 0; const original = call;
     call = () => { calling += 1; return original().finally(() => { calling -= 1; }); };";
 
@@ -24,7 +24,7 @@ fn wait_for_calls(visit: &Visit) {
     visit.browser.wait("the last calls", is_shown);
 }
 
-/// Presses start, waits for this many responses, and presses stop.
+/// Presses Start, waits for `calls` responses, and presses Stop.
 fn make_load(visit: &Visit, calls: u64) {
     let browser = &visit.browser;
     browser.click("#start");
@@ -57,7 +57,7 @@ fn the_load_page_starts_stops_and_counts_calls() {
     );
     assert_eq!(by, answered, "each is attributed to a node");
     visit.demo.wait("the bramble to have counted them", || {
-        // And the page itself.
+        // Loading the page counts as one more call.
         (invocations(&visit, "load-page") >= answered as f64 + 1.0).then_some(())
     });
 
@@ -68,7 +68,7 @@ fn the_load_page_starts_stops_and_counts_calls() {
         (invocations(&visit, "env") >= 20.0).then_some(())
     });
 
-    // Failed calls are not counted as answered.
+    // Failed calls are not counted as completed.
     browser.fill("#target", "nobody-deployed-this");
     browser.click("#start");
     browser.wait(

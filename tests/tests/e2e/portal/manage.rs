@@ -9,7 +9,7 @@ use tests::{
 
 use super::{beginnings::sign_in, visit::Visit};
 
-/// Something on the board of this node.
+/// Returns `selector` scoped to the node's board.
 fn on(node: &str, what: &str) -> String {
     format!(".board:has(summary[aria-label='Manage {node}']) {what}")
 }
@@ -22,7 +22,7 @@ fn save(browser: &Browser, node: &str) {
     browser.click(&on(node, ".manage button.primary"));
 }
 
-/// Evaluates `expression` with an element of this node's board as `it`.
+/// Returns a script that evaluates `expression`, with `it` bound to an element of the node's board.
 fn of(node: &str, what: &str, expression: &str) -> String {
     let selector = json!(on(node, what));
     format!("((it) => {expression})(document.querySelector({selector}))")
@@ -40,14 +40,14 @@ fn node(visit: &Visit, name: &str) -> Option<Value> {
     visit.demo.nodes().into_iter().find(|node| node["name"] == name)
 }
 
-/// Waits until the API reports this for a node.
+/// Waits until the API reports the expected value for a node's field.
 fn told(visit: &Visit, name: &str, of_it: &str, what: &Value) {
     visit.demo.wait("it to be reported", || {
         (node(visit, name)?[of_it] == *what).then_some(())
     });
 }
 
-/// Names of those that lead nothing.
+/// Returns the names of all nodes except the leader.
 fn others(visit: &Visit) -> Vec<String> {
     let leader = visit.demo.leader();
     let names = visit.demo.node_names().into_iter();
@@ -70,7 +70,7 @@ fn a_node_is_renamed_excluded_and_cordoned_in_one_step(visit: &Visit) {
     let name = |node: &str| on(node, ".manage input[name=name]");
     assert_eq!(browser.typed(&name(&old)), old);
 
-    // Refused, in the server's words, and nothing typed is lost.
+    // A duplicate name shows the server's error, and the input is preserved.
     browser.fill(&name(&old), &leader);
     save(browser, &old);
     assert_eq!(
@@ -103,7 +103,7 @@ fn a_node_is_renamed_excluded_and_cordoned_in_one_step(visit: &Visit) {
     );
     browser.wait("all to be saved", &quiet);
 
-    // Its light is asked for by the new name, too.
+    // The identify button uses the new name too.
     browser.click(&on("window", ".light button"));
     browser.wait(
         "its light",
@@ -205,7 +205,7 @@ fn removing_a_node_needs_confirmation_and_the_leader_cannot_be_removed() {
 }
 
 #[test]
-fn the_pi_to_keep_on_is_marked_the_other_is_shut_down_and_all_restart() {
+fn leader_is_marked_keep_on_and_pis_can_be_shut_down_or_restarted() {
     let visit = Visit::of(Demo::builder().nodes(2).start());
     let browser = &visit.browser;
     visit.open("/ui/");

@@ -6,7 +6,7 @@ use tests::browser::Browser;
 
 use super::visit::Visit;
 
-/// From now on, requests for addresses like these fail.
+/// Makes later requests fail if their URL matches one of the patterns.
 fn lose(browser: &Browser, addresses: &[&str]) {
     browser.cdp("Network.setBlockedURLs", json!({"urls": addresses}));
 }
@@ -21,7 +21,7 @@ fn a_broken_page_reports_the_problem_recovers_and_keeps_typed_text() {
     let browser = &visit.browser;
     let is_the_same_page = || browser.value("window.sameAsBefore === true") == true;
 
-    // A module and the style sheet do not arrive.
+    // A module and the style sheet fail to load.
     lose(browser, &["*/users.js", "*/portal.css"]);
     visit.open("/ui/people");
     browser.wait("the page to say so", &is_shown("#loading"));
@@ -34,7 +34,7 @@ fn a_broken_page_reports_the_problem_recovers_and_keeps_typed_text() {
     assert_eq!(browser.value(styled), true);
     assert!(is_the_same_page());
 
-    // A script fails, and then the session ends: a reload would lose what was typed.
+    // A script fails, and then the session ends. The page must not reload, because that would lose the input.
     let fail = "dispatchEvent(new ErrorEvent('error', { error: new Error('a fault') }));";
     browser.run(fail, Vec::new());
     browser.wait("the page to say so", &is_shown("#failed"));
@@ -62,7 +62,7 @@ fn a_broken_page_reports_the_problem_recovers_and_keeps_typed_text() {
         &format!("!window.sameAsBefore && {is_green} === 4"),
     );
 
-    // The Pi that serves the page stands still, as one without power does: its connections stay open.
+    // Suspend the Pi that serves the page. Its connections stay open, as they would after a power cut.
     let leader = Pid::from_raw(visit.demo.pid(&visit.demo.leader())).unwrap();
     kill_process(leader, Signal::STOP).unwrap();
     browser.wait("no board to be green", &format!("{is_green} === 0"));

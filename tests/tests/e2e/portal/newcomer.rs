@@ -7,10 +7,10 @@ use tests::browser::Screen;
 
 use super::visit::Visit;
 
-/// The first page may cost this much on the wire, with all that it needs.
+/// Maximum transfer size of the first page, including its assets.
 const FIRST_PAGE_BYTES: u64 = 60_000;
 
-/// From opening the portal to watching replicas, signing in among it.
+/// Maximum number of clicks from opening the portal to watching replicas, including signing in.
 const MOST_CLICKS: u32 = 6;
 
 fn path_of_a_newcomer(screen: Screen, language: &str) {
@@ -29,7 +29,7 @@ fn path_of_a_newcomer(screen: Screen, language: &str) {
         browser.requests()
     };
     let at_the_door = whole();
-    // Files that it shares with the sign-in page count too.
+    // Clear the cache, so that files shared with the sign-in page are counted too.
     browser.cdp("Network.clearBrowserCache", json!({}));
     browser.reload();
     let sent = whole();
@@ -83,12 +83,12 @@ fn path_of_a_newcomer(screen: Screen, language: &str) {
 }
 
 #[test]
-fn a_newcomer_deploys_invokes_and_watches_within_a_minute_at_a_projector() {
+fn new_user_deploys_calls_and_scales_a_function_on_a_projector() {
     path_of_a_newcomer(Screen::projector(false), "en");
 }
 
 #[test]
-fn a_newcomer_deploys_invokes_and_watches_within_a_minute_on_a_phone() {
+fn new_user_deploys_calls_and_scales_a_function_on_a_phone() {
     path_of_a_newcomer(Screen::phone(true), "de");
 }
 

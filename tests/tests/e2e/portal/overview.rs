@@ -15,7 +15,7 @@ fn names(browser: &Browser) -> Vec<String> {
 }
 
 #[test]
-fn four_pis_and_a_class_fit_on_a_laptop_and_each_pi_reports_its_own_load() {
+fn overview_fits_a_laptop_screen_and_load_is_reported_per_pi() {
     let visit = Visit::signed_in_with_nodes(4);
     let (browser, demo) = (&visit.browser, &visit.demo);
     browser.screen(Screen::LAPTOP);
@@ -69,7 +69,7 @@ fn only_the_busy_pi_has_a_load(demo: &Demo) {
     });
 }
 
-/// Waits until `holds` is true for every node.
+/// Waits until `predicate` is true for every node.
 fn wait_for_all_nodes(demo: &Demo, for_what: &str, holds: impl Fn(&Value) -> bool) {
     demo.wait(for_what, || demo.nodes().iter().all(&holds).then_some(()));
 }

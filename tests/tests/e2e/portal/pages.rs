@@ -10,7 +10,8 @@ use tests::{
 
 use super::visit::Visit;
 
-/// Fields, buttons and links that a screen reader could not name. A hidden button or link may get its words when it is shown.
+/// A script that lists fields, buttons and links without an accessible name. Hidden, empty buttons and links are
+/// skipped, because they may get their text when shown.
 const NAMELESS: &str = "
     const named = (e) => e.getAttribute('aria-label') || e.getAttribute('aria-labelledby') || e.textContent.trim() || e.labels?.length || e.title;
     return [...document.querySelectorAll('a, button, input:not([type=hidden]), select, textarea')]
@@ -84,7 +85,7 @@ fn every_page_fits_the_screen_and_is_accessible_in_both_languages() {
     assert!(links.len() > 10, "{links:?}");
     // Settings links to itself over HTTPS, which this browser does not trust.
     links.retain(|link| !(link.starts_with("https://127.0.0.1:") && link.ends_with("/ui/settings")));
-    // It also links to the bramble's name, which the demo does not publish.
+    // Settings also links to the bramble's `.local` name, which the demo does not publish.
     links.retain(|link| !link.contains(".local:"));
     for link in links {
         let script = "return fetch(arguments[0], { headers: { accept: 'text/html' } }).then((answer) => answer.status);";
@@ -96,7 +97,8 @@ fn every_page_fits_the_screen_and_is_accessible_in_both_languages() {
     assert_eq!(browser.barriers(), [""; 0]);
 }
 
-/// The lowest contrast of all colours that functions can have, as letters on them and as letters on a card.
+/// A script that returns the lowest contrast ratio of any function colour, against both its text and the page
+/// background.
 const PALEST_FUNCTION: &str = r"
     const light = (colour) => colour.match(/[\d.]+/g).slice(0, 3).map((v) => (v /= 255) <= 0.04045 ? v / 12.92 : ((v + 0.055) / 1.055) ** 2.4)
         .reduce((sum, v, at) => sum + v * [0.2126, 0.7152, 0.0722][at], 0.05);
@@ -115,7 +117,7 @@ const PALEST_FUNCTION: &str = r"
 fn the_chosen_theme_persists_and_is_readable_and_the_store_can_be_searched() {
     let visit = Visit::start();
     let browser = &visit.browser;
-    // For the test's own import.
+    // The content security policy would block the test script's import.
     browser.cdp("Page.setBypassCSP", json!({"enabled": true}));
     visit.open("/ui/");
     visit.sign_in();

@@ -6,7 +6,7 @@ use tests::demo::{Client, Demo};
 use super::visit::Visit;
 
 #[test]
-fn an_admin_adds_users_who_see_only_the_actions_they_are_allowed() {
+fn users_added_by_an_admin_see_only_permitted_actions() {
     let visit = Visit::of(Demo::builder().nodes(1).engine("process").start());
     let browser = &visit.browser;
     visit.deploy("env", "env");
@@ -53,7 +53,7 @@ fn an_admin_adds_users_who_see_only_the_actions_they_are_allowed() {
     browser.click("#user button");
     listed("#users", "zoe deployer in garden");
 
-    // Whose last namespace was removed can be given all.
+    // A user whose last namespace was removed can be given access to all namespaces.
     let tom = json!({"name": "tom", "password": "green fields", "role": "deployer", "namespaces": ["shed"]});
     let made = program.post_json("/system/namespace/", &json!({"name": "shed"}));
     assert_eq!(

@@ -50,7 +50,7 @@ fn lesson_plans_are_linked_translated_and_printed_without_the_menu() {
 }
 
 #[test]
-fn every_model_answer_passes_its_checks_and_every_starter_runs_but_fails_them() {
+fn model_answers_pass_their_checks_and_starter_code_fails_them() {
     let demo = Demo::builder().nodes(1).engine("process").start();
     let admin = demo.client();
     for (language, first_title) in [("en", "Say hello"), ("de", "Sag Hallo")] {

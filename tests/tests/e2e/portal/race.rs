@@ -36,7 +36,7 @@ fn pi(browser: &Browser, selector: &str) -> String {
 }
 
 #[test]
-fn a_race_survives_pulled_plugs_and_its_jobs_can_be_shown_and_cancelled() {
+fn a_race_survives_power_loss_and_jobs_can_be_viewed_and_cancelled() {
     let visit = Visit::of(Demo::builder().nodes(4).controllers(3).engine("process").start());
     let (browser, demo) = (&visit.browser, &visit.demo);
     let leader = demo.leader();
@@ -111,7 +111,7 @@ fn a_race_survives_pulled_plugs_and_its_jobs_can_be_shown_and_cancelled() {
 }
 
 #[test]
-fn an_example_races_without_replacing_a_function_and_limits_are_saved() {
+fn race_example_keeps_existing_functions_and_job_limits_are_saved() {
     let visit = Visit::of(Demo::builder().nodes(1).engine("process").start());
     let (browser, demo) = (&visit.browser, &visit.demo);
     python(demo, "race-amdahl", "print('mine')");

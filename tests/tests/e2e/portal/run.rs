@@ -10,11 +10,11 @@ use super::visit::Visit;
 
 const FIGLET: &str = "/ui/functions/openfaas-fn/figlet";
 
-// Keys, as WebDriver names them.
+// WebDriver key codes.
 const RELEASE: char = '\u{e000}';
 const CONTROL: char = '\u{e009}';
 
-/// Notes every height at which *Run* is drawn, from a page's first picture on.
+/// A script that records the vertical position of *Run* in every frame, starting with the first.
 const WATCH_RUN: &str = "window.places = new Set();
     (function look() {
         const run = document.querySelector('#send');
@@ -22,14 +22,14 @@ const WATCH_RUN: &str = "window.places = new Set();
         requestAnimationFrame(look);
     })();";
 
-/// Briefly shows what a slow network or a failed request adds to a page, and notes the height of *Run*.
+/// A script that briefly shows the notices for a slow network or a failed request, and records the position of *Run*.
 const DISTURB: &str = "const parts = ['loading', 'failed', 'banner', 'request-problem'].map((id) => document.getElementById(id));
     const copies = parts.map((part) => Object.assign(part.cloneNode(), { hidden: false, textContent: 'Trouble' }));
     parts.forEach((part, index) => part.after(copies[index]));
     places.add(Math.round(document.querySelector('#send').getBoundingClientRect().top));
     copies.forEach((copy) => copy.remove());";
 
-/// Waits until this many elements are shown.
+/// Waits until exactly `count` matching elements are visible.
 fn shows(browser: &Browser, selector: &str, count: usize) {
     let all = format!("[...document.querySelectorAll({})]", json!(selector));
     browser.wait(
@@ -38,13 +38,12 @@ fn shows(browser: &Browser, selector: &str, count: usize) {
     );
 }
 
-/// Waits until an element has these words.
 fn says(browser: &Browser, selector: &str, words: &str) {
     let text = format!("document.querySelector({})?.textContent", json!(selector));
     browser.wait(words, &format!("{text}.includes({})", json!(words)));
 }
 
-/// The calls of functions that the browser made since it was last asked.
+/// Returns how many function calls the browser has made since its request log was last read.
 fn calls(visit: &Visit) -> usize {
     let functions = format!("{}/function/", visit.origin);
     let requests = visit.browser.requests();

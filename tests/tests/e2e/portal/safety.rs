@@ -10,13 +10,13 @@ use serde_json::json;
 
 use super::visit::Visit;
 
-/// Runs where it is taken for HTML.
+/// A payload that sets `window.caught` if it is interpreted as HTML.
 const EVIL: &str = "<img src=x onerror=\"window.caught='yes'\"><script>window.caught='yes'</script>";
 
-/// The same, in a line of the log: what the function's process complains about.
+/// A similar payload without spaces, which reaches the log through the function's error output.
 const LOGGED: &str = "<img/src=x/onerror=window.caught=1>";
 
-/// A page at another origin of this computer, served as often as it is asked for.
+/// Serves `html` from another local port, and returns its URL.
 fn page_elsewhere(html: String) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = format!("http://{}/", listener.local_addr().unwrap());
@@ -80,7 +80,7 @@ fn untrusted_text_is_never_executed() {
         "document.querySelector('[data-field=labels] input')?.value.includes('onerror')",
     );
 
-    // Its response is shown as text, and its preview runs nothing in the portal.
+    // The function's response is shown as text, and its preview runs nothing in the portal.
     visit.open("/ui/functions/openfaas-fn/evil");
     browser.fill("#body", EVIL);
     visit.invoke();
@@ -100,7 +100,7 @@ fn untrusted_text_is_never_executed() {
         "of no origin"
     );
 
-    // As a page of its own it runs, but neither sees the portal's session nor may use it.
+    // When a function's page is opened directly, its script runs but cannot read or use the portal's session.
     visit.demo.deploy(json!({
         "service": "page", "image": "bramble/sh:latest", "envVars": {"content_type": "text/html"},
         "envProcess": "echo <body><script>fetch('/api/v1/nodes').then((a)=>a.status,()=>'refused').then((w)=>document.body.append('asked:'+w))</script>",
@@ -151,7 +151,7 @@ def handle(event, context):
 "#;
 
 #[test]
-fn no_response_of_a_function_gets_the_portals_origin_and_files_remain_usable() {
+fn function_responses_are_sandboxed_and_files_remain_usable() {
     let visit = Visit::signed_in();
     let browser = &visit.browser;
     let source = json!({"runtime": "python", "files": {"handler.py": PAGES}});
@@ -169,7 +169,7 @@ fn no_response_of_a_function_gets_the_portals_origin_and_files_remain_usable() {
     open("json");
     assert!(browser.text("pre").contains(r#""revalidations":1"#));
 
-    // A user can open the image that the portal shows in a tab of its own.
+    // A user can open the displayed image in a new tab, so its URL must not have the portal's origin.
     visit.open("/ui/functions/openfaas-fn/pages");
     visit.invoke();
     let image = browser.wait("the image", "document.querySelector('#answer img.picture')?.src");
@@ -201,12 +201,13 @@ fn no_response_of_a_function_gets_the_portals_origin_and_files_remain_usable() {
 }
 
 #[test]
-fn pages_of_other_origins_do_nothing_in_the_users_name() {
+fn cross_origin_pages_cannot_act_as_the_user() {
     let visit = Visit::signed_in();
     let browser = &visit.browser;
     visit.deploy("env", "env");
     let portal = &visit.origin;
-    // Another port of the same computer is the same site: the browser sends the session along. That is the worst case.
+    // Another port on the same host is the worst case. It counts as the same site, so the browser sends the session
+    // cookie.
     let attack = page_elsewhere(format!(
         "<form method=post action='{portal}/ui/sign-out'><button id=out>x</button></form>
         <form method=post action='{portal}/ui/sign-in'><input name=user value=admin><input name=password value=x><button id=in>x</button></form>

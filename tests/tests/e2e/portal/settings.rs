@@ -29,7 +29,7 @@ fn every_section_of_the_settings_page_works() {
     visit.open("/ui/");
     visit.sign_in();
     let steps: [fn(&Visit); 5] = [
-        // First, because restoring asks for confirmation once a setting has been changed.
+        // This step runs first, because restoring asks for confirmation once a setting has been changed.
         backup::a_backup_is_downloaded_and_restored_and_usb_backups_are_enabled,
         updates::versions_are_shown_and_an_invalid_file_is_rejected,
         lights::brightness_and_quiet_hours_are_saved,
@@ -109,7 +109,8 @@ fn https_only_is_offered_over_https_and_can_be_turned_off(visit: &Visit) {
         browser.value("document.querySelector('#https-only input').disabled"),
         true
     );
-    // In place of installing the authority; the tests in a process check the certificates.
+    // Ignore certificate errors instead of installing the certificate authority. In-process tests verify the
+    // certificates.
     browser.cdp("Security.setIgnoreCertificateErrors", json!({"ignore": true}));
     browser.click("#https-address a");
     browser.wait(

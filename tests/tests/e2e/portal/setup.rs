@@ -1,4 +1,4 @@
-//! The offline setup page and "Add a Pi": the files that they download are read by the card's own parser.
+//! The offline setup page and "Add a Pi". Downloaded files are checked with the real card parser.
 
 use std::{
     collections::BTreeSet,
@@ -71,7 +71,7 @@ impl Laptop {
             .wait(expected, &format!("{shown}.includes({})", json!(expected)));
     }
 
-    /// Sets a field without typing, which WebDriver cannot do for every character.
+    /// Sets a field's value with a script, because WebDriver cannot type every character.
     fn paste(&self, field: &str, text: &str) {
         let script = "const field = document.getElementsByName(arguments[0])[0];
             field.value = arguments[1];
@@ -108,7 +108,7 @@ fn assert_is_secret(secret: &str, groups: usize) {
 }
 
 #[test]
-fn the_setup_page_creates_a_valid_file_offline_and_keeps_secrets_off_the_class_card() {
+fn setup_page_creates_a_valid_file_and_a_class_card_without_secrets() {
     let laptop = Laptop::start();
     let browser = &laptop.browser;
     browser.cdp(
@@ -245,7 +245,7 @@ const NETWORK_VALUES: [(&str, &[&str]); 7] = [
 ];
 
 #[test]
-fn the_setup_page_checks_school_network_settings_as_a_card_does() {
+fn setup_page_validates_network_settings_like_the_card_parser() {
     let laptop = Laptop::start();
     let browser = &laptop.browser;
     laptop.open_setup_page();
@@ -320,7 +320,7 @@ fn the_setup_page_checks_school_network_settings_as_a_card_does() {
 }
 
 #[test]
-fn add_a_pi_offers_a_file_without_the_key_and_admit_all_admits_only_the_listed_pis() {
+fn add_pi_file_omits_the_join_key_and_admit_all_skips_unlisted_pis() {
     let mut table = Table::set(4, KEY);
     for pi in &table.pis[1..] {
         pi.rewrite(|card| card.replace(KEY, ""));

@@ -8,7 +8,7 @@ use tests::{
 
 use super::visit::Visit;
 
-/// Notes in `seen` on which Pis something was lit up, and where a replica flew to.
+/// A script that records in `seen` which Pis flashed for a call, and which received a moved replica.
 const WATCH: &str = "window.seen = { answers: [], flies: [] };
     new MutationObserver((changes) => changes.forEach(({ target, attributeName }) => {
         if (target.hasAttribute(attributeName)) seen[attributeName.slice(5)].push(target.closest('.pi').querySelector('h2').textContent);
@@ -100,7 +100,7 @@ fn the_projector_shows_calls_and_failover_and_its_link_can_be_revoked() {
     );
 }
 
-/// Records every caption in `told`, because later ones push it off the screen.
+/// A script that records every caption in `window.told`, because new captions push old ones off the screen.
 const LISTEN: &str = "window.told = [];
     new MutationObserver((changes) => told.push(...changes.flatMap((it) => [...it.addedNodes]).map((it) => it.textContent)))
         .observe(document.querySelector('#captions'), { childList: true })";
@@ -112,7 +112,7 @@ fn caption(browser: &Browser, words: &str) {
 }
 
 #[test]
-fn load_scales_an_empty_bramble_and_viewers_see_it_survive_the_loss_of_the_leader() {
+fn projector_guests_see_scaling_under_load_and_leader_failover() {
     let visit = Visit::of(Demo::builder().nodes(4).controllers(3).engine("process").start());
     let (browser, demo) = (&visit.browser, &visit.demo);
     visit.open("/ui/");
@@ -144,7 +144,7 @@ fn load_scales_an_empty_bramble_and_viewers_see_it_survive_the_loss_of_the_leade
     count(browser, ".needed:not([hidden])", 1);
     count(&guest, ".controller:not([hidden])", 2);
 
-    // This gives the leader a replica, however much load this computer manages.
+    // Scale manually, so that the leader gets a replica regardless of how much load this machine generates.
     demo.scale("busywork", 8);
     count(&guest, ".pi:has(.dot.ready)", 4);
     let leader = demo.leader();
@@ -169,7 +169,7 @@ fn load_is_bounded_and_failed_calls_are_counted() {
     let (browser, client) = (&visit.browser, visit.demo.client());
     visit.open("/ui/");
     visit.sign_in();
-    // Someone else's function has the name, and always fails.
+    // Another function already has the name `busywork`, and always fails.
     let broken =
         json!({"service": "busywork", "image": "bramble/sleep:latest", "envVars": {"exec_timeout": "100ms"}});
     visit.demo.deploy(broken);

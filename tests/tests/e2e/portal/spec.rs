@@ -131,7 +131,7 @@ fn an_invalid_form_keeps_its_input_and_shows_the_error(visit: &Visit) {
     assert_eq!(whole["limits"], json!({"memory": "64Mi", "cpu": "500m"}));
     assert_eq!(whole["requests"], json!({"memory": "20Mi", "cpu": "10m"}));
 
-    // A name that is taken is refused in words, and again nothing is lost.
+    // A duplicate name shows an error, and the input is preserved again.
     visit.open("/ui/deploy");
     browser.fill("[name=service]", "whole");
     browser.fill("[name=image]", "bramble/env:latest");
@@ -195,7 +195,7 @@ fn a_function_is_changed_called_and_removed(visit: &Visit) {
 
     visit.no_complaints("changing", &[]);
 
-    // Removing asks for the name.
+    // Removing a function requires typing its name.
     browser.click("#tab-settings");
     assert_eq!(
         browser.value("document.querySelector('#remove button').disabled"),
@@ -209,7 +209,7 @@ fn a_function_is_changed_called_and_removed(visit: &Visit) {
         "document.body.innerText.includes('No functions yet')",
     );
     assert_eq!(visit.demo.client().get("/system/function/env").status, 404);
-    // The page may have asked for its details just then.
+    // The page may have polled the function's details just after the removal.
     let gone =
         "functions/openfaas-fn/env - Failed to load resource: the server responded with a status of 404";
     visit.no_complaints("removing", &[gone]);

@@ -51,7 +51,7 @@ fn a_class_lasts_from_the_first_lesson_until_it_is_deleted() {
         .json();
     join_elsewhere(demo, newer["code"].as_str().unwrap(), "Zoë", "print('8a')");
 
-    // Other pages keep to the class, although there is a newer one.
+    // Other pages keep the selected class, even though a newer one exists.
     visit.open("/ui/functions?view=table");
     teacher.wait_for_text("#class", "Class 7b");
     wait_for_count(teacher, "#rows > tr", 3);
@@ -59,7 +59,7 @@ fn a_class_lasts_from_the_first_lesson_until_it_is_deleted() {
     teacher.click("#all-classes");
     teacher.wait_for_text("#rows", "Zoë, Class 8a");
 
-    // Zoë returns on a new device, while the code is on the wall.
+    // Zoë returns on a new device while the join code is shown full screen.
     teacher.click("#class");
     teacher.wait_for_text("#pupils", "Rude");
     teacher.click("#large");
@@ -109,6 +109,6 @@ fn a_class_lasts_from_the_first_lesson_until_it_is_deleted() {
     teacher.wait_for_text("#what-goes", "Class 7b (1 pupil, 2 functions)");
     confirm(teacher, "#remove");
     teacher.wait_for_text("#class", "Class 8a");
-    // A poll for results may cross with the deletion.
+    // A poll for results may race with the deletion.
     visit.no_complaints("a term", &["404 (Not Found)"]);
 }

@@ -25,7 +25,7 @@ const MIDDLE: &str = "module.exports = () => require('bramble').call('inner');";
 
 const TRACE_ID: &str = "0af7651916cd43dd8448eb211c80319c";
 
-/// Deploys a chain of Python, JavaScript and shell. The first function runs `there`, and the others `here`.
+/// Deploys a chain of Python, JavaScript and shell functions. The first runs on `remote`, and the others on `local`.
 fn deploy(visit: &Visit, here: &str, there: &str) {
     for (name, runtime, file, code) in [
         ("outer", "python", "handler.py", OUTER),
@@ -57,7 +57,7 @@ fn steps(visit: &Visit, depth: usize) -> Value {
 }
 
 #[test]
-fn run_shows_where_a_call_went_and_what_it_called() {
+fn the_timeline_shows_hops_and_nested_calls() {
     let visit = Visit::signed_in_with_nodes(2);
     let (browser, nodes) = (&visit.browser, visit.demo.node_names());
     let (here, there) = (&nodes[0], &nodes[1]);

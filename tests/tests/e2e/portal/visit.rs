@@ -10,11 +10,11 @@ use tests::{
 pub(crate) struct Visit {
     pub(crate) browser: Browser,
     pub(crate) demo: Demo,
-    /// The portal's origin as the browser knows it.
+    /// The portal's origin, as used by the browser.
     pub(crate) origin: String,
 }
 
-/// Presses *Run*, and waits for the answer.
+/// Presses *Run*, and waits for the response.
 pub(crate) fn invoke(browser: &Browser) {
     browser.click("#send");
     browser.wait(
@@ -66,7 +66,7 @@ impl Visit {
         self.browser.open(&format!("{}{path}", self.origin));
     }
 
-    /// Presses *Run*, and waits for the answer.
+    /// Presses *Run*, and waits for the response.
     pub(crate) fn invoke(&self) {
         invoke(&self.browser);
     }

@@ -11,7 +11,7 @@ use super::visit::Visit;
 const ALARM: &str = "sys/class/hwmon/hwmon0/in0_lcrit_alarm";
 const WEAK: &str = "power supply is too weak.";
 
-/// Returns how often the text occurs in the matching elements.
+/// Counts the matching elements that contain the power warning.
 fn count(browser: &Browser, selector: &str) -> u64 {
     let script = format!(
         "[...document.querySelectorAll({})].filter(item => item.textContent.includes({})).length",

@@ -1,5 +1,5 @@
-//! Uses what 0.6 added through every Pi of a mixed bramble: source code, the key-value store, queued calls and the
-//! activity list.
+//! Exercises the features added in 0.6 through every Pi of a mixed-version bramble: source code, the key-value store,
+//! queued calls and the activity list.
 
 use serde_json::{Value, json};
 use tests::{

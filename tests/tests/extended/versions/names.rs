@@ -1,4 +1,4 @@
-//! The bramble's name while the Pis run different versions.
+//! Resolution of the bramble's `.local` name while the Pis run different versions.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use super::released;
 
 const LIMIT: Duration = Duration::from_secs(180);
 
-/// Returns the hosts that respond to the name.
+/// Returns the hosts that respond to a query for `bramble.local`.
 fn responders(lan: &Lan) -> Vec<usize> {
     let answers = lan.ask("bramble.local");
     let responds = |host: &usize| {
@@ -20,7 +20,7 @@ fn responders(lan: &Lan) -> Vec<usize> {
 }
 
 #[test]
-fn updated_pis_leave_the_name_to_a_released_leader_until_it_is_lost() {
+fn updated_pi_serves_the_local_name_only_while_the_old_leader_is_down() {
     let Some(mut lan) = Lan::lay() else { return };
     lan.add(
         2,

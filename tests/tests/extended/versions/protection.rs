@@ -1,4 +1,4 @@
-//! A release never serves or restores a protected function.
+//! An earlier release never serves or restores a protected function.
 
 use serde_json::json;
 use tests::{

@@ -16,7 +16,7 @@ use tests::{
 use super::joined;
 use crate::backup::{PASSPHRASE, back_up, fresh, restore};
 
-/// A class, by its code and its path in the API.
+/// A class's join code and API path.
 struct Class {
     code: String,
     path: String,
@@ -37,7 +37,7 @@ impl Class {
         }
     }
 
-    /// Asks to join from `device`, with the `flag` set.
+    /// Sends a join request from `device`, with `flag` set to true.
     fn ask(&self, nodes: &mut Nodes, device: &Client, name: &str, flag: &str) -> Answer {
         nodes.answer(
             device,
@@ -91,7 +91,7 @@ fn accepted(nodes: &mut Nodes, client: &Client, method: &str, path: &str, body: 
     answer
 }
 
-/// Returns the device cookie that `answer` sets.
+/// Returns the device cookie that `response` sets.
 fn device_cookie(answer: &Answer) -> String {
     let cookies = answer.headers.get_all("set-cookie").iter();
     let cookie = cookies
@@ -123,7 +123,7 @@ fn files_with(path: &Path, word: &str) -> Vec<PathBuf> {
 }
 
 #[test]
-fn a_private_class_knows_its_devices_after_closing_a_restart_and_a_restore() {
+fn approved_devices_survive_closing_restart_and_restore() {
     let mut nodes = fresh();
     let class = Class::start(&mut nodes, true);
     let visitor = nodes.visitor(0);
@@ -262,7 +262,7 @@ fn a_private_class_knows_its_devices_after_closing_a_restart_and_a_restore() {
 }
 
 #[test]
-fn work_that_an_ended_lesson_left_behind_is_given_back() {
+fn work_from_an_ended_lesson_can_be_merged_into_a_new_class() {
     let mut nodes = fresh();
     let old = Class::start(&mut nodes, false);
     let ada = old.join(&mut nodes, "Ada");
@@ -342,8 +342,8 @@ fn work_that_an_ended_lesson_left_behind_is_given_back() {
 }
 
 #[test]
-fn deleting_a_class_removes_its_names_and_work_from_the_api_and_every_card() {
-    // It matches the name and the namespace, and the pupil puts it into all of her work.
+fn deleting_a_class_erases_its_data_from_the_api_and_all_cards() {
+    // This text matches both the pupil's name and her namespace, and appears in all of her work.
     const TRACE: &str = "ilhelmina";
     const FUNCTION: &str = "/api/v1/functions/wilhelmina/dice";
     let mut nodes = Nodes::set(3, KEY);
@@ -401,7 +401,7 @@ fn deleting_a_class_removes_its_names_and_work_from_the_api_and_every_card() {
     });
     nodes.power_on(absent);
     nodes.wait_for_up(0, 3);
-    // A data file can take half an hour.
+    // Cleaning up a data file can take half an hour.
     for _ in 0..200 {
         if !on_cards(&nodes).is_empty() {
             nodes.pass(std::time::Duration::from_secs(10));

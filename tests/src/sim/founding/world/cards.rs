@@ -1,4 +1,4 @@
-//! What the cards do: announce, listen, ask to join, found, and settle which of two brambles remains.
+//! The behaviour of simulated cards: discovery, joining, founding, and merging brambles.
 
 use api::{
     NodeId,
@@ -11,7 +11,7 @@ use cluster::nodes::bootstrap::{
 use super::{super::FoundingBug, Event, KEY, KNOCK_LIMIT_MS, Life, QUERIES_MS, World, address};
 
 impl World {
-    /// Tells everyone who listens what this card is now, as multicast does: twice, and hoping for the best.
+    /// Multicasts a card's announcement twice, as mDNS does. Either copy may be lost.
     pub(super) fn announces(&mut self, card: usize) {
         let Some(about) = self.sighting(card) else { return };
         for repeat in [0, 1_000] {
@@ -59,7 +59,7 @@ impl World {
         self.announces(card);
     }
 
-    /// Lets a candidate decide at once, unless that is about to happen anyway.
+    /// Schedules a candidate's next decision for now, unless one is already due.
     pub(super) fn wake(&mut self, card: usize) {
         self.wake_at(card, self.now);
     }
@@ -104,7 +104,8 @@ impl World {
 
     pub(super) fn decides(&mut self, card: usize) {
         let now = self.moment();
-        // Several doors at a time are for those without a key; the shell asks until there is nothing more to do.
+        // A card without a key sends several join requests at once, so keep deciding until it is idle, as a real node
+        // does.
         for _ in 0..1_000 {
             let Life::Candidate(candidate) = &mut self.cards[card].life else {
                 return;
@@ -121,7 +122,7 @@ impl World {
                     return;
                 }
                 BootstrapStep::Wait { at } => {
-                    // The person presses Admit after a while.
+                    // The admin clicks Admit three seconds later.
                     if let Some(bramble) = at.first().copied() {
                         let number = self.cards[card].number;
                         self.at(
@@ -185,7 +186,7 @@ impl World {
                     answer: Answer::Unreachable,
                 },
             ),
-            // Whoever was made up answers, and cannot prove anything.
+            // A forged candidate responds, but cannot prove that it has the key.
             None => self.soon(Event::Answered {
                 card,
                 number,
@@ -275,7 +276,7 @@ impl World {
                 .filter_map(|(other, standing)| Some((*other, SeenBramble::of(standing)?.bramble)))
                 .collect();
             let dissolves = met.into_iter().any(|(other, bramble)| {
-                // It proves what it is before anything is dissolved.
+                // The other bramble must prove its identity before this one dissolves.
                 let there = self.connected(card, other)
                     && matches!(self.cards[other].life, Life::Member(now) if now == bramble);
                 there

@@ -29,7 +29,7 @@ fn activity(bramble: &Bramble) -> String {
 }
 
 #[test]
-fn one_app_is_restored_beside_the_original_and_a_failing_one_does_not_stop_the_usb_backup() {
+fn single_app_restores_as_a_copy_and_usb_backup_skips_failing_apps() {
     let Some(bramble) = start_with_disk() else { return };
     let operator = Operator::new();
     sign_in(&operator, &bramble, 0);
@@ -145,7 +145,7 @@ fn restore_without_a_volume(bramble: &Bramble, operator: &Operator, file: &str) 
 
 fn back_up_to_a_stick_while_an_app_fails(bramble: &Bramble, operator: &Operator) {
     let root = bramble.lan.hosts[0].root();
-    // This is more than the connections buffer, so the export cannot finish until the stick is mounted.
+    // The file exceeds the socket buffers, so the export cannot finish until the stick is mounted.
     bramble.exec("notes", "head -c 100M /dev/zero >/data/large");
     let settings = json!({"usb": true, "passphrase": PASSPHRASE});
     bramble.change("PUT", "/api/v1/backup/settings", &settings);

@@ -30,7 +30,7 @@ const HERE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/e2e/apps/comparis
 
 const PROJECTS: [&str; 3] = ["mounts", "processes", "exits"];
 
-/// The labels in which each side records a container's project and service.
+/// The labels in which Docker Compose and Bramble record a container's project and service.
 const COMPOSE: [&str; 2] = ["com.docker.compose.project", "com.docker.compose.service"];
 const BRAMBLE: [&str; 2] = ["bramble.app", "bramble.service"];
 
@@ -47,7 +47,7 @@ fn run(command: &mut Command) {
     assert!(output.status.success(), "{command:?}: {error}");
 }
 
-/// Whether `pattern`, in the form `SERVICE FACT`, covers `key`.
+/// Returns whether `pattern`, in the form `SERVICE FACT`, matches `key`.
 fn covers(pattern: &str, key: &str) -> bool {
     let mut parts = pattern.splitn(2, ' ').zip(key.splitn(2, ' '));
     parts.all(|(pattern, part)| match pattern.strip_suffix('*') {
@@ -76,7 +76,8 @@ impl Bench {
         self.bramble.engine(0).docker(args)
     }
 
-    /// Each side has its own folder, because Docker Compose's containers write to theirs.
+    /// Returns one side's copy of a project. The copies are separate because Docker Compose's containers write to the
+    /// folder.
     fn folder(&self, side: &str, project: &str) -> PathBuf {
         self.operator.home.path().join(side).join(project)
     }
@@ -230,7 +231,7 @@ impl Bench {
         self.compose(project, "up --detach --pull never");
     }
 
-    /// Returns whether a datagram from the service `raw` arrives at the node if its sender is not on the service's network.
+    /// Returns whether the service `raw` can send the node a datagram with a spoofed source address.
     fn can_use_a_foreign_address(&self, labels: [&str; 2]) -> bool {
         let host = &self.bramble.lan.hosts[0];
         host.run("sysctl -w net.ipv4.conf.all.rp_filter=2");

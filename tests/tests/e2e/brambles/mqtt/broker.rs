@@ -15,7 +15,7 @@ use tests::{demo::wait_for, reserved::Reserved};
 /// A broker that sends one copy of a message for each subscription, in both versions of MQTT.
 pub(super) struct Broker {
     process: Child,
-    /// One for plain connections, then one for each certificate.
+    /// The plain port, followed by one TLS port per certificate.
     pub(super) ports: Vec<u16>,
     login: &'static [&'static str],
     folder: tempfile::TempDir,
@@ -23,7 +23,7 @@ pub(super) struct Broker {
 }
 
 impl Broker {
-    /// One that wants a password, with a port for each of these certificates, which come with their keys.
+    /// Starts a broker that requires a password, with a TLS port for each pair of certificate and key.
     pub(super) fn start(certificates: &[(String, String)]) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let passwords = folder.path().join("passwords");
@@ -37,7 +37,7 @@ impl Broker {
         Self::with(folder, &access, certificates)
     }
 
-    /// One that lets everybody in, and denies subscriptions to `#`.
+    /// Starts a broker that allows anonymous clients but denies subscriptions to `#`.
     pub(super) fn with_denied_wildcard() -> Self {
         let libraries = fs::read_dir("/usr/lib")
             .unwrap()
@@ -115,7 +115,8 @@ impl Broker {
         self.run("mosquitto_pub", &[&["-t", topic, "-m", message], more].concat());
     }
 
-    /// A line `CLIENT QOS FILTER` for each subscription so far, and `CLIENT FILTER` for each that was removed.
+    /// Returns the log, which has a `CLIENT QOS FILTER` line per subscription and a `CLIENT FILTER` line per
+    /// unsubscription.
     pub(super) fn log(&self) -> String {
         fs::read_to_string(self.folder.path().join("log")).unwrap()
     }
@@ -128,7 +129,8 @@ impl Drop for Broker {
     }
 }
 
-/// Simulates an old broker: refuses MQTT 5 clients and reports every other client. Returns its port.
+/// Starts a proxy that rejects MQTT 5 clients, like an old broker. Returns its port and a receiver that is notified of
+/// each accepted client.
 pub(super) fn grow_old(broker: u16) -> (u16, mpsc::Receiver<()>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();

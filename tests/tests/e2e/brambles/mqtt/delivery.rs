@@ -96,7 +96,7 @@ impl Home {
         })
     }
 
-    /// The messages since the last check, in alphabetical order and without scheduled runs.
+    /// Returns the messages received since the last check, sorted and excluding scheduled runs.
     fn received(&self, name: &str) -> Vec<String> {
         let checked = self.checked.lock().get(name).cloned().unwrap_or_default();
         let counts = self
@@ -110,7 +110,8 @@ impl Home {
         new.collect()
     }
 
-    /// Checks what functions have received since they were last checked. A later message shows that no copy is still on its way.
+    /// Asserts which messages each function has received since the last check. A marker message ensures that no
+    /// duplicate is still in flight.
     fn expect(&self, expected: &[(&str, &[&str])]) {
         self.demo.wait(&format!("{expected:?}"), || {
             let has_all = |(name, messages): &(&str, &[&str])| self.received(name).len() >= messages.len();
@@ -226,7 +227,8 @@ impl Home {
         self.expect(&[("garden", &["dry"]), ("door", &[])]);
     }
 
-    /// Moves to a broker with a session as version 0.6 leaves it: with a stale subscription, and no record of it.
+    /// Switches to a broker with a session left by version 0.6, which has a stale subscription that the bramble has no
+    /// record of.
     fn an_inherited_session(&mut self) {
         let log = self.broker.log();
         let mut words = log.split_whitespace();
@@ -271,7 +273,7 @@ fn each_function_runs_exactly_once_with_mqtt_3() {
 }
 
 #[test]
-fn a_stream_of_messages_is_not_disturbed_by_deployments_and_does_not_move_a_schedule() {
+fn messages_survive_deployments_and_do_not_delay_scheduled_runs() {
     let home = Home::start(1, false);
     home.deploy("POST", "other", "meter/+/power");
     home.send(
@@ -299,14 +301,14 @@ fn a_stream_of_messages_is_not_disturbed_by_deployments_and_does_not_move_a_sche
 }
 
 #[test]
-fn a_full_share_drops_and_counts_only_the_runs_of_its_namespace() {
+fn exhausted_queue_share_drops_runs_only_in_its_namespace() {
     let home = Home::start(1, false);
     let client = home.demo.client();
     let change = |method: &str, path: &str, body: serde_json::Value| {
         let answer = client.send(method, path, body.to_string());
         assert!(answer.status.is_success(), "{}", answer.text());
     };
-    // Every answer counts as a failure, so the first call stays in the queue.
+    // Status 200 triggers a retry, so the first call stays in the queue.
     let deploy = |name: &str, key: &str, trigger: &str| {
         let annotations =
             json!({key: trigger, "com.openfaas.retry.codes": "200", "com.openfaas.retry.min_wait": "1h"});
@@ -325,7 +327,7 @@ fn a_full_share_drops_and_counts_only_the_runs_of_its_namespace() {
     );
     deploy("stuck", "topic", "door");
     home.deploy("POST", "bell", "door");
-    // More than the broker sends without an acknowledgement.
+    // Publish more messages than the broker delivers without an acknowledgement.
     home.broker.publish("door", "ring", &["--repeat", "70"]);
     home.demo.wait("69 dropped messages", || {
         (dropped("stuck")["count"] == 69).then_some(())

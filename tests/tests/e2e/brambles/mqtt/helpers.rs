@@ -5,8 +5,8 @@ use tests::demo::Demo;
 
 use super::{Broker, grow_old, set_secret, trigger};
 
-/// Calls the function named in the query, or publishes the body to the topic in the query. A message makes it publish
-/// to its own topic.
+/// Calls the function named in the query, or publishes the body to the topic in the query. When triggered by a message,
+/// it republishes to the same topic.
 const HANDLER: &str = r#"
 import bramble
 
@@ -50,7 +50,7 @@ fn deploy(demo: &Demo, name: &str, (runtime, file, code): (&str, &str, &str), an
 }
 
 #[test]
-fn functions_call_each_other_but_not_endlessly() {
+fn functions_can_call_each_other_up_to_a_depth_limit() {
     let demo = start();
     let recursive = "module.exports = () => require('bramble').call('back');";
     for (name, source) in [

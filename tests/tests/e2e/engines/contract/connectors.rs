@@ -7,7 +7,7 @@ use tests::demo::Client;
 fn connectors_find_functions_by_their_topics_and_call_them() {
     let demo = super::bramble();
     let client = demo.client();
-    // With credentials, every second.
+    // A connector lists the functions every second, with credentials.
     let namespaces = client.get("/system/namespaces").json();
     let namespaces = namespaces.as_array().expect("a list");
     let functions = namespaces.iter().flat_map(|namespace| {
@@ -27,7 +27,7 @@ fn connectors_find_functions_by_their_topics_and_call_them() {
         .collect();
     assert_eq!(wanting, ["env.openfaas-fn"]);
 
-    // Without credentials, for each message.
+    // A connector calls the function for each message, without credentials.
     let connector = Client::new(&demo.portal)
         .with("content-type", "application/json")
         .with("x-connector", "connector-sdk")

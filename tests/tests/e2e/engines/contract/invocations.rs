@@ -38,7 +38,7 @@ fn a_function_and_its_caller_see_the_same_call_id_and_start_time() {
 fn an_invocation_may_have_a_megabyte_of_headers() {
     let demo = Demo::builder().nodes(2).start();
     demo.deploy(json!({"service": "load-page", "image": "bramble/load-page:latest"}));
-    // At the node of the replica, and at the other one.
+    // Test both the node that hosts the replica and the node that forwards to it.
     for name in demo.node_names() {
         let client = demo.node_client(&name);
         let invoked = |client: &Client| client.get("/function/load-page?work=100").status;
@@ -53,7 +53,7 @@ fn an_invocation_may_have_a_megabyte_of_headers() {
 }
 
 #[test]
-fn one_connection_carries_invocations_of_every_kind_and_other_requests_between_them() {
+fn invocations_and_other_requests_can_be_pipelined() {
     let demo = bramble();
     let address = fs::read_to_string(demo.node_file(&demo.node_names()[0], "http")).unwrap();
     let mut connection = TcpStream::connect(address.trim().trim_start_matches("http://")).unwrap();
@@ -96,7 +96,7 @@ fn a_functions_page_cannot_act_as_the_signed_in_user() {
         "service": "page", "image": "bramble/sh:latest", "envProcess": "cat", "envVars": {"content_type": "text/html"},
     }));
 
-    // Opened in a browser, the page runs without the portal's origin: no cookies, no reading, no writing.
+    // In a browser, the page does not have the portal's origin, so it cannot access the portal's cookies or data.
     let browser = Client::new(&demo.portal)
         .with("accept", "text/html")
         .with("sec-fetch-mode", "navigate");
@@ -113,7 +113,7 @@ fn a_functions_page_cannot_act_as_the_signed_in_user() {
         .expect("the answer is sandboxed");
     assert!(!sandbox.contains("allow-same-origin"), "{sandbox}");
 
-    // And were it to get at the session all the same, what it asks for is not done.
+    // Even with the session cookie, requests from other origins are rejected.
     let form = format!(
         "user=admin&password={}",
         demo.password.replace('%', "%25").replace('+', "%2B")

@@ -4,7 +4,7 @@ use serde_json::json;
 use tests::demo::Demo;
 
 #[test]
-fn all_replicas_of_a_guestbook_show_one_book() {
+fn guestbook_replicas_share_their_entries() {
     let demo = Demo::builder().nodes(2).start();
     demo.deploy(json!({"service": "guestbook", "image": "bramble/guestbook:latest"}));
     demo.scale("guestbook", 2);
@@ -19,7 +19,7 @@ fn all_replicas_of_a_guestbook_show_one_book() {
     }
     for node in demo.node_names() {
         demo.wait("the page of the replica on each node", || {
-            // A gateway prefers the one beside it.
+            // A gateway prefers the replica on its own node.
             let page = demo.node_visitor(&node).get("/function/guestbook");
             let text = page.text();
             assert!(names.iter().all(|name| text.contains(name)), "{text}");

@@ -12,7 +12,7 @@ pub(crate) mod table;
 use serde_json::json;
 use tests::demo::{Client, Demo};
 
-/// One function that answers, and the bramble that runs it.
+/// Starts a two-node bramble and deploys the function `env`.
 fn bramble() -> Demo {
     let demo = Demo::builder().nodes(2).start();
     demo.deploy(json!({
@@ -31,7 +31,7 @@ fn deployment_keys_are_case_insensitive_and_the_size_is_limited() {
     let functions = "/system/functions";
     assert_eq!(client.post(functions, vec![b' '; 3 << 20]).status, 413);
 
-    // Programs in Go read keys in any letter case, so clients send them so.
+    // Go matches JSON keys case-insensitively, and some clients rely on that.
     let body = r#"{"Service":"hello","Image":"bramble/sh:latest","EnvProcess":"cat","EnvVars":{"Greeting":"hi","exec_timeout":"1 s"}}"#;
     let answer = client.post(functions, body.to_owned());
     assert_eq!(answer.status, 202, "{}", answer.text());

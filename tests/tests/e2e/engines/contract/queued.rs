@@ -7,7 +7,7 @@ use tests::demo::{Client, Demo};
 fn a_dead_letter_can_be_read_retried_and_deleted() {
     let demo = Demo::builder().nodes(1).start();
     let client = demo.client();
-    // With this policy, every answer counts as a failure.
+    // With this policy, status 200 counts as a failure.
     let annotations = json!({"com.openfaas.retry.codes": "200", "com.openfaas.retry.attempts": "1"});
     demo.deploy(json!({"service": "env", "image": "bramble/env:latest", "annotations": annotations}));
     let anybody = client.clone().with("x-call-id", "mine");
@@ -69,7 +69,7 @@ fn a_call_that_cannot_be_queued_is_refused_with_the_reason() {
     assert_eq!(client.send("DELETE", "/async-function/nobodys", "").status, 404);
     let stranger = Client::new(&demo.portal);
     assert_eq!(stranger.send("DELETE", "/async-function/x", "").status, 401);
-    // As OpenFaaS does: connectors queue what is not there yet.
+    // As in OpenFaaS, a call can be queued before its function exists, which connectors rely on.
     assert_eq!(stranger.post("/async-function/later", "").status, 202);
 }
 

@@ -9,7 +9,7 @@ use tests::demo::{Client, Demo};
 use super::bramble;
 
 #[test]
-fn the_store_is_open_and_official_clients_can_read_it() {
+fn store_is_public_and_compatible_with_official_clients() {
     let demo = Demo::builder().nodes(2).start();
     for name in demo.node_names() {
         let address = std::fs::read_to_string(demo.node_file(&name, "http")).expect("it runs");
@@ -58,7 +58,8 @@ fn the_store_is_open_and_official_clients_can_read_it() {
     }
 }
 
-/// Does what `faas-cli template store pull python3-http --url ADDRESS/templates.json` does, as old clients and new ones.
+/// Imitates `faas-cli template store pull python3-http --url ADDRESS/templates.json`, with Git protocol versions 0 and
+/// 2.
 fn templates_can_be_pulled(address: &str) {
     let list = Client::new(address).get("/templates.json").json();
     let mut list = list.as_array().expect("a list").iter();
@@ -90,7 +91,7 @@ fn templates_can_be_pulled(address: &str) {
     }
 }
 
-/// Whose job it is to ask the network outside, which need not be there.
+/// Functions that need the internet, which may be unavailable.
 const ASK_OUTSIDE: [&str; 2] = ["certinfo", "nslookup"];
 
 #[test]
@@ -107,7 +108,7 @@ fn every_store_function_responds_to_its_example_as_described() {
         }
         // The request that official clients send for a store entry, with another name because other tests run here too.
         let service = format!("store-{name}");
-        // Virtual Pis have no devices, so no node would accept it with the annotation.
+        // Virtual Pis have no devices, so a function with this annotation could not be placed.
         let mut annotations = entry["annotations"].clone();
         if let Some(annotations) = annotations.as_object_mut() {
             annotations.remove("bramble.devices");
@@ -156,7 +157,7 @@ fn differs(client: &Client, service: &str, example: &Value) -> Option<String> {
     let same = match (&told["body"], &told["contains"]) {
         (Value::String(body), _) => *body == answer.text(),
         (_, Value::String(part)) => answer.text().contains(part),
-        // Pictures and sounds: their bytes are compared where the function is tested.
+        // Images and audio are compared in each function's own tests.
         _ => !answer.body.is_empty(),
     };
     (!same).then(|| answer.text())

@@ -16,7 +16,7 @@ fn send(demo: &Demo, request: &str) -> BufReader<TcpStream> {
     BufReader::new(stream)
 }
 
-/// The whole response to a request that closes its connection.
+/// Sends a request that closes its connection, and returns the whole response.
 fn response(demo: &Demo, request: &str) -> String {
     let mut response = String::new();
     send(demo, request).read_to_string(&mut response).unwrap();
@@ -54,7 +54,7 @@ fn any_query_reaches_a_function_directly_and_through_the_queue() {
 }
 
 #[test]
-fn a_request_without_exactly_one_host_is_400() {
+fn missing_duplicate_or_invalid_host_header_returns_400() {
     let demo = Demo::builder().nodes(1).start();
     for (request, status) in [
         ("GET /function/env HTTP/1.1||", "400"),
@@ -76,7 +76,7 @@ fn a_request_without_exactly_one_host_is_400() {
 }
 
 #[test]
-fn streams_tell_proxies_not_to_buffer_them_and_all_data_is_sandboxed() {
+fn streams_disable_proxy_buffering_and_responses_are_sandboxed() {
     let demo = Demo::builder().nodes(1).start();
     demo.deploy(json!({"service": "env", "image": "bramble/env:latest"}));
     let credentials = STANDARD.encode(format!("admin:{}", demo.password));

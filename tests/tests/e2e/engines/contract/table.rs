@@ -36,7 +36,7 @@ pub(crate) fn assert_conformance(namespace: &str, visitor: &Client, password: &s
     });
 }
 
-/// Sends the requests of `table`, each to the next node.
+/// Sends the requests in `table`, rotating through the nodes.
 fn walk(demo: &Demo, table: &str) {
     let names = demo.node_names();
     let mut nodes = names.iter().cycle();
@@ -72,7 +72,7 @@ fn send_rows(table: &str, limit: Duration, mut client_for: impl FnMut(&Row<'_>) 
     assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
 }
 
-/// One request, and what its answer has to be.
+/// A request and its expected response.
 #[derive(Debug, Default)]
 struct Row<'a> {
     line: usize,
@@ -193,7 +193,7 @@ fn metrics_address(demo: &Demo, node: &str) -> String {
     format!("http://{}", address.expect("it has one").trim_matches('"'))
 }
 
-/// Whether `found` has all that `expected` names.
+/// Returns whether `actual` includes everything in `expected`, where `"…"` matches any value except null.
 fn has(found: &Value, expected: &Value) -> bool {
     match (found, expected) {
         (found, Value::String(any)) if any == "…" => !found.is_null(),

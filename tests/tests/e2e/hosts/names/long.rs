@@ -64,7 +64,7 @@ fn a_second_bramble_takes_the_next_name_and_keeps_it() {
 }
 
 #[test]
-fn of_two_new_brambles_that_meet_late_exactly_one_is_renamed() {
+fn name_conflict_between_two_new_brambles_renames_exactly_one() {
     let Some(mut lan) = bramble(1) else { return };
     lan.add(1, OTHER_CARD);
     lan.block_port(1, true);
@@ -101,7 +101,7 @@ fn a_computer_called_bramble_keeps_its_name() {
 }
 
 #[test]
-fn a_changed_bramble_reports_a_conflict_until_an_admin_renames_it() {
+fn configured_bramble_reports_a_name_conflict_until_renamed() {
     let Some(mut lan) = bramble(1) else { return };
     put(&lan, 0, "/api/v1/name", "Class 4b");
     lan.hosts[0].unplug();
@@ -123,7 +123,7 @@ fn a_changed_bramble_reports_a_conflict_until_an_admin_renames_it() {
 }
 
 #[test]
-fn a_members_avahi_and_a_reflector_are_not_conflicts() {
+fn local_avahi_and_mdns_reflectors_cause_no_name_conflict() {
     let Some(mut lan) = Lan::lay() else { return };
     lan.add(3, CARD);
     lan.use_private_switch();

@@ -37,7 +37,7 @@ fn wait_for_warning(lan: &Lan, host: usize, text: &str) {
     });
 }
 
-/// Makes a change, as soon as the bramble accepts it.
+/// Sets the name at `path`, retrying until the bramble accepts the change.
 fn put(lan: &Lan, host: usize, path: &str, name: &str) {
     lan.wait(path, SOON, |lan| {
         let response = lan.hosts[host]
@@ -51,7 +51,7 @@ fn put(lan: &Lan, host: usize, path: &str, name: &str) {
 }
 
 #[test]
-fn avahi_opens_the_name_again_after_the_leader_is_unplugged() {
+fn avahi_resolves_the_name_after_the_leader_is_unplugged() {
     // avahi has one cache per IP version. With both, the IPv4 cache can hide a stale address in the other.
     recovery::UNPLUGGED.run(Software::AvahiOverIpv6);
 }
@@ -67,7 +67,7 @@ fn the_interfaces_setting_limits_where_the_name_is_published() {
 }
 
 #[test]
-fn a_renamed_node_and_bramble_keep_their_names_after_a_restart_without_a_leader() {
+fn changed_names_survive_a_restart_without_a_leader() {
     let Some(mut lan) = bramble(2) else { return };
     wait_for_owner(&lan, "bramble.local", 0);
     let old = lan.hosts[1].name().unwrap();
