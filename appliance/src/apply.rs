@@ -1,7 +1,7 @@
-//! Turns the files on a card into files below `/run`, and complaints. Pure.
+//! Converts the files on a card into configuration files for `/run` and a list of problems, without any I/O.
 //!
-//! - [`read`]: the combined content of all files; also for programs that show it.
-//! - [`apply`]: the resulting configuration.
+//! - [`read`]: parses and merges the settings from all files.
+//! - [`apply`]: generates the configuration.
 //! - `cmdline`: warns about kernel options in the wrong file.
 //! - `copies`: finds a `bramble.toml` that was renamed.
 //! - `network`: the configuration for addresses, DNS, time servers and the proxy.
@@ -33,66 +33,65 @@ use crate::{
     imager,
 };
 
-/// Name of `bramble.toml` where an editor adds its own ending.
+/// The name of `bramble.toml` after an editor has appended its own extension.
 pub const MISNAMED: &str = "bramble.toml.txt";
 
-/// Name of `bramble.toml` until it replaces an older one; a power cut may leave only this name.
+/// The temporary name of a new `bramble.toml`. After a power cut, this may be the only copy.
 pub const UNFINISHED: &str = "bramble.toml.new";
 
-/// The address of a Pi in the Wi-Fi network that it makes.
+/// The Pi's own address when it acts as a Wi-Fi access point.
 pub const ACCESS_POINT_ADDRESS: &str = "10.86.0.1";
 
-/// Address range of containers where the card sets none. Neither Docker's default, which schools use too, nor a range
-/// that home routers assign.
+/// The default /16 range for containers. It avoids Docker's default, which schools also use, and the ranges of home
+/// routers.
 const CONTAINERS: [u8; 2] = [10, 203];
 
-/// The range of [`ACCESS_POINT_ADDRESS`]: not for containers beside it.
+/// The /16 range of [`ACCESS_POINT_ADDRESS`]. Containers on an access point must not use it.
 const ACCESS_POINT_BLOCK: [u8; 2] = [10, 86];
 
-/// Largest settings file that is valid: callers of [`apply`] read at most a byte more, so that a larger one is
-/// detected.
+/// Maximum size of a settings file. Callers of [`apply`] read one byte more, so that an oversized file is detected.
 pub const MOST_BYTES: usize = 64 * 1024;
 
-/// Most Wi-Fi networks: deriving the keys of more would delay the start of a small Pi.
+/// Maximum number of Wi-Fi networks. Deriving more keys would slow down the boot of a small Pi.
 const MOST_NETWORKS: usize = 16;
 
-/// Most complaints: as many as fit on a screen.
+/// Maximum number of problems to list, so that they fit on a screen.
 const MOST_COMPLAINTS: usize = 8;
 
-/// The note about curly quotes. They are understood, so the portal does not warn about them.
+/// The notice about curly quotes. The parser accepts them, so the portal does not show this notice.
 const CURLY_QUOTES: &str =
     "bramble.toml: the file contains curly quotes; replace them with straight quotes in a plain text editor";
 
 /// The path of the hosts file, from which an access point answers DNS queries.
 pub const HOSTS: &str = "run/bramble/hosts";
 
-/// The input at each start.
+/// The card's files and the system details that are read at each boot.
 #[derive(Clone, Debug, Default)]
 pub struct Found {
-    /// The card's files by lower-case name; absent ones are missing.
+    /// The contents of the card's files, by lower-case name.
     pub files: BTreeMap<String, Vec<u8>>,
     /// The errors of unreadable files, by lower-case name.
     pub unreadable: BTreeMap<String, String>,
-    /// The board's serial number, or the best substitute; for the host name.
+    /// The board's serial number, or a substitute. The default host name is derived from it.
     pub serial: String,
     /// The name that the node last used; empty before its first start.
     pub node_name: String,
-    /// The time zones that the system knows; empty where they are unknown.
+    /// The installed time zones. If the set is empty, any zone is accepted.
     pub time_zones: BTreeSet<String>,
 }
 
 /// The text of the settings file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SettingsFile {
-    /// Its content; empty where there is none.
+    /// The file's contents, or an empty string if there is no file.
     pub text: String,
-    /// Text that is lost or guessed and how to cure that, a sentence each.
+    /// Warnings about text that was lost or guessed. Each is a sentence that includes the fix.
     pub doubts: Vec<String>,
-    /// Harmless oddities of the file, a sentence each.
+    /// Notices about harmless irregularities, one sentence each.
     pub oddities: Vec<String>,
 }
 
-/// The combined content of all files on a card.
+/// The merged settings from all files on a card.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Said {
     /// The node's settings.
@@ -101,18 +100,18 @@ pub struct Said {
     pub card: Card,
     /// The lines that the node reads, as they were written.
     pub for_node: String,
-    /// The mistakes on the card and how to cure them, a sentence each.
+    /// The problems found on the card. Each is a sentence that includes the fix.
     pub complaints: Vec<String>,
 }
 
-/// The resulting configuration.
+/// The system configuration generated from a card.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Applied {
-    /// Files by path from the root: mode and content.
+    /// The mode and contents of each file, by path relative to the root.
     pub files: BTreeMap<String, (u32, String)>,
-    /// Links by path from the root.
+    /// The target of each symbolic link, by path relative to the root.
     pub links: BTreeMap<String, String>,
-    /// The mistakes on the card and how to cure them, a sentence each.
+    /// The problems found on the card. Each is a sentence that includes the fix.
     pub complaints: Vec<String>,
     /// The portal's name, before `.local`.
     pub portal: String,
@@ -124,9 +123,9 @@ pub struct Applied {
     pub assignments: Vec<Assignment>,
     /// Whether the card lists addresses for individual Pis.
     pub lists_addresses: bool,
-    /// The name of the Wi-Fi network to make.
+    /// The name of the Wi-Fi network to create.
     pub access_point: Option<String>,
-    /// The first two numbers of the addresses of containers.
+    /// The first two octets of the containers' address range.
     pub containers: [u8; 2],
     /// The host name.
     pub hostname: String,
@@ -157,7 +156,7 @@ pub fn is_settings_file(name: &str) -> bool {
     [file::FILE_NAME, UNFINISHED].contains(&name) || copies::is_copy(name)
 }
 
-/// Whether a file of this lower-case name may be a part of [`Found::files`].
+/// Returns whether a file with this lower-case name belongs in [`CardInput::files`].
 pub fn reads(name: &str) -> bool {
     is_settings_file(name)
         || copies::why_ignored(name).is_some()
@@ -166,8 +165,8 @@ pub fn reads(name: &str) -> bool {
         || Certificate::is_file_name(name)
 }
 
-/// Reads the card's files: `bramble.toml`, and Imager's files for settings that it lacks. Any of them may be missing,
-/// half-written or wrong.
+/// Parses `bramble.toml`, and fills in missing settings from Imager's files. Any file may be missing, truncated or
+/// invalid.
 pub fn read(found: &Found) -> Said {
     let SettingsFile {
         text,
@@ -239,7 +238,7 @@ fn load_certificates(card: &mut Card, found: &Found, complaints: &mut Vec<String
     });
 }
 
-/// Reads the card's files and returns the resulting configuration. Any of them may be missing, half-written or wrong.
+/// Parses the card's files and generates the configuration. Any file may be missing, truncated or invalid.
 pub fn apply(found: &Found) -> Applied {
     let Said {
         node,
@@ -334,11 +333,11 @@ pub fn apply(found: &Found) -> Applied {
     }
 }
 
-/// Reads `bramble.toml`, also where an editor used another encoding or another name.
+/// Reads `bramble.toml`, even if an editor changed its encoding or name.
 pub fn settings_file(found: &Found) -> SettingsFile {
     let mut read = SettingsFile::default();
     let there = |name| found.files.contains_key(name) || found.unreadable.contains_key(name);
-    // An empty one was cut off before anything was written.
+    // An empty temporary file is ignored, because its write was interrupted before any data was stored.
     let is_unfinished = found.files.get(UNFINISHED).is_some_and(|bytes| !bytes.is_empty());
     let own = if is_unfinished && !there(file::FILE_NAME) {
         UNFINISHED
@@ -364,7 +363,7 @@ pub fn settings_file(found: &Found) -> SettingsFile {
     read
 }
 
-/// The text of the file called `name`, if there is one.
+/// Returns the decoded text of the file `name`, if it is usable.
 fn text_of(found: &Found, name: &str, complaints: &mut Vec<String>) -> Option<String> {
     let (text, wrong) = text::decode(bytes_of(found, name, complaints)?);
     complaints.extend(wrong.map(|words| format!("{name}: {words}")));
@@ -389,7 +388,7 @@ fn bytes_of<'a>(found: &'a Found, name: &str, complaints: &mut Vec<String>) -> O
     Some(bytes)
 }
 
-/// Finds the zone that `asked` names, among the existing ones.
+/// Looks up `requested` in the installed time zones, ignoring case, and reports an unknown zone.
 fn time_zone(asked: String, there: &BTreeSet<String>, complaints: &mut Vec<String>) -> Option<String> {
     if there.is_empty() || there.contains(&asked) {
         return Some(asked);
@@ -404,7 +403,7 @@ fn time_zone(asked: String, there: &BTreeSet<String>, complaints: &mut Vec<Strin
     meant.cloned()
 }
 
-/// People can mend the first few; hundreds hide each other.
+/// Keeps the first few problems and replaces the rest with a count, because a long list is unreadable.
 fn shorten(complaints: &mut Vec<String>) {
     let more = complaints.len().saturating_sub(MOST_COMPLAINTS);
     if more > 0 {
@@ -431,7 +430,7 @@ fn host_name(serial: &str) -> String {
 fn hosts(hostname: &str, portal: &str, access_point: bool) -> String {
     let mut text = format!("127.0.0.1 localhost\n::1 localhost\n127.0.1.1 {hostname}\n");
     if access_point {
-        // Tablets without .local try the bare name, or look the whole one up by ordinary DNS.
+        // Tablets without mDNS look up either the bare name or the `.local` name through ordinary DNS.
         _ = writeln!(text, "{ACCESS_POINT_ADDRESS} {portal}.local {portal}");
     }
     text
@@ -450,7 +449,7 @@ fn docker(block: [u8; 2], proxies: &str) -> String {
 }
 
 fn access_point() -> String {
-    // No route to the Internet is offered: tablets keep theirs.
+    // DHCP offers no default route, so tablets keep their own Internet connection.
     format!(
         "[Match]\nName=wlan0\n\n[Network]\nAddress={ACCESS_POINT_ADDRESS}/24\nDHCPServer=yes\nIPv6AcceptRA=no\n\
          ConfigureWithoutCarrier=yes\n\n[DHCPServer]\nPoolOffset=10\nPoolSize=240\nEmitDNS=yes\nDNS={ACCESS_POINT_ADDRESS}\n\

@@ -1,12 +1,11 @@
-//! Reads the card's settings for the system: the table `[card]` of `bramble.toml`. Text in, settings and complaints
-//! out.
+//! Parses the system settings, which are in the `[card]` table of `bramble.toml`.
 //!
-//! - [`read`]: reads the system's lines.
-//! - `wifi`, `network` and `certificate`: the settings for networks, and their checks.
-//! - `countries`: those with known rules for Wi-Fi.
-//! - `values`: checks countries, time zones and keys, wherever they are written.
+//! - [`read`]: returns the valid settings and any problems.
+//! - `wifi`, `network` and `certificate`: network settings and their validation.
+//! - `countries`: the countries with known Wi-Fi regulations.
+//! - `values`: validates countries, time zones and SSH keys from any file.
 //!
-//! Not here: the node's own settings in the same file (`api::settings::file`), Imager's files (`imager`).
+//! The node's settings in the same file are parsed by `api::settings::file`, and Imager's files by `imager`.
 
 mod certificate;
 mod countries;
@@ -29,17 +28,17 @@ pub use wifi::{Enterprise, EnterpriseFields, Method, Wifi};
 /// The card's settings for the system. `None` and empty mean "not set".
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Card {
-    /// Wi-Fi networks to join; the first suitable one in reach is used.
+    /// Wi-Fi networks to join. The first suitable one in range is used.
     pub wifi: Vec<Wifi>,
-    /// A Wi-Fi network to create, for schools whose own keeps its clients apart.
+    /// A Wi-Fi network to create, for schools whose own network isolates its clients.
     pub access_point: Option<Wifi>,
-    /// Two letters; without it Wi-Fi is limited to what is allowed everywhere.
+    /// The two-letter country code. Without it, Wi-Fi uses only channels that are allowed worldwide.
     pub country: Option<String>,
-    /// As in `Europe/London`.
+    /// The time zone, such as `Europe/London`.
     pub time_zone: Option<String>,
-    /// Public keys that may sign in by ssh, as root. Without one, ssh is off.
+    /// Public keys that may sign in as root over SSH. SSH is disabled if there are none.
     pub ssh_keys: Vec<String>,
-    /// Address range of containers: a /16.
+    /// The first two octets of the /16 address range for containers.
     pub container_addresses: Option<[u8; 2]>,
     /// Time servers, fixed addresses, DNS servers and the proxy.
     pub network: Network,

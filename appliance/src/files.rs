@@ -1,11 +1,11 @@
 //! The files that turn a Debian system into a bramble node, from `appliance/files`.
 
-/// A file of the system, the same on every Pi.
+/// A system file that is identical on every Pi.
 #[derive(Clone, Copy, Debug)]
 pub struct File {
-    /// Its path from the root, without a leading slash.
+    /// The path relative to the root, without a leading slash.
     pub path: &'static str,
-    /// Its content.
+    /// The file's contents.
     pub content: &'static str,
 }
 
@@ -15,7 +15,7 @@ macro_rules! files {
     };
 }
 
-/// All of them. Owned by root, readable by all, not executable.
+/// All system files. They are owned by root, world-readable and not executable.
 pub const FILES: &[File] = &files![
     "etc/issue",
     "etc/ssh/sshd_config.d/50-bramble.conf",
@@ -66,7 +66,7 @@ pub const FILES: &[File] = &files![
     "usr/lib/udev/rules.d/80-bramble-wifi.rules",
 ];
 
-/// Units that are enabled, each after the target that wants it.
+/// The systemd units to enable, as (target, unit) pairs.
 pub const ENABLED: &[(&str, &str)] = &[
     ("sysinit.target", "bramble-firstboot.service"),
     ("multi-user.target", "bramble-grow.service"),
@@ -87,13 +87,13 @@ pub const MASKED: &[&str] = &[
     "apt-daily.timer",
     "apt-daily-upgrade.timer",
     "dpkg-db-backup.timer",
-    // It would listen even where no key permits a login.
+    // This socket would listen even if no SSH key is configured.
     "ssh.socket",
-    // It would store its keys in the root; ssh.service creates one in /var.
+    // This unit would write host keys to the read-only root. ssh.service creates one in /var instead.
     "sshd-keygen.service",
     "e2scrub_all.timer",
     "e2scrub_reap.service",
-    // The broker runs as an app, which needs its port.
+    // The MQTT broker runs as an app, which needs the same port.
     "mosquitto.service",
     "systemd-networkd-wait-online.service",
     "wpa_supplicant.service",
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn every_file_of_the_folder_is_in_the_list_and_the_other_way_round() {
+    fn the_file_list_matches_the_files_directory() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("files");
         let mut found = BTreeSet::new();
         below(&root, &root, &mut found);
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn the_node_may_use_the_devices_of_lights_and_no_others() {
+    fn the_node_service_can_access_only_gpio_devices() {
         let unit = FILES
             .iter()
             .find(|file| file.path.ends_with("/bramble.service"))
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn the_machine_does_what_the_node_ends_for() {
+    fn node_exit_codes_trigger_shutdown_and_reboot() {
         let unit = FILES
             .iter()
             .find(|file| file.path.ends_with("/bramble.service"))
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_unit_of_ours_is_told_to_read_is_there() {
+    fn the_containerd_config_file_is_installed() {
         let unit = FILES
             .iter()
             .find(|file| file.path.contains("/containerd.service.d/"))
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn our_own_units_give_up_what_they_do_not_need() {
+    fn bramble_services_drop_privileges() {
         let units = FILES
             .iter()
             .filter(|file| file.path.contains("/bramble") && file.path.ends_with(".service"));

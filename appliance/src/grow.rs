@@ -1,9 +1,9 @@
-//! Grows a partition table's last partition until it fills the card. Pure.
+//! Computes a partition table whose last partition fills the card.
 
-/// Less than this is not worth a write: 64 MiB, in sectors.
+/// The minimum gain that justifies rewriting the table: 64 MiB, in sectors.
 const WORTH_IT: u32 = 64 * 2048;
 
-/// Bytes of the table's entries within the first sector, and of one entry.
+/// The byte offset of the partition entries in the first sector.
 const ENTRIES: usize = 446;
 const ENTRY: usize = 16;
 
@@ -24,7 +24,7 @@ pub fn grown(first_sector: &[u8; 512], sectors: u64) -> Option<[u8; 512]> {
     if others.any(|entry| number(entry + 8) >= Some(start)) {
         return None;
     }
-    // The table counts to 2 TiB; whole MiB only.
+    // An MBR addresses at most 2 TiB. Round down to a whole MiB.
     let end = u32::try_from(sectors).unwrap_or(u32::MAX) / 2048 * 2048;
     let wanted = end.checked_sub(start)?;
     if wanted < length.saturating_add(WORTH_IT) {
@@ -55,7 +55,7 @@ mod tests {
     }
 
     #[test]
-    fn tables_that_are_not_ours_stay_as_they_are() {
+    fn unrecognised_partition_tables_are_not_changed() {
         let mut rearranged = table(1_000_000, 200_000);
         rearranged[ENTRIES + 8..][..4].copy_from_slice(&2_000_000_u32.to_le_bytes());
         assert_eq!(grown(&rearranged, 31_116_288), None);
@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn cards_beyond_two_tebibytes_are_used_as_far_as_the_table_counts() {
+    fn the_partition_also_grows_on_cards_over_2_tib() {
         assert!(grown(&table(1_000_000, 200_000), u64::MAX).is_some());
     }
 }

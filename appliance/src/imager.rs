@@ -1,13 +1,13 @@
-//! Reads the files that Raspberry Pi Imager leaves on a card. They depend on its version and on its information about
-//! an image:
+//! Parses the files that Raspberry Pi Imager writes to a card. The format depends on Imager's version and the image's
+//! metadata:
 //!
 //! - `preseed`: `rpi-preseed.toml` (since 2.0.11) and `custom.toml`.
-//! - `cloud`: `user-data` with `network-config`, also from 1.7 and 1.8 where they know nothing of an image.
-//! - `firstrun`: `firstrun.sh`, a script, which is read and never run.
+//! - `cloud`: `user-data` and `network-config`, which 1.7 and 1.8 also write for images without metadata.
+//! - `firstrun`: the script `firstrun.sh`, which is parsed but never run.
 //!
-//! Read are Wi-Fi, country, time zone and ssh keys. Not read are the host name, which all cards written with the same
-//! settings would share, and users with passwords, since the appliance has none. Unexpected content costs nothing else,
-//! and no complaint repeats a possible secret.
+//! Only Wi-Fi, the country, the time zone and SSH keys are used. The host name is ignored because all cards written
+//! with the same settings would share it, and user accounts because the appliance has none. Invalid content does not
+//! affect other settings, and error messages never quote a possible secret.
 
 mod cloud;
 mod firstrun;
@@ -21,7 +21,7 @@ use crate::{
     tree::Tree,
 };
 
-/// Names of Imager's files; the first one with a setting counts.
+/// The names of Imager's files, in order of precedence.
 pub(crate) const NAMES: [&str; 5] = [
     "rpi-preseed.toml",
     "custom.toml",
@@ -34,11 +34,11 @@ pub(crate) const NAMES: [&str; 5] = [
 #[derive(Default)]
 struct Found {
     card: Card,
-    /// Its mistakes, without file and cure.
+    /// The errors in the file. [`fill`] adds the file name and the fix.
     wrong: Vec<String>,
 }
 
-/// Fills gaps of `card` with settings from the file called `name`, and returns complaints about it.
+/// Fills in the unset fields of `card` from the file `name`, and returns that file's problems.
 pub(crate) fn fill(card: &mut Card, name: &str, text: &str) -> Vec<String> {
     let Found { card: found, wrong } = match name {
         "user-data" => cloud::user_data(text),
@@ -65,7 +65,7 @@ pub(crate) fn fill(card: &mut Card, name: &str, text: &str) -> Vec<String> {
 }
 
 impl Found {
-    /// For a file that cannot be read at all.
+    /// Returns empty settings with one error, for a file that cannot be parsed at all.
     fn unreadable(words: String) -> Self {
         Self {
             wrong: vec![words],
@@ -73,7 +73,7 @@ impl Found {
         }
     }
 
-    /// The value of `read`; notes the error where there is none.
+    /// Returns the value of `result`, or records its error.
     fn good<T>(&mut self, read: Result<T, String>) -> Option<T> {
         read.map_err(|words| self.wrong.push(words)).ok()
     }
@@ -99,13 +99,13 @@ impl Found {
         self.card.wifi.extend(wifi);
     }
 
-    /// Keys in either form of a file: in a list, or one alone.
+    /// Adds SSH keys, given either as a list or as a single value.
     fn ssh_keys(&mut self, keys: &Tree) {
         for key in keys.items() {
             let text = match key {
                 Tree::Nothing => continue,
                 Tree::Text(text) => text.clone(),
-                // Imager writes keys without quotes, and YAML takes `… me@laptop: home` for a name with its value.
+                // Imager writes keys without quotes, so YAML parses `… me@laptop: home` as a mapping.
                 Tree::Table(entries) if entries.len() == 1 => entries
                     .iter()
                     .map(|(name, value)| format!("{name}: {}", value.text().unwrap_or_default()))
@@ -122,7 +122,7 @@ impl Found {
     }
 }
 
-/// The password of a network: Imager writes an empty one for open networks.
+/// Returns a network's password, or `None` if it is absent or empty, as Imager writes it for open networks.
 fn password(written: &Tree) -> Result<Option<String>, String> {
     match written {
         Tree::Nothing => Ok(None),

@@ -1,14 +1,14 @@
 //! Turns a Debian system into a bramble node.
 //!
-//! - [`files`]: units and settings of the system, one place for the Debian image and for pi-gen.
-//! - [`card`]: a card's settings apart from the node's, from `bramble.toml` or from Raspberry Pi Imager.
-//! - [`apply`]: the resulting configuration, as files below `/run`. Pure.
-//! - [`grow`]: a partition table whose last partition fills the card. Pure.
-//! - [`status`]: a Pi's status text for its screen and its card. Pure.
+//! - [`files`]: the system's units and configuration, shared by the Debian image and pi-gen.
+//! - [`card`]: the system settings from `bramble.toml` or Raspberry Pi Imager.
+//! - [`apply`]: generates configuration files for `/run` from those settings.
+//! - [`grow`]: extends the last partition to fill the card.
+//! - [`status`]: a Pi's status text for its screen and its card.
 //!
-//! The root of the appliance is never written: at each start everything that differs from Pi to Pi is created anew in
-//! `/run` from the card's settings, so that no power cut leaves a setting half applied. `src/main.rs`, the program
-//! `bramble-firstboot`, carries it out.
+//! The root file system is read-only. All per-Pi configuration is regenerated in `/run` at each boot, so a power cut
+//! cannot leave a setting half applied. This library only computes the results, and `bramble-firstboot` (`src/main.rs`)
+//! does the I/O.
 
 pub mod apply;
 pub mod card;

@@ -1,11 +1,11 @@
-//! `bramble-firstboot`: applies the card's settings at each start. The library decides on the results; this program
-//! does the reading and writing.
+//! `bramble-firstboot` applies the card's settings at each boot. The library computes the results, and this program
+//! does the I/O.
 //!
-//! - `apply`, before the network: from the card's files to `/run`.
-//! - `grow`: the last partition and its file system fill the card.
-//! - `watch`: keeps this Pi's status text up to date: on the screen, and in a note.
+//! - `apply`: generates the configuration in `/run` from the card's files, before the network starts.
+//! - `grow`: extends the last partition and its file system to fill the card.
+//! - `watch`: keeps this Pi's status up to date on the screen and in a status file.
 //! - `wifi-address INTERFACE`: gives a Wi-Fi chip a MAC address that is derived from the serial number.
-//! - `note`: brings the note onto the card, as `bramble-status.txt`.
+//! - `note`: copies the status file to the card, as `bramble-status.txt`.
 //! - `system-boot`, `system-trial` and `system-request`: install system updates, and roll them back.
 
 mod settings;
@@ -29,7 +29,7 @@ use appliance::{
 
 /// Mount point of the card's first partition.
 const CARD: &str = "/boot/firmware";
-/// This Pi's status text, for the card; `bramble-note.path` has the same path.
+/// The status file that is copied to the card. `bramble-note.path` watches the same path.
 const NOTE: &str = "/run/bramble/status.txt";
 /// The name that the node last used.
 const NODE_NAME: &str = "/var/lib/bramble/name";
@@ -106,7 +106,7 @@ fn time_zones() -> BTreeSet<String> {
     found
 }
 
-/// The board's serial number, or its first network address where it has none.
+/// Returns the board's serial number, or its MAC address if it has none.
 fn serial() -> String {
     let text = fs::read_to_string("/proc/device-tree/serial-number").or_else(|_| {
         fs::read_to_string("/sys/class/net/eth0/address")
@@ -117,7 +117,7 @@ fn serial() -> String {
         .replace(':', "")
 }
 
-/// The configuration from the card. An unreadable card does not count as an empty one.
+/// Returns the configuration from the card. An unreadable card is reported, rather than treated as empty.
 fn applied() -> Applied {
     let card = Path::new(CARD);
     let mut applied = apply::apply(&found(card));
@@ -158,7 +158,7 @@ fn make_parent(path: &Path) -> io::Result<()> {
 
 fn fill_card() -> io::Result<()> {
     let device = fs::metadata("/var")?.dev();
-    // Linux's device numbers, split as by glibc.
+    // Split the device number as glibc's `major` and `minor` do.
     let (major, minor) = (
         (device >> 8) & 0xfff,
         (device & 0xff) | ((device >> 12) & 0xfff00),
@@ -187,7 +187,7 @@ fn fill_card() -> io::Result<()> {
         file.write_all_at(&table, 0)?;
         file.sync_all()?;
     }
-    // Also when the table was right: a power cut may have come between the two steps.
+    // Resize even if the table was already correct, because a power cut may have interrupted an earlier run.
     run(
         "partx",
         &[
@@ -215,20 +215,20 @@ fn run(program: &str, arguments: &[&str]) -> io::Result<()> {
 fn note() -> io::Result<()> {
     let text = fs::read_to_string(NOTE)?;
     let file = Path::new(CARD).join("bramble-status.txt");
-    // Unchanged files are not written again, so that cards live longer.
+    // Skip an unchanged file to reduce wear on the card.
     if fs::read_to_string(&file).is_ok_and(|old| old == text) {
         return Ok(());
     }
     let _lock = update::system::lock_boot_partition(Path::new(CARD))?;
     on_card(
         || write_whole(&file, &text),
-        // With its actual mount options, not those of fstab: `nofail` there would hide a failure.
+        // Use the current mount options, because `nofail` in fstab would hide a failure.
         |how| run("mount", &["--options-source", "mtab", "-o", how, CARD]),
     )
 }
 
-/// Runs `write`. A card that is mounted read-only is made writable for that moment alone: else computers would find,
-/// whenever the plug was pulled, that it was not unmounted properly, and offer to repair it.
+/// Runs `write`, remounting a read-only card as writable only for that time. If the card stayed writable, every power
+/// cut would leave it marked as dirty, and computers would offer to repair it.
 fn on_card(write: impl Fn() -> io::Result<()>, mount: impl Fn(&str) -> io::Result<()>) -> io::Result<()> {
     match write() {
         Err(error) if error.kind() == io::ErrorKind::ReadOnlyFilesystem => {
@@ -240,7 +240,7 @@ fn on_card(write: impl Fn() -> io::Result<()>, mount: impl Fn(&str) -> io::Resul
     }
 }
 
-/// Replaces a file, whole or not at all.
+/// Replaces a file atomically, creating its directory if necessary.
 fn write_whole(path: &Path, text: &str) -> io::Result<()> {
     make_parent(path)?;
     replace(path, 0o644, |file| file.write_all(text.as_bytes()))
@@ -253,7 +253,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn settings_that_are_there_and_cannot_be_read_are_not_taken_for_missing() {
+    fn unreadable_files_are_not_treated_as_missing() {
         let card = tempfile::tempdir().unwrap();
         fs::create_dir(card.path().join("BRAMBLE.TOML")).unwrap();
         fs::write(card.path().join("custom.toml"), "x").unwrap();
@@ -263,7 +263,8 @@ mod tests {
         assert_eq!(found.unreadable.keys().collect::<Vec<_>>(), ["bramble.toml"]);
     }
 
-    /// The mount commands for a card that is mounted like this, when a write fails or not.
+    /// Simulates a write to a card with the given mount mode. Returns the sequence of mount options and whether the
+    /// write succeeded.
     fn done_to_a_card(mounted: &str, fails: bool) -> (Vec<String>, bool) {
         let done = RefCell::new(vec![mounted.to_owned()]);
         let write = || match (done.borrow().last().unwrap().ends_with("ro"), fails) {
@@ -280,13 +281,13 @@ mod tests {
     }
 
     #[test]
-    fn a_card_is_written_for_a_moment_and_is_read_only_again_also_when_that_fails() {
+    fn the_card_is_remounted_read_only_even_if_the_write_fails() {
         for fails in [false, true] {
             let (done, written) = done_to_a_card("ro", fails);
             assert_eq!(done, ["ro", "remount,rw", "remount,ro"]);
             assert_eq!(written, !fails);
         }
-        // Raspberry Pi OS keeps it writable.
+        // Raspberry Pi OS mounts the card as writable, so no remount is needed.
         assert_eq!(done_to_a_card("rw", false), (vec!["rw".to_owned()], true));
     }
 }

@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_node_learns_of_every_mistake_except_curly_quotes() {
+    fn every_problem_except_curly_quotes_is_passed_to_the_node() {
         let root = tempfile::tempdir().unwrap();
         let settings = "light = “disco”\n[card]\ncountry = \"England\"\n".into();
         let found = Found {

@@ -1,4 +1,4 @@
-//! Writes a Pi's status text for its screen and its card. Pure.
+//! Builds the status text for a Pi's screen and card. Does no I/O.
 //!
 //! - [`fixed`]: reports whether a fixed address is in use.
 //! - [`join`]: explains why a Wi-Fi network was not joined.
@@ -11,21 +11,21 @@ use std::{fmt::Write as _, net::IpAddr};
 use api::nodes::sensors::ACCESS_POINT_LIMIT;
 use qrcode::{QrCode, render::unicode};
 
-/// Address ranges for containers, of which one is free in any network.
+/// Candidate address ranges for containers. At least one is free on any network.
 const BLOCKS: [[u8; 2]; 3] = [[10, 77], [172, 29], [192, 168]];
 
-/// Clears a screen and moves the cursor to its beginning.
+/// Clears the screen and moves the cursor to the top left.
 const CLEAR: &str = "\u{1b}[H\u{1b}[2J";
 
 /// The portal's state, as seen from this Pi.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Portal {
-    /// It has not answered since this Pi was started.
+    /// The portal has not responded since this Pi started.
     #[default]
     Starting,
-    /// It answers.
+    /// The portal is responding.
     Answers,
-    /// It answered before, but does not now.
+    /// The portal has stopped responding.
     Silent,
 }
 
@@ -36,7 +36,7 @@ pub struct Wifi {
     pub joins: Vec<String>,
     /// Name of the network that this Pi creates.
     pub makes: Option<String>,
-    /// Whether this Pi has Wi-Fi that works.
+    /// Whether this Pi has working Wi-Fi.
     pub works: bool,
     /// The reasons why no network was joined, from [`join::explain`].
     pub problems: Vec<String>,
@@ -45,18 +45,18 @@ pub struct Wifi {
     pub clients: Option<usize>,
 }
 
-/// An address by which others reach this Pi.
+/// An address at which this Pi can be reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Address {
-    /// The address itself.
+    /// The IP address.
     pub ip: IpAddr,
-    /// Length of its network prefix, in bits.
+    /// The length of the network prefix, in bits.
     pub prefix: u8,
-    /// Whether it belongs to the Wi-Fi.
+    /// Whether the address belongs to the Wi-Fi interface.
     pub is_wifi: bool,
 }
 
-/// The known facts about this Pi.
+/// This Pi's current status.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Status {
     /// The board's name.
@@ -65,21 +65,21 @@ pub struct Status {
     pub hostname: String,
     /// The portal's name, before `.local`.
     pub portal: String,
-    /// The node's notes about that name, such as a conflict.
+    /// The node's notes about the portal's name, such as a conflict.
     pub name_notes: Vec<String>,
-    /// Addresses by which others reach it, the best first.
+    /// This Pi's addresses, in order of preference.
     pub addresses: Vec<Address>,
-    /// Wi-Fi.
+    /// The Wi-Fi settings and state.
     pub wifi: Wifi,
     /// The problem with this Pi's fixed address, if any.
     pub fixed: Option<fixed::Problem>,
-    /// The first two numbers of the addresses of containers.
+    /// The first two octets of the container address range.
     pub containers: [u8; 2],
     /// The portal's state.
     pub answers: Portal,
-    /// The node's message for people in front of this Pi; for the screen alone.
+    /// A message from the node, shown only on the screen.
     pub sign: String,
-    /// The mistakes on the card and how to cure them, a sentence each.
+    /// Errors in the card's settings and how to fix them, one sentence each.
     pub complaints: Vec<String>,
 }
 
@@ -94,7 +94,7 @@ impl Status {
         self
     }
 
-    /// For people, in lines of at most 80 characters where addresses allow it.
+    /// Returns the status text, in lines of at most 80 characters unless an address is too long.
     pub fn text(&self) -> String {
         let mut text = format!("Bramble on {} ({})\n\n", self.board, self.hostname);
         text += &match (self.addresses.first(), self.answers) {
@@ -165,7 +165,7 @@ impl Status {
         vec![note]
     }
 
-    /// For the screen, above the (closed) login: the same, with a QR code.
+    /// Returns the status text with a QR code, for display above the disabled login prompt.
     pub fn screen(&self) -> String {
         let mut text = self.text();
         if let Some(clients) = self.wifi.clients {
@@ -184,7 +184,7 @@ impl Status {
         if let Some(address) = self.addresses.first()
             && let Ok(code) = QrCode::new(url(address.ip))
         {
-            // Screens are dark where paper is light.
+            // Invert the colours, because the screen has a dark background.
             let (light, dark) = (unicode::Dense1x2::Dark, unicode::Dense1x2::Light);
             let mut drawn = code.render::<unicode::Dense1x2>();
             let drawn = drawn.light_color(light).dark_color(dark).quiet_zone(true).build();
@@ -195,7 +195,7 @@ impl Status {
 }
 
 impl Address {
-    /// Whether its network and `block`, a /16, overlap.
+    /// Returns whether this address's network overlaps the given /16.
     fn shares(&self, [first, second]: [u8; 2]) -> bool {
         let IpAddr::V4(ip) = self.ip else { return false };
         let of_both = u32::from(self.prefix.min(16));
@@ -216,7 +216,7 @@ fn wrap(text: &str) -> String {
     lines.join("\n")
 }
 
-/// `text` without control characters for a screen: parts of it come from users.
+/// Replaces control characters, because parts of `text` come from users and are shown on a terminal.
 fn plain(text: &str) -> String {
     text.replace(|letter: char| letter.is_control() && letter != '\n', "?")
 }
@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn it_says_where_the_portal_is_and_what_to_mend() {
+    fn text_lists_portal_addresses_and_card_problems() {
         assert_eq!(
             status().text(),
             "Bramble on Raspberry Pi 3 Model B (pi-7f2a)\n\nThe portal is ready. Open one of these addresses in a browser:\n  http://class-4b.local/\n  http://192.168.1.20/\n\nPlease fix these problems on the card:\n  - bramble.toml, line 2: country = \"England\" must be two letters\n"
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_network_it_says_how_to_get_one() {
+    fn offline_status_explains_how_to_connect() {
         let alone = Status {
             addresses: Vec::new(),
             ..status()
@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn wifi_that_does_not_work_is_told_with_its_name() {
+    fn missing_wifi_hardware_is_reported() {
         let mut alone = Status {
             addresses: Vec::new(),
             ..status()
@@ -341,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn a_network_that_shares_addresses_with_containers_is_told_and_a_free_block_named() {
+    fn container_range_overlap_is_reported_with_a_free_range() {
         let told = |ip, prefix| {
             let addresses = vec![cable(ip, prefix)];
             Status {
@@ -373,7 +373,7 @@ mod tests {
     }
 
     #[test]
-    fn what_somebody_wrote_gives_a_screen_no_orders() {
+    fn control_characters_in_user_text_are_replaced() {
         let mut status = status();
         status.complaints = vec!["time_zone = \"\u{1b}[2J\u{9b}2J\"".to_owned()];
         status.sign = "a\u{1b}c".to_owned();
@@ -384,14 +384,14 @@ mod tests {
     }
 
     #[test]
-    fn a_portal_that_was_there_is_not_called_starting() {
+    fn unresponsive_portal_is_not_reported_as_starting() {
         let text = |answers| Status { answers, ..status() }.text();
         assert!(text(Portal::Starting).contains("The node is starting."));
         assert!(text(Portal::Silent).contains("is not responding."));
     }
 
     #[test]
-    fn the_screen_shows_a_code_that_fits_on_it() {
+    fn qr_code_and_first_visit_code_fit_on_the_screen() {
         let screen = status().screen();
         assert!(screen.contains('█'));
         assert!(screen.contains("the code k7q2-m9fd."));

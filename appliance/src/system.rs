@@ -25,7 +25,8 @@ const POLL: Duration = Duration::from_secs(5);
 /// The time limit for recording a failed trial. The card may be the reason for the failure.
 const RECORD_LIMIT: Duration = Duration::from_secs(30);
 
-/// Provides the key that verifies updates below `root`: `update.pub` from the `card`, or else the system's own.
+/// Installs the update verification key under `root`. Uses `update.pub` from the `card` if it exists, and the built-in
+/// key otherwise.
 pub(crate) fn provide_key(card: &Path, root: &Path) -> io::Result<()> {
     let key = root.join(KEY_FILE);
     match fs::read(card.join("update.pub")) {

@@ -1,27 +1,27 @@
-//! Represents the content of a TOML or YAML file, whatever it is: so that one unexpected value costs nothing else.
+//! An untyped representation of a TOML or YAML file, so that one unexpected value does not invalidate the rest.
 
 use std::{collections::BTreeMap, fmt};
 
 use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use toml::de::DeValue;
 
-/// A value, with those inside it.
+/// A value and its children.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Tree {
-    /// Nothing, or a value that is of no use here.
+    /// A missing value, or a value of an unsupported type.
     Nothing,
-    /// Yes or no.
+    /// A boolean.
     Flag(bool),
-    /// A text or a number.
+    /// A string or an integer.
     Text(String),
-    /// Several.
+    /// A list of values.
     List(Vec<Tree>),
-    /// Several with names.
+    /// A map from names to values.
     Table(BTreeMap<String, Tree>),
 }
 
 impl Tree {
-    /// The value under `name`.
+    /// Returns the table entry called `name`.
     pub(crate) fn get(&self, name: &str) -> &Self {
         match self {
             Self::Table(entries) => entries.get(name).unwrap_or(&Self::Nothing),
@@ -29,7 +29,7 @@ impl Tree {
         }
     }
 
-    /// A text that is not empty.
+    /// Returns the text, unless it is blank.
     pub(crate) fn text(&self) -> Option<&str> {
         match self {
             Self::Text(text) if !text.trim().is_empty() => Some(text),
@@ -37,7 +37,7 @@ impl Tree {
         }
     }
 
-    /// Whether it is true.
+    /// Returns whether the value is `true`, `yes` or `on`.
     pub(crate) fn is_yes(&self) -> bool {
         match self {
             Self::Flag(flag) => *flag,
@@ -46,7 +46,7 @@ impl Tree {
         }
     }
 
-    /// The items of a list, or a single value as its only item.
+    /// Returns the items of a list. A single value is treated as a list of one.
     pub(crate) fn items(&self) -> &[Self] {
         match self {
             Self::Nothing => &[],
@@ -55,7 +55,7 @@ impl Tree {
         }
     }
 
-    /// The named values of a table.
+    /// Returns the entries of a table.
     pub(crate) fn entries(&self) -> impl Iterator<Item = (&str, &Self)> {
         let entries = match self {
             Self::Table(entries) => Some(entries),

@@ -19,14 +19,15 @@ use if_addrs::IfAddr;
 
 use crate::{NOTE, applied, make_parent, run, write_whole};
 
-/// The node's message for people; its unit has the same path.
+/// The file with the node's message for the screen. The node's systemd unit uses the same path.
 const SIGN: &str = "/run/bramble/sign";
 /// The file in which the node reports the bramble's current name.
 const NAME: &str = "/run/bramble/sign.name";
-/// Time between checks of addresses and node: how long people wait in front of a screen.
+/// The interval between checks of the addresses and the node. It is short, because someone may be waiting at the
+/// screen.
 const LOOK: Duration = Duration::from_secs(5);
-/// How long a state must last before it is written to the card: temporary ones, such as a change of leader, are not
-/// written.
+/// How long a state must last before it is written to the card. This skips transient states, such as a change of
+/// leader.
 const LASTING: Duration = Duration::from_secs(30);
 
 pub(crate) fn watch() -> io::Result<()> {
@@ -99,7 +100,7 @@ fn missing_interfaces(applied: &Applied) -> Option<String> {
     })
 }
 
-/// Makes an access point answer for the bramble's current name.
+/// Updates the hosts file, so that the access point resolves the bramble's current name.
 fn update_hosts(hosts: &str) {
     let path = Path::new("/").join(HOSTS);
     if fs::read_to_string(&path).is_ok_and(|current| current != hosts)
@@ -113,7 +114,7 @@ fn show_on_screen(status: &Status) {
     let screen = Path::new("/run/issue.d/bramble.issue");
     let shown = make_parent(screen)
         .and_then(|()| fs::write(screen, status.screen()))
-        // It reads the file only when it starts and when it is told to.
+        // agetty reads the file only at start-up and on reload.
         .and_then(|()| run("agetty", &["--reload"]));
     if let Err(error) = shown {
         eprintln!("cannot write to the screen: {error}");
@@ -135,7 +136,7 @@ fn addresses() -> Vec<Address> {
         })
         .filter(|address| match address.ip {
             IpAddr::V4(_) => true,
-            // Link-local ones need a zone, which browsers do not accept.
+            // Link-local addresses need a zone, which browsers do not accept.
             IpAddr::V6(ip) => !ip.is_unicast_link_local(),
         })
         .collect();
@@ -147,7 +148,7 @@ fn addresses() -> Vec<Address> {
     found
 }
 
-/// Whether it is a cable or Wi-Fi, and not one of Docker's.
+/// Returns whether the interface is Ethernet or Wi-Fi, rather than a virtual Docker interface.
 fn is_real(name: &str) -> bool {
     Path::new("/sys/class/net").join(name).join("device").exists()
 }

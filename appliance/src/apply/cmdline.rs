@@ -1,7 +1,7 @@
-//! Warns about kernel options that the firmware does not read. Pure.
+//! Warns about kernel options that the firmware does not read.
 //!
-//! Most guides for the Raspberry Pi say to edit `cmdline.txt` at the top of the card, but a card with system slots has
-//! one in each slot's folder.
+//! Most Raspberry Pi guides say to edit `cmdline.txt` at the top of the card, but a card with system slots has one in
+//! each slot's folder.
 
 use super::Found;
 

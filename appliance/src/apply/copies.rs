@@ -1,4 +1,4 @@
-//! Finds the settings when a browser, editor or file manager has changed the name of `bramble.toml`. Pure.
+//! Finds the settings when a browser, editor or file manager has changed the name of `bramble.toml`.
 //!
 //! A second download is called `bramble (1).toml`, for example, and does not replace the template on a new card.
 
@@ -32,8 +32,8 @@ pub(super) fn why_ignored(name: &str) -> Option<String> {
         .then(|| format!("{name} is ignored because of its name: rename it to bramble.toml, or remove it"))
 }
 
-/// Returns the name of the file to read, and reports the others in `report`. A copy is used only if the file called `own` has no
-/// settings and no other copy contradicts it.
+/// Returns the name of the file to read, and lists the others in `report`. A copy is used only if the `primary` file
+/// has no settings and no other copy contradicts it.
 pub(super) fn choose<'a>(found: &'a Found, own: &'a str, report: &mut SettingsFile) -> &'a str {
     let names = || {
         found

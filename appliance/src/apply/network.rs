@@ -56,7 +56,7 @@ pub(super) fn assignments(card: &Card, serial: &str, names: &[&str]) -> Vec<Assi
         .collect()
 }
 
-/// Returns the files that everyone may read, by path.
+/// Returns the paths and contents of the world-readable configuration files.
 pub(super) fn files(network: &Network, assignments: &[Assignment], found: &Found) -> Vec<(String, String)> {
     let mut files = Vec::new();
     for name in ["80-bramble", "81-bramble-wifi"] {
@@ -101,8 +101,8 @@ fn common(network: &Network, serial: &str, is_wifi: bool) -> String {
     text
 }
 
-/// Extends the usual configuration, so that mDNS and the link-local address keep working. networkd checks that the
-/// address is free before using it, so a copied card cannot take it from another Pi.
+/// Returns the configuration for a fixed address. It extends the default one, so that mDNS and the link-local address
+/// keep working. networkd checks that the address is free, so a copied card cannot take it from another Pi.
 fn fixed(network: &Network, Assignment { interface, address }: &Assignment, serial: &str) -> String {
     let (usual, matched, metric) = match interface.as_str() {
         "eth0" => (CABLE, "Name=eth0".to_owned(), 100),

@@ -22,7 +22,7 @@ fn content<'a>(applied: &'a Applied, path: &str) -> &'a str {
 }
 
 #[test]
-fn an_empty_card_leads_to_a_cable_no_ssh_and_a_name_of_its_own() {
+fn an_empty_card_gets_default_names_and_no_wifi_or_ssh() {
     let applied = card(&[]);
     assert_eq!(applied.complaints, [""; 0]);
     assert_eq!(applied.portal, "bramble");
@@ -33,7 +33,7 @@ fn an_empty_card_leads_to_a_cable_no_ssh_and_a_name_of_its_own() {
 }
 
 #[test]
-fn one_line_makes_a_pi_the_access_point_of_the_class() {
+fn access_point_setting_configures_wifi_dhcp_and_hosts() {
     let applied = card(&[(
         "bramble.toml",
         b"bramble = \"class-4b\"\n[card]\naccess_point = { ssid = \"Class 4b\", password = \"otter paper\" }\n",
@@ -54,7 +54,7 @@ fn one_line_makes_a_pi_the_access_point_of_the_class() {
 }
 
 #[test]
-fn an_access_point_that_hides_says_so_in_the_way_of_access_points() {
+fn a_hidden_access_point_does_not_broadcast_its_ssid() {
     let applied = card(&[(
         "bramble.toml",
         b"[card]\naccess_point = { ssid = \"A\", password = \"long enough\", hidden = true }\n",
@@ -65,7 +65,7 @@ fn an_access_point_that_hides_says_so_in_the_way_of_access_points() {
 }
 
 #[test]
-fn hundreds_of_networks_do_not_hold_up_the_start() {
+fn only_the_first_16_wifi_networks_are_used() {
     let many = "{ ssid = \"a\", password = \"long enough\" }, ".repeat(800);
     let applied = card(&[("bramble.toml", format!("[card]\nwifi = [{many}]\n").as_bytes())]);
     assert_eq!(
@@ -77,7 +77,7 @@ fn hundreds_of_networks_do_not_hold_up_the_start() {
 }
 
 #[test]
-fn containers_and_tablets_do_not_share_addresses() {
+fn containers_cannot_use_the_access_point_address_range() {
     let applied = card(&[(
         "bramble.toml",
         b"[card]\naccess_point = { ssid = \"a\", password = \"long enough\" }\ncontainer_addresses = \"10.86.0.0/16\"\n",
@@ -88,7 +88,7 @@ fn containers_and_tablets_do_not_share_addresses() {
 }
 
 #[test]
-fn a_time_zone_that_does_not_exist_is_told_and_the_log_is_in_utc() {
+fn an_unknown_time_zone_is_reported_and_falls_back_to_utc() {
     let zone = |text: &str| {
         let applied = card(&[(
             "bramble.toml",
@@ -106,7 +106,7 @@ fn a_time_zone_that_does_not_exist_is_told_and_the_log_is_in_utc() {
 }
 
 #[test]
-fn files_as_editors_spoil_them_still_count() {
+fn utf16_latin1_and_curly_quotes_are_accepted() {
     let utf16: Vec<u8> = [0xff, 0xfe]
         .into_iter()
         .chain(
@@ -125,7 +125,7 @@ fn files_as_editors_spoil_them_still_count() {
 }
 
 #[test]
-fn of_two_settings_files_the_one_that_is_not_read_is_named() {
+fn an_ignored_second_settings_file_is_reported() {
     let both = card(&[
         ("bramble.toml", b"bramble = \"garden\"\n"),
         ("bramble.toml.txt", b"bramble = \"attic\"\n"),
@@ -137,7 +137,7 @@ fn of_two_settings_files_the_one_that_is_not_read_is_named() {
             "bramble.toml.txt is ignored because bramble.toml is used instead: move your settings there and remove the other file"
         ]
     );
-    // Also beside one that is empty, and beside one that is too long.
+    // The second file is also reported if `bramble.toml` is empty or too large.
     let long = "#".repeat(MOST_BYTES + 1);
     for first in ["", &long] {
         let both = card(&[("bramble.toml", first.as_bytes()), ("bramble.toml.txt", b"")]);
@@ -150,7 +150,7 @@ fn of_two_settings_files_the_one_that_is_not_read_is_named() {
 }
 
 #[test]
-fn settings_whose_writing_was_cut_off_count_where_no_others_have_their_name() {
+fn the_temporary_file_is_used_only_if_bramble_toml_is_missing() {
     let new: (&str, &[u8]) = ("bramble.toml.new", b"bramble = \"garden\"\n");
     let old: (&str, &[u8]) = ("bramble.toml", b"bramble = \"attic\"\n");
     let misnamed: (&str, &[u8]) = ("bramble.toml.txt", b"bramble = \"attic\"\n");
@@ -161,7 +161,7 @@ fn settings_whose_writing_was_cut_off_count_where_no_others_have_their_name() {
 }
 
 #[test]
-fn a_file_that_is_there_and_cannot_be_read_is_told() {
+fn an_unreadable_file_is_reported() {
     for name in ["bramble.toml", "custom.toml", "firstrun.sh"] {
         let applied = apply(&Found {
             unreadable: [(name.to_owned(), "Input/output error".to_owned())].into(),
@@ -179,7 +179,7 @@ fn a_file_that_is_there_and_cannot_be_read_is_told() {
 }
 
 #[test]
-fn what_editors_leave_beside_the_settings_is_not_read() {
+fn editor_backup_files_are_not_read() {
     for name in [
         "bramble.toml",
         "bramble.toml.txt",
@@ -194,7 +194,7 @@ fn what_editors_leave_beside_the_settings_is_not_read() {
 }
 
 #[test]
-fn what_all_files_say_together_is_known_without_applying_it() {
+fn read_merges_bramble_toml_with_imager_files() {
     let files = [
         ("bramble.toml", "bramble = \"garden\"\n[card]\ncountry = \"GB\"\n"),
         (
@@ -221,7 +221,7 @@ fn what_all_files_say_together_is_known_without_applying_it() {
 }
 
 #[test]
-fn a_file_that_is_too_long_is_told_and_not_used() {
+fn an_oversized_file_is_reported_and_ignored() {
     for name in ["bramble.toml", "custom.toml"] {
         let long = |bytes: usize| {
             format!(
@@ -244,7 +244,7 @@ fn a_file_that_is_too_long_is_told_and_not_used() {
 }
 
 #[test]
-fn of_hundreds_of_complaints_the_first_are_shown_and_the_others_counted() {
+fn a_long_problem_list_is_truncated_with_a_count() {
     let text: String = (0..100).map(|number| format!("word{number} = 1\n")).collect();
     let applied = card(&[("bramble.toml", text.as_bytes())]);
     assert_eq!(applied.complaints.len(), 9);
@@ -255,7 +255,7 @@ fn of_hundreds_of_complaints_the_first_are_shown_and_the_others_counted() {
     );
 }
 
-/// The same noise each time.
+/// Returns a deterministic pseudo-random number generator.
 fn noise() -> impl FnMut() -> usize {
     let mut seed = 1_u32;
     move || {
@@ -264,7 +264,7 @@ fn noise() -> impl FnMut() -> usize {
     }
 }
 
-/// Every file that is read, as a user may have written it. Keys are derived already, since that takes long.
+/// Returns a valid sample of each settings file. The Wi-Fi keys are already hashed, because deriving them is slow.
 fn whole() -> Vec<(&'static str, String)> {
     let key = "5f2a0e7d1a3d1ef16ab53d58a5c3c4ac0d9a9de26a1d0f1a0c5b6d7e8f901234";
     let bramble = format!(
@@ -290,7 +290,7 @@ fn whole() -> Vec<(&'static str, String)> {
 }
 
 #[test]
-fn no_bytes_on_a_card_stop_the_boot() {
+fn corrupt_files_still_produce_a_configuration() {
     let mut next = noise();
     for (name, text) in whole() {
         for _ in 0..400 {
@@ -308,11 +308,11 @@ fn no_bytes_on_a_card_stop_the_boot() {
 }
 
 #[test]
-fn of_a_file_of_noise_something_is_said_whatever_its_name() {
+fn random_bytes_in_any_settings_file_are_reported() {
     let mut next = noise();
     for (name, _) in whole() {
         for length in [1, 30, 700, 4096] {
-            // Not a character that alone makes a file without content, such as a comment's.
+            // Use only non-ASCII bytes, because a `#` or whitespace could produce a valid empty file.
             let bytes: Vec<u8> = (0..length).map(|_| 128 | next().to_le_bytes()[0]).collect();
             let applied = card(&[(name, &bytes)]);
             let told = applied
@@ -326,7 +326,7 @@ fn of_a_file_of_noise_something_is_said_whatever_its_name() {
 }
 
 #[test]
-fn what_is_secret_is_in_no_complaint() {
+fn error_messages_never_contain_secrets() {
     let mut next = noise();
     let text = "join_key = \"SECRET\"\nfirst_visit_code = \"SECRET\"\n[card]\nwifi = [{ ssid = \"a\", password = \"SECRET\" }]\nssh_keys = [\"SECRET\"]\naccess_point = { ssid = \"b\", password = \"SECRET\" }\n";
     let imagers = "[wlan]\nssid = \"a\"\npassword = \"SECRET\"\n[ssh]\nauthorized_keys = [\"SECRET\"]\n";

@@ -120,7 +120,7 @@ fn psk(wifi: &Wifi) -> String {
     }
 }
 
-/// The key of a network with WPA2 (IEEE 802.11, annex J.4).
+/// Derives a network's WPA2 key from its password (IEEE 802.11, annex J.4).
 fn derived(password: &str, ssid: &[u8]) -> [u8; 32] {
     pbkdf2::pbkdf2_hmac_array::<sha1::Sha1, 32>(password.as_bytes(), ssid, 4096)
 }
@@ -130,7 +130,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_are_derived_as_the_standard_shows_it() {
+    fn derived_keys_match_the_ieee_test_vectors() {
         // IEEE 802.11, annex J.4.2.
         for (password, ssid, key) in [
             (
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_in_a_password_or_a_name_reaches_the_settings_as_it_was_written() {
+    fn ssids_and_passwords_are_hex_encoded() {
         let wifi = Wifi::new(b"a\"}\nb".to_vec(), Some("ab\"cd ef#gh".to_owned()), true).unwrap();
         let card = Card {
             wifi: vec![wifi],

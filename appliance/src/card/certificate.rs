@@ -40,10 +40,10 @@ impl Certificate {
         }
     }
 
-    /// Reads the content of a file in PEM or DER format.
+    /// Parses a file in PEM or DER format.
     ///
     /// # Errors
-    /// The cause and the fix, without any of the content.
+    /// If the file is invalid or contains a private key. The message includes the fix, and never quotes the file.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, String> {
         if is_certificate(bytes) {
             return Ok(Self::Pem(pem(bytes)));
@@ -71,7 +71,7 @@ impl Certificate {
     /// Replaces a file name with the file's certificates. `files` is keyed by lower-case name.
     ///
     /// # Errors
-    /// The cause and the fix, if the file is missing or invalid.
+    /// If the file is missing, too large or invalid. The message includes the fix.
     pub fn load(&mut self, files: &BTreeMap<String, Vec<u8>>) -> Result<(), String> {
         let Self::File(name) = self else { return Ok(()) };
         *self = match files.get(&name.to_ascii_lowercase()) {
@@ -143,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn certificates_are_read_as_any_system_exports_them() {
+    fn pem_der_and_windows_certificates_are_accepted() {
         let encoded: String = A_CERTIFICATE
             .lines()
             .filter(|line| !line.starts_with('-'))

@@ -1,7 +1,7 @@
-//! The countries whose Wi-Fi rules the kernel knows.
+//! The countries in the kernel's Wi-Fi regulatory database.
 
-/// Those of Debian's wireless-regdb 2026.05.30. For any other the kernel would silently apply the rules that hold
-/// everywhere.
+/// The country codes in Debian's wireless-regdb 2026.05.30. For any other code, the kernel silently applies the
+/// worldwide defaults.
 const COUNTRIES: &str = "\
     AD AE AF AI AL AM AN AR AS AT AU AW AZ BA BB BD BE BF BG BH BL BM BN BO BR BS BT BW BY BZ \
     CA CF CH CI CL CN CO CR CU CX CY CZ DE DK DM DO DZ EC EE EG ES ET FI FM FO FR GB GD GE GF \
@@ -11,7 +11,7 @@ const COUNTRIES: &str = "\
     SN SR SV SX SY TC TD TG TH TN TR TT TW TZ UA UG US UY UZ VA VC VE VI VN VU WF WS YE YT ZA \
     ZW";
 
-/// Whether this country is in the list.
+/// Returns whether the regulatory database lists `country`.
 pub(super) fn is_known(country: &str) -> bool {
     COUNTRIES.split(' ').any(|known| known == country)
 }
@@ -21,7 +21,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn countries_are_known_and_nonsense_is_not() {
+    fn only_listed_country_codes_are_accepted() {
         for country in ["AD", "DE", "GB", "US", "ZW"] {
             assert!(is_known(country), "{country}");
         }

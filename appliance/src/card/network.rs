@@ -9,7 +9,7 @@ use api::settings::proxy::{Exception, Proxy, is_host_name};
 
 use super::Certificate;
 
-/// The settings. `None` and empty mean "not set".
+/// The network settings. `None` and empty mean "not set".
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Network {
     /// NTP servers, by name or address.
@@ -43,7 +43,7 @@ impl FixedAddress {
     /// Parses an address such as `192.168.1.21/24`.
     ///
     /// # Errors
-    /// The cause and the fix.
+    /// If the address is malformed or reserved. The message includes the fix.
     pub fn parse(text: &str) -> Result<Self, String> {
         let parsed = text.split_once('/').and_then(|(ip, prefix)| {
             Some(Self {
@@ -88,7 +88,7 @@ impl Network {
     /// Applies a setting, or one item of a list.
     ///
     /// # Errors
-    /// The cause and the fix, without the setting's name.
+    /// If the value is invalid. The message includes the fix, but not the setting's name.
     pub fn set(&mut self, key: &str, text: &str) -> Result<(), String> {
         match key {
             "time_servers" if is_host_name(text) || text.parse::<IpAddr>().is_ok() => {
@@ -119,7 +119,7 @@ impl Network {
     /// Adds an entry to `addresses`.
     ///
     /// # Errors
-    /// The cause and the fix, if the entry is invalid or repeats a Pi or an address.
+    /// If the entry is invalid, or repeats a Pi or an address. The message includes the fix.
     pub fn assign(&mut self, pi: &str, address: &str) -> Result<(), String> {
         let mut pi = pi.trim().to_ascii_lowercase();
         // Windows writes MAC addresses with hyphens.

@@ -1,4 +1,4 @@
-//! Reads the system's lines of a `bramble.toml`.
+//! Parses the `[card]` part of `bramble.toml`.
 
 use std::{borrow::Cow, collections::BTreeMap};
 
@@ -21,7 +21,7 @@ const LISTS: [&str; 5] = [
     "proxy_exceptions",
 ];
 
-/// Reads the valid settings in the card's part, and reports the others.
+/// Parses the `[card]` part, and returns its valid settings and any problems.
 pub fn read(text: &str) -> (Card, Vec<SettingsProblem>) {
     let mut reader = Reader::default();
     let mut below_card = false;
@@ -143,7 +143,7 @@ impl Reader {
         set.map_err(|problem| format!("{key}: {problem}"))
     }
 
-    /// Takes an item of a list, which may stand without its brackets.
+    /// Adds one item to a list setting. A single item may be written without brackets.
     fn one_of_many(&mut self, key: &str, value: &DeValue<'_>) -> Result<(), String> {
         if key == "wifi" {
             self.card.wifi.push(wifi::read(key, value)?);

@@ -6,7 +6,7 @@ use super::{values::A_KEY, *};
 
 const FULL: &str = "bramble = \"class-4b\"\n\n[card]\nwifi = [{ ssid = \"School\", password = \"long enough\" }]\ncountry = \"gb\"\ntime_zone = \"Europe/London\"\nssh_keys = [\"ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIK6bDBEguIbC1Z3HuVD+EJJO/k9lGuxifmHL/jPp1sfp teacher\"]\ncontainer_addresses = \"10.217.0.0/16\"\n";
 
-/// The system's settings, its complaints, and the node's.
+/// Parses a whole file, and returns the card settings, the card problems and the node problems.
 fn all(text: &str) -> (Card, Vec<String>, Vec<String>) {
     let (node, card) = split(text);
     let (read, complaints) = read(&card);
@@ -24,7 +24,7 @@ fn networks(card: &Card) -> Vec<&str> {
 }
 
 #[test]
-fn what_the_system_reads_and_what_the_node_reads_keep_their_lines() {
+fn splitting_card_and_node_settings_preserves_line_numbers() {
     let (node, card) = split(FULL);
     assert_eq!(api::settings::file::read(&node).1, []);
     assert_eq!(node.lines().next(), Some("bramble = \"class-4b\""));
@@ -38,7 +38,7 @@ fn what_the_system_reads_and_what_the_node_reads_keep_their_lines() {
 }
 
 #[test]
-fn the_line_above_the_cards_settings_may_be_written_in_any_way_that_is_meant() {
+fn variants_of_the_card_header_are_accepted() {
     for header in [
         "[card]",
         "[card] ",
@@ -58,7 +58,7 @@ fn the_line_above_the_cards_settings_may_be_written_in_any_way_that_is_meant() {
 }
 
 #[test]
-fn tables_and_keys_with_dots_below_card_are_the_cards() {
+fn dotted_card_keys_and_subtables_are_card_settings() {
     let text = "bramble = \"x1\"\ncard.country = \"DE\"\n\n[[card.wifi]]\nssid = \"A\"\npassword = \"long enough\"\n\n[[card.wifi]] # at home\nssid = \"B\"\n\n[card.access_point]\nssid = \"Class\"\npassword = \"long enough\"\ntime_zone = \"Europe/Berlin\"\n";
     let (card, of_card, of_node) = all(text);
     assert_eq!((of_card, of_node), (Vec::new(), Vec::new()));
@@ -69,7 +69,7 @@ fn tables_and_keys_with_dots_below_card_are_the_cards() {
 }
 
 #[test]
-fn what_stands_above_the_line_card_by_mistake_counts_and_is_told_where_it_belongs() {
+fn card_settings_above_the_header_are_applied_with_a_warning() {
     let text = "bramble = \"a1\"\ncountry = \"DE\"\nwifi = [\n  { ssid = \"S\", password = \"long enough\" },\n]\nportal = \"b\"\n";
     for below in ["", "\n[card]\ntime_zone = \"Europe/Berlin\"\n"] {
         let (card, of_card, of_node) = all(&format!("{text}{below}"));
@@ -89,7 +89,7 @@ fn what_stands_above_the_line_card_by_mistake_counts_and_is_told_where_it_belong
 }
 
 #[test]
-fn a_network_that_stands_alone_is_told_how_it_is_written() {
+fn a_top_level_ssid_is_reported_with_the_correct_syntax() {
     let (_, of_card, of_node) = all("ssid = \"School\"\npassword = \"correct horse\"\n");
     assert_eq!(of_node, [""; 0]);
     assert_eq!(of_card.len(), 2);
@@ -98,7 +98,7 @@ fn a_network_that_stands_alone_is_told_how_it_is_written() {
 }
 
 #[test]
-fn what_is_wrong_is_named_with_its_line_and_the_rest_counts() {
+fn invalid_settings_are_reported_with_line_numbers() {
     let text = "\n[card]\ncountry = \"England\"\ntime_zone = \"../../etc/shadow\"\nwifi = { ssid = \"a\", password = \"short\" }\naccess_point = { ssid = \"class\" }\ncolour = 3\nssh_keys = \"hello\"\ncontainer_addresses = \"8.8.0.0/16\"\n";
     let (card, complaints) = read(&split(text).1);
     assert_eq!(card, Card::default());
@@ -107,7 +107,7 @@ fn what_is_wrong_is_named_with_its_line_and_the_rest_counts() {
 }
 
 #[test]
-fn one_bad_entry_of_a_list_does_not_take_the_others_along() {
+fn an_invalid_list_item_does_not_discard_the_others() {
     let text = format!(
         "[card]\nwifi = [\n  {{ ssid = \"A\", password = \"short\" }},\n  {{ ssid = \"B\", password = \"long enough\" }},\n]\nssh_keys = [\n  \"ssh-dss A\",\n  \"\",\n  \"{A_KEY}\",\n]\n"
     );
@@ -120,14 +120,14 @@ fn one_bad_entry_of_a_list_does_not_take_the_others_along() {
 }
 
 #[test]
-fn keys_in_one_text_of_several_lines_are_several_keys() {
+fn a_multiline_string_can_hold_several_ssh_keys() {
     let text = format!("[card]\nssh_keys = \"\"\"\n{A_KEY} a\n{A_KEY} b\n\"\"\"\n");
     let (card, of_card, _) = all(&text);
     assert_eq!((card.ssh_keys.len(), of_card), (2, Vec::new()));
 }
 
 #[test]
-fn a_half_written_line_does_not_take_the_others_along() {
+fn a_truncated_line_does_not_affect_other_settings() {
     for half in [
         "wifi = [{ ssid = \"Scho",
         "wifi = [{ ssid = \"A\", password = \"long eno",
@@ -161,7 +161,7 @@ fn a_half_written_line_does_not_take_the_others_along() {
 }
 
 #[test]
-fn what_is_written_twice_is_told_with_the_line_that_counts() {
+fn a_duplicate_setting_is_reported_and_the_first_value_wins() {
     let (card, of_card, _) =
         all("[card]\ncountry = \"DE\"\ntime_zone = \"Europe/Berlin\"\ncountry = \"GB\"\n");
     assert_eq!(card.country.as_deref(), Some("DE"));
@@ -172,12 +172,12 @@ fn what_is_written_twice_is_told_with_the_line_that_counts() {
 }
 
 #[test]
-fn an_empty_password_is_that_of_an_open_network() {
+fn an_empty_password_is_allowed_except_for_access_points() {
     let (card, of_card, _) = all(
         "[card]\nwifi = { ssid = \"Guest\", password = \"\" }\naccess_point = { ssid = \"Class\", password = \"\" }\n",
     );
     assert_eq!((networks(&card), &card.wifi[0].password), (vec!["Guest"], &None));
-    // Leaving out the password must not create an open network for the whole street.
+    // Omitting the password must not create an open access point.
     assert_eq!((&card.access_point, of_card.len()), (&None, 1));
     assert!(
         of_card[0].contains("access_point needs a password"),
@@ -186,7 +186,7 @@ fn an_empty_password_is_that_of_an_open_network() {
 }
 
 #[test]
-fn a_stray_backslash_in_a_network_is_named() {
+fn a_stray_backslash_in_wifi_settings_is_reported() {
     let network = |fields: &str| {
         all(&format!(
             "[card]\nwifi = {{ ssid = 'School', {fields} }}\ncountry = 'GB'\n"

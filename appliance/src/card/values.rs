@@ -1,15 +1,15 @@
-//! Checks countries, time zones, keys and address ranges, in whatever file they are written.
+//! Validates countries, time zones, SSH keys and address ranges from any settings file.
 //!
-//! Complaints repeat nothing secret: they are shown on screens.
+//! Error messages never contain secrets, because they are shown on screens.
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 
 use super::countries;
 
-/// The complaint about a text that is no public key.
+/// The error for a value that is not a public key.
 pub(crate) const NO_KEY: &str = "ssh_keys must be public keys: use the line from a .pub file";
 
-/// Two letters, made upper case.
+/// Validates a two-letter country code, and returns it in upper case.
 pub(crate) fn country(text: &str) -> Result<String, String> {
     let country = text.trim().to_ascii_uppercase();
     if country.len() != 2 || !country.bytes().all(|byte| byte.is_ascii_uppercase()) {
@@ -29,9 +29,9 @@ pub(crate) fn country(text: &str) -> Result<String, String> {
     ))
 }
 
-/// A time zone whose path cannot lead out of its directory.
+/// Validates a time zone name, ensuring that it cannot escape the zoneinfo directory.
 pub(crate) fn time_zone(text: &str) -> Result<String, String> {
-    // They lie beside the zones. The first is a link to the very setting.
+    // These files are in the zoneinfo directory but are not zones. `localtime` links back to this setting.
     const NO_ZONES: [&str; 3] = ["localtime", "posixrules", "leapseconds"];
     let good = |part: &str| {
         !part.is_empty()
@@ -49,7 +49,7 @@ pub(crate) fn time_zone(text: &str) -> Result<String, String> {
     }
 }
 
-/// The private address range that `text` names.
+/// Parses a private /16 range, and returns its first two octets.
 pub(crate) fn block(text: &str) -> Option<[u8; 2]> {
     let mut parts = text.strip_suffix(".0.0/16")?.split('.');
     let (first, second) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
@@ -57,8 +57,7 @@ pub(crate) fn block(text: &str) -> Option<[u8; 2]> {
     (private && parts.next().is_none()).then_some([first, second])
 }
 
-/// The public keys among the lines of `text`, which has the format of `authorized_keys`; and the problems of the other
-/// lines, once each.
+/// Parses `text` in the `authorized_keys` format. Returns the valid keys, and the distinct errors for the other lines.
 pub fn ssh_keys(text: &str) -> (Vec<String>, Vec<String>) {
     if text.contains("PRIVATE KEY") {
         let words = "ssh_keys: this is a private key, which must never leave your computer: remove it and \
@@ -80,7 +79,7 @@ pub fn ssh_keys(text: &str) -> (Vec<String>, Vec<String>) {
 }
 
 fn ssh_key(line: &str) -> Result<(), String> {
-    // With the number of their fields.
+    // The supported key types, each with its number of fields.
     const KINDS: [(&str, usize); 7] = [
         ("ssh-ed25519", 2),
         ("ssh-rsa", 3),
@@ -90,7 +89,7 @@ fn ssh_key(line: &str) -> Result<(), String> {
         ("sk-ssh-ed25519@openssh.com", 3),
         ("sk-ecdsa-sha2-nistp256@openssh.com", 4),
     ];
-    // Options may stand in front, as in `no-port-forwarding ssh-ed25519 …`.
+    // Options may precede the key, as in `no-port-forwarding ssh-ed25519 …`.
     let mut rest = line;
     for _ in 0..2 {
         let (word, after) = until_space(rest);
@@ -117,7 +116,7 @@ fn ssh_key(line: &str) -> Result<(), String> {
     Err(NO_KEY.to_owned())
 }
 
-/// The fields of a key, each preceded by its length; `None` where the key ends within one.
+/// Splits a key into its length-prefixed fields. Returns `None` if the key is truncated.
 fn fields(mut data: &[u8]) -> Option<Vec<&[u8]>> {
     let mut fields = Vec::new();
     while !data.is_empty() {
@@ -129,7 +128,7 @@ fn fields(mut data: &[u8]) -> Option<Vec<&[u8]>> {
     Some(fields)
 }
 
-/// The text before the first space that is not in quotes, and the text after it.
+/// Splits `text` at the first whitespace outside quotes.
 fn until_space(text: &str) -> (&str, &str) {
     let (mut quoted, mut before) = (false, ' ');
     for (at, letter) in text.char_indices() {
@@ -142,7 +141,7 @@ fn until_space(text: &str) -> (&str, &str) {
     (text, "")
 }
 
-/// A key for tests. Its private half does not exist.
+/// A public key for tests. Its private key was discarded.
 #[cfg(test)]
 pub(crate) const A_KEY: &str =
     "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIK6bDBEguIbC1Z3HuVD+EJJO/k9lGuxifmHL/jPp1sfp";
@@ -154,7 +153,7 @@ mod tests {
     const ANOTHER_KEY: &str = "ecdsa-sha2-nistp256 AAAAE2VjZHNhLXNoYTItbmlzdHAyNTYAAAAIbmlzdHAyNTYAAABBBMWHij9qG7lcmds5ui8sHPamRhD1xpojAt4M1MNdzI91uiNcwpET1nohKqYzruOVrJYajhsxKE1VfqKidHTIE2E=";
 
     #[test]
-    fn a_country_is_one_that_the_rules_for_wifi_know() {
+    fn unknown_country_codes_are_rejected_with_a_hint() {
         assert_eq!(country(" gb "), Ok("GB".to_owned()));
         for (text, cure) in [
             ("UK", "the United Kingdom is GB"),
@@ -170,9 +169,9 @@ mod tests {
     }
 
     #[test]
-    fn files_that_lie_beside_the_time_zones_are_none() {
+    fn non_zone_files_are_rejected() {
         assert!(time_zone("Europe/London").is_ok());
-        // The first would lead back to the setting itself.
+        // `localtime` would create a symlink loop.
         for name in ["localtime", "LocalTime", "posixrules", "leapseconds"] {
             let words = time_zone(name).unwrap_err();
             assert!(words.contains("such as Europe/London"), "{words}");
@@ -180,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_may_have_options_in_front_and_words_behind() {
+    fn ssh_keys_may_have_options_and_comments() {
         for line in [
             format!("{A_KEY} teacher at home"),
             format!("no-port-forwarding {A_KEY} me"),
@@ -191,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_was_cut_anywhere_does_not_count() {
+    fn truncated_ssh_keys_are_rejected() {
         for key in [A_KEY, ANOTHER_KEY] {
             assert_eq!(ssh_keys(key).1, [""; 0]);
             let data = key.find(' ').unwrap() + 1;
@@ -206,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_public_key_is_named_and_never_repeated() {
+    fn invalid_ssh_keys_are_reported_without_their_contents() {
         for (line, cure) in [
             ("ssh-dss AAAAsecret", "ssh-keygen -t ed25519"),
             ("ssh-ed25519", ".pub file"),
@@ -226,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn empty_lines_and_remarks_among_keys_are_nothing_wrong() {
+    fn blank_lines_and_comments_between_keys_are_ignored() {
         let text = format!("\n# home\n{A_KEY} a\n\n{ANOTHER_KEY} b\n");
         let (good, wrong) = ssh_keys(&text);
         assert_eq!((good.len(), wrong.len()), (2, 0));

@@ -145,7 +145,8 @@ fn runs_into_another_value(ssid: &str) -> bool {
     compact.contains("password=") || inner.any(|part| part == "," || part.ends_with(['=', ':']))
 }
 
-/// In double quotes, TOML reads the `\t` of `SCHOOL\teacher` as a tab.
+/// Returns the error for a control character in `field`. In double quotes, TOML reads the `\t` of `SCHOOL\teacher` as a
+/// tab.
 fn stray_backslash(field: &str) -> String {
     format!("the {field} contains a control character, probably from a stray backslash: {BACKSLASH_FIX}")
 }
@@ -163,7 +164,7 @@ impl Wifi {
     /// Returns a network with a shared password, or an open network if the password is missing or empty.
     ///
     /// # Errors
-    /// The cause and the fix.
+    /// If the name or password is invalid. The message includes the fix.
     pub fn new(ssid: Vec<u8>, password: Option<String>, hidden: bool) -> Result<Self, String> {
         Self::with_enterprise(ssid, password, hidden, EnterpriseFields::default())
     }
@@ -171,7 +172,7 @@ impl Wifi {
     /// Like [`Wifi::new`], but returns an 802.1X network if any of the `fields` is set.
     ///
     /// # Errors
-    /// The cause and the fix.
+    /// If a setting is missing or invalid. The message includes the fix.
     pub fn with_enterprise(
         ssid: Vec<u8>,
         password: Option<String>,
@@ -222,7 +223,7 @@ impl Wifi {
     }
 }
 
-/// Reads the network that is the value of `key`.
+/// Parses the value of the setting `key` as a Wi-Fi network.
 pub(super) fn read(key: &str, value: &DeValue<'_>) -> Result<Wifi, String> {
     let DeValue::Table(entries) = value else {
         return Err(format!(

@@ -1,10 +1,10 @@
-//! Reads `user-data` and `network-config` like cloud-init and netplan, except for Imager's `\xc3`: since 2.0.10 it
-//! writes each byte of a name that is not ASCII in this form, which YAML takes for a letter.
+//! Parses `user-data` and `network-config` as cloud-init and netplan do, except for escapes such as `\xc3`. Since
+//! 2.0.10, Imager uses one for each non-ASCII byte of an SSID, whereas YAML treats each as a whole character.
 
 use super::{Found, password};
 use crate::tree::Tree;
 
-/// The file does not declare the network as open.
+/// The error for a network that has no password and is not declared as open.
 const MISSING: &str = "its password is missing";
 
 pub(super) fn user_data(text: &str) -> Found {
@@ -14,7 +14,7 @@ pub(super) fn user_data(text: &str) -> Found {
     };
     let mut found = Found::default();
     found.time_zone(read.get("timezone").text());
-    // Of one user, of several, or of the default one. A user may be a name alone.
+    // Keys can be at the top level, under `user`, or under each of `users`. A user may also be just a name.
     let users = read.get("users").items().iter();
     for keeper in [&read, read.get("user")].into_iter().chain(users) {
         found.ssh_keys(keeper.get("ssh_authorized_keys"));
@@ -29,7 +29,7 @@ pub(super) fn network_config(text: &str) -> Found {
     };
     let mut found = Found::default();
     for wifis in [read.get("network").get("wifis"), read.get("wifis")] {
-        // Beside the interfaces, Imager 1.7 and 1.8 write the program that is to use them.
+        // Imager 1.7 and 1.8 also write a `renderer` entry among the interfaces.
         for (_, interface) in wifis.entries() {
             found.country(interface.get("regulatory-domain").text());
             for (ssid, point) in interface.get("access-points").entries() {
@@ -40,7 +40,7 @@ pub(super) fn network_config(text: &str) -> Found {
     found
 }
 
-/// The bytes of a name that was read from `file`.
+/// Returns the bytes of an SSID that was parsed from `file`, undoing Imager's byte escapes.
 fn bytes(name: &str, file: &str) -> Vec<u8> {
     let is_escaped = file.is_ascii() && file.contains("\\x");
     let escaped: Option<Vec<u8>> = name.chars().map(|letter| u8::try_from(letter).ok()).collect();
@@ -49,7 +49,8 @@ fn bytes(name: &str, file: &str) -> Vec<u8> {
         .unwrap_or_else(|| name.as_bytes().to_vec())
 }
 
-/// The key of a network. One whose key is not understood must not become an open one.
+/// Returns a network's password, or `None` if it is open. Unsupported authentication is an error, so that it never
+/// results in an open network.
 fn key(point: &Tree) -> Result<Option<String>, String> {
     let Tree::Table(said) = point else {
         return Err(MISSING.to_owned());
@@ -71,7 +72,7 @@ fn key(point: &Tree) -> Result<Option<String>, String> {
     }
 }
 
-/// Parses `text`, which must be a table. The error gives the place, but not the content.
+/// Parses `text`, which must be a YAML mapping. Errors give the line number, but never the content.
 fn tree(text: &str) -> Result<Tree, String> {
     match serde_saphyr::from_str(text) {
         Ok(read @ (Tree::Table(_) | Tree::Nothing)) => Ok(read),

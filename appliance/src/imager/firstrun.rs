@@ -1,7 +1,7 @@
-//! Reads `firstrun.sh`: the script that Imager 1.x, and 2.x for some images, intends for the first start. It is never
-//! run: it changes a root that is read-only here, and users that do not exist.
+//! Parses `firstrun.sh`, the first-boot script from Imager 1.x (and from 2.x for some images). The script is never run,
+//! because it modifies the read-only root and users that do not exist.
 //!
-//! Each setting is in it twice: as a call of `imager_custom`, and else as a file that the script would write.
+//! It contains each setting twice: as a call to `imager_custom`, and as a fallback that writes a file.
 
 use api::text::unhex;
 
@@ -39,7 +39,7 @@ fn called(found: &mut Found, words: &[String]) {
     let word = |at: usize| words.get(at).map(String::as_str);
     match command.as_str() {
         "set_wlan" => {
-            // Without its argument, the line was cut off, and the network is not an open one.
+            // A missing password argument means that the line is truncated, not that the network is open.
             let given = match word(1) {
                 Some(given) => password(&Tree::Text(given.to_owned())),
                 None => Err("its password is missing".to_owned()),
@@ -58,7 +58,7 @@ fn called(found: &mut Found, words: &[String]) {
     }
 }
 
-/// The settings in the files that the script would write, where no call has them.
+/// Fills in settings that no `imager_custom` call provided, from the files that the script would write.
 fn fallback(found: &mut Found, text: &str) {
     if let Some(lines) = shell::written_to(text, "wpa_supplicant.conf") {
         supplicant(found, &lines);
@@ -78,7 +78,7 @@ fn fallback(found: &mut Found, text: &str) {
     }
 }
 
-/// The keys in Imager 1.x's form: `install … <(printf "key\nkey") …/authorized_keys`.
+/// Extracts SSH keys in the format of Imager 1.x: `install … <(printf "key\nkey") …/authorized_keys`.
 fn printed(text: &str) -> Option<String> {
     let line = text
         .lines()
@@ -106,7 +106,7 @@ fn supplicant(found: &mut Found, lines: &[&str]) {
     };
     let ssid = match bare(written) {
         Some(quoted) => Some(quoted.replace("\\\"", "\"").replace("\\\\", "\\").into_bytes()),
-        // Imager has written `hex:` in front since 2.0.10.
+        // Imager has added the `hex:` prefix since 2.0.10.
         None => unhex(written.strip_prefix("hex:").unwrap_or(written)),
     };
     let given = match (value("key_mgmt"), value("psk")) {

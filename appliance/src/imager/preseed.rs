@@ -18,7 +18,7 @@ pub(super) fn read(text: &str) -> Found {
         found.wrong.push(format!("line {line} cannot be read"));
     }
     let headers: Vec<usize> = table.get_ref().values().map(|value| value.span().start).collect();
-    // An unreadable value costs the table that it is in: half a network may be another one.
+    // A syntax error discards its whole table, because partial settings could describe a different network.
     let part = |name: &str| {
         let Some(value) = table.get_ref().get(name) else {
             return Tree::Nothing;
@@ -62,7 +62,7 @@ pub(super) fn read(text: &str) -> Found {
 fn key(wlan: &Tree) -> Result<Option<String>, String> {
     let is_there = |name| *wlan.get(name) != Tree::Nothing;
     match wlan.get("key_mgmt").text() {
-        // Imager always writes `hidden`, after the password: a file that ends before both was truncated.
+        // Imager always writes `hidden` after the password, so a file with neither is truncated.
         None if !is_there("password") && !is_there("hidden") => Err("its password is missing".to_owned()),
         None => password(wlan.get("password")),
         Some("none") => Ok(None),

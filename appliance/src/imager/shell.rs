@@ -1,6 +1,6 @@
 //! Parses the part of shell syntax that Imager's scripts use.
 
-/// The words of a line; `None` when a quote stays open.
+/// Splits a line into shell words. Returns `None` if a quote is not closed.
 pub(super) fn words(line: &str) -> Option<Vec<String>> {
     let mut words = Vec::new();
     let mut word: Option<String> = None;
@@ -13,7 +13,8 @@ pub(super) fn words(line: &str) -> Option<Vec<String>> {
                 loop {
                     match letters.next()? {
                         '\'' => break,
-                        // Imager 1.x writes an apostrophe in a name like this, which no shell would read.
+                        // Imager 1.x escapes an apostrophe inside single quotes as `\'`, although that is not valid
+                        // shell syntax.
                         '\\' if letters.peek() == Some(&'\'') && is_within(letters.clone()) => {
                             letters.next();
                             word.push('\'');
@@ -42,14 +43,14 @@ pub(super) fn words(line: &str) -> Option<Vec<String>> {
     Some(words)
 }
 
-/// Whether the same word goes on after the next quote, and not with another quote.
+/// Returns whether the upcoming quote is followed by more of the same word, rather than by whitespace or another quote.
 fn is_within(mut letters: impl Iterator<Item = char>) -> bool {
     letters
         .nth(1)
         .is_some_and(|letter| !letter.is_whitespace() && !matches!(letter, '"' | '\''))
 }
 
-/// The lines in `text` for the file whose name ends in `name`: `cat >name <<'EOF'`, lines, `EOF`.
+/// Returns the lines of the here-document (`cat >name <<'EOF'`) that `text` writes to the file `name`.
 pub(super) fn written_to<'a>(text: &'a str, name: &str) -> Option<Vec<&'a str>> {
     let mut lines = text.lines();
     loop {
@@ -60,7 +61,7 @@ pub(super) fn written_to<'a>(text: &'a str, name: &str) -> Option<Vec<&'a str>> 
         if target.contains(name) {
             let mark = mark.trim_matches(['\'', '"', ' ']);
             let written: Vec<&str> = lines.by_ref().take_while(|line| *line != mark).collect();
-            // `take_while` consumed the mark, if there was one.
+            // `take_while` consumes the delimiter, so check separately that there was one.
             return text.lines().any(|line| line == mark).then_some(written);
         }
     }

@@ -1,9 +1,9 @@
-//! Tests files as the versions of Raspberry Pi Imager write them.
+//! Tests the files written by each version of Raspberry Pi Imager.
 
 use super::*;
 use crate::card::values::A_KEY;
 
-/// A key as Imager derives it from name and password.
+/// A hashed Wi-Fi password, as Imager writes it.
 const KEY: &str = "5f2a0e7d1a3d1ef16ab53d58a5c3c4ac0d9a9de26a1d0f1a0c5b6d7e8f901234";
 
 fn read(files: &[(&str, &str)]) -> (Card, Vec<String>) {
@@ -26,16 +26,16 @@ fn school(country: Option<&str>) -> Card {
 }
 
 #[test]
-fn imager_1_8_which_knows_nothing_of_an_image_writes_files_for_cloud_init() {
+fn cloud_init_files_from_imager_1_8_are_parsed() {
     let user = include_str!("tests/1.8/user-data");
     let network = include_str!("tests/1.8/network-config");
     let read = read(&[("user-data", user), ("network-config", network)]);
-    // It sets the country on the kernel's command line.
+    // Imager 1.8 puts the country on the kernel command line instead.
     assert_eq!(read, (school(None), Vec::new()));
 }
 
 #[test]
-fn imager_2_0_writes_files_for_cloud_init() {
+fn cloud_init_files_from_imager_2_0_are_parsed() {
     for (user, network) in [
         (
             include_str!("tests/2.0/user-data"),
@@ -52,7 +52,7 @@ fn imager_2_0_writes_files_for_cloud_init() {
 }
 
 #[test]
-fn custom_toml_has_the_same_and_so_has_its_successor() {
+fn custom_toml_and_rpi_preseed_toml_are_parsed() {
     let custom = include_str!("tests/2.0/custom.toml");
     assert_eq!(read(&[("custom.toml", custom)]), (school(Some("DE")), Vec::new()));
     let preseed = custom
@@ -65,18 +65,18 @@ fn custom_toml_has_the_same_and_so_has_its_successor() {
 }
 
 #[test]
-fn the_script_that_imager_writes_is_read_and_not_run() {
+fn firstrun_scripts_are_parsed_with_and_without_helper_calls() {
     let scripts = [
         include_str!("tests/1.8/firstrun.sh"),
         include_str!("tests/2.0/firstrun.sh"),
     ];
     for script in scripts {
-        let where_there_is_no_helper: String = script
+        let without_helper: String = script
             .lines()
             .filter(|line| !line.contains("/imager_custom "))
             .map(|line| format!("{line}\n"))
             .collect();
-        for script in [script, &where_there_is_no_helper] {
+        for script in [script, &without_helper] {
             assert_eq!(
                 read(&[("firstrun.sh", script)]),
                 (school(Some("DE")), Vec::new()),
@@ -87,7 +87,7 @@ fn the_script_that_imager_writes_is_read_and_not_run() {
 }
 
 #[test]
-fn names_of_networks_are_the_same_bytes_however_imager_wrote_them() {
+fn every_ssid_encoding_is_decoded() {
     let network = |name: &str| {
         let point = format!("        \"{name}\":\n          password: \"@KEY@\"\n");
         let text = format!("network:\n  wifis:\n    wlan0:\n      access-points:\n{point}");
@@ -118,7 +118,7 @@ fn names_of_networks_are_the_same_bytes_however_imager_wrote_them() {
 }
 
 #[test]
-fn names_with_quotes_are_read_from_a_script_as_each_version_writes_them() {
+fn ssids_with_quotes_are_parsed_in_both_escape_styles() {
     for written in ["'Bob\\'s \"home\"'", "'Bob'\"'\"'s \"home\"'"] {
         let line = format!(
             "   /usr/lib/raspberrypi-sys-mods/imager_custom set_wlan {written} '@KEY@' 'DE'\nexit 0\n"
@@ -130,7 +130,7 @@ fn names_with_quotes_are_read_from_a_script_as_each_version_writes_them() {
 }
 
 #[test]
-fn a_script_that_was_cut_gives_no_half_network() {
+fn a_truncated_script_yields_no_partial_network() {
     let script = include_str!("tests/1.8/firstrun.sh");
     let call = script.find("imager_custom set_wlan").unwrap();
     for end in [call + 30, call + 38, call + 42] {
@@ -143,7 +143,7 @@ fn a_script_that_was_cut_gives_no_half_network() {
 }
 
 #[test]
-fn networks_without_a_password_are_open_ones() {
+fn networks_without_a_password_are_open() {
     let network = "network:\n  version: 2\n  wifis:\n    wlan0:\n      dhcp4: true\n      regulatory-domain: \"DE\"\n      access-points:\n        \"Open Café\":\n          password: \"\"\n        \"Guest\": {}\n      optional: true\n";
     let custom = "[wlan]\nssid = \"Open Café\"\npassword = \"\"\n";
     let script = "imager_custom set_wlan_country 'DE'\n/imager_custom set_wlan 'Open Café' '' 'DE'\nexit 0\n";
@@ -160,7 +160,7 @@ fn networks_without_a_password_are_open_ones() {
 }
 
 #[test]
-fn a_network_config_that_was_cut_makes_no_open_network() {
+fn a_truncated_network_config_yields_no_open_network() {
     let whole = "network:\n  wifis:\n    wlan0:\n      access-points:\n        \"SchoolNet\":\n          password: \"otter paper\"\n";
     let named = whole.find("\"SchoolNet\":").unwrap() + "\"SchoolNet\":".len();
     for end in 0..whole.trim_end().len() {
@@ -176,11 +176,11 @@ fn a_network_config_that_was_cut_makes_no_open_network() {
 }
 
 #[test]
-fn a_preseed_that_was_cut_before_the_password_makes_no_open_network() {
+fn a_truncated_preseed_file_yields_no_open_network() {
     for (name, rest, there) in [
         ("rpi-preseed.toml", "", 0),
         ("custom.toml", "", 0),
-        // Imager writes this after the password, if there is one.
+        // Imager writes `hidden` after any password, so this file is complete.
         ("rpi-preseed.toml", "hidden = false\n", 1),
         ("rpi-preseed.toml", "key_mgmt = \"none\"\n", 1),
     ] {
@@ -195,7 +195,7 @@ fn a_preseed_that_was_cut_before_the_password_makes_no_open_network() {
 }
 
 #[test]
-fn a_way_in_that_is_not_understood_never_makes_an_open_network() {
+fn unsupported_authentication_yields_no_open_network() {
     let network = |auth: &str| {
         let auth: String = auth.lines().map(|line| format!("            {line}\n")).collect();
         format!("wifis:\n  wlan0:\n      access-points:\n        \"Home\":\n          auth:\n{auth}")
@@ -234,7 +234,7 @@ fn a_way_in_that_is_not_understood_never_makes_an_open_network() {
 }
 
 #[test]
-fn one_thing_that_is_wrong_takes_nothing_else_along() {
+fn an_invalid_value_does_not_affect_other_settings() {
     let user = format!(
         "#cloud-config\nuser: pi\nusers:\n  - default\n  - name: me\n    ssh_authorized_keys: {A_KEY} one\n  - name: you\n    ssh_authorized_keys:\n      - ssh-dss AAAA old\n      -\n      - no-port-forwarding {A_KEY} two\ntimezone: Europe/Paris\n"
     );
@@ -259,7 +259,7 @@ fn one_thing_that_is_wrong_takes_nothing_else_along() {
 }
 
 #[test]
-fn a_key_counts_although_its_last_words_make_it_something_else_to_yaml() {
+fn an_ssh_key_with_a_colon_in_its_comment_is_accepted() {
     let read_key = |written: &str| {
         let user = format!("#cloud-config\nssh_authorized_keys:\n- {written}\n-\n- {A_KEY} last\n");
         let (mut card, complaints) = read(&[("user-data", &user)]);
@@ -281,7 +281,7 @@ fn a_key_counts_although_its_last_words_make_it_something_else_to_yaml() {
 }
 
 #[test]
-fn what_cannot_be_read_costs_the_part_where_it_stands() {
+fn a_syntax_error_discards_only_its_own_table() {
     let (card, complaints) = read(&[(
         "custom.toml",
         "[locale]\ntimezone = \"Europe/Berlin\"\n[wlan]\nssid = \"Home\"\npassw",
@@ -300,7 +300,7 @@ fn what_cannot_be_read_costs_the_part_where_it_stands() {
 }
 
 #[test]
-fn files_with_nothing_in_them_are_nothing_wrong() {
+fn empty_files_are_valid() {
     let files = [
         ("user-data", "#cloud-config\n"),
         (
@@ -314,7 +314,7 @@ fn files_with_nothing_in_them_are_nothing_wrong() {
 }
 
 #[test]
-fn what_the_card_says_itself_comes_first() {
+fn bramble_toml_takes_precedence_over_imager_files() {
     let mut card = Card {
         country: Some("DE".to_owned()),
         ..Card::default()

@@ -1,4 +1,4 @@
-//! Reports whether this Pi is using its fixed address. Pure.
+//! Reports whether this Pi is using its fixed address. Does no I/O.
 
 use std::{fmt, net::Ipv4Addr};
 
@@ -8,11 +8,11 @@ use crate::apply::Assignment;
 /// A network interface of this Pi.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Interface {
-    /// The kernel's name for it.
+    /// The interface name, such as `eth0`.
     pub name: String,
-    /// Its MAC address, in lower case.
+    /// The MAC address, in lower case.
     pub mac: String,
-    /// Whether it has been connected for long enough to have an address.
+    /// Whether the interface has been connected for long enough to have an address.
     pub is_settled: bool,
 }
 

@@ -1,7 +1,7 @@
-//! Explains why a Wi-Fi network was not joined, from `wpa_supplicant`'s events and scan results. Pure.
+//! Explains why a Wi-Fi network was not joined, from `wpa_supplicant`'s events and scan results. Does no I/O.
 //!
-//! A reason is kept until a more specific one is known or a network is joined. The text therefore stays the same
-//! while `wpa_supplicant` retries, and the card is not rewritten.
+//! A reason is kept until a more specific one is known or a network is joined. The text therefore stays the same while
+//! `wpa_supplicant` retries, and the card is not rewritten.
 
 #[cfg(test)]
 mod tests;
@@ -140,9 +140,9 @@ pub fn unescape(mut text: &str) -> Vec<u8> {
 /// An access point from the scan results.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Seen {
-    /// Its network's name.
+    /// The network's name.
     pub ssid: Vec<u8>,
-    /// Its security, such as `[WPA2-PSK+SAE-CCMP][ESS]`.
+    /// The security flags, such as `[WPA2-PSK+SAE-CCMP][ESS]`.
     pub flags: String,
 }
 

@@ -30,7 +30,7 @@ const SETTLING: Duration = Duration::from_secs(30);
 pub(super) struct Observer {
     supplicant: Supplicant,
     radio: Radio,
-    /// The time since which each connected interface has been connected.
+    /// When each currently connected interface came up.
     connected: BTreeMap<String, Instant>,
 }
 
@@ -61,7 +61,7 @@ impl Observer {
         if !applied.wifi.is_empty() {
             match self.supplicant.radio() {
                 Ok(radio) => self.radio = radio,
-                // A slow reply is no reason to change the text.
+                // Keep the previous state if the reply is just slow.
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 Err(_) => self.radio = Radio::Unavailable,
             }

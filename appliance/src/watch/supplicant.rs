@@ -13,7 +13,7 @@ use appliance::status::join::{History, Radio, Seen, unescape};
 /// The time limit for a reply.
 const PATIENCE: Duration = Duration::from_secs(3);
 
-/// The most access points or clients that are listed.
+/// The maximum number of access points or clients to list.
 const MOST: usize = 500;
 
 /// A connection that is opened again whenever `wpa_supplicant` restarts.
@@ -95,7 +95,7 @@ impl Supplicant {
     }
 
     fn connect(&mut self) -> io::Result<()> {
-        // Not in the socket's directory, which `wpa_supplicant` creates and removes.
+        // Bind outside the control socket's directory, which `wpa_supplicant` creates and removes.
         let own = self.path.parent().unwrap_or(&self.path).with_extension("client");
         _ = fs::remove_file(&own);
         let socket = UnixDatagram::bind(own)?;
@@ -105,7 +105,7 @@ impl Supplicant {
         self.request("ATTACH").map(drop)
     }
 
-    /// Waits until `end` for a message. Returns a reply, or records an event and returns `None`.
+    /// Waits until `deadline` for a message. Returns a reply, or records an event and returns `None`.
     fn receive(&mut self, end: Instant) -> io::Result<Option<String>> {
         let socket = self.socket.as_ref().ok_or(io::ErrorKind::NotConnected)?;
         // A timeout of zero is an error, which ends the wait.
@@ -137,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn events_between_replies_are_recorded_and_lists_are_read_to_their_end() {
+    fn interleaved_events_are_recorded_and_lists_are_read_in_full() {
         let run = tempfile::tempdir().unwrap();
         fs::create_dir(run.path().join("wifi")).unwrap();
         let path = run.path().join("wifi/wlan0");

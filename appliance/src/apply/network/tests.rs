@@ -158,7 +158,7 @@ fn docker_and_the_node_use_the_proxy_and_its_authority() {
 }
 
 #[test]
-fn the_proxy_password_is_only_in_files_that_root_alone_can_read() {
+fn only_root_can_read_the_proxy_password() {
     for proxy in [
         "http://anna:hunter2@proxy:3128",
         "http://anna:hunter2@proxy",
