@@ -1,5 +1,5 @@
-//! The differences from Docker Compose that belong to no single line. The end-to-end test `apps::comparison` fails on any
-//! difference that neither this list nor a finding reports.
+//! Differences from Docker Compose that are not tied to a line of the file. The end-to-end test `apps::comparison`
+//! fails on any difference that neither this list nor a finding reports.
 
 use api::{
     Reason,
@@ -7,7 +7,7 @@ use api::{
     message,
 };
 
-/// Returns those that affect `model`.
+/// Returns the differences that affect `model`.
 pub(crate) fn of(model: &Model) -> Vec<Reason> {
     let any = |test: fn(&Service) -> bool| model.services.values().any(test);
     let host_paths = || model.volumes.values().filter(|volume| volume.is_host_path);

@@ -45,7 +45,7 @@ impl Reader<'_> {
         Ok(variables)
     }
 
-    /// Expands a value. What looks like a variable in it may be part of a password, so the finding does not name it.
+    /// Expands a value. Findings do not name its variables, because text after a `$` may be part of a password.
     fn expand_privately(&mut self, at: &Node, template: &str) -> Option<String> {
         let braced = template.contains("${");
         let is_unset = |rest: &str| {

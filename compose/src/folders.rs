@@ -140,7 +140,7 @@ impl Volumes {
             }
         }
         for service in model.services.values_mut() {
-            // The sort is stable, so a mount that the file states wins over one that was added for it.
+            // The sort is stable, so an explicit mount takes precedence over an implicit one.
             service.mounts.sort_by(|a, b| a.target.cmp(&b.target));
             service.mounts.dedup_by(|a, b| a.target == b.target);
         }
@@ -280,7 +280,7 @@ fn add(model: &mut Model, service: &str, target: &str, source: MountSource) {
 /// Whether a host path can become a volume. Reports the reason if it cannot.
 fn is_allowed(reader: &mut Reader, request: &Request, path: &str, is_written: bool) -> bool {
     let at = &request.at;
-    // A service may keep its own logs below /var/log, but a read-only mount is after the host's.
+    // A service may store its own logs under /var/log, but a read-only mount is meant to read the host's logs.
     let reads_logs = request.read_only && path.starts_with("/var/log/");
     match path {
         "/etc/localtime" => {}
@@ -303,7 +303,7 @@ fn is_allowed(reader: &mut Reader, request: &Request, path: &str, is_written: bo
                 ),
             )
         }
-        // If no service writes to it, the app expects the host's content.
+        // If no service writes to the folder, the app expects the host's content.
         _ if is_written && paths::is_own_settings(path) => return true,
         _ if reads_logs || paths::is_system(path) => reader.refuse(
             at,

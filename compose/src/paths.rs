@@ -1,6 +1,6 @@
-//! Paths and names. Nothing here looks at a file system.
+//! Validates and normalises paths and names, without accessing the file system.
 
-/// The host's folders that an app may neither mount nor mount a part of.
+/// Host folders that an app may not mount, in whole or in part.
 const SYSTEM: [&str; 18] = [
     "/bin",
     "/boot",
@@ -86,7 +86,7 @@ pub(crate) fn looks_like_file(path: &str) -> bool {
     NAMES.split(' ').any(|known| known == name) || name.rsplit_once('.').is_some_and(has_ending)
 }
 
-/// Whether `name` can name a service, a volume or a host, and so a file.
+/// Whether `name` is a valid service, volume or host name, which also makes it a safe file name.
 pub(crate) fn is_name(name: &str) -> bool {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || "_.-".contains(c);
     name.len() <= 63 && name.starts_with(|c: char| c.is_ascii_alphanumeric()) && name.chars().all(is_allowed)

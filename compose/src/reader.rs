@@ -1,4 +1,4 @@
-//! The state of one reading: its findings, its variables and its remaining memory.
+//! Tracks findings, variables and the memory budget while a project is read.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -153,14 +153,15 @@ impl<'a> Reader<'a> {
         file
     }
 
-    /// Asks the client to send the file or folder at a relative path.
+    /// Records that the client must send the file or folder at a relative path.
     pub(crate) fn ask_for(&mut self, at: &Node, path: &str) -> Option<()> {
         self.stays_inside(at, path)?;
         self.check.paths.insert(path.to_owned());
         Some(())
     }
 
-    /// Refuses a link that leaves the folder, with which a downloaded project could read any of the user's files.
+    /// Rejects a link that leaves the folder, because a downloaded project could use it to read any of the user's
+    /// files.
     pub(crate) fn stays_inside(&mut self, at: &Node, path: &str) -> Option<()> {
         if !(self.leads_outside)(path) {
             return Some(());

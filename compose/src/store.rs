@@ -13,15 +13,15 @@ pub struct Entry {
     pub name: &'static str,
     /// The product's name.
     pub title: &'static str,
-    /// Its purpose.
+    /// A short description of the app.
     pub description: Message,
-    /// Its files.
+    /// The Compose file and its supporting files.
     pub project: Project,
-    /// Its images.
+    /// The images that the app uses.
     pub images: Vec<String>,
-    /// The platforms that all its images support. Empty means all.
+    /// The platforms supported by every image. Empty means all platforms.
     pub platforms: Vec<Platform>,
-    /// The memory that it reserves.
+    /// The memory that the app reserves.
     pub memory: Memory,
 }
 
@@ -117,7 +117,7 @@ fn entry(name: &'static str, title: &'static str, compose: &str, description: Me
     })
 }
 
-/// Takes the images and the memory from the entry's Compose file.
+/// Fills in `images` and `memory` from the entry's Compose file.
 fn measured(entry: Entry) -> Entry {
     let mut reader = crate::reader::Reader::new(&entry.project);
     let services = crate::app::read(&mut reader, Some(entry.name))

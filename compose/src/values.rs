@@ -1,4 +1,4 @@
-//! The types of values. Each method reports a value of the wrong type, and returns nothing for it.
+//! Parses typed values. If a value has the wrong type, each method reports it and returns `None` or an empty result.
 
 use std::{collections::BTreeMap, str::FromStr};
 
@@ -43,7 +43,7 @@ impl Reader<'_> {
         self.parsed(at, "\"text\"", Some)
     }
 
-    /// Reads text for which empty means unset.
+    /// Reads a string, treating an empty one as unset.
     pub(crate) fn string(&mut self, at: &Node) -> Option<String> {
         self.text(at).filter(|text| !text.is_empty()).map(str::to_owned)
     }

@@ -65,7 +65,7 @@ impl Reader<'_> {
         value
     }
 
-    /// Returns `text` with its variables replaced, or reports everything that prevents this.
+    /// Returns `text` with its variables substituted, or reports every error and returns `None`.
     pub(crate) fn expand(&mut self, at: &Node, text: &str, depth: usize) -> Option<String> {
         if depth > MAX_DEPTH {
             self.refuse(at, too_large());

@@ -13,9 +13,9 @@ const MAX_DEPTH: usize = 24;
 /// A value in the file.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Node {
-    /// The line of its key, or else its own. 0 stands for the whole project.
+    /// The line of the value's key, or of the value if it has no key. 0 means the whole project.
     pub(crate) line: u32,
-    /// Its path, such as `services.db.image`. Interpolation sets it.
+    /// The key path, such as `services.db.image`. Set during interpolation.
     pub(crate) key: String,
     /// A scalar before interpolation, which is safe to show.
     pub(crate) written: String,
@@ -81,7 +81,7 @@ impl Node {
     }
 }
 
-/// A line, and what is wrong with it.
+/// A line number and an error message.
 type Problem = (u32, Message);
 
 /// A list or mapping whose end has not been read yet.

@@ -1,4 +1,4 @@
-//! `image`, `build` and `pull_policy`.
+//! Parses `image`, `build` and `pull_policy`.
 
 use api::{
     apps::{Build, PullPolicy, Service},

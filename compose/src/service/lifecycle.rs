@@ -1,4 +1,4 @@
-//! When a service starts and restarts, and its health check.
+//! Parses a service's dependencies, restart policy and health check.
 
 use api::{
     apps::{Condition, HealthCheck, MAX_STOP_SECONDS, Restart, Service},
@@ -8,7 +8,7 @@ use api::{
 use super::Scope;
 use crate::{app::undefined, reader::Reader, yaml::Node};
 
-/// Makes `service` wait for the service `name`. Returns whether that exists.
+/// Makes `service` depend on the service `name`. Returns whether that service exists.
 pub(super) fn wait_for(
     reader: &mut Reader,
     scope: &Scope,

@@ -1,4 +1,4 @@
-//! The keys of a service.
+//! Parses the keys of a service.
 
 mod image;
 mod lifecycle;
@@ -30,7 +30,7 @@ pub(crate) struct Scope<'a> {
     /// The names of the active services.
     pub(crate) services: BTreeSet<&'a str>,
     pub(crate) volumes: Volumes,
-    /// Services, and the aliases that others give them.
+    /// Pairs of a service name and an alias from another service's `links`.
     pub(crate) links: Vec<(String, String)>,
     pub(crate) ports: BTreeSet<(u16, Protocol)>,
     pub(crate) port_count: usize,

@@ -1,4 +1,4 @@
-//! `volumes`, `tmpfs`, `secrets` and `configs`.
+//! Parses `volumes`, `tmpfs`, `secrets` and `configs`.
 
 use api::{
     apps::{File, Mount, MountSource, Service},

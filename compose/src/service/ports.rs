@@ -1,4 +1,4 @@
-//! `ports`.
+//! Parses a service's `ports`.
 
 use std::{net::IpAddr, ops::RangeInclusive};
 
@@ -19,7 +19,7 @@ pub(crate) fn too_many() -> Message {
     )
 }
 
-/// One entry, in either syntax.
+/// A port mapping, in the short or long syntax.
 #[derive(Default)]
 struct Entry<'a> {
     address: &'a str,

@@ -1,4 +1,4 @@
-//! `deploy`, and limits.
+//! Parses `deploy` and resource limits.
 
 use api::{Memory, apps::Service, message};
 
@@ -51,7 +51,7 @@ pub(super) fn replicas(reader: &mut Reader, at: &Node) {
     }
 }
 
-/// Reads a memory limit, of which Docker requires at least 6 MiB.
+/// Reads a memory limit. Docker requires at least 6 MiB.
 pub(super) fn memory_limit(reader: &mut Reader, at: &Node) -> Option<Memory> {
     let limit = reader.memory(at)?;
     if limit < Memory::from_mib(6) {
@@ -66,7 +66,7 @@ pub(super) fn memory_limit(reader: &mut Reader, at: &Node) -> Option<Memory> {
     Some(limit)
 }
 
-/// Reads a limit on processes, where 0 and -1 mean none.
+/// Reads a process limit. Both 0 and -1 mean no limit.
 pub(super) fn pids(reader: &mut Reader, at: &Node) -> Option<u32> {
     u32::try_from(reader.number::<i32>(at)?)
         .ok()

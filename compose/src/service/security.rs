@@ -1,4 +1,4 @@
-//! The keys that widen a container's rights. Whatever is not listed here is refused.
+//! Parses the keys that give a container extra privileges. Anything not listed here is rejected.
 
 use std::collections::BTreeSet;
 
@@ -26,7 +26,7 @@ const CONTAINED: [&str; 16] = [
     "SYS_CHROOT",
 ];
 
-/// The capabilities that are withheld, and that most programs can do without.
+/// Capabilities that are not granted, but that most programs work without.
 const WITHHELD: [&str; 3] = ["MKNOD", "SYS_NICE", "SYS_RESOURCE"];
 
 pub(super) fn capability(name: &str) -> String {

@@ -1,4 +1,4 @@
-//! Compares our reading with that of `docker compose config`.
+//! Compares our parser with `docker compose config`.
 
 use std::{fs, process::Command};
 

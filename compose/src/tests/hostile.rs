@@ -1,4 +1,4 @@
-//! Input that is damaged, or built to exhaust a node.
+//! Tests malformed input and input designed to exhaust a node's resources.
 
 use std::thread;
 

@@ -1,4 +1,4 @@
-//! Tests through the crate's interface.
+//! Tests of the crate's public interface.
 
 mod differential;
 mod hostile;

@@ -1,4 +1,4 @@
-//! The conversion of host folders and files.
+//! Tests how host folders and files are converted to mounts.
 
 use api::apps::MountSource;
 
@@ -13,7 +13,7 @@ fn mounts(model: &Model, service: &str) -> Vec<(String, MountSource)> {
 }
 
 #[test]
-fn a_folder_keeps_its_volume_name() {
+fn volume_names_are_stable_and_unique_per_folder() {
     for path in ["./data", "./x/../data/", "$PWD/data"] {
         let model = model(&project(
             &web(&format!("volumes: ['{path}:/data']\n    user: 5:6")),
@@ -28,7 +28,7 @@ fn a_folder_keeps_its_volume_name() {
 }
 
 #[test]
-fn a_nested_folder_is_shared() {
+fn nested_folder_is_shared_between_services() {
     let compose = web("volumes: ['./data:/srv']") + "  db:\n    image: db\n    volumes: ['./data/db:/db']\n";
     let model = model(&project(&compose, &[]));
     assert_eq!(
@@ -38,7 +38,7 @@ fn a_nested_folder_is_shared() {
 }
 
 #[test]
-fn sent_files_are_copied_only_if_they_can_change() {
+fn uploaded_files_become_volumes_only_if_writable() {
     let files = [("conf/a.ini", "a"), ("b.ini", "b")];
     let read_only = model(&project(
         &web("volumes: ['./conf:/a:ro', './b.ini:/b:ro', '/etc/localtime:/c']"),

@@ -1,4 +1,4 @@
-//! The key `pull_policy`.
+//! Tests the `pull_policy` key.
 
 use api::apps::PullPolicy;
 

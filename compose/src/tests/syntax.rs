@@ -1,4 +1,4 @@
-//! Findings and variables.
+//! Tests findings and variables.
 
 use Verdict::{Changed, Ignored, Missing, Refused};
 
@@ -143,7 +143,7 @@ fn reading_continues_after_a_problem() {
 }
 
 #[test]
-fn a_value_cannot_add_keys_or_variables() {
+fn variable_values_cannot_inject_keys_or_variables() {
     let mut project = project(&web("user: $A"), &[(".env", "A=overridden")]);
     let value = "x\n    privileged: true $B";
     project.variables.insert("A".to_owned(), value.to_owned());
@@ -151,7 +151,7 @@ fn a_value_cannot_add_keys_or_variables() {
 }
 
 #[test]
-fn the_check_never_shows_a_value() {
+fn findings_never_reveal_variable_values() {
     for key in [
         "ports",
         "volumes",
@@ -192,7 +192,7 @@ fn profiles_choose_services() {
 }
 
 #[test]
-fn damage_from_pasting_is_named() {
+fn copy_and_paste_artefacts_are_reported() {
     for (compose, line) in [
         (web("\tuser: a"), 4),
         (web("user:\u{a0}a"), 4),
@@ -243,7 +243,7 @@ fn top_level_definitions_are_checked() {
 }
 
 #[test]
-fn env_files_can_have_any_line_end() {
+fn env_files_accept_any_line_ending() {
     for end in ["\n", "\r\n", "\r"] {
         let variables = crate::env_file(&["# A comment", "export\tA=1", "B='2", "3'"].join(end)).unwrap();
         assert_eq!(variables, [("A".into(), "1".into()), ("B".into(), "2\n3".into())]);
@@ -251,7 +251,7 @@ fn env_files_can_have_any_line_end() {
 }
 
 #[test]
-fn a_service_has_the_names_that_compose_gives_its_container() {
+fn compose_container_names_become_aliases() {
     let aliases = |setting| {
         model(&project(&web(setting), &[])).services["web"]
             .aliases
