@@ -12,7 +12,7 @@ pub enum UpdateError {
     NoKey(Message),
     /// The file is not an update.
     NotAnUpdate,
-    /// It has no signature.
+    /// The update has no signature.
     Unsigned,
     /// The signature does not match.
     Signature,
@@ -40,7 +40,7 @@ pub enum UpdateError {
     Broken(Message),
     /// A system update cannot be installed on this card.
     System(Message),
-    /// The card reports an error.
+    /// Reading or writing the card failed.
     Card(#[from] io::Error),
 }
 

@@ -96,16 +96,16 @@ impl UpdateKey {
 pub struct Signed {
     /// The manifest.
     pub manifest: Manifest,
-    /// Its text.
+    /// The manifest's original bytes.
     pub text: Vec<u8>,
-    /// Its signature.
+    /// The manifest's signature.
     pub signature: Vec<u8>,
 }
 
 /// Returns the unverified id of the update file that starts with `head`.
 pub fn peek(head: &[u8]) -> Option<UpdateId> {
     let mut text = Vec::new();
-    // The data ends in the middle of the archive, which is an error.
+    // The error is expected, because `head` ends in the middle of the archive.
     _ = GzDecoder::new(head)
         .take(TAR_HEADER_BYTES as u64 * 2)
         .read_to_end(&mut text);
@@ -159,7 +159,7 @@ pub fn read_manifest(path: &Path, key: &UpdateKey) -> Result<Manifest, UpdateErr
 }
 
 /// Verifies a whole update file. For each file in it, `target` receives the manifest, the path and the size, and may
-/// return a destination for the contents. Those must not be used unless this function succeeds.
+/// return a destination for the contents. The written files must not be used unless this function succeeds.
 ///
 /// # Errors
 /// Fails if the update differs from what `key` signed, or if a destination cannot be written.
@@ -208,7 +208,7 @@ pub fn sha256(mut data: impl Read) -> Result<String, UpdateError> {
 fn copy(from: &mut impl Read, mut to: Option<&mut File>) -> Result<String, UpdateError> {
     let (mut sum, mut piece, mut unsynced) = (Context::new(&SHA256), Vec::new(), 0);
     loop {
-        // Whole blocks, so that the kernel need not read a block from the card before overwriting it.
+        // Write whole blocks, so that the kernel need not read a block from the card before overwriting it.
         piece.clear();
         let read = from.by_ref().take(256 << 10).read_to_end(&mut piece);
         if read.map_err(|_| UpdateError::Damaged)? == 0 {

@@ -220,7 +220,7 @@ mod tests {
 
     /// Cards in use write these examples, so they must never change.
     #[test]
-    fn the_files_keep_their_format() {
+    fn file_formats_are_stable() {
         let install = r#"{"update":7,"version":"0.8.0","program":"0.7.1","file":"/var/x.update"}"#;
         round_trip::<Request>(&format!(r#"{{"install":{install}}}"#));
         round_trip::<Request>(r#""try""#);

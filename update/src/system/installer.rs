@@ -137,7 +137,7 @@ impl Installer {
         for step in plan(&card, event) {
             outcome = self.execute(step, &mut card);
             if let Err(error) = &outcome {
-                // A failure that was about to be recorded is more informative than the failure to record it.
+                // Prefer the original failure over the error that occurred while recording it.
                 let fail =
                     |attempt: &Attempt| attempt.failed(attempt.problem().unwrap_or_else(|| error.message()));
                 if let Some(failed) = card.attempt.as_ref().map(fail) {
@@ -361,7 +361,7 @@ fn open_slot(device: &Path, size: u64) -> Result<File, UpdateError> {
 /// Checks that the first `size` bytes at `path` have reached the card intact.
 fn read_back(path: &Path, size: u64, sum: &str) -> Result<(), UpdateError> {
     let file = File::open(path)?;
-    // Otherwise, the data would come from memory.
+    // Drop the page cache, so that the data is read from the card.
     fadvise(&file, 0, None, Advice::DontNeed).map_err(io::Error::from)?;
     match sha256(file.take(size)) {
         Ok(found) if found == sum => Ok(()),

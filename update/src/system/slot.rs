@@ -1,4 +1,4 @@
-//! Reads and edits the slot in `config.txt` and in kernel command lines. Pure.
+//! Reads and edits the slot in `config.txt` and in kernel command lines. Does no I/O.
 
 use api::updates::Version;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! Decides the steps of a system update. Pure.
+//! Plans the steps of a system update. Does no I/O.
 //!
 //! The power may fail after any step. The default slot is therefore never written, and changes only in the step that
 //! commits a healthy system.
@@ -7,7 +7,7 @@ use api::{message, updates::Version};
 
 use super::{Attempt, Install, Phase, Request, Slot};
 
-/// What the installer knows about the card.
+/// The card's current state.
 #[derive(Clone, Debug)]
 pub(super) struct Card {
     /// The slot of the running system.
@@ -20,7 +20,8 @@ pub(super) struct Card {
 }
 
 impl Card {
-    /// Returns whether a reboot would start the other slot. The record decides if the new system cannot read `config.txt`.
+    /// Returns whether a reboot would start the other slot. Falls back to the record if the new system cannot read
+    /// `config.txt`.
     pub(super) fn is_on_trial(&self) -> bool {
         match self.default {
             Some(default) => default != self.running,
@@ -36,7 +37,7 @@ pub(super) enum Event {
     Boot,
     /// The node sent a request.
     Request(Request),
-    /// The time for a trial is over.
+    /// The trial has timed out.
     Timeout,
 }
 
@@ -114,7 +115,7 @@ fn conclude(card: &Card, attempt: &Attempt) -> Option<Step> {
     let problem = match attempt.phase {
         // The power failed just after the commit.
         _ if attempt.slot == card.running => return Some(Step::Forget),
-        // The node still has its order, and asks again.
+        // The node still has its update order, so it will repeat the request.
         Phase::Writing | Phase::Staged => return Some(Step::Forget),
         Phase::Failed => return None,
         Phase::Trying => message!(

@@ -93,7 +93,7 @@ impl Pi {
 }
 
 #[test]
-fn updates_alternate_between_the_slots_and_become_the_default_only_when_committed() {
+fn updates_alternate_slots_and_become_default_on_commit() {
     let pi = Pi::new();
     let before = pi.slot_a();
     fs::create_dir(pi.path("boot/firmware/b")).unwrap();
@@ -138,7 +138,7 @@ fn updates_alternate_between_the_slots_and_become_the_default_only_when_committe
 }
 
 #[test]
-fn the_old_system_reports_why_it_is_running_again() {
+fn rollback_reason_is_reported() {
     let pi = Pi::new();
     let problem = |status: Status| {
         assert_eq!((status.version, status.trial), (Version::of("0.7.0"), None));
@@ -202,7 +202,7 @@ fn the_installer_writes_nothing_for_an_untrusted_old_or_unsuitable_system() {
 }
 
 #[test]
-fn an_altered_or_truncated_system_is_never_tried() {
+fn altered_or_truncated_system_is_never_booted() {
     let system = || UpdateFile::system("0.9.0", "arm64", "root");
     let whole = system().pack();
     let truncated = (0..whole.len() - 100)
@@ -219,7 +219,7 @@ fn an_altered_or_truncated_system_is_never_tried() {
 }
 
 #[test]
-fn a_failed_write_cancels_the_trial_of_the_system_that_it_overwrote() {
+fn failed_write_cancels_the_pending_trial() {
     let pi = Pi::new();
     pi.prepare("0.8.0");
     pi.install(
@@ -232,7 +232,7 @@ fn a_failed_write_cancels_the_trial_of_the_system_that_it_overwrote() {
 }
 
 #[test]
-fn data_that_the_card_returns_differently_is_detected() {
+fn read_back_detects_corruption() {
     let pi = Pi::new();
     let device = pi.path("dev/bramble/system-b");
     read_back(&device, 3, &sha256(&b"---"[..]).unwrap()).unwrap();

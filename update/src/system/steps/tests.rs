@@ -105,7 +105,7 @@ impl Pi {
 }
 
 #[test]
-fn a_power_cut_after_any_step_ends_in_the_new_system_or_in_the_old_one_with_a_reason() {
+fn power_cut_at_any_step_ends_in_success_or_a_reported_rollback() {
     for (outcome, reason) in [
         (Outcome::Healthy, None),
         (Outcome::Unhealthy, Some("did not become healthy")),
@@ -176,7 +176,7 @@ fn a_power_cut_during_the_trial_is_reported_as_such() {
 }
 
 #[test]
-fn only_a_completely_written_slot_is_tried_and_only_a_running_one_is_committed() {
+fn partly_written_slot_cannot_be_tried_or_committed() {
     let mut pi = Pi::new(Slot::A, Some(4));
     assert_eq!(pi.handle(request("0.8.0")), None);
     for request in [Request::Try, Request::Commit] {
