@@ -18,11 +18,11 @@ use transport::Network;
 pub struct NodeConfig {
     /// The node's directory.
     pub state: PathBuf,
-    /// The program that runs it.
+    /// The program that the node is running.
     pub program: Program,
-    /// The settings on its card.
+    /// The settings from the card.
     pub settings: Settings,
-    /// The mistakes on its card.
+    /// The problems found in those settings.
     pub settings_problems: Vec<String>,
     /// The addresses for HTTP. Defaults to port 8080 on all addresses.
     pub http: Vec<SocketAddr>,
@@ -42,7 +42,7 @@ pub struct NodeConfig {
     pub fast_start: bool,
     /// The board that a virtual Pi imitates.
     pub virtual_board: Option<VirtualBoard>,
-    /// The plugs of all virtual Pis of a demo.
+    /// The simulated power plugs of a demo's virtual Pis.
     pub plugs: Option<Arc<dyn Plugs>>,
     /// The node's lights, which override those in the settings.
     pub lights: Vec<LightConfig>,
@@ -64,15 +64,15 @@ pub struct NodeConfig {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct VirtualBoard {
-    /// The short form in node names.
+    /// The abbreviation used in node names.
     pub short: String,
     /// The board's display name.
     pub model: String,
-    /// Its memory, in bytes.
+    /// The board's memory, in bytes.
     pub memory_bytes: u64,
-    /// Its cores.
+    /// The number of CPU cores.
     pub cores: u16,
-    /// Its serial number.
+    /// The board's serial number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub serial: Option<String>,
 }

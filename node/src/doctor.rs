@@ -32,9 +32,9 @@ use crate::{
 pub struct LocalNode {
     /// The node's directory, or another directory on the disk to test.
     pub state: PathBuf,
-    /// Its `bramble.toml`.
+    /// The settings from `bramble.toml`.
     pub settings: Settings,
-    /// The mistakes on its card.
+    /// The problems found in those settings.
     pub settings_problems: Vec<String>,
     /// The root of the machine's file system, normally `/`.
     pub root: PathBuf,
@@ -50,7 +50,7 @@ pub struct LocalTest {
 }
 
 impl LocalNode {
-    /// Returns the node's name: the one that it last used, or else the configured one or the board's.
+    /// Returns the node's last used name, falling back to the configured name and then to the board's.
     pub fn name(&self) -> String {
         let saved = fs::read_to_string(self.state.join("name")).ok();
         let saved = saved

@@ -86,7 +86,7 @@ impl NodeDirectory {
         self.rename(&new, &self.recovered_dir())
     }
 
-    /// Deletes the controller's files, except for its promises to the others.
+    /// Deletes the controller's files, but preserves the promises that Raft made to other controllers.
     pub(crate) fn forget_controller(&self) -> Result<()> {
         remove(&self.recovered_dir())?;
         if self.raft_dir().exists() {
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn promises_survive_removing_the_controller_and_leaving_the_bramble() {
+    fn raft_promises_survive_leaving_and_rejoining() {
         let (_folder, home) = home();
         let (identity, membership) = joins(&home);
         let promised = Arc::new(RealDisk::new(&home.raft_dir()).unwrap());

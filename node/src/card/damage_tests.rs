@@ -12,7 +12,7 @@ use crate::card::home::{
     tests::{home, joins},
 };
 
-/// The data that the node continues with.
+/// The expected result of reading a damaged file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Then {
     /// The data is unchanged.
@@ -124,7 +124,8 @@ fn flipped_bits_and_truncated_files_never_change_the_node_identity() {
         let whole = fs::read(&path).unwrap();
         let before = read(&home);
         assert!(before.is_some(), "{file}");
-        // Each bit and each length is tested with the checksums (`api::encoding::checksum`, `api::encoding::versioned`).
+        // A sample is enough, because `api::encoding::checksum` and `api::encoding::versioned` test every bit and
+        // length.
         for at in (0..whole.len()).step_by(whole.len() / 25 + 1) {
             let mut flipped = whole.clone();
             flipped[at] ^= 1 << (at % 8);

@@ -50,7 +50,7 @@ use crate::card::identity_copy;
 #[derive(Clone, Debug)]
 pub(crate) struct NodeDirectory(PathBuf);
 
-/// A node's membership in a bramble, for the first contact after a start.
+/// A node's saved membership, used to contact its bramble after a restart.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Membership {
     /// The bramble's name.
@@ -77,7 +77,7 @@ pub(crate) struct Contact {
 }
 
 impl Membership {
-    /// The membership in this file; `None` if it is damaged.
+    /// Reads a membership from `file`. Returns `None` if the file is damaged.
     pub(crate) fn read(file: &Path) -> Option<Self> {
         toml::from_str(checksum::check(&fs::read_to_string(file).ok()?)?).ok()
     }
@@ -154,7 +154,7 @@ impl NodeDirectory {
         self.0.join("leaving")
     }
 
-    /// The node's key; created at its first start.
+    /// Returns the node's key, generating it at the first start.
     pub(crate) fn key(&self) -> Result<NodeKey> {
         let directory = self.identity_dir();
         if directory.join("key.pem").exists() {
@@ -167,7 +167,7 @@ impl NodeDirectory {
         Ok(key)
     }
 
-    /// The node's identity and membership, if it is part of a bramble.
+    /// Returns the node's identity and membership, if it is part of a bramble.
     pub(crate) fn membership(&self) -> Result<Option<(Identity, Membership)>> {
         let directory = self.identity_dir();
         if !directory.join("certificate.pem").exists() || !directory.join("authority.pem").exists() {
@@ -215,8 +215,8 @@ impl NodeDirectory {
         self.note(|membership| membership.local_name = name)
     }
 
-    /// Saves the name that the system uses as the host name: the one that the bramble assigned, or else `own`. Writes
-    /// only if it has changed.
+    /// Saves the system's host name, which is the name assigned by the bramble or else `default`. Writes only if it has
+    /// changed.
     pub(crate) fn save_host_name(&self, own: &str) -> Result<()> {
         let given = self
             .membership()?
@@ -255,7 +255,6 @@ impl NodeDirectory {
         }
     }
 
-    /// Saves the members.
     pub(crate) fn keep_known(&self, known: &SavedMembers) -> Result<()> {
         let text = String::from_utf8(encode_checked(known)).expect("JSON is text");
         write(&self.nodes_file(), &text)
@@ -283,7 +282,7 @@ impl NodeDirectory {
             .collect()
     }
 
-    /// Saves the names that apps have or have had.
+    /// Saves the current and former names of apps.
     pub(crate) fn keep_app_names(&self, names: &[String]) -> Result<()> {
         write(&self.app_names_file(), &checksum::add(&names.join("\n")))
     }

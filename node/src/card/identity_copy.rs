@@ -29,8 +29,8 @@ pub(crate) fn keep(home: &NodeDirectory) {
     }
 }
 
-/// Loads the identity in `directory`, or else its copy, because a damaged file cannot be repaired on a card that is no
-/// longer writable.
+/// Loads the identity in `directory`, falling back to its copy. The fallback is needed because a damaged file cannot be
+/// repaired on a card that has become read-only.
 pub(crate) fn whole<T, E>(directory: &Path, load: impl Fn(&Path) -> Result<T, E>) -> Result<T, E> {
     load(directory).or_else(|error| load(&directory.join(COPY)).map_err(|_| error))
 }
@@ -40,8 +40,8 @@ pub(crate) fn of_membership(directory: &Path) -> PathBuf {
     directory.join(COPY).join("member.toml")
 }
 
-/// Restores a member's files that a file system repair dropped. A node that leaves deletes its membership copy, so that
-/// is not restored.
+/// Restores a member's files that a file system repair dropped. Does nothing after the node has left, because leaving
+/// deletes the membership copy.
 fn restore_missing(home: &NodeDirectory) -> Result<()> {
     let directory = home.identity_dir();
     let membership = of_membership(&directory);

@@ -20,7 +20,7 @@ const PLACES: [&str; 3] = [
     "/etc/bramble/bramble.toml",
 ];
 
-/// The limits on the mistakes that a node reports, because they are sent with every sync.
+/// Reported problems are limited in number and length, because they are sent with every sync.
 const MAX_PROBLEMS: usize = 10;
 const MAX_PROBLEM_CHARS: usize = 300;
 
@@ -40,7 +40,7 @@ pub fn read(told: Option<PathBuf>) -> (Settings, Vec<String>) {
             return Default::default();
         }
     };
-    // `bramble-firstboot` passes on only the node's lines, but lists the mistakes of the whole card.
+    // `bramble-firstboot` passes on only the node's settings, but lists the problems for the whole card.
     if let Ok(all) = fs::read_to_string(place.with_extension("problems")) {
         problems = all.lines().map(str::to_owned).collect();
     }
@@ -105,7 +105,7 @@ pub(crate) fn join_secret(settings: &Settings) -> Option<Arc<JoinSecret>> {
     }
     match JoinSecret::stretch(key) {
         Ok(secret) => Some(Arc::new(secret)),
-        // Its length was checked when the card was read.
+        // The key's length was checked when the card was read.
         Err(error) => {
             warn!("bramble.toml, join_key: {error}");
             None

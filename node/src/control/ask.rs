@@ -7,7 +7,7 @@ use transport::{Client, Peer};
 
 use crate::control::supervisor::LocalController;
 
-/// Returns the response of the controller on `peer`, if there is one.
+/// Sends `request` to the controller on `peer`. Returns `None` if there is no response.
 pub(crate) async fn controller(
     peer: Peer,
     request: Request<Bytes>,

@@ -42,7 +42,7 @@ pub(crate) async fn send(
     }
 }
 
-/// Returns a controller's response, if there is one.
+/// Sends the password to one controller, and returns the response's status and text.
 async fn ask(
     password: &str,
     peer: Peer,

@@ -21,7 +21,7 @@ use crate::{
     control::{raft_peers::RaftPeers, warnings},
 };
 
-/// The interval between checks of whether the bramble wants a controller here.
+/// The interval between checks of whether this node should run a controller.
 const LOOK: Duration = Duration::from_millis(250);
 
 /// The delay before restarting a controller that failed.
@@ -106,11 +106,11 @@ impl Drop for ControllerSlot {
 
 /// The reason for stopping a working controller.
 enum Ending {
-    /// The bramble no longer wants a controller here, or its log is unusable.
+    /// This node should no longer run a controller, or its log is unusable.
     Unwanted,
-    /// It acts as the leader, although the bramble was recovered without it.
+    /// The controller still acts as the leader, although the bramble was recovered without it.
     Misleads,
-    /// A user asked to recover the bramble from its copy.
+    /// A user asked to recover the bramble from this controller's copy of the state.
     Recovers(Recovery),
 }
 

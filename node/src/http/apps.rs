@@ -1,6 +1,6 @@
 //! Serves requests for an app's name, such as `grafana-home.local` (docs/apps/names.md).
 //!
-//! `headers` adapts them, and the agent carries them to the app's node.
+//! `headers` rewrites the requests, and the agent forwards them to the app's node.
 
 mod headers;
 
@@ -40,7 +40,7 @@ impl AppRequests {
         self.names.borrow().find(&label)
     }
 
-    /// Returns what a request is for, if it uses an app's name in its target or its `Host` header.
+    /// Looks up the app named in a request's URI or `Host` header.
     pub(crate) fn named_in<B>(&self, request: &Request<B>) -> Option<Named> {
         let in_target = request.uri().host().and_then(|host| self.find(host.as_bytes()));
         in_target.or_else(|| self.find(request.headers().get(HOST)?.as_bytes()))

@@ -24,7 +24,7 @@ use crate::http::connections::{Connection, Connections};
 /// The maximum size of a short request, in bytes.
 const SHORT: usize = 16 << 10;
 
-/// The total time to wait for a long request. Each byte received extends it by a millisecond.
+/// The total time to wait for a long request's data. Each byte received restores a millisecond.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// A client's connection.
@@ -32,12 +32,12 @@ pub(crate) struct ClientStream<S> {
     stream: Take<S>,
     connection: Arc<Connection>,
     connections: Connections,
-    /// Its position in the queue for a turn.
+    /// Set while the connection is waiting for a long-request permit.
     line: Option<PollSemaphore>,
     turn: Option<Turn>,
 }
 
-/// The turn of a long request.
+/// The permit and remaining time of a long request.
 struct Turn {
     _permit: OwnedSemaphorePermit,
     patience: Duration,
@@ -177,7 +177,7 @@ mod tests {
         (client, stream)
     }
 
-    /// Returns whether this many bytes arrive.
+    /// Returns whether `bytes` bytes can be read within a second.
     async fn comes(stream: &mut ClientStream<TcpStream>, bytes: usize) -> bool {
         let mut read = vec![0; bytes];
         let read = timeout(Duration::from_secs(1), stream.read_exact(&mut read));
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_long_requests_wait_for_a_turn() {
+    async fn only_long_requests_wait_for_a_permit() {
         let connections = Connections::new(1);
         let free = || connections.turns().available_permits();
         let (mut long, mut first) = connected(&connections).await;

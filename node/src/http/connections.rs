@@ -31,8 +31,8 @@ use tokio::{
 
 use crate::http::client_stream::ClientStream;
 
-/// The maximum number of open connections. One that hyper serves holds about 15 kB between requests, and up to 30 kB
-/// while headers arrive.
+/// The maximum number of open connections. A connection served by hyper uses about 15 kB between requests, and up to 30
+/// kB while headers arrive.
 const MOST: usize = 2048;
 
 /// The number of additional connections allowed while others are closing to make room.
@@ -48,7 +48,7 @@ const FEW: usize = 256;
 const LARGE_PIECE: usize = 64 << 10;
 const SMALL_PIECE: usize = 4 << 10;
 
-/// The time that an invocation may continue once its connection must close to make room.
+/// How long an invocation may continue after its connection is evicted.
 const MAKING_ROOM: Duration = Duration::from_secs(30);
 
 /// How long connections may take to finish when the node stops.
@@ -85,7 +85,7 @@ pub(crate) struct Connection {
     pub(crate) is_invocation: AtomicBool,
     /// The number of buffered bytes, from headers or from a request that is not an invocation.
     pub(crate) kept: AtomicUsize,
-    /// Whether all of that request has been read.
+    /// Whether the buffered request has been read completely.
     pub(crate) is_whole: AtomicBool,
     /// The number of response bytes that are waiting to be sent.
     unsent: AtomicUsize,
@@ -136,7 +136,8 @@ impl Connections {
         }
     }
 
-    /// Admits a connection from `address`. Returns `None` if too many connections cannot be closed immediately.
+    /// Admits a connection from `address`. Returns `None` if the limit is reached and too many evicted connections are
+    /// still open.
     pub(crate) fn admit(&self, address: IpAddr) -> Option<Place> {
         let from = origin(address);
         let mut open = self.0.open.lock();
@@ -288,7 +289,7 @@ pub(crate) struct Exchange {
     most_unsent: usize,
 }
 
-/// The part of a request that has not been received yet.
+/// A guard that marks the request as completely read when dropped.
 #[derive(Debug)]
 pub(crate) struct RequestInProgress(Arc<Connection>);
 
@@ -333,7 +334,7 @@ impl Drop for Ending {
     }
 }
 
-/// A response body.
+/// A response body that pauses while the client is slow to read it.
 #[derive(Debug)]
 pub(crate) struct Answer {
     body: Body,

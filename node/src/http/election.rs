@@ -1,6 +1,7 @@
 //! Finds the leader before a change is sent, and waits for one during an election.
 //!
-//! A change that was sent to a silent leader cannot be repeated, because it may have been applied. Asking who leads can.
+//! A change sent to an unresponsive leader cannot be retried, because it may have been applied. Probing for the leader
+//! is safe to retry.
 
 use std::{
     sync::atomic::{AtomicUsize, Ordering},
@@ -21,8 +22,8 @@ const PATH: &str = "/v1/http/api/v1/leader";
 /// The head start of the last known leader, and the pause before a controller is asked again.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Returns the leader, which may be this node. Gives up after `patience`, or as soon as quorum is known to be lost or no
-/// controller is reachable.
+/// Returns the leader, which may be this node. Gives up after `time_limit`, or as soon as quorum is known to be lost or
+/// no controller is reachable.
 pub(super) async fn find_leader(client: &Client, members: &Members, patience: Duration) -> Option<Peer> {
     let controllers = members.controllers();
     let reachable = &AtomicUsize::new(controllers.len());

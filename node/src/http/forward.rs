@@ -37,10 +37,10 @@ pub(crate) const PREFIX: &str = "/v1/http";
 /// The status from a node that currently runs no controller. Another node may run one.
 pub(crate) const NO_CONTROLLER: StatusCode = StatusCode::MISDIRECTED_REQUEST;
 
-/// The header in which the forwarding node reports the address at which it received the request.
+/// The header in which the forwarding node passes on the client's address.
 pub(crate) const VISITOR: HeaderName = HeaderName::from_static("x-bramble-visitor");
 
-/// Knows the controllers and how to reach them.
+/// Chooses a controller and forwards requests to it.
 #[derive(Clone, Debug)]
 pub(crate) struct Forwarder {
     /// The bramble's name on the SD cards.
@@ -49,7 +49,7 @@ pub(crate) struct Forwarder {
     members: Members,
     /// The problem that prevents this node's controller from running.
     trouble: watch::Receiver<Option<Warning>>,
-    /// When this node's agent last heard from a leader.
+    /// The latest notice that this node's agent received from a leader.
     told: watch::Receiver<LeaderNotice>,
     /// The controller that responded last. It stays in use while there is no leader, because a session created there is
     /// valid only there.
@@ -102,7 +102,7 @@ impl Forwarder {
         find_leader(&self.client, &self.members, ELECTION.checked_sub(self.silence())?).await
     }
 
-    /// Returns the time since this node last heard from a leader.
+    /// Returns the time since this node's last contact with a leader.
     fn silence(&self) -> Duration {
         self.told.borrow().heard.elapsed()
     }
@@ -146,7 +146,7 @@ impl Forwarder {
             parts.extensions.insert(upgrade);
         }
         let source = RequestSource::new(body);
-        // Repeating such a request changes nothing.
+        // Read-only requests are safe to retry.
         let only_asks = parts.method.is_safe() && matches!(source, RequestSource::Empty);
         let answer = if only_asks {
             self.ask(&parts, leader, any).await
@@ -261,7 +261,7 @@ impl Forwarder {
         self.trouble.borrow().as_ref().is_some_and(warnings::is_lost)
     }
 
-    /// Responds with what this node knows when no controller is available.
+    /// Responds with this node's own view of the bramble when no controller is available.
     pub(crate) async fn answer_without_controller(&self, request: Parts) -> Response<Body> {
         if let Some(file) = meanwhile::file(&request).await {
             return file;

@@ -41,14 +41,14 @@ struct Inner {
     config: watch::Sender<Option<Arc<ServerConfig>>>,
     /// Notified when a client is waiting for a certificate.
     wanted: Notify,
-    /// The bramble's setting.
+    /// Whether the bramble is set to serve only HTTPS.
     only: AtomicBool,
     /// The port that the node listens on, or 0 if it is not listening.
     port: AtomicU16,
 }
 
 impl Https {
-    /// The port that the node listens on.
+    /// Returns the HTTPS port, if the node is listening.
     pub(crate) fn port(&self) -> Option<u16> {
         Some(self.0.port.load(Relaxed)).filter(|port| *port != 0)
     }

@@ -34,8 +34,8 @@ const AT_ONCE: usize = 32;
 /// The time limit for receiving a value.
 const BODY_LIMIT: Duration = Duration::from_secs(10);
 
-/// How long a request waits for a leader. This allows for several elections, and ends before the default time limit
-/// of source code, which would blame the program.
+/// How long a request waits for a leader. This allows for several elections, but is shorter than the default timeout
+/// for source code, so that the failure is not blamed on the user's program.
 const PATIENCE: Duration = Duration::from_secs(8);
 
 /// Time between two attempts to reach the leader.
@@ -203,7 +203,7 @@ impl KeyValueRequests {
         Err(Unanswered::NoLeader)
     }
 
-    /// Returns a controller's response, if it is the leader.
+    /// Sends the request to one controller. Fails unless that controller is the leader.
     async fn ask(
         &self,
         peer: Peer,
@@ -257,7 +257,7 @@ pub(super) enum Unanswered {
     NoLeader,
     /// The request may have had an effect.
     Interrupted,
-    /// The controller does not know the path.
+    /// The controller's version does not support the path.
     TooOld,
 }
 

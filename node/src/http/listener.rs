@@ -59,7 +59,7 @@ pub(crate) async fn serve(
     router: RequestRouter,
     stop: CancellationToken,
 ) -> Result<()> {
-    // A WebSocket to an app has no idle limit.
+    // WebSockets to apps have no idle timeout, so dead peers must be detected.
     agent::apps::detect_vanished_peers(&listener);
     let (listener, invocations) = (listener.into_std()?, router.invocations().first().clone());
     let shared = Arc::new(Shared {
@@ -124,7 +124,7 @@ impl Shared {
                     }
                 }
                 Err(error) => {
-                    // Out of file descriptors, or the client is gone: the next connection may work.
+                    // File descriptors ran out or the client disconnected, so the next connection may succeed.
                     debug!(%error, "failed to accept a connection");
                     self.connections.make_room();
                     sleep(Duration::from_millis(50)).await;

@@ -1,4 +1,4 @@
-//! Serves `POST /map/NAME`: has the leader admit the job, and then coordinates it on this node.
+//! Serves `POST /map/NAME`. The leader admits the job, and this node coordinates it.
 
 use std::{
     net::{IpAddr, SocketAddr},
@@ -34,7 +34,7 @@ use crate::jobs::{Coordinator, Leader, Options};
 /// The path, which is followed by the function's name.
 pub(crate) const PATH: &str = "/map";
 
-/// The time limit for one report.
+/// The timeout for sending a progress report to the leader.
 const REPORT_LIMIT: Duration = Duration::from_secs(3);
 
 /// Starts a job, and returns the response that streams its results.

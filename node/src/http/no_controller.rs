@@ -19,7 +19,7 @@ pub(crate) struct NoController<'a> {
     pub(crate) there: BTreeSet<NodeId>,
     /// The problem that prevents this node's controller from running.
     pub(crate) trouble: Option<Warning>,
-    /// The time since the node last heard from a leader.
+    /// The time since the node's last contact with a leader.
     pub(crate) silence: Duration,
     /// The last routes from the leader.
     pub(crate) routes: &'a Routes,

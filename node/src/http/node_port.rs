@@ -42,7 +42,7 @@ use crate::{
 /// The maximum size of a request for logs.
 const MAX_LOGS_REQUEST_BYTES: usize = 4096;
 
-/// Routes requests of other nodes.
+/// Routes requests from other nodes.
 #[derive(Clone, Debug)]
 pub(crate) struct NodePort {
     gateway: Gateway,

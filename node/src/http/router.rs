@@ -140,7 +140,7 @@ impl RequestRouter {
         &self.invocations
     }
 
-    /// Returns whether [`Self::answer`] would pass an invocation of `path` straight to the gateway.
+    /// Returns whether [`Self::handle`] would pass an invocation of `path` straight to the gateway.
     pub(crate) fn invokes_at_once(&self, path: &str) -> bool {
         match self.listener_kind {
             ListenerKind::Plain => self.https.only_port().is_none(),
@@ -163,7 +163,7 @@ impl RequestRouter {
                 .any(|base| below(path, base).is_some())
     }
 
-    /// Returns the router for a connection that was accepted `at` this time.
+    /// Returns a copy of this router for one connection.
     pub(crate) fn for_connection(&self, socket: &tokio::net::TcpStream, at: std::time::Instant) -> Self {
         let mut router = self.clone();
         router.kv.callers_mut().set_connection(socket, at);
@@ -261,7 +261,7 @@ impl RequestRouter {
                 .respond(&request, client, &self.gateway.name());
         }
         if is_for_store(request.uri().path()) {
-            // Without its status, which would reveal whether a key exists.
+            // The step's status is not recorded, because it would reveal whether a key exists.
             let _step = self.gateway.helper_step(request.headers(), Step::Store);
             let mut answer = self.kv.answer(request, client.ip()).await;
             sandbox_data(answer.headers_mut());
@@ -321,7 +321,7 @@ impl RequestRouter {
                 own,
             ) {
                 (Ok(answer), _) => answer,
-                // The local controller waits for the next leader, and knows as much as any other follower.
+                // The local controller can wait for the next leader as well as any other follower can.
                 (Err(request), Some((router, _))) => answer_here(router, *request).await,
                 (Err(_), None) if recovers => message_response(StatusCode::SERVICE_UNAVAILABLE, &no_copy()),
                 (Err(request), None) => {

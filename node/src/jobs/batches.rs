@@ -33,7 +33,8 @@ impl Batches {
         }
     }
 
-    /// Returns the next items for one of the job's `workers`. Batches shrink towards the end, so that all finish together.
+    /// Returns the next items for `worker`. Batches shrink towards the end of the job, so that all `workers` finish
+    /// together.
     pub(super) fn take(&self, ledger: &mut Ledger, worker: Worker, workers: usize) -> Vec<Item> {
         let size = if self.are_allowed && self.asking.contains(&worker) {
             (ledger.waiting() / (2 * workers as u64)).clamp(1, MAX_ITEMS)
@@ -180,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_needs_a_worker_that_asks_and_enough_items() {
+    fn batching_requires_worker_opt_in_and_enough_items() {
         for (are_allowed, total, content_type, expected) in [
             (true, Some(100), ASKS, 16),
             (true, Some(7), ASKS, 3),
@@ -194,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn each_item_gets_a_span_and_those_that_did_not_run_come_next() {
+    fn partial_batch_records_spans_and_requeues_remaining_items() {
         let mut job = Job::new(true, Some(9), ASKS);
         assert_eq!(job.call(response(200, ASKS, "4 [1]\n99 [2]\n")), "1\n2\n3\n4");
         let spans = job.1.spans[1..]

@@ -37,7 +37,8 @@ use super::{
 const FIRST_PAUSE: Duration = Duration::from_millis(15);
 const LONGEST_PAUSE: Duration = Duration::from_millis(250);
 
-/// A job with one worker has no cores to hand over, so it reports only after this many pauses. A class has thirty such jobs.
+/// A job with one worker has no cores to release, so it reports only once in this many ticks. A class may run thirty
+/// such jobs at once.
 const QUIET_PAUSES: u64 = 4;
 
 /// How long the response waits for the first item, so that invalid input can be refused with a status.
@@ -71,7 +72,7 @@ pub(crate) struct Coordinator {
     attempts: FuturesUnordered<BoxFuture<'static, Attempt>>,
     /// Aborts the attempts on each node.
     aborts: BTreeMap<NodeId, CancellationToken>,
-    /// The number of spans that the leader has.
+    /// The number of spans that the leader has acknowledged.
     confirmed: usize,
 }
 
@@ -96,7 +97,7 @@ impl Coordinator {
             gateway,
             leader,
             ticket,
-            // A race shows each item as soon as it is done.
+            // Watched jobs, such as races, are not batched, so that each item appears as soon as it is done.
             batches: Batches::new(calls.task.is_some() && options.watch.is_none()),
             calls: Arc::new(calls),
             began: Instant::now(),
@@ -120,7 +121,7 @@ impl Coordinator {
         let last_line = output.clone().try_reserve_owned().expect("the channel is empty");
         tokio::spawn(async move {
             let failure = self.run(body, &output).await.err();
-            // The leader hears of the end before the client does, so the client can start its next job at once.
+            // Notify the leader before the client, so that the client can start its next job immediately.
             self.finish(match &failure {
                 None => JobState::Finished,
                 Some(failure) if failure.status == CANCELLED => JobState::Cancelled,
@@ -299,7 +300,8 @@ impl Coordinator {
         if self.send_last_report().await {
             return;
         }
-        // The client need not wait for an election, but a leader that never hears of the end would list the job as failed.
+        // Retry in the background. The client need not wait for an election, but without the final report the leader
+        // would list the job as failed.
         tokio::spawn(async move {
             for _ in 0..LATE_REPORTS {
                 sleep(LATE_PAUSE).await;
@@ -310,7 +312,7 @@ impl Coordinator {
         });
     }
 
-    /// Returns whether a leader has the whole report.
+    /// Returns whether a leader received the complete report.
     async fn send_last_report(&mut self) -> bool {
         // A new leader may need the earlier spans too.
         for _ in 0..2 {

@@ -21,7 +21,7 @@ pub(super) struct Item {
     pub(super) index: u64,
     pub(super) content_type: &'static str,
     pub(super) body: Bytes,
-    /// The number of workers that were lost while they had it.
+    /// The number of workers that were lost while running this item.
     pub(super) losses: u32,
 }
 
@@ -182,7 +182,7 @@ impl Input {
         Ok(Some(item))
     }
 
-    /// Returns the format, unless that takes more input.
+    /// Detects the format. Returns `None` if more input is needed.
     fn sniff(&self) -> Option<Format> {
         if !self.is_complete && BYTE_ORDER_MARK.starts_with(&self.buffer) {
             return None;
@@ -237,7 +237,7 @@ fn item(index: u64, text: &[u8]) -> Result<Item, JobFailure> {
 mod tests {
     use super::*;
 
-    /// Feeds `text` in pieces. Returns the items, and the status of the error if there is one.
+    /// Feeds `text` in chunks. Returns the items, and the status of the error if there is one.
     fn split(content_type: &str, text: &[u8], piece: usize) -> (Vec<String>, Option<u16>) {
         let (mut input, mut items) = (Input::new(content_type), Vec::new());
         for bytes in text.chunks(piece).map(Some).chain([None]) {
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn arrays_and_lines_are_split_wherever_the_pieces_end() {
+    fn items_are_parsed_regardless_of_chunk_boundaries() {
         let cases: [(&str, &[&str], Option<u16>); 12] = [
             (" \n", &[], None),
             ("[ ]\n", &[], None),
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn damaged_arrays_are_accepted_exactly_if_they_are_still_json() {
+    fn mutated_arrays_are_accepted_only_if_still_valid_json() {
         let mut random = fastrand::Rng::with_seed(1);
         for _ in 0..5000 {
             let mut text = br#"[1,"a\"",[2,{"b":[]}],"\\",true]"#.to_vec();

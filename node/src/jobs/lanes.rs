@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use api::{NodeId, jobs::protocol::Worker};
 use gateway::NoResponse;
 
-/// The first and the longest pause for a worker that keeps refusing items. A new one may not be in the routes yet.
+/// The initial and maximum pause for a worker that keeps refusing items. A new worker may not be in the routes yet.
 const FIRST_PAUSE_MS: u64 = 20;
 const LONGEST_PAUSE_MS: u64 = 2000;
 

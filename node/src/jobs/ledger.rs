@@ -22,7 +22,7 @@ const MAX_UNSENT_BYTES: usize = 2 << 20;
 /// Results are sent together until they reach this size.
 const BATCH_BYTES: usize = 32 << 10;
 
-/// An item that loses this many workers is probably what kills them.
+/// An item fails after this many workers are lost while running it, because it is probably the cause.
 const MAX_LOSSES: u32 = 5;
 
 /// The size limits for one result in the timeline, and for all of them.
@@ -67,7 +67,7 @@ impl Ledger {
     /// Whether an item is waiting for a worker.
     pub(super) fn has_work(&self) -> bool {
         let has_room = self.unsent.len() < MAX_UNSENT && self.unsent_bytes < MAX_UNSENT_BYTES;
-        // Repeats need no room, because the unsent results may be waiting for them.
+        // Retries ignore the limit, because the unsent results may be waiting for them.
         !self.to_repeat.is_empty() || (has_room && self.input.has_item())
     }
 
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_item_stops_new_ones_but_is_itself_repeated_a_few_times() {
+    fn slow_item_blocks_new_items_but_is_still_retried() {
         let mut ledger = ledger(10_000, false);
         let mut slow = ledger.take().unwrap();
         while let Some(item) = ledger.take() {

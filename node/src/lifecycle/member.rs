@@ -149,7 +149,7 @@ impl Node {
         stop.cancel();
         let end = async {
             while tasks.join_next().await.is_some() {}
-            // Lets it withdraw the node's announcement.
+            // Wait for the presence task to withdraw the node's announcement.
             if !presence.is_finished() {
                 _ = presence.await;
             }

@@ -47,7 +47,7 @@ const HTTP_PORT: u16 = 8080;
 /// The reason why a node stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum End {
-    /// It was asked to stop.
+    /// The node was asked to stop.
     Asked,
     /// The machine must shut down or reboot, which is the responsibility of the caller and its supervisor.
     Power(PowerAction),

@@ -25,7 +25,7 @@ impl Lights {
         Self { light, dark, shining }
     }
 
-    /// The handle that controls them all.
+    /// Returns the handle that controls all the lights.
     pub(crate) fn light(&self) -> NodeLight {
         self.light.clone()
     }
@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_command_line_overrides_the_card_which_overrides_the_board_light() {
+    fn light_precedence_is_command_line_then_card_then_onboard() {
         let card = [LightConfig::Blinkt];
         assert_eq!(wanted(&[], &[]), [LightConfig::Onboard]);
         assert_eq!(wanted(&[], &card), card);

@@ -1,5 +1,4 @@
-//! Integrates the node with systemd: reports that it is ready, and that it is alive, and keeps its CPU priority.
-//! Elsewhere this does nothing.
+//! Reports readiness and liveness to systemd, and maintains the node's CPU priority. Does nothing without systemd.
 
 use std::{
     fs,
@@ -82,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_default_cpu_weight_is_raised_and_a_chosen_one_is_kept() {
+    fn default_cpu_weight_is_raised_but_custom_weight_is_kept() {
         let file = tempfile::NamedTempFile::new().unwrap();
         for (before, after) in [("100\n", "1000"), ("50\n", "50\n")] {
             fs::write(&file, before).unwrap();

@@ -54,7 +54,7 @@ pub(crate) struct Candidate<'a> {
     pub(crate) fast_start: bool,
     /// The progress that is shown to users.
     pub(crate) search: Search,
-    /// Beats while this node looks for a bramble.
+    /// Keeps systemd's watchdog fed during the search.
     pub(crate) heartbeat: Heartbeat,
     /// The node's light.
     pub(crate) light: NodeLight,

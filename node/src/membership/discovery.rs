@@ -19,7 +19,7 @@ pub(crate) struct DiscoveryConfig {
     pub(crate) peers: Vec<Peer>,
     /// The name that this node publishes on the network.
     pub(crate) name: String,
-    /// Its node-to-node port.
+    /// This node's node-to-node port.
     pub(crate) port: u16,
     /// The join key with which this node recognises others.
     pub(crate) secret: Option<Arc<JoinSecret>>,

@@ -61,7 +61,7 @@ impl Admission for MemberJoinHandler {
     }
 
     fn refused(&self, attempt: &Attempt) {
-        // A node that was just admitted may connect before this one has heard of it.
+        // A newly admitted node may connect before this node's member list includes it.
         let strange = |node: NodeId| !attempt.certified || self.members.is_removed(node);
         if !attempt.node.is_none_or(strange) {
             return;

@@ -43,7 +43,8 @@ pub(crate) struct Meetings {
     secret: Option<Arc<JoinSecret>>,
     http_port: u16,
     in_sight: BTreeMap<NodeId, Sighting>,
-    /// The bramble that was asked last. The next round starts after it, so that fake brambles cannot starve a real one.
+    /// The bramble that was checked last. The next round starts after it, so that fake brambles cannot starve a real
+    /// one.
     asked_last: Arc<Mutex<Option<BrambleId>>>,
 }
 
@@ -51,7 +52,7 @@ pub(crate) struct Meetings {
 pub(crate) struct OwnBramble {
     /// The bramble as others see it.
     pub(crate) bramble: SeenBramble,
-    /// How long its leader has been silent.
+    /// The time since the last contact with the leader.
     pub(crate) silence: Duration,
     /// Whether this node runs a controller.
     pub(crate) runs_controller: bool,
@@ -110,7 +111,8 @@ impl Meetings {
             let last = *asked_last.lock();
             for (bramble, sightings) in in_turn(brambles, last) {
                 let claims = sightings.iter().map(|one| &one.announcement.standing);
-                // Some of its nodes may not know yet that a user has changed it, and only its leader knows its age.
+                // Use the most informative claim. Some nodes may not know yet that a user has modified their bramble,
+                // and only its leader knows its age.
                 let theirs = claims
                     .filter_map(|claim| Some((SeenBramble::of(claim)?, is_destination(claim))))
                     .max_by_key(|(claim, is_destination)| (claim.modified_by_user, *is_destination));
@@ -168,8 +170,8 @@ fn in_turn<T>(mut brambles: BTreeMap<BrambleId, T>, last: Option<BrambleId>) -> 
     behind.into_iter().chain(brambles).collect()
 }
 
-/// Returns whether `standing`, which a node has just reported, confirms the `announced` bramble as one that ours must
-/// dissolve into. Announcements can be outdated or forged.
+/// Returns whether a freshly reported `standing` confirms that our bramble must dissolve into the `announced` one.
+/// Announcements alone can be outdated or forged.
 fn justifies_dissolving(ours: SeenBramble, announced: SeenBramble, standing: &Standing) -> bool {
     is_destination(standing)
         && SeenBramble::of(standing).is_some_and(|now| {

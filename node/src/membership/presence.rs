@@ -38,15 +38,15 @@ const MEET_EVERY: Duration = Duration::from_secs(5);
 /// The minimum time between checks of other brambles when their announcements change.
 const MEET_SOON: Duration = Duration::from_secs(1);
 
-/// The time that a departing leader stays so that it can inform the other nodes. It needs the other controllers to do
-/// so.
+/// How long a departing leader keeps running to notify the other nodes. The other controllers also wait, because the
+/// leader needs them for that.
 const LEADER_STAYS: Duration = Duration::from_secs(5);
 const CONTROLLER_STAYS: Duration = Duration::from_secs(3);
 
-/// The time limit for stopping the remaining replicas afterwards.
+/// The time limit for stopping the remaining replicas when the node leaves.
 const STOPPING: Duration = Duration::from_secs(30);
 
-/// Returns how long a node stays when it leaves together with others.
+/// Returns how long this node keeps running when several nodes leave together.
 pub(crate) fn stays(local_controller: &LocalController) -> Duration {
     match local_controller.controller() {
         Some(controller) if controller.leadership().borrow().is_me => LEADER_STAYS,
@@ -76,7 +76,7 @@ pub(crate) struct Presence {
     pub(crate) empty: BoxFuture<'static, ()>,
     pub(crate) meetings: Meetings,
     pub(crate) home: NodeDirectory,
-    /// Whether the fact that a user changed this bramble has been saved.
+    /// Whether the bramble's modified flag has been saved to the card.
     pub(crate) modification_saved: bool,
     /// Whether this node has just founded or joined the bramble, as opposed to restarting as a member.
     pub(crate) is_new: bool,
@@ -118,7 +118,7 @@ impl Presence {
         self.names.withdraw().await;
         let Some(alone) = ended else { return false };
         if alone {
-            // No other part stops the replicas.
+            // Nothing else stops the replicas when the node leaves on its own.
             self.leave.leave();
             return self.stopped().await;
         }
@@ -173,7 +173,7 @@ impl Presence {
             .for_each(|client| client.seen_at(node, &addresses));
     }
 
-    /// Records an event of discovery. Returns whether it shows a node of another bramble.
+    /// Records a discovery event. Returns whether it concerns a node of another bramble.
     fn observe(&mut self, event: &Event) -> bool {
         self.names.observe(event, self.bramble);
         match event {

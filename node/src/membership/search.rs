@@ -11,7 +11,7 @@ use tracing::info;
 use transport::join::Refusal;
 use web::meanwhile::{FoundPi, Joining, Step};
 
-/// The search. Clones share it.
+/// The progress of the search for a bramble. Clones share it.
 #[derive(Clone, Debug)]
 pub(crate) struct Search {
     bramble: Arc<str>,
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_page_follows_the_search() {
+    async fn page_reflects_search_progress() {
         let search = Search::new("class-4b", BootstrapTimings::usual(), ScreenMessage::new(None));
         let step = || search.shown().0.step;
         let looking = |since, takes| Step::Looking {

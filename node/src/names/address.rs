@@ -1,6 +1,6 @@
-//! Tells the portal which IP address to put in links and QR codes, because not every tablet resolves `.local` names.
+//! Provides the IP address for the portal's links and QR codes, because not every tablet resolves `.local` names.
 //!
-//! The node that received the request responds, because only it knows which network the visitor is on.
+//! The node that received the request responds, because only it can determine which network the visitor is on.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -11,7 +11,7 @@ use http::{HeaderValue, Request, Response, header, uri::Authority};
 use serde_json::json;
 use tokio::sync::watch;
 
-/// The path at which the portal asks.
+/// The path from which the portal fetches the address.
 pub(crate) const ADDRESS_PATH: &str = "/ui/address.json";
 
 /// Finds this node's address on a visitor's network.

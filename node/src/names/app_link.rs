@@ -102,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_free_names_that_no_superior_claims_are_published() {
+    fn only_unused_and_unclaimed_names_are_published() {
         let names: BTreeSet<String> = ["claimed", "free", "taken"].map(str::to_owned).into();
         let deferred: BTreeSet<String> = ["claimed".to_owned()].into();
         let mut link = AppLink::default();

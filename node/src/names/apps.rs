@@ -1,4 +1,4 @@
-//! Keeps the table of apps' names, which the publisher, the certificates and the HTTP listeners follow
+//! Maintains the table of app names used by the publisher, the certificates and the HTTP listeners
 //! (docs/apps/names.md).
 
 use std::{
@@ -21,32 +21,32 @@ use crate::card::home::NodeDirectory;
 /// The number of former names that are remembered.
 const MAX_RETIRED: usize = 4 * MAX_APPS;
 
-/// What an app's name leads to. It never leads to the portal, because the app's scripts would share its origin.
+/// The target of an app's name. It is never the portal, because the app's scripts would share the portal's origin.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Named {
-    /// This app.
+    /// The name belongs to this app.
     App(String),
-    /// Nothing, because the app was removed or has another name now.
+    /// The app was removed or renamed.
     Retired,
-    /// Possibly an app. This node has not heard from a leader since it started.
+    /// The name may belong to an app, but this node has not reached a leader since it started.
     Pending,
 }
 
 /// The names of apps, without `.local`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct AppNames {
-    /// The app that has each name.
+    /// Maps each name to its app.
     apps: BTreeMap<String, String>,
-    /// The names that apps have had, newest first. Browsers may still have them open.
+    /// Former app names, newest first. Browsers may still have them open.
     retired: VecDeque<String>,
-    /// The ending of all apps' names, while the apps are unknown.
+    /// The suffix of all app names. Set only until the list of apps is known.
     pending: Option<String>,
     /// The names of the bramble and its nodes, which always lead to the portal.
     reserved: BTreeSet<String>,
 }
 
 impl AppNames {
-    /// Returns the table of a node that has just started, and has `saved` these names before.
+    /// Creates the table at start-up, from the names that were `saved` earlier.
     pub(super) fn new(bramble: &str, saved: Vec<String>) -> Self {
         Self {
             apps: BTreeMap::new(),
@@ -56,7 +56,7 @@ impl AppNames {
         }
     }
 
-    /// Returns the table that follows this one. `apps` are those with a web port, or `None` if they are unknown.
+    /// Returns the updated table. `apps` lists the apps with a web port, or is `None` if they are unknown.
     fn next(&self, bramble: &str, mut reserved: BTreeSet<String>, apps: Option<Vec<&str>>) -> Self {
         reserved.insert(bramble.to_owned());
         let pending = apps.is_none().then(|| format!("-{bramble}"));
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn an_apps_name_never_leads_to_the_portal_and_a_nodes_always_does() {
+    fn node_names_lead_to_the_portal_but_app_names_never_do() {
         let shop = Some(Named::App("shop".to_owned()));
         let starting = AppNames::new("home", Vec::new()).next("home", nodes(), None);
         assert_eq!(starting.find("shop-home"), Some(Named::Pending));

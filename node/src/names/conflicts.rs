@@ -5,11 +5,11 @@ use std::{cmp::Reverse, collections::BTreeSet, net::IpAddr, time::Duration};
 use api::nodes::join::{Sighting, Standing};
 use cluster::nodes::bootstrap::{Meeting, SeenBramble, meet};
 
-/// The number of consecutive lookups that must find a rival before it counts. One is not enough, because a responder may be a
+/// The number of consecutive lookups needed to confirm a conflict. One is not enough, because a responder may be a
 /// member that discovery has not reported yet.
 const CONFIRMED: u32 = 2;
 
-/// The number after which a bramble stops waiting for a junior one to give way.
+/// The number of lookups after which a bramble stops waiting for a junior bramble to give up the name.
 const PATIENCE: u32 = 4;
 
 /// The interval between lookups during a conflict.
@@ -27,9 +27,9 @@ pub(super) struct Conflict {
 /// This node's next action for a name on one network.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
-    /// Stay silent, because the name is in use or has not been checked yet.
+    /// Do not publish, because the name is in use or has not been checked yet.
     Withhold,
-    /// Leave it to a member with a higher rank.
+    /// Let a higher-ranked member publish the name.
     Defer,
     Publish,
 }
@@ -59,7 +59,7 @@ impl NameState {
         self.rival_lookups = self.rival_lookups.saturating_add(1);
     }
 
-    /// Returns the next step. `is_deferred` says whether a member with a higher rank claims the name.
+    /// Returns the next step. `is_deferred` is true if a higher-ranked member claims the name.
     pub(super) fn decide(&mut self, is_deferred: bool, is_friend: impl Fn(IpAddr) -> bool) -> Step {
         if let Some(rivals) = &mut self.rivals {
             let responders = rivals.len();
@@ -126,7 +126,7 @@ impl Surroundings<'_> {
                     ours.bramble == theirs.bramble
                         || matches!(meet(ours, theirs), Meeting::Dissolve | Meeting::TheyDissolve)
                 }
-                // It has just left a bramble that dissolved.
+                // The node has just left a bramble that dissolved.
                 _ => true,
             }
         })
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_responder_that_turns_out_to_be_a_member_is_no_conflict() {
+    fn response_from_a_member_is_not_a_conflict() {
         let mut state = NameState::default();
         after_lookup(&mut state, &[RIVAL, "fe80::1".parse().unwrap()]);
         assert_eq!(state.decide(false, |address| address == RIVAL), Step::Publish);
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bramble_that_holds_its_name_waits_for_a_junior_rival_to_give_way() {
+    fn name_holder_waits_for_a_junior_bramble_to_yield() {
         let mut state = NameState::default();
         for _ in 0..CONFIRMED {
             assert_eq!(after_lookup(&mut state, &[FRIEND, RIVAL]), Step::Publish);
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn brambles_that_will_merge_are_friends_and_of_two_others_exactly_one_is_junior() {
+    fn both_brambles_agree_on_merging_and_seniority() {
         let standing = |number, key, modified_by_user, young| Standing::Member {
             bramble: BrambleId::from_number(number),
             key: Some(KeyTag::from_bytes([key; 8])),

@@ -76,7 +76,7 @@ struct Neighbours {
     stranger_seen: Option<Instant>,
 }
 
-/// Follows the name that the leader reports, and tells users about conflicts.
+/// Tracks the name that the leader reports, and warns users about conflicts.
 pub(crate) struct Names {
     channels: NameChannels,
     /// The name that replaces the card's, as it is saved in `home`.
@@ -147,7 +147,7 @@ impl Names {
         self.channels.current.borrow().clone()
     }
 
-    /// Records an event of discovery. `own` is this node's bramble.
+    /// Records a discovery event. `own` is this node's bramble.
     pub(crate) fn observe(&self, event: &Event, own: BrambleId) {
         self.neighbours.send_modify(|neighbours| match event {
             Event::Sighted(sighting) => {

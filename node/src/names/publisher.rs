@@ -38,16 +38,18 @@ use super::{
     rank::{self, Rank, Response},
 };
 
-/// The interval between requests for a superior's claim.
+/// The interval between requests for a higher-ranked member's claim.
 const INTERVAL: Duration = Duration::from_millis(500);
 
-/// The time after which a superior counts as lost. A false alarm is harmless, because every member serves the portal.
+/// The time after which a higher-ranked member is considered offline. A false alarm is harmless, because every member
+/// serves the portal.
 const RESPONSE_LIMIT: Duration = Duration::from_secs(1);
 
-/// The time after which a request is abandoned. It is longer, so that a slow Pi can finish its TLS handshake.
+/// The time after which a request is cancelled. It exceeds the response timeout, so that a slow Pi can finish its TLS
+/// handshake.
 const REQUEST_LIMIT: Duration = Duration::from_secs(3);
 
-/// The delay after which twice as many superiors are asked.
+/// The delay before the number of queried members is doubled.
 const HEAD_START: Duration = Duration::from_millis(200);
 
 /// The time that another bramble needs to publish its name after it appears.
@@ -162,7 +164,7 @@ impl Publisher {
         self.announced.read().standing
     }
 
-    /// Asks the superiors, and starts or stops publishing. Returns whether a name was announced.
+    /// Queries the higher-ranked members, and starts or stops publishing. Returns whether a name was announced.
     async fn round(
         &self,
         name: &str,
@@ -234,7 +236,7 @@ impl Publisher {
             .ok()
     }
 
-    /// Returns those of the bramble's `name` and the `apps` that a member with a higher rank claims on this network.
+    /// Returns the names, out of `name` and `apps`, that a higher-ranked member claims on this network.
     async fn deferred(
         &self,
         name: &str,

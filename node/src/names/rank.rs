@@ -13,7 +13,8 @@ use api::{
 };
 use transport::Peer;
 
-/// The best address comes first, then the leader, because it serves the portal without a further hop, and then the lowest id.
+/// A member's priority for publishing. The best address wins, then the leader, because it serves the portal without
+/// another hop, and then the lowest id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Rank {
     reach: Option<Reach>,
@@ -45,7 +46,7 @@ pub(super) fn term(standing: &Standing) -> Option<u64> {
 /// A member that may outrank this node on a network.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Superior {
-    /// Its id, and its address on that network.
+    /// The member's id and its address on that network.
     pub(super) peer: Peer,
     announces_leadership: bool,
 }
@@ -53,7 +54,7 @@ pub(super) struct Superior {
 /// A member's response to a request for its claim.
 pub(super) enum Response {
     Claim(NameClaim),
-    /// It runs a version before 0.8, which publishes the name if and only if it is the leader.
+    /// The member runs a version before 0.8, which publishes the name if and only if it is the leader.
     Unsupported,
 }
 
@@ -110,7 +111,7 @@ pub(super) fn defers(
     })
 }
 
-/// Returns the same for an app's name, which a 0.7 node never publishes or serves.
+/// Like [`defers`], but for an app's name, which a 0.7 node never publishes or serves.
 pub(super) fn defers_app(
     own: Rank,
     network: &Network,
@@ -137,7 +138,7 @@ mod tests {
     #[derive(Clone, Copy, Debug)]
     struct Pi {
         number: u8,
-        /// The first three numbers of its IPv4 address.
+        /// The first three octets of the IPv4 address.
         subnet: [u8; 3],
         term: Option<u64>,
         announced_term: Option<u64>,
@@ -266,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn a_0_7_node_counts_only_while_it_is_the_leader() {
+    fn nodes_defer_to_a_0_7_node_only_while_it_is_the_leader() {
         let outdated = |pi| Pi {
             is_updated: false,
             ..pi
@@ -286,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn an_apps_name_is_left_only_to_a_node_that_claims_it() {
+    fn app_name_is_deferred_only_to_a_node_that_claims_it() {
         let [v4, v6] = pi(1).addresses().map(|address| address.ip());
         let network = Network {
             interface: "eth0".to_owned(),
@@ -302,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn some_running_node_publishes_however_stale_the_announcements_are() {
+    fn name_is_published_despite_stale_announcements() {
         for seed in 0..500 {
             let mut random = fastrand::Rng::with_seed(seed);
             let are_current = random.bool();

@@ -1,4 +1,4 @@
-//! Adapts requests to apps and their responses, as a reverse proxy does. Pure.
+//! Rewrites requests to apps and their responses, as a reverse proxy does. Does no I/O.
 
 use std::net::IpAddr;
 
@@ -33,7 +33,7 @@ fn is_from_proxy(name: &HeaderName) -> bool {
         || ["forwarded", "x-real-ip", "x-bramble-escapes"].contains(&name.as_str())
 }
 
-/// Converts the request of `client` into the one for the app. Only a trusted proxy can speak for another client.
+/// Rewrites a request from `client` for the app. Only a trusted proxy may report a different client address.
 pub(super) fn prepare_request<B>(request: &mut Request<B>, client: IpAddr, settings: &GatewaySettings) {
     let (wants_websocket, is_trusted) = (is_websocket(request), settings.trusts(client));
     let headers = request.headers();
@@ -63,7 +63,7 @@ pub(super) fn prepare_request<B>(request: &mut Request<B>, client: IpAddr, setti
         .filter(|name| is_from_proxy(name))
         .cloned()
         .collect();
-    // This node has already told the client to continue.
+    // `Expect` is removed because this node has already sent `100 Continue`.
     for name in claimed.into_iter().chain([EXPECT]) {
         headers.remove(name);
     }
@@ -83,7 +83,7 @@ pub(super) fn prepare_request<B>(request: &mut Request<B>, client: IpAddr, setti
     }
 }
 
-/// Converts the app's response into the one for the client.
+/// Rewrites the app's response for the client.
 pub(super) fn prepare_response<B>(response: &mut Response<B>) {
     *response.version_mut() = Version::HTTP_11;
     remove_hop_by_hop(response.headers_mut());
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_websocket_keeps_its_upgrade() {
+    fn websocket_upgrade_headers_are_preserved() {
         let headers = [
             ("connection", "keep-alive, Upgrade"),
             ("upgrade", "WebSocket, h2c"),
