@@ -31,7 +31,7 @@ fn build(out: &Path) -> PathBuf {
         "release" => "release",
         _ => "dist-check",
     };
-    // The flags for this target also apply to them. Cargo separates flags with this character.
+    // Pass on this target's flags to the nested build. Cargo separates flags with `0x1f`.
     let flags = env::var("CARGO_ENCODED_RUSTFLAGS").unwrap_or_default();
     let flags = [flags.as_str(), "-Ctarget-feature=+crt-static"].join("\u{1f}");
     let built = Command::new(variable("CARGO"))

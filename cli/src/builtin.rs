@@ -30,7 +30,7 @@ pub(crate) fn dir(program: &Path) -> Result<PathBuf> {
     let beside = program
         .parent()
         .context("this program's path has no parent folder")?;
-    // `cargo build` puts them next to this program. A `builtin` folder there takes precedence.
+    // `cargo build` puts the files next to this program. A `builtin` folder there takes precedence.
     let is_beside = |name| beside.join(name).exists();
     if is_beside("functions") && is_beside("fwatchdog") && !is_beside("builtin") {
         return Ok(beside.to_owned());
@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_from_within_the_program_can_be_run_and_are_mended_when_they_are_damaged() {
+    fn unpacked_files_are_executable_and_replaced_if_damaged() {
         let folder = tempfile::tempdir().unwrap();
         let cache = folder.path().join("bramble/builtin");
         let files: [File; 1] = [("functions", b"#!/bin/sh\necho here\n")];

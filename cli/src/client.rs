@@ -31,7 +31,6 @@ const MAX_ANSWER_BYTES: usize = 64 << 20;
 /// Response timeout. An invocation may wait a minute for its replica.
 const PATIENCE: Duration = Duration::from_secs(70);
 
-/// Connection timeout.
 const CONNECT_LIMIT: Duration = Duration::from_secs(8);
 
 /// The interval between TCP probes. Without them, a request with no timeout would wait forever for a Pi that lost power.
@@ -40,7 +39,7 @@ const KEEPALIVE: Duration = Duration::from_secs(5);
 /// The `User-Agent` of this program.
 const USER_AGENT: HeaderValue = HeaderValue::from_static(concat!("bramble/", env!("CARGO_PKG_VERSION")));
 
-/// A request's body: whole, or streamed.
+/// A buffered or streamed request body.
 pub(crate) type RequestBody = UnsyncBoxBody<Bytes, io::Error>;
 
 /// The reason a request failed.
@@ -49,7 +48,6 @@ pub(crate) enum ClientError {
     /// The URL is invalid.
     #[error("{url} is not a valid URL")]
     Address {
-        /// The URL.
         url: String,
         #[source]
         source: http::Error,
@@ -57,7 +55,7 @@ pub(crate) enum ClientError {
     /// The connection failed.
     #[error("cannot connect to {base}")]
     Unreachable {
-        /// The address.
+        /// The bramble's base URL.
         base: String,
         #[source]
         source: Box<dyn std::error::Error + Send + Sync>,
@@ -65,7 +63,7 @@ pub(crate) enum ClientError {
     /// The request timed out.
     #[error("{base} did not respond within {} s", .within.as_secs())]
     Silent {
-        /// The address.
+        /// The bramble's base URL.
         base: String,
         /// The timeout.
         within: Duration,
@@ -73,7 +71,6 @@ pub(crate) enum ClientError {
     /// The bramble responded with an error.
     #[error("{words} ({status})")]
     Refused {
-        /// The status.
         status: StatusCode,
         /// The reason given by the bramble.
         words: String,
@@ -81,7 +78,7 @@ pub(crate) enum ClientError {
     /// The response has an unexpected format.
     #[error("{url} sent an unexpected response")]
     Strange {
-        /// The request.
+        /// The requested URL.
         url: String,
         #[source]
         source: serde_json::Error,
@@ -108,7 +105,7 @@ impl std::fmt::Debug for ApiClient {
     }
 }
 
-/// A response.
+/// A response whose body has been read into memory.
 #[derive(Clone, Debug)]
 pub(crate) struct Answer {
     /// The HTTP status.
@@ -122,7 +119,7 @@ pub(crate) struct Answer {
 }
 
 impl Answer {
-    /// The body as text.
+    /// Returns the body as text.
     pub(crate) fn text(&self) -> String {
         String::from_utf8_lossy(&self.body).into_owned()
     }
@@ -130,7 +127,7 @@ impl Answer {
     /// Parses the body as JSON.
     ///
     /// # Errors
-    /// [`ClientError::Strange`] if it has another format.
+    /// [`ClientError::UnexpectedResponse`] if it has another format.
     pub(crate) fn json<T: DeserializeOwned>(&self, url: &str) -> Result<T, ClientError> {
         serde_json::from_slice(&self.body).map_err(|source| ClientError::Strange {
             url: url.to_owned(),
@@ -138,7 +135,7 @@ impl Answer {
         })
     }
 
-    /// The age of the data in seconds, if it is stale because there is no leader.
+    /// Returns the age of the data in seconds, if it is stale because there is no leader.
     pub(crate) fn stale(&self) -> Option<u64> {
         self.headers.get(STALE)?.to_str().ok()?.parse().ok()
     }
@@ -210,7 +207,7 @@ impl ApiClient {
         })
     }
 
-    /// The bramble's address.
+    /// Returns the bramble's base URL.
     pub(crate) fn base(&self) -> &str {
         &self.base
     }
@@ -220,7 +217,7 @@ impl ApiClient {
         self.authorization.is_some()
     }
 
-    /// Sends a request unchanged and waits up to `patience` for the response head. The caller reads the body.
+    /// Sends a request unchanged and waits up to `timeout` for the response head. The caller reads the body.
     ///
     /// # Errors
     /// [`ClientError`] if there is no response. An error status is not an error here.
@@ -387,7 +384,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_answer_says_how_old_it_is_where_nobody_leads() {
+    fn stale_header_gives_the_age_of_the_data() {
         let answer = |headers| Answer {
             status: StatusCode::OK,
             headers,
@@ -400,7 +397,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_is_told_in_words_and_never_as_a_page() {
+    fn error_text_extracts_the_message_and_omits_html() {
         let text = |kind: &'static str, body: &'static str| {
             let kind = HeaderValue::from_static(kind);
             let answer = Answer {

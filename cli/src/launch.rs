@@ -76,7 +76,7 @@ pub(crate) fn newest(state: &Path, root: &Path, key: Option<PathBuf>) -> Result<
     })
 }
 
-/// Starts from the beginning, with the program that came with the card or the package. Returns only if that fails.
+/// Restarts this process with the original program from the card or the package. Returns only on failure.
 pub(crate) fn again() -> io::Error {
     match launched().map_or_else(env::current_exe, |launched| Ok(launched.first)) {
         Ok(first) => become_program(&first, |command| command.env_remove(LAUNCHED)),
@@ -84,7 +84,7 @@ pub(crate) fn again() -> io::Error {
     }
 }
 
-/// Becomes `program`, with the same arguments; returns the error if that fails.
+/// Replaces this process with `program`, keeping the arguments. Returns only on failure.
 fn become_program(program: &Path, change: impl FnOnce(&mut Command) -> &mut Command) -> io::Error {
     let mut command = Command::new(program);
     change(command.args(env::args_os().skip(1))).exec()

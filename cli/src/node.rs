@@ -128,7 +128,7 @@ pub(crate) fn run(args: NodeArgs) -> Result<ExitCode> {
 }
 
 fn runtime() -> Result<Runtime> {
-    // For all but ordinary invocations, which have threads of their own.
+    // This runtime handles everything except ordinary invocations, which have their own threads.
     tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .thread_stack_size(1 << 20)

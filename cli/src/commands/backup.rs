@@ -521,7 +521,7 @@ mod tests {
     }
 
     #[test]
-    fn a_backup_goes_into_a_file_or_to_sticks_and_no_passphrase_is_on_the_command_line() {
+    fn invalid_backup_arguments_are_rejected() {
         let parse = |line: &str| Line::try_parse_from(["backup"].into_iter().chain(line.split_whitespace()));
         assert!(parse("x.bramble").is_ok() && parse("--usb off").is_ok());
         assert!(parse("x --exclude a/b --exclude a/c").is_ok() && parse("--always-exclude a/b").is_ok());
@@ -539,7 +539,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_is_called_as_the_bramble_says_but_never_leaves_its_folder() {
+    fn suggested_file_name_is_used_unless_unsafe() {
         let name_of = |disposition: &'static str| {
             let value = HeaderValue::from_static(disposition);
             let headers = HeaderMap::from_iter([(header::CONTENT_DISPOSITION, value)]);
@@ -558,7 +558,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_told_what_came_back_what_stayed_and_what_is_missing() {
+    fn restore_summary_lists_added_unchanged_and_missing_items() {
         let list = |words: &[&str]| -> Vec<String> { words.iter().map(|word| (*word).to_owned()).collect() };
         let mut restored = Restored {
             bramble: "class-4b".to_owned(),

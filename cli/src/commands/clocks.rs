@@ -42,7 +42,7 @@ pub(crate) async fn clock(args: ClockArgs, out: &Out) -> Result<(), Failure> {
 
 async fn set(listing: &Listing, out: &Out) -> Result<(), Failure> {
     let api = listing.target.connect(None).await?;
-    // The first request connects and checks the password, which would delay the time.
+    // Connect and authenticate first, so that the timestamp is not stale when it arrives.
     api.get_answer("/api/v1/time-zone").await?;
     let time = human::now().to_rfc3339();
     let answer = api.send_json(Method::PUT, PATH, &SetClocks { time }).await?;

@@ -230,7 +230,7 @@ async fn find_leader(api: &Api) -> Result<(), Failure> {
     }
 }
 
-/// Tests this machine after `failure` to use the bramble, if the user can have meant this machine.
+/// Falls back to testing this machine after a `failure` to use the bramble, unless the user selected other nodes.
 async fn fall_back(args: &DoctorArgs, failure: Failure, out: &Out) -> Result<Results, Failure> {
     let state = args.state.as_deref().unwrap_or(Path::new(STATE));
     let is_meant = match &args.nodes[..] {

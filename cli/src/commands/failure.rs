@@ -123,7 +123,7 @@ impl Failure {
     }
 }
 
-/// The remedy for a connection that failed for `reason`.
+/// Suggests a fix for a connection that failed for `reason`.
 fn cure(reason: &str) -> &'static str {
     if reason.contains("certificate") || reason.contains("UnknownIssuer") {
         "This computer does not trust the server's certificate. Use `--tls-no-verify` to accept it anyway."
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn each_refusal_has_its_exit_code_and_names_the_cure() {
+    fn error_statuses_map_to_exit_codes_and_messages() {
         let rows = [
             (
                 401,
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn a_closed_pipe_is_nothing_to_talk_about() {
+    fn broken_pipe_exits_without_a_message() {
         let failure = Failure::from(io::Error::from(io::ErrorKind::BrokenPipe));
         assert_eq!((failure.exit, failure.words.as_str()), (Exit::BrokenPipe, ""));
     }

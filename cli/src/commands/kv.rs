@@ -21,7 +21,7 @@ use super::{
 };
 use crate::client::whole;
 
-/// The most that is read from standard input. The bramble refuses much smaller values, and states its limit.
+/// Maximum number of bytes read from standard input. The bramble enforces a much lower limit and reports it.
 const MAX_INPUT: u64 = 128 << 10;
 
 /// Subcommands of `kv`.

@@ -174,8 +174,7 @@ cancel the shutdown with `bramble nodes uncordon NODE`.")]
     Completions(version::CompletionsArgs),
 }
 
-/// Runs a command, prints any error and returns the exit code. `parser` is the whole program's, for
-/// completions.
+/// Runs a command, prints any error and returns the exit code. `parser` is the top-level parser, used for completions.
 pub(crate) async fn run(command: Command, parser: clap::Command) -> ExitCode {
     let out = Out::of_process();
     match carry_out(command, parser, &out).await {

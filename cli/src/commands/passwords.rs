@@ -4,7 +4,7 @@ use std::io::{self, IsTerminal, Read as _};
 
 use super::failure::Failure;
 
-/// Longest password that is read from a pipe.
+/// Maximum length of a password read from a pipe.
 const MAX_PASSWORD_BYTES: u64 = 4096;
 
 fn unreadable(error: &io::Error) -> Failure {
@@ -20,7 +20,7 @@ pub(crate) fn from_stdin() -> Result<String, Failure> {
     Ok(text.trim_end_matches(['\r', '\n']).to_owned())
 }
 
-/// Asks for a password.
+/// Prompts for a password without echoing it.
 pub(crate) fn ask(question: &str) -> Result<String, Failure> {
     if !io::stdin().is_terminal() {
         return Err(Failure::usage(

@@ -237,7 +237,7 @@ async fn list(args: ListArgs, out: &Out) -> Result<(), Failure> {
         let next = next.map(|delay| format!("in {}", human::duration(delay)));
         let reason = Some(call.reason.as_str()).filter(|reason| !reason.is_empty());
         let (error, response) = (call.error.as_deref(), call.error_response.as_deref());
-        // With a response, the error only gives the status, which a dead letter's reason already has.
+        // If there is a response, the error contains only its status, which a dead letter's reason already includes.
         let reasons = match response {
             Some(_) => [reason.or(error), response],
             None => [reason, error],

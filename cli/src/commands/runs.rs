@@ -35,10 +35,10 @@ use crate::client::whole;
 
 const LIMITS: &str = "/api/v1/run-limits";
 
-/// The silence after which a connection counts as broken. We send something at least this often too.
+/// How long a connection may be idle before it is considered broken. This client also sends at least this often.
 const SILENCE: Duration = Duration::from_secs(15);
 
-/// How long a run can be out of reach before it has certainly ended.
+/// A run that has been unreachable for this long has certainly ended.
 const PATIENCE: Duration = Duration::from_secs(120);
 
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
@@ -162,7 +162,7 @@ impl Console {
             failure = terminal::send(writer, Attachment { stdin: true, terminal }) => return Err(failure),
             Err(failure) = self.send(reader, terminal) => return Err(failure),
         }
-        // The program's last output still arrives, and its files are kept.
+        // Stop the run gracefully, so that its final output arrives and its files are saved.
         tokio::select! {
             (exit, ()) = async { tokio::join!(output, self.stop()) } => exit,
             () = interrupted() => Err(Failure::new(Exit::Process(130), "")),
@@ -173,7 +173,7 @@ impl Console {
         _ = timeout(SILENCE / 3, self.request(Method::DELETE, "", Bytes::new())).await;
     }
 
-    /// Repeats a request until it succeeds or is refused for good.
+    /// Retries a request until it succeeds or is permanently rejected.
     async fn request(
         &self,
         method: Method,

@@ -22,17 +22,17 @@ use super::{
 };
 use crate::client::whole;
 
-/// The most bytes that are read from standard input at once.
+/// Maximum number of bytes per read from standard input.
 pub(super) const PIECE: usize = 60 << 10;
 
-/// The local streams that the process gets, besides the output.
+/// Selects which local streams are attached to the process. Output is always attached.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Attachment {
     pub(super) stdin: bool,
     pub(super) terminal: bool,
 }
 
-/// Returns the size of the user's terminal, or the traditional one.
+/// Returns the size of the user's terminal, or 80×24 if it is unknown.
 pub(super) fn size() -> TerminalSize {
     let found = termios::tcgetwinsize(io::stdout()).or_else(|_| termios::tcgetwinsize(io::stdin()));
     let found = found.ok().filter(|size| size.ws_row > 0 && size.ws_col > 0);
@@ -40,7 +40,8 @@ pub(super) fn size() -> TerminalSize {
     TerminalSize { rows, columns }
 }
 
-/// Posts `request` to a route that starts a process, and stays connected until it exits. Its exit code becomes ours.
+/// Posts `request` to a route that starts a process, stays connected until the process exits, and propagates its exit
+/// code.
 pub(super) async fn attach(
     api: &Api,
     path: &str,
@@ -59,7 +60,7 @@ pub(super) async fn attach(
             tokio::select! {
                 exit = receive(reader) => exit?,
                 failure = send(writer, attachment) => return Err(failure),
-                // The terminal must be restored.
+                // Handle SIGTERM so that the terminal mode is restored on exit.
                 () = signalled(SignalKind::terminate()) => return Err(Failure::new(Exit::Process(143), "")),
             }
         }
@@ -114,7 +115,7 @@ pub(super) async fn print(kind: Kind, payload: &[u8]) -> io::Result<()> {
     sink.flush().await
 }
 
-/// Sends input and new sizes of the terminal. Returns only if standard input cannot be read.
+/// Sends input and terminal resize events. Returns only if standard input cannot be read.
 pub(super) async fn send(mut writer: impl AsyncWrite + Unpin, attachment: Attachment) -> Failure {
     let (mut stdin, mut is_open, mut buffer) = (tokio::io::stdin(), attachment.stdin, vec![0; PIECE]);
     let mut resizes = signal(SignalKind::window_change())
@@ -148,7 +149,7 @@ pub(super) async fn send(mut writer: impl AsyncWrite + Unpin, attachment: Attach
     }
 }
 
-/// Passes every key to the process, until it is dropped.
+/// A guard that keeps the terminal in raw mode, so that every key press reaches the process.
 pub(super) struct RawMode(Termios);
 
 impl RawMode {

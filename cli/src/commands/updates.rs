@@ -1,4 +1,4 @@
-//! `bramble update`.
+//! `bramble update`: shows node versions and installs updates.
 
 use std::{path::Path, time::Duration};
 
@@ -29,7 +29,7 @@ const PERIOD: Duration = Duration::from_secs(1);
 /// How long to retry an unresponsive node, which may itself be updating.
 const SILENT_FOR: Duration = Duration::from_secs(120);
 
-/// The limit for a system update, which may take two reboots and a failed trial.
+/// How long to retry during a system update, which may take two reboots and a failed trial.
 const SILENT_FOR_SYSTEM: Duration = Duration::from_secs(30 * 60);
 
 /// Arguments of `update`.

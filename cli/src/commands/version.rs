@@ -89,7 +89,7 @@ async fn as_json(args: &VersionArgs, out: &Out) -> Result<(), Failure> {
     out.line(told.to_string())
 }
 
-/// Prints the script that makes a shell complete commands.
+/// Prints a shell completion script.
 pub(crate) fn completions(
     args: &CompletionsArgs,
     mut command: clap::Command,

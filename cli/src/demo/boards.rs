@@ -1,18 +1,17 @@
-//! The boards that the demo imitates: those of a real classroom bramble, then larger ones.
+//! The boards that the demo simulates: four from a real classroom bramble, followed by larger models.
 
 use api::Memory;
 
-/// The properties that a virtual Pi gives to a node: its name, its memory and its cores. The architecture stays the
-/// host's.
+/// A simulated board's name, memory and cores. The architecture is always the host's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Board {
     /// The short form in node names.
     pub(super) short: &'static str,
     /// The board's display name.
     pub(super) model: &'static str,
-    /// The memory that is fitted.
+    /// The installed memory.
     pub(super) memory: Memory,
-    /// Its cores.
+    /// The number of CPU cores.
     pub(super) cores: u16,
 }
 
@@ -37,7 +36,7 @@ const fn pi_5(memory_mib: u32) -> Board {
     board("pi-5", "Raspberry Pi 5", memory_mib)
 }
 
-/// The first four are the classroom's; those after them repeat.
+/// The boards of the first four nodes. Further nodes cycle through `LARGER`.
 const CLASSROOM: [Board; 4] = [PI_3B_PLUS, PI_3B, PI_3B_PLUS, PI_2B];
 const LARGER: [Board; 6] = [
     pi_4b(2048),
@@ -48,7 +47,7 @@ const LARGER: [Board; 6] = [
     pi_5(2048),
 ];
 
-/// The board of the virtual Pi number `index`, counted from zero.
+/// Returns the board for the virtual Pi at the zero-based `index`.
 pub(super) fn lent_to(index: usize) -> Board {
     match index.checked_sub(CLASSROOM.len()) {
         None => CLASSROOM[index],
@@ -61,14 +60,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn four_nodes_are_the_classroom_with_a_gigabyte_each() {
+    fn first_four_nodes_use_the_1_gib_classroom_boards() {
         let shorts: Vec<_> = (0..4).map(|i| lent_to(i).short).collect();
         assert_eq!(shorts, ["pi-3b-plus", "pi-3b", "pi-3b-plus", "pi-2b"]);
         assert!((0..4).all(|i| lent_to(i).memory == Memory::from_mib(1024)));
     }
 
     #[test]
-    fn there_is_a_board_for_any_number_of_nodes() {
+    fn further_nodes_cycle_through_the_larger_boards() {
         assert_eq!(lent_to(4).short, "pi-4b");
         assert_eq!(lent_to(5).short, "pi-5");
         assert_eq!(lent_to(4 + 6), lent_to(4));

@@ -62,7 +62,7 @@ impl CpuCaps {
 impl Drop for CpuCaps {
     fn drop(&mut self) {
         for group in self.groups.iter().filter(|_| self.uses_systemd) {
-            // Anything that remains disappears at the next boot.
+            // Errors are ignored, because any leftover group disappears at the next boot.
             _ = systemctl(&["stop", group.name()]);
             _ = systemctl(&["revert", group.name()]);
         }

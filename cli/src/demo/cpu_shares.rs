@@ -1,11 +1,11 @@
-//! Decides how much CPU time each virtual Pi's replicas get. Pure.
+//! Calculates how much CPU time each virtual Pi's replicas get.
 
 use std::str::FromStr;
 
 use anyhow::{Result, ensure};
 use api::Cpu;
 
-/// With less than this, replicas take too long to start.
+/// The smallest share, in millicores. Below this, replicas take too long to start.
 const MIN_MILLIS: u32 = 100;
 
 /// The part of each core that is shared out by default. The rest is left for the nodes themselves and a browser.

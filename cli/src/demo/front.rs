@@ -1,6 +1,6 @@
-//! Replaces `bramble.local` in the demo: one address that always leads to a running node.
+//! Replaces `bramble.local` in the demo with one address that always leads to a running node.
 //!
-//! It forwards TCP connections and, like a host name, knows nothing about HTTP.
+//! It forwards plain TCP connections and does not interpret HTTP.
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
@@ -11,7 +11,7 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-/// How long a new connection may wait for a running node: a start takes about a second, a restart a few.
+/// How long a new connection may wait for a running node. A node starts in about a second and restarts in a few.
 const PATIENCE: Duration = Duration::from_secs(15);
 
 /// Passes connections from `listener` to the first of `nodes` that accepts them, until `stop`.
@@ -26,7 +26,7 @@ pub(super) async fn serve(listener: TcpListener, nodes: Vec<SocketAddr>, stop: C
             Ok((client, _)) => {
                 tokio::spawn(hand_over(client, Arc::clone(&nodes), stop.clone()));
             }
-            // Out of file descriptors, or the client is gone already: the next connection may work.
+            // Accept errors are transient, such as a lack of file descriptors or a client that has disconnected.
             Err(_) => sleep(Duration::from_millis(50)).await,
         }
     }

@@ -38,7 +38,7 @@ impl Layout {
         })
     }
 
-    /// The folder `root` of a demo.
+    /// Opens an existing demo folder.
     pub(super) fn open(root: PathBuf) -> Result<Self> {
         if !root.join("nodes").is_dir() {
             bail!("{} is not a demo folder", root.display());
@@ -46,29 +46,29 @@ impl Layout {
         Ok(Self { root })
     }
 
-    /// The folder itself.
+    /// Returns the folder's path.
     pub(super) fn path(&self) -> &Path {
         &self.root
     }
 
-    /// A file or folder directly in the demo's folder.
+    /// Returns the path of `name` in the demo's folder.
     pub(super) fn file(&self, name: &str) -> PathBuf {
         self.root.join(name)
     }
 
-    /// The folder of the node `name`.
+    /// Returns the folder of the node `name`.
     pub(super) fn node(&self, name: &str) -> NodeFolder {
         NodeFolder(self.root.join("nodes").join(name))
     }
 
-    /// The folder of the node that has this name in its bramble, or was created with it.
+    /// Finds a node's folder by the node's current or original name.
     pub(super) fn node_called(&self, name: &str) -> Option<NodeFolder> {
         let is_meant = |own: &String| own == name || self.node(own).given_name().as_deref() == Some(name);
         let own = self.node_names().ok()?.into_iter().find(is_meant)?;
         Some(self.node(&own))
     }
 
-    /// Names of all nodes, in the order in which they were created.
+    /// Returns the names of all nodes, in order of creation.
     pub(super) fn node_names(&self) -> Result<Vec<String>> {
         let list = self.root.join("nodes.list");
         match fs::read_to_string(&list) {
@@ -104,28 +104,28 @@ impl Layout {
 pub(super) struct NodeFolder(PathBuf);
 
 impl NodeFolder {
-    /// The folder itself: the node's state.
+    /// Returns the path of the node's state folder.
     pub(super) fn path(&self) -> &Path {
         &self.0
     }
 
-    /// A file in it.
+    /// Returns the path of `name` in the node's folder.
     pub(super) fn file(&self, name: &str) -> PathBuf {
         self.0.join(name)
     }
 
-    /// This node's name in its bramble, if it was reported.
+    /// Returns the node's current name in the bramble, if the node has recorded it.
     pub(super) fn given_name(&self) -> Option<String> {
         let name = fs::read_to_string(self.file("name")).ok()?;
         Some(name.trim_end().to_owned())
     }
 
-    /// Whether the plug is pulled.
+    /// Whether the node is unplugged.
     pub(super) fn is_unplugged(&self) -> bool {
         self.file("unplugged").exists()
     }
 
-    /// Pulls the plug, or puts it back in. The running demo notices it.
+    /// Creates or removes the `unplugged` marker file, which the running demo polls.
     pub(super) fn set_unplugged(&self, unplugged: bool) -> io::Result<()> {
         let marker = self.file("unplugged");
         if unplugged {
@@ -138,7 +138,7 @@ impl NodeFolder {
         }
     }
 
-    /// Whether the node's process runs, according to its files.
+    /// Whether the node is running, according to its PID file.
     pub(super) fn is_running(&self) -> bool {
         self.file("pid").exists()
     }
@@ -156,7 +156,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_plug_is_pulled_once_and_put_back_in_once() {
+    fn unplugging_and_plugging_in_are_idempotent() {
         let folder = tempfile::tempdir().unwrap();
         let layout = Layout::create(folder.path()).unwrap();
         let node = layout.node("pi-3b-0001");

@@ -19,14 +19,14 @@ use transport::NodeKey;
 use super::{boards, layout::Layout, supervisor::VirtualPi};
 use node::VirtualBoard;
 
-/// The addresses of a virtual Pi, kept from start to start.
+/// The addresses of a virtual Pi, which persist across restarts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Addresses {
     http: SocketAddr,
     node_port: SocketAddr,
-    /// Absent in the folder of a demo of an earlier version.
+    /// Missing from demo folders created by earlier versions.
     metrics: Option<SocketAddr>,
-    /// Also absent in the folder of an earlier version's demo.
+    /// Missing from demo folders created by earlier versions.
     https: Option<SocketAddr>,
 }
 
@@ -47,7 +47,7 @@ pub(super) fn password(layout: &Layout) -> Result<String> {
     Ok(password)
 }
 
-/// The join key, as it would be on all cards of a class.
+/// Loads or creates the join key that all nodes share.
 fn join_key(layout: &Layout) -> Result<String> {
     if let Ok(kept) = fs::read_to_string(layout.file("join-key")) {
         return Ok(kept);
@@ -63,9 +63,8 @@ fn random() -> Result<String> {
     Ok(base64::engine::general_purpose::URL_SAFE_NO_PAD.encode(bytes))
 }
 
-/// Creates the missing ones of `count` nodes, and writes the settings that all their cards have. Nodes beyond `count`
-/// from an earlier start stay in the folder and are not started. The addresses stay reserved while the returned value
-/// is held.
+/// Creates nodes until there are `count`, and writes their shared settings. Surplus nodes from an earlier run stay in
+/// the folder but are not started. The addresses are reserved until the returned guards are dropped.
 pub(super) fn nodes(
     layout: &Layout,
     count: usize,
@@ -148,7 +147,7 @@ struct Card {
     docker: Option<String>,
 }
 
-/// Creates a node's key; returns its name: board and end of its id.
+/// Generates a node's key and returns the node's name, which combines the board with the end of the id.
 fn mint_node(layout: &Layout, index: usize) -> Result<String> {
     let key = NodeKey::generate().context("failed to generate a node's key")?;
     let name = name_of(index, key.id());
@@ -161,11 +160,11 @@ fn name_of(index: usize, id: NodeId) -> String {
     format!("{}-{}", boards::lent_to(index).short, id.tail())
 }
 
-/// Reserves an address as long as this is held: bound, but not listening. The node binds it, too, and listens.
+/// Reserves an address by binding it without listening. The node can still bind it and listen.
 pub(super) struct Reserved(#[expect(dead_code, reason = "held, and never used")] TcpSocket);
 
 impl Reserved {
-    /// `kept`, if it is still free; else a free address on loopback.
+    /// Reserves `preferred` if it is still free, and otherwise any free loopback address.
     fn address(kept: Option<SocketAddr>) -> Result<(SocketAddr, Self)> {
         let bind = |address| {
             let socket = TcpSocket::new_v4()?;
@@ -210,7 +209,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn all_cards_say_the_same_and_are_read_without_complaint() {
+    async fn all_nodes_share_one_valid_settings_file() {
         let folder = tempfile::tempdir().unwrap();
         let layout = Layout::create(folder.path()).unwrap();
         let (nodes, _) = nodes(&layout, 3, EngineKind::Process, None).unwrap();

@@ -1,9 +1,9 @@
 //! `bramble demo`: a bramble of virtual Pis on this computer, running as child processes on loopback.
 //!
-//! This module runs the command. [`boards`] lists the boards, [`layout`] describes the folder, [`mint`]
-//! creates keys and settings, [`supervisor`] runs the processes, [`plugs`] has the plug commands, [`power`]
-//! simulates a pulled plug, [`notice`] lists running demos, [`front`] replaces `bramble.local`, and [`tour`]
-//! is the guided tour. [`cpu_shares`] divides the CPU among the Pis, and [`cpu_caps`] enforces the shares.
+//! This module runs the command. [`boards`] lists the boards, [`layout`] describes the folder, [`provision`] creates
+//! keys and settings, [`supervisor`] runs the processes, [`plugs`] has the plug commands, [`power`] simulates a pulled
+//! plug, [`registry`] lists running demos, [`proxy`] replaces `bramble.local`, and [`tour`] is the guided tour.
+//! [`cpu_shares`] divides the CPU among the Pis, and [`cpu_caps`] enforces the shares.
 
 #![expect(clippy::print_stdout, reason = "the demo's purpose is to print")]
 
@@ -193,7 +193,7 @@ async fn start(args: DemoArgs) -> Result<()> {
             println!("CPU: not capped, so jobs will not speed up as they do on real Pis ({reason:#})")
         }
     }
-    // Only a convenience: `--data` always works.
+    // A failure to register is harmless, because `--data` can always locate the demo.
     let notice = notice::Notice::put_up(layout.path());
 
     let stop = CancellationToken::new();
@@ -261,7 +261,7 @@ fn context_socket() -> Option<String> {
     host.starts_with("unix://").then(|| host.trim().to_owned())
 }
 
-/// The engine for the nodes, and a note about the choice.
+/// Selects the nodes' engine, and returns it with a description to print.
 async fn choose_engine(choice: EngineChoice, socket: Option<&str>) -> Result<(EngineKind, String)> {
     let process = || {
         (

@@ -15,12 +15,12 @@ use std::{
 
 use tempfile::NamedTempFile;
 
-/// Announces a running demo, for as long as this exists.
+/// Marks a demo as running until it is dropped.
 #[derive(Debug)]
 pub(super) struct Notice(#[expect(dead_code, reason = "dropping it removes the file")] NamedTempFile);
 
 impl Notice {
-    /// Announces the demo in `folder`.
+    /// Registers the demo in `folder`.
     pub(super) fn put_up(folder: &Path) -> io::Result<Self> {
         Self::put_up_in(&board(), folder)
     }
@@ -28,20 +28,20 @@ impl Notice {
     fn put_up_in(board: &Path, folder: &Path) -> io::Result<Self> {
         fs::DirBuilder::new().recursive(true).mode(0o700).create(board)?;
         let mut file = NamedTempFile::new_in(board)?;
-        // Before it has any content: readers ignore empty files.
+        // Lock the file before writing to it. Readers ignore it while it is empty.
         file.as_file().lock()?;
         file.write_all(folder.as_os_str().as_bytes())?;
         Ok(Self(file))
     }
 }
 
-/// The folders of all running demos of this user.
+/// Returns the folders of this user's running demos.
 pub(super) fn running() -> Vec<PathBuf> {
     running_by(&board())
 }
 
 fn running_by(board: &Path) -> Vec<PathBuf> {
-    // In a folder that all users can write to, the file may be another user's.
+    // The registry may be in a world-writable folder, where another user could have created it.
     let is_ours = |found: &fs::Metadata| found.uid() == rustix::process::getuid().as_raw();
     if !fs::metadata(board).is_ok_and(|found| is_ours(&found)) {
         return Vec::new();
@@ -57,7 +57,7 @@ fn read(notice: &Path) -> Option<PathBuf> {
     match File::open(notice).ok()?.try_lock_shared() {
         Err(TryLockError::WouldBlock) => Some(std::ffi::OsString::from_vec(folder).into()),
         _ => {
-            // Its demo has exited. If the file cannot be removed, it is skipped again next time.
+            // The demo has exited. If the file cannot be removed, it is skipped again next time.
             _ = fs::remove_file(notice);
             None
         }
@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn demos_are_found_while_they_run_and_not_after() {
+    fn only_running_demos_are_listed() {
         let folder = tempfile::tempdir().unwrap();
         let board = folder.path().join("demos");
         assert_eq!(running_by(&board), [] as [PathBuf; 0]);
@@ -88,7 +88,7 @@ mod tests {
         drop(second);
         assert_eq!(running_by(&board), [] as [PathBuf; 0]);
 
-        // A demo that was killed.
+        // Simulate the file left by a demo that was killed.
         fs::write(board.join("left"), "/tmp/c").unwrap();
         assert_eq!(running_by(&board), [] as [PathBuf; 0]);
         assert!(!board.join("left").exists());

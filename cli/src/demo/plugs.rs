@@ -30,7 +30,7 @@ pub(super) struct PlugArgs {
     data: Option<PathBuf>,
 }
 
-/// Pulls a plug or puts it back in, and waits until the running demo has reacted.
+/// Unplugs or plugs in the named node, and waits until the running demo has reacted.
 pub(super) async fn move_plug(args: PlugArgs, unplugged: bool) -> Result<()> {
     let layout = match args.data {
         Some(folder) => Layout::open(folder)?,
@@ -55,7 +55,7 @@ pub(super) async fn move_plug(args: PlugArgs, unplugged: bool) -> Result<()> {
     Ok(())
 }
 
-/// Pulls the plug of `node` or puts it back in; returns when the running demo has reacted.
+/// Unplugs or plugs in `node`, and waits until its process has stopped or started.
 pub(super) async fn set(node: &NodeFolder, unplugged: bool) -> Result<()> {
     node.set_unplugged(unplugged)?;
     let deadline = Instant::now() + PATIENCE;
@@ -68,7 +68,7 @@ pub(super) async fn set(node: &NodeFolder, unplugged: bool) -> Result<()> {
     Ok(())
 }
 
-/// The plugs of the demo in `folder`, for its nodes.
+/// Returns the handle through which nodes control the plugs of the demo in `folder`.
 pub(crate) fn plugs_in(folder: PathBuf) -> Result<Arc<dyn Plugs>> {
     Ok(Arc::new(Layout::open(folder)?))
 }
@@ -84,7 +84,7 @@ impl Plugs for Layout {
     }
 }
 
-/// The running demo. Where there are several, the error asks the user to choose.
+/// Finds the running demo. If there are several, prompts the user to choose, or fails without a terminal.
 fn the_one_that_runs() -> Result<Layout> {
     let mut demos: Vec<Layout> = notice::running()
         .into_iter()
@@ -121,7 +121,7 @@ fn the_one_that_runs() -> Result<Layout> {
     }
 }
 
-/// One line for each demo: the text of `before` for its number, its folder, its nodes.
+/// Lists each demo's folder and nodes on one line. `prefix` formats the start of the line from the demo's number.
 fn list(demos: &[Layout], before: impl Fn(usize) -> String) -> String {
     let line = |(index, demo): (usize, &Layout)| {
         let nodes = demo.node_names().unwrap_or_default().join(", ");

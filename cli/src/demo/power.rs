@@ -9,19 +9,19 @@ use anyhow::{Context, Result};
 use api::NodeId;
 use node::traces;
 
-/// The host's Docker Engine, seen as the power supply of virtual Pis.
+/// Simulates power cuts for virtual Pis through the host's Docker Engine.
 #[derive(Clone, Debug)]
 pub(super) struct PowerStrip {
     docker: Option<DockerHost>,
 }
 
 impl PowerStrip {
-    /// For nodes on the process engine: their replicas end with them.
+    /// Creates a power strip for the process engine, whose replicas exit with their node.
     pub(super) fn without_docker() -> Self {
         Self { docker: None }
     }
 
-    /// For nodes whose Docker Engine is reached at `socket`.
+    /// Creates a power strip for the Docker Engine at `socket`.
     pub(super) async fn with_docker(socket: Option<&str>) -> Result<Self> {
         let docker = DockerHost::connect(socket)
             .await
@@ -29,7 +29,7 @@ impl PowerStrip {
         Ok(Self { docker: Some(docker) })
     }
 
-    /// Stops all containers of `node` immediately, as a pulled plug does. They stay on its "card".
+    /// Kills all containers of `node`, as a power cut would, without removing them.
     pub(super) async fn cut(&self, node: NodeId) -> Result<()> {
         traces::forget_secrets(node);
         let Some(docker) = &self.docker else { return Ok(()) };

@@ -46,42 +46,42 @@ const ALLOCATOR: [(&str, &str); 3] = [
 /// One virtual Pi.
 #[derive(Clone, Debug)]
 pub(super) struct VirtualPi {
-    /// Its name.
+    /// The name that the node was created with.
     pub(super) name: String,
-    /// Its id.
+    /// The node's id.
     pub(super) id: NodeId,
-    /// Its address for HTTP.
+    /// The HTTP address.
     pub(super) http: SocketAddr,
-    /// Its address for HTTPS.
+    /// The HTTPS address.
     pub(super) https: Option<SocketAddr>,
-    /// Its folder.
+    /// The node's state folder.
     pub(super) folder: NodeFolder,
-    /// Its address for other nodes.
+    /// The address for traffic between nodes.
     pub(super) node_port: SocketAddr,
-    /// Its address for Prometheus.
+    /// The address for Prometheus metrics.
     pub(super) metrics: Option<SocketAddr>,
-    /// The settings on its card.
+    /// The path of the settings file.
     pub(super) settings: PathBuf,
-    /// The board that it imitates.
+    /// The simulated board.
     pub(super) board: VirtualBoard,
 }
 
-/// Settings of the processes, apart from their folder.
+/// Settings shared by all node processes.
 #[derive(Clone, Debug)]
 pub(super) struct Wiring {
-    /// The demo's folder, where the projector moves plugs.
+    /// The demo's folder, which the projector needs in order to unplug nodes.
     pub(super) demo: PathBuf,
-    /// For the containers of a node whose plug is pulled.
+    /// Stops the containers of an unplugged node.
     pub(super) power: PowerStrip,
     /// Passed to all nodes. The leader sets it as the admin password.
     pub(super) password: String,
-    /// Whether each node has a capped share of the CPU. The portal mentions this in a race.
+    /// Whether each node has a capped share of the CPU. The portal shows this on the race page.
     pub(super) is_capped: bool,
 }
 
-/// Runs `pi` until `stop`, then stops it gracefully.
+/// Runs `pi` until `stop` is cancelled, then stops it gracefully.
 ///
-/// `say` receives a sentence for each event that is worth showing.
+/// `report` receives a message for each notable event.
 pub(super) async fn supervise(
     pi: VirtualPi,
     wiring: Wiring,
@@ -205,7 +205,7 @@ fn start(pi: &VirtualPi, wiring: &Wiring) -> Result<Child> {
         .arg(&wiring.demo)
         // The computer's own lights do not belong to the virtual Pis.
         .args(["--light", "none"])
-        // The demo holds the other end, so its nodes exit if it is killed.
+        // The demo holds the other end of this pipe, so its nodes exit if it is killed.
         .stdin(Stdio::piped())
         .stdout(log.try_clone().context("failed to open the log twice")?)
         .stderr(log)
@@ -216,7 +216,7 @@ fn start(pi: &VirtualPi, wiring: &Wiring) -> Result<Child> {
         command.args(["--metrics", &address.to_string()]);
     }
     if let Some(address) = pi.https {
-        // Not a flag, which earlier versions of this program would refuse.
+        // Passed as a variable, because earlier versions of this program would reject the flag.
         command.env("BRAMBLE_HTTPS_PORT", address.port().to_string());
     }
     command.envs(ALLOCATOR);

@@ -102,11 +102,11 @@ impl Tour<'_> {
         Ok(self.client.get("/api/v1/functions/openfaas-fn/sh").await?)
     }
 
-    /// Polls the function until `content` accepts it.
+    /// Polls the function until `condition` holds.
     async fn wait(&self, for_what: &str, mut content: impl FnMut(&v1::Function) -> bool) -> Result<()> {
         let deadline = Instant::now() + PATIENCE;
         loop {
-            // The leader may just be restarting: retry once.
+            // Errors are retried, because the leader may be restarting.
             let function = self.function().await;
             if function.as_ref().is_ok_and(&mut content) {
                 return Ok(());
@@ -199,7 +199,7 @@ impl Tour<'_> {
         Ok(())
     }
 
-    /// A node to unplug: one that runs a replica, and not the leader's, as there may be no other controller.
+    /// Picks a node to unplug. It must run a replica and must not be the leader, which may be the only controller.
     async fn pick_victim<'n>(&self, nodes: &'n [VirtualPi]) -> Result<Option<&'n VirtualPi>> {
         let function = self.function().await?;
         let known: Vec<v1::Node> = self.client.get("/api/v1/nodes").await?;

@@ -263,7 +263,7 @@ fn table(namespaces: &[Namespace]) -> Table {
     table
 }
 
-/// `3 of 5`, or `3` without a limit.
+/// Formats usage as `3 of 5`, or as `3` if there is no limit.
 fn share(used: Option<String>, limit: Option<String>) -> String {
     let used = used.unwrap_or_default();
     match limit {
@@ -279,7 +279,7 @@ async fn create(args: ChangeArgs, out: &Out) -> Result<(), Failure> {
         name: name.clone(),
         ..FunctionNamespace::default()
     };
-    // With a slash at the end, as other clients do.
+    // The trailing slash matches what other clients send.
     api.send_json(Method::POST, "/system/namespace/", &namespace.marked())
         .await?;
     if limits != Limits::default() {
@@ -344,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_named_changes_and_none_ends_a_limit() {
+    fn update_changes_only_given_limits_and_none_removes_one() {
         let before: Quota = serde_json::from_str(r#"{"functions":5,"memory":"1Gi"}"#).unwrap();
         let line = [
             "update", "lab", "--memory", "none", "--cpu", "500m", "--egress", "lan",
@@ -374,7 +374,7 @@ mod tests {
     }
 
     #[test]
-    fn what_functions_take_is_shown_beside_the_limit() {
+    fn table_shows_usage_and_limit() {
         let text = r#"[{"name":"lab","quota":{"functions":5},"used":{"functions":3,"replicas":4,"memory":"256Mi","cpu":"200m"},
             "egress":"internet","egress_allowed":"internet"}]"#;
         let namespaces: Vec<Namespace> = serde_json::from_str(text).unwrap();

@@ -1,4 +1,5 @@
-//! `bramble app cp`. A thread reads or writes the local files, and exchanges pieces of a tar archive with the connection.
+//! `bramble app cp`. A thread reads or writes the local files, and exchanges chunks of a tar archive with the
+//! connection.
 
 use std::{
     io::{self, BufRead as _, BufWriter, IsTerminal as _, Read, Write},
@@ -31,7 +32,7 @@ use crate::{
     },
 };
 
-/// The size of the pieces that are sent, and the number that may wait for the other side.
+/// The size of each chunk, and the number of chunks that the channel can buffer.
 const PIECE: usize = 256 << 10;
 const QUEUE: usize = 8;
 
@@ -67,7 +68,7 @@ pub(crate) struct CopyArgs {
     target: Target,
 }
 
-/// The bytes of the archive that have been copied, and its expected size if that is not 0.
+/// The number of bytes copied so far, and the archive's expected size, or 0 if that is unknown.
 #[derive(Debug, Default)]
 struct Progress {
     done: AtomicU64,
@@ -87,7 +88,7 @@ fn progress_line(done: u64, total: u64, elapsed: Duration) -> String {
 
 impl From<FileError> for Failure {
     fn from(error: FileError) -> Self {
-        // The names in an archive come from the app.
+        // Sanitise the message, because file names in the archive come from the app.
         let words = table::plain(&error.to_string());
         match error {
             FileError::Missing(_) => Self::not_found(words),
@@ -213,7 +214,7 @@ async fn download(api: &Api, url: &str, args: &CopyArgs, progress: &Progress) ->
     progress.total.store(total.unwrap_or(0), Relaxed);
     let (path, owners) = (
         PathBuf::from(&args.destination),
-        // Only root can give files away.
+        // Only root can change the owner of a file.
         if args.archive && rustix::process::geteuid().is_root() {
             Owners::Archived
         } else {
@@ -285,7 +286,7 @@ impl Write for Sending {
     }
 }
 
-/// Reads bytes from the connection. It holds the rest of the current piece.
+/// Reads bytes from the connection. The second field holds the rest of the current chunk.
 struct Receiving(mpsc::Receiver<io::Result<Bytes>>, Bytes);
 
 impl Read for Receiving {

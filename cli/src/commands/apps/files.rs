@@ -41,7 +41,7 @@ impl Remote {
         })
     }
 
-    /// Returns the address of one of the routes for files.
+    /// Returns the URL of the file API's `route` for this path.
     pub(super) fn url(&self, route: &str, service: Option<&str>) -> String {
         let service = service.map(|name| format!("&service={}", encoded(name)));
         let (app, file) = (path(&self.owner), encoded(&self.path));
@@ -119,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_an_app_or_an_id_before_a_colon_makes_a_path_remote() {
+    fn remote_paths_start_with_an_app_or_id_and_a_colon() {
         for (text, owner) in [
             ("shop:/etc/a:b", Some("shop")),
             ("0.17:data", Some("0.17")),

@@ -18,7 +18,6 @@ use crate::commands::{
     output::{human, out::Out, table},
 };
 
-/// The time between polls.
 const POLL: Duration = Duration::from_secs(1);
 
 /// How many consecutive polls may fail, as they do during an election.

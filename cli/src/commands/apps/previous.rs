@@ -1,4 +1,4 @@
-//! Compares a project with what the bramble has from an earlier deployment.
+//! Compares a project with its previous deployment.
 
 use api::{apps::Project, v1::Apps};
 use compose::NAME_VARIABLE;

@@ -354,7 +354,7 @@ fn read_text(file: &Path) -> Result<String, Failure> {
     }
 }
 
-/// Adds the file or folder at `path`, if it exists. Returns whether it fits.
+/// Adds the file or folder at `path`, if it exists. Returns `false` if the project would exceed its size limit.
 fn add(project: &mut Project, folder: &Path, path: &str, out: &Out) -> io::Result<bool> {
     let (mut pending, mut bytes) = (
         vec![(path.to_owned(), fs::metadata(folder.join(path)))],

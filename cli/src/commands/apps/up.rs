@@ -191,7 +191,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_target_stage_becomes_the_last_one() {
+    fn stages_after_the_build_target_are_removed() {
         let dockerfile = "FROM a AS base\nRUN x\nfrom base as Dev\nRUN y\nFROM base\n";
         assert_eq!(up_to(dockerfile, "base").unwrap(), "FROM a AS base\nRUN x\n");
         assert!(up_to(dockerfile, "dev").unwrap().ends_with("RUN y\n"));

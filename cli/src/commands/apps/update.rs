@@ -125,7 +125,7 @@ pub(super) async fn roll_back(
 ) -> Result<(), Failure> {
     let (api, name) = (app.target.connect(None).await?, &app.name);
     let earlier = api.get::<App>(&path(name)).await?.updates.rollback;
-    // Without an earlier version, the bramble's refusal explains that.
+    // If there is no earlier version, the request below fails with an explanation.
     if let Some(earlier) = &earlier {
         show_changes(&earlier.images, "EARLIER IMAGE", out)?;
         let age = human::duration(Duration::from_secs(earlier.age_seconds));

@@ -140,7 +140,7 @@ pub(crate) struct Api {
 }
 
 impl Api {
-    /// Its address.
+    /// Returns the gateway's base URL.
     pub(crate) fn base(&self) -> &str {
         self.client.base()
     }
@@ -150,7 +150,7 @@ impl Api {
         Failure::of_client(error, self.base(), self.client.has_credentials())
     }
 
-    /// Reads JSON.
+    /// Fetches `path` and parses the response as JSON.
     pub(crate) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, Failure> {
         let answer = self.get_answer(path).await?;
         let url = format!("{}{path}", self.base());
@@ -194,7 +194,7 @@ impl Api {
         answer.map_err(|error| self.failure(error))
     }
 
-    /// Like [`Self::send_json_slowly`], but returns the bramble's question if it needs confirmation.
+    /// Like [`Self::send_json_with_extra_time`], but returns the bramble's question if it needs confirmation.
     pub(crate) async fn propose(
         &self,
         method: Method,
@@ -317,7 +317,7 @@ pub(crate) fn of(name: &FunctionName) -> String {
     shown(name.name(), name.namespace())
 }
 
-/// Like [`of`], for a separate name and namespace.
+/// Like [`display_name`], for a separate name and namespace.
 pub(crate) fn shown(name: &str, namespace: &str) -> String {
     if namespace.is_empty() || namespace == DEFAULT_NAMESPACE {
         name.to_owned()
@@ -379,7 +379,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_function_is_named_with_or_without_its_namespace() {
+    fn function_names_parse_with_or_without_a_namespace() {
         let rows = [
             ("env", None, "env", "env.openfaas-fn"),
             ("env.lab", None, "env.lab", "env.lab"),
@@ -402,7 +402,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_is_split_where_its_path_begins() {
+    fn url_is_split_into_origin_and_path() {
         assert_eq!(
             split("https://x.example/a/b?c").unwrap(),
             ("https://x.example", "/a/b?c")

@@ -1,4 +1,4 @@
-//! Chooses the gateway URL from the flag, the stack file, the environment and the last login. Pure.
+//! Chooses the gateway URL from the flag, the stack file, the environment and the last login. Does no I/O.
 
 use std::net::IpAddr;
 
@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_are_kept_as_other_tools_keep_them() {
+    fn urls_are_normalised_and_invalid_ones_rejected() {
         let rows = [
             ("http://127.0.0.1:8080/", "http://127.0.0.1:8080"),
             ("HTTP://Bramble.Local", "http://bramble.local"),
@@ -139,7 +139,7 @@ mod tests {
             (said("", "", "c", "d"), Some("http://c")),
             (said("", "", "", "d"), Some("http://d")),
             (said("", "", "", ""), None),
-            // An address that tools write into a stack file by themselves is no choice.
+            // The default address that tools write into stack files is ignored.
             (said("", "http://127.0.0.1:8080", "c", ""), Some("http://c")),
             (said("http://127.0.0.1:8080", "b", "c", ""), Some(LOCAL)),
         ];
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn networks_at_home_need_no_warning() {
+    fn only_plain_http_to_public_hosts_is_exposed() {
         for url in [
             "http://127.0.0.1:8080",
             "http://bramble.local",

@@ -25,7 +25,7 @@ use serde::Deserialize;
 use super::gateway;
 use crate::commands::{failure::Failure, yaml};
 
-/// The kind of entry that is a user's name and password.
+/// The `auth` value of entries that hold a user name and password.
 const BASIC: &str = "basic";
 
 /// All saved logins, the newest last.
@@ -74,7 +74,7 @@ impl Logins {
         self.auths.as_deref().unwrap_or_default()
     }
 
-    /// The token for `gateway` and no other.
+    /// Returns the token that was saved for exactly this `gateway`.
     pub(crate) fn token(&self, gateway: &str) -> Option<&str> {
         let of_gateway = |login: &&Login| login.auth == BASIC && is(login, gateway);
         self.entries()
@@ -83,14 +83,14 @@ impl Logins {
             .map(|login| login.token.as_str())
     }
 
-    /// The user's name and password for `gateway`; the password may be a token.
+    /// Returns the user name and password for `gateway`. The password may be a token.
     pub(crate) fn credentials(&self, gateway: &str) -> Option<(String, String)> {
         let text = String::from_utf8(STANDARD.decode(self.token(gateway)?).ok()?).ok()?;
         let (user, password) = text.split_once(':')?;
         Some((user.to_owned(), password.to_owned()))
     }
 
-    /// The bramble of the last login.
+    /// Returns the gateway URL of the most recent login.
     pub(crate) fn newest(&self) -> Option<&str> {
         let basic = self.entries().iter().rfind(|login| login.auth == BASIC);
         basic.map(|login| login.gateway.as_str())
@@ -122,7 +122,7 @@ impl Logins {
         auths.len() < before
     }
 
-    /// The text of the file.
+    /// Formats the logins as YAML.
     pub(crate) fn to_text(&self) -> String {
         if self.entries().is_empty() {
             return "auths: []\n".to_owned();
@@ -154,7 +154,7 @@ fn is(login: &Login, gateway: &str) -> bool {
 pub(crate) struct LoginFile(PathBuf);
 
 impl LoginFile {
-    /// The file of this user: in `OPENFAAS_CONFIG`, else in CI in `.openfaas`, else in `~/.openfaas`.
+    /// Locates the user's file. Its folder is `OPENFAAS_CONFIG` if set, `.openfaas` in CI, and `~/.openfaas` otherwise.
     pub(crate) fn of_user() -> Self {
         Self::from_environment(|name| std::env::var_os(name))
     }
@@ -172,7 +172,6 @@ impl LoginFile {
         Self(folder.join("config.yml"))
     }
 
-    /// Its path.
     pub(crate) fn path(&self) -> &Path {
         &self.0
     }
@@ -218,7 +217,7 @@ impl LoginFile {
 mod tests {
     use super::*;
 
-    /// As other tools write it: with either way to indent.
+    /// A file from another tool, which indents lists differently.
     const WRITTEN_BY_OTHERS: &str = "auths:
     - gateway: http://127.0.0.1:8080
       auth: basic
@@ -234,7 +233,7 @@ mod tests {
     const WRITTEN_BY_US: &str = include_str!("../../../tests/golden/config.yml");
 
     #[test]
-    fn files_of_other_tools_are_read_and_kept() {
+    fn entries_from_other_tools_are_read_and_preserved() {
         let mut logins = Logins::parse(WRITTEN_BY_OTHERS).unwrap();
         assert_eq!(logins.token("http://127.0.0.1:8080"), Some("YWRtaW46cGFzcw=="));
         logins.put("http://bramble.local", "YWRtaW46YWJj");
@@ -243,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn a_login_is_never_for_another_gateway() {
+    fn login_is_only_used_for_its_own_gateway() {
         let logins = Logins::parse(WRITTEN_BY_US).unwrap();
         for other in [
             "http://bramble.local:8080",
@@ -257,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_login_is_the_last_and_the_only_one_for_its_gateway() {
+    fn new_login_replaces_the_old_one_and_becomes_the_newest() {
         let mut logins = Logins::default();
         logins.put("http://a", "1");
         logins.put("http://b", "2");
@@ -271,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn a_password_is_read_as_it_was_saved() {
+    fn saved_password_round_trips() {
         let mut logins = Logins::default();
         logins.put_password("http://a", "zoe", "a:b");
         let saved = Some(("zoe".to_owned(), "a:b".to_owned()));
@@ -280,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_file_is_nobody_and_a_broken_one_is_said() {
+    fn empty_file_has_no_logins_and_invalid_file_is_an_error() {
         assert_eq!(Logins::parse("\n").unwrap(), Logins::default());
         assert_eq!(Logins::parse("auths: []\n").unwrap().newest(), None);
         assert_eq!(Logins::parse("auths:\n").unwrap().newest(), None);
@@ -289,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn the_environment_says_where_the_file_is() {
+    fn login_file_path_depends_on_the_environment() {
         let place = |vars: &[(&str, &str)]| {
             let get = |name: &str| {
                 let found = vars.iter().find(|(key, _)| *key == name);
@@ -311,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_else_reads_the_file() {
+    fn login_file_is_readable_only_by_its_owner() {
         let folder = tempfile::tempdir().unwrap();
         let file = LoginFile(folder.path().join("new/config.yml"));
         let mut logins = file.read().unwrap();

@@ -101,7 +101,7 @@ pub(crate) async fn scale(args: ScaleArgs, out: &Out) -> Result<(), Failure> {
         Err(failure) => return Err(api.with_nearest(failure, &name).await),
     };
     out.line(match args.replicas {
-        // A label limits the function to a different number.
+        // The gateway sends a notice if a label limits the function to a different number of replicas.
         _ if !said.is_empty() => said,
         0 => format!(
             "{} is scaled to zero. The next call will start a replica.",

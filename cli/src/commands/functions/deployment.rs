@@ -1,4 +1,4 @@
-//! Combines a function from a stack file with the flags into the deployment that is sent. Pure.
+//! Builds a deployment from a function in a stack file and the flags. Does no I/O.
 //!
 //! Flags add to the file and take precedence, except that constraints in the file replace those from flags.
 
@@ -120,7 +120,7 @@ pub(crate) fn build(
     Ok(function.deployment(name))
 }
 
-/// `NAME=VALUE` of a flag, split at the first `=`.
+/// Parses a flag's `NAME=VALUE` arguments, splitting each at the first `=`.
 pub(crate) fn pairs(flag: &str, given: &[String]) -> Result<BTreeMap<String, String>, Failure> {
     let pair = |text: &String| match text.trim_start().split_once('=') {
         Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn files_count_more_than_the_stack_and_flags_more_than_files() {
+    fn flags_override_env_files_which_override_the_stack() {
         let function = StackFunction {
             image: Some("x".to_owned()),
             environment: Some(written(&[("a", "stack"), ("b", "stack"), ("c", "stack")])),
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn secrets_add_up_and_constraints_of_the_file_stand_alone() {
+    fn secrets_are_merged_but_stack_constraints_replace_flags() {
         let flags = SpecFlags {
             secret: owned(&["one", "two"]),
             constraint: owned(&["arch=arm64"]),
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flag_changes_one_amount_and_leaves_the_other() {
+    fn memory_limit_flag_preserves_the_cpu_limit() {
         let function = StackFunction {
             image: Some("x".to_owned()),
             limits: Some(StackResources {
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_sent_is_what_other_clients_send() {
+    fn deployment_json_matches_other_openfaas_clients() {
         let function = StackFunction {
             image: Some("functions/alpine:latest".to_owned()),
             fprocess: Some("env".to_owned()),
@@ -243,14 +243,14 @@ mod tests {
     }
 
     #[test]
-    fn amounts_and_times_count_as_people_write_them_or_are_refused_with_the_cure() {
+    fn durations_are_normalised_and_unitless_memory_gets_a_hint() {
         let stack = |settings: &str| {
             format!(
                 "version: 1.0\nprovider:\n  name: openfaas\nfunctions:\n  hello:\n    image: bramble/sh:latest\n    {settings}\n"
             )
         };
         let timed = stack("environment: {fprocess: sleep 3, exec_timeout: 1 s}");
-        // An empty document at the end does no harm.
+        // A trailing empty YAML document is ignored.
         let spec = deployed(&format!("{timed}---\n")).unwrap();
         assert_eq!(spec.env["exec_timeout"], "1s");
         let refusal = deployed(&stack("limits: {memory: 128}")).unwrap_err().to_string();
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_is_named() {
+    fn missing_image_and_malformed_pairs_are_reported() {
         let failure = build("f", StackFunction::default(), Texts::new(), &SpecFlags::default()).unwrap_err();
         assert!(failure.words.contains("f has no image"), "{}", failure.words);
         for bad in ["x", "=x", ""] {

@@ -57,7 +57,7 @@ pub(crate) async fn read(api: &Api, name: &api::FunctionName) -> Result<v1::Func
     }
 }
 
-/// The API's path of a function.
+/// Returns a function's API path.
 pub(crate) fn path(name: &api::FunctionName) -> String {
     format!("/api/v1/functions/{}/{}", name.namespace(), name.name())
 }

@@ -345,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn a_header_is_named_before_the_first_colon_or_equals_sign() {
+    fn header_is_split_at_the_first_colon_or_equals_sign() {
         for text in ["X-Url=http://pi:8080/?a=b", "X-Url: http://pi:8080/?a=b"] {
             let headers = headers(&args(&["-H", text])).unwrap();
             assert_eq!(headers["x-url"], "http://pi:8080/?a=b", "{text}");
@@ -375,7 +375,7 @@ mod tests {
     }
 
     #[test]
-    fn a_query_is_encoded_once_whether_it_is_typed_or_copied() {
+    fn query_parameters_are_encoded_exactly_once() {
         for (typed, sent) in [
             ("x=a b", "x=a+b"),
             ("x=a%20b", "x=a+b"),
@@ -395,7 +395,7 @@ mod tests {
     }
 
     #[test]
-    fn a_signature_is_what_everybody_computes() {
+    fn signature_matches_the_hmac_sha256_test_vector() {
         assert_eq!(
             signature("key", b"The quick brown fox jumps over the lazy dog"),
             "sha256=f7bc83f430538424b13298e6aa6fb143ef4d59a14946175997479dbc2d1a3cd8"

@@ -104,7 +104,7 @@ pub(crate) async fn nodes(args: NodesArgs, out: &Out) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The problems of all nodes, each once.
+/// Returns one line per distinct warning, with the nodes that it affects.
 fn warnings(nodes: &[Node]) -> Vec<String> {
     let mut of_warning: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for node in nodes {

@@ -59,7 +59,7 @@ pub(crate) struct LogsArgs {
     output: Format,
 }
 
-/// How lines are shown.
+/// The output format for log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Format {
     /// Time, function, replica and text
@@ -70,7 +70,7 @@ enum Format {
     Json,
 }
 
-/// One line of a replica.
+/// One log line from a replica.
 #[derive(Clone, Debug, Deserialize)]
 struct Message {
     #[serde(default)]
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_asked_for_is_what_the_flags_say() {
+    fn flags_map_to_query_parameters() {
         let base = "/system/logs?name=env&namespace=openfaas-fn";
         let rows: [(&[&str], &str); 6] = [
             (&["env"], "&follow=true&since=1970-01-01T00%3A00%3A00Z"),

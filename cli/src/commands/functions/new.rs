@@ -104,10 +104,10 @@ fn list(out: &Out) -> Result<(), Failure> {
     out.table(&table)
 }
 
-/// Appends a function to the text of a stack file, or to a new stack file if `written` is `None`.
+/// Appends a function to the text of a stack file, or to a new stack file if `existing` is `None`.
 ///
 /// # Errors
-/// The reason that it cannot be added, and the fix.
+/// If the file is invalid, already contains the function, or does not end with the list of functions.
 fn with_function(written: Option<&str>, name: &str, lang: &str) -> Result<String, String> {
     let functions = |text: &str| Stack::parse(text, None).map(Stack::functions);
     let mut function =
@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_stack_file_is_written_and_then_grows() {
+    fn stack_file_is_created_and_then_appended_to() {
         let first = with_function(None, "hello", "python3-http").unwrap();
         assert_eq!(
             first,
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stack_file_that_cannot_grow_stays_and_the_lines_are_told() {
+    fn failure_to_append_to_a_stack_file_explains_the_fix() {
         let stack = "provider:\n  name: openfaas\nfunctions:\n  a:\n    image: x\n";
         let taken = with_function(Some(stack), "a", "node").unwrap_err();
         assert!(taken.contains("function a already exists"), "{taken}");

@@ -112,7 +112,7 @@ pub(crate) struct RemoveArgs {
     namespace: String,
 }
 
-/// A secret as the API takes and lists it.
+/// A secret in the API's wire format.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Secret {
@@ -227,7 +227,7 @@ async fn with_nearest(
     })
 }
 
-/// The form of a value.
+/// A secret's decoded value.
 #[cfg_attr(test, derive(Debug, PartialEq, Eq))]
 enum Kept {
     Text(String),
@@ -320,7 +320,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_value_is_what_somebody_typed_however_an_editor_saved_it() {
+    fn trimming_strips_white_space_and_byte_order_marks() {
         let text = |text: &str| Kept::Text(text.to_owned());
         let notepad: Vec<u8> = "\u{feff}s3cret-k3y\r\n"
             .encode_utf16()
@@ -333,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn two_bytes_a_letter_without_a_mark_are_refused() {
+    fn utf16_without_a_byte_order_mark_is_rejected() {
         let saved: Vec<u8> = "s3cret-k3y\r\n"
             .encode_utf16()
             .flat_map(u16::to_be_bytes)
@@ -344,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_keeps_every_byte_and_nothing_is_no_value() {
+    fn binary_values_are_preserved_and_empty_values_rejected() {
         let key = vec![0x30, 0x82, 0xff, 0x0a];
         assert_eq!(kept(key.clone(), true), Ok(Kept::Bytes(key)));
         for nothing in ["", " \n", "\u{feff}"] {

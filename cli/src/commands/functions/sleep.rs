@@ -1,4 +1,4 @@
-//! `bramble sleep`.
+//! `bramble sleep`: shows or sets the idle time after which functions sleep.
 
 use std::time::Duration;
 
@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_duration_or_off_is_understood_and_no_time_at_all_is_not() {
+    fn idle_time_must_be_off_or_at_least_one_second() {
         let seconds = |text| limit(text).map(|setting| setting.after_seconds);
         assert_eq!(seconds("30m"), Ok(Some(1800)));
         assert_eq!(seconds("off"), Ok(None));

@@ -118,7 +118,7 @@ pub(crate) async fn run(command: StoreCommand, out: &Out) -> Result<(), Failure>
 }
 
 impl StoreFlags {
-    /// The store as text.
+    /// Fetches the store's raw JSON.
     async fn text(&self) -> Result<Vec<u8>, Failure> {
         let environment = std::env::var("OPENFAAS_STORE").ok().filter(|url| !url.is_empty());
         match self.url.clone().or(environment) {
@@ -139,7 +139,7 @@ impl StoreFlags {
     }
 }
 
-/// Reads a store; older ones are a plain list.
+/// Parses a store. The older format is a plain list of functions.
 fn parse(bytes: &[u8]) -> Result<Vec<StoreEntry>, Failure> {
     let (text, _) = api::text::letters(bytes);
     let list = || serde_json::from_str::<Vec<StoreEntry>>(&text).ok();
@@ -356,7 +356,7 @@ async fn deploy(args: DeployArgs, out: &Out) -> Result<(), Failure> {
     deploy::send(&api, &deployment, &args.how, out).await
 }
 
-/// The image to deploy: for the platform that was named, else for most nodes of the bramble.
+/// Selects the image for `platform`, or by default for the most common platform among the nodes.
 async fn image(entry: &StoreEntry, platform: Option<&str>, api: &Api) -> Result<String, Failure> {
     let there_are = || format!("{} is available for {}", entry.name, platforms(&entry.images));
     if let Some(platform) = platform {
@@ -385,7 +385,7 @@ async fn image(entry: &StoreEntry, platform: Option<&str>, api: &Api) -> Result<
     }
 }
 
-/// A node's platform as stores call it.
+/// Converts a node's platform to the name that stores use.
 fn store_platform(platform: &str) -> &str {
     match platform {
         "linux/amd64" => "x86_64",
@@ -405,7 +405,7 @@ mod tests {
         {"title":"Figlet","name":"figlet","images":{"armhf":"z"},"example":{"method":"GET","body_base64":"AA=="}}]}"#;
 
     #[test]
-    fn stores_are_read_in_both_of_their_forms() {
+    fn both_store_formats_are_parsed() {
         let entries = parse(STORE.as_bytes()).unwrap();
         assert_eq!(entries.len(), 2);
         assert_eq!(platforms(&entries[0].images), "arm64 x86_64");
@@ -420,7 +420,7 @@ mod tests {
     }
 
     #[test]
-    fn a_function_is_found_by_name_or_title_and_slips_are_understood() {
+    fn lookup_matches_name_or_title_and_suggests_near_misses() {
         let entries = parse(STORE.as_bytes()).unwrap();
         assert_eq!(find(&entries, "NodeInfo").unwrap().name, "nodeinfo");
         assert!(
@@ -432,7 +432,7 @@ mod tests {
     }
 
     #[test]
-    fn an_example_is_a_command_that_a_shell_takes() {
+    fn example_is_rendered_as_a_quoted_shell_command() {
         let entries = parse(STORE.as_bytes()).unwrap();
         assert_eq!(
             example(&entries[0]).unwrap(),
@@ -445,7 +445,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_and_stores_mean_the_same_platforms() {
+    fn node_platforms_map_to_store_platforms() {
         let rows = [
             ("linux/arm64", "arm64"),
             ("linux/arm/v7", "armhf"),

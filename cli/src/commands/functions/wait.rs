@@ -12,7 +12,6 @@ use crate::commands::{
     output::out::Out,
 };
 
-/// Polling interval.
 const PERIOD: Duration = Duration::from_millis(300);
 
 /// How long a function may appear stuck before the wait fails. Nodes can return, and a replica that crashed
@@ -75,7 +74,7 @@ fn progress(function: &v1::Function) -> Progress {
     }
 }
 
-/// Waits up to `patience` until the desired number of replicas run the latest version and no others remain.
+/// Waits up to `timeout` until the desired number of replicas run the latest version and no others remain.
 ///
 /// # Errors
 /// [`Failure`] with the reasons that the function is not ready.
@@ -155,7 +154,7 @@ mod tests {
 
     use super::*;
 
-    /// A function whose latest version is 9, with replicas by phase, version and source code.
+    /// Builds a function at version 9. Each replica is given as (phase, version, source version).
     fn function(wanted: u32, replicas: &[(&str, u64, Option<u64>)], refused: bool) -> v1::Function {
         let placement = |(phase, version, source): &(&str, u64, Option<u64>)| {
             serde_json::json!({"replica": "r1", "node": "pi", "node_id": "00000000000000000000000000000001",
@@ -229,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn a_function_that_wants_none_is_ready_and_one_that_fails_is_stuck() {
+    fn zero_replicas_count_as_ready_and_failures_as_stuck() {
         let state = |wanted, replicas: &[_], refused| progress(&function(wanted, replicas, refused));
         assert_eq!(state(0, &[], false), Progress::Ready { ready: 0 });
         assert_eq!(state(1, &[("failing", 9, None)], false), Progress::Stuck);

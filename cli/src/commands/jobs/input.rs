@@ -27,7 +27,8 @@ pub(super) enum Format {
 /// Set when the input ends: the number of items, or the error that cut it short.
 pub(super) type End = Arc<OnceLock<io::Result<u64>>>;
 
-/// Returns the request's body. An error ends it normally, so that the earlier items still get their results.
+/// Streams standard input as the request body. A read error ends the stream cleanly, so that earlier items still get
+/// their results.
 pub(super) fn read(format: Format, end: End) -> impl Stream<Item = Bytes> {
     let input = BufReader::with_capacity(64 << 10, tokio::io::stdin());
     stream::unfold(
@@ -58,7 +59,7 @@ async fn chunk(input: &mut (impl AsyncBufRead + Unpin)) -> io::Result<Vec<u8>> {
     Ok(chunk)
 }
 
-/// Reads line `number` and converts it to a JSON line. Returns nothing at the end of the input.
+/// Reads line `number` and converts it to a JSON line. Returns an empty buffer at the end of the input.
 async fn quoted_line(input: &mut (impl AsyncBufRead + Unpin), number: u64) -> io::Result<Vec<u8>> {
     let mut line = Vec::new();
     input

@@ -1,4 +1,4 @@
-//! Counts a job's items, and draws its progress bar. Pure.
+//! Counts a job's items and renders its progress bar. Performs no I/O.
 
 const BAR_WIDTH: u64 = 30;
 
@@ -16,7 +16,7 @@ pub(super) struct ItemCounter {
 }
 
 impl ItemCounter {
-    /// Counts the next bytes of the input.
+    /// Counts the items in the next chunk of input.
     pub(super) fn add(&mut self, bytes: &[u8]) {
         for &byte in bytes {
             match byte {

@@ -18,7 +18,7 @@ use crate::commands::{
     output::out::Out,
 };
 
-/// How often the signal is set again, because a player drops one that is not refreshed.
+/// How often the signal is set again, because the player drops a signal that is not refreshed.
 const CONFIRM: Duration = Duration::from_millis(500);
 
 /// Arguments of `identify`.
@@ -111,7 +111,7 @@ pub(crate) async fn identify(args: IdentifyArgs, out: &Out) -> Result<(), Failur
     };
     match api.send_json(Method::POST, &path, &body).await {
         Err(failure) if failure.exit == Exit::NotFound => {
-            // The node may be waiting for admission. If it is not, the first error stands.
+            // The node may be waiting for admission. If not, return the original error.
             let all: Vec<WaitingNode> = api.get("/api/v1/waiting").await?;
             let called = |node: &WaitingNode| node.name == args.node || node.id.to_string() == args.node;
             if !all.iter().any(called) {

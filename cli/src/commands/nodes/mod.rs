@@ -289,7 +289,7 @@ fn table(all: &[WaitingNode]) -> Table {
     table
 }
 
-/// The facts to check before a node is admitted.
+/// Returns a note on anything to check before admitting `node`.
 fn note(node: &WaitingNode) -> String {
     match &node.replaces {
         Some(old) => format!("appears to be {old} with a new card"),
@@ -337,7 +337,7 @@ async fn devices(args: DevicesArgs, out: &Out) -> Result<(), Failure> {
     Ok(())
 }
 
-/// A node's devices, and those that functions may use.
+/// Describes which devices a node has and which of them functions may use.
 fn told(name: &str, offered: &Devices, allowed: &Devices) -> Vec<String> {
     let mut told = vec![if offered.is_empty() {
         format!("{name} has no devices available to functions.")
@@ -378,7 +378,7 @@ mod tests {
     }
 
     #[test]
-    fn who_waits_is_meant_by_name_or_where_two_have_one_name_by_id() {
+    fn waiting_node_is_selected_by_unique_name_or_id() {
         let all = || {
             vec![
                 asks_to_join(1, "desk"),
@@ -394,7 +394,7 @@ mod tests {
     }
 
     #[test]
-    fn a_table_tells_what_is_to_be_known_before_somebody_is_let_in() {
+    fn note_flags_removed_and_reflashed_nodes() {
         let mut node = asks_to_join(1, "desk");
         assert_eq!(note(&node), "");
         node.removed = true;
@@ -404,7 +404,7 @@ mod tests {
     }
 
     #[test]
-    fn devices_are_told_with_what_is_allowed_and_what_is_missing() {
+    fn output_lists_available_allowed_and_missing_devices() {
         let devices = |text: &str| text.parse::<Devices>().unwrap();
         assert_eq!(
             told("desk", &devices("gpio,i2c"), &devices("")),
@@ -428,7 +428,7 @@ mod tests {
     }
 
     #[test]
-    fn taking_all_back_has_to_be_said_and_unknown_devices_are_named() {
+    fn empty_lists_and_unknown_devices_are_rejected() {
         assert_eq!(some_devices("i2c,gpio").unwrap().typed(), "gpio,i2c");
         assert!(some_devices("").unwrap_err().contains("--none"));
         assert!(some_devices("gpu").unwrap_err().contains("unknown device `gpu`"));

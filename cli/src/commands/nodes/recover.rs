@@ -15,7 +15,6 @@ use crate::commands::{connection::connect::Target, failure::Failure, output::out
 /// How long to wait for a new leader.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Polling interval.
 const LOOK: Duration = Duration::from_millis(500);
 
 /// Arguments of `recover`.

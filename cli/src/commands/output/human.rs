@@ -1,4 +1,4 @@
-//! Human-readable sizes, times and counts. Pure.
+//! Human-readable sizes, times and counts.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ pub(crate) fn ago(time: &str, now: Timestamp) -> String {
     format!("{} ago", duration(since))
 }
 
-/// `0.3 ms`, `12 ms`, `1.50 s`.
+/// Formats a short duration, such as `0.3 ms`, `12 ms` or `1.50 s`.
 pub(crate) fn milliseconds(time: Duration) -> String {
     let ms = time.as_secs_f64() * 1000.0;
     if ms < 10.0 {
@@ -34,7 +34,7 @@ pub(crate) fn count(number: f64) -> String {
     format!("{number:.0}")
 }
 
-/// Invocations per second: `-` where there are none, `0.3`, `120`.
+/// Formats calls per second, such as `0.3` or `120`. A rate that rounds to zero is shown as `-`.
 pub(crate) fn rate(per_second: f64) -> String {
     match per_second {
         rate if rate < 0.05 => "-".to_owned(),
@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_time_is_told_by_its_distance() {
+    fn times_are_formatted_relative_to_now() {
         let now = Timestamp::from_millis(1_800_000_000_000);
         let then = Timestamp::from_millis(1_800_000_000_000 - 300_000).to_rfc3339();
         assert_eq!(ago(&then, now), "5 min ago");
@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn round_trips_and_rates_are_short() {
+    fn latencies_and_rates_are_rounded() {
         assert_eq!(milliseconds(Duration::from_micros(320)), "0.3 ms");
         assert_eq!(milliseconds(Duration::from_millis(1500)), "1.50 s");
         assert_eq!(

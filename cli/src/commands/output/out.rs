@@ -8,7 +8,7 @@ use crate::commands::failure::Failure;
 /// The output of a command.
 #[derive(Debug)]
 pub(crate) struct Out {
-    /// Columns of the terminal; none where the output is piped.
+    /// The terminal's width in columns, or `None` if the output is piped.
     width: Option<usize>,
     terminal: bool,
     colour: bool,
@@ -17,7 +17,7 @@ pub(crate) struct Out {
 }
 
 impl Out {
-    /// The output of this process.
+    /// Detects the capabilities of this process's standard output and standard error.
     pub(crate) fn of_process() -> Self {
         let terminal = io::stdout().is_terminal();
         let dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
@@ -35,7 +35,7 @@ impl Out {
         }
     }
 
-    /// Whether colours are wanted.
+    /// Whether colour is enabled.
     pub(crate) fn has_colour(&self) -> bool {
         self.colour
     }
@@ -45,7 +45,7 @@ impl Out {
         Ok(writeln!(io::stdout().lock(), "{}", text.as_ref())?)
     }
 
-    /// Writes bytes as they are, at once.
+    /// Writes bytes unchanged and flushes them.
     pub(crate) fn raw(&self, bytes: &[u8]) -> Result<(), Failure> {
         let mut stdout = io::stdout().lock();
         stdout.write_all(bytes)?;
@@ -61,7 +61,7 @@ impl Out {
         }
     }
 
-    /// Writes a table as wide as the terminal.
+    /// Writes a table, fitted to the terminal's width.
     pub(crate) fn table(&self, table: &Table) -> Result<(), Failure> {
         self.raw(table.render(self.width, self.colour).as_bytes())
     }
@@ -73,7 +73,7 @@ impl Out {
         self.raw(end)
     }
 
-    /// `text` in a colour, where colours are wanted.
+    /// Returns `text` in the colour for `tone`, if colour is enabled.
     pub(crate) fn paint(&self, text: &str, tone: Tone) -> String {
         if self.colour {
             tone.paint(text)
@@ -84,11 +84,11 @@ impl Out {
 
     /// Writes a note to standard error.
     pub(crate) fn note(&self, text: impl AsRef<str>) {
-        // There is no other place for this error.
+        // A failed write to standard error cannot be reported anywhere.
         _ = writeln!(io::stderr().lock(), "{}", text.as_ref());
     }
 
-    /// Shows a progress line, which the next one replaces. Only on a terminal.
+    /// Replaces the progress line. Does nothing unless standard error is a terminal.
     pub(crate) fn progress(&self, text: &str) {
         if self.watched {
             // A serial console reports no columns.

@@ -1,7 +1,7 @@
-//! Aligned tables that fit the terminal. Pure.
+//! Renders aligned tables that fit the terminal.
 //!
-//! Widths are measured in terminal columns (a wide character takes two), never in bytes. Control characters
-//! are replaced, so that untrusted text cannot send escape sequences to the user's terminal.
+//! Widths are measured in terminal columns (a wide character takes two), never in bytes. Control characters are
+//! replaced, so that untrusted text cannot send escape sequences to the user's terminal.
 
 use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
@@ -14,7 +14,7 @@ const NARROWEST: usize = 8;
 /// The colour of a cell, by meaning.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Tone {
-    /// Nothing special.
+    /// Unstyled text.
     #[default]
     Plain,
     /// Healthy.
@@ -23,14 +23,14 @@ pub(crate) enum Tone {
     Fair,
     /// An error.
     Bad,
-    /// Of less importance.
+    /// Secondary information.
     Dim,
-    /// A headline.
+    /// A heading.
     Bold,
 }
 
 impl Tone {
-    /// `text` in this colour.
+    /// Wraps `text` in this tone's ANSI escape codes.
     pub(crate) fn paint(self, text: &str) -> String {
         let code = match self {
             Self::Plain => return text.to_owned(),
@@ -44,7 +44,7 @@ impl Tone {
     }
 }
 
-/// One column.
+/// A column's title and layout.
 #[derive(Clone, Debug)]
 pub(crate) struct Column {
     title: &'static str,
@@ -76,14 +76,14 @@ impl Column {
         self
     }
 
-    /// Allows the column to be dropped on a narrow terminal. Columns with a higher `spare` are dropped first.
+    /// Allows the column to be dropped on a narrow terminal. Columns with a higher `drop_priority` are dropped first.
     pub(crate) const fn spare(mut self, spare: u8) -> Self {
         self.spare = spare;
         self
     }
 }
 
-/// One cell.
+/// A cell's text and colour.
 #[derive(Clone, Debug)]
 pub(crate) struct Cell {
     text: String,
@@ -91,7 +91,7 @@ pub(crate) struct Cell {
 }
 
 impl Cell {
-    /// `text` in a colour.
+    /// Creates a coloured cell.
     pub(crate) fn toned(text: impl AsRef<str>, tone: Tone) -> Self {
         Self {
             text: plain(text.as_ref()),
@@ -106,7 +106,7 @@ impl<T: AsRef<str>> From<T> for Cell {
     }
 }
 
-/// A table with a headline.
+/// A table with a header row.
 #[derive(Clone, Debug)]
 pub(crate) struct Table {
     columns: Vec<Column>,
@@ -114,7 +114,7 @@ pub(crate) struct Table {
 }
 
 impl Table {
-    /// Without rows.
+    /// Creates an empty table.
     pub(crate) fn new(columns: impl Into<Vec<Column>>) -> Self {
         Self {
             columns: columns.into(),
@@ -122,12 +122,12 @@ impl Table {
         }
     }
 
-    /// One more row, with as many cells as there are columns.
+    /// Appends a row, which should have one cell per column.
     pub(crate) fn row(&mut self, cells: impl IntoIterator<Item = Cell>) {
         self.rows.push(cells.into_iter().collect());
     }
 
-    /// The table as lines, at most `width` wide where that is possible.
+    /// Renders the table, within `width` if possible.
     pub(crate) fn render(&self, width: Option<usize>, colour: bool) -> String {
         let mut shown: Vec<usize> = (0..self.columns.len()).collect();
         let mut widths = self.natural_widths();
@@ -234,7 +234,7 @@ pub(crate) fn shorten(text: &str, width: usize) -> String {
     short
 }
 
-/// `text` in one line, without control characters.
+/// Returns `text` as a single line, with control characters replaced.
 pub(crate) fn plain(text: &str) -> String {
     text.chars()
         .map(|c| match c {
@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn columns_line_up_whatever_the_width_of_the_characters() {
+    fn columns_align_with_wide_characters() {
         assert_eq!(
             table().render(None, false),
             "NAME  COUNT  IMAGE               NODES\n\
@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn a_narrow_terminal_shortens_first_and_leaves_out_then() {
+    fn columns_are_shortened_before_they_are_dropped() {
         let text = table().render(Some(40), false);
         assert!(text.lines().all(|line| line.width() <= 40), "{text}");
         assert!(
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_paints_on_the_terminal_from_inside_a_cell() {
+    fn control_characters_in_cells_are_replaced() {
         let mut table = Table::new([Column::new("WHAT")]);
         table.row(["\x1b[2Jgone\nreally".into()]);
         assert_eq!(table.render(None, false), "WHAT\n\u{fffd}[2Jgone really\n");

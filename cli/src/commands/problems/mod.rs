@@ -1,4 +1,4 @@
-//! `bramble problems`.
+//! `bramble problems`: lists and mutes problems.
 
 pub(super) mod notifications;
 

@@ -1,4 +1,4 @@
-//! `bramble notifications`.
+//! `bramble notifications`: configures and tests notifications and the heartbeat.
 
 use api::problems::{NewHeartbeat, NewReceiver, NotificationFormat, Notifications, SecretUrl};
 use clap::Args;
@@ -95,7 +95,7 @@ pub(crate) async fn run(args: NotificationsArgs, out: &Out) -> Result<(), Failur
         api.send_json(Method::DELETE, HEARTBEAT, &()).await?;
     }
     let status: Notifications = api.get(PATH).await?;
-    // Without any address, the bramble's refusal explains what is missing.
+    // If no address is set, test the receiver anyway, because the bramble's error explains what is missing.
     let tests = [
         (
             "notification",

@@ -1,4 +1,4 @@
-//! `bramble gateway`.
+//! `bramble gateway`: shows or changes the gateway settings.
 
 use std::{collections::BTreeSet, str::FromStr, time::Duration};
 
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_typed_stays_and_none_takes_a_setting_back() {
+    fn omitted_flags_keep_settings_and_none_resets_them() {
         let usual = GatewaySettings::default();
         let all = changed(
             "--timeout 5m --trusted-proxies 10.0.0.1,fd00::/8 --public-port 8090 --base-path /pi",
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_time_or_no_address_is_refused_with_examples() {
+    fn invalid_durations_and_addresses_are_rejected() {
         assert!(seconds("soon").unwrap_err().contains("5m") && seconds("0").is_err());
         assert!(
             networks("10.0.0.1,proxy")

@@ -25,9 +25,9 @@ const BLOCK: u64 = 512;
 /// The format of an archive.
 #[derive(Debug)]
 pub(super) enum Archive {
-    /// Output of `docker save`: sent as it is.
+    /// The output of `docker save`, which is uploaded unchanged.
     Docker {
-        /// Names of the images in it.
+        /// The names of the images in the archive.
         names: Vec<String>,
     },
     /// An OCI archive.
@@ -39,16 +39,16 @@ pub(super) enum Archive {
 pub(super) struct Oci {
     /// The image name, if the archive has one.
     pub(super) name: Option<String>,
-    /// One for each platform.
+    /// The images, one per platform.
     pub(super) images: Vec<Image>,
-    /// The offset at which its entries end, after decompression.
+    /// The offset at which the archive's entries end, after decompression.
     pub(super) end: u64,
 }
 
 /// One image of an OCI archive.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Image {
-    /// Its platform.
+    /// The platform that the image was built for.
     pub(super) platform: String,
     config: String,
     layers: Vec<String>,
@@ -94,10 +94,10 @@ struct Config {
 }
 
 impl Archive {
-    /// Scans the file.
+    /// Scans the archive at `path` to find its format and images.
     ///
     /// # Errors
-    /// A message that describes the problem.
+    /// If the file is unreadable or is not a valid image archive.
     pub(super) fn read(path: &Path) -> Result<Self, String> {
         let all = unpacked(path).map_err(|error| error.to_string())?;
         let (small, end) = contents(all)?;
@@ -127,7 +127,7 @@ impl Oci {
         let name = index.manifests.iter().find_map(|entry| {
             let said = |key: &str| entry.annotations.get(key);
             let name = said("io.containerd.image.name").or_else(|| said("org.opencontainers.image.ref.name"));
-            // Some tools write only the tag there.
+            // Some tools put only the tag in this annotation.
             name.filter(|name| name.contains([':', '/']) && name.parse::<Reference>().is_ok())
                 .cloned()
         });
@@ -135,7 +135,7 @@ impl Oci {
         let mut left: Vec<Descriptor> = index.manifests;
         let mut seen = BTreeSet::new();
         while let Some(entry) = left.pop() {
-            // An index may refer to one that was already visited, or even to itself.
+            // An index may refer to itself or to an index that was already visited.
             if !seen.insert(entry.digest.clone()) {
                 continue;
             }
@@ -183,7 +183,7 @@ impl Oci {
     }
 }
 
-/// The position of a blob in the archive.
+/// Returns a blob's path in the archive.
 fn blob(digest: &str) -> String {
     format!("blobs/{}", digest.replace(':', "/"))
 }
@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn what_docker_saves_is_known_by_its_names_packed_or_not() {
+    fn image_names_are_read_from_plain_and_gzipped_docker_archives() {
         let table = r#"[{"Config":"c.json","RepoTags":["hello:1","hello:2"],"Layers":[]}]"#.to_owned();
         for gzip in [false, true] {
             let file = file(
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn an_index_that_names_itself_is_looked_through_once() {
+    fn self_referencing_index_is_visited_once() {
         let index = json!({"manifests":[{"digest":"sha256:list"}]}).to_string();
         let file = file(
             &[("index.json", index.clone()), ("blobs/sha256/list", index)],
@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn an_oci_archive_gets_a_table_that_older_engines_read() {
+    fn docker_manifest_is_appended_to_an_oci_archive() {
         for gzip in [false, true] {
             let file = file(&oci(), gzip);
             let Archive::Oci(oci) = Archive::read(file.path()).unwrap() else {
@@ -334,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn other_files_are_refused_in_words() {
+    fn invalid_archives_are_rejected_with_a_reason() {
         let refused = |file: &tempfile::NamedTempFile| Archive::read(file.path()).unwrap_err();
         let mut text = tempfile::NamedTempFile::new().unwrap();
         text.write_all(b"hello").unwrap();

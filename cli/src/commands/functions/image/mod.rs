@@ -211,7 +211,7 @@ async fn push_from_docker(api: &Api, name: &str, out: &Out) -> Result<(), Failur
     send(api, received(take), None, size, out).await
 }
 
-/// Sends a file.
+/// Uploads an image archive from a file.
 async fn push_file(api: &Api, path: &Path, name: Option<&str>, out: &Out) -> Result<(), Failure> {
     let shown = path.display().to_string();
     let archive = {

@@ -1,4 +1,4 @@
-//! Selects functions from a stack file. Pure, except for [`source`].
+//! Selects functions from a stack file. Only [`source`] performs I/O.
 //!
 //! [`api::functions::stack`] parses the file, and [`super::deployment`] combines a function with the flags.
 
@@ -14,7 +14,7 @@ use crate::commands::failure::Failure;
 /// The selected functions of a stack file.
 #[derive(Clone, Debug)]
 pub(crate) enum Selection {
-    /// All.
+    /// All functions.
     All,
     /// Functions whose names match a pattern with `*`.
     Filter(String),
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn functions_are_chosen_by_pattern_or_expression() {
+    fn functions_are_selected_by_glob_or_regex() {
         let chosen = |filter: Option<&str>, regex: Option<&str>| {
             let selection = Selection::new(filter.map(str::to_owned), regex)?;
             let functions = selection.of(stack("url-ping: {}, gif-maker: {}, fn1_x: {}"))?;

@@ -16,13 +16,13 @@ use crate::commands::{connection::connect::download, failure::Failure, output::o
 /// The default names of a stack file.
 pub(crate) const NAMES: [&str; 2] = ["stack.yaml", "stack.yml"];
 
-/// The stack file of this folder, by one of its usual names.
+/// Returns the first default stack file name that exists in the current folder.
 pub(crate) fn usual() -> Option<&'static str> {
     NAMES.into_iter().find(|name| Path::new(name).exists())
 }
 
-/// Reads the stack file `wanted` (a path or a URL), or the default one in this folder. Returns `None` if none
-/// was specified and there is no default one.
+/// Reads the stack file at `location` (a path or a URL), or the default file in the current folder. Returns `None` if
+/// no location is given and there is no default file.
 ///
 /// # Errors
 /// [`Failure`] that names the file and line.
@@ -70,7 +70,7 @@ pub(crate) fn template_process(lang: &str) -> Option<String> {
     template.fprocess.filter(|process| !process.is_empty())
 }
 
-/// The folder and the settings of the template `lang`, if it is here.
+/// Returns the folder and settings of the template `lang`, if it exists under `./template`.
 pub(crate) fn template(lang: &str) -> Option<(PathBuf, Template)> {
     let language = lang.split('@').next().unwrap_or(lang);
     if language.is_empty() || language.eq_ignore_ascii_case("dockerfile") || language.contains(['/', '\\']) {

@@ -30,7 +30,7 @@ use crate::{
     },
 };
 
-/// The argument of Dockerfiles that names packages to add.
+/// The Dockerfile build argument that lists additional packages.
 const PACKAGES: &str = "ADDITIONAL_PACKAGE";
 
 /// How long to wait for a response before explaining the delay.
@@ -97,7 +97,7 @@ impl Context {
         })
     }
 
-    /// Combines a folder's files with a Dockerfile, which replaces any among them.
+    /// Combines a folder's files with `dockerfile`, which replaces any existing Dockerfile.
     pub(in crate::commands) fn with_dockerfile(
         own: Files,
         dockerfile: String,
@@ -109,7 +109,7 @@ impl Context {
         Self { files, arguments }
     }
 
-    /// The request to build `image`.
+    /// Returns the tar archive that is sent as the request to build `image`.
     fn pack(&self, image: &str) -> io::Result<Vec<u8>> {
         let settings = serde_json::json!({"image": image, "buildArgs": self.arguments});
         let mut archive = tar::Builder::new(Vec::new());
@@ -172,7 +172,7 @@ impl Context {
     }
 }
 
-/// Returns the built-in template `lang`, if it can build a function with the files `own`.
+/// Returns the built-in template `lang`, if it can build a function from `files`.
 fn of_bramble(lang: &str, own: &Files) -> Result<&'static Template, Failure> {
     let template = templates::nearest(lang).ok_or_else(|| {
         let names: Vec<&str> = TEMPLATES.iter().map(|template| template.name).collect();
@@ -188,7 +188,7 @@ fn of_bramble(lang: &str, own: &Files) -> Result<&'static Template, Failure> {
              such as python3-http or node22: fetch one with `faas-cli template store pull NAME`"
         )));
     }
-    // Otherwise the template's example would run.
+    // Without a handler, the image would run the template's example.
     let handler = template.runtime.map(|runtime| runtime.handler());
     if let Some(handler) = handler.filter(|handler| !own.contains_key(*handler)) {
         return Err(Failure::not_found(format!(
@@ -198,7 +198,7 @@ fn of_bramble(lang: &str, own: &Files) -> Result<&'static Template, Failure> {
     Ok(template)
 }
 
-/// Values for the arguments of the Dockerfile; `known` are the groups of packages that the template has.
+/// Returns the Dockerfile's build arguments. `options` are the package groups that the template defines.
 fn arguments(function: &StackFunction, known: &[BuildOption]) -> Result<BTreeMap<String, String>, Failure> {
     let written = function.build_args.iter().flatten();
     let mut arguments: BTreeMap<String, String> = written
@@ -263,7 +263,7 @@ mod tests {
         files.iter().map(write).collect()
     }
 
-    /// Path, mode and content of each file in a request.
+    /// Returns the path, mode and content of each file in the build request.
     fn unpacked(context: &Context) -> Vec<(String, u32, String)> {
         let request = context.pack("hello:latest").unwrap();
         let mut archive = tar::Archive::new(request.as_slice());
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn a_handler_takes_the_place_of_the_example_in_its_template() {
+    fn handler_replaces_the_template_example() {
         let folder = tempfile::tempdir().unwrap();
         let own = written(folder.path(), &[("handler.py", 0o600), ("dice.py", 0o600)]);
         let function = StackFunction {
@@ -308,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn a_dockerfile_has_its_folder_around_it_and_programs_stay_programs() {
+    fn dockerfile_context_preserves_executable_bits_and_mtimes() {
         let folder = tempfile::tempdir().unwrap();
         let own = written(folder.path(), &[("Dockerfile", 0o600), ("run.sh", 0o700)]);
         let function = StackFunction::default();
@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_template_can_build_is_told_with_the_cure() {
+    fn unbuildable_functions_fail_with_a_helpful_error() {
         let folder = tempfile::tempdir().unwrap();
         fs::write(folder.path().join("packages"), "requests").unwrap();
         let packages = ("requirements.txt".to_owned(), folder.path().join("packages"));
@@ -347,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn groups_of_packages_are_those_of_the_template() {
+    fn build_options_expand_to_the_template_packages() {
         let known = [BuildOption {
             name: "dev".to_owned(),
             packages: vec!["make".to_owned(), "gcc".to_owned()],
@@ -368,7 +368,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_build_ends_as_the_bramble_says() {
+    async fn final_status_line_determines_the_build_result() {
         let working = r#"{"log":["Step 1/3"],"image":"","status":"in_progress"}"#;
         for (last, expected) in [
             (r#"{"log":null,"image":"hello:latest","status":"success"}"#, None),

@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_change_is_reported_with_the_way_to_undo_it() {
+    fn notice_appears_only_on_change_and_explains_how_to_revert() {
         assert_eq!((notice("", ""), notice("node", "node")), (None, None));
         let selected = notice("", "python3").unwrap();
         assert!(

@@ -30,8 +30,7 @@ pub(super) async fn is_supported(api: &Api) -> bool {
     })
 }
 
-/// Uploads the files that differ from the function's own. Its other data files remain, because its runs may have
-/// written them.
+/// Uploads new and changed data files. Other stored files are kept, because the function may have written them.
 pub(super) async fn upload(api: &Api, name: &FunctionName, data: Data, out: &Out) -> Result<(), Failure> {
     if data.is_empty() {
         return Ok(());

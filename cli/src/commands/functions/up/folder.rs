@@ -1,4 +1,4 @@
-//! The files of a folder that belong to a function.
+//! Collects a function's files from its folder.
 
 use std::{
     collections::BTreeMap,
@@ -13,10 +13,10 @@ use crate::commands::{failure::Failure, output::out::Out};
 /// Maximum total size of the files, the same as the bramble's limit for a build.
 const MAX_BYTES: u64 = 64 << 20;
 
-/// How many names a notice lists.
+/// Maximum number of skipped files that the notice names.
 const LISTED: usize = 3;
 
-/// Files by their paths in a folder, with `/` between the parts, and where they are on this computer.
+/// Maps each file's `/`-separated relative path to its location on this computer.
 pub(in crate::commands) type Files = BTreeMap<String, PathBuf>;
 
 #[derive(Default)]
@@ -24,7 +24,7 @@ struct Walk {
     ignored: Ignored,
     files: Files,
     bytes: u64,
-    /// Neither files nor folders.
+    /// Entries that are neither files nor folders, such as links and sockets.
     others: Vec<String>,
 }
 
@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_are_found_by_their_paths_without_links_and_what_stays_behind() {
+    fn links_and_ignored_files_are_skipped() {
         let folder = tempfile::tempdir().unwrap();
         let at = |path: &str| folder.path().join(path);
         fs::create_dir_all(at("lib/deep")).unwrap();

@@ -130,7 +130,7 @@ pub(crate) async fn up(mut args: UpArgs, out: &Out) -> Result<(), Failure> {
         }
         None => BTreeMap::from([of_folder(&env::current_dir().unwrap_or_default())?]),
     };
-    // Everything is read and checked before anything is sent.
+    // Read and validate every function before deploying any of them.
     let mut plans = Vec::new();
     for (name, function) in &functions {
         plans.push(plan(name, function.clone(), &project, &args, out)?);
@@ -266,7 +266,7 @@ fn plan(
                 "Deploying {name} as source code ({}), without a build.",
                 source.runtime
             ))?;
-            // The template's command is for its image.
+            // The template's command applies only to an image built from that template.
             function.lang = None;
             function.image = Some(source.runtime.image().to_owned());
             let mut deployment = deploy::of_stack(name, function, &args.spec, out)?;
@@ -279,7 +279,7 @@ fn plan(
                 selects_conventions,
             });
         }
-        // An image would not fix a typing mistake.
+        // Building an image would not fix a typo in the requirements.
         Some(Err(why)) if why.contains(": invalid requirement `") => return Err(about(Failure::usage(why))),
         Some(Err(why)) => Some(why),
         None => None,
@@ -311,7 +311,7 @@ fn plan(
     })
 }
 
-/// A message for each build setting that `faas-cli` obeys and this command does not.
+/// Returns a notice for each build setting that `faas-cli` supports but this command ignores.
 fn unused_settings(
     lang: &str,
     function: &StackFunction,
@@ -342,7 +342,7 @@ fn unused_settings(
     notes
 }
 
-/// Whether a file with this path in a function's folder belongs to the project around it: `handler: .` makes both the same.
+/// Whether `path` belongs to the project rather than to the function. With `handler: .`, they share a folder.
 fn is_of_project(path: &str) -> bool {
     let of_tools = ["build/", "template/", ".secrets/"];
     of_tools.iter().any(|folder| path.starts_with(folder)) || stack::source::NAMES.contains(&path)
@@ -418,7 +418,7 @@ mod tests {
     }
 
     #[test]
-    fn text_for_a_runtime_is_deployed_as_it_is_and_built_only_on_request() {
+    fn source_code_is_deployed_without_a_build_by_default() {
         let folder = tempfile::tempdir().unwrap();
         fs::write(folder.path().join("handler.js"), "module.exports = 1").unwrap();
         let Plan {
@@ -441,7 +441,7 @@ mod tests {
     }
 
     #[test]
-    fn lang_selects_the_conventions_unless_the_user_does() {
+    fn lang_sets_handler_template_unless_overridden() {
         let folder = tempfile::tempdir().unwrap();
         for file in ["handler.py", "handler.js", "handler.sh"] {
             fs::write(folder.path().join(file), "").unwrap();
@@ -474,7 +474,7 @@ mod tests {
     }
 
     #[test]
-    fn files_of_the_project_are_none_of_a_function_in_the_same_folder() {
+    fn project_files_are_excluded_from_a_function_in_the_same_folder() {
         let folder = tempfile::tempdir().unwrap();
         let at = |name: &str| folder.path().join(name).display().to_string();
         for name in ["build", "template", ".secrets"] {
@@ -537,7 +537,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_is_a_function_by_its_name_and_its_files() {
+    fn name_and_template_are_inferred_from_the_folder() {
         let root = tempfile::tempdir().unwrap();
         for (folder, file, expected) in [
             (

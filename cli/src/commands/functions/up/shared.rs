@@ -8,7 +8,7 @@ use std::{
 use super::folder::{self, Files};
 use crate::commands::{failure::Failure, output::out::Out};
 
-/// The file or the folder's files at `path`, named by their paths in the folder `project`.
+/// Collects the file or folder at `path`. Files are keyed by their paths relative to `project`.
 ///
 /// # Errors
 /// [`Failure`] if `path` is missing, is not inside the project, or is the whole project.
@@ -26,7 +26,7 @@ pub(super) fn files(project: &Path, path: &str, out: &Out) -> Result<Files, Fail
     let project = project.canonicalize().map_err(unreadable)?;
     let is_inside = |place: &Path| place != project && place.starts_with(&project);
     let place = without_dots(&project.join(path));
-    // The second test resolves symbolic links.
+    // The second check resolves symbolic links.
     if !is_inside(&place) || !is_inside(&place.canonicalize().map_err(unreadable)?) {
         return Err(outside());
     }
@@ -41,7 +41,7 @@ pub(super) fn files(project: &Path, path: &str, out: &Out) -> Result<Files, Fail
         .collect())
 }
 
-/// An absolute path with `.` and `..` resolved, without consulting the file system.
+/// Resolves `.` and `..` in an absolute path, without accessing the file system.
 fn without_dots(path: &Path) -> PathBuf {
     let mut resolved = PathBuf::new();
     for part in path.components() {

@@ -1,4 +1,4 @@
-//! A function's files as source code, which needs no build.
+//! Packages a function's files as source code, which needs no build.
 
 use std::{
     fs,
@@ -18,7 +18,7 @@ use super::{data::Data, folder::Files};
 /// Folders that tools generate among a function's files.
 const LEFT_BY_TOOLS: [&str; 2] = ["__pycache__", "node_modules"];
 
-/// Collects `files` as source code for `runtime`. Those that are not text or do not fit become data files.
+/// Collects `files` as source code for `runtime`. Binary files and files that do not fit become data files.
 ///
 /// # Errors
 /// A clause that explains why the function needs an image.
@@ -30,7 +30,7 @@ pub(super) fn of(runtime: Runtime, files: &Files) -> Result<(Source, Data), Stri
     let mut others = Vec::new();
     for (name, path) in files.iter().filter(|(name, _)| !omits(name)) {
         let bytes = fs::read(path).map_err(|error| format!("cannot read {name}: {error}"))?;
-        // These are text, whatever their encoding.
+        // The handler and the requirements are always text, whatever their encoding.
         if name == runtime.handler() || name == REQUIREMENTS_FILE {
             source
                 .files
@@ -39,7 +39,7 @@ pub(super) fn of(runtime: Runtime, files: &Files) -> Result<(Source, Data), Stri
             others.push((name.clone(), bytes));
         }
     }
-    // Code gets the space first, so that it can be edited in the portal.
+    // Code files have priority within the size limit, so that they can be edited in the portal.
     let is_code = |name: &str| Path::new(name).extension() == Path::new(runtime.handler()).extension();
     others.sort_by_key(|(name, bytes)| (!is_code(name), bytes.len()));
     let mut data = Data::new();
@@ -50,7 +50,7 @@ pub(super) fn of(runtime: Runtime, files: &Files) -> Result<(Source, Data), Stri
         }
     }
     check_data_size(data.len(), data.values().map(|bytes| bytes.len() as u64).sum())?;
-    // Earlier versions built an image from such a folder, and its function may rely on that.
+    // Earlier versions built an image from any folder with data files, and the function may rely on that.
     if !data.is_empty()
         && packages(files).is_none()
         && let Some((name, _)) = files
@@ -95,7 +95,7 @@ fn needs_image(source: &Source, name: &str, path: &Path) -> bool {
     if source.files.contains_key(name) && str::from_utf8(&bytes).is_err() {
         return true;
     }
-    // Every file on a USB stick is marked as executable.
+    // The mode alone is not enough, because every file on a USB stick is marked as executable.
     fs::metadata(path).is_ok_and(|found| found.mode() & 0o111 != 0)
         && (bytes.starts_with(b"#!") || bytes.starts_with(b"\x7fELF"))
 }
@@ -108,7 +108,7 @@ pub(super) fn omits(path: &str) -> bool {
 
 /// Returns the file that lists the function's third-party packages, if there are any.
 pub(super) fn packages(files: &Files) -> Option<&'static str> {
-    // Windows' PowerShell writes lists in UTF-16.
+    // Windows PowerShell writes files in UTF-16.
     let text = |name| {
         let path: &PathBuf = files.get(name)?;
         Some(text::decode(&fs::read(path).ok()?).0)
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn text_is_source_code_without_what_tools_leave() {
+    fn source_code_excludes_hidden_and_generated_files() {
         let folder = tempfile::tempdir().unwrap();
         let files = written(
             folder.path(),
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn everything_else_needs_an_image_and_the_reason_is_given() {
+    fn unsupported_files_report_why_an_image_is_needed() {
         let long = vec![b'x'; MAX_DATA_BYTES + 1];
         let listed: Vec<u8> = "\u{feff}-r base.txt\r\n"
             .encode_utf16()
