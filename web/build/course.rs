@@ -4,7 +4,7 @@ use std::{fmt::Write as _, path::Path};
 
 use crate::{below, files_below, read};
 
-/// Lines that start like this are meant for the repository's linters.
+/// Prefixes of linter directives, which are stripped from the embedded files.
 const DIRECTIVES: [&str; 2] = ["# mypy:", "# ruff:"];
 
 /// Returns the code that `src/course.rs` includes. `course` has the files as `LANGUAGE/NN-name/PATH`.

@@ -21,7 +21,7 @@ pub(crate) struct Section {
     pub(crate) text: String,
 }
 
-/// A rendered text.
+/// A rendered Markdown document.
 pub(crate) struct Document {
     pub(crate) html: String,
     pub(crate) sections: Vec<Section>,

@@ -18,7 +18,7 @@ struct AppPage {
     name: String,
 }
 
-/// The file browser. `name` may be the id of kept volumes.
+/// The file browser. `name` may also identify the volumes kept from a removed app.
 #[derive(Template)]
 #[template(path = "apps/files.html")]
 struct FilesPage {
@@ -44,29 +44,29 @@ impl EditPage {
     }
 }
 
-/// All apps, kept volumes, USB disks and the ready-made apps.
+/// Renders the list of apps, kept volumes, USB disks and ready-made apps.
 pub(crate) async fn list(visit: Visit) -> Response {
     visit.show("apps", "apps", |frame| ListPage { frame }).await
 }
 
-/// An app's services, volumes, logs and settings.
+/// Renders an app's services, volumes, logs and settings.
 pub(crate) async fn app(Path(name): Path<String>, visit: Visit) -> Response {
     visit.show("apps", "app", |frame| AppPage { frame, name }).await
 }
 
-/// The files in an app's volumes.
+/// Renders the file browser for an app's volumes.
 pub(crate) async fn files(Path(name): Path<String>, visit: Visit) -> Response {
     let page = |frame| FilesPage { frame, name };
     visit.show("apps", "app_files", page).await
 }
 
-/// The editor for an existing app.
+/// Renders the editor for an existing app.
 pub(crate) async fn edit(Path(name): Path<String>, visit: Visit) -> Response {
     let page = |frame| EditPage { frame, name };
     visit.show("apps", "app_edit", page).await
 }
 
-/// The editor for a new app.
+/// Renders the editor for a new app.
 pub(crate) async fn new(visit: Visit) -> Response {
     edit(Path(String::new()), visit).await
 }

@@ -54,7 +54,7 @@ impl File {
     }
 }
 
-/// Serves one of the files.
+/// Serves an embedded static file.
 pub(crate) async fn serve(Path((version, path)): Path<(String, String)>, request: Request) -> Response {
     let (version, code) = version.split_once('-').unwrap_or((&version, ""));
     let Some(file) = File::find(&path, Language::named(code).unwrap_or_default()) else {
@@ -104,7 +104,7 @@ mod tests {
     /// The maximum compressed size of the editor component, which only the code page loads.
     const MAX_EDITOR_BYTES: usize = 150_000;
 
-    /// Adds `path` and everything that it imports to `all`.
+    /// Records the compressed sizes of `path` and everything that it imports in `sizes`.
     fn load(path: &str, language: Language, all: &mut BTreeMap<String, usize>) {
         let file = File::find(path, language).unwrap_or_else(|| panic!("there is no {path}"));
         let size = file.gzip.unwrap_or(file.content).len();
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn every_page_finds_its_modules_and_stays_below_what_a_first_visit_may_cost() {
+    fn every_page_stays_within_its_download_budget() {
         let pages = packed::FILES.iter();
         for page in pages.filter(|file| file.path.starts_with("pages/") && file.path.ends_with(".js")) {
             let language = page.language.and_then(Language::named).unwrap_or_default();
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn no_file_makes_html_of_data_or_asks_another_origin() {
+    fn scripts_use_no_html_injection_or_external_urls() {
         for file in packed::FILES.iter().filter(|file| file.path.ends_with(".js")) {
             let text = std::str::from_utf8(file.content).unwrap();
             for bad in [

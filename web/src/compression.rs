@@ -1,7 +1,7 @@
 //! Compresses pages for browsers that accept gzip. Static files are already compressed by the build.
 //!
-//! The size of a compressed page reveals something about its content, so a page must not contain a lasting secret. Scripts fetch
-//! those from the API, which does not compress its responses.
+//! The size of a compressed page leaks information about its content, so pages must not contain long-lived secrets.
+//! Scripts fetch those from the API, which does not compress its responses.
 
 use std::io::Write as _;
 

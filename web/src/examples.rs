@@ -35,13 +35,13 @@ const EXAMPLES: &[(Runtime, &str, &str)] = examples! {
     Shell in "shell", ".sh": "hello" "picture" "letters";
 };
 
-/// Lines that start like this are meant for the repository's linters, and are not shown to users.
+/// Prefixes of linter directives, which are not shown to users.
 const DIRECTIVES: [&str; 4] = ["# mypy:", "# shellcheck ", "/* global ", "/** @"];
 
 /// The first program that a beginner sees. It is shown without its title, so that it is only two lines long.
 const STARTER: &str = "hello";
 
-/// One example.
+/// An entry in `/ui/examples.json`.
 #[derive(Serialize)]
 struct Example {
     /// The suggested function name.
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn exactly_the_comments_of_the_examples_are_translated() {
+    fn translations_match_the_example_comments_exactly() {
         let english = comments(Language::default());
         for language in Language::all().filter(|language| language.code() != "en") {
             let keys = language.texts().iter();
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn comments_name_controls_as_the_portal_labels_them() {
+    fn labels_quoted_in_comments_exist_in_the_portal() {
         for language in Language::all() {
             for comment in comments(language) {
                 for label in comment.split('"').skip(1).step_by(2) {
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn every_file_is_an_example() {
+    fn every_example_file_is_listed() {
         let folders = fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("examples")).unwrap();
         let files = folders.map(|folder| fs::read_dir(folder.unwrap().path()).unwrap().count());
         assert_eq!(files.sum::<usize>(), EXAMPLES.len());

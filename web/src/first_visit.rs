@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_example_has_the_form_of_a_generated_code_and_tells_nothing_of_any_other() {
+    fn sample_code_is_shown_only_for_generated_formats() {
         assert_eq!(example_of("abcde-fghjk"), "k7q2m-9fdx3");
         assert_eq!(example_of("0123-wxyz"), "k7q2-m9fd");
         assert_eq!(example_of("tall-lamp-42"), "");

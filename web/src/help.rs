@@ -21,7 +21,7 @@ pub(crate) const FOR_PUPILS: &str = "/ui/help/teaching/pupils";
 /// One part of the manual, such as "Teaching".
 struct Topic {
     title: &'static str,
-    /// The list of its guides, with their descriptions.
+    /// The topic's guides and their descriptions, as an HTML list.
     html: &'static str,
     guides: &'static [Guide],
 }
@@ -29,7 +29,7 @@ struct Topic {
 /// One page of the manual.
 struct Guide {
     address: &'static str,
-    /// Its name in the table of contents.
+    /// The guide's name in the table of contents.
     label: &'static str,
     title: &'static str,
     /// The anchor and text of each second-level heading.
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn other_links_lead_to_files_for_contributors() {
+    fn links_outside_the_guides_point_to_existing_contributor_files() {
         let mention = Regex::new(r"\(<code>([^<]+)</code> in the source code\)").unwrap();
         let repository = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
         for found in guides().flat_map(|guide| mention.captures_iter(guide.html)) {
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn headings_do_not_reuse_the_ids_of_the_page_around_them() {
+    fn heading_ids_do_not_clash_with_layout_ids() {
         let id = Regex::new(r#" id="[\w-]+""#).unwrap();
         let around = [
             include_str!("../templates/base.html"),

@@ -49,42 +49,42 @@ pub struct Joining {
     pub step: Step,
     /// The Pis found so far, starting with this one.
     pub pis: Vec<FoundPi>,
-    /// Whether it has seen a bramble with another join key.
+    /// Whether the node has seen a bramble with a different join key.
     pub saw_other_key: bool,
 }
 
 /// The state of a node that has not joined a bramble.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// It has no network connection.
+    /// The node has no network connection.
     Offline,
-    /// It is looking for other Pis.
+    /// The node is looking for other Pis.
     Looking {
         /// The time spent looking so far.
         since: Duration,
         /// The expected duration of the search.
         takes: Duration,
     },
-    /// It is waiting to be admitted.
+    /// The node is waiting to be admitted.
     Waiting {
         /// The fingerprint that the portal shows for this node.
         fingerprint: String,
     },
-    /// It was not admitted.
+    /// The node was refused admission.
     Refused {
         /// The bramble's reason, as a sentence.
         reason: Message,
     },
-    /// It was removed from its bramble.
+    /// The node was removed from its bramble.
     Removed,
 }
 
 /// A Pi found on the network.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FoundPi {
-    /// The model name of its board.
+    /// The board's model name.
     pub board: String,
-    /// The suffix of its name.
+    /// The suffix of the Pi's name.
     pub tail: String,
 }
 
@@ -106,13 +106,13 @@ pub struct Alone {
 /// A Pi of the bramble.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KnownPi {
-    /// Its name.
+    /// The node's name.
     pub name: String,
-    /// Its address.
+    /// The node's IP address.
     pub address: IpAddr,
-    /// Whether it is reachable.
+    /// Whether the node is reachable.
     pub answers: bool,
-    /// Whether it is serving this page.
+    /// Whether this is the node that serves the page.
     pub is_me: bool,
 }
 
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn each_step_is_told_and_what_strangers_announce_stays_text() {
+    async fn joining_page_shows_each_step_and_escapes_board_names() {
         let looking = |since| Step::Looking {
             since: Duration::from_secs(since),
             takes: Duration::from_secs(60),

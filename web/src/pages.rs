@@ -16,7 +16,7 @@ use crate::{assets, first_visit, help, policy::Nonce, rights::Rights, session, t
 /// The template data that all pages share.
 #[derive(Debug)]
 pub(crate) struct Frame {
-    /// The nonce that permits its scripts and styles.
+    /// The nonce that permits the page's scripts and styles.
     pub(crate) nonce: String,
     /// The browser's preferred language.
     pub(crate) language: Language,

@@ -14,7 +14,7 @@ pub(crate) struct Plan {
     language: &'static str,
     pub(crate) title: &'static str,
     html: &'static str,
-    /// The last section alone.
+    /// The HTML of the worksheet, which is the plan's last section.
     worksheet: &'static str,
 }
 
@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plan_has_the_answers_from_its_task_and_its_worksheet_does_not() {
+    fn answers_appear_in_the_plan_but_not_the_worksheet() {
         let plan = Language::default().plans().last().unwrap();
         assert!(plan.html.contains("146 coins") && !plan.worksheet.contains("146"));
         for plan in PLANS {

@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_policy_lets_no_script_in_but_by_its_number() {
+    fn policy_allows_scripts_only_by_nonce() {
         let policy = Nonce("number".to_owned()).policy();
         assert!(policy.contains("script-src 'nonce-number';"));
         assert!(!policy.contains("unsafe"), "{policy}");
@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn no_two_pages_have_the_same_number() {
+    fn nonces_are_unique() {
         let (one, other) = (Nonce::draw().unwrap(), Nonce::draw().unwrap());
         assert_ne!(one.0, other.0);
         assert!(one.0.len() >= 22);

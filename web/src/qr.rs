@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_camera_reads_the_address() {
+    fn qr_code_decodes_to_the_original_url() {
         let address = "http://class-4b.local:8080/join?code=silver-otter";
         let code = QrCode::new(address).unwrap();
         let picture = draw(&code);

@@ -22,7 +22,8 @@ pub(crate) struct Rights {
     pub(crate) home: String,
     /// Whether the user has a password. Pupils sign in without one.
     pub(crate) has_password: bool,
-    /// When a pupil's namespace was created, in milliseconds. It tells them from earlier pupils of the same name.
+    /// When a pupil's namespace was created, in milliseconds. This distinguishes the pupil from earlier ones with the
+    /// same name.
     pub(crate) joined: Option<u64>,
 }
 
@@ -90,7 +91,7 @@ mod tests {
 
     use super::*;
 
-    /// A bramble with the namespace `garden`, and a user `zoe`.
+    /// Returns a state with the namespace `garden` and the user `zoe`.
     fn state(role: Role, namespaces: Option<&[&str]>) -> State {
         let mut state = State::default();
         let garden = Action::Access(AccessAction::PutNamespace {
@@ -116,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn a_deployer_changes_functions_where_they_may() {
+    fn deployer_can_change_functions_only_in_own_namespaces() {
         let state = state(Role::Deployer, Some(&["garden"]));
         let own = Rights::of(&state, "zoe", None);
         assert_eq!(own.home, "garden");
@@ -126,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_not_limited_changes_images_as_well() {
+    fn unrestricted_deployer_can_change_images() {
         let everywhere = Rights::of(&state(Role::Deployer, None), "zoe", None);
         assert_eq!(everywhere.home, DEFAULT_NAMESPACE);
         assert!(everywhere.may.ends_with(CHANGE_IMAGES), "{}", everywhere.may);

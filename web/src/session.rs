@@ -174,7 +174,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn signing_in_leads_to_pages_of_the_portal_and_nowhere_else() {
+    fn sign_in_redirects_only_to_portal_pages() {
         for good in [
             "/ui/",
             "/ui/store?search=cow",
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn a_form_of_another_origin_is_told_from_the_portals_own() {
+    fn cross_origin_forms_are_detected() {
         let headers = |pairs: &[(&'static str, &str)]| -> HeaderMap {
             let pair = |(name, value): &(&'static str, &str)| {
                 (HeaderName::from_static(name), value.parse().unwrap())

@@ -45,7 +45,7 @@ impl Language {
         let preferences = values
             .filter_map(|value| value.to_str().ok())
             .flat_map(|value| value.split(','));
-        // The first one wins a tie.
+        // If weights are equal, the first language listed wins.
         let best = preferences
             .filter_map(weighed)
             .min_by(|(_, one), (_, other)| other.total_cmp(one));
@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_browser_chooses_the_language_and_english_is_for_all_others() {
+    fn language_follows_accept_language_and_defaults_to_english() {
         for (preferences, code) in [
             ("de-DE,de;q=0.9,en-US;q=0.8,en;q=0.7", "de"),
             ("DE-ch", "de"),

@@ -71,7 +71,7 @@ fn english() -> Messages {
     messages
 }
 
-/// Returns the ids that the portal derives from names: those of light signals, store entries and examples.
+/// Returns the ids that the portal derives from the names of light signals, store entries and examples.
 fn named_ids() -> Vec<String> {
     let named = |feature: &str, folder: &str, extension: &str| -> Vec<String> {
         let id = |file: &PathBuf| format!("{feature}.{}", file.file_stem().unwrap().to_str().unwrap());

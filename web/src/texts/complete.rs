@@ -75,7 +75,7 @@ fn every_language_has_every_text_with_the_same_placeholders() {
 }
 
 #[test]
-fn pages_name_all_texts_that_there_are_and_no_others() {
+fn used_and_defined_text_keys_match() {
     let in_scripts = find_in(&scripts(), r#"\b(?:t|parts)\("([^"]*)""#);
     let on_the_server = [templates(), files("src", ".rs", |_| false)].concat();
     let on_the_server = find_in(&on_the_server, r#"\.(?:t|t_with|text)\(\s*"([^"]*)""#);
@@ -94,7 +94,7 @@ fn pages_name_all_texts_that_there_are_and_no_others() {
 }
 
 #[test]
-fn no_template_has_words_of_its_own() {
+fn templates_contain_no_hard_coded_text() {
     let code =
         Regex::new(r"(?s)\{% block signed_in %\}[^\n]*|\{[{%#].*?[}%#]\}|<code>.*?</code>|&\w+;").unwrap();
     let words = Regex::new(r#"(?:>|\b(?:aria-label|title|alt)=")([^<>"]*[A-Za-z]{3}[^<>"]*)[<"]"#).unwrap();
@@ -105,7 +105,7 @@ fn no_template_has_words_of_its_own() {
 }
 
 #[test]
-fn no_script_has_a_sentence_of_its_own() {
+fn scripts_contain_no_hard_coded_sentences() {
     let sentences = find_in(&scripts(), r#"(?m)^\s*[^/*\s].*["`]([A-Z][a-z]+ [a-z]+[^"`]*)"#);
     assert_eq!(sentences, BTreeSet::new());
 }
