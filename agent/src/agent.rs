@@ -70,7 +70,7 @@ pub enum AgentError {
     StateDir {
         /// The directory.
         path: PathBuf,
-        /// The system's error.
+        /// The underlying I/O error.
         #[source]
         source: std::io::Error,
     },
@@ -81,7 +81,7 @@ pub enum AgentError {
 pub struct LeaveHandle(OrderSink);
 
 impl LeaveHandle {
-    /// Stops all replicas and ignores any further orders. Use [`Agent::is_empty`] to wait until they are gone.
+    /// Stops all replicas and ignores any further orders. Use [`Agent::wait_until_empty`] to wait until they are gone.
     pub fn leave(&self) {
         self.0.stop_all();
     }
@@ -229,7 +229,7 @@ impl Agent {
         Self { name_status, ..self }
     }
 
-    /// Reports these mistakes in the node's settings to the leader, and in the self-test.
+    /// Reports these errors in the node's settings to the leader and in the self-test.
     #[must_use]
     pub fn with_settings_problems(self, settings_problems: Vec<String>) -> Self {
         Self {

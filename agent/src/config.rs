@@ -15,9 +15,9 @@ use crate::{
 /// The configuration of an agent.
 #[derive(Clone, Debug)]
 pub struct AgentConfig {
-    /// This node.
+    /// This node's id.
     pub node: NodeId,
-    /// Its name: `pi-3b-plus-7f2a`.
+    /// This node's name, such as `pi-3b-plus-7f2a`.
     pub name: String,
     /// The id of the bramble that the node belongs to.
     pub bramble: String,
@@ -37,7 +37,7 @@ pub struct AgentConfig {
     pub engine: EngineConfig,
     /// The peers that this node rejected.
     pub rejected_peers: RejectedPeers,
-    /// The board that a virtual Pi imitates; `None` on a real one.
+    /// The board that a virtual Pi simulates, or `None` on a real Pi.
     pub virtual_board: Option<VirtualBoard>,
 }
 
@@ -52,18 +52,18 @@ impl AgentConfig {
 /// How replicas are run.
 #[derive(Clone, Debug)]
 pub enum EngineConfig {
-    /// As containers.
+    /// Replicas run as Docker containers.
     Docker {
         /// Docker's address: a path, `unix://…` or `tcp://…`. Defaults to `DOCKER_HOST`, and then to the standard
         /// socket.
         place: Option<String>,
     },
-    /// As child processes.
+    /// Replicas run as child processes.
     Process {
         /// Program and first arguments that run [`crate::engine::process::sandbox::exec`]: `bramble sandbox`.
         sandbox: Vec<OsString>,
     },
-    /// In memory only, for tests that run whole brambles.
+    /// Replicas are simulated in memory, for tests that run whole brambles.
     Fake(SharedFakeEngine),
 }
 
@@ -72,10 +72,10 @@ pub enum EngineConfig {
 pub struct VirtualBoard {
     /// The board's display name.
     pub board: String,
-    /// Its memory.
+    /// The installed memory.
     pub memory: Memory,
-    /// Its cores.
+    /// The CPU capacity.
     pub cpu: Cpu,
-    /// Its serial number.
+    /// The board's serial number.
     pub serial: Option<String>,
 }

@@ -21,7 +21,7 @@ use tokio::time::{sleep, timeout};
 
 const FOLDER: &str = "run/bramble-disks";
 
-/// Where a stick is mounted briefly for a backup or an update.
+/// The temporary mount point of a USB stick during a backup or an update.
 const LENT: &str = "/run/bramble-stick/disk";
 
 /// The interval between checks of whether the system has handled a request.
@@ -121,7 +121,8 @@ impl Disks {
         ))
     }
 
-    /// Returns the disks that the system does not use for anything else. Without the system's service, there are none.
+    /// Returns the disks that the system does not use for anything else, or none if the formatting service is not
+    /// installed.
     fn available(&self) -> impl Iterator<Item = UsbDisk> {
         let disks = if self.root.join(FOLDER).join("asked").is_dir() {
             hardware::usb_disks(&self.root)
@@ -137,7 +138,7 @@ impl Disks {
         self.available().find(|disk| self.id(disk) == id)
     }
 
-    /// Returns a disk's id. Until it is formatted, the id lasts only while it stays plugged in, so that a late request
+    /// Returns a disk's id. An unformatted disk's id is valid only until it is unplugged, so that a delayed request
     /// cannot erase another disk.
     fn id(&self, disk: &UsbDisk) -> String {
         disk.uuid.clone().unwrap_or_else(|| {
@@ -283,7 +284,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn every_failure_of_the_system_is_reported() {
+    async fn format_timeouts_errors_and_mount_failures_are_reported() {
         let machine = Machine::new();
         assert!(machine.refusal(BLANK).await.contains("too long"));
         let unmounted = machine.format(|| ()).await.unwrap_err();

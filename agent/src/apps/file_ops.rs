@@ -1,4 +1,4 @@
-//! File operations on a copy, as data. The node has no access to its apps' files, so a tool executes them.
+//! Describes file operations on a copy. The node has no access to its apps' files, so a tool executes the operations.
 //!
 //! Paths are relative to the copy's folder, and contain no control characters.
 
@@ -13,7 +13,7 @@ pub(super) const STAGING: &str = "staging";
 /// A user id and a group id.
 pub(super) type Owner = (u32, u32);
 
-/// The thing at a path.
+/// A file system entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Entry {
     Folder,
@@ -26,7 +26,7 @@ pub(super) enum Entry {
     Other,
 }
 
-/// The paths that exist.
+/// Existing entries, by path.
 pub(super) type Entries = BTreeMap<String, Entry>;
 
 #[derive(Clone)]
@@ -54,7 +54,7 @@ impl<H: Host> Storage<H> {
     /// Executes the operations in order, and stops at the first error.
     pub(super) async fn execute(&self, folder: &Path, operations: &[Operation]) -> Result<(), EngineError> {
         H::execute(self, folder, operations).await?;
-        // The leader learns from measurements which volumes exist.
+        // Measure again, because the leader uses the measurements to determine which volumes exist.
         self.measure.notify_one();
         Ok(())
     }

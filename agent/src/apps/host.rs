@@ -1,7 +1,7 @@
-//! Everything that running apps requires of a node: containers, disks and the network.
+//! Traits for the I/O that apps need from a node: containers, disks and the network.
 //!
-//! These traits make no decisions. `pi` implements them for a real node, and the simulation has a fake that can lose power.
-//! Any future may be dropped, and its operation may then still take effect.
+//! They contain no policy. `pi` implements them for a real node, and the simulation has a fake that can lose power. Any
+//! future may be dropped, and its operation may then still take effect.
 
 use std::{
     collections::BTreeSet,
@@ -35,7 +35,7 @@ use crate::engine::{
 /// An operation in progress.
 pub(super) type Io<'a, T = ()> = BoxFuture<'a, Result<T, EngineError>>;
 
-/// A copy on its way to another disk. The stream ends with an error unless it is complete.
+/// A copy's archive, streamed to another disk. The stream ends with an error unless it is complete.
 pub(super) type Archive = BoxStream<'static, io::Result<Bytes>>;
 
 /// The type of a directory entry.
@@ -56,7 +56,7 @@ pub(super) trait Host: Network + Debug + Sized + Send + Sync + 'static {
     /// Returns a folder whose content is lost when the power goes off.
     fn memory(&self) -> PathBuf;
 
-    /// Returns the folder of a USB disk while it is mounted, or that of the card.
+    /// Returns the mount point of the USB disk `disk` if it is mounted, or the folder on the card if `disk` is `None`.
     fn mount_point(&self, disk: Option<&str>) -> Option<PathBuf>;
 
     /// Returns the reserve on the card, if the card can fill up.
@@ -76,10 +76,10 @@ pub(super) trait Host: Network + Debug + Sized + Send + Sync + 'static {
     /// Changes the files in a copy, which belong to its services. Stops at the first error.
     fn execute<'a>(storage: &'a Storage<Self>, folder: &'a Path, operations: &'a [Operation]) -> Io<'a>;
 
-    /// Describes those of the paths in a copy that exist.
+    /// Describes each of `paths` that exists in the copy.
     fn inspect<'a>(storage: &'a Storage<Self>, folder: &'a Path, paths: BTreeSet<String>) -> Io<'a, Entries>;
 
-    /// Writes the volumes and markers in `folder` to an archive. The `excluded` volumes are empty in it.
+    /// Writes the volumes and markers in `folder` to an archive. The `excluded` volumes are archived as empty folders.
     fn pack<'a>(
         storage: &'a Storage<Self>,
         folder: &'a Path,

@@ -29,9 +29,9 @@ pub(super) enum DiskOperation {
         from: PathBuf,
         to: PathBuf,
     },
-    /// Removes a folder with files of any user, if it exists.
+    /// Removes a folder if it exists, whichever users own its files.
     Remove(PathBuf),
-    /// Removes a folder from memory, and ignores errors.
+    /// Removes a folder from the in-memory file system, and ignores errors.
     Forget(PathBuf),
     /// Makes all earlier changes to this disk durable.
     Sync(PathBuf),
@@ -59,7 +59,7 @@ impl Layout {
         DiskOperation::Sync(self.disk.clone())
     }
 
-    /// Leaves an empty partial folder.
+    /// Creates an empty partial folder, replacing any existing one.
     pub(super) fn begin(&self) -> Vec<DiskOperation> {
         vec![
             DiskOperation::Remove(self.partial.clone()),
@@ -67,7 +67,7 @@ impl Layout {
         ]
     }
 
-    /// Makes the partial folder durable, and then makes it the copy.
+    /// Syncs the partial folder, then renames it to the copy's final name.
     pub(super) fn complete(&self) -> Vec<DiskOperation> {
         let rename = DiskOperation::Rename {
             from: self.partial.clone(),
@@ -76,7 +76,7 @@ impl Layout {
         vec![self.sync(), rename, self.sync()]
     }
 
-    /// Makes an existing copy durable, and removes what a repeated attempt to fill it has left behind.
+    /// Syncs an existing copy, and removes any partial folder left by a retry.
     pub(super) fn confirm(&self) -> Vec<DiskOperation> {
         vec![DiskOperation::Remove(self.partial.clone()), self.sync()]
     }

@@ -88,16 +88,16 @@ use reserve::Reserve;
 use storage::Storage;
 pub use web::{WebClient, WebError};
 
-/// The pause before a failed request to Docker or the leader is repeated.
+/// The delay before retrying a failed request to Docker or the leader.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// How long containers from before this process may run without orders. Their app may have a lease that is about to end.
+/// How long containers left by a previous agent may run without orders. Their app's lease may be about to expire.
 const ORDERS_EXPECTED: Duration = Duration::from_secs(25);
 
-/// The time that a service has to stop when it must do so at once.
+/// The grace period for a service that must stop urgently.
 const URGENT_GRACE: Duration = Duration::from_secs(5);
 
-/// This node's apps. Clones share everything.
+/// A handle to this node's apps. Clones share the same state.
 #[derive(Clone, Debug)]
 pub struct Apps(Arc<Shared>);
 
@@ -123,7 +123,8 @@ struct Shared<H: Host = Pi> {
     orders: watch::Sender<Option<Arc<Orders>>>,
     /// Whether the leader has responded within the lease.
     has_lease: watch::Sender<bool>,
-    /// Each worker writes the part about its copy. A notification is sent to the leader at once.
+    /// The report for the leader. Each worker updates its own copy's entry, and notifying the channel triggers an
+    /// immediate sync.
     report: watch::Sender<Report>,
     /// Changes when a container exits or changes its health.
     events: watch::Sender<()>,
@@ -138,7 +139,7 @@ struct Shared<H: Host = Pi> {
     udp_sockets: udp::Clients,
 }
 
-/// Code that only runs on a real node, such as port forwarding, uses the node's parts directly.
+/// Gives code that runs only on a real node, such as port forwarding, direct access to the fields of [`Pi`].
 impl Deref for Shared {
     type Target = Pi;
 
@@ -252,7 +253,7 @@ impl<H: Host> Shared<H> {
         self.orders.borrow().clone().unwrap_or_default()
     }
 
-    /// Gives each ordered copy a worker, and removes the containers of all others.
+    /// Starts a worker for each copy in the leader's orders, and removes the containers of all other copies.
     async fn supervise(self: &Arc<Self>) {
         let Some(engine) = self.engine.get() else {
             return;
@@ -278,7 +279,7 @@ impl<H: Host> Shared<H> {
                 is_ordered
             });
             while workers.try_join_next().is_some() {}
-            // Strays go first, because one of them may be an app that is about to start on another copy.
+            // Remove stray containers first, because their app may be about to start on another copy.
             if self.remove_strays(&orders).await.is_err() {
                 _ = timeout(RETRY, updates.changed()).await;
                 continue;

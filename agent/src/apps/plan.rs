@@ -18,7 +18,7 @@ use api::{
 
 use super::RETRY;
 
-/// The number of attempts to fetch the images or the volumes before a transfer is given up.
+/// Maximum number of attempts to fetch the images or volumes before a transfer is abandoned.
 const ATTEMPTS: u32 = 5;
 
 /// The conditions on a node that can keep an app from running.
@@ -40,7 +40,7 @@ pub(super) enum Obstacle {
 /// The purpose of a copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Role {
-    /// The app runs on it. Its stopped containers are kept for their logs.
+    /// The copy that the app runs on. Stopped containers are kept for their logs.
     Home,
     /// A standby copy, the target of a transfer, or unused volumes.
     Spare,
@@ -60,9 +60,9 @@ impl Role {
 pub(super) enum State {
     /// Containers may be running on the copy.
     Unknown,
-    /// None of its containers is running.
+    /// All of the copy's containers are stopped.
     Stopped,
-    /// It has no containers.
+    /// The copy has no containers.
     Empty,
     /// The task is complete, and its result is durable.
     Done,
@@ -105,7 +105,7 @@ impl Step {
     }
 }
 
-/// Returns what keeps the task from being done, if anything.
+/// Returns the obstacle that blocks the order's task, if any.
 pub(super) fn obstacle(order: &Order, facts: Facts) -> Option<Obstacle> {
     let leased = match (order.task, facts.damage) {
         (Task::Keep | Task::Run { .. }, Some(damage)) => return Some(Obstacle::Missing(damage)),
@@ -130,7 +130,7 @@ pub(super) fn obstacle(order: &Order, facts: Facts) -> Option<Obstacle> {
     facts.is_card_full.then(|| Obstacle::Blocked(message!("apps.card-full", "the app was stopped because its Pi's card is almost full; move apps from the card to a USB disk or another Pi, or free some space")))
 }
 
-/// Returns the next step. `exists` says whether the copy has its final name.
+/// Returns the next step. `exists` is true if the copy's folder has its final name.
 pub(super) fn step(order: &Order, obstacle: Option<&Obstacle>, exists: bool, state: State) -> Step {
     let rest = |phase| Step::Rest(phase, None);
     match (state, order.task, obstacle) {
@@ -154,8 +154,8 @@ pub(super) fn step(order: &Order, obstacle: Option<&Obstacle>, exists: bool, sta
     }
 }
 
-/// Returns the pause after this many failures, or `None` to give up. Only transfers are given up, because the app still has
-/// its old copy.
+/// Returns the retry delay after this many failures, or `None` to give up. Only transfers are abandoned, because the
+/// app still has its old copy.
 pub(super) fn retry(task: Task, failures: u32, is_out_of_space: bool) -> Option<Duration> {
     let is_transfer = matches!(task, Task::Prepare | Task::Receive { .. });
     let gives_up = is_transfer && (failures >= ATTEMPTS || is_out_of_space);
@@ -173,7 +173,7 @@ mod tests {
     };
     const STOP: Step = Step::Stop { is_urgent: false };
 
-    /// Returns the steps up to the first one that lasts, if they all succeed.
+    /// Returns the steps up to the first `Serve` or `Idle`, assuming that they all succeed.
     fn steps(task: Task, version: u64, facts: Facts, exists: bool) -> Vec<Step> {
         let order = Order {
             task,
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn only_transfers_are_given_up() {
+    fn only_transfers_stop_retrying() {
         assert_eq!(retry(Task::Prepare, 4, false), Some(RETRY * 4));
         assert_eq!(retry(Task::Prepare, 5, false), None);
         assert_eq!(retry(Task::Prepare, 1, true), None);

@@ -65,7 +65,7 @@ pub(super) async fn run(shared: &Arc<Shared>, addresses: &[Option<IpAddr>]) {
             })
             .collect();
         for (_, (_, task)) in outdated {
-            // Another service may be about to take the port.
+            // Wait for the listener to close, because another service may be about to take the port.
             task.abort();
             _ = task.await;
         }
@@ -110,7 +110,7 @@ async fn listen(
     port: u16,
     target: &Target,
 ) -> io::Result<AbortOnDropHandle<()>> {
-    // An IPv6 socket takes IPv4 too. The second address is for systems without IPv6.
+    // An IPv6 socket also accepts IPv4. The second address is a fallback for systems without IPv6.
     let all = [IpAddr::from(Ipv6Addr::UNSPECIFIED), Ipv4Addr::UNSPECIFIED.into()];
     let addresses = address
         .map_or(all, |address| [address; 2])

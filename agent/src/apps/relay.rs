@@ -25,7 +25,7 @@ pub(super) const BUFFER: usize = 32 << 10;
 /// The time limit for reaching a service.
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 
-/// The most TCP connections that a node forwards, and the most for one app's ports or one namespace's functions.
+/// Maximum number of forwarded TCP connections: in total, and for one app's ports or one namespace's functions.
 const CONNECTIONS: (usize, usize) = (1024, 256);
 
 pub(super) trait Connection: AsyncRead + AsyncWrite + Unpin + Send {}
@@ -41,7 +41,7 @@ pub(super) struct Target {
 }
 
 impl Target {
-    /// Parses the rest of a tunnel's path.
+    /// Parses `APP/SERVICE/PROTOCOL/PORT` from a tunnel's path.
     pub(super) fn parse(path: &str) -> Option<Self> {
         let [app, service, protocol, port] = Vec::from_iter(path.split('/')).try_into().ok()?;
         Some(Self {
@@ -62,7 +62,7 @@ pub(super) enum TunnelError {
     Refused,
 }
 
-/// The party that a connection counts towards.
+/// The group whose limit a connection counts towards.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Party {
     /// The clients of an app's published ports.
@@ -90,7 +90,7 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// Admits one connection, until the result is dropped.
+    /// Acquires the permits for one connection, or returns `None` if a limit has been reached.
     pub(super) fn admit(&self, party: Party) -> Option<[OwnedSemaphorePermit; 2]> {
         let mut shares = self.shares.lock();
         shares.retain(|_, share| Arc::strong_count(share) > 1);
@@ -119,7 +119,7 @@ impl Shared {
         self.open_tunnel(target, "").await.ok()
     }
 
-    /// Opens a tunnel to a service on another node. `ending` is added to the tunnel's path.
+    /// Opens a tunnel to a service on another node. `suffix` is appended to the tunnel's path.
     pub(super) async fn open_tunnel(
         &self,
         target: &Target,
@@ -195,13 +195,14 @@ impl Shared {
     }
 }
 
-/// Sends small writes at once, and detects peers that have vanished.
+/// Disables Nagle's algorithm and enables TCP keepalive.
 fn tune(stream: &TcpStream) {
     _ = stream.set_nodelay(true);
     detect_vanished_peers(stream);
 }
 
-/// Closes a connection whose peer has vanished, so that it does not use up the limits. The connections of a listener inherit this.
+/// Enables TCP keepalive, so that dead peers do not use up the connection limits. Accepted connections inherit the
+/// setting from their listener.
 pub fn detect_vanished_peers(socket: &impl AsFd) {
     use rustix::net::sockopt;
     _ = sockopt::set_socket_keepalive(socket, true);

@@ -1,8 +1,9 @@
-//! Keeps apps from taking the space that the node and its controller need on the card.
+//! Prevents apps from using the space that the node and its controller need on the card.
 //!
-//! Apps are stopped when the free space falls below [`CARD_RESERVE`]. Those on a USB disk can still write to the card outside
-//! their volumes, so they are stopped at half of it. An app can take all the space between two checks, so part of the reserve
-//! is held by an allocated file, which is then deleted. Allocating it writes no data.
+//! Apps are stopped when the free space falls below [`CARD_RESERVE`]. Apps on a USB disk can still write to the card
+//! outside their volumes, so they are stopped at half that threshold. An app can fill the card between two checks, so a
+//! preallocated reserve file holds part of the space and is deleted when that happens. Allocating the file writes no
+//! data.
 
 use std::{
     fs,
@@ -12,10 +13,10 @@ use std::{
 use api::apps::sync::CARD_RESERVE;
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
 
-/// The part of the reserve that the file holds, and the space that must be freed before apps start again.
+/// The part of the reserve held by the reserve file. The same amount must be freed before apps start again.
 const QUARTER: u64 = CARD_RESERVE / 4;
 
-/// The most that the file holds to make up for the space that only root may use. That is 1 % of a card.
+/// Maximum extra size of the reserve file to cover the blocks that only root may use, which are 1 % of a card.
 const MAX_ROOT_SHARE: u64 = 1300 << 20;
 
 /// Whether an app must stop, given the card's [room](Reserve::room) and the previous result.
@@ -59,7 +60,7 @@ impl Reserve {
         self.file.metadata().is_ok_and(|file| file.len() >= QUARTER)
     }
 
-    /// Returns the free space, counting the file's part of the reserve but not its allowance for root.
+    /// Returns the free space, including the reserve file's quarter but not its allowance for root.
     pub(super) fn room(&self) -> Option<u64> {
         let (free, root_share) = self.space()?;
         Some(if self.is_held() {
@@ -69,7 +70,7 @@ impl Reserve {
         })
     }
 
-    /// Allocates the file, if the file system supports that.
+    /// Allocates the reserve file, if the file system supports preallocation.
     pub(super) fn hold(&self) {
         if !self.is_held()
             && let Some((_, root_share)) = self.space()
@@ -84,7 +85,7 @@ impl Reserve {
         self.space().is_some_and(|(free, _)| free < QUARTER)
     }
 
-    /// Deletes the file. No app may be running.
+    /// Deletes the reserve file. Must only be called while no app is running.
     pub(super) fn release(&self) {
         _ = fs::remove_file(&self.file);
     }

@@ -1,4 +1,4 @@
-//! Keeps the services of a running app in line with its model. [`super::steps`] decides.
+//! Reconciles a running app's services with its model. The decisions are made in [`super::steps`].
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -28,10 +28,10 @@ use crate::engine::{
     docker::apps::{AppContainer, ContainerState, NET_RAW, NewContainer},
 };
 
-/// The longest time that a service has to stop.
+/// Maximum grace period for stopping a service.
 const MAX_GRACE: Duration = Duration::from_secs(api::apps::MAX_STOP_SECONDS);
 
-/// Stops containers, each before those that it depends on. With `grace`, they all stop at once within that time.
+/// Stops containers in reverse dependency order. If `grace` is set, they all stop concurrently within that time.
 pub(super) async fn stop(
     engine: &Arc<impl Containers>,
     containers: &[AppContainer],
@@ -47,7 +47,7 @@ pub(super) async fn stop(
                 .any(|other| other.depends_on.contains(&container.service))
         };
         let (mut later, mut now): (Vec<_>, Vec<_>) = live.iter().copied().partition(is_needed);
-        // Containers of different versions can depend on each other.
+        // Containers of different versions can form a dependency cycle.
         if now.is_empty() || grace.is_some() {
             now.append(&mut later);
         }
@@ -109,7 +109,7 @@ impl Resolved {
             MountSource::Volume { name, .. } => self.model.volumes.get(name),
             _ => None,
         });
-        // A restart gives the other container a new network.
+        // Include the start time of the container whose network is shared, because a restart gives it a new network.
         let shared = containers
             .iter()
             .find(|container| Some(&container.service) == service.network_of.as_ref());
@@ -121,7 +121,8 @@ impl Resolved {
             self.aliases(name),
             shared,
         ));
-        // Version 0.7 cannot confine such a container, so it must replace it after a rollback.
+        // Version 0.7 cannot confine a container with `NET_RAW`. The suffix makes it replace the container after a
+        // rollback.
         if service.cap_add.contains(NET_RAW) {
             format!("{settings}-raw")
         } else {
@@ -129,7 +130,7 @@ impl Resolved {
         }
     }
 
-    /// Returns the names of a service, and of those that share its network.
+    /// Returns the host names of a service and of the services that share its network.
     fn aliases(&self, name: &str) -> Vec<String> {
         let services = self.model.services.iter();
         let here =
@@ -186,7 +187,7 @@ impl Services {
             .as_ref()
             .is_none_or(|resolved| resolved.version != order.version)
         {
-            // The previous version keeps running until the images are here.
+            // The previous version keeps running until the new images have been fetched.
             self.resolved = Some(resolve(shared, storage, order).await?);
             self.histories.clear();
         }

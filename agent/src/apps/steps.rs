@@ -10,28 +10,28 @@ use api::{
 
 use crate::engine::docker::apps::{AppContainer, ContainerState, Health};
 
-/// The first and the longest pause before a restart.
+/// The initial and maximum delay before a restart.
 const BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
 
-/// A run of at least this length resets the pause.
+/// A run of at least this length resets the backoff.
 const STABLE: Duration = Duration::from_secs(60);
 
-/// A service's runs since this process started. Times count from an arbitrary start.
+/// A service's runs since this process started. Times are relative to an arbitrary epoch.
 #[derive(Clone, Debug, Default)]
 pub(super) struct History {
-    /// When its container was last started, or first seen running.
+    /// When the container was last started, or first seen running.
     pub(super) started: Option<Duration>,
-    /// When it was found to have exited or failed to start, unless it has been started since.
+    /// When the container was seen to exit or failed to start. Cleared by the next start.
     ended: Option<Duration>,
     /// The number of short runs in a row.
     failures: u32,
     pub(super) restarts: u32,
-    /// The reason why it could not be started.
+    /// The error from the last attempt to start the container.
     pub(super) error: Option<Message>,
 }
 
 impl History {
-    /// Takes note of the container's state.
+    /// Records the container's state.
     pub(super) fn observe(&mut self, state: ContainerState, now: Duration) {
         match state {
             ContainerState::Running(_) | ContainerState::Paused => _ = self.started.get_or_insert(now),
@@ -50,7 +50,7 @@ impl History {
         }
     }
 
-    /// Takes note of an attempt to start the container.
+    /// Records an attempt to start the container.
     pub(super) fn attempted(&mut self, result: Result<(), Message>, now: Duration) {
         self.error = result.err();
         if self.error.is_some() {
@@ -61,7 +61,7 @@ impl History {
         }
     }
 
-    /// Returns the remaining pause before the next attempt.
+    /// Returns the remaining delay before the next attempt.
     fn pause(&self, now: Duration) -> Duration {
         let pause = BACKOFF
             .0
@@ -75,13 +75,13 @@ impl History {
 /// The next step for a service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
-    /// Nothing, until a container changes.
+    /// Do nothing until a container changes.
     Rest,
     /// Decide again after this time.
     Wait(Duration),
-    /// Create and start a container, in place of any other.
+    /// Create and start a container, replacing any existing one.
     Create,
-    /// Start its container again.
+    /// Restart the existing container.
     Restart,
 }
 
@@ -93,7 +93,7 @@ pub(super) struct Decision {
     pub(super) reason: Option<Message>,
 }
 
-/// Decides for `service`. `current` holds the containers that have their service's current settings.
+/// Decides the next step for `service`. `current` holds the containers whose settings are up to date.
 pub(super) fn decide(
     name: &str,
     service: &Service,
@@ -129,7 +129,7 @@ pub(super) fn decide(
         Some(ContainerState::Exited { code: 0, .. }) if service.restart != Restart::Always => {
             return rest(ServicePhase::Completed, None);
         }
-        // It was killed before this process started, for example by a power cut.
+        // The container was killed before this process started, for example by a power cut.
         Some(ContainerState::Exited { .. }) if history.started.is_none() => {
             (Step::Create, history.error.clone())
         }
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn an_exit_is_followed_by_a_restart_only_if_the_policy_asks_for_one() {
+    fn restarts_follow_the_restart_policy() {
         for (restart, code, expected) in [
             (Restart::No, 0, (Step::Rest, ServicePhase::Completed)),
             (Restart::No, 1, (Step::Rest, ServicePhase::Failing)),
@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn pauses_grow_in_a_crash_loop_and_reset_after_a_long_run() {
+    fn backoff_grows_in_a_crash_loop_and_resets_after_a_long_run() {
         let (mut history, mut now) = (History::default(), Duration::ZERO);
         let pauses = [1, 1, 1, 1, 1, 1, 1, 1, 100].map(|run| {
             history.attempted(Ok(()), now);

@@ -47,7 +47,7 @@ pub(super) struct Storage<H: Host = Pi> {
     pub(super) copy: Generation,
     pub(super) host: Arc<H>,
     pub(super) engine: Arc<H::Engine>,
-    /// Held by whoever starts, stops or pauses the copy's containers, or fills the copy.
+    /// The copy's lock. It must be held to start, stop or pause the copy's containers, or to fill the copy.
     pub(super) gate: Arc<Mutex<()>>,
     /// Requests a measurement of the volumes before the next regular one.
     pub(super) measure: Notify,
@@ -154,7 +154,7 @@ impl<H: Host> Storage<H> {
         Ok(layout.partial)
     }
 
-    /// Makes the filled folder durable, and then makes it the copy.
+    /// Syncs the filled folder, then renames it to the copy's final name.
     pub(super) async fn complete(&self) -> Result<(), EngineError> {
         self.apply(self.layout()?.complete()).await?;
         self.folder().map(drop).map_err(EngineError::Refused)

@@ -8,10 +8,9 @@ use tokio::time::{Instant, sleep, timeout};
 use super::{RETRY, Shared, host::Host};
 use crate::publish::publish;
 
-/// The time limit for a response.
 const ANSWER_LIMIT: Duration = MAX_WAIT.saturating_add(Duration::from_secs(5));
 
-/// The shortest time between requests. It collects the changes that come in quick succession.
+/// The minimum time between requests, which batches changes that come in quick succession.
 const PAUSE: Duration = Duration::from_millis(30);
 
 pub(super) async fn run<H: Host>(shared: &Shared<H>) {
@@ -24,8 +23,8 @@ pub(super) async fn run<H: Host>(shared: &Shared<H>) {
             renewed.is_some_and(|renewed| renewed.elapsed() < LEASE),
         );
         let mut report = reports.borrow_and_update().clone();
-        // The leader holds a request only if the digest is current. Constant changes would replace every held request, so
-        // the lease is renewed by one that is neither held nor replaced.
+        // The leader holds a request open only if its digest is current. Constant changes could cancel every such
+        // request, so a lease renewal omits the digest and is not cancelled by changes.
         let must_renew = renewed.is_none_or(|renewed| renewed.elapsed() > LEASE / 4);
         if !must_renew {
             report.digest.clone_from(&digest);
@@ -42,13 +41,14 @@ pub(super) async fn run<H: Host>(shared: &Shared<H>) {
             _ = async { tokio::join!(sleep(PAUSE), reports.changed()) }, if !must_renew => continue,
         };
         let Some(answer) = answer else {
-            // Without apps, there are only disks to report, and the leader may be too old to know this path.
+            // Retry slowly if there are no apps, because only disks need reporting and an older leader may not have
+            // this route.
             let has_apps = shared.host.has_apps();
             sleep(if has_apps { RETRY / 4 } else { MAX_WAIT }).await;
             continue;
         };
         renewed = Some(began);
-        // The orders go first, so that a new lease cannot start an app under old ones.
+        // Publish the orders before the lease, so that a new lease cannot start an app under stale orders.
         if let Some(orders) = answer.orders.filter(|_| answer.digest != digest) {
             shared.orders.send_replace(Some(Arc::new(orders)));
             digest = answer.digest;

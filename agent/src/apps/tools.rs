@@ -44,14 +44,14 @@ done; } </io/paths >/io/entries"#;
 
 const EMPTY: &str = "find . -mindepth 1 -delete";
 
-/// These two preserve everything about the files.
+/// `PACK` and `UNPACK` preserve all file metadata.
 const PACK: &str = "tar --numeric-owner --xattrs --xattrs-include='*' --blocking-factor=256 --file=/io/pipe \
     --create --format=pax --sparse --warning=no-file-ignored --anchored --exclude-from=/io/excluded \
     --exclude='volumes/*/.bramble-part-*' created volumes";
 const UNPACK: &str = "tar --numeric-owner --xattrs --xattrs-include='*' --blocking-factor=256 --file=/io/pipe \
     --extract --read-full-records --same-permissions --same-owner --warning=no-timestamp created volumes";
 
-/// The size of the pipe, and of the pieces that are sent.
+/// The size of the pipe's buffer and of each chunk.
 const PIECE: usize = 256 << 10;
 
 pub(super) fn private_folder(path: &Path) -> io::Result<()> {
@@ -67,7 +67,7 @@ impl Storage {
         Ok(folder)
     }
 
-    /// Runs a shell script in `folder`. Only the tool `write` can change it.
+    /// Runs a shell script in `folder`, which is read-only unless `name` is `write`.
     pub(super) async fn run_tool(
         &self,
         name: &str,
@@ -156,7 +156,7 @@ pub(super) async fn inspect(
     folder: &Path,
     paths: BTreeSet<String>,
 ) -> Result<Entries, EngineError> {
-    // Using the same name as `execute` ends an abandoned tool that is still writing.
+    // Reusing the tool name of `execute` stops any abandoned tool that is still writing.
     let scratch = storage.scratch("write")?;
     let list: String = paths.iter().flat_map(|path| [path.as_str(), "\n"]).collect();
     fs::write(scratch.join("paths"), format!("{MAX_PROJECT_BYTES}\n{list}")).map_err(io_failed)?;
@@ -223,7 +223,7 @@ pub(super) async fn unpack(
         };
         _ = rustix::pipe::fcntl_setpipe_size(&pipe, PIECE);
         while let Some(piece) = pieces.recv().await {
-            // If tar has exited, its result says whether it was finished.
+            // Write errors are ignored, because tar's exit status shows whether it finished.
             _ = pipe.write_all(&piece).await;
         }
         Ok::<_, EngineError>(())

@@ -22,10 +22,11 @@ use super::{
 };
 use crate::engine::{EngineError, docker::apps::ContainerState};
 
-/// The time limit for one piece. An app is paused while it is sent, so a stalled reader must not hold it up for long.
+/// The time limit for one chunk. An app is paused while its volumes are sent, so a stalled reader must not block it for
+/// long.
 const STALL: Duration = Duration::from_secs(120);
 
-/// The time between reports of progress.
+/// The time between progress reports.
 const PROGRESS: Duration = Duration::from_millis(500);
 
 pub(super) fn interrupted() -> EngineError {
@@ -35,15 +36,15 @@ pub(super) fn interrupted() -> EngineError {
     ))
 }
 
-/// Passes on a piece of an archive, unless the reader has stalled.
+/// Sends one chunk of an archive. Fails if the reader has stalled or disconnected.
 pub(super) async fn send_piece(pieces: &mpsc::Sender<Bytes>, piece: Bytes) -> Result<(), EngineError> {
     pieces.send_timeout(piece, STALL).await.map_err(|_| interrupted())
 }
 
-/// Streams the copy for a backup, or to the `reader` of a transfer. A reader must wait for the order that names it, because
-/// only that order keeps a moving app from writing afterwards.
+/// Streams the copy for a backup, or to the `reader` of a transfer. A reader must wait for the order that names it,
+/// because only that order keeps a moving app from writing afterwards.
 ///
-/// A running app is paused meanwhile, so the archive holds what a power cut would leave.
+/// A running app is paused during the export, so the archive is crash-consistent.
 pub(super) async fn export<H: Host>(
     shared: Arc<Shared<H>>,
     copy: Generation,
@@ -66,7 +67,7 @@ fn start_export<H: Host>(
     let folder = storage.intact_folder()?;
     let (pieces, receiver) = mpsc::channel(2);
     let sender = tokio::spawn(async move {
-        // While the gate is held, the worker neither starts nor resumes anything.
+        // While the copy's lock is held, the worker neither starts nor resumes containers.
         let gate = storage.gate.lock().await;
         let is_same = |current: &Order| {
             current.task == order.task && (order.reader.is_none() || current.reader == order.reader)
@@ -75,7 +76,7 @@ fn start_export<H: Host>(
         let lease_ends = async { lease.wait_for(|has_lease| !has_lease).await.is_ok() };
         let sent = tokio::select! {
             biased;
-            // The worker needs the gate to stop the app in time.
+            // Abort when the lease expires, because the worker needs the lock to stop the app in time.
             _ = lease_ends, if order.task == (Task::Run { leased: true }) => Err(interrupted()),
             () = shared.until_order_changes(&storage, is_same) => Err(interrupted()),
             () = pieces.closed() => Err(interrupted()),
@@ -86,7 +87,7 @@ fn start_export<H: Host>(
             _ = storage.engine.remove_tool(storage.copy, "read").await;
         }
         drop(gate);
-        // This makes the worker resume the app.
+        // Wake the worker so that it resumes the app.
         shared.events.send_replace(());
         sent.is_ok()
     });
@@ -149,7 +150,7 @@ pub(super) async fn import<H: Host>(
         while let Some(piece) = timeout(STALL, archive.next()).await.map_err(|_| interrupted())? {
             let piece = piece.map_err(|_| interrupted())?;
             received += piece.len() as u64;
-            // If the unpacking has ended, its result says whether it was finished.
+            // Send errors are ignored, because the result of `unpack` shows whether it finished.
             _ = pieces.send(piece).await;
             if reported.elapsed() >= PROGRESS {
                 if storage.is_full() {
@@ -165,7 +166,7 @@ pub(super) async fn import<H: Host>(
         Ok(())
     };
     if let Err(error) = tokio::try_join!(H::unpack(storage, &partial, receiver), forward) {
-        // This frees the space.
+        // Empty the partial folder to free its space.
         _ = storage.begin().await;
         return Err(error);
     }

@@ -14,7 +14,7 @@ use super::{
 };
 
 impl<H: Host> Storage<H> {
-    /// Returns the volumes that are not in `model`, which must include those of the images.
+    /// Returns the volumes that are not in `model`. The model must include the volumes that its images declare.
     pub(super) fn unused_volumes(&self, model: &Model) -> Option<BTreeSet<String>> {
         let entries = self.host.list(&self.folder().ok()?.join("volumes"));
         let names = entries.into_iter().filter_map(|name| name.into_string().ok());
@@ -64,7 +64,7 @@ pub(super) async fn delete(
     let folder = storage.folder()?;
     let deleted = tokio::select! {
         deleted = storage.execute(&folder, &operations) => deleted.map_err(|error| error.message()),
-        // The worker needs the gate to stop the app in time.
+        // Abort when the lease expires, because the worker needs the lock to stop the app in time.
         () = until_lease_ends(shared) => Err(forbidden()),
     };
     deleted?;

@@ -16,18 +16,19 @@ use super::{Shared, storage::Storage};
 /// The shortest and the longest time between measurements. Each one starts a container, which writes to the card.
 const INTERVAL: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(900));
 
-/// The first writes are left out, because a new database writes more in its first minute than in a quiet day.
+/// Writes in this initial period are ignored, because a new database writes more in its first minute than in a quiet
+/// day.
 const WARM_UP: Duration = Duration::from_secs(90);
 
-/// A smaller change of the free space is not worth a measurement.
+/// The smallest change in free space that triggers a measurement.
 const NOTICEABLE_BYTES: u64 = 1 << 20;
 
 const DAY: Duration = Duration::from_secs(86_400);
 
-/// A volume's size, and the time of its latest change.
+/// Each volume's size and last modification time, by name.
 type Sizes = BTreeMap<String, (u64, String)>;
 
-/// The writes to a copy's volumes.
+/// Accumulates the bytes written to a copy's volumes.
 #[derive(Debug, Default)]
 struct Meter {
     sizes: Sizes,
@@ -176,7 +177,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn writes_count_towards_the_volumes_that_changed_and_growth_always_counts() {
+    fn writes_are_attributed_to_volumes_that_changed_or_grew() {
         let sizes = |data: (u64, &str), log: (u64, &str)| -> Sizes {
             [("data", data), ("log", log), ("config", (10, "0"))]
                 .map(|(name, (bytes, time))| (name.to_owned(), (bytes, time.to_owned())))

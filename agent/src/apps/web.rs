@@ -1,4 +1,4 @@
-//! Passes HTTP requests and WebSockets to an app's web port, over the same connections as its published ports.
+//! Proxies HTTP requests and WebSockets to an app's web port, using the same relay as its published ports.
 
 use std::{sync::Arc, time::Duration};
 
@@ -31,9 +31,9 @@ const MAX_BUFFER: usize = 64 << 10;
 /// The reason why an app did not respond.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WebError {
-    /// Its service is not running, or does not accept connections.
+    /// The app's service is not running, or does not accept connections.
     Unreachable,
-    /// It has too many connections through this node.
+    /// The app has too many connections through this node.
     Busy,
     /// The connection ended without a valid HTTP response.
     NoResponse,
@@ -50,12 +50,13 @@ pub struct WebClient {
 struct Upstream {
     target: Target,
     sender: SendRequest<Body>,
-    /// Held until the connection closes, also after an upgrade.
+    /// Held until the connection closes, even after an upgrade.
     permits: Arc<[OwnedSemaphorePermit; 2]>,
 }
 
 impl Apps {
-    /// Follows this node's orders, which include the routes to all apps. They are `None` until the leader has responded.
+    /// Subscribes to this node's orders, which include the routes to all apps. They are `None` until the leader has
+    /// responded.
     pub fn watch_orders(&self) -> watch::Receiver<Option<Arc<Orders>>> {
         self.0.orders.subscribe()
     }
@@ -153,7 +154,7 @@ impl WebClient {
         if let Some(mut idle) = self.idle.take().filter(|idle| idle.target == target)
             && matches!(timeout(REUSE_LIMIT, idle.sender.ready()).await, Ok(Ok(())))
         {
-            // The app may be closing this idle connection right now.
+            // Keep a copy for a retry, because the app may be closing this idle connection.
             let copy = repeatable(&request);
             let sent = idle.sender.try_send_request(request).await;
             match sent {

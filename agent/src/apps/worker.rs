@@ -27,10 +27,12 @@ const CHECK: Duration = Duration::from_secs(20);
 /// The time between checks of the disk.
 const DISK_CHECK: Duration = Duration::from_secs(1);
 
-/// How often and how long to wait for this node's order, which can arrive just after another node's request.
+/// The number of polls for this node's order, and the delay between them. The order can arrive just after another
+/// node's request.
 const ORDER_WAIT: (u32, Duration) = (300, Duration::from_millis(50));
 
-/// Is reported in place of the services while they cannot be listed. Without any, the leader would take the app as stopped.
+/// A placeholder service name, reported while the services cannot be listed. The leader would treat an app without
+/// services as stopped.
 const UNLISTED_SERVICES: &str = "";
 
 /// Shortens a message for a report.
@@ -39,7 +41,7 @@ pub(super) fn reason(message: &impl ToMessage) -> Reason {
 }
 
 impl<H: Host> Shared<H> {
-    /// Changes the report on a copy. The leader is told at once if anything differs.
+    /// Updates a copy's report. Any change is sent to the leader immediately.
     pub(super) fn update(&self, storage: &Storage<H>, change: impl FnOnce(&mut CopyReport)) {
         self.report.send_if_modified(|report| {
             let before = report.copies.get(&storage.copy).cloned();
@@ -75,7 +77,7 @@ impl<H: Host> Shared<H> {
         Err(forbidden())
     }
 
-    /// Completes when the order for the copy no longer satisfies `holds`.
+    /// Completes when the order for the copy no longer satisfies `condition`.
     pub(super) async fn until_order_changes(&self, storage: &Storage<H>, holds: impl Fn(&Order) -> bool) {
         let mut orders = self.orders.subscribe();
         _ = orders
@@ -107,12 +109,13 @@ struct Worker<'a, H: Host> {
     attempts: u32,
 }
 
-/// Observes the node, and returns what keeps the task from being done.
+/// Inspects the node, and returns the obstacle that blocks the order's task, if any.
 fn obstacle<H: Host>(shared: &Shared<H>, storage: &Storage<H>, order: &Order) -> Option<Obstacle> {
     let facts = Facts {
         damage: storage.intact_folder().err(),
         has_lease: *shared.has_lease.borrow(),
-        // The check remembers its result, so that only an app that it has stopped needs a margin to start again.
+        // `is_card_full` stores its result, so call it only for apps that should run. Only an app stopped by a full
+        // card then needs extra space to restart.
         is_card_full: matches!(order.task, Task::Run { .. }) && storage.is_card_full(),
     };
     plan::obstacle(order, facts)

@@ -71,7 +71,7 @@ pub(crate) fn is_a_folder(path: &Path) -> FileError {
     ))
 }
 
-/// The folder that links must not lead out of.
+/// The folder that symbolic links must not escape.
 #[derive(Clone, Debug)]
 pub struct Boundary(PathBuf);
 
@@ -81,7 +81,8 @@ impl Boundary {
         Self("/".into())
     }
 
-    /// Returns the first of the `volumes` that `path` enters, if any. It may get there through an image's link.
+    /// Returns the boundary of the first volume that `path` enters, possibly through a link in the image. Paths outside
+    /// all `volumes` are unrestricted.
     pub(crate) fn of(path: &Path, volumes: &[PathBuf]) -> Self {
         let volumes = Vec::from_iter(volumes.iter().flat_map(fs::canonicalize));
         let steps = Vec::from_iter(path.ancestors().flat_map(fs::canonicalize));
@@ -92,7 +93,7 @@ impl Boundary {
         entered.cloned().map_or_else(Self::none, Self)
     }
 
-    /// Resolves the links in `path`. Its last part need not exist, unless it is followed too.
+    /// Resolves the links in `path`. The last component need not exist unless `follow_last` is set.
     pub(crate) fn resolve(&self, path: &Path, follow_last: bool) -> Result<PathBuf, FileError> {
         let resolved = match path.parent().zip(path.file_name()).filter(|_| !follow_last) {
             Some((parent, name)) => fs::canonicalize(Path::new(".").join(parent))
@@ -111,7 +112,7 @@ impl Boundary {
         }
     }
 
-    /// Resolves a path that is about to be written, and returns what is there. A link stands for its target.
+    /// Resolves a path that is about to be written, following links. Also returns the metadata of any existing entry.
     pub(crate) fn resolve_new(&self, path: &Path) -> Result<(PathBuf, Option<fs::Metadata>), FileError> {
         let unfollowed = self.resolve(path, false)?;
         if unfollowed.symlink_metadata().is_err() {
@@ -123,7 +124,7 @@ impl Boundary {
     }
 }
 
-/// Whether the spelling of a path demands a folder.
+/// Whether `path` ends in `/` or `/.`, and so must be a folder.
 pub(crate) fn names_folder(path: &Path) -> bool {
     let text = path.as_os_str().as_encoded_bytes();
     text.ends_with(b"/") || text.ends_with(b"/.")

@@ -17,7 +17,7 @@ use super::{BUFFER, Boundary, FileError, at, interrupted, names_folder};
 #[derive(Debug)]
 pub struct Source {
     path: PathBuf,
-    /// Its name in the archive. `.` stands for a folder's content without the folder.
+    /// The name in the archive. `.` means a folder's content without the folder itself.
     name: PathBuf,
 }
 
@@ -25,7 +25,7 @@ impl Source {
     /// Finds `path`. If it ends in `/.`, only the folder's content is copied.
     ///
     /// # Errors
-    /// It does not exist, cannot be copied, or is outside `boundary`.
+    /// If `path` does not exist, cannot be copied, or is outside `boundary`.
     pub fn find(path: &Path, follow_link: bool, boundary: &Boundary) -> Result<Self, FileError> {
         let resolved = boundary.resolve(path, follow_link || names_folder(path))?;
         let found = resolved.symlink_metadata().map_err(at(path))?;
@@ -40,7 +40,7 @@ impl Source {
         })
     }
 
-    /// Opens a regular file without waiting, in case it has been replaced by a pipe.
+    /// Opens a regular file without blocking, in case it has been replaced by a pipe.
     pub(crate) fn open(path: &Path) -> Result<(File, Metadata), FileError> {
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
         let file = rustix::fs::open(path, flags, Mode::empty()).map_err(|error| at(path)(error.into()))?;
@@ -130,7 +130,7 @@ fn walk(path: &Path, name: &Path, visit: &mut Visit<'_>) -> Result<(), FileError
     Ok(())
 }
 
-/// Fails if its source ends before the limit.
+/// A reader that fails with `UnexpectedEof` if its source ends before the limit.
 #[derive(Debug)]
 pub(crate) struct Exactly<R>(pub(crate) io::Take<R>);
 

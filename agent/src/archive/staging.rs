@@ -1,6 +1,6 @@
-//! Replaces files atomically. Each is written under a temporary name, made durable, and then renamed.
+//! Replaces files atomically. Each is written under a temporary name, synced, and then renamed.
 //!
-//! A card needs a long time for each sync, so files are committed in batches.
+//! Syncing an SD card is slow, so files are committed in batches.
 
 use std::{
     collections::BTreeSet,
@@ -39,7 +39,7 @@ impl Attributes {
     }
 
     pub(super) fn apply(self, file: &File) -> io::Result<()> {
-        // This comes first, because it clears the set-user-id bit.
+        // Change the owner before the mode, because `chown` clears the set-user-id bit.
         if let Some((user, group)) = self.owner {
             fchown(file, Some(user), Some(group))?;
         }
@@ -58,7 +58,7 @@ pub(crate) fn is_mount(path: &Path) -> bool {
         .is_ok_and(|found| found.stx_attributes.contains(StatxAttributes::MOUNT_ROOT))
 }
 
-/// Returns the temporary name for `target`. It is always the same, so a second attempt reuses what a power cut left.
+/// Returns the temporary path for `target`. The path is deterministic, so a retry reuses any file left by a power cut.
 pub(super) fn temporary(target: &Path) -> PathBuf {
     let name = target.file_name().unwrap_or_default().as_encoded_bytes();
     target.with_file_name(format!(".bramble-part-{}", hex(&Sha256::digest(name)[..8])))
@@ -71,7 +71,7 @@ struct Staged {
     target: PathBuf,
 }
 
-/// The files that have not been committed. Dropping it deletes them.
+/// A batch of uncommitted files, which are deleted on drop.
 #[derive(Debug, Default)]
 pub(crate) struct Staging {
     files: Vec<Staged>,
@@ -116,7 +116,7 @@ impl Staging {
         }
     }
 
-    /// Gives the staged files their names. The caller must sync once more to make the names durable.
+    /// Syncs the staged files and renames them into place. The caller must sync again to make the renames durable.
     pub(crate) fn commit(&mut self) -> Result<(), FileError> {
         let mut devices = BTreeSet::new();
         for Staged { file, target } in &self.files {

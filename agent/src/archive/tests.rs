@@ -49,7 +49,7 @@ fn files(folder: &Path) -> Vec<String> {
 }
 
 #[test]
-fn the_destination_follows_dockers_rules() {
+fn destination_follows_docker_cp_rules() {
     for (source, destination, expected) in [
         ("file", "new", Ok("new=file")),
         ("file", "old", Ok("old=file")),
@@ -117,7 +117,7 @@ fn modes_times_and_links_survive_a_copy_of_several_batches() {
 }
 
 #[test]
-fn an_archive_that_is_cut_anywhere_leaves_the_old_file_and_nothing_else() {
+fn truncated_archive_leaves_the_destination_unchanged() {
     let (from, to) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     fs::write(from.path().join("db"), [b'n'; 1024]).unwrap();
     create(to.path(), &["db"]);

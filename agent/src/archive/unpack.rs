@@ -15,7 +15,7 @@ use super::{
     Attributes, Boundary, Exactly, FileError, Staging, at, interrupted, is_a_folder, staging::temporary,
 };
 
-/// The number of new folders at which those that are complete are finished and forgotten.
+/// The number of pending new folders that triggers a commit, which finalises the complete ones.
 const MAX_OPEN_FOLDERS: usize = 5000;
 
 /// The owner of extracted files.
@@ -39,16 +39,16 @@ pub struct Destination<'a> {
     pub as_copy: bool,
     /// The owner of the files.
     pub owners: Owners,
-    /// The limit for links in `path`. Links below it are never followed.
+    /// The boundary that links in `path` must not escape. Links below `path` are never followed.
     pub boundary: &'a Boundary,
 }
 
 /// Maps the paths of an archive to the file system.
 #[derive(Debug)]
 struct Placement {
-    /// The start of every path in the archive.
+    /// The prefix to strip from every path in the archive.
     prefix: PathBuf,
-    /// Its replacement.
+    /// The file system path that replaces `prefix`.
     base: PathBuf,
 }
 
@@ -144,7 +144,7 @@ impl Extraction {
         let (kind, existing) = (entry.header().entry_type(), target.symlink_metadata().ok());
         let attributes = self.attributes(entry.header(), &target).map_err(interrupted)?;
         match (kind.is_dir(), existing.as_ref().map(Metadata::is_dir)) {
-            // An existing folder keeps its owner and mode, which a database may insist on.
+            // An existing folder keeps its owner and mode, because a database may require them.
             (true, Some(true)) => return Ok(()),
             (true, Some(false)) => return Err(not_a_folder(&target)),
             (false, Some(true)) => return Err(is_a_folder(&target)),
@@ -188,7 +188,7 @@ impl Extraction {
         if is_due { self.commit(&target) } else { Ok(()) }
     }
 
-    /// Returns the place for an entry. Its parents are created if necessary, and must not be links.
+    /// Returns the target path for an entry. Its parents are created if necessary, and must not be links.
     fn reach(&mut self, name: &Path, placement: &Placement) -> Result<PathBuf, FileError> {
         let below = name.strip_prefix(&placement.prefix).map_err(|_| outside(name))?;
         let mut path = placement.base.clone();
@@ -253,7 +253,7 @@ impl Extraction {
     }
 }
 
-/// The reader would return such an entry's map of holes as part of its content.
+/// Whether `entry` is a PAX sparse file. The tar reader would return its sparse map as part of the content.
 fn is_pax_sparse<R: Read>(entry: &mut Entry<'_, R>) -> bool {
     let extensions = entry.pax_extensions().ok().flatten().into_iter().flatten();
     extensions

@@ -24,10 +24,10 @@ const MISSING: &str = ".missing-apps.json";
 /// The latest backup in a folder.
 #[derive(Debug)]
 pub(super) struct Latest {
-    /// Its file name, without the extension.
+    /// The file name, without the extension.
     pub(super) name: String,
     pub(super) header: Header,
-    /// Whether it was saved just now.
+    /// Whether the backup has just been saved.
     pub(super) is_new: bool,
     pub(super) missing_apps: Vec<String>,
 }
@@ -67,8 +67,8 @@ fn stored(folder: &Path, slot: Slot) -> Stored {
     Stored { slot, missing_apps }
 }
 
-/// Returns the backups of the bramble whose current day is `today`, sorted by date. Removes what remains if a stick is
-/// unplugged too early.
+/// Removes files left by an interrupted save, and returns this bramble's backups sorted by date. `today` is the
+/// bramble's name followed by the date.
 fn tidy(folder: &Path, today: &str) -> io::Result<Vec<Slot>> {
     let files = files(folder)?;
     let slot = |file: &str, ending: &str| Slot::parse(file.strip_suffix(ending)?, today);
@@ -86,7 +86,7 @@ fn tidy(folder: &Path, today: &str) -> io::Result<Vec<Slot>> {
     Ok(slots)
 }
 
-/// Writes `pieces` to `file`, except for their footer.
+/// Writes `chunks` to `file`, except for the trailing footer, which is parsed and returned.
 fn write(
     file: &mut File,
     pieces: impl Iterator<Item = io::Result<Bytes>>,
@@ -106,8 +106,8 @@ fn write(
     }
 }
 
-/// Writes the backup from `pieces` to a new file, and removes the backups that are no longer needed. If the latest backup
-/// has the same content, it writes nothing.
+/// Writes the backup from `chunks` to a new file, and removes the backups that are no longer needed. Writes nothing if
+/// the latest backup has the same content.
 pub(super) fn save(
     folder: &Path,
     header: Header,
@@ -132,16 +132,17 @@ pub(super) fn save(
         if footer.missing_apps.is_empty() {
             return Ok(());
         }
-        // Without this list, the backup would pass for a complete one.
+        // Write the list of missing apps first, because without it the backup would look complete.
         replace(&path(folder, &slot, MISSING), 0o600, |list| {
             list.write_all(&encode(&footer))
         })
     })
-    // With volumes, the partial file may fill the stick.
+    // Remove the partial file on failure, because with volumes it may fill the stick.
     .inspect_err(|_| _ = tidy(folder, &header.name))?;
     let mut all = earlier.clone();
     all.push(slot.clone());
-    // A backup with a different passphrase may be the only copy of a lost bramble with the same name.
+    // Never rotate out a backup with a different passphrase. It may be the only copy of a lost bramble with the same
+    // name.
     earlier.retain(|old| header_of(folder, old).is_some_and(|old| old.salt == header.salt));
     let name = slot.name();
     // The new backup comes last even if the clock is wrong.

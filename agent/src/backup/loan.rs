@@ -26,7 +26,7 @@ const LOOK: Duration = Duration::from_millis(250);
 /// The time limit for a request. Even a slow stick is mounted or unmounted within seconds.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// The system service that mounts sticks. Clones share one lock.
+/// A handle to the system service that mounts sticks. Clones share one lock.
 #[derive(Clone, Debug)]
 pub(crate) struct Lender {
     folder: PathBuf,
@@ -68,7 +68,7 @@ impl Lender {
         self.folder.join(name).symlink_metadata().is_ok()
     }
 
-    /// Borrows the stick `device`; `None` if it cannot be mounted.
+    /// Mounts the stick `device`. Returns `None` if it cannot be mounted.
     pub(super) async fn borrow(&self, device: &str) -> Option<Loan<'_>> {
         // The previous stick may still be unmounting.
         if !wait(|| !self.has("lent") && !self.has("refused")).await {
@@ -104,7 +104,7 @@ impl Loan<'_> {
         self.lender.folder.join("lent")
     }
 
-    /// Releases the stick. Returns whether it is now safe to remove.
+    /// Unmounts the stick. Returns whether it is now safe to remove.
     pub(super) async fn give_back(self) -> bool {
         let lender = self.lender;
         drop(self);

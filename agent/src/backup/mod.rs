@@ -48,17 +48,17 @@ pub(crate) use loan::Lender;
 /// The interval between scans for sticks.
 const LOOK: Duration = Duration::from_secs(5);
 
-/// The delays before asking the leader again while a stick stays plugged in: after it offered no backup, after it
-/// offered one, and after saving failed.
+/// The delays before the next backup request while a stick stays plugged in: after no backup was available, after a
+/// success, and after a failure.
 const UNTIL_OFFERED: Duration = Duration::from_secs(60);
 const UNTIL_NEWS: Duration = Duration::from_secs(3600);
 const UNTIL_REMINDED: Duration = Duration::from_secs(24 * 3600);
 
-/// How long a backup waits for unavailable apps, as they are when Pis start. It then leaves them out, or is reported
-/// as impossible if the leader cannot do that.
+/// How long a backup waits for unavailable apps, for example while Pis boot. After that, the apps are skipped, or the
+/// backup is reported as impossible if the leader cannot skip them.
 const UNTIL_REPORTED: Duration = Duration::from_secs(150);
 
-/// The size limit for the leader's explanation of that.
+/// The size limit for the leader's explanation of why a backup is impossible.
 const MAX_REASON_BYTES: usize = 64 << 10;
 
 /// The number of chunks buffered for a slow stick.
@@ -77,7 +77,7 @@ struct Offer {
     header: Header,
     begin: Bytes,
     rest: Answer,
-    /// Whether the leader pauses apps to create it.
+    /// Whether the backup includes apps, which are paused while it is created.
     has_apps: bool,
     has_footer: bool,
 }
@@ -91,14 +91,14 @@ enum Reply {
     Impossible(Message),
 }
 
-/// A stick that is plugged in.
+/// The state of a stick that is plugged in.
 #[derive(Debug, Default)]
 struct Known {
-    /// The update files on it.
+    /// The update files on the stick.
     updates: Vec<UpdateId>,
-    /// The latest backup on it, once that is known.
+    /// The latest backup on the stick, once known.
     latest: Option<Header>,
-    /// When to ask again.
+    /// When to request the next backup.
     next: Option<Instant>,
     /// When to report that a backup is still impossible.
     report_at: Option<Instant>,
@@ -118,7 +118,8 @@ impl Known {
         }
     }
 
-    /// Notes the stick's latest backup. One that lacks apps is repeated at most once a day, because that pauses the others.
+    /// Records the stick's latest backup. A backup that lacks apps is retried at most once a day, because each attempt
+    /// pauses the other apps.
     fn note(&mut self, latest: &Latest) {
         let is_first = self
             .latest
@@ -128,7 +129,7 @@ impl Known {
         self.latest = Some(latest.header.clone());
     }
 
-    /// Notes that a backup is impossible, and returns whether to report it now.
+    /// Records that a backup is impossible, and returns whether to report it now.
     fn is_report_due(&mut self, now: Instant) -> bool {
         let is_due = *self.report_at.get_or_insert(now + UNTIL_REPORTED) <= now;
         if is_due {
@@ -252,7 +253,7 @@ impl Sticks {
                 (Ok(latest), UNTIL_NEWS)
             }
             Err(Some(problem)) => (Err(problem), UNTIL_REMINDED),
-            // Each attempt pauses the apps, so it is not repeated every minute.
+            // Back off after a second interruption, because each attempt pauses the apps.
             Err(None) if has_apps && was_interrupted => {
                 let problem = message!(
                     "backup.stick-interrupted",
@@ -332,7 +333,7 @@ impl Sticks {
         loop {
             begin.extend_from_slice(&rest.frame().await?.ok()?.into_data().ok()?);
             match Header::find(&begin).or_else(|| Header::of_age(name?, &begin)) {
-                // The name is used as a file name.
+                // Validate the name, because it becomes a file name.
                 Some(header) if is_name(&header.name) => {
                     return Some(Reply::Offer(Box::new(Offer {
                         header,
@@ -424,7 +425,7 @@ mod tests {
     }
 
     #[test]
-    fn unavailable_apps_are_awaited_briefly_then_skipped_and_retried_once_a_day() {
+    fn unavailable_apps_are_skipped_after_a_wait_and_retried_once_a_day() {
         let (mut stick, start) = (Known::default(), Instant::now());
         assert!(!stick.is_report_due(start));
         assert_eq!(stick.unavailable(start + UNTIL_OFFERED), Unavailable::Wait);

@@ -13,14 +13,14 @@ use api::text::replace;
 
 use super::rotation::{Slot, bramble_name};
 
-/// The most that is read from the list, in bytes.
+/// Maximum number of bytes read from the list.
 const MAX_BYTES: u64 = 64 << 10;
 
 fn path(folder: &Path, today: &str) -> PathBuf {
     folder.join(format!("{}.order.txt", bramble_name(today).unwrap_or(today)))
 }
 
-/// Sorts `slots` from oldest to newest. Those that are not listed were saved later, and keep their order.
+/// Sorts `slots` from oldest to newest. Unlisted slots were saved later, and keep their relative order.
 pub(super) fn sort(folder: &Path, today: &str, slots: &mut [Slot]) {
     let list = File::open(path(folder, today)).and_then(|file| io::read_to_string(file.take(MAX_BYTES)));
     let list = list.unwrap_or_default();

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 /// The number of days whose first backup is kept.
 const DAYS: usize = 7;
 
-/// The number of other backups that are kept. The newest may contain the very mistake that the user wants to undo.
+/// The number of backups kept in addition to each day's first. One is not enough, because the newest may contain the
+/// mistake that the user wants to undo.
 const OTHERS: usize = 2;
 
 /// The form of the date in a name.
@@ -16,12 +17,12 @@ pub(super) fn bramble_name(day: &str) -> Option<&str> {
     day.get(..day.len().checked_sub(DATE.len())?)
 }
 
-/// A backup's place among those of its bramble.
+/// Identifies a backup by its day and its number within that day.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Slot {
     /// The bramble's name and the date.
     pub(super) day: String,
-    /// Counts that day's backups from 1.
+    /// The backup's number within the day, starting at 1.
     pub(super) number: u32,
 }
 
@@ -41,7 +42,7 @@ impl Slot {
         (date.replace(|c: char| c.is_ascii_digit(), "0") == DATE && slot.name() == name).then_some(slot)
     }
 
-    /// Returns the slot that follows all of today's in `taken`.
+    /// Returns today's next slot after the ones in `taken`.
     pub(super) fn next(taken: &[Self], today: &str) -> Self {
         let numbers = taken
             .iter()
@@ -66,13 +67,13 @@ impl Slot {
 #[derive(Debug)]
 pub(super) struct Stored {
     pub(super) slot: Slot,
-    /// The apps that it lacks, or `None` if that list is unreadable.
+    /// The apps missing from the backup, or `None` if that list is unreadable.
     pub(super) missing_apps: Option<Vec<String>>,
 }
 
-/// Returns those of `backups`, which are ordered from old to new, that are no longer needed.
+/// Returns the backups that are no longer needed. `backups` must be ordered from oldest to newest.
 ///
-/// An app's last good backup stays for as long as a regular backup lacks that app. It therefore outlasts the app's
+/// An app's last good backup is kept for as long as a regular backup lacks that app. It therefore survives the app's
 /// removal, which precedes a restore.
 pub(super) fn surplus(backups: &[Stored]) -> Vec<&Slot> {
     let (mut days, mut others, mut regular) = (BTreeSet::new(), 0, Vec::new());

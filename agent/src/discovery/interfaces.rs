@@ -1,5 +1,5 @@
-//! Selects the network interfaces to use. Those of containers and virtual machines are excluded, because other machines cannot
-//! use their addresses.
+//! Selects the network interfaces to use. Container and virtual machine interfaces are excluded, because other machines
+//! cannot reach their addresses.
 
 use std::{
     cmp::Reverse,
@@ -25,7 +25,7 @@ pub struct Interfaces {
 /// The relevant facts about one interface.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Facts<'a> {
-    /// Its name.
+    /// The interface's name.
     pub name: &'a str,
     /// Whether it is the loopback interface.
     pub loopback: bool,
@@ -37,7 +37,7 @@ pub struct Facts<'a> {
 
 const SYS_NET: &str = "/sys/class/net";
 
-/// The prefix of the host's end of a container's cable.
+/// The name prefix of the host side of a container's veth pair.
 const VETH: &str = "veth";
 
 fn sys(interface: &str, file: &str) -> PathBuf {
@@ -107,7 +107,7 @@ impl Interfaces {
         self.selected().iter().any(is_up)
     }
 
-    /// The addresses at which others may reach this machine.
+    /// Returns the addresses at which other hosts may reach this machine.
     pub fn addresses(&self) -> BTreeSet<IpAddr> {
         self.selected().iter().map(Interface::ip).collect()
     }
@@ -155,7 +155,7 @@ impl Interfaces {
 
     pub(super) fn counts(&self, interface: &Interface) -> bool {
         let name = &interface.name;
-        // A Pi can have a hundred of these, so they are excluded without looking at sysfs.
+        // A Pi can have a hundred veth interfaces, so they are excluded without reading sysfs.
         let is_container = name.starts_with(VETH);
         self.include(&Facts {
             name,

@@ -350,7 +350,7 @@ fn is_behind_tunnel(address: &ScopedIp) -> bool {
     }
 }
 
-/// The node whose instance has this full name.
+/// Parses the node id from an instance's full name.
 fn instance(fullname: &str) -> Option<NodeId> {
     fullname.split('.').next()?.parse().ok()
 }

@@ -55,7 +55,7 @@ pub trait Discovery: Send {
     fn next(&mut self) -> impl Future<Output = Event> + Send;
 }
 
-/// Why discovery cannot work.
+/// An error that prevents discovery.
 #[derive(Debug, thiserror::Error)]
 pub enum DiscoveryError {
     /// Multicast DNS does not work on this machine.

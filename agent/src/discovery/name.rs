@@ -1,7 +1,7 @@
-//! Publishes `.local` names on one network, and finds out who responds to a name.
+//! Publishes `.local` names on one network, and finds the hosts that respond to a name.
 //!
-//! Each of these has its own mDNS daemon. A shared one would announce a link-local address on every interface, and would
-//! answer a lookup from its cache.
+//! Each publication and lookup has its own mDNS daemon. A shared daemon would announce a link-local address on every
+//! interface, and would serve lookups from its cache.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -75,11 +75,11 @@ impl Publication {
     }
 }
 
-/// The addresses with which a name was answered, by the index of the interface.
+/// The addresses that a name resolved to, by interface index.
 pub type Responders = BTreeMap<u32, BTreeSet<IpAddr>>;
 
-/// Asks for each `name.local` on these networks. A name's result has an entry for each of them, and includes this machine's own
-/// answers.
+/// Queries each `name.local` on the given interfaces. Each name's result has an entry for every interface, and includes
+/// this machine's own responses.
 ///
 /// # Errors
 /// Fails if no multicast socket can be opened.

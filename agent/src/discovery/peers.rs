@@ -55,7 +55,7 @@ pub struct Peers {
 }
 
 impl Peers {
-    /// Starts polling `places`, which may include this node, waiting for `pause` after each response. Requires a Tokio
+    /// Starts polling `peers`, which may include this node, waiting for `pause` after each response. Requires a Tokio
     /// runtime. Polling stops on drop.
     pub fn start(key: Arc<NodeKey>, places: impl IntoIterator<Item = Peer>, pause: Duration) -> Self {
         Self::start_with(key, places, pause, lookup)
@@ -91,7 +91,7 @@ impl Peers {
         }
     }
 
-    /// Generates the events for a list entry at which exactly these nodes were found.
+    /// Replaces the nodes found for a list entry, and queues an event for each change.
     fn found(&mut self, place: usize, sightings: Vec<Sighting>) {
         let mut now: BTreeMap<NodeId, Sighting> = BTreeMap::new();
         for sighting in sightings {

@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rejection_is_reported_for_a_while_from_the_first_opportunity() {
+    fn reporting_period_starts_at_the_first_report() {
         let (rejected_peers, noted) = (RejectedPeers::default(), Instant::now());
         assert!(rejected_peers.note_at(at(1), noted));
         let reported = noted + Duration::from_secs(3600);

@@ -49,7 +49,7 @@ pub(super) fn write(announcement: &Announcement) -> Vec<(&'static str, String)> 
     entries
 }
 
-/// Reads a record, entry by entry.
+/// Decodes an announcement. `entry` looks up one key of the record.
 pub(super) fn read<'a>(entry: impl Fn(&str) -> Option<&'a str>) -> Option<Announcement> {
     if entry("v")? != VERSION {
         return None;
@@ -74,7 +74,7 @@ pub(super) fn read<'a>(entry: impl Fn(&str) -> Option<&'a str>) -> Option<Announ
             "candidate" => Standing::Candidate { key },
             "leader" => member(Role::Leader(entry("term")?.parse().ok()?))?,
             "controller" => member(Role::Controller)?,
-            // This includes roles that only a newer version knows.
+            // This includes roles added by newer versions.
             _ => member(Role::Node)?,
         },
         board: shortened(entry("board")?),

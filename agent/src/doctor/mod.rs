@@ -1,4 +1,4 @@
-//! Runs the self-test: gathers the facts that `hardware::doctor` judges.
+//! Runs the self-test, which gathers the facts that `hardware::doctor` evaluates.
 //!
 //! [`Doctor`] serves a controller's requests on a running node. `bramble doctor --local` calls [`Subject::examine`]
 //! directly.
@@ -32,7 +32,7 @@ const CARD_LIMIT: Duration = Duration::from_secs(60);
 /// How long the light continues to blink after the test, unless the user answers sooner.
 const BLINK_AFTERWARDS: Duration = Duration::from_secs(60);
 
-/// Longer than any test.
+/// How long the light may blink during the test. No test takes this long.
 const BLINK_MEANWHILE: Duration = Duration::from_secs(600);
 
 /// The reason why a self-test did not run.
@@ -43,7 +43,7 @@ pub enum DoctorError {
     Busy,
     /// The node's directory cannot be opened.
     Directory(io::Error),
-    /// Reading the sensors blocked.
+    /// Reading the sensors timed out.
     Stuck,
 }
 
@@ -70,9 +70,9 @@ impl ToMessage for DoctorError {
 /// The node to test.
 #[derive(Clone, Debug)]
 pub struct Subject {
-    /// Its id, unless it has never started.
+    /// The node's id, or `None` if it has never started.
     pub id: Option<NodeId>,
-    /// Its name.
+    /// The node's name.
     pub name: String,
     /// The version of this program.
     pub version: String,
@@ -86,7 +86,7 @@ pub struct Subject {
     pub uses_docker: bool,
     /// Docker's address, if it is not the default.
     pub docker: Option<String>,
-    /// The model that it imitates, if it has no hardware of its own.
+    /// The simulated board model, if the node is virtual.
     pub virtual_board: Option<String>,
     /// Its status light, or `None` if another process controls it.
     pub light: Option<NodeLight>,
@@ -94,7 +94,7 @@ pub struct Subject {
     pub is_leader: bool,
     /// The latest sensor readings of the running node, which include earlier problems.
     pub sensors: Sensors,
-    /// The mistakes in its settings.
+    /// The errors in the node's settings.
     pub settings_problems: Vec<String>,
 }
 
@@ -123,7 +123,7 @@ impl Subject {
         let card = self.test_card(&machine, Arc::clone(&lock)).await;
         let docker = if self.uses_docker {
             let available = Memory::from_bytes(machine.readings.memory_available_bytes);
-            // An imitated machine may not report its memory.
+            // A simulated machine may not report its memory.
             let available = match machine.readings.memory_total_bytes {
                 0 => Memory::from_bytes(u64::MAX),
                 _ => available,
@@ -192,7 +192,8 @@ impl Subject {
         tested.await.unwrap_or(CardTest::TimedOut(CARD_LIMIT))
     }
 
-    /// Loads the power supply if that is safe. Imitated sensors do not react to load, so they get none.
+    /// Stress-tests the power supply if that is safe. Simulated machines are skipped, because their sensors do not
+    /// react to load.
     async fn test_power(&self, machine: Machine) -> (Machine, Option<Duration>) {
         if self.virtual_board.is_some() || self.root.as_os_str() != "/" || !machine.may_be_stressed() {
             return (machine, None);
@@ -206,7 +207,7 @@ impl Subject {
     }
 }
 
-/// Runs blocking work. Returns `None` if it does not finish within [`CARD_LIMIT`].
+/// Runs blocking work. Returns `None` if it does not finish within [`CARD_TIMEOUT`].
 async fn on_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
     timeout(CARD_LIMIT, spawn_blocking(work)).await.ok()?.ok()
 }

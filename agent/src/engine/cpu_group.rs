@@ -32,7 +32,7 @@ impl CpuGroup {
         }
     }
 
-    /// Its name, directly below the root.
+    /// Returns the group's name. The group is directly below the root.
     pub fn name(&self) -> &str {
         &self.name
     }
@@ -41,7 +41,7 @@ impl CpuGroup {
         self.root.join("cgroup.controllers").exists()
     }
 
-    /// Its folder in the hierarchy that controls CPU time.
+    /// Returns the group's directory in the hierarchy that controls CPU time.
     pub fn folder(&self) -> PathBuf {
         self.root
             .join(if self.is_v2() { "" } else { "cpu" })
@@ -70,7 +70,8 @@ impl CpuGroup {
             fs::write(folder.join("cpu.cfs_period_us"), period.to_string())?;
             return fs::write(folder.join("cpu.cfs_quota_us"), quota.to_string());
         }
-        // A container's root has a type. It also has processes, so a controller would make its children unusable.
+        // Inside a container, the root has a `cgroup.type` file. That root also has processes, so enabling a controller
+        // would make its children unusable.
         if !self.root.join("cgroup.type").exists() {
             fs::write(self.root.join("cgroup.subtree_control"), "+cpu")?;
         }

@@ -37,7 +37,7 @@ impl FakeEngine {
     /// Memory that each replica uses.
     pub const MEMORY: Memory = Memory::from_mib(16);
 
-    /// An engine without replicas.
+    /// Creates an engine without replicas.
     pub fn new() -> Self {
         Self::default()
     }

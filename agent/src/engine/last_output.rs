@@ -4,7 +4,7 @@
 const LINES: usize = 3;
 const CHARACTERS: usize = 300;
 
-/// The last lines of `output`, joined into one.
+/// Returns the last lines of `output`, joined into one.
 pub(super) fn of(output: &[u8]) -> String {
     let text = String::from_utf8_lossy(output);
     let lines: Vec<String> = text

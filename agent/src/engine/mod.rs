@@ -66,7 +66,8 @@ pub trait Engine: Send + Sync + 'static {
     /// Sets the policy for starts. Processes start quickly, so only Docker needs one.
     fn set_start_policy(&self, _policy: StartPolicy) {}
 
-    /// Returns the sandboxes that a replica of `desired` could take. An engine that needs none never runs out.
+    /// Counts the sandboxes available to a replica of `desired`. An engine without sandboxes reports an unlimited
+    /// supply.
     fn supply(&self, _desired: &DesiredReplica) -> Supply {
         Supply {
             unused: usize::MAX,
@@ -148,7 +149,7 @@ pub trait Engine: Send + Sync + 'static {
         async { None }
     }
 
-    /// Returns when something may have changed since the last call.
+    /// Completes when the replicas may have changed since the last call.
     fn changed(&self) -> impl Future<Output = ()> + Send;
 
     /// Returns the function that a request with this identity comes from. Does not block.
@@ -179,7 +180,7 @@ pub struct HealthCheck {
     pub retries: u32,
 }
 
-/// Tells an engine how to keep starts quick.
+/// The settings that an engine uses to start replicas quickly.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StartPolicy {
     /// The replicas that calls are waiting for, which start first.
@@ -195,17 +196,17 @@ pub struct StartPolicy {
 /// The numbers of sandboxes that suit a replica.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Supply {
-    /// Those that its namespace has used before.
+    /// Sandboxes that the replica's namespace has used before.
     pub recycled: usize,
-    /// Those that have never been used.
+    /// Sandboxes that have never been used.
     pub unused: usize,
-    /// How many of the unused ones are only for urgent starts.
+    /// The number of unused sandboxes that are reserved for urgent starts.
     pub reserved: usize,
 }
 
 /// Returns the kind of sandbox that suits `desired`, or `None` if it needs a container of its own.
 pub(crate) fn sandbox_kind(desired: &DesiredReplica) -> Option<SandboxKind> {
-    // The names of apps are fixed when a container is created.
+    // App host names cannot be added after a container is created.
     desired
         .source
         .filter(|_| !desired.spec.labels.contains_key(api::apps::HOSTS_LABEL))?;
@@ -399,7 +400,7 @@ pub struct Seen {
     pub egress: Egress,
     /// Identifies one run of the program: the process id or container id, and its tag in a recycled sandbox.
     pub run: String,
-    /// Its state.
+    /// The replica's state.
     pub state: State,
 }
 

@@ -14,8 +14,8 @@ pub(super) fn node_platforms(engine: &[Platform]) -> Vec<Platform> {
     )
 }
 
-/// The platforms that both board and engine can run: a 32-bit Docker on a 64-bit kernel fetches 32-bit images. An
-/// engine for entirely different platforms is trusted.
+/// Returns the platforms that both the board and the engine support. For example, a 32-bit Docker on a 64-bit kernel
+/// fetches 32-bit images. If they have none in common, returns the engine's platforms.
 pub(crate) fn platforms(board: &[String], engine: &[Platform]) -> Vec<Platform> {
     let board: Vec<Platform> = board.iter().filter_map(|text| text.parse().ok()).collect();
     let Some(own) = engine.first() else { return board };

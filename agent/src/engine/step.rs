@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use api::{FunctionName, Generation, ReplicaId, leader::sync::DesiredReplica};
 
-/// One step. Every step is idempotent.
+/// An idempotent operation on one replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
     /// Remove any leftovers from an earlier run, find or fetch the image, and create and start the container.
@@ -53,7 +53,7 @@ impl Step {
         }
     }
 
-    /// Its name, for logs.
+    /// Returns the step's name, for logs.
     pub fn name(&self) -> &'static str {
         match self {
             Self::Start { .. } => "start",

@@ -40,7 +40,7 @@ const RESERVE: u64 = 24 << 20;
 /// The time limit for fetching one file.
 const FETCH_LIMIT: Duration = Duration::from_secs(20);
 
-/// How long the previous version stays even if unused, because a job on another node may yet send items for it.
+/// How long the previous version is retained even if unused, because a job on another node may still send items for it.
 const REPLACED_GRACE: Duration = Duration::from_secs(120);
 
 /// The contents of the data files on this node.
@@ -68,7 +68,7 @@ impl Cache {
         })
     }
 
-    /// Fetches those of a function's `files` that are missing.
+    /// Fetches any of the function's `files` that are not cached.
     pub(super) async fn fill(
         &self,
         bulk: &Client,
@@ -148,7 +148,8 @@ impl Cache {
         used
     }
 
-    /// Returns whether the `wanted` files fit, if necessary after removing unused versions that were replaced a while ago.
+    /// Returns whether the `wanted` files fit in `budget`. If necessary, first removes replaced versions that are
+    /// unused and past their grace period.
     fn make_room(&self, wanted: &DataFiles, budget: u64) -> bool {
         let needed = self.missing_bytes(wanted);
         let fits = || {
@@ -227,7 +228,7 @@ mod tests {
     use crate::files::{Kind as _, sources::SourceFiles};
 
     #[test]
-    fn only_unused_versions_that_were_replaced_a_while_ago_make_room() {
+    fn eviction_skips_versions_in_use_or_recently_replaced() {
         let memory = tempfile::tempdir().unwrap();
         let cache = Cache::beside(&memory.path().join("sources"));
         let quiz = cache.sources.join("quiz.ada");

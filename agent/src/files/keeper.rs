@@ -30,7 +30,7 @@ const MAX_PAUSE: Duration = Duration::from_secs(2);
 
 const MAX_RESPONSE_BYTES: usize = 64 << 10;
 
-/// Keeps the files of console runs.
+/// Saves the files that console runs write, by sending them to the leader.
 #[derive(Clone, Debug)]
 pub struct Keeper {
     bulk: Client,
@@ -38,7 +38,7 @@ pub struct Keeper {
 }
 
 impl Keeper {
-    /// Creates a keeper that finds the leader in the routes of `gateway`.
+    /// Creates a saver that finds the leader in the routes of `gateway`.
     pub fn new(bulk: Client, gateway: Gateway) -> Self {
         Self { bulk, gateway }
     }
@@ -77,7 +77,8 @@ impl Keeper {
         result
     }
 
-    /// Gives up as soon as there is another leader, because an unplugged one never closes its connection.
+    /// Sends the files once. Gives up as soon as the leader changes, because an unplugged leader never closes its
+    /// connection.
     async fn attempt(&self, body: Bytes) -> Option<(StatusCode, KeptFiles)> {
         let peer = leader(&self.gateway)?;
         let replaced = async {

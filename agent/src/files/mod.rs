@@ -91,7 +91,7 @@ pub(crate) trait Kind: fmt::Debug + Send + Sync + 'static {
     /// The leader's response.
     type Answer: Versioned + Send + 'static;
 
-    /// The request for `function`.
+    /// Builds the request for `function`.
     fn request(function: FunctionName) -> Self::Request;
 
     /// Returns the versions in a response.
@@ -107,7 +107,7 @@ pub(crate) trait Kind: fmt::Debug + Send + Sync + 'static {
         None
     }
 
-    /// Frees whatever the directories in `home` no longer refer to.
+    /// Deletes cached data that the directories in `home` no longer refer to.
     fn tidy(_home: &Path) {}
 
     /// Returns the reason to show when no controller responds.
@@ -119,7 +119,8 @@ pub(crate) trait Kind: fmt::Debug + Send + Sync + 'static {
     /// Returns the reason to show if a file is missing or outdated.
     fn missing(wanted: &Self::Versions, there: &Self::Versions) -> Option<Message>;
 
-    /// Writes `answer` to `directory`. The directory exists and must not be replaced, because replicas have it mounted.
+    /// Writes `response` to `directory`. The directory exists and must not be replaced, because replicas have it
+    /// mounted.
     fn write(directory: &Path, answer: &Self::Answer) -> io::Result<()>;
 }
 
@@ -138,7 +139,7 @@ struct Inner<K: Kind> {
     installer: Installer,
     /// The versions that were written. Starts empty, so the files of an earlier agent are fetched again.
     have: Mutex<Needed<K>>,
-    /// A copy of `have` that can be read during a fetch.
+    /// A copy of `stored` that can be read during a fetch.
     written: watch::Sender<Needed<K>>,
     /// The functions whose latest files are waiting for wheels or data, each with the reason.
     delayed: watch::Sender<BTreeMap<FunctionName, Message>>,
@@ -192,7 +193,7 @@ impl<K: Kind> FunctionFiles<K> {
                 fetched();
             }
             present = all.then_some(now);
-            // After a failure, the next attempt needs the files that have already arrived.
+            // Prunes only after a complete round, because a retry needs the files that have already arrived.
             if all {
                 let (_have, home) = (self.0.have.lock().await, self.0.home.clone());
                 _ = tokio::task::spawn_blocking(move || K::tidy(&home)).await;
@@ -388,7 +389,7 @@ mod tests {
     }
 
     #[test]
-    fn files_of_functions_that_left_are_removed_once_their_last_replica_is_gone() {
+    fn unwanted_files_are_removed_after_the_last_replica_stops() {
         let home = tempfile::tempdir().unwrap();
         for function in ["env.openfaas-fn", "leaves.openfaas-fn", "sh.openfaas-fn"] {
             open_directory(&home.path().join(function)).unwrap();

@@ -41,7 +41,7 @@ use crate::{engine::create_packages_dir, images::builtin::kit_versions};
 /// The file in a version of the source code that lists its wheels' folders.
 pub(super) const LIST: &str = ".packages";
 
-/// How long a controller may be silent.
+/// The time limit for a controller to send the next part of a download.
 const SILENCE: Duration = Duration::from_secs(60);
 
 /// The time limit for unpacking and compiling one wheel.
@@ -131,7 +131,7 @@ struct Inner {
     ended: Notify,
 }
 
-/// Both maps are keyed by folder.
+/// The installer's mutable state. Both maps are keyed by the wheel's folder name.
 #[derive(Debug, Default)]
 struct Memory {
     jobs: BTreeMap<String, Job>,
@@ -158,15 +158,15 @@ impl Installer {
         &self.0.bulk
     }
 
-    /// Waits until an installation has ended.
+    /// Waits until an installation finishes.
     pub(super) async fn ended(&self) {
         self.0.ended.notified().await;
     }
 
-    /// Starts to install those of `wheels` that are missing, without waiting for them.
+    /// Starts installing any missing `wheels`, without waiting for them.
     ///
     /// # Errors
-    /// The reason for a failure, or [`installing`].
+    /// Returns [`installing`] while wheels are being installed, or the reason for a failure.
     pub(super) fn ensure(&self, wheels: &WheelsByTarget) -> Result<(), Message> {
         let (mut memory, now) = (self.0.memory.lock(), Instant::now());
         let mut result = Ok(());
@@ -222,7 +222,7 @@ impl Installer {
         };
         let mut memory = self.0.memory.lock();
         memory.jobs.remove(&folder);
-        // Wheels that were never installed have no folder, so `make_room` does not forget them.
+        // Wheels that were never installed have no folder, so `make_room` does not remove their entries.
         memory.wanted_at.retain(|_, at| at.elapsed() < RECENT);
         memory
             .jobs
@@ -234,7 +234,7 @@ impl Installer {
         self.0.ended.notify_waiters();
     }
 
-    /// Installs one wheel by way of the folder `work`. Returns `false` if no controller provides it.
+    /// Installs one wheel, using `work` as a temporary folder. Returns `false` if no controller provides it.
     async fn install(&self, sha256: &str, folder: &str, work: &Path) -> io::Result<bool> {
         let (installer, path) = (self.clone(), work.to_owned());
         spawn_blocking(move || installer.make_room(&path)).await??;
@@ -358,7 +358,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_takes_only_the_wheels_for_its_own_python() {
+    fn only_wheels_for_the_local_python_are_selected() {
         let python = facts().unwrap();
         assert!(python.version.starts_with("3.") && python.glibc > 0, "{python:?}");
         let own = "ab".repeat(32);

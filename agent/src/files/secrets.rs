@@ -29,7 +29,7 @@ pub(crate) struct SecretFiles;
 /// The secrets of this node.
 pub(crate) type Secrets = FunctionFiles<SecretFiles>;
 
-/// The directory with the secrets of the functions on `node`.
+/// Returns the directory that holds the secrets of the functions on `node`.
 pub fn home(node: NodeId) -> PathBuf {
     in_memory(node).join("secrets")
 }
@@ -77,7 +77,7 @@ impl Kind for SecretFiles {
     const PATH: &'static str = SECRETS_PATH;
     /// Allows for several secrets of the maximum size, with two digits per byte.
     const MAX_ANSWER_BYTES: usize = 16 * MAX_SECRET_BYTES;
-    /// By name.
+    /// The version of each secret, by name.
     type Versions = BTreeMap<String, u64>;
     type Request = SecretsRequest;
     type Answer = SecretsAnswer;

@@ -42,7 +42,7 @@ pub(crate) struct SourceFiles;
 /// The source code on this node.
 pub(crate) type SourceCode = FunctionFiles<SourceFiles>;
 
-/// The directory with the source code of the functions on `node`.
+/// Returns the directory that holds the source code of the functions on `node`.
 pub fn home(node: NodeId) -> PathBuf {
     in_memory(node).join("sources")
 }
@@ -53,7 +53,7 @@ pub(crate) fn current(node: NodeId, function: &FunctionName) -> Option<u64> {
     fs::read_to_string(current).ok()?.parse().ok()
 }
 
-/// The newest versions that the desired replicas run.
+/// Returns the newest source version that each function's desired replicas need.
 pub(crate) fn wanted<'a>(desired: impl Iterator<Item = &'a DesiredReplica>) -> Needed<SourceFiles> {
     let mut wanted = Needed::<SourceFiles>::new();
     for replica in desired {
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_version_is_written_alongside_the_current_one_and_then_replaces_it() {
+    fn new_version_becomes_current_and_the_old_one_remains() {
         let directory = tempfile::tempdir().unwrap();
         let read = |name: &str| fs::read_to_string(directory.path().join(name)).unwrap();
         write(
@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_that_escapes_the_directory_leaves_the_previous_version_in_place() {
+    fn path_traversal_fails_and_keeps_the_previous_version() {
         let directory = tempfile::tempdir().unwrap();
         write(directory.path(), 7, &[("handler.py", "")]).unwrap();
         assert!(write(directory.path(), 8, &[("../../evil", "1")]).is_err());

@@ -8,14 +8,14 @@ use std::collections::BTreeSet;
 
 use api::functions::images::{ImageOrigin, built_in};
 
-/// One image of this node.
+/// An image that is stored on this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stored {
     /// The engine's id for the image.
     pub id: String,
-    /// Identifies its content on all nodes.
+    /// The content hash, which is the same on all nodes.
     pub content: String,
-    /// Its names here.
+    /// The image's names on this node.
     pub names: BTreeSet<String>,
     /// The registry digests that it was fetched by.
     pub digests: BTreeSet<String>,
@@ -30,9 +30,9 @@ pub struct Stored {
 /// The disk that holds the images, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Disk {
-    /// Its size.
+    /// The size of the disk.
     pub total_bytes: u64,
-    /// How much of it is free.
+    /// The free space.
     pub free_bytes: u64,
 }
 
@@ -181,7 +181,7 @@ mod tests {
             }
             prop_assert!(gone.is_sorted_by_key(|image| image.last_used));
             prop_assert!(disk.is_low() || gone.is_empty());
-            // Without the last of them there would not be enough space.
+            // The last removal must have been necessary.
             if let Some((_, before)) = gone.split_last() {
                 let freed: u64 = before.iter().map(|image| image.size_bytes).sum();
                 prop_assert!(freed < disk.missing());

@@ -15,7 +15,7 @@ use super::{
 /// The interval between disk checks, each of which is one system call.
 const LOOK: Duration = Duration::from_secs(60);
 
-/// Runs until `stop`.
+/// Checks the disk periodically and frees space, until `stop` is cancelled.
 pub(crate) async fn run(image_store: &dyn ImageStore, sources: Sources, stop: CancellationToken) {
     let mut tick = interval(LOOK);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);

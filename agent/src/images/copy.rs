@@ -33,7 +33,7 @@ const PAUSE: (Duration, Duration) = (Duration::from_millis(200), Duration::from_
 /// The delay before retrying a node that is busy sending the image to others.
 const BUSY_PAUSE: Duration = Duration::from_secs(1);
 
-/// The maximum number of restarts when no node can resume an archive.
+/// The maximum number of attempts from the first byte. A copy restarts when no node can resume it.
 const MAX_BEGINNINGS: u32 = 3;
 
 /// The minimum interval between progress reports, and their minimum step in percent.
@@ -43,7 +43,7 @@ const TELL: (Duration, u64) = (Duration::from_secs(1), 5);
 pub struct ArchivePart {
     /// Name of the node that sends it.
     pub node: String,
-    /// Identifies the content of its image.
+    /// The image's content hash.
     pub content: String,
     /// Approximate length of the whole archive, in bytes.
     pub size_bytes: u64,
@@ -62,13 +62,13 @@ impl std::fmt::Debug for ArchivePart {
 /// Why a node does not send an image.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Refused {
-    /// It has reached its limit of concurrent transfers.
+    /// The node has reached its limit of concurrent transfers.
     Busy,
-    /// It no longer has the image.
+    /// The node no longer has the image.
     NotHeld,
-    /// Its archive starts with different bytes.
+    /// The node's archive starts with different bytes.
     Differs,
-    /// It cannot be reached, or its engine fails.
+    /// The node is unreachable, or its engine failed.
     Failed(Message),
 }
 
@@ -89,7 +89,7 @@ pub trait Holders: Send + Sync {
 /// A copied image.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Copied {
-    /// Identifies its content, according to its holder.
+    /// The image's content hash, as reported by the sender.
     pub content: String,
     /// Name of the node that sent the last part.
     pub node: String,
@@ -98,10 +98,10 @@ pub struct Copied {
 /// Why an image could not be copied.
 #[derive(Debug, thiserror::Error)]
 pub enum CopyError<E> {
-    /// No node sent it.
+    /// No node sent the image.
     #[error("{0}")]
     GaveUp(Message),
-    /// The engine rejected it.
+    /// The engine rejected the archive.
     #[error("the engine rejected the archive")]
     Engine(#[source] E),
 }
@@ -155,8 +155,8 @@ where
     )))
 }
 
-/// Sends the whole archive to `give`, from any node that has it. Errors are passed to the receiver, so that the engine
-/// never mistakes a partial archive for a complete one.
+/// Sends the whole archive to `sender`, from any node that has it. Errors are passed to the receiver, so that the
+/// engine never mistakes a partial archive for a complete one.
 async fn feed(
     holders: &impl Holders,
     give: mpsc::Sender<Result<Bytes, BoxError>>,

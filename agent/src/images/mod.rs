@@ -37,7 +37,7 @@ pub use sources::{HoldersByDigest, Sources};
 pub(crate) use store::ImageBuilder;
 pub use store::{Export, ImageStore, Inventory, LoadError};
 
-/// An archive as it arrives.
+/// The chunks of an archive that is being transferred.
 pub type Bytestream = Pin<Box<dyn Stream<Item = Result<Bytes, BoxError>> + Send>>;
 
 /// Converts an HTTP body into a stream of its data.
@@ -55,13 +55,13 @@ where
 /// One image that a node needs, for the platform that it runs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NeededImage {
-    /// Its digest in the orders.
+    /// The image's digest in the leader's orders.
     pub digest: String,
-    /// Its platform.
+    /// The image's platform.
     pub platform: Platform,
-    /// All ids that it may have.
+    /// All ids that the image may have, depending on the image store.
     pub ids: BTreeSet<String>,
-    /// Identifies its content on all nodes, if known.
+    /// The content hash, which is the same on all nodes, if known.
     pub content: Option<String>,
 }
 
@@ -80,7 +80,7 @@ impl NeededImage {
         })
     }
 
-    /// Whether `held` is this image.
+    /// Returns whether `image` is the needed image.
     pub fn is(&self, held: &api::functions::images::HeldImage) -> bool {
         let digests = || held.digests.iter().filter_map(|text| text.split_once('@'));
         let known = |id: &str| self.ids.contains(id);

@@ -34,8 +34,8 @@ use super::{
 /// The maximum number of images sent concurrently. More would not make the card read any faster.
 const AT_ONCE: usize = 2;
 
-/// The time that a node waits before it is redirected to another holder. By then, the first receivers have the image
-/// too.
+/// How long an export request waits for a permit before the requester must try another node. By then, the first
+/// receivers have the image too.
 const TURN: Duration = Duration::from_secs(5);
 
 /// The time after which a receiver that accepts no data is dropped.
@@ -52,7 +52,7 @@ pub struct ImagePort {
     builder: Option<Arc<dyn ImageBuilder>>,
     lister: ImageLister,
     sources: Sources,
-    /// Knows this node's name.
+    /// Provides this node's name.
     gateway: Gateway,
     turns: Arc<Semaphore>,
 }
@@ -246,7 +246,7 @@ fn json(value: &impl Versioned) -> Response<Body> {
     response
 }
 
-/// Streams `archive` as fast as the receiver reads, and then releases `turn`. Gives up on a receiver that stalls.
+/// Streams `archive` as fast as the receiver reads, and then releases `permit`. Gives up on a receiver that stalls.
 fn pumped(mut archive: Bytestream, turn: OwnedSemaphorePermit) -> Bytestream {
     let (give, take) = mpsc::channel(PIECES);
     tokio::spawn(async move {

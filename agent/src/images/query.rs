@@ -1,6 +1,6 @@
 //! Parses query strings between nodes, which never need escaping.
 
-/// The value of `name`.
+/// Returns the value of the parameter `name`.
 pub(super) fn value<'a>(query: &'a str, name: &str) -> Option<&'a str> {
     let pairs = query.split('&').filter_map(|pair| pair.split_once('='));
     pairs

@@ -75,7 +75,7 @@ impl Sources {
         })))
     }
 
-    /// The nodes that hold the needed image.
+    /// Returns the nodes that hold the needed image.
     pub(crate) fn holders_of(&self, need: &NeededImage) -> Peers {
         Peers {
             inner: self.0.clone(),
@@ -132,7 +132,7 @@ impl Sources {
         inner.client.request(peer, request.body(body).ok()?).await.ok()
     }
 
-    /// Whether `node` runs a controller: only controllers may change the images here.
+    /// Returns whether `node` runs a controller. Only controllers may change this node's images.
     pub(super) fn is_controller(&self, node: NodeId) -> bool {
         let is = |inner: &Arc<Inner>| inner.gateway.routes().controllers.contains(&node);
         self.0.as_ref().is_some_and(is)

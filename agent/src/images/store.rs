@@ -37,8 +37,8 @@ pub trait ImageStore: Debug + Send + Sync {
 
 /// Builds images into an engine's image storage.
 pub(crate) trait ImageBuilder: Debug + Send + Sync {
-    /// Runs the build that `request` describes (see [`api::functions::builds`]), and sends its log and result to `news`. Cancels
-    /// the build if the receiver is dropped.
+    /// Runs the build that `request` describes (see [`api::functions::builds`]), and sends its log and result to
+    /// `events`. Cancels the build if the receiver is dropped.
     fn build(&self, request: Bytestream, news: mpsc::Sender<BuildNews>) -> BoxFuture<'_, ()>;
 }
 

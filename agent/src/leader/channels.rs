@@ -37,7 +37,7 @@ pub(crate) struct Inputs {
     pub(crate) controller_warning: watch::Receiver<Option<Warning>>,
     /// Written by the task that publishes the bramble's name.
     pub(crate) name: watch::Receiver<NameStatus>,
-    /// The mistakes in this node's settings.
+    /// The errors in this node's settings.
     pub(crate) settings_problems: Vec<String>,
     /// Written by the update task.
     pub(crate) update: watch::Receiver<UpdateStatus>,

@@ -22,7 +22,7 @@ use tracing::warn;
 /// The file in the node's directory that exists between a planned stop and the next start.
 const FILE: &str = "totals";
 
-/// The invocation totals that this node knows. Clones share them.
+/// This node's copy of the invocation totals. Clones share it.
 #[derive(Clone, Debug)]
 pub struct Counts {
     node: NodeId,
@@ -56,7 +56,7 @@ impl Counts {
         self.incarnation
     }
 
-    /// The totals last reported, or saved.
+    /// Returns the totals last received from the leader, or loaded at start-up.
     pub(crate) fn known(&self) -> Totals {
         self.told.lock().clone()
     }
@@ -89,7 +89,7 @@ impl Counts {
     }
 }
 
-/// Reads the saved totals only once, because they would be out of date later.
+/// Reads the saved totals and deletes the file, because they would be out of date at a later start.
 fn take(file: &Path) -> Totals {
     let Ok(kept) = fs::read(file) else {
         return Totals::default();

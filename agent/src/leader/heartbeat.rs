@@ -8,7 +8,8 @@ use std::{fmt, sync::Arc};
 pub struct Heartbeat(Option<Arc<dyn Fn() + Send + Sync>>);
 
 impl Heartbeat {
-    /// Calls `listener` at each beat, on the caller's thread: it must not block.
+    /// Creates a heartbeat that calls `listener` on each beat. The listener runs on the caller's thread, so it must not
+    /// block.
     pub fn new(listener: impl Fn() + Send + Sync + 'static) -> Self {
         Self(Some(Arc::new(listener)))
     }

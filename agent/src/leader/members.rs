@@ -5,11 +5,11 @@
 //! | the leader's [`Routes`] | members with addresses, removed nodes, controllers and the leader |
 //! | the local controller, if any ([`OwnController`]) | the same information, usually sooner |
 //! | discovery | the current addresses and roles of members |
-//! | the saved list ([`BeforeStart`]) | the members and controllers before the last start |
+//! | the saved list ([`SavedCluster`]) | the members and controllers before the last start |
 //!
 //! Addresses are only hints, because every node proves its identity with its key. They can change while a bramble is
-//! switched off, when no controller can report them, so a discovered address takes precedence. Clients know the
-//! discovered addresses and try them first, so this module gives them the reported ones whenever those exist.
+//! switched off, when no controller can report them, so a discovered address takes precedence. Clients get the
+//! discovered addresses separately and try them first, so this module returns the reported address if there is one.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -36,7 +36,7 @@ use crate::discovery::interfaces::OwnAddress;
 pub trait OwnController: Debug + Send + Sync {
     /// Returns whether `node` is in the controller's applied state, and the revision of that state.
     fn admits(&self, node: NodeId) -> Option<(Generation, bool)>;
-    /// The address of `node` in that state.
+    /// Returns the address of `node` in the controller's applied state.
     fn address(&self, node: NodeId) -> Option<SocketAddr>;
     /// Whether `node` is a member of Raft.
     fn is_voter_or_learner(&self, node: NodeId) -> bool;
@@ -49,7 +49,7 @@ pub trait OwnController: Debug + Send + Sync {
 pub struct SavedMembers {
     /// The nodes of the bramble.
     pub nodes: BTreeSet<NodeId>,
-    /// Nodes that were removed from it.
+    /// The nodes that were removed from the bramble.
     pub removed: BTreeSet<NodeId>,
     /// The epoch that this node follows. A leader with an earlier epoch has missed a recovery.
     #[serde(default)]
@@ -86,14 +86,14 @@ pub struct Members(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
-    /// This node itself, which never discovers itself.
+    /// This node's id and address, which discovery does not report.
     me: (NodeId, OwnAddress),
     before: BeforeStart,
     gateway: Gateway,
     controller: Option<Box<dyn OwnController>>,
     /// The members that discovery currently sees.
     sighted: RwLock<BTreeMap<NodeId, (Vec<SocketAddr>, Role)>>,
-    /// The leader according to this node's own controller, which learns of it long before the routes do.
+    /// The leader according to the local controller. This is updated long before the routes are.
     leader: watch::Sender<Option<NodeId>>,
 }
 
@@ -217,7 +217,7 @@ impl Members {
         }
     }
 
-    /// This node's own address, if `node` is this one.
+    /// Returns this node's address if `node` is this node.
     fn own_address(&self, node: NodeId) -> Option<SocketAddr> {
         let (me, own) = &self.0.me;
         (*me == node).then(|| own.now())
@@ -246,8 +246,8 @@ impl Members {
             .or_else(|| self.0.sighted.read().get(&node)?.0.first().copied())
     }
 
-    /// Returns the address to use for `node` when another node reports it at `address`. Other nodes may not know this
-    /// node's new address yet.
+    /// Returns the address to use for `node` when another node reports it at `address`. This node's own address
+    /// overrides the report, which may be out of date.
     pub(crate) fn hinted(&self, node: NodeId, address: SocketAddr) -> SocketAddr {
         self.own_address(node).unwrap_or(address)
     }
@@ -284,9 +284,9 @@ impl Members {
 }
 
 /// Returns whether a node is a member, according to the local controller's applied state or the leader's report to the
-/// gateway, whichever is newer. A lagging controller knows less than its gateway, and must not reject the nodes that
-/// would bring it up to date. A node that has received nothing since it started uses the list in `before`. A newly
-/// admitted node has no such list, and relies on the certificate.
+/// gateway, whichever is newer. A controller can lag behind its gateway, and must not reject the nodes that would bring
+/// it up to date. If neither is available yet, the saved member list decides. A newly admitted node has no such list,
+/// and relies on the certificate.
 fn is_admitted(
     by_state: Option<(Generation, bool)>,
     by_routes: Option<(Generation, bool)>,
@@ -418,7 +418,7 @@ mod tests {
     }
 
     #[test]
-    fn the_leader_is_asked_first_and_members_of_other_brambles_never() {
+    fn controller_list_starts_with_leader_and_omits_other_brambles() {
         let members = members([]);
         members.add_sighting(&sighting(2, BRAMBLE, Role::Controller, at(2)), BRAMBLE);
         members.add_sighting(&sighting(3, BRAMBLE, Role::Leader(4), at(3)), BRAMBLE);

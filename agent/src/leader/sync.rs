@@ -48,12 +48,13 @@ const ANSWER_LIMIT: Duration = Duration::from_millis(2500);
 /// The initial and maximum delay before trying the next controller. The delay doubles each time.
 const RETRY: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(1));
 
-/// How long a controller that failed to respond is skipped: long enough for the others to elect a leader. It must be
-/// retried eventually, because the others may never learn of one. A removed node's own controller does not.
+/// How long an unresponsive controller is skipped, which is long enough for the others to elect a leader. It must be
+/// retried eventually, because the others may never find a leader. For example, a removed node's own controller never
+/// does.
 const SKIP_FOR: Duration = SILENCE;
 
-/// The first change replaces a request at once. Further replacements without a response wait for the first duration,
-/// which doubles up to the second, so that even a slow leader's responses arrive during constant changes.
+/// The initial and maximum delay before an open request is replaced again. The first replacement is immediate. The
+/// delay then doubles until a response arrives, so that constant changes cannot starve a slow leader's responses.
 const REPLACE_AFTER: (Duration, Duration) = (Duration::from_millis(3), BRIEF_WAIT);
 
 /// How long a newly admitted node tries to reach the leader before its screen reports the problem.
@@ -75,9 +76,9 @@ pub(crate) struct Sync {
     /// The version of this node's image list that the leader has.
     leader_knows: Option<u64>,
     leader: Option<Peer>,
-    /// The controller that sent the last orders, and therefore has all totals that this node knows.
+    /// The controller that sent the last orders, and therefore already has this node's totals.
     informed: Option<NodeId>,
-    /// Until when requests to that controller may be brief.
+    /// The time until which requests to `synced_with` may use the brief form.
     brief_until: Instant,
     /// The controller that last failed to respond, and when. It is skipped for [`SKIP_FOR`].
     missed: Option<(NodeId, Instant)>,
@@ -265,8 +266,8 @@ impl Sync {
             Ok(SyncAnswer::NotLeader {
                 leader: Some((id, address)),
             }) => {
-                // Members are trusted. The leader that they name may have been removed and readmitted, which this node
-                // could otherwise only learn from that leader.
+                // A member's redirect is trusted, so the leader is unblocked. The leader may have been removed and
+                // readmitted, which only the leader itself could otherwise report.
                 if self.is_member(peer) {
                     self.client.unblock(id);
                 }
@@ -443,7 +444,7 @@ impl Sync {
             self.gateway.set_routes(routes);
         } else if let Some(changes) = orders.route_changes {
             let revision = changes.revision;
-            // If they do not fit, the next request asks for all routes.
+            // If the changes cannot be applied, the next request asks for all routes.
             self.routes = self.gateway.change_routes(changes).then_some(revision);
         }
         if std::mem::take(&mut self.shows_join_problem) || orders.first_visit_code != self.shown_code {

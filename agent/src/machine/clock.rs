@@ -135,7 +135,7 @@ impl MachineClock {
             }
         };
         if timeout(SET_LIMIT, handled).await.is_err() {
-            // Otherwise it could override a later request.
+            // Withdraws the request, so that it cannot override a later one.
             _ = fs::remove_file(&request);
         }
         match fs::read_to_string(outcome).unwrap_or_default().trim() {
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_request_that_the_system_ignores_fails_and_is_withdrawn() {
+    async fn unhandled_clock_request_times_out_and_is_removed() {
         let (_root, clock) = machine(false);
         fs::write(clock.file("outcome"), "set\n").unwrap();
         assert_eq!(clock.set(ORDER).await, ClockOutcome::Failed);

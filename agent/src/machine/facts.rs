@@ -33,7 +33,7 @@ impl Machine {
         }
     }
 
-    /// The facts about this node, with an engine that has these capabilities.
+    /// Returns the facts about this node, including its engine's capabilities.
     pub(crate) fn facts(&self, config: &AgentConfig, engine_facts: &EngineFacts) -> NodeFacts {
         let lent = config.virtual_board.as_ref();
         NodeFacts {
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn every_device_that_functions_can_request_is_detected_by_name() {
+    fn hardware_device_kinds_match_the_api() {
         assert_eq!(hardware::devices::KINDS, api::Device::ALL.map(api::Device::name));
     }
 
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_virtual_pi_imitates_board_memory_and_cores_but_not_architecture() {
+    fn virtual_pi_simulates_its_board_but_not_its_architecture() {
         let config = config();
         let machine = Machine::read(Path::new("/"));
         let facts = machine.facts(&config, &EngineFacts::default());

@@ -46,7 +46,7 @@ const CARD_SPEED: &str = "card-speed.json";
 /// The latest measurements of the replicas, which make up the load of a virtual Pi.
 type Usage = watch::Receiver<BTreeMap<ReplicaId, ReplicaUsage>>;
 
-/// Examines the machine, and remembers its past problems.
+/// Checks the machine's health, and keeps a history of its problems.
 #[derive(Debug)]
 pub(crate) struct HealthMonitor {
     config: Arc<AgentConfig>,
@@ -138,7 +138,7 @@ impl HealthMonitor {
         vitals
     }
 
-    /// Checks the power supply alone, and remembers the result.
+    /// Checks only the power supply, and records the result.
     fn glance(&mut self) {
         let power = Power::read(&self.config.root);
         self.history.note(power, self.began.elapsed());

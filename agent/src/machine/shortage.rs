@@ -77,7 +77,7 @@ impl MemoryMonitor {
             _ if is_for(self.short_since, LASTS) => Shortage::Lasting,
             _ if is_for(self.enough_since, ENDS) => Shortage::None,
             Shortage::None if self.short_since.is_some() => Shortage::Short,
-            // Little is free, but the functions leave no more than this, so new replicas are accepted again.
+            // Free memory is still low, but has stayed above the lower threshold, so new replicas are accepted again.
             Shortage::Lasting if is_for(self.fine_since, ENDS) => Shortage::Short,
             shortage => shortage,
         };

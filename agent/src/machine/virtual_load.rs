@@ -7,13 +7,13 @@ use api::{Cpu, Memory, NodeVitals, ReplicaId, leader::sync::ReplicaUsage};
 
 use crate::config::VirtualBoard;
 
-/// What a virtual Pi takes from its host.
+/// The host resources that a virtual Pi uses.
 #[derive(Debug)]
 pub(super) struct Share<'a> {
     pub(super) replicas: &'a BTreeMap<ReplicaId, ReplicaUsage>,
     /// The memory of the node's own process.
     pub(super) node_memory: Memory,
-    /// The most CPU time that its replicas get, if the demo limits it.
+    /// The CPU cap for the replicas, if the demo sets one.
     pub(super) cap: Option<Cpu>,
 }
 
@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn the_load_is_that_of_the_replicas_relative_to_the_cap() {
+    fn load_is_replica_cpu_usage_relative_to_the_cap() {
         let load = |millis, cap: Option<u32>| vitals(millis, cap.map(Cpu::from_millis), 8000).load;
         let loads = [
             load(0, None),
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn available_memory_is_what_the_board_has_left_unless_the_host_has_less() {
+    fn available_memory_is_limited_by_both_board_and_host() {
         assert_eq!(vitals(0, None, 8000).memory_available, Memory::from_mib(800));
         assert_eq!(vitals(0, None, 300).memory_available, Memory::from_mib(300));
     }

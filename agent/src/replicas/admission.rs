@@ -1,6 +1,7 @@
 //! Delays new replicas while the memory that they need is still used by replicas that are about to stop.
 //!
-//! The leader forgets the replicas of a node that was unreachable, so only the node knows what is still running.
+//! The node has to decide this, because the leader drops its records of an unreachable node's replicas, which may still
+//! be running.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,7 +21,7 @@ pub(super) fn reason() -> Message {
     )
 }
 
-/// Returns the desired replicas that must not start yet, given the node's total `room` for replicas.
+/// Returns the desired replicas that must not start yet, given the node's total memory `capacity` for replicas.
 ///
 /// Replicas wait only if others are about to stop, because the leader may deliberately overcommit during an update.
 pub(super) fn waiting(

@@ -39,7 +39,8 @@ impl<E: Engine> IdentifyCallers for E {
 pub struct Callers {
     engine: Arc<OnceLock<Arc<dyn IdentifyCallers>>>,
     connected_at: Option<Instant>,
-    /// Whether the client had already left, in which case it may have connected much earlier.
+    /// Whether the client had already closed the connection when it was accepted. If so, it may have connected much
+    /// earlier.
     was_closed: bool,
 }
 
@@ -55,8 +56,8 @@ impl Callers {
         _ = self.engine.set(engine);
     }
 
-    /// Limits this clone to a connection that was accepted `at` this time. Requests that a function has left on it are
-    /// then never attributed to the next occupant of its sandbox.
+    /// Ties this clone to a connection that was accepted at time `at`. Requests that a function left on the connection
+    /// are then never attributed to the next occupant of its sandbox.
     pub fn set_connection(&mut self, socket: &impl AsFd, at: Instant) {
         self.was_closed = poll(
             &mut [PollFd::new(socket, PollFlags::RDHUP)],
@@ -65,7 +66,8 @@ impl Callers {
         self.connected_at = Some(at);
     }
 
-    /// Returns the function that has had `address` since a connection from it was accepted `at` this time.
+    /// Returns the function at `address`, unless the address has been reused since the connection was accepted at time
+    /// `at`.
     pub fn function_since(&self, address: IpAddr, at: Instant) -> Option<FunctionName> {
         let callers = Self {
             connected_at: Some(at),
@@ -87,8 +89,8 @@ impl Callers {
             })
     }
 
-    /// Returns whether `address` belongs to a replica with network rules, even if [`Self::function`] does not currently
-    /// know it.
+    /// Returns whether `address` belongs to a replica with network rules, even if [`Self::function`] cannot currently
+    /// identify it.
     pub fn is_confined(&self, address: IpAddr) -> bool {
         self.engine
             .get()
@@ -119,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn an_earlier_occupants_connection_does_not_get_the_next_ones_identity() {
+    fn connection_from_before_sandbox_reuse_is_not_identified() {
         let [before, reused, after] = [0, 1, 2].map(|seconds| Instant::now() + Duration::from_secs(seconds));
         let mut callers = Callers::default();
         _ = callers.engine.set(Arc::new(ReusedAt(reused)));

@@ -41,7 +41,8 @@ pub(crate) struct Report {
 }
 
 impl Report {
-    /// Whether the leader needs this report at once, having received `sent`. Sleeping and waking can wait.
+    /// Returns whether this report differs from `sent` in a way that the leader needs immediately. Replicas that only
+    /// slept or woke do not count.
     pub(crate) fn is_news(&self, sent: &Self) -> bool {
         let is_same = |((id, new), (sent_id, old)): ((_, &ReplicaReport), (_, &ReplicaReport))| {
             id == sent_id

@@ -14,7 +14,7 @@ use crate::engine::HealthCheck;
 /// interval is still checked.
 pub(super) const FIRST_DELAY: Duration = Duration::from_secs(2);
 
-/// Checks until it is dropped, and reports every result except repeated successes.
+/// Runs the check repeatedly until the future is dropped, and reports every result except repeated successes.
 pub(super) async fn repeat<F, R>(
     check: &HealthCheck,
     run_once: impl Fn() -> F,

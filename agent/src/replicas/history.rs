@@ -20,7 +20,7 @@ const HEALTHY_AFTER: Duration = Duration::from_secs(60);
 /// start slowly on a Pi 2 and a restart would only make them start over.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// A shorter lack of response is not reported, because every start takes a moment.
+/// How long a starting replica may be unresponsive before its probe error is reported. Every start takes a moment.
 const REPORT_SILENCE_AFTER: Duration = Duration::from_secs(3);
 
 /// An engine that is shutting down stops its containers and rejects steps before it becomes unreachable. A failure is
@@ -31,7 +31,7 @@ const FINAL_AFTER: Duration = Duration::from_secs(10);
 /// that, the replica may be causing them.
 const EXCUSED_OUTAGES: u32 = 3;
 
-/// A replica's record before the failures that are not final yet.
+/// The failure counters from before a recent failure. They are restored if an engine outage turns out to be the cause.
 #[derive(Clone, Debug)]
 struct Checkpoint {
     at: Now,
@@ -66,7 +66,7 @@ pub(super) struct History {
     restarts: u32,
     trouble: Message,
     checkpoint: Option<Checkpoint>,
-    /// Outages of the engine since it was last ready.
+    /// The number of engine outages since the replica was last ready.
     outages: u32,
     /// Whether this run stopped together with the engine, so that the next start is not counted as a restart.
     end_excused: bool,
@@ -88,7 +88,7 @@ impl History {
         self.ready_since
     }
 
-    /// Returns whether it has exited or failed to start since it was last healthy.
+    /// Returns whether the replica has exited or failed to start since it was last healthy.
     pub(super) fn has_failed(&self) -> bool {
         self.deaths > 0
     }
@@ -120,7 +120,7 @@ impl History {
         }
     }
 
-    /// Saves the record before a failure, in case the engine turns out to be the cause.
+    /// Saves the counters before a failure, in case the engine turns out to be the cause.
     fn keep_checkpoint(&mut self, now: Now) {
         self.checkpoint.get_or_insert_with(|| Checkpoint {
             at: now,
@@ -168,7 +168,7 @@ impl History {
             self.silent();
         }
         match &seen.state {
-            // The agent is stopping it, and counts the exit when the step finishes.
+            // The agent is stopping the replica, and counts the exit when the step finishes.
             State::Ended(_) if actual.must_restart && busy => {}
             State::Ended(ending) if !self.end_counted && is_excused && !ending.out_of_memory => {
                 self.settle(now);
@@ -206,7 +206,7 @@ impl History {
         self.passed_health_check = false;
     }
 
-    /// Forgets exits that happened before a healthy period.
+    /// Resets the failure count if the replica has been ready for [`HEALTHY_AFTER`].
     fn settle(&mut self, now: Now) {
         if self
             .ready_since
@@ -308,14 +308,15 @@ impl History {
             return;
         };
         let is_starting = !self.passed_health_check && now.saturating_sub(self.run_since) < grace;
-        // A check fails if the replica is frozen under it, and a stopping watchdog removes its lock file.
+        // A check also fails if the replica is frozen while it runs, or if a stopping watchdog has removed its lock
+        // file.
         let is_interrupted = actual.is_asleep || actual.busy.is_some();
         if is_starting || is_interrupted || !(self.was_ready || self.is_ready()) {
             return;
         }
         self.health_check_failures = self.health_check_failures.saturating_add(1);
         if self.health_check_failures >= retries {
-            // A replica that never passed was not healthy, however long it took to find out.
+            // A replica that never passed the check was never healthy, so its failure count is not reset.
             if self.passed_health_check {
                 self.settle(now);
             }
@@ -381,7 +382,7 @@ impl History {
         (self.ready_since.is_none() && !self.run.is_empty()).then(|| self.run_since + PATIENCE)
     }
 
-    /// The replica's phase, and the reason for it.
+    /// Returns the replica's phase, and the reason for it.
     pub(super) fn phase(&self, actual: &Actual, now: Now) -> (Phase, Message) {
         let is_stopped = actual
             .seen

@@ -27,7 +27,7 @@ const WAITING_LINES: usize = 64;
 /// The interval at which a followed stream picks up newly started replicas.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// Finds and reads replicas; any engine can be the source.
+/// A source of replica logs. Every engine implements it.
 trait Source: Send + Sync {
     /// Returns the local replicas of `function`, each with the id of its run.
     fn runs(&self, function: &FunctionName) -> BoxFuture<'_, BTreeSet<(ReplicaId, String)>>;

@@ -4,12 +4,12 @@
 //! drives it with a real engine.
 //!
 //! ```text
-//! orders ──► order    ┐            ┌──► steps ──► engine ──► ended
-//! engine ──► observe  ├─► Replicas ├──► report ──► sync
-//! probes ──► answered ┘            └──► addresses ──► gateway
+//! orders ──► order        ┐            ┌──► steps ──► engine ──► finish_step
+//! engine ──► observe      ├─► Replicas ├──► report ──► sync
+//! probes ──► record_probe ┘            └──► addresses ──► gateway
 //! ```
 //!
-//! Nothing is written to disk. A restarted agent lists the engine's replicas and asks the leader.
+//! Nothing is written to disk. A restarted agent lists the engine's replicas and gets its orders from the leader.
 
 mod admission;
 pub(crate) mod callers;
@@ -68,16 +68,16 @@ pub struct OlderGeneration {
     pub known: Generation,
 }
 
-/// A probe of a running replica.
+/// The kind of probe sent to a running replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Question {
-    /// Whether it accepts invocations.
+    /// Checks whether the replica accepts invocations.
     Ready,
-    /// Whether it is healthy, or has to be restarted.
+    /// Checks whether the replica is healthy or has to be restarted.
     Alive,
-    /// Both at once, if the two probes are identical.
+    /// Checks readiness and liveness with one request, because the two probes are identical.
     Both,
-    /// Whether it passes its image's `HEALTHCHECK`.
+    /// Runs the image's `HEALTHCHECK`.
     HealthCheck {
         /// The number of consecutive failures that cause a restart.
         retries: u32,
@@ -86,7 +86,7 @@ pub enum Question {
     },
 }
 
-/// Everything the agent knows of its replicas.
+/// The desired and actual state of this node's replicas.
 #[derive(Clone, Debug, Default)]
 pub struct Replicas {
     /// The total memory that replicas may request.
@@ -147,12 +147,12 @@ impl Replicas {
         Ok(())
     }
 
-    /// Generation of the orders that this agent follows.
+    /// Returns the generation of the current orders.
     pub fn generation(&self) -> Option<Generation> {
         self.wanted.as_ref().map(|w| w.generation)
     }
 
-    /// The order for this replica.
+    /// Returns the desired state of `replica`, if it is in the orders.
     pub fn desired(&self, replica: ReplicaId) -> Option<&DesiredReplica> {
         self.wanted.as_ref()?.replicas.get(&replica)
     }
@@ -172,7 +172,7 @@ impl Replicas {
             }
             if let Some(seen) = &shown {
                 self.floor = self.floor.max(seen.generation);
-                // Replicas that ran before this agent did may be in any gateway's routes.
+                // Replicas that were running before this agent started may be in any gateway's routes.
                 known.actual.routable |= adopting && matches!(seen.state, State::Running { .. });
             }
             known
@@ -183,7 +183,8 @@ impl Replicas {
         self.mark_unwanted(now);
     }
 
-    /// Records that the engine is unreachable. This invalidates the listing, and replicas are not blamed for failures.
+    /// Records that the engine is unreachable. This invalidates the listing, and recent failures are not counted
+    /// against replicas.
     pub fn lost_sight(&mut self) {
         if std::mem::take(&mut self.looked) {
             for Known { actual, history, .. } in self.known.values_mut() {
@@ -192,7 +193,7 @@ impl Replicas {
         }
     }
 
-    /// Whether the engine's listing is known.
+    /// Returns whether there is a valid listing from the engine.
     pub fn has_looked(&self) -> bool {
         self.looked
     }
@@ -295,15 +296,15 @@ impl Replicas {
         }
     }
 
-    /// The readiness probe and the liveness probe of this replica.
+    /// Returns the replica's readiness and liveness probes.
     pub fn probes(&self, replica: ReplicaId) -> (Probe, Probe) {
         self.desired(replica).map_or_else(Default::default, |desired| {
             (desired.spec.readiness(), desired.spec.liveness())
         })
     }
 
-    /// Returns the steps that are due and marks them as started. Each must be reported to [`Self::ended`]. There are no
-    /// steps until both a listing and orders have arrived, so a disconnected node leaves its replicas running.
+    /// Returns the steps that are due and marks them as started. Each must be reported to [`Self::finish_step`]. There
+    /// are no steps until both a listing and orders have arrived, so a disconnected node leaves its replicas running.
     pub fn steps(&mut self, now: Now) -> Vec<Step> {
         self.wait_for_runs(now);
         let Some(wanted) = self.wanted.as_ref().filter(|_| self.looked) else {
@@ -443,7 +444,8 @@ impl Replicas {
             };
             let wanted = desired.is_some() || self.wanted.is_none();
             let (phase, reason) = if wanted && known.turn.is_displaced {
-                // There may be hundreds, so a reason would double the size of the report.
+                // There may be hundreds of displaced replicas, so a reason for each would double the size of the
+                // report.
                 (Phase::Ready, Message::default())
             } else if wanted {
                 known.history.phase(&known.actual, now)
@@ -520,23 +522,23 @@ impl Replicas {
 }
 
 impl Known {
-    /// Returns whether it is being stopped because it is no longer ordered.
+    /// Returns whether the replica is being stopped because it is no longer ordered.
     fn is_ending(&self) -> bool {
         self.actual.unwanted_since.is_some() && self.actual.busy.is_some()
     }
 
-    /// Returns whether it was unloaded for being idle.
+    /// Returns whether the replica was unloaded for being idle.
     fn is_stopped(&self) -> bool {
         let seen = self.actual.seen.as_ref();
         seen.is_some_and(|seen| seen.state == State::Unloaded)
     }
 
-    /// Returns whether it is unloaded or still waking up.
+    /// Returns whether the replica is unloaded or still waking up.
     fn is_away(&self) -> bool {
         self.is_stopped() || self.history.wakes()
     }
 
-    /// Returns its HTTP address. A replica that is waking up has none until it responds.
+    /// Returns the HTTP address. A replica that is waking up has none until it responds.
     fn address(&self) -> Option<SocketAddr> {
         match self.actual.seen.as_ref()?.state {
             State::Running { address } | State::Frozen { address } => {

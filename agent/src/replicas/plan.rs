@@ -29,16 +29,16 @@ pub struct DesiredSet {
     pub replicas: BTreeMap<ReplicaId, DesiredReplica>,
 }
 
-/// One replica as this agent knows it: the engine's last listing, and what the agent remembers.
+/// The actual state of one replica, from the engine's last listing and the agent's own records.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Actual {
-    /// Its entry in the engine's listing, if it has one.
+    /// The replica's entry in the engine's listing, if it has one.
     pub seen: Option<Seen>,
     /// A step that is in progress, or that finished after the last listing.
     pub busy: Option<Busy>,
     /// No step is tried before this time.
     pub retry_at: Now,
-    /// When it was first missing from the orders.
+    /// When the replica was first missing from the orders.
     pub unwanted_since: Option<Now>,
     /// Whether a gateway may still send it invocations.
     pub routable: bool,
@@ -53,15 +53,15 @@ pub struct Actual {
 /// The state of a replica's current step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Busy {
-    /// It is being started; the text describes the progress.
+    /// The replica is being started. The message describes the progress.
     Starting(Message),
-    /// It is being stopped, paused or resumed.
+    /// The replica is being stopped, paused or resumed.
     Changing,
     /// A step has finished, and the engine has not been listed since.
     Settling,
 }
 
-/// The steps from `actual` to `wanted` that are due at `now`. Stops come first, to free memory.
+/// Returns the steps from `actual` to `wanted` that are due at `now`. Stops come first, to free memory.
 pub fn plan(wanted: &DesiredSet, actual: &BTreeMap<ReplicaId, &Actual>, now: Now) -> Vec<Step> {
     let stops = actual
         .iter()
@@ -143,7 +143,7 @@ fn start(
             state: State::Frozen { .. },
             ..
         }) => (!actual.is_asleep).then_some(Step::Thaw { replica }),
-        // A replica that is being unloaded briefly appears as `Made`, because it has lost its address.
+        // A replica that is being unloaded briefly appears as `Created`, because it has lost its address.
         Some(Seen {
             state: State::Made | State::Unloaded,
             ..

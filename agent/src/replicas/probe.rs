@@ -121,8 +121,8 @@ pub async fn judge(
     }
 }
 
-/// Returns the delay before the next probe of a replica that is not ready after `waited`. Programs do not announce that
-/// they are ready, so the delay is a small fraction of their start time.
+/// Returns the delay before the next probe of a replica that is not ready after `waited`. Readiness can only be polled,
+/// so the delay is a small fraction of the time waited so far.
 pub fn pause_before_ready(waited: Duration, probe: &Probe) -> Duration {
     let growing = (waited / 16).max(FIRST_PAUSE);
     growing.min(Duration::from_millis(probe.period_ms))
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_server_without_the_route_is_ready_once_it_answers() {
+    async fn server_without_the_default_health_path_is_ready() {
         let judge = async |status, probe: &Probe, lock| {
             judge(Answer::Status(status), probe, async move { lock }).await
         };
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_probe_reads_the_status_and_uses_a_user_agent_that_watchdogs_do_not_log() {
+    async fn probe_sends_the_kube_probe_user_agent_and_reads_the_status() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let server = tokio::spawn(async move {

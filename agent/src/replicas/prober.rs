@@ -17,12 +17,12 @@ use crate::{
     },
 };
 
-/// For this long, a replica is expected not to be ready. Its failures are not reported, and the slow check for a lock
-/// file is skipped.
+/// The time after a start during which probe failures are expected. They are not reported, and the slow check for a
+/// lock file is skipped.
 const WARM_UP: Duration = Duration::from_millis(500);
 
-/// Probes until the task is aborted. Reports later failures, but only as many successes as readiness requires, so a
-/// healthy replica costs only one small request per period. `ask` sends one probe.
+/// Probes until the task is aborted. Reports failures after the warm-up, but only as many successes as readiness
+/// requires, so a healthy replica costs only one small request per period. `send` sends one probe.
 pub(crate) async fn run<E: Engine, F: Future<Output = Answer>>(
     engine: Arc<E>,
     events: mpsc::Sender<TaskEvent>,
@@ -77,7 +77,7 @@ pub(crate) async fn run<E: Engine, F: Future<Output = Answer>>(
     let runs_health_check = std::mem::take(&mut alive.runs_health_check);
     let image = async {
         if runs_health_check {
-            // Boxed, so that other replicas do not pay for its size.
+            // The future is boxed, so that it takes no memory for replicas without a health check.
             Box::pin(check_health(&*engine, &events, replica, &run)).await;
         }
     };

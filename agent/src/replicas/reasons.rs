@@ -9,7 +9,7 @@ use crate::engine::Ending;
 /// A run shorter than this is described as ending right after its start.
 const SHORT_LIFE: Duration = Duration::from_secs(10);
 
-/// Explains why a replica exited after running for `life`. `deaths` is its number of consecutive exits.
+/// Explains why a replica exited after running for `uptime`. `failures` is its number of consecutive exits.
 pub(crate) fn death(ending: &Ending, life: Duration, deaths: u32) -> Message {
     let is_early = life < SHORT_LIFE;
     let what = match (ending.out_of_memory, ending.memory_limit, ending.code) {

@@ -106,7 +106,7 @@ pub(crate) struct Reconciler<E> {
     next_task: u64,
     probers: BTreeMap<ReplicaId, (Probed, AbortHandle)>,
     addresses: BTreeMap<ReplicaId, Option<SocketAddr>>,
-    /// Whether to list the images: some may have been added or removed.
+    /// Whether the images must be listed again, because some may have been added or removed.
     look_at_images: bool,
     /// Requests that are waiting for the next list of images.
     pending_lists: Vec<ListRequest>,
@@ -266,7 +266,7 @@ impl<E: Engine> Reconciler<E> {
             |replica| self.gateway.is_held(replica),
             |replica| self.gateway.local_in_flight(replica) > 0,
         );
-        // A last-moment call is either counted, or held until the gateway has dropped its replica.
+        // A call that arrives just before a stop is either counted, or held until the gateway has dropped its replica.
         let mut holds = Vec::new();
         if replicas.is_draining() {
             let mut counts = BTreeMap::new();
@@ -478,7 +478,7 @@ impl<E: Engine> Reconciler<E> {
             .due(now)
             .map_or(LOOK_INTERVAL, |due| due.saturating_sub(now));
         let longest = if replicas.has_queue() {
-            // The node has priority over functions, so on a slow Pi its checks would delay their starts.
+            // The node has CPU priority over functions, so frequent passes on a slow Pi would delay their starts.
             (last_took * 20).clamp(QUEUE_INTERVAL.0, QUEUE_INTERVAL.1)
         } else if replicas.is_draining() {
             DRAIN_INTERVAL

@@ -29,11 +29,12 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// The interval between checks of the same replica. It is long, because a failed attempt may write to the card.
 const AGAIN: Duration = Duration::from_secs(600);
 
-/// How often, and how many times, a replica is checked for a moment without calls before the others have their turn.
+/// The interval and number of polls while waiting for a replica to have no calls. After that, the next replica is
+/// tried.
 const GAP: (Duration, u32) = (Duration::from_millis(20), 250);
 
 impl Replicas {
-    /// Returns the orders for the ready replicas of source code, apart from unloaded ones.
+    /// Returns the ready replicas that run source code and are not unloaded, with their desired state.
     pub(super) fn renewable(&self) -> impl Iterator<Item = (ReplicaId, &DesiredReplica)> {
         self.known.iter().filter_map(|(replica, known)| {
             let desired = self.desired(*replica)?;

@@ -1,8 +1,9 @@
-//! Lets source code functions that may sleep take turns in this node's memory and sandboxes
+//! Shares this node's memory and sandboxes among the source code functions that may sleep
 //! (docs/internals/decisions/0041-sandboxes.md).
 //!
-//! A called replica that lacks either *displaces* an idle one, preferably a *sibling*: a replica with the same namespace
-//! and kind of sandbox, whose sandbox it can recycle. A displaced replica has no container, and appears as unloaded.
+//! If a replica is called but has no memory or sandbox, it *displaces* an idle replica. It prefers a *sibling*, which
+//! has the same namespace and kind of sandbox, because it can recycle that sandbox. A displaced replica has no
+//! container, and appears as unloaded.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -14,7 +15,7 @@ use super::{
 };
 use crate::engine::{Seen, State, Supply, egress, sandbox_kind};
 
-/// The number of called replicas that start at once: one for each core of a Pi.
+/// The maximum number of replicas that start concurrently for calls. A Pi has four cores.
 const AT_ONCE: usize = 4;
 
 /// A start that takes longer than this no longer holds up others.
@@ -23,7 +24,7 @@ const SLOW_START: Duration = Duration::from_secs(3);
 /// How long a new replica waits for its first call, which follows a commit, before it can be displaced.
 const FIRST_CALL: Duration = Duration::from_secs(1);
 
-/// How long a start waits for the call of a sibling that has just started, rather than create a container.
+/// How long to wait for a newly started sibling to finish its call before creating another container.
 const SHORT_CALL: Duration = Duration::from_millis(500);
 
 /// A replica is *warm* if it has had this many calls since it became ready, the last of them within this time.
@@ -44,18 +45,18 @@ pub(super) trait Host {
     fn can_recycle(&self, run: &str) -> bool;
 }
 
-/// One replica's part in the rotation.
+/// A replica's rotation state.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Turn {
     pub(super) is_displaced: bool,
-    /// Since when it has been waiting for permission to start.
+    /// When the replica began waiting for permission to start.
     pub(super) queued_at: Option<Now>,
-    /// The replicas that were displaced for it.
+    /// The replicas that were displaced to make room for this one.
     victims: Vec<ReplicaId>,
-    /// When it last got permission to start for a call, and the container that it was expected to take.
+    /// When the replica was last allowed to start for a call, and the container that it was expected to use.
     granted: Option<(Now, Container)>,
     calls: u64,
-    /// The number of calls when it was last seen not to be ready.
+    /// The call count when the replica was last observed as not ready.
     earlier_calls: u64,
     has_call: bool,
     used_at: Now,
@@ -79,7 +80,7 @@ enum Decision {
     Wait,
 }
 
-/// `cluster::placement::guests` applies the same rule.
+/// Returns whether a replica takes part in the rotation. `cluster::placement::guests` applies the same rule.
 pub(super) fn rotates(desired: &DesiredReplica) -> bool {
     sandbox_kind(desired).is_some() && desired.spec.idle_limit(None).is_some()
 }
@@ -137,13 +138,13 @@ struct Round<'a, H> {
     known: &'a mut BTreeMap<ReplicaId, Known>,
     host: &'a mut H,
     now: Now,
-    /// The rotating replicas that have memory, the most dispensable first.
+    /// The rotating replicas that hold memory, in eviction order.
     loaded: Vec<ReplicaId>,
     /// The replicas that got permission to start in this round.
     granted: Vec<ReplicaId>,
     /// The replicas that are waiting for their victims to stop.
     heirs: Vec<ReplicaId>,
-    /// The bytes that no replica has requested.
+    /// The memory that no replica has requested, in bytes.
     free: i64,
     steps: Vec<Step>,
 }
@@ -197,7 +198,7 @@ impl Replicas {
                 known.turn.victims.clear();
             }
         }
-        // If their functions may no longer sleep, displaced replicas start only as far as they fit.
+        // Displaced replicas whose functions may no longer sleep start only if they fit.
         let mut staying: Vec<_> = wanted
             .replicas
             .iter()
@@ -314,7 +315,7 @@ impl<H: Host> Round<'_, H> {
         self.known.entry(replica).or_default()
     }
 
-    /// Returns the requests of the displaced replicas that are still stopping.
+    /// Returns the memory requests of the displaced replicas that are still stopping.
     fn stopping(&self) -> impl Iterator<Item = (ReplicaId, i64)> {
         let stopping = self
             .loaded
@@ -331,7 +332,7 @@ impl<H: Host> Round<'_, H> {
         }
     }
 
-    /// Returns the idle replicas that must go to free `lacking` bytes, and whether they are enough.
+    /// Returns the idle replicas to displace to free `shortfall` bytes, and whether that frees enough.
     fn victims(&self, mut lacking: i64) -> (Vec<ReplicaId>, bool) {
         let mut victims = Vec::new();
         for other in self.idle() {
@@ -452,10 +453,11 @@ impl<H: Host> Round<'_, H> {
         }
     }
 
-    /// Returns the container that `desired` would get, after the starts that have not taken theirs yet.
+    /// Returns the container that `desired` would get once the pending starts have taken theirs.
     fn container(&self, desired: &DesiredReplica, known: &Known) -> Container {
         let mut supply = self.host.supply(desired);
-        // A sandbox is vacant before its stop is reported. If newcomers took it then, its heir could wait for ever.
+        // A sandbox becomes vacant before its stop is reported. If another replica took it then, the replica that it
+        // was freed for could wait forever.
         if known.turn.victims.is_empty() {
             let heirs = self
                 .heirs

@@ -24,7 +24,7 @@ impl<F: Fn()> Drop for Undo<F> {
 }
 
 impl Replicas {
-    /// Restarts the draining of replicas that have runs. The leader stops a run if its replica cannot wait.
+    /// Resets the drain timer of replicas that have console runs. The leader stops a run if its replica cannot wait.
     pub(super) fn wait_for_runs(&mut self, now: Now) {
         if self.generation() != Some(LAST_GENERATION) {
             for known in self.known.values_mut().filter(|known| known.runs.claims > 0) {

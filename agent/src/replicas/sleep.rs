@@ -56,7 +56,7 @@ const CANNOT_SLEEP: Duration = Duration::from_secs(600);
 /// The time limit for the agent to notice that a replica has stopped. It may be busy listing all the others.
 const NOTICED: Duration = Duration::from_secs(40);
 
-/// Each replica's call count at the last check, and the time since which it has not changed.
+/// Each replica's call count at the last check, and when it last changed.
 #[derive(Debug, Default)]
 struct Uses(BTreeMap<ReplicaId, (u64, Instant)>);
 
@@ -116,7 +116,7 @@ pub(crate) async fn run<E: Engine>(
         let limit = if is_short { IDLE_WHEN_SHORT } else { IDLE };
         for replica in uses.idle(limit, now) {
             if !frozen.0.contains_key(&replica)
-                // It may be held while its runtime is updated.
+                // A replica is also held while its runtime is updated.
                 && !gateway.is_held(replica)
                 && let Some(hold) = gateway.hold(replica)
             {
@@ -124,7 +124,7 @@ pub(crate) async fn run<E: Engine>(
                 let stop = Arc::new(Notify::new());
                 let is_to_stop = Arc::clone(&stop);
                 let task = tokio::spawn(async move {
-                    // It is not probed while it sleeps.
+                    // Lets the reconciler stop probing the replica while it sleeps.
                     shared.wake_reconciler();
                     let worked =
                         freeze_until_called(engine, &shared, report, replica, hold, &is_to_stop).await;
@@ -141,7 +141,7 @@ pub(crate) async fn run<E: Engine>(
             }
         }
         if shared.lock().set_short_of_memory(is_short) {
-            // Unused sandboxes are given up a round before any replica.
+            // Unused sandboxes are released one round before any replica is stopped.
             shared.wake_reconciler();
         } else if is_short {
             // Stops one replica per round, because that may already free enough memory.
@@ -186,8 +186,8 @@ impl Drop for FrozenReplicas {
     }
 }
 
-/// Freezes a replica, and resumes it for the next call, or stops it if that is notified first. Returns whether it could be
-/// frozen and stopped.
+/// Freezes a replica and resumes it for the next call, or stops it if `stop` is notified first. Returns `false` if the
+/// engine was reachable but failed to freeze or stop it.
 async fn freeze_until_called(
     engine: Arc<impl Engine>,
     shared: &SharedReplicas,
@@ -274,7 +274,7 @@ mod tests {
     use crate::engine::{Seen, State};
 
     #[test]
-    fn a_replica_that_waits_for_docker_does_not_keep_the_others_frozen_at_shutdown() {
+    fn stuck_thaw_does_not_block_other_replicas_at_shutdown() {
         let shared = SharedReplicas::new(Memory::from_mib(1024));
         let thawed = &RefCell::new(Vec::new());
         let thaw = |replica| async move {
@@ -333,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn the_longest_idle_comes_first() {
+    fn longest_idle_replica_is_listed_first() {
         let (mut uses, began) = (Uses::default(), Instant::now());
         let second = Duration::from_secs(1);
         for (seconds, calls) in [(0, [0, 0, 0]), (1, [0, 1, 0]), (2, [1, 1, 0])] {

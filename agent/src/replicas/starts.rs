@@ -49,9 +49,9 @@ impl Replicas {
             match self.known.get(replica) {
                 Some(known) if known.turn.is_displaced && known.actual.busy.is_none() => Memory::ZERO,
                 Some(known) if known.actual.seen.is_some() || known.history.wakes() => request,
-                // It is waiting for its turn, and may never get a sandbox of its own.
+                // The replica is queued, and may never get a sandbox of its own.
                 Some(known) if known.turn.queued_at.is_some() => Memory::ZERO,
-                // Its request covers the sandbox that it is about to take.
+                // The replica's memory request includes the sandbox that it is about to take.
                 _ if desired.source.is_some() => request.saturating_sub(SANDBOX_MEMORY),
                 _ => request,
             }

@@ -57,7 +57,7 @@ impl World {
         world
     }
 
-    /// A world in which R1 runs and is ready.
+    /// Creates a world in which R1 is running and ready.
     fn with_r1_ready() -> Self {
         let mut world = Self::new();
         world.order(&[(R1, env())]);
@@ -82,7 +82,7 @@ impl World {
         self.replicas.observe(self.engine.list(), self.now);
     }
 
-    /// One pass of the reconciler, with steps that take no time.
+    /// Runs one pass of the reconciler. Steps complete instantly.
     fn pass(&mut self) -> Vec<Step> {
         self.look();
         let steps = self.replicas.steps(self.now);
@@ -304,7 +304,7 @@ fn a_replica_that_was_never_ready_stops_immediately() {
 }
 
 #[test]
-fn a_replica_that_is_ordered_again_while_it_drains_stays() {
+fn draining_replica_is_kept_if_ordered_again() {
     let mut world = World::with_r1_ready();
     world.order(&[]);
     world.wait(s(1));
@@ -418,7 +418,7 @@ fn cleanup_after_a_failed_start_is_not_reported_as_manual_removal() {
     world.order(&[(R1, env())]);
     world.look();
     let steps = world.replicas.steps(world.now);
-    // It is created, a listing shows it, it cannot start, and the start removes it again.
+    // The container is created and listed, fails to start, and is then removed by the start step.
     world.engine.run(&steps[0]);
     world.look();
     world.engine.run(&Step::Stop {
@@ -517,7 +517,7 @@ fn a_manually_paused_replica_is_resumed() {
 }
 
 #[test]
-fn a_replica_that_was_resumed_for_a_call_is_probed_at_once_and_not_resumed_again() {
+fn resumed_replica_is_probed_immediately_and_not_resumed_twice() {
     let mut world = World::with_r1_ready();
     world.engine.run(&Step::Freeze { replica: R1 });
     world.replicas.asleep(|_| true, |_| false);

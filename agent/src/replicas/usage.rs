@@ -149,7 +149,7 @@ mod tests {
             }
         }
 
-        /// Returns the reported usage after this many measurements, with this much CPU time between them.
+        /// Returns the reported usage after `samples` measurements, each of which adds `used_ms` of CPU time.
         fn after(&mut self, looks: u32, used_ms: u64, is_ready: bool) -> u32 {
             let mut cpu = Cpu::ZERO;
             for _ in 0..looks {
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_is_gone_is_forgotten() {
+    fn samples_of_a_removed_replica_are_dropped() {
         let mut replica = Measuring::new();
         replica.after(1, 0, true);
         let usage = replica.meter.take(&BTreeMap::new(), |_| true, replica.now);

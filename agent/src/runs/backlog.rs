@@ -5,15 +5,15 @@ use std::collections::VecDeque;
 use api::streams::Kind;
 use bytes::Bytes;
 
-/// The most bytes that are kept, and the amount of unsent output at which the program has to wait.
+/// The maximum number of bytes stored, and the amount of unsent output at which the program blocks.
 const CAPACITY: usize = 768 << 10;
 const MAX_UNSENT: usize = 256 << 10;
 
-/// Numbered frames.
+/// A bounded queue of sequentially numbered frames.
 #[derive(Debug, Default)]
 pub(super) struct Backlog {
     frames: VecDeque<(Kind, Bytes)>,
-    /// The numbers of the oldest frame, and of the first that no client has been sent.
+    /// The sequence numbers of the oldest frame and the first unsent frame.
     first: u64,
     first_unsent: u64,
     size: usize,
@@ -42,7 +42,7 @@ impl Backlog {
         }
     }
 
-    /// Returns the position that is closest to `wanted`.
+    /// Clamps `wanted` to the positions that are still available.
     pub(super) fn nearest(&self, wanted: u64) -> u64 {
         wanted.clamp(self.first, self.first + self.frames.len() as u64)
     }

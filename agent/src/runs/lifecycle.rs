@@ -1,4 +1,4 @@
-//! Takes a run from its start to its result, and keeps the leader informed.
+//! Drives a run from start to finish, and reports its progress to the leader.
 
 use std::{future::pending, sync::Arc, time::Duration};
 
@@ -34,14 +34,14 @@ use super::{
     session::{self, Ending},
 };
 
-/// The interval between reports, and the time limit for one.
+/// The interval between reports to the leader, and the timeout for each report.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 const REPORT_PATIENCE: Duration = Duration::from_secs(3);
 
 /// How long a watchdog may take to stop a program, and then to send its files.
 const WATCHDOG_PATIENCE: Duration = Duration::from_secs(60);
 
-/// The exit codes of a program that Ctrl+C has interrupted, and of one that was killed.
+/// The exit codes for a program that was interrupted by Ctrl+C or killed.
 const INTERRUPTED: u16 = 130;
 const KILLED: u16 = RunError::KILLED;
 
@@ -94,7 +94,7 @@ impl Lifecycle {
         };
         let ((outcome, exit), ()) = tokio::join!(work, self.monitor(&ended));
         self.report(true, outcome).await;
-        // The user's share is free by now, so the client can start another run at once.
+        // The run no longer counts towards the user's limit, so the client can start another immediately.
         self.run.state.send_modify(|state| state.exit = Some(exit));
     }
 
@@ -105,7 +105,7 @@ impl Lifecycle {
             .then(|| RunError::of_exit(*code, failure.as_ref()).into())
     }
 
-    /// Returns the result of a check. It has an error only if the program is not to blame.
+    /// Returns the result of a check. The result includes an error only if the failure was not the program's fault.
     async fn conclude_check(
         &self,
         ending: Result<Ending, Message>,
@@ -135,7 +135,7 @@ impl Lifecycle {
         }
     }
 
-    /// Keeps the program's files, and returns its result.
+    /// Saves the program's files, and returns its result.
     async fn conclude(
         &self,
         ending: Result<Ending, Message>,
@@ -175,7 +175,7 @@ impl Lifecycle {
         }
     }
 
-    /// Returns the new version of the source code, if there is one.
+    /// Saves the files that the program changed, and returns the new source code version, if any.
     async fn keep_files(
         &self,
         mut frames: Frames<impl AsyncRead + Unpin>,
@@ -215,7 +215,7 @@ impl Lifecycle {
         kept.version
     }
 
-    /// Stops the run when a limit or the leader says so. Without a leader, it keeps running.
+    /// Stops the run when it reaches a limit or the leader orders a stop. The run continues if there is no leader.
     async fn monitor(&self, ended: &CancellationToken) {
         let began = Instant::now();
         while ended.run_until_cancelled(sleep(REPORT_INTERVAL)).await.is_some() {
@@ -227,7 +227,7 @@ impl Lifecycle {
         }
     }
 
-    /// Returns the leader's reason to stop the run, if it has one.
+    /// Reports the run to the leader, and returns the reason if the leader orders a stop.
     async fn report(&self, ended: bool, outcome: Option<RunOutcome>) -> Option<Message> {
         let leader = {
             let routes = self.host.gateway.routes();

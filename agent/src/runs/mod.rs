@@ -42,7 +42,7 @@ use crate::{
 use lifecycle::Lifecycle;
 use run::{ABSENCE, Run};
 
-/// The most runs on one node, including ended ones whose clients may still reconnect.
+/// The maximum number of runs on one node, including finished runs whose clients may still reconnect.
 const MAX_RUNS: usize = 64;
 
 /// How long one attempt to start waits for a sleeping replica. The leader's reservation for the run lasts longer.

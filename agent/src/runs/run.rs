@@ -1,4 +1,4 @@
-//! The side of a run that faces its client: input, output and the decision to stop.
+//! The client-facing side of a run, which handles input, output and stopping.
 
 use std::{io, time::Duration};
 
@@ -24,7 +24,7 @@ pub(super) const ABSENCE: Duration = Duration::from_secs(120);
 
 const HEARTBEAT: Duration = Duration::from_secs(5);
 
-/// The number of chunks of input that may be waiting for the program, and how long a further request waits.
+/// The maximum number of unread input chunks, and how long a request waits for room beyond that.
 const MAX_UNREAD: usize = 4;
 const INPUT_PATIENCE: Duration = Duration::from_secs(5);
 
@@ -36,7 +36,7 @@ pub(super) struct Run {
     pub(super) state: watch::Sender<State>,
     /// Cancelled when the program must stop.
     pub(super) stopping: CancellationToken,
-    /// The number of the last request with input, and the queue for it.
+    /// The sequence number of the last input request, and the input queue.
     input: Mutex<(u64, mpsc::Sender<Batch>)>,
 }
 
@@ -48,11 +48,11 @@ pub(super) struct State {
     /// Why the run was stopped, unless its user stopped it.
     pub(super) stop_reason: Option<Message>,
     pub(super) last_contact: Instant,
-    /// Ends the current stream of output. A run has only one.
+    /// Cancels the current output stream. A run has only one stream at a time.
     pub(super) follower: CancellationToken,
 }
 
-/// Returns the reason why a run of this `age`, whose client has been silent for this long, must stop.
+/// Returns the reason to stop a run, if any, given its age and the time since its client's last request.
 pub(super) fn expiry(limits: RunLimits, age: Duration, silence: Duration) -> Option<Message> {
     if age.as_secs() >= limits.time_limit_s.into() {
         return Some(message!(
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_outlasts_a_short_absence_but_not_a_long_one_or_its_time_limit() {
+    fn run_expires_after_a_long_disconnect_or_at_its_time_limit() {
         let reason = |age, silence| {
             expiry(
                 RunLimits::default(),
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn clients_cannot_send_control_frames_or_partial_ones() {
+    fn control_frames_and_partial_frames_are_rejected() {
         assert_eq!(parse_input(&frame(Kind::Control, "stop ")), None);
         assert_eq!(parse_input(&frame(Kind::Input, "hello")[..7]), None);
     }

@@ -1,4 +1,4 @@
-//! The side of a run that faces its replica. Nothing that arrives from there is trusted.
+//! The replica-facing side of a run. All data from the replica is untrusted.
 //!
 //! Besides input, output and events, the connection carries [`Kind::Control`] frames:
 //!
@@ -6,8 +6,8 @@
 //! | --- | --- | --- |
 //! | Node | `start` | The terminal's size and the arguments follow, on one line each. A check adds a line with its assertions, and then the name and text of any file that it replaces. |
 //! | Node | `resize ROWS COLUMNS`, `stop` | |
-//! | Watchdog | `read` | A chunk of input has been passed on. |
-//! | Watchdog | `exit CODE` | All processes have ended. The changed files follow. |
+//! | Watchdog | `read` | A chunk of input has been forwarded. |
+//! | Watchdog | `exit CODE` | All processes have exited. The changed files follow. |
 //! | Watchdog | `file NAME`, `data BYTES`, `deleted NAME`, `skipped NAME` | |
 //! | Watchdog | `done VERSION`, `failed REASON` | The last frame |
 
@@ -29,7 +29,7 @@ use transport::frames::{self, Frames};
 
 use super::run::{Batch, Run};
 
-/// The most changed files that are collected. The leader applies the function's own limit.
+/// The maximum number of changed files to collect. The leader applies the function's own limit.
 const MAX_CHANGES: usize = 1000;
 
 /// Limits how many runs hold their files in memory at once.
@@ -66,7 +66,7 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(&bytes[..bytes.len().min(1024)]).into_owned()
 }
 
-/// Starts the program, and passes on its input until it must stop.
+/// Starts the program, and forwards input to it until the run is stopped.
 pub(super) async fn send(
     run: &Run,
     request: &NewRun,

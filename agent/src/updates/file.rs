@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn unsigned_altered_or_untrusted_updates_are_rejected_with_the_fix() {
+    fn unsigned_altered_or_untrusted_updates_are_rejected() {
         let update = || UpdateFile::new("0.6.0", "#!/bin/sh\n");
         assert!(refused(b"hello").contains("not a Bramble update"));
         assert!(refused(&update().unsigned().pack()).contains("BRAMBLE_SIGNING_KEY"));

@@ -7,7 +7,7 @@
 //! DIR/program/0.6.0/trial              its trial record
 //! ```
 //!
-//! A new version is on trial until it has proved itself. Each start is counted beforehand, so a version that crashes or
+//! A new version is on trial until it is known to work. Each start is counted beforehand, so a version that crashes or
 //! hangs is abandoned after a few attempts in favour of the previous one. Files are renamed into place only when
 //! complete, so a power cut never leaves a partial version.
 
@@ -55,12 +55,12 @@ const MAX_STARTS: u32 = 3;
 /// The trial record of a version on this node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Trial {
-    /// The number of the update that installed it.
+    /// The number of the update that installed the version.
     update: u64,
     /// The number of starts during the trial.
     #[serde(default)]
     starts: u32,
-    /// Whether it has proved itself.
+    /// Whether the version has passed its trial.
     #[serde(default)]
     is_good: bool,
     /// The reason why the version was abandoned, phrased to follow its name in a sentence.
@@ -78,7 +78,7 @@ impl Versioned for Trial {
 pub struct Chosen {
     /// The version.
     pub version: Version,
-    /// Its `bramble` program.
+    /// The path of this version's `bramble` program.
     pub program: PathBuf,
     /// The version to fall back to, if this one is on trial.
     pub before: Option<Version>,
@@ -117,7 +117,7 @@ impl KeptVersions {
     /// Chooses the newest good version that is newer than `own`, the version from the card or package. Counts the start
     /// if that version is on trial, and removes versions that are not newer.
     pub fn choose(&self, own: Version) -> Option<Chosen> {
-        // Left by a power cut.
+        // Removes any partial download left by a power cut.
         _ = fs::remove_file(self.folder.join(RECEIVED));
         self.remove_versions(|version| version <= own && !self.on_system_trial);
         let (mut trials, mut may_mend) = (self.trials(), true);
@@ -152,7 +152,7 @@ impl KeptVersions {
         }
     }
 
-    /// Counts a start, if the version is on trial.
+    /// Verifies a version before it starts, and counts the start if it is on trial.
     fn begin(&self, version: Version, trial: &Trial) -> Result<(), Message> {
         if !trial.is_good && trial.starts >= MAX_STARTS {
             return Err(message!(
@@ -195,7 +195,7 @@ impl KeptVersions {
         )
     }
 
-    /// Marks a version as proven, and removes earlier ones.
+    /// Records that a version has passed its trial, and removes older versions.
     pub(super) fn prove(&self, version: Version) -> io::Result<()> {
         let trials = self.trials();
         let trial = trials.get(&version).cloned().unwrap_or_default();
@@ -210,7 +210,7 @@ impl KeptVersions {
         Ok(())
     }
 
-    /// Removes the versions for which `is_old` holds, including any remains after a power cut.
+    /// Removes the versions that match `is_old`, and any partial installation left by a power cut.
     fn remove_versions(&self, is_old: impl Fn(Version) -> bool) {
         for entry in fs::read_dir(&self.folder).into_iter().flatten().flatten() {
             let name = entry.file_name();
@@ -299,7 +299,7 @@ impl KeptVersions {
         installed
     }
 
-    /// Installs a version, using the directory `new` until its programs are complete.
+    /// Installs a version, using the directory `staging` until its programs are complete.
     fn install_by(&self, new: &Path, version: Version, update: u64) -> Result<(), UpdateError> {
         remove(new)?;
         fs::create_dir_all(new.join("builtin"))?;
@@ -356,7 +356,8 @@ fn check_room(length: Option<u64>, is_system: bool, free: u64) -> Result<(), Upd
     }
 }
 
-/// Runs a program that was just written. Another thread's new process may hold the file open for a moment.
+/// Runs a newly written program with `--version`. Retries while the file is busy, because a process forked by another
+/// thread may briefly hold it open.
 fn says_version(program: &Path, limit: Duration) -> io::Result<Output> {
     let (began, pause) = (Instant::now(), Duration::from_millis(10));
     let mut command = Command::new(program);

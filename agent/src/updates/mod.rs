@@ -2,11 +2,11 @@
 //!
 //! ```text
 //! controller, another node or USB stick ──► store the file
-//! leader's order ──► unpack and test ──► restart ──► on trial ─┬─► followed a leader: proven
+//! leader's order ──► unpack and test ──► restart ──► on trial ─┬─► followed a leader: passed
 //!                                                              └─► failed: roll back
 //! ```
 //!
-//! `file` unpacks programs, `kept` manages the versions and files on the SD card, and `orders` executes the leader's
+//! `file` unpacks programs, `store` manages the versions and files on the SD card, and `orders` executes the leader's
 //! orders. `system` hands system updates to the card's installer, and their trial follows a reboot. A version on trial
 //! reports the previous version, so that other nodes do not rely on it yet.
 //!
@@ -55,16 +55,16 @@ pub use kept::{Chosen, KeptVersions};
 pub(crate) use port::told;
 pub use update::{UpdateError, UpdateKey};
 
-/// How long a version on trial must follow a leader to prove itself.
+/// How long a version must stay in contact with a leader to pass its trial.
 const STEADY: Duration = Duration::from_secs(10);
 
-/// The time limit for a version to prove itself.
+/// The time limit for a version to pass its trial.
 const PATIENCE: Duration = Duration::from_secs(300);
 
 /// The program that runs a node.
 #[derive(Clone, Debug)]
 pub struct Program {
-    /// Its version.
+    /// The program's version.
     pub version: Version,
     /// The version to fall back to, if this one is on trial.
     pub before: Option<Version>,
@@ -109,7 +109,7 @@ struct Inner {
     has_proved: AtomicBool,
     /// The connection to the card's installer, unless this node is a virtual Pi.
     installer: Option<Exchange>,
-    /// Whether the current order's system is written, and is to be tried at the next reboot.
+    /// Whether the ordered system update has been written to the card and will be tried at the next reboot.
     is_staged: AtomicBool,
     /// Held while a file is received.
     receiving: Mutex<()>,
@@ -118,8 +118,8 @@ struct Inner {
 }
 
 impl Updates {
-    /// Creates the updater for the node with the directory `state`. `root` is the file system of the node's machine, unless
-    /// it shares that machine with other nodes. Cancelling `end` must stop the node.
+    /// Creates the updater for the node whose directory is `state`. `root` is the machine's file system root, or `None`
+    /// if several nodes share the machine. Cancelling `shutdown` must stop the node.
     pub fn new(state: &Path, root: Option<&Path>, program: Program, end: CancellationToken) -> Self {
         Self(Arc::new(Inner {
             kept: KeptVersions::new(state, program.key.clone()),
@@ -139,7 +139,7 @@ impl Updates {
         self.0.is_due.load(SeqCst)
     }
 
-    /// The key with which this node checks updates.
+    /// Returns the key that this node uses to verify updates.
     pub(crate) fn key(&self) -> UpdateKey {
         self.0.program.key.clone()
     }
@@ -165,7 +165,7 @@ impl Updates {
             .unwrap_or_else(|error| Err(UpdateError::Card(error.into())))
     }
 
-    /// Rolls back a version on trial that does not prove itself in time.
+    /// Rolls back the running version if it does not pass its trial in time.
     pub async fn watch_trial(self) {
         sleep(PATIENCE).await;
         if self.0.has_proved.load(SeqCst) {
@@ -183,7 +183,7 @@ impl Updates {
         self.start_another();
     }
 
-    /// Returns the initial status. It includes the previous version only until this one has proved itself, which may
+    /// Returns the initial status. The previous version is included only until this one has passed its trial, which may
     /// have happened in another bramble.
     pub(crate) fn status(&self) -> UpdateStatus {
         let before = self.0.program.before.filter(|_| !self.0.has_proved.load(SeqCst));
@@ -204,7 +204,8 @@ impl Updates {
         }
     }
 
-    /// Follows the leader's orders for updates until `stop`. `bulk` reaches the nodes that have the files.
+    /// Executes the leader's update orders until `stop` is cancelled. `bulk` is used to download files from other
+    /// nodes.
     pub(crate) async fn follow(
         self,
         channels: Channels,
@@ -238,12 +239,12 @@ impl Updates {
         }
     }
 
-    /// Waits until a version on trial has proved itself, and makes it permanent. Never returns.
+    /// Waits until the running version has passed its trial, and makes it permanent. Never returns.
     async fn prove(&self, channels: &Channels) {
         let mut warning = channels.controller_warning.clone();
         tokio::select! {
-            // One warning is enough, because the bramble removes such a controller, and the node would then appear
-            // healthy.
+            // A single warning fails the trial, because the bramble removes a stopped controller, and the node would
+            // then appear healthy.
             Ok(_) = warning.wait_for(|now| now.as_ref().is_some_and(|now| now.code == CONTROLLER_STOPPED)) => {}
             () = self.keep_once_steady(channels) => {}
         }
@@ -283,7 +284,8 @@ impl Updates {
     }
 }
 
-/// Waits for two responses from the leader, at least [`STEADY`] apart. Returns false if the agent stops first.
+/// Waits for two responses from the leader, at least [`MIN_CONTACT_TIME`] apart. Returns false if the agent stops
+/// first.
 async fn stays_in_contact<T>(responses: &mut watch::Receiver<T>) -> bool {
     if responses.changed().await.is_err() {
         return false;
@@ -316,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn a_version_that_has_proved_itself_is_reported_in_the_next_bramble_too() {
+    fn initial_status_omits_the_fallback_once_the_trial_has_passed() {
         let program = Program {
             version: Version::of("0.6.0"),
             before: Some(Version::of("0.5.0")),

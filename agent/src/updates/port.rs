@@ -28,7 +28,7 @@ use crate::images::{Bytestream, data_of};
 /// The time after which a stalled upload fails.
 const STALL: Duration = Duration::from_secs(60);
 
-/// The size of the pieces in which files are read.
+/// The chunk size for reading files.
 const PIECE_BYTES: usize = 128 << 10;
 
 impl Updates {
@@ -94,7 +94,7 @@ impl Updates {
     }
 }
 
-/// Waits for the next piece of a file. Returns `None` at its end.
+/// Waits for the next chunk of a file. Returns `None` at the end of the file.
 async fn next_piece(file: &mut Bytestream) -> Result<Option<Bytes>, UpdateError> {
     let Ok(piece) = timeout(STALL, file.next()).await else {
         return Err(UpdateError::Broken(message!(
@@ -107,7 +107,7 @@ async fn next_piece(file: &mut Bytestream) -> Result<Option<Bytes>, UpdateError>
         .map_err(|error| UpdateError::Broken(error.to_string().into()))
 }
 
-/// Stores a file of up to `limit` bytes while it arrives.
+/// Streams a file of up to `limit` bytes to `path`.
 async fn receive(mut file: Bytestream, path: &Path, limit: u64) -> Result<(), UpdateError> {
     let mut stored = File::create(path).await?;
     let (mut length, mut unsynced) = (0, 0);

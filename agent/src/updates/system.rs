@@ -9,7 +9,7 @@ use update::system::{Attempt, Install, Phase, Request, Status, Trial};
 
 use super::{UpdateError, Updates};
 
-/// The interval at which a request is checked.
+/// How often to check whether the installer has handled a request.
 const POLL: Duration = Duration::from_millis(500);
 
 /// The time limit for the installer to start.

@@ -1,7 +1,7 @@
 //! Tests discovery over real multicast, with each node in a separate network namespace on one bridge.
 //!
-//! The tests need root and the `ip` program, and print a notice and test nothing without them. Each node is this test
-//! program, started in its namespace, which reads commands from standard input and prints events.
+//! The tests need root and the `ip` program, and are skipped with a notice otherwise. Each node is a copy of this test
+//! program that runs in its own namespace, reads commands from standard input and prints events.
 
 use std::{
     collections::BTreeSet,
@@ -250,7 +250,7 @@ struct Node {
     process: Child,
     orders: ChildStdin,
     seen: mpsc::Receiver<String>,
-    /// Every line that it has printed.
+    /// Every line that the node has printed.
     all: Vec<String>,
 }
 
@@ -276,7 +276,7 @@ impl Node {
         });
     }
 
-    /// Waits for a line that contains all `words`. Returns the line and the time waited.
+    /// Waits for a line that contains all `patterns`. Returns the line and the time waited.
     fn says(&mut self, words: &[&str], within: Duration) -> (String, Duration) {
         let began = Instant::now();
         while let Ok(line) = self.seen.recv_timeout(within.saturating_sub(began.elapsed())) {
@@ -308,16 +308,16 @@ fn nodes_detect_arrivals_and_departures_and_changed_roles() {
     (1..=3).for_each(|node| lan.plug_in(node));
     let (mut one, mut two) = (lan.start(1), lan.start(2));
 
-    // They discover each other, under addresses that others can reach.
+    // The nodes discover each other at addresses that other nodes can reach.
     let (line, took) = one.says(
         &["sees 0002", "Candidate", "0707070707070707", "10.77.0.2:7443"],
         SOON,
     );
     println!("seen after {took:?}: {line}");
-    // Either address may be the first one.
+    // The IPv4 and IPv6 addresses may appear in either order.
     two.says(&["sees 0001", "10.77.0.1:7443", "[fe80::"], SOON);
 
-    // A cable that is plugged in late.
+    // A node is plugged in after it has started.
     lan.cable(3, "down");
     let mut three = lan.start(3);
     std::thread::sleep(Duration::from_secs(3));
@@ -357,7 +357,7 @@ fn nodes_detect_arrivals_and_departures_and_changed_roles() {
     );
 }
 
-/// A node without a bramble, for the list of addresses to find.
+/// A node that belongs to no bramble, for the peer list to discover.
 struct Nobody(HostSelf);
 
 impl Admission for Nobody {

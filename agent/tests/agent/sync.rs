@@ -111,7 +111,7 @@ async fn an_unwanted_replica_is_drained_and_removed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_leaves_alone_stops_its_replicas_gracefully_and_ignores_later_orders() {
+async fn leaving_node_drains_its_replicas_and_ignores_later_orders() {
     let mut world = World::without_agent().await;
     world.leader.order(1, &[R1]);
     world.start_agent(vec![(world.leader.id, world.leader.address)]);
@@ -191,7 +191,7 @@ async fn a_disconnected_node_keeps_its_replicas_and_tries_the_next_controller() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_that_failed_once_is_retried_while_no_other_controller_knows_a_leader() {
+async fn failed_leader_is_retried_if_no_other_leader_is_known() {
     let (world, other) = World::with_r1_and_another_controller().await;
     other.steps_down();
     world.leader.treats_nodes_as(PeerStatus::Unknown);
@@ -324,7 +324,7 @@ async fn a_non_member_cannot_make_a_node_leave() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn route_changes_are_applied_if_they_fit_and_otherwise_all_routes_are_requested() {
+async fn route_changes_apply_in_order_and_a_gap_requests_all_routes() {
     let world = World::with_r1().await;
     let revision = |number| Generation { epoch: 1, number };
     for (since, number, then) in [(2, 3, Some(revision(3))), (7, 8, None)] {

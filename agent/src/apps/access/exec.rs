@@ -29,20 +29,22 @@ use crate::{
     engine::docker::apps::{Attached, ContainerState, Process},
 };
 
-/// The most commands that run on this node at once.
+/// Maximum number of concurrent commands on this node.
 const MAX_COMMANDS: usize = 16;
 static COMMANDS: Semaphore = Semaphore::const_new(MAX_COMMANDS);
 
-/// The longest silence. A heartbeat keeps proxies from closing the stream, and reveals a client that has vanished.
+/// The idle time after which a heartbeat is sent. Heartbeats stop proxies from closing the stream, and detect dead
+/// clients.
 const HEARTBEAT: Duration = Duration::from_secs(15);
 
-/// How often and how long to wait for a service that is paused for a backup or a standby copy.
+/// The number of polls, and the delay between them, while a service is paused for a backup or a standby copy.
 const PAUSE_WAIT: (u32, Duration) = (60, Duration::from_millis(500));
 
-/// The time after which a client counts as slow.
+/// A client is considered slow if sending one frame takes longer than this.
 const SLOW: Duration = Duration::from_millis(250);
 
-/// The most pieces of output, of up to 32 KiB, to store for a slow client. Docker itself buffers little more than 1 MiB.
+/// Maximum number of output chunks (up to 32 KiB each) buffered for a slow client. Docker itself buffers little more
+/// than 1 MiB.
 const MAX_BACKLOG: usize = 128;
 
 /// The time that a client has to read the exit code and close the connection.
@@ -105,7 +107,7 @@ async fn running(storage: &Storage, service: Option<&str>) -> Result<String, Ref
     )))
 }
 
-/// Runs the command. Returns `None` if the client has gone.
+/// Runs the command. Returns `None` if the client has disconnected.
 async fn run(
     storage: &Storage,
     container: &str,
@@ -131,7 +133,7 @@ async fn run(
         sent = pass_output(&process, &mut output, client) => sent.is_ok(),
     };
     if !is_complete {
-        // The input is still open, so the command cannot mistake half of it for the whole.
+        // Hang up while the input is still open, so that the command cannot treat truncated input as complete.
         if let Err(error) = process.hang_up(storage.copy).await {
             tracing::warn!(error = %error.message(), "failed to end a command whose client has gone");
         }
@@ -149,7 +151,7 @@ async fn run(
     })
 }
 
-/// Passes on the client's frames until it disconnects. Input that the command no longer reads is discarded.
+/// Forwards the client's frames until it disconnects. Input that the command no longer reads is discarded.
 async fn pass_input(
     process: &Process<'_>,
     exec: &Exec,
@@ -159,7 +161,7 @@ async fn pass_input(
     while let Some(Ok((kind, payload))) = frames.next().await {
         match kind {
             Kind::Input if exec.stdin => _ = input.write_all(&payload).await,
-            // Closing a terminal's input would end its output too, so this types Ctrl+D.
+            // Closing a terminal's input would end its output too, so send Ctrl+D instead.
             Kind::InputEnd if exec.stdin && exec.terminal.is_some() => _ = input.write_all(b"\x04").await,
             Kind::InputEnd if exec.stdin => _ = input.shutdown().await,
             Kind::Resize if let Ok(size) = serde_json::from_slice(&payload) => process.resize(size).await,
@@ -168,7 +170,7 @@ async fn pass_input(
     }
 }
 
-/// Passes on the command's output until it ends.
+/// Forwards the command's output until it ends.
 async fn pass_output(
     process: &Process<'_>,
     output: &mut (impl Stream<Item = (Kind, Bytes)> + Unpin),
@@ -200,7 +202,8 @@ async fn pass_output(
     }
 }
 
-/// Sends the result. Closing the connection with unread input would reset it, and the client could lose output.
+/// Sends the exit status, then drains the input. Closing with unread input would reset the connection, and the client
+/// could lose output.
 async fn finish(
     exit: &Exit,
     frames: &mut Frames<impl AsyncRead + Unpin>,

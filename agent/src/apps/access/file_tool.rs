@@ -1,11 +1,11 @@
-//! The file tool: this program, run in a container that has the right to read and write an app's files.
+//! The file tool, which is this program running in a container with permission to read and write an app's files.
 //!
-//! It talks to the node in [frames](api::streams) over a socket:
+//! The tool exchanges [frames](api::streams) with the node over a socket:
 //!
-//! - The first `Input` is its job. For a write, the content follows, and then `InputEnd`.
-//! - It echoes each `Heartbeat` when it has dealt with all earlier input, and then changes nothing until more arrives.
+//! - The first `Input` is the job. For a write, the content follows, and then `InputEnd`.
+//! - The tool echoes each `Heartbeat` once all earlier input is processed, and then changes nothing until more arrives.
 //! - For a read, the first `Output` is a summary, and the content follows.
-//! - The code in its `Exit` is an HTTP status.
+//! - The code in `Exit` is an HTTP status.
 
 use std::{
     fs::{self, File, Metadata},
@@ -30,7 +30,7 @@ use crate::archive::{
 /// The argument that makes the `bramble` program call [`main`].
 pub const ARGUMENT: &str = "file-tool";
 
-/// The node's socket, as the tool sees it.
+/// The path of the node's socket inside the tool's container.
 pub(super) const SOCKET: &str = "/io/socket";
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -51,7 +51,7 @@ pub(super) struct Summary {
     pub(super) tag: Option<String>,
 }
 
-/// Carries out one job.
+/// Runs one job.
 pub fn main() -> ExitCode {
     let Ok(socket) = UnixStream::connect(SOCKET) else {
         return ExitCode::FAILURE;
@@ -166,7 +166,7 @@ fn describe(path: &Path) -> Option<Entry> {
     })
 }
 
-/// Lists a folder, or describes anything else.
+/// Lists a folder's entries. If `path` is not a folder, the listing contains only `path` itself.
 pub(super) fn list(path: &Path, boundary: &Boundary) -> Result<Listing, FileError> {
     let resolved = boundary.resolve(path, names_folder(path))?;
     let mut entries = Vec::new();
@@ -211,7 +211,7 @@ fn write(
     };
     let mut staging = Staging::default();
     staging.add(&target, content, attributes)?;
-    // A mounted file has been overwritten already.
+    // Check the tag again, unless the file is a mount point and has therefore already been overwritten in place.
     if !is_mount(&target) {
         check()?;
     }
@@ -263,7 +263,7 @@ fn send_json(socket: &UnixStream, kind: Kind, value: &impl Serialize) -> io::Res
     send(socket, kind, &serde_json::to_vec(value)?)
 }
 
-/// The content from the node. Reading fails if the socket is closed before `InputEnd`.
+/// Reads the content that the node sends. Fails if the socket is closed before `InputEnd`.
 struct Input<'a> {
     source: BufReader<&'a UnixStream>,
     /// The unread bytes of the current frame.
@@ -309,7 +309,7 @@ impl Read for Input<'_> {
     }
 }
 
-/// The content for the node.
+/// Writes content to the node as `Output` frames.
 struct Output<'a>(&'a UnixStream);
 
 impl Write for Output<'_> {

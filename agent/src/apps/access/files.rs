@@ -1,7 +1,7 @@
-//! Serves requests for an app's files, by running the [file tool](super::file_tool).
+//! Serves requests for an app's files by running the [file tool](super::file_tool).
 //!
-//! A write holds the copy's gate in short turns, and the tool is idle between them. A backup or a standby copy therefore
-//! pauses an upload as it pauses the app, and a long upload does not keep the worker from its work.
+//! A write holds the copy's lock for short periods, and the tool is idle between them. A backup or a standby copy
+//! therefore pauses an upload along with the app, and a long upload does not block the worker.
 
 use std::{
     fs::{self, DirBuilder},
@@ -55,7 +55,7 @@ use crate::{
     files::in_memory,
 };
 
-/// The most file tools that run on this node at once.
+/// Maximum number of concurrent file tools on this node.
 const MAX_TOOLS: usize = 8;
 static TOOLS: Semaphore = Semaphore::const_new(MAX_TOOLS);
 static NEXT_TOOL: AtomicU32 = AtomicU32::new(0);
@@ -63,16 +63,16 @@ static NEXT_TOOL: AtomicU32 = AtomicU32::new(0);
 /// How long a request waits for another tool to exit.
 const TOOL_WAIT: Duration = Duration::from_secs(10);
 
-/// How long a write holds the gate at a time.
+/// How long a write holds the copy's lock at a time.
 const TURN: Duration = Duration::from_secs(1);
 
 /// The time that an interrupted tool has to delete its temporary files.
 const CLEAN_UP: Duration = Duration::from_secs(10);
 
-/// The size of an upload that is accepted even on a full card, so that a configuration file can be fixed.
+/// Uploads below this size are accepted even on a full card, so that a configuration file can be fixed.
 const SMALL_UPLOAD: usize = 1 << 20;
 
-/// The space that an upload must leave, so that it fails before the app has to stop.
+/// The free space that an upload must leave, so that the upload fails before the app has to stop.
 const MARGIN: u64 = 32 << 20;
 
 fn interrupted() -> Refusal {
@@ -96,7 +96,7 @@ pub(in crate::apps) async fn files(
     copy: &str,
     request: Request<Incoming>,
 ) -> Response<Body> {
-    // A write must finish its turn and clean up even if the client disconnects.
+    // Spawned so that a write stops safely and cleans up even if the client disconnects.
     let served = tokio::spawn(serve(shared.clone(), copy.to_owned(), request)).await;
     served
         .unwrap_or_else(|_| Err(interrupted()))
@@ -162,7 +162,7 @@ fn is_complete(order: &Order) -> bool {
     runs(order) || order.task == Task::Keep
 }
 
-/// Lists the volumes. A link among them could make Docker mount any folder of the node.
+/// Lists the volumes. Symbolic links are excluded, because they could make Docker mount any folder on the node.
 fn list_volumes(volumes: &Path) -> Result<Listing, Message> {
     let mut listing = file_tool::list(volumes, &Boundary::none()).map_err(|error| error.to_string())?;
     listing.entries.retain(|entry| entry.target.is_none());
@@ -187,7 +187,7 @@ async fn choose_view(storage: &Storage, volumes: &Path, wanted: &FileRequest) ->
     Ok(view::of_container(path, volumes, &binds, running)?)
 }
 
-/// The connection to a running file tool. The tool exits when it is dropped.
+/// The connection to a running file tool. Dropping the session makes the tool exit.
 struct Session {
     name: String,
     frames: Frames<OwnedReadHalf>,
@@ -288,7 +288,7 @@ impl Session {
         error.map_or(Ok(None), |error| Err(Refusal(status, error.message())))
     }
 
-    /// Sends a frame. If the tool has given up, returns its reason.
+    /// Sends a frame. If the tool has already failed, returns its error.
     async fn send(&mut self, kind: Kind, payload: &[u8]) -> Result<(), Refusal> {
         match frames::write(&mut self.writer, kind, payload).await {
             Ok(()) => Ok(()),

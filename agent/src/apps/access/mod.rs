@@ -1,11 +1,12 @@
-//! Lets admins run commands in an app's containers, and work with its files. The controller has authorised them.
+//! Lets admins run commands in an app's containers and work with its files. The controller has already authorised each
+//! request.
 //!
 //! | Module | Purpose |
 //! | --- | --- |
 //! | `exec` | connects a stream to a command |
 //! | `view` | decides which files the file tool may see |
-//! | `files` | starts the file tool, and keeps its writes apart from moves and backups |
-//! | `file_tool` | the tool: this program in a container |
+//! | `files` | starts the file tool, and prevents its writes from overlapping with moves and backups |
+//! | `file_tool` | implements the tool, which is this program running in a container |
 
 mod exec;
 pub mod file_tool;
@@ -62,7 +63,7 @@ impl Refusal {
     }
 }
 
-/// Returns a complete copy, and its order.
+/// Returns the storage and order of `copy`. Fails unless the copy is complete.
 fn find(shared: &Shared, copy: &str) -> Result<(Arc<Storage>, Order), Message> {
     let found = copy.parse().ok().and_then(|copy: Generation| {
         let storage = shared.copies.lock().get(&copy).cloned()?;

@@ -1,4 +1,4 @@
-//! Decides which files the file tool may see for a request. Pure.
+//! Decides which files the file tool may see for a request. Performs no I/O.
 
 use std::path::{Component, Path};
 
@@ -6,20 +6,20 @@ use api::{Message, message};
 
 use crate::engine::docker::apps::Bind;
 
-/// The files that the tool sees. It changes its root to them, so no link can lead to the node's own files.
+/// The files that are visible to the tool. The tool chroots into them, so no link can lead to the node's own files.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum View {
-    /// Everything that a running container sees.
+    /// The whole file system of a running container.
     Container {
         id: String,
-        /// The mount points of its volumes.
+        /// The mount points of the container's volumes.
         volumes: Vec<String>,
     },
     /// One volume, at its mount point in an otherwise empty root.
     Volume(Bind),
 }
 
-/// Refuses paths whose place cannot be told from their text.
+/// Rejects paths that contain `..` or NUL, because their target cannot be determined from the text alone.
 pub(super) fn check(path: &str) -> Result<(), Message> {
     let goes_up = Path::new(path)
         .components()
@@ -53,7 +53,8 @@ pub(super) fn of_volume(path: &str, volumes: &Path, names: &[String]) -> Result<
     )))
 }
 
-/// Returns the view for an absolute path in a container with these mounts. `running` is its id while it has processes.
+/// Returns the view for an absolute path in a container with these mounts. `running` is the container's id, if it is
+/// running.
 pub(super) fn of_container(
     path: &str,
     volumes: &Path,
@@ -66,10 +67,10 @@ pub(super) fn of_container(
     let innermost = around.max_by_key(|bind| bind.target.len());
     let is_volume = |bind: &Bind| bind.source.parent() == Some(volumes);
     let volume = innermost.filter(|bind| is_volume(bind));
-    // A mount below the path would look empty.
+    // In a single-volume view, a mount below the path would appear empty.
     let is_below = |bind: &Bind| Some(bind) != volume && Path::new(&bind.target).starts_with(path);
     match (volume, running) {
-        // A tool with this view survives a restart of the container.
+        // Prefer the volume view, in which the tool survives a restart of the container.
         (Some(volume), _) if !binds.iter().any(is_below) => Ok(View::Volume(volume.clone())),
         (_, Some(id)) => {
             let mounted = binds.iter().filter(|bind| is_volume(bind));
@@ -89,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_stopped_container_offers_only_paths_that_lie_entirely_in_one_volume() {
+    fn stopped_container_exposes_only_paths_within_one_volume() {
         let binds = [
             Bind::new("/copy/volumes/data", "/data", false),
             Bind::new("/copy/volumes/media", "/data/sub/media", true),

@@ -16,7 +16,7 @@ use std::{
 
 use super::is_safe;
 
-/// Stands for the hash of a file that was sent, if no version of it is known to have been copied.
+/// The placeholder hash for a sent file of which no version is known to have been copied.
 pub(super) const UNKNOWN: &str = "-";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -53,7 +53,7 @@ impl Marker {
         marker
     }
 
-    /// Whether 0.7 wrote it for a volume with files.
+    /// Whether the marker has hashes but no paths, as written by version 0.7.
     pub(super) fn lacks_paths(&self) -> bool {
         self.files.is_empty() && !self.hashes.is_empty()
     }

@@ -43,7 +43,7 @@ impl<H: Host> Storage<H> {
         self.update_volumes(volumes, |update| !update.is_current()).await
     }
 
-    /// Adds paths to the markers that 0.7 wrote, while the model still has the files that they describe.
+    /// Adds paths to markers written by version 0.7, while the model still has the files that they describe.
     pub(super) async fn upgrade_markers(
         &self,
         volumes: &BTreeMap<String, Volume>,
@@ -69,7 +69,7 @@ impl<H: Host> Storage<H> {
             let marker = read_marker(&*self.host, &folder, name).map_err(io_failed)?;
             updates.extend(Some(Update { name, volume, marker }).filter(is_due));
         }
-        // The operations also remove what a power cut has left behind.
+        // Continue if a power cut left a staging folder behind, because the operations also remove it.
         if updates.is_empty() && self.host.kind(&folder.join(STAGING)).is_none() {
             return Ok(());
         }

@@ -19,7 +19,7 @@ const ROOT: Owner = (0, 0);
 /// The owner of files that were sent for a volume without an owner: the first user of a typical computer.
 const SENDER: Owner = (1000, 1000);
 
-/// The endings of the files that form an SQLite database. Mixing versions of them destroys it.
+/// The suffixes of the files that form an SQLite database. Mixing versions of these files corrupts the database.
 const DATABASE_PARTS: [&str; 4] = ["-wal", "-shm", "-journal", ""];
 
 /// Files that only keep a folder in version control. Some servers refuse a folder that is not empty.
@@ -81,7 +81,7 @@ impl Update<'_> {
         format!("volumes/{}{path}", self.name)
     }
 
-    /// Returns the paths that [`operations`] needs to know about.
+    /// Returns the paths whose entries [`operations`] needs.
     pub(super) fn paths_to_inspect(&self) -> BTreeSet<String> {
         let mut paths = BTreeSet::new();
         if let Some(marker) = self.marker.as_ref().filter(|_| !self.is_current()) {
@@ -93,7 +93,8 @@ impl Update<'_> {
         paths
     }
 
-    /// Returns the hash of the file at `path`, or `None` if one could be created there. Anything else matches no hash.
+    /// Returns the hash of the file at `path`, or `None` if the path is free. If anything else is in the way, returns
+    /// an empty string, which matches no hash.
     fn actual<'e>(&self, path: &str, entries: &'e Entries) -> Option<&'e str> {
         let entry = |path| entries.get(&self.in_copy(path));
         let is_reachable = parents(path).all(|parent| matches!(entry(parent), None | Some(Entry::Folder)));
@@ -104,7 +105,7 @@ impl Update<'_> {
         }
     }
 
-    /// Works out which paths the hashes in a marker of 0.7 belong to. If in doubt, an absent file counts as deleted.
+    /// Matches the hashes in a version 0.7 marker to paths. If in doubt, an absent file is treated as deleted.
     fn recover_paths(&self, marker: &Marker, entries: &Entries) -> BTreeMap<String, String> {
         let (mut unmatched, mut files) = (marker.hashes.clone(), BTreeMap::new());
         let mut take = |hash: &str| {

@@ -20,7 +20,7 @@ fn pairs(files: &str) -> impl Iterator<Item = (&str, &str)> {
     files.split_whitespace().map(|pair| pair.split_once('=').unwrap())
 }
 
-/// A copy with the volume `v`. Each file has its text, and whether that is durable.
+/// A fake copy with the volume `v`. Maps each path to its content and whether that has been synced.
 #[derive(Clone, Debug, Default)]
 struct Disk(BTreeMap<String, (String, bool)>);
 
@@ -58,7 +58,7 @@ impl Disk {
         plan::operations(&[update], &entries.collect())
     }
 
-    /// Executes the operations, and then loses power, which empties the files that were not synced.
+    /// Executes the operations, then simulates a power cut, which empties unsynced files.
     fn execute(&mut self, operations: &[Operation]) {
         for operation in operations.iter().cloned() {
             match operation {
@@ -120,7 +120,7 @@ impl Disk {
 }
 
 #[test]
-fn deploying_again_copies_only_what_the_service_has_left_alone() {
+fn redeploy_skips_files_that_the_service_changed() {
     for (first, changes, second, expected, skipped) in [
         ("a=1 b=1", "", "a=2 b=1 c=1", "a=2 b=1 c=1", ""),
         ("a=1 b=2", "b=", "a=3 b=2", "a=3", ""),
@@ -148,7 +148,7 @@ fn deploying_again_copies_only_what_the_service_has_left_alone() {
 }
 
 #[test]
-fn a_marker_of_0_7_never_brings_back_a_deleted_file() {
+fn legacy_marker_never_restores_a_deleted_file() {
     for (changes, second, expected, skipped) in [
         ("", "a=3 b=2 c=2", "a=3 b=2 c=2", ""),
         ("b=", "a=3 b=2 c=4", "a=3 c=4", "/b"),
@@ -174,7 +174,7 @@ fn a_deleted_file_stays_deleted_after_a_deployment_without_it() {
 }
 
 #[test]
-fn the_markers_format_is_stable() {
+fn marker_format_is_stable() {
     let text = "0a1b\n2c3d\nfile 2c3d /my settings\nskipped /my settings\n";
     assert_eq!(Marker::parse(text).to_string(), text);
     assert!(Marker::parse("0a1b\nfile 2c3d /../.keep\n").files.is_empty());
@@ -193,7 +193,7 @@ proptest! {
     })]
 
     #[test]
-    fn a_power_cut_at_any_step_changes_nothing_about_the_result(
+    fn retry_after_a_power_cut_at_any_step_gives_the_same_result(
         earlier in option::of((any_files(["1", "2"]), any_files(["live", ""]))),
         files in any_files(["1", "3"]),
     ) {

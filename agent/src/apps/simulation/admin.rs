@@ -15,7 +15,7 @@ use super::{Bug, History, nodes::DISK};
 const NAMES: [&str; 3] = ["broker", "guestbook", "shop"];
 
 impl History {
-    /// Makes a random request in some seconds.
+    /// Occasionally makes a random admin request.
     pub(super) fn administer(&mut self) {
         let name = self.rng.choice(NAMES).unwrap();
         let Some(&node) = self.rng.choice(self.leader.state.nodes().keys()) else {

@@ -1,6 +1,7 @@
-//! A file system in memory that loses unsynced changes in a power cut.
+//! An in-memory file system that loses unsynced changes in a power cut.
 //!
-//! As on ext4, names are committed in order and all together, but possibly before the content of their files.
+//! As on ext4, directory entries are committed in order and all together, but possibly before the content of their
+//! files.
 
 use std::{
     collections::BTreeMap,
@@ -96,7 +97,7 @@ impl Disk {
         Ok(())
     }
 
-    /// Writes and syncs one file, as a database does. This commits all names, but no other content.
+    /// Writes and syncs one file, as a database does. This commits all directory entries, but no other file's content.
     pub(super) fn write_durably(&mut self, path: PathBuf, text: String) {
         let file = Item::File {
             content: text.into_bytes(),
@@ -121,7 +122,7 @@ impl Disk {
         self.committed.is_some() || self.items.values().any(is_unsynced)
     }
 
-    /// Empties the files that were not synced. The latest names survive only if the file system `had_committed` them.
+    /// Empties unsynced files. Recent directory changes survive only if `had_committed` is true.
     pub(super) fn lose_power(&mut self, had_committed: bool) {
         if let Some(committed) = self.committed.take().filter(|_| !had_committed) {
             self.items = committed;
@@ -140,7 +141,7 @@ impl Disk {
 }
 
 #[test]
-fn a_power_cut_loses_unsynced_content_and_may_lose_names() {
+fn power_cut_loses_unsynced_content_and_may_lose_renames() {
     let [kept, draft, renamed] = ["/kept", "/draft", "/renamed"].map(Path::new);
     for (had_committed, expected) in [(true, Some("")), (false, None)] {
         let mut disk = Disk::default();

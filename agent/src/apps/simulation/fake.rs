@@ -45,11 +45,11 @@ use crate::{
     },
 };
 
-/// The longest times for most operations, and for a sync or a download of an image.
+/// Maximum delays: `QUICK` for most operations, and `SLOW` for a sync or an image download.
 const QUICK: Duration = Duration::from_millis(400);
 const SLOW: Duration = Duration::from_secs(3);
 
-/// The state that the Pis of one history share.
+/// The state shared by all Pis in one simulation.
 #[derive(Debug)]
 pub(super) struct World {
     pub(super) seed: u64,
@@ -68,7 +68,7 @@ pub(super) struct Fake {
 }
 
 impl Fake {
-    /// Fails once the process has ended, because a task that it spawned may outlive it here.
+    /// Locks the machine. Fails once the process has exited, because in the simulation its tasks can outlive it.
     fn machine(&self) -> Result<MutexGuard<'_, Machine>, EngineError> {
         let machine = self.machine.lock();
         (machine.process == self.process)
@@ -87,7 +87,7 @@ impl Fake {
         sleep(limit * rng.u32(1..=100) / 100).await;
     }
 
-    /// Has an effect after a delay.
+    /// Applies `effect` after a delay of up to `limit`.
     fn act<'a, T: 'a>(
         &'a self,
         limit: Duration,
@@ -123,7 +123,7 @@ impl Fake {
         Ok(())
     }
 
-    /// Returns the archive of a copy, with one piece for each item.
+    /// Returns the archive of a copy, with one chunk per item.
     fn archive(&self, folder: &Path) -> Result<Vec<Bytes>, EngineError> {
         let (mut machine, mut pieces) = (self.machine()?, Vec::new());
         for name in FOLDERS {
@@ -344,7 +344,7 @@ impl Containers for Fake {
         })
     }
 
-    /// A container starts at once and stops late, which is the worst case for its data.
+    /// Containers start immediately but stop after a delay, which is the worst case for their data.
     fn start_service<'a>(&'a self, id: &'a str, _: &'a str) -> Io<'a> {
         let started = self.start(id);
         self.act(SLOW, move |_| started)
@@ -405,7 +405,7 @@ impl Network for Fake {
     }
 }
 
-/// Connects to the other Pi's process. The connection stalls while a living process at either end is cut off.
+/// Connects to the other Pi's process. The connection stalls while either end is running but partitioned.
 async fn download(
     host: Fake,
     from: NodeId,

@@ -11,7 +11,7 @@ use cluster::{
 
 use super::History;
 
-/// The data that the bramble has promised to keep.
+/// Tracks the data that the bramble must not lose.
 #[derive(Default)]
 pub(super) struct Ledger {
     /// The empty copy that each app's data descends from, until an admin deletes it.
@@ -45,8 +45,8 @@ impl History {
             .last_write(location.generation)
     }
 
-    /// Lets every running app acknowledge a write. An app has only one home, so it cannot run twice without failing this
-    /// check. One whose volumes an admin has deleted can keep running on a Pi that is cut off.
+    /// Makes every running app acknowledge a write, and checks that it runs on its home copy, which rules out running
+    /// twice. Apps whose volumes an admin has deleted are exempt, because they can keep running on a partitioned Pi.
     pub(super) fn write(&mut self) -> Result<(), String> {
         let ledger = &mut self.ledger;
         for (id, node) in &self.nodes {
@@ -106,7 +106,7 @@ impl History {
         })
     }
 
-    /// Checks a committed action, and records the data that it creates or gives up.
+    /// Checks a committed action, and records the data that it creates or discards.
     pub(super) fn check_change(&mut self, before: &State, action: &Action) -> Result<(), String> {
         let state = &self.leader.state;
         for (name, app) in state

@@ -14,12 +14,12 @@ use cluster::{
 
 use super::machine::{SETTINGS, VOLUME};
 
-/// The controller is not among the Pis, so that the faults of both are independent.
+/// The leader's id. The leader is not one of the Pis, so that their faults are independent.
 pub(super) const ID: NodeId = NodeId::from_number(99);
 
 const SERVICE: &str = "db";
 
-/// Returns an app with one service and one volume. Each version sends another file for that volume.
+/// Returns an app with one service and one volume. Each version sends different content for the volume's file.
 pub(super) fn model(version: u64) -> Model {
     let mount = Mount {
         target: "/data".to_owned(),

@@ -37,14 +37,14 @@ pub(super) struct Machine {
     pub(super) containers: BTreeMap<String, AppContainer>,
     /// The folders that each container mounts.
     pub(super) mounts: BTreeMap<String, Vec<PathBuf>>,
-    /// Counts the processes that have ended.
+    /// The number of processes that have exited, which identifies the current one.
     pub(super) process: u64,
     pub(super) is_reachable: bool,
     pub(super) has_usb: bool,
     pub(super) has_registry: bool,
-    /// The report that is waiting to be sent, and the way back.
+    /// The pending report, and the sender for its response.
     pub(super) request: Option<(Report, oneshot::Sender<Answer>)>,
-    /// Something that the process must never have asked for.
+    /// Describes a forbidden operation that the process attempted.
     pub(super) violation: Option<String>,
 }
 
@@ -126,7 +126,7 @@ impl Machine {
         Ok(())
     }
 
-    /// Moves every volume that was created out of its place, or back again.
+    /// Moves every created volume to `lost+found`, or back again.
     pub(super) fn set_volumes_lost(&mut self, are_lost: bool) {
         for folder in self.folders() {
             let (disk, volume, lost) = (self.disk(&folder), volume(&folder), folder.join(LOST));

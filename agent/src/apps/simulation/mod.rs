@@ -1,7 +1,8 @@
-//! Seeded histories of apps under faults, in virtual time. The leader's decisions, the state and each Pi's code for apps are
-//! real. The disks, the containers, the network and the log are fakes.
+//! Seeded simulations of apps under faults, in virtual time. The leader's decisions, the state and each Pi's app code
+//! are real. The disks, containers, network and log are fakes.
 //!
-//! `BRAMBLE_SIM_SEEDS=1000 cargo test -p agent --lib apps::simulation` runs more seeds, and `BRAMBLE_SIM_SEED=17` repeats one.
+//! `BRAMBLE_SIM_SEEDS=1000 cargo test -p agent --lib apps::simulation` runs more seeds, and `BRAMBLE_SIM_SEED=17`
+//! repeats one.
 
 mod admin;
 mod disk;
@@ -36,15 +37,15 @@ use self::{
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// The number of seconds with faults.
+/// How long faults are injected.
 const BUSY: u64 = 900;
 
-/// The number of seconds in which the bramble must then settle. It allows for the pause after a failed transfer, which a
-/// clock that is set back can double.
+/// How long the bramble may take to settle after the faults. This allows for the pause after a failed transfer, which
+/// can double if the clock is set back.
 const CALM: u64 = 1400;
 
-/// A mistake that the invariants must reveal. The fakes cause these, and `tests/planted-bugs.patch` plants the first three in
-/// the real code.
+/// A deliberate bug that the invariants must detect. The fakes simulate these, and `tests/planted-bugs.patch` plants
+/// the first three in the real code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Bug {
     /// A Pi renames a copy without syncing it first.
@@ -72,10 +73,10 @@ struct History {
 }
 
 impl History {
-    /// Runs one history, and returns the ids of its events or the first violation.
+    /// Runs one simulation, and returns the ids of its events or the first violation.
     #[tokio::main(flavor = "current_thread", start_paused = true)]
     async fn run(seed: u64, bug: Option<Bug>) -> Result<Vec<String>, String> {
-        // The history's seconds begin halfway between the ticks of the Pis' timers.
+        // Offset the simulation's ticks by half a second from the Pis' timers.
         tick::next(SECOND).await;
         sleep(SECOND / 2).await;
         let world = World {
@@ -139,7 +140,7 @@ impl History {
         self.rng.u32(..count) == 0
     }
 
-    /// Returns the second at which a message arrives. Late ones are overtaken by others.
+    /// Returns the second at which a message arrives. Some messages are delayed, which reorders them.
     fn arrival(&mut self) -> u64 {
         let is_late = !self.is_calm() && self.one_in(12);
         self.second() + if is_late { self.rng.u64(1..20) } else { 0 }

@@ -1,4 +1,4 @@
-//! Starts and ends the processes of the Pis, and carries their messages.
+//! Starts and stops the simulated Pis' processes, and delivers their messages.
 
 use std::sync::Arc;
 
@@ -27,10 +27,10 @@ use crate::apps::{Shared, sync};
 /// The id of each Pi's USB disk.
 pub(super) const DISK: &str = "usb";
 
-/// A Pi. Its times are seconds of the history.
+/// A simulated Pi. Times are in seconds since the simulation started.
 pub(super) struct Node {
     facts: NodeFacts,
-    /// The system that it has written, and will start next.
+    /// The installed system update, which takes effect at the next boot.
     next_system: Option<SystemFacts>,
     machine: Arc<Mutex<Machine>>,
     process: Option<Process>,
@@ -43,7 +43,7 @@ pub(super) struct Node {
 }
 
 struct Process {
-    /// The second at which it started.
+    /// The second at which the process started.
     incarnation: u64,
     shared: Arc<Shared<Fake>>,
     task: AbortHandle,
@@ -110,7 +110,7 @@ impl Node {
         });
     }
 
-    /// Ends the process, which leaves the containers running.
+    /// Stops the process but leaves its containers running.
     fn end_process(&mut self) {
         if let Some(process) = self.process.take() {
             process.task.abort();
@@ -120,7 +120,7 @@ impl Node {
         }
     }
 
-    /// A crash loop is not simulated, because the process is what enforces the lease.
+    /// Crashes the process once it has orders. A crash loop is not simulated, because the process enforces the lease.
     pub(super) fn crash(&mut self) {
         let has_orders = |process: &Process| process.shared.orders.borrow().is_some();
         if self.process.as_ref().is_some_and(has_orders) {
@@ -142,13 +142,13 @@ impl Node {
         self.facts.system = self.next_system.take().or(self.facts.system.take());
     }
 
-    /// Lets a file system check remove the volumes, until an admin puts them back.
+    /// Simulates a file system check that removes the volumes until an admin restores them.
     pub(super) fn lose_volumes(&mut self, until: u64) {
         self.machine().set_volumes_lost(true);
         self.volumes_lost_until = Some(until);
     }
 
-    /// Ends the faults whose time is up, and returns whether the Pi is reachable.
+    /// Clears expired faults, and returns whether the Pi is reachable.
     fn recover(&mut self, id: NodeId, world: &Arc<World>, now: u64) -> bool {
         if self.volumes_lost_until.take_if(|until| *until <= now).is_some() {
             self.machine().set_volumes_lost(false);
@@ -258,7 +258,7 @@ impl History {
         }
     }
 
-    /// Delivers the messages that are due. The leader also gets requests that their senders have given up.
+    /// Delivers the messages that are due, including requests that their senders have abandoned.
     fn deliver(&mut self) {
         let now = self.second();
         for request in Vec::from_iter(self.requests.extract_if(.., |request| request.arrival <= now)) {

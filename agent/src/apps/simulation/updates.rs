@@ -1,4 +1,4 @@
-//! Histories in which the admin also updates apps and rolls them back.
+//! Simulations in which the admin also updates apps and rolls them back.
 
 use cluster::{
     AppAction,
@@ -10,11 +10,11 @@ use cluster::{
 
 use super::History;
 
-/// The histories with this seed or a higher one include updates.
+/// Simulations with this seed or a higher one include updates.
 const FIRST_SEED: u64 = 1_000_000;
 
 impl History {
-    /// Makes a random request in some seconds.
+    /// Occasionally starts, cancels, confirms or rolls back an update.
     pub(super) fn update_apps(&mut self) {
         if self.world.seed < FIRST_SEED {
             return;

@@ -1,4 +1,5 @@
-//! Limits the UDP clients that a node remembers. They never disconnect, so a new one replaces the longest-idle one.
+//! Limits the number of UDP clients that a node tracks. UDP has no disconnect, so a new client evicts the least
+//! recently used one.
 
 use std::{
     collections::BTreeMap,
@@ -17,11 +18,11 @@ const MAX_PER_NODE: usize = 1024;
 #[derive(Debug, Default)]
 pub(in crate::apps) struct Clients {
     by_app: Mutex<BTreeMap<String, Vec<Weak<Slot>>>>,
-    /// Counts the uses of all slots.
+    /// A logical clock that advances whenever a slot is used.
     clock: Arc<AtomicU64>,
 }
 
-/// A client's place, until it is dropped or evicted.
+/// A client's entry in [`Clients`], valid until it is dropped or evicted.
 #[derive(Debug)]
 pub(super) struct Slot {
     clock: Arc<AtomicU64>,
@@ -36,7 +37,8 @@ impl Slot {
 }
 
 impl Clients {
-    /// Admits a client of `app`. If the node is full, the app with the most clients loses one.
+    /// Admits a client of `app`. If a limit is exceeded, evicts the least recently used client of the app with the most
+    /// clients.
     pub(super) fn admit(&self, app: &str) -> Arc<Slot> {
         let slot = Arc::new(Slot {
             clock: self.clock.clone(),

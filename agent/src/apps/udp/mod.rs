@@ -34,13 +34,13 @@ use clients::Slot;
 use socket::Key;
 pub(super) use socket::Socket;
 
-/// The ending of a tunnel's path that asks for one tunnel for all clients. A 0.7 node refuses it.
+/// The path suffix that requests a single tunnel for all clients. Version 0.7 nodes reject it.
 pub(super) const ALL_CLIENTS: &str = "/all";
 
-/// A client is forgotten after this time without traffic.
+/// A client's session expires after this time without traffic.
 const IDLE: Duration = Duration::from_secs(120);
 
-/// The number of a client's datagrams that can wait. Further ones are dropped.
+/// Maximum number of queued datagrams per client. Further datagrams are dropped.
 const QUEUE: usize = 32;
 
 const MAX_DATAGRAM: usize = u16::MAX as usize;
@@ -48,7 +48,7 @@ const MAX_DATAGRAM: usize = u16::MAX as usize;
 /// How long to use a tunnel per client before checking whether the app's node has been updated.
 const LEGACY_PERIOD: Duration = Duration::from_secs(600);
 
-/// The most waiting datagrams that are discarded after an attempt to reach the app's node has failed.
+/// Maximum number of queued datagrams to discard after failing to reach the app's node.
 const MAX_STALE: usize = 1024;
 
 /// A datagram, with the client that sent it or is to receive it.
@@ -56,7 +56,7 @@ type Datagram = (Key, Bytes);
 
 /// The datagrams that have arrived at a published port.
 struct Arrivals {
-    /// One that has already been taken from `rest`.
+    /// A datagram that was already taken from `rest`, and is yielded first.
     first: Option<Datagram>,
     rest: mpsc::Receiver<Datagram>,
 }
@@ -108,7 +108,7 @@ pub(super) async fn serve(shared: Arc<Shared>, socket: Socket, target: Target) {
     }
 }
 
-/// Forwards `requests` until the app moves, or the way to it fails.
+/// Forwards `requests` until the app moves or the connection to it fails.
 async fn forward(
     shared: &Arc<Shared>,
     target: &Target,
@@ -146,7 +146,7 @@ async fn forward(
     }
 }
 
-/// One client's datagrams.
+/// The channels for one client's datagrams.
 struct Session {
     key: Key,
     requests: mpsc::Receiver<Bytes>,
@@ -192,7 +192,7 @@ async fn dispatch<F: Future<Output = Option<()>> + Send + 'static>(
             });
         }
         let (queue, _) = &queues[&key];
-        // In a burst, the session may just not have had its turn.
+        // In a burst, the session's task may not have been polled yet, so yield once before dropping the datagram.
         if let Err(TrySendError::Full(datagram)) = queue.try_send(datagram) {
             yield_now().await;
             _ = queue.try_send(datagram);
@@ -258,7 +258,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_client_that_returns_around_its_eviction_is_served() {
+    async fn client_is_served_just_before_and_after_its_eviction() {
         let datagram = |client: usize, text: &'static str| {
             let mut key: Key = [0; size_of::<Key>()];
             key[..size_of::<usize>()].copy_from_slice(&client.to_le_bytes());

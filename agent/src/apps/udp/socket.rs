@@ -106,7 +106,8 @@ impl Socket {
             };
             for message in received.cmsgs()? {
                 match message {
-                    // An IPv4 datagram on an IPv6 socket has both, but only this one is usable after a broadcast.
+                    // An IPv4 datagram on an IPv6 socket carries both kinds of packet info, but only the IPv4 kind is
+                    // usable after a broadcast.
                     ControlMessageOwned::Ipv4PacketInfo(info) => {
                         client.local = Some(info.ipi_spec_dst.s_addr.to_ne_bytes().into());
                     }
@@ -167,7 +168,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_holds_everything_that_a_response_needs() {
+    fn client_addresses_round_trip_through_the_key() {
         for (address, local) in [
             ("10.0.0.9:4711", Some("10.0.0.1")),
             ("[::ffff:10.0.0.9]:4711", Some("10.0.0.1")),

@@ -32,7 +32,8 @@ use crate::apps::{
 /// The time between heartbeats while there are no responses.
 const HEARTBEAT: Duration = Duration::from_secs(2);
 
-/// The silence after which a tunnel is replaced. TCP alone can take minutes to notice that a node has restarted.
+/// A tunnel that receives nothing for this long is replaced. TCP alone can take minutes to detect that a node has
+/// restarted.
 const SILENCE_LIMIT: Duration = Duration::from_secs(10);
 
 fn frames<C: Connection>(stream: C) -> Framed<C, LengthDelimitedCodec> {
@@ -121,7 +122,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_tunnel_carries_each_clients_datagrams_and_is_abandoned_when_it_falls_silent() {
+    async fn tunnel_multiplexes_clients_and_closes_without_heartbeats() {
         let key = |number| -> Key { [number; size_of::<Key>()] };
         let sent = [
             (key(1), Bytes::new()),

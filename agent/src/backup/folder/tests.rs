@@ -37,7 +37,7 @@ fn days(folder: &Path) -> String {
 }
 
 #[test]
-fn a_days_first_backup_is_never_replaced() {
+fn first_backup_of_the_day_is_never_replaced() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
     for number in 1..=11 {
@@ -80,7 +80,7 @@ fn seven_days_are_kept_and_other_files_are_untouched() {
 }
 
 #[test]
-fn an_apps_last_good_backup_is_kept_until_no_recent_one_lacks_the_app() {
+fn last_backup_with_an_app_is_kept_while_newer_ones_lack_it() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
     let on = |days: RangeInclusive<u32>, missing: &[&str]| {
@@ -105,7 +105,7 @@ fn an_apps_last_good_backup_is_kept_until_no_recent_one_lacks_the_app() {
 }
 
 #[test]
-fn age_files_are_rotated_unless_they_have_a_different_passphrase() {
+fn encrypted_backups_are_rotated_unless_their_passphrase_differs() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
     let days_and_salts = [(10, "AAAA")]
@@ -148,7 +148,7 @@ fn a_partial_backup_is_removed_at_once_or_by_the_next_save() {
 }
 
 #[test]
-fn the_seven_latest_backups_are_kept_whatever_the_clock_showed() {
+fn seven_latest_backups_are_kept_despite_clock_jumps() {
     let ahead = [1..=3, 22..=30, 4..=12];
     let behind = [11..=18, 1..=5, 19..=27];
     for periods in [ahead, behind] {
@@ -181,7 +181,7 @@ fn a_damaged_order_list_falls_back_to_the_dates() {
 }
 
 #[test]
-fn five_years_with_summer_breaks_always_leave_seven_backups() {
+fn seven_backups_are_kept_despite_long_gaps() {
     let folder = tempfile::tempdir().unwrap();
     let months = (2027..2032).flat_map(|year| [1, 3, 6, 9, 12].map(|month| (year, month)));
     for (earlier, (year, month)) in months.enumerate() {

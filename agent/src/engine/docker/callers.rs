@@ -98,7 +98,7 @@ impl Callers {
         Some(known.recycled.get(&address)?.since)
     }
 
-    /// The function whose container has this address.
+    /// Returns the function whose container has this address.
     pub(super) fn at(&self, address: IpAddr) -> Option<FunctionName> {
         let known = self.known.lock();
         if let Some(recycled) = known.recycled.get(&address)

@@ -24,8 +24,8 @@ pub(super) fn place(told: Option<&str>) -> String {
         .unwrap_or_else(|| USUAL_SOCKET.to_owned())
 }
 
-/// Connects to Docker and negotiates an API version (Docker 20.10 supports 1.41). `place` is `/path`, `unix:///path` or
-/// `tcp://host:port`. It defaults to `DOCKER_HOST`, and then to the standard socket.
+/// Connects to Docker and negotiates an API version (Docker 20.10 supports 1.41). `address` is `/path`, `unix:///path`
+/// or `tcp://host:port`. It defaults to `DOCKER_HOST`, and then to the standard socket.
 ///
 /// # Errors
 /// Returns [`EngineError::Unreachable`] if Docker does not respond.

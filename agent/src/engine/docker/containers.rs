@@ -34,7 +34,7 @@ impl DockerEngine {
         let mut wanted = vec![format!("{}={}", labels::NODE, self.config.node)];
         if let Some(replica) = replica {
             wanted.push(format!("{}={}", labels::BRAMBLE, self.config.bramble));
-            // Docker does not know the replica of a sandbox.
+            // A sandbox has no replica label in Docker.
             if !self.sandboxes.is_assigned(replica) {
                 wanted.push(format!("{}={replica}", labels::REPLICA));
             }
@@ -62,7 +62,7 @@ impl DockerEngine {
         Ok(containers)
     }
 
-    /// Lists this node's containers, without asking Docker if nothing is known to have changed.
+    /// Lists this node's containers, using the cached listing if it is still valid.
     pub(super) async fn recent_containers(
         &self,
         docker: &Docker,
@@ -75,7 +75,7 @@ impl DockerEngine {
         Ok(containers)
     }
 
-    /// Lists the containers of `replica`, without asking Docker if it is known to have none.
+    /// Lists the containers of `replica`. Skips the request to Docker if the cached listing shows none.
     pub(super) async fn containers_of(
         &self,
         docker: &Docker,
@@ -202,7 +202,7 @@ impl DockerEngine {
             (Some(Shown::EXITED | Shown::DEAD), _) => {
                 let ending = self.endings.of(&open.docker, &id, tag).await;
                 if ending.as_ref().err().and_then(status) == Some(404) {
-                    // It has been removed since it was listed.
+                    // The container has been removed since it was listed.
                     return Ok(None);
                 }
                 let mut ending = ending.map_err(|error| {

@@ -19,7 +19,8 @@ use crate::{
     images::builtin::Kit,
 };
 
-/// The maximum number of processes and threads per replica, so that a runaway function cannot exhaust the node's.
+/// The maximum number of processes and threads per replica, so that a runaway function cannot exhaust the node's
+/// process ids.
 const PIDS: i64 = 512;
 
 /// Capabilities that Docker grants by default, but that no program needs for dropping root privileges: creating device
@@ -34,13 +35,13 @@ const IN_MEMORY: &str = "rw,exec,nosuid,nodev,mode=1777";
 pub(super) struct Capabilities {
     /// Whether Docker has the `local` log driver, which limits and compresses logs.
     pub(super) log_local: bool,
-    /// Whether it can limit CPU time.
+    /// Whether Docker can limit CPU time.
     pub(super) cpu_quota: bool,
     /// The control group that all containers of a virtual Pi share, in Docker's notation.
     pub(super) cgroup_parent: Option<String>,
-    /// The cap on that group.
+    /// The CPU cap of `cgroup_parent`.
     pub(super) cpu_cap: Option<Cpu>,
-    /// The node's cores: Docker refuses a higher limit.
+    /// The node's number of cores. Docker rejects a CPU limit above this.
     pub(super) cores: u32,
     /// The node's memory for replicas; `None` where the kernel does not limit memory.
     pub(super) memory: Option<Memory>,
@@ -51,7 +52,7 @@ pub(super) fn container_name(replica: ReplicaId, spec_name: &str, node: NodeId) 
     format!("bramble-{spec_name}-{replica}-{}", node.tail())
 }
 
-/// The request that creates the container of one replica.
+/// Builds the request that creates a replica's container.
 pub(super) fn body(
     node: NodeId,
     bramble: &str,
@@ -133,8 +134,8 @@ pub(super) fn mount_secrets(body: &mut ContainerCreateBody, directory: &Path) {
     mount(body, directory, "/var/openfaas/secrets");
 }
 
-/// Mounts `directory` as the function's source code. Also limits the number of open files, and redirects writes to
-/// memory, of which they may use half. Otherwise, a loop that writes files could fill the SD card.
+/// Mounts `directory` as the function's source code, and limits the number of open files. Writes go to a tmpfs of half
+/// the memory limit, so that a loop that writes files cannot fill the SD card.
 pub(super) fn mount_source(body: &mut ContainerCreateBody, directory: &Path) {
     mount(body, directory, "/home/app/function");
     let private = "bramble_private_tmp=/tmp:/dev/shm";
@@ -168,7 +169,8 @@ fn tmp(options: &str) -> HashMap<String, String> {
     HashMap::from([("/tmp".to_owned(), options.to_owned())])
 }
 
-/// Lets the replica read `directory`. The directory itself is mounted, so that the replica sees changes in it.
+/// Mounts `directory` read-only. The directory is mounted instead of its files, so that changes are visible in the
+/// replica.
 pub(super) fn mount(body: &mut ContainerCreateBody, directory: &Path, inside: &str) {
     let host = body.host_config.get_or_insert_default();
     host.binds
@@ -416,7 +418,7 @@ mod tests {
     }
 
     #[test]
-    fn an_images_own_health_check_never_runs() {
+    fn docker_health_check_is_disabled() {
         assert_eq!(made("").healthcheck.unwrap().test.unwrap(), ["NONE"]);
     }
 

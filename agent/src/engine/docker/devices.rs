@@ -19,16 +19,16 @@ use crate::engine::EngineError;
 /// A device file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct DeviceFile {
-    /// Its path on this node, with links resolved.
+    /// The path on this node, with symlinks resolved.
     host: PathBuf,
-    /// Its path in the container.
+    /// The path in the container.
     inside: String,
-    /// The group that may use it on this node.
+    /// The id of the group that owns the device on this node.
     group: u32,
 }
 
 impl DeviceFile {
-    /// Whether `path` on this node leads to it.
+    /// Returns whether `path` on this node refers to this device.
     pub(super) fn is_at(&self, path: &Path) -> bool {
         Path::new(&self.inside) == path || fs::canonicalize(path).is_ok_and(|path| path == self.host)
     }
@@ -42,7 +42,7 @@ impl DeviceFile {
     }
 }
 
-/// The files of the devices that a replica requests and is allowed.
+/// Returns the files of the requested devices.
 ///
 /// # Errors
 /// Fails if a requested device is not allowed or does not exist.
@@ -70,7 +70,7 @@ pub(super) fn find(root: &Path, asked: &Devices, allowed: &Devices) -> Result<Ve
                     given.push(file);
                     given.extend(alias);
                 }
-                // It was unplugged a moment ago.
+                // The device was just unplugged.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 Err(error) => {
                     return Err(EngineError::Failed {

@@ -117,7 +117,7 @@ mod tests {
     use super::*;
     use futures_util::stream;
 
-    /// The times at which a task waiting for `changed` was woken within two minutes, in milliseconds.
+    /// Returns the times, in milliseconds, at which `changed` was notified during two minutes.
     async fn woken_at(events: impl Stream) -> Vec<u128> {
         let changed = Notify::new();
         let began = tokio::time::Instant::now();

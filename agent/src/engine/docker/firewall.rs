@@ -22,13 +22,13 @@ pub(super) async fn forget_rules(node: NodeId) {
     _ = Firewall::nat_of(node).set(Vec::new()).await;
 }
 
-/// This node's chain.
+/// This node's iptables chain.
 #[derive(Debug)]
 pub(super) struct Firewall {
     table: &'static str,
     chain: String,
-    /// The rules that were last installed, and how they were listed afterwards. Any difference was caused by another
-    /// program.
+    /// The rules that were last installed, and their listing right afterwards. A different listing means that another
+    /// program changed them.
     known: Option<(Vec<String>, Vec<String>)>,
 }
 
@@ -137,7 +137,7 @@ async fn list(table: &str) -> Result<String, Message> {
     run("iptables-save", &["-t", table], "").await
 }
 
-/// Runs a program on `input`; returns what it prints.
+/// Runs a program with `input` on stdin, and returns its output.
 async fn run(program: &str, arguments: &[&str], input: &str) -> Result<String, Message> {
     let talk = async {
         let mut child = Command::new(program)

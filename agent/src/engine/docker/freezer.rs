@@ -13,7 +13,7 @@ use super::usage::Cgroups;
 /// The file's contents for a running container and for a frozen one.
 type StateValues = [&'static str; 2];
 
-/// Freezes the containers whose control groups are in this location.
+/// Freezes and resumes containers by writing to their control group files.
 #[derive(Debug)]
 pub(super) struct Freezer {
     cgroups: Cgroups,
@@ -29,7 +29,8 @@ impl Freezer {
         }
     }
 
-    /// Like [`Self::is_frozen`], but notices other programs' changes only after [`Self::forget`].
+    /// A cached version of [`Self::is_frozen`]. Changes by other programs are detected only after
+    /// [`Self::clear_cache`].
     pub(super) fn was_frozen(&self, id: &str) -> bool {
         *self
             .known
@@ -115,7 +116,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_container_with_an_unknown_control_group_is_left_to_docker() {
+    async fn freezing_fails_if_the_control_group_is_missing() {
         let root = cgroups(V2, "1\n");
         let freezer = Freezer::new(Cgroups::new(root.path()));
         assert!(!freezer.is_frozen("another"));

@@ -15,7 +15,8 @@ use crate::engine::{EngineError, HealthCheck};
 const DEFAULT_TIME: Duration = Duration::from_secs(30);
 const DEFAULT_RETRIES: u32 = 3;
 
-/// Each check starts several processes, so an image may not ask for more of them than the OpenFaaS templates do.
+/// The shortest interval allowed, as used by the OpenFaaS templates. It is limited because each check starts several
+/// processes.
 const MIN_INTERVAL: Duration = Duration::from_secs(3);
 
 /// How much of a failed check's output is reported.
@@ -78,7 +79,7 @@ fn failure(code: u16, output: &[u8]) -> Message {
     }
 }
 
-/// A sandbox's run has a tag after the container's id.
+/// Extracts the container id from a run id. In a sandbox, a tag follows the id.
 fn container(run: &str) -> &str {
     run.split(' ').next().unwrap_or(run)
 }

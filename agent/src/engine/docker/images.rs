@@ -117,7 +117,7 @@ impl Images {
         name: &str,
         progress: &Progress,
     ) -> Result<String, EngineError> {
-        // Makes `ensure_runtime` wait, without ever waiting itself.
+        // The shared lock makes `ensure_runtime` wait. Taking it never blocks.
         let _lock = File::open(&self.builtin.builtin_dir).inspect(|lock| _ = lock.try_lock_shared());
         self.builtin.make(docker, image, name, progress).await?;
         Ok(image.to_owned())
@@ -208,7 +208,7 @@ impl BuiltinImages {
         if is_made(&inspect(docker, image).await?) {
             return Ok(());
         }
-        let _one_at_a_time = self.making.lock().await;
+        let _guard = self.making.lock().await;
         if is_made(&inspect(docker, image).await?) {
             return Ok(());
         }
@@ -272,7 +272,7 @@ async fn load(docker: &Docker, archive: Arc<Archive>) -> Result<(), Error> {
 async fn remove_replaced(docker: &Docker) {
     let filters = HashMap::from([("dangling", vec!["true"]), ("label", vec![builtin::LABEL])]);
     let options = PruneImagesOptionsBuilder::default().filters(&filters).build();
-    // They only take up space, so a failure can wait until next time.
+    // Old images only take up space, so a failure is ignored until the next attempt.
     _ = docker.prune_images(Some(options)).await;
 }
 

@@ -20,11 +20,11 @@ pub const REPLICA: &str = "bramble.replica";
 pub const FUNCTION: &str = "bramble.function";
 /// Version of the function.
 pub const VERSION: &str = "bramble.version";
-/// Generation of the orders that created it.
+/// The generation of the orders that created the container.
 pub const GENERATION: &str = "bramble.generation";
 /// The grace period for stopping, in seconds.
 pub const GRACE: &str = "bramble.grace";
-/// The memory that it requests, in bytes; absent before version 0.6.
+/// The replica's memory request, in bytes; absent before version 0.6.
 pub const MEMORY: &str = "bramble.memory";
 /// The destinations allowed besides the gateway; absent if there is no restriction. Also set on closed networks.
 pub const EGRESS: &str = "bramble.egress";
@@ -83,7 +83,7 @@ impl Labels {
         }
     }
 
-    /// The labels for a container of this node.
+    /// Returns the Docker labels for a container of this node.
     pub(super) fn write(&self, node: NodeId, bramble: &str) -> HashMap<String, String> {
         let texts = [
             (NODE, node.to_string()),

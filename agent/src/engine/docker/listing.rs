@@ -1,4 +1,5 @@
-//! Remembers Docker's last listing. Recycling a sandbox changes nothing in Docker, and takes less time than listing.
+//! Caches Docker's last container listing. Recycling a sandbox changes nothing in Docker, and takes less time than
+//! listing.
 
 use std::{sync::Arc, time::Duration};
 
@@ -9,7 +10,8 @@ use tokio::time::Instant;
 /// The age at which a listing expires, in case an event was missed.
 const MAX_AGE: Duration = Duration::from_secs(5);
 
-/// This node's containers, until an event or a request may have changed them. Clones share the listing.
+/// A cached list of this node's containers, valid until an event or a request may have changed them. Clones share the
+/// cache.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Listing(Arc<Mutex<Inner>>);
 

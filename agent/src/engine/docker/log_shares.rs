@@ -28,14 +28,15 @@ use tokio_util::task::AbortOnDropHandle;
 use super::labels::FUNCTION;
 use crate::engine::Written;
 
-/// Bytes that a namespace may write at once after a quiet time. The pool's burst is larger, so that one namespace cannot spend it.
+/// The number of bytes that a namespace may write at once after being idle. The pool's burst is larger, so that one
+/// namespace cannot use it up.
 const BURST: u64 = 4 << 20;
 const POOL_BURST: u64 = 8 * BURST;
 
 /// Docker's storage overhead per line, in bytes.
 const PER_LINE: u64 = 32;
 
-/// How long after its last pause a namespace's logs carry a notice.
+/// How long a namespace's logs show a notice after it was last throttled.
 const NOTICE_FOR: Duration = Duration::from_secs(60);
 
 /// Recent output, expressed as the time at which the rate limit will have covered it.
@@ -54,7 +55,7 @@ impl Debt {
 
 #[derive(Debug, Default)]
 struct Account {
-    /// The share that its newest container was started with.
+    /// The namespace's share in bytes per second, taken from its newest container.
     rate: u64,
     debt: Debt,
     paused_at: Option<Instant>,
@@ -63,7 +64,7 @@ struct Account {
 #[derive(Debug, Default)]
 struct Ledger {
     namespaces: HashMap<String, Account>,
-    /// All namespaces but `openfaas-fn`.
+    /// The combined debt of all namespaces except `openfaas-fn`.
     pool: Debt,
 }
 
@@ -87,7 +88,7 @@ impl Ledger {
 #[derive(Debug, Default)]
 pub(super) struct LogShares {
     ledger: Arc<Mutex<Ledger>>,
-    /// By container id; `None` while a container is being stopped.
+    /// The reader task for each container id, or `None` while the container is being stopped.
     readers: Mutex<HashMap<String, Option<AbortOnDropHandle<()>>>>,
 }
 
@@ -129,7 +130,8 @@ impl LogShares {
         }
     }
 
-    /// Detaches from a container that is about to be stopped: Docker would wait until its output has been read.
+    /// Detaches from a container that is about to be stopped. Otherwise, Docker would wait until its output has been
+    /// read.
     pub(super) fn detach(&self, id: &str) {
         self.readers.lock().insert(id.to_owned(), None);
     }
@@ -139,7 +141,7 @@ impl LogShares {
         self.readers.lock().remove(id);
     }
 
-    /// Returns a line for the log of `container` if its namespace has been slowed down lately.
+    /// Returns a notice for the log of `container` if its namespace was throttled recently.
     pub(super) fn notice(&self, container: &ContainerSummary) -> Option<Written> {
         let (namespace, _) = share_of(container)?;
         let ledger = self.ledger.lock();
@@ -162,7 +164,7 @@ async fn read(docker: Docker, id: String, namespace: String, ledger: Arc<Mutex<L
         .stream(true)
         .stdout(true)
         .stderr(true);
-    // After an error, the next list of containers attaches again.
+    // If attaching fails, it is retried after the next container listing.
     let Ok(mut attached) = docker.attach_container(&id, Some(options.build())).await else {
         return;
     };
@@ -199,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn a_namespace_pauses_for_its_own_output_only() {
+    fn throttling_one_namespace_does_not_affect_another() {
         let (mut ledger, now) = (ledger(&["ada", "ben"], 1 << 16), Instant::now());
         assert_eq!(ledger.charge("ada", BURST, now), Duration::ZERO);
         assert_eq!(ledger.charge("ada", 2 << 16, now), Duration::from_secs(2));

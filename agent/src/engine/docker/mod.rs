@@ -120,7 +120,7 @@ pub struct DockerConfig {
     pub root: PathBuf,
     /// Whether gpiozero simulates its pins, as on a virtual Pi.
     pub mock_pins: bool,
-    /// Docker's images.
+    /// Docker's local image store.
     pub image_store: DockerImageStore,
     /// The other sources of images.
     pub sources: Sources,
@@ -148,7 +148,7 @@ pub struct DockerEngine {
     images_changed: Arc<Notify>,
 }
 
-/// An open connection, and the facts found when it was opened.
+/// A connection to Docker, and the capabilities detected when it was opened.
 #[derive(Clone, Debug)]
 struct Open {
     docker: Docker,
@@ -156,7 +156,7 @@ struct Open {
     platform: Arc<str>,
     /// The platforms that this node supports, best first.
     platforms: Arc<[Platform]>,
-    /// Stops when the last clone is dropped.
+    /// The event listener, which stops when the last clone is dropped.
     events: Arc<events::Listener>,
 }
 

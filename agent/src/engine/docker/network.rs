@@ -41,7 +41,7 @@ pub(super) fn name(node: NodeId, egress: &Egress) -> String {
     if egress.is_all() {
         return name;
     }
-    // Docker allows few other characters.
+    // Docker allows only a few special characters in network names.
     let reach = egress
         .to_string()
         .replace(|c: char| !c.is_ascii_alphanumeric() && c != '.', "_");
@@ -149,7 +149,8 @@ impl DockerEngine {
     }
 }
 
-/// The interfaces of the closed networks, readable while [`Networks`] is busy. `None` until Docker has been asked.
+/// The interfaces of the closed networks, readable while [`Networks`] is locked. `None` until they have been read from
+/// Docker.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ClosedInterfaces(Arc<Mutex<Option<Vec<String>>>>);
 
@@ -189,7 +190,7 @@ pub(super) struct Networks {
     checked_at: Instant,
     /// When the last successful check of the rules ended.
     confirmed_at: Option<Instant>,
-    /// The last logged problem with the rules: logged once, since logs are written to the card.
+    /// The last problem with the rules. Repeats are not logged, because logs are written to the card.
     complaint: Option<Message>,
 }
 
@@ -282,7 +283,7 @@ impl Networks {
         Ok(())
     }
 
-    /// Adds the rules for apps from now on, and enforces all rules.
+    /// Enables the redirect rules for apps, and installs all rules.
     pub(super) async fn link_apps(&mut self) -> Result<(), Message> {
         self.nat.get_or_insert_with(|| Firewall::nat_of(self.node));
         self.enforce().await
@@ -313,7 +314,7 @@ impl Networks {
         !self.closed.is_empty() || !self.apps.is_empty()
     }
 
-    /// Enforces the rules when no caller is waiting for the result.
+    /// Installs the rules, and logs a failure instead of returning it.
     async fn check(&mut self) {
         let problem = self.enforce().await.err().filter(|_| self.has_restrictions());
         if let Some(problem) = &problem
@@ -348,7 +349,7 @@ impl Networks {
                 // Another network has taken these addresses.
                 made = self.make(docker, egress, None).await;
             }
-            // Status 409 means that it was created concurrently.
+            // Status 409 means that the network was created concurrently.
             ignore_statuses(made, &[409])?;
             found = called(docker, &name).await?;
         }

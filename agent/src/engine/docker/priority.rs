@@ -4,7 +4,8 @@ use std::{fs, io};
 
 use super::usage::Cgroups;
 
-/// Thirty containers with a low priority together weigh about as much as one with the usual priority.
+/// Lowers or restores a container's CPU weight. Thirty low-priority containers weigh about as much as one normal
+/// container.
 pub(super) fn set(cgroups: &Cgroups, id: &str, is_low: bool) -> io::Result<()> {
     let mut files = cgroups.names(id).flat_map(|group| {
         let version_2 = cgroups.root.join(&group).join("cpu.weight");

@@ -40,7 +40,7 @@ const NEEDED: Memory = Memory::from_mib(100);
 /// The exit code of a program that was killed with SIGKILL.
 const KILLED: i64 = 137;
 
-/// Tests the Docker Engine at `place`. `available` is the machine's free memory.
+/// Tests the Docker Engine at `address`. `available` is the machine's free memory.
 pub(crate) async fn run(
     place: Option<&str>,
     builtin_dir: &Path,

@@ -23,7 +23,7 @@ use crate::engine::{EngineError, PACKAGES, Progress, State, packages_for, packag
 const CALL_EXPECTED: Duration = Duration::from_millis(250);
 
 impl DockerEngine {
-    /// Ensures that `replica` runs as `desired`, and replaces any container of it that does not.
+    /// Ensures that `replica` runs as `desired`, replacing its container if that does not match.
     pub(super) async fn start(
         &self,
         open: &Open,
@@ -37,7 +37,7 @@ impl DockerEngine {
             let is_there = match seen.filter(|(_, seen)| seen.is(desired)) {
                 Some((_, seen)) => match seen.state {
                     State::Running { .. } => true,
-                    // Another sandbox is quicker than a restart.
+                    // Taking a vacant sandbox is faster than restarting the container.
                     State::Unloaded
                         if sandboxes::key(&container).is_some() || self.sandboxes.has_one_for(desired) =>
                     {
@@ -78,7 +78,7 @@ impl DockerEngine {
             .await?;
         progress(Message::default());
         let _turn = self.turns.take(replica).await;
-        // It may have become urgent while it was queued.
+        // The start may have become urgent while it was queued.
         if self.start_in_sandbox(open, &labels, desired).await?
             || self.start_in_new_sandbox(open, &labels, desired).await?
         {

@@ -13,20 +13,20 @@ use crate::publish::publish;
 /// The maximum number of containers started concurrently. More would only compete for the SD card.
 const AT_ONCE: usize = 3;
 
-/// The longest that the next start without a caller yields to urgent ones.
+/// The maximum time that a background start waits for urgent starts to finish.
 const YIELD_LIMIT: Duration = Duration::from_secs(20);
 
 #[derive(Debug)]
 pub(super) struct Turns {
     all: Semaphore,
-    /// Starts without a caller queue here first, so they always leave a turn for urgent ones.
+    /// Background starts acquire this first, so that one permit always remains for urgent starts.
     background: Semaphore,
     urgent: watch::Sender<BTreeSet<ReplicaId>>,
     /// Has a receiver for each urgent start that is queued or running.
     urgent_starts: watch::Sender<()>,
 }
 
-/// The permission to start one container.
+/// A permit to start one container.
 #[derive(Debug)]
 pub(super) struct Turn<'a> {
     _permits: [Option<SemaphorePermit<'a>>; 2],
@@ -65,7 +65,7 @@ impl Turns {
         self.all.available_permits() == AT_ONCE
     }
 
-    /// Waits for the turn of `replica`, which skips the queue if it becomes urgent.
+    /// Waits for a permit to start `replica`, which skips the queue if it becomes urgent.
     pub(super) async fn take(&self, replica: ReplicaId) -> Turn<'_> {
         let queue = async {
             let permit = self.background.acquire().await;
@@ -83,7 +83,7 @@ impl Turns {
         }
     }
 
-    /// Waits for a turn that is never urgent.
+    /// Waits for a background permit to start a sandbox.
     pub(super) async fn take_for_sandbox(&self) -> Turn<'_> {
         Turn {
             _urgent: None,
@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_queued_start_overtakes_the_others_when_it_is_called() {
+    async fn urgent_start_overtakes_queued_starts() {
         let turns = Turns::new();
         let running = (turns.take(ReplicaId(1)).await, turns.take_for_sandbox().await);
         let (mut early, mut late) = (pin!(turns.take(ReplicaId(2))), pin!(turns.take(ReplicaId(3))));

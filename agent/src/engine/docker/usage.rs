@@ -30,7 +30,8 @@ impl Cgroups {
         }
     }
 
-    /// Returns the possible names of the container's control group, with and without systemd. `id` may be a run.
+    /// Returns the possible names of the container's control group, with and without systemd. `id` may be a run id with
+    /// a tag.
     pub(super) fn names(&self, id: &str) -> impl Iterator<Item = String> {
         let id = id.split(' ').next().unwrap_or(id);
         let shared = self.parent.as_deref().map(|parent| (parent, parent));

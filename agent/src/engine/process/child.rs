@@ -100,7 +100,7 @@ impl Running {
         let (sender, ended) = watch::channel(None);
         tokio::spawn(async move {
             let status = child.wait().await.ok();
-            // Kills any processes that it left behind.
+            // Kills any processes that the child left behind.
             _ = kill_process_group(group, Signal::KILL);
             // Waits briefly for the last output. A grandchild may hold the pipe open indefinitely.
             _ = timeout(Duration::from_millis(200), listener).await;
@@ -115,7 +115,6 @@ impl Running {
         })
     }
 
-    /// Its process id.
     pub(super) fn pid(&self) -> i32 {
         self.group.as_raw_nonzero().get()
     }
@@ -128,7 +127,6 @@ impl Running {
             .or_else(|| status.signal().map(|signal| 128 + signal))
     }
 
-    /// Its output.
     pub(super) fn output(&self) -> &Output {
         &self.output
     }
@@ -157,7 +155,7 @@ pub(super) struct End {
 }
 
 impl End {
-    /// Asks the child to exit, waits for `grace`, then kills it.
+    /// Sends SIGTERM, waits for `grace`, then kills the child.
     pub(super) async fn bring_about(mut self, grace: Duration) {
         let signal = |signal| _ = kill_process_group(self.group, signal);
         if self.ended.borrow().is_some() {

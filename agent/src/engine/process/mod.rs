@@ -97,14 +97,14 @@ struct Replica {
     frozen: bool,
     unloaded: bool,
     address: SocketAddr,
-    /// Its [`CallerIdentity::Token`]: all replicas share this machine's address.
+    /// The replica's [`CallerIdentity::Token`], needed because all replicas share this machine's address.
     token: String,
     /// The CPU time at the last measurement.
     cpu_time: Duration,
 }
 
 impl ProcessEngine {
-    /// An engine without replicas.
+    /// Creates an engine without replicas.
     pub fn new(config: ProcessConfig) -> Self {
         Self {
             files: Files::new(config.run_dir.clone()),

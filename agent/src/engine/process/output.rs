@@ -12,7 +12,7 @@ use crate::engine::{LogsWanted, Written};
 /// The size of the buffer, in bytes.
 const KEPT: usize = 64 << 10;
 
-/// The cost of a line in addition to its text.
+/// The bytes counted for each line in addition to its text.
 const LINE_COSTS: usize = 48;
 
 /// The lines of one child. Clones share them.
@@ -30,7 +30,7 @@ struct Shared {
 struct Lines {
     kept: VecDeque<(Timestamp, String)>,
     bytes: usize,
-    /// Number of the line after the last one.
+    /// The number that the next line will get.
     next: u64,
     /// The last line, still incomplete.
     open: Vec<u8>,

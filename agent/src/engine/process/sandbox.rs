@@ -47,27 +47,27 @@ const PROCESSES: u64 = 4096;
 /// The settings of the sandbox.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Settings {
-    /// The folder of the control group that it joins.
+    /// The directory of the control group to join.
     pub(super) cgroup: Option<PathBuf>,
     /// The memory limit per process, in bytes.
     pub(super) memory: Option<u64>,
     /// The limit on open files per process.
     pub(super) files: Option<u64>,
-    /// The directory that becomes its root, in new namespaces.
+    /// The process's root directory. Setting it also creates new namespaces.
     pub(super) root: Option<PathBuf>,
-    /// Directory that is mounted as its `/tmp`.
+    /// The directory to mount as `/tmp`.
     pub(super) tmp: Option<PathBuf>,
-    /// Directory that is mounted as its `/var/openfaas/secrets`.
+    /// The directory to mount as `/var/openfaas/secrets`.
     pub(super) secrets: Option<PathBuf>,
-    /// Directory that is mounted as its `/home/app/function`.
+    /// The directory to mount as `/home/app/function`.
     pub(super) source: Option<PathBuf>,
     /// Host files and directories that the process can read at the same paths.
     pub(super) shared: Vec<PathBuf>,
-    /// Host directories that the process can read, each with the path at which it sees them.
+    /// Host directories to mount read-only, each with its path inside the sandbox.
     pub(super) mounts: Vec<(PathBuf, PathBuf)>,
-    /// Its host name in the namespaces.
+    /// The host name inside the sandbox.
     pub(super) hostname: Option<String>,
-    /// User that it runs as.
+    /// The user id to run as.
     pub(super) user: Option<u32>,
     /// The process whose exit also kills this one.
     pub(super) die_with: Option<u32>,
@@ -76,7 +76,7 @@ pub(super) struct Settings {
 }
 
 impl Settings {
-    /// The settings as arguments of the sandbox program.
+    /// Converts the settings to arguments for the sandbox program.
     pub(super) fn arguments(&self) -> Vec<OsString> {
         let text = |value: &dyn ToString| OsString::from(value.to_string());
         let options = [
@@ -173,8 +173,8 @@ pub fn exec(arguments: impl IntoIterator<Item = OsString>) -> io::Error {
 fn confine(settings: &Settings) -> io::Result<()> {
     let during =
         |doing: &'static str| move |error| io::Error::other(format!("sandbox: failed to {doing}: {error}"));
-    // Replaces the score inherited from the node, which must outlive it. The other limits still apply if this is
-    // denied.
+    // Replaces the OOM score inherited from the node, so that the replica is killed first. The other limits still apply
+    // if this is denied.
     _ = fs::write("/proc/self/oom_score_adj", OOM_SCORE.to_string());
     if let Some(cgroup) = &settings.cgroup {
         fs::write(cgroup.join("cgroup.procs"), "0").map_err(during("join the node's control group"))?;
@@ -253,7 +253,7 @@ fn isolate(root: &Path, settings: &Settings) -> io::Result<()> {
     for device in DEVICES {
         mount_bind_recursive(Path::new("/dev").join(device), root.join("dev").join(device))?;
     }
-    // Only console runs need terminals, and they report it if there are none.
+    // A failure is ignored, because only console runs need terminals, and they report their own error.
     let flags = MountFlags::NOSUID | MountFlags::NOEXEC;
     _ = mount(
         "devpts",
@@ -308,7 +308,7 @@ fn become_user(user: u32) -> io::Result<()> {
     rustix::thread::set_thread_groups(&[])?;
     rustix::thread::set_thread_gid(Gid::from_raw(user))?;
     rustix::thread::set_thread_uid(Uid::from_raw(user))?;
-    // A second check: nothing that follows may happen as root.
+    // Verifies the switch, because nothing after this may run as root.
     if getuid().as_raw() == user {
         Ok(())
     } else {
@@ -316,7 +316,8 @@ fn become_user(user: u32) -> io::Result<()> {
     }
 }
 
-/// Lets `user` open this process's standard streams by name, such as `/dev/stderr`: pipes belong to their creator.
+/// Makes `user` the owner of this process's standard stream pipes, so that it can open them by name, such as
+/// `/dev/stderr`.
 fn give_pipes(user: u32) -> io::Result<()> {
     let (input, output, errors) = (io::stdin(), io::stdout(), io::stderr());
     for stream in [input.as_fd(), output.as_fd(), errors.as_fd()] {

@@ -117,7 +117,7 @@ impl Archive {
         Ok(Self { layers, files })
     }
 
-    /// Writes the file; blocks.
+    /// Writes the archive, using blocking I/O.
     ///
     /// # Errors
     /// Fails if a file is no longer readable, or writing fails.
@@ -125,7 +125,7 @@ impl Archive {
         let mut archive = Builder::new(out);
         for layer in &self.layers {
             let mut header = header(EntryType::Regular, 0o644, layer.bytes);
-            // A layer consists of whole blocks, as the data after an entry's header must.
+            // A layer consists of whole tar blocks, so it can follow its header without padding.
             archive.append_data(&mut header, layer.name(), io::empty())?;
             layer.write(archive.get_mut())?;
         }
@@ -142,7 +142,7 @@ impl Archive {
     }
 }
 
-/// The settings of one image.
+/// Returns the JSON configuration of one image.
 fn config(
     builtins: &Builtins,
     function: &Function,
@@ -208,7 +208,7 @@ mod tests {
     /// The files of a tar file by name, with their times.
     type Files = BTreeMap<String, (Vec<u8>, u64)>;
 
-    /// Built-in functions whose two programs are in `directory`.
+    /// Creates built-in functions with two dummy programs in `directory`.
     fn builtins(directory: &Path) -> Arc<Builtins> {
         for name in ["fwatchdog", "functions"] {
             fs::write(directory.join(name), name).unwrap();
@@ -234,7 +234,7 @@ mod tests {
         files
     }
 
-    /// The only image of an archive: its name, its settings, and the files of its layers.
+    /// Returns the name, configuration and layer contents of the archive's only image.
     fn image(archive: &Archive) -> (String, Value, Vec<Files>) {
         let mut bytes = Vec::new();
         archive.write(&mut bytes).unwrap();
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_program_is_copied_unchanged_into_only_the_images_that_need_it() {
+    fn host_program_is_copied_only_into_images_that_need_it() {
         let folder = tempfile::tempdir().unwrap();
         let root = folder.path().canonicalize().unwrap();
         let library = root.join("lib/python3.13");
@@ -316,7 +316,7 @@ mod tests {
         let (_, _, layers) = image(&Archive::new(&compiler, Some(&python)).unwrap());
         assert_eq!(layers[2][python::BYTE_CODE].0, b"runtime python-byte-code\n");
 
-        // A shell is known by the name of a link.
+        // A shell that is a symlink is stored as a file under the link's name.
         let shell = root.join("sh");
         symlink(root.join("functions"), &shell).unwrap();
         let program = Arc::new(Program {

@@ -60,7 +60,7 @@ pub(crate) fn page_bytes(bytes: &[u8]) -> Option<u32> {
     Elf::open(bytes)?.page_bytes()
 }
 
-/// A little-endian ELF file, as all our platforms are.
+/// A little-endian ELF file. All supported platforms are little-endian.
 struct Elf<'a> {
     bytes: &'a [u8],
     is_64: bool,
@@ -105,7 +105,7 @@ impl<'a> Elf<'a> {
             .collect()
     }
 
-    /// The smallest alignment of the loaded segments: pages must not be larger.
+    /// Returns the smallest alignment of the loaded segments, which is the largest supported page size.
     fn page_bytes(&self) -> Option<u32> {
         let mut smallest = None;
         for at in self.segments()? {
@@ -151,7 +151,7 @@ mod tests {
 
     #[test]
     fn the_error_for_a_dynamic_program_names_its_loader() {
-        // This very test program is an ordinary, dynamic one.
+        // The test binary itself is dynamically linked.
         let own = std::fs::read(std::env::current_exe().unwrap()).unwrap();
         match check_static(&own) {
             Err(ElfError::Dynamic(loader)) => assert!(loader.contains("ld-"), "{loader}"),

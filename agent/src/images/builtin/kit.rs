@@ -23,7 +23,8 @@ const PACKAGES: &str = "/usr/lib/python3/dist-packages";
 /// Fonts for Pillow, on the host and in replicas.
 const FONTS: &str = "/usr/share/fonts/truetype/dejavu";
 
-/// The host's shared libraries in replicas. At their usual path they would hide those of the image's Python.
+/// The mount point of the host's shared libraries in replicas. At their usual path, they would hide the libraries of
+/// the image's Python.
 const LIBRARIES: &str = "/opt/kit/lib";
 
 /// The folder of links that is on Python's module path.
@@ -61,7 +62,7 @@ const NAMES: [&str; 25] = [
     "zipp",
 ];
 
-/// The distributions whose metadata has another name than their module.
+/// The distributions whose metadata is named differently from their module.
 const DISTRIBUTIONS: [&str; 3] = ["paho_mqtt", "pillow", "pyserial"];
 
 /// The system libraries that wheels expect, and that Python itself may not load.
@@ -205,7 +206,8 @@ fn compiled_modules(folder: &Path, suffix: &str, depth: u8, found: &mut Vec<Path
     }
 }
 
-/// Lets the loader in a replica find `library`, which the host keeps in or below `libraries`.
+/// Makes `library` available to the loader in a replica. It is linked if it is under the host's `libraries`, and copied
+/// otherwise.
 fn link_library(python: &mut Program, libraries: &Path, library: &Path) -> io::Result<()> {
     let (file, name) = (library.canonicalize()?, library.file_name().unwrap_or_default());
     if library.starts_with(PACKAGES) {
@@ -243,7 +245,7 @@ mod tests {
         let linked = entries(packages.path());
         assert!(kit.iter().all(|name| linked.contains(*name)), "{linked:?}");
         assert!(!others.iter().any(|name| linked.contains(*name)), "{linked:?}");
-        // Another node may have it.
+        // A module is linked even if it is not installed here, because another node may have it.
         assert!(linked.contains("requests"));
     }
 

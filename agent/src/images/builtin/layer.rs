@@ -38,12 +38,12 @@ pub(super) struct Layer {
     content: Content,
     /// SHA-256 of its bytes.
     pub(super) hash: String,
-    /// Its size.
+    /// The layer's size in bytes.
     pub(super) bytes: u64,
 }
 
 impl Layer {
-    /// Reads all its files.
+    /// Computes the layer's size and hash, which reads all its files.
     pub(super) fn new(content: Content) -> io::Result<Self> {
         let mut measure = Measure::default();
         content.write(&mut measure)?;
@@ -54,7 +54,7 @@ impl Layer {
         })
     }
 
-    /// Its name in an archive.
+    /// Returns the layer's path in an archive.
     pub(super) fn name(&self) -> String {
         format!("{}/layer.tar", self.hash)
     }
@@ -90,7 +90,7 @@ impl Content {
     }
 }
 
-/// Measures what is written to it.
+/// A writer that only hashes and counts its input.
 #[derive(Debug, Default)]
 struct Measure {
     hash: Sha256,
@@ -155,7 +155,7 @@ struct Copies<'a, 'b> {
 impl Copies<'_, '_> {
     fn program(&mut self, program: &Program) -> io::Result<()> {
         if program.kit.is_some() {
-            // Otherwise Docker would write them to the card for each container.
+            // Includes the mount points, which Docker would otherwise create on the card for each container.
             for folder in kit::MOUNT_POINTS.map(Path::new) {
                 self.way_to(folder)?;
                 self.folder(folder)?;

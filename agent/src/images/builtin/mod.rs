@@ -118,7 +118,7 @@ pub struct Builtins {
     pub bytes: u64,
 }
 
-/// The name of the built-in function whose image this is: `env` for `bramble/env` and `bramble/env:latest`.
+/// Returns the built-in function name for an image, such as `env` for `bramble/env` or `bramble/env:latest`.
 pub fn name_of(image: &str) -> Option<&str> {
     built_in(image)
 }
@@ -176,17 +176,17 @@ impl Builtins {
         Table::parse(&output.stdout).map_err(|error| fail(error.into()))
     }
 
-    /// Path of the watchdog.
+    /// Returns the path of the watchdog.
     pub fn watchdog(&self) -> PathBuf {
         self.directory.join("fwatchdog")
     }
 
-    /// Path of the program with the functions and tools.
+    /// Returns the path of the program that contains the functions and tools.
     pub fn functions(&self) -> PathBuf {
         self.directory.join("functions")
     }
 
-    /// The built-in function of this name.
+    /// Looks up a built-in function by name.
     pub fn function(&self, name: &str) -> Option<&Function> {
         self.table.functions.iter().find(|function| function.name == name)
     }

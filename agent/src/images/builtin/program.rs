@@ -31,13 +31,13 @@ pub enum Need {
 /// A host program: the files that it needs, at their host paths.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Program {
-    /// The requirement that it satisfies.
+    /// The requirement that the program satisfies.
     pub need: Need,
-    /// Identifies its version.
+    /// A hash that changes when the program is updated.
     pub version: String,
     /// The files, and the folders that are included in full.
     pub files: BTreeSet<PathBuf>,
-    /// Links that lead to them, with their targets.
+    /// The symlinks that lead to the files, with their targets.
     pub links: BTreeMap<PathBuf, PathBuf>,
     /// Python's kit, which is mounted instead of copied.
     pub kit: Option<Kit>,
@@ -83,7 +83,7 @@ fn note_links(path: &Path, links: &mut BTreeMap<PathBuf, PathBuf>) {
     }
 }
 
-/// A cache of the host programs that have been needed.
+/// A cache of the host programs that have been looked up.
 #[derive(Debug, Default)]
 pub struct Programs(Mutex<BTreeMap<Need, Arc<Program>>>);
 
@@ -120,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_is_found_under_the_name_that_the_loader_uses() {
+    fn adding_a_file_records_the_symlinks_in_its_path() {
         let folder = tempfile::tempdir().unwrap();
         let root = folder.path().canonicalize().unwrap();
         fs::create_dir_all(root.join("usr/lib/arm")).unwrap();

@@ -1,7 +1,7 @@
 //! Finds the host's CPython and the files that it needs, for functions written in Python.
 //!
-//! Python reports them itself (`python.py`): it knows where its standard library is, and gets the names of the required
-//! shared libraries from the loader.
+//! The script `python.py` reports the location of the standard library, and gets the required shared libraries from the
+//! loader.
 
 use std::{
     fs, io,

@@ -24,19 +24,19 @@ pub struct Table {
 pub struct Function {
     /// The function's name, which is also its image name after `bramble/`.
     pub name: String,
-    /// Its display name.
+    /// The display name.
     pub title: String,
     /// A one-sentence description.
     pub sentence: String,
     /// The command that the watchdog runs; absent if the function serves HTTP itself.
     #[serde(default)]
     pub fprocess: Option<String>,
-    /// How requests reach it.
+    /// How requests reach the function.
     pub mode: Mode,
     /// The command that runs instead of the watchdog.
     #[serde(default)]
     pub entrypoint: Option<Vec<String>>,
-    /// Environment of its image.
+    /// The environment variables of the function's image.
     #[serde(default)]
     pub env: BTreeMap<String, String>,
     /// The environment variable that sets its port.

@@ -158,7 +158,7 @@ async fn a_two_second_voltage_dip_is_always_detected() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lasting_memory_shortage_is_reported_with_its_consequences() {
+async fn only_a_lasting_memory_shortage_raises_a_warning() {
     let machine = Machine::new(&[("proc/meminfo", "MemTotal: 946176 kB\nMemAvailable: 600000 kB\n")]);
     let mut health_monitor = machine.health_monitor();
     assert_eq!(health_monitor.look().shortage, Shortage::None);

@@ -11,10 +11,10 @@ use api::{
 /// is shown as searching.
 const STARTING: Duration = Duration::from_secs(5);
 
-/// The state that only this node knows.
+/// The local state that determines the light's signal.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct LocalStatus {
-    /// Its stage.
+    /// The node's lifecycle stage.
     pub stage: Stage,
     /// The leader's last signal, and when it arrived.
     pub told: Option<(Light, Duration)>,
@@ -29,16 +29,16 @@ pub struct LocalStatus {
 /// The stage of a node's lifecycle, which is known only locally.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Stage {
-    /// It has just started.
+    /// The node has just started.
     #[default]
     Starting,
-    /// It is looking for its bramble.
+    /// The node is searching for its bramble.
     Looking,
-    /// It was discovered, and is waiting for a user to admit it.
+    /// The node was discovered, and is waiting for a user to admit it.
     Waiting,
-    /// It is part of the bramble.
+    /// The node is part of the bramble.
     Member,
-    /// It is stopping.
+    /// The node is stopping.
     Leaving,
 }
 

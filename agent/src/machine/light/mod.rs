@@ -93,7 +93,7 @@ impl NodeLight {
         });
     }
 
-    /// Drives the light that `config` names until `dark` is cancelled. `root` is the root of the machine's files. A
+    /// Drives the light that `config` names until `stop` is cancelled. `root` is the root of the machine's files. A
     /// broken light is logged once, and never makes the node unhealthy.
     pub async fn drive(self, config: LightConfig, root: PathBuf, dark: CancellationToken) {
         let complain = |error| {
@@ -109,7 +109,7 @@ impl NodeLight {
         }
     }
 
-    /// Shows the signals on `player` until `dark` is cancelled.
+    /// Shows the signals on `player` until `stop` is cancelled.
     pub async fn play(self, player: Player, dark: CancellationToken) {
         self.play_as(None, player, dark).await;
     }
@@ -169,7 +169,7 @@ mod tests {
         runtime.block_on(async {
             let driving = tokio::spawn(light.play(player, CancellationToken::new()));
             shows(&lamp, |frame| frame.level > 0).await;
-            // The only thread that could confirm anything is blocked.
+            // Simulates a hang by blocking the only thread that could confirm the signal.
             std::thread::sleep(Duration::from_millis(1900));
             // The player's thread may be late. Its own tests check the two seconds with a simulated clock.
             wait::until("the light to turn off", || {

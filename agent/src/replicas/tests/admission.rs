@@ -63,7 +63,7 @@ fn replicas_that_fit_start_immediately_and_reserve_their_memory() {
 }
 
 #[test]
-fn new_replicas_do_not_wait_for_staying_or_crashed_ones() {
+fn new_replicas_do_not_wait_for_wanted_or_crashed_replicas() {
     let mut world = crowded();
     order(&mut world, &[(1, 600), (2, 600)]);
     assert_eq!(
@@ -90,7 +90,7 @@ fn a_sleeping_replica_keeps_its_memory_reservation() {
 }
 
 #[test]
-fn sandboxes_give_way_to_replicas_and_to_a_shortage() {
+fn sandbox_pools_shrink_for_replicas_and_on_low_memory() {
     let mut world = crowded();
     let pools = [8, 2].map(|size| Pool {
         kind: SandboxKind::for_lessons(),

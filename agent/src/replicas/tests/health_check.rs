@@ -10,8 +10,9 @@ use tokio::time::{Instant, sleep, timeout};
 use super::*;
 use crate::{engine::HealthCheck, replicas::health_check::repeat};
 
-/// Checks a ready replica every 10 seconds, and returns the second at which it is restarted. Each check `takes` this many
-/// seconds, and `passes` gives its result at a second. The checks start again every `awake` seconds, as after a sleep.
+/// Checks a ready replica every 10 seconds, and returns the second at which it is restarted. Each check takes
+/// `check_secs`, and `passes` maps the elapsed seconds to its result. Checking restarts every `awake_secs`, as it does
+/// after the replica has slept.
 async fn restart_time(takes: u64, awake: u64, passes: fn(u64) -> Option<bool>) -> Option<u64> {
     let mut world = World::new();
     world.order(&[(R1, function(""))]);
@@ -75,6 +76,6 @@ async fn slow_and_stuck_checks_fail() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn engine_errors_do_not_count() {
+async fn engine_errors_do_not_count_as_failed_checks() {
     assert_eq!(restart_time(0, 300, |_| None).await, None);
 }

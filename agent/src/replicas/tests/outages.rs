@@ -21,7 +21,7 @@ impl World {
         self.replicas.ended(step, error, self.now);
     }
 
-    /// Checks that R1 is started at once, only once, and with a clean record.
+    /// Asserts that R1 is started immediately and only once, with no failure recorded.
     #[track_caller]
     fn comes_back_blameless(&mut self) {
         self.look();
@@ -54,7 +54,7 @@ fn a_replica_restarts_once_after_each_engine_outage() {
 }
 
 #[test]
-fn failures_just_before_an_engine_outage_are_discounted() {
+fn failures_just_before_an_engine_outage_are_ignored() {
     let shutdowns: [fn(&mut World); 4] = [
         World::miss_probes,
         |world| {
@@ -84,7 +84,7 @@ fn failures_just_before_an_engine_outage_are_discounted() {
 }
 
 #[test]
-fn a_start_that_the_outage_interrupted_is_repeated_at_once() {
+fn start_interrupted_by_an_outage_is_retried_immediately() {
     let mut world = World::new();
     world.order(&[(R1, env())]);
     let start = world.begin();
@@ -95,7 +95,7 @@ fn a_start_that_the_outage_interrupted_is_repeated_at_once() {
 }
 
 #[test]
-fn a_replica_that_outlives_the_engine_is_left_alone_and_still_has_health_checks() {
+fn replica_that_survives_an_outage_is_kept_and_still_probed() {
     let mut world = World::with_r1_ready();
     world.miss_probes();
     world.replicas.lost_sight();
@@ -122,7 +122,7 @@ fn a_replica_lost_by_the_engine_is_not_reported_as_manually_removed() {
 }
 
 #[test]
-fn a_replica_is_not_blamed_for_a_machine_restart() {
+fn reboot_does_not_count_as_a_replica_failure() {
     let mut world = World::with_r1_ready();
     world.dies(R1, 255);
     world.replicas = Replicas::new(MEMORY);
@@ -149,7 +149,7 @@ fn sleeping_replicas_survive_an_outage() {
 }
 
 #[test]
-fn earlier_crashes_stay_on_the_record() {
+fn outage_does_not_clear_earlier_crashes() {
     let mut world = World::with_r1_ready();
     world.dies(R1, 1);
     world.look();

@@ -1,11 +1,11 @@
-//! Tests that more functions than fit take turns.
+//! Tests that functions take turns when they do not all fit in memory.
 
 use super::*;
 use crate::{engine::Supply, replicas::rotation::Host};
 
 const TICK: Duration = Duration::from_millis(50);
 
-/// A gateway's counts, and an engine without unused sandboxes.
+/// Simulates the gateway's call counts and an engine without unused sandboxes.
 #[derive(Default)]
 struct FakeHost {
     calls: BTreeMap<ReplicaId, u64>,
@@ -143,7 +143,7 @@ fn a_call_recycles_the_sandbox_of_the_least_recently_used_sibling() {
 }
 
 #[test]
-fn a_later_call_does_not_take_the_sandbox_that_an_earlier_one_is_waiting_for() {
+fn later_call_does_not_take_a_sandbox_freed_for_an_earlier_call() {
     let mut node = Node::new([400, 400, 100, 100, 100].map(|mib| ('a', mib)));
     node.call(2);
     node.run(40);

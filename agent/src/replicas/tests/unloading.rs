@@ -59,7 +59,7 @@ fn a_stopped_replica_fails_if_it_no_longer_starts_or_responds() {
 }
 
 #[test]
-fn a_restarted_agent_leaves_a_stopped_replica_as_it_is() {
+fn restarted_agent_leaves_a_stopped_replica_stopped() {
     let mut world = with_r1_stopped();
     world.replicas = Replicas::new(MEMORY);
     world.look();

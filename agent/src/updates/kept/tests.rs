@@ -58,14 +58,14 @@ fn an_unproven_version_is_abandoned_after_three_starts() {
     );
     let problem = kept.problem(version("0.6.0"), 7).unwrap();
     assert_eq!(problem.id().unwrap().id, "updates.trial-crashed");
-    // The next update may install it again.
+    // A later update may install the same version again.
     assert_eq!(kept.problem(version("0.6.0"), 8), None);
     bring(&kept, "0.6.0", 8);
     assert_eq!(starts(&kept), on_trial("0.6.0", "0.5.0"));
 }
 
 #[test]
-fn the_last_good_version_runs_again_after_one_that_failed() {
+fn failed_version_rolls_back_to_the_last_good_version() {
     let (_state, kept) = node();
     bring(&kept, "0.6.0", 1);
     kept.prove(version("0.6.0")).unwrap();
@@ -138,7 +138,7 @@ fn partial_files_from_a_power_cut_are_ignored() {
 }
 
 #[test]
-fn a_program_that_does_not_run_here_is_refused_before_the_node_stops() {
+fn incompatible_program_is_rejected_during_installation() {
     let (_state, kept) = node();
     let received = kept.unfinished(Some(0), false).unwrap();
     let script = "#!/bin/sh\necho 'version GLIBC_2.99 not found' >&2\nexit 1\n";

@@ -35,7 +35,7 @@ pub(super) struct Leader {
     pub(super) address: SocketAddr,
     pub(super) answer: watch::Sender<SyncAnswer>,
     pub(super) heard: Arc<Mutex<Vec<(Instant, SyncRequest)>>>,
-    /// How it treats every node.
+    /// The status that this controller assigns to every node.
     pub(super) status: Arc<Mutex<PeerStatus>>,
     _stop: Arc<DropGuard>,
 }
@@ -90,7 +90,7 @@ impl Leader {
         *self.status.lock() = status;
     }
 
-    /// Makes it respond that it is not the leader and knows no leader.
+    /// Makes this controller respond that it is not the leader, and that no leader is known.
     pub(super) fn steps_down(&self) {
         self.answer.send_replace(SyncAnswer::NotLeader { leader: None });
     }
@@ -152,7 +152,7 @@ impl Leader {
         self.heard.lock().last().map(|(_, request)| request.clone())
     }
 
-    /// Waits for a request for which `is_it` holds.
+    /// Waits until the latest request matches `predicate`, and returns it.
     pub(super) async fn hears(&self, what: &str, is_it: impl Fn(&SyncRequest) -> bool) -> SyncRequest {
         let check = async || match self.last() {
             Some(request) if is_it(&request) => Ok(request),
@@ -162,7 +162,8 @@ impl Leader {
             .await
     }
 
-    /// Waits for a request after the first `known` that satisfies `is_it`. Later requests may contain less.
+    /// Waits until any request after the first `skip` matches `predicate`. Use this for data that later requests may
+    /// omit.
     pub(super) async fn hears_after(&self, known: usize, what: &str, is_it: impl Fn(&SyncRequest) -> bool) {
         let is_heard = async || {
             let heard = self.heard.lock();

@@ -66,7 +66,7 @@ async fn healthy() -> SocketAddr {
 }
 
 impl World {
-    /// A node without its agent.
+    /// Creates a world whose agent has not started yet.
     pub(super) async fn without_agent() -> Self {
         // A paused clock jumps to the next timer whenever all tasks wait, even for a socket. This keeps those jumps short.
         tokio::spawn(async {
@@ -144,7 +144,7 @@ impl World {
         world
     }
 
-    /// A world whose replica R1 is ready.
+    /// Creates a world in which R1 is ready.
     pub(super) async fn with_r1() -> Self {
         let world = Self::new().await;
         world.leader.order(2, &[R1]);

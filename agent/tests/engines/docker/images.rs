@@ -51,7 +51,7 @@ fn archive(name: Option<&str>, platform: &str, mark: &str) -> Vec<u8> {
     })
 }
 
-/// An image with the watchdog, the functions and `more`, as an archive.
+/// Builds an image archive with the watchdog, the built-in functions, and the files that `add_files` adds.
 pub(crate) fn archive_of(
     name: Option<&str>,
     platform: &str,
@@ -85,7 +85,7 @@ pub(crate) fn archive_of(
     archive.into_inner().unwrap()
 }
 
-/// Another node, which sends `archive` on request and reports this `content` for its image.
+/// Starts a fake node that serves `archive`, and reports `content` as the image's content hash.
 async fn holder(world: &mut World, archive: Vec<u8>, content: &str) -> CancellationToken {
     let authority = Authority::create().unwrap();
     let (own, other) = (
@@ -183,11 +183,11 @@ async fn copy_of(world: &World, content: &str) -> Option<HeldImage> {
     held.into_iter().find(|image| image.content == content)
 }
 
-/// The lock for tests that copy images: one of them could remove the copy of another as unused.
+/// Serialises the tests that copy images, because one test could remove another's copy as unused.
 const COPIES: &str = "docker-copies";
 
 #[test]
-fn a_copy_runs_and_is_removed_when_the_disk_is_low_and_nothing_uses_it() {
+fn copied_image_is_removed_on_low_disk_space_only_if_unused() {
     let _turn = fixtures::lock(COPIES);
     with_docker(async |world| {
         let mark = format!("copied-{}", world.config.node.tail());
@@ -233,7 +233,7 @@ async fn marks(world: &World, id: &str) -> Vec<String> {
 }
 
 #[test]
-fn the_last_use_of_a_copy_is_recorded_even_over_an_old_mark() {
+fn using_a_copied_image_replaces_a_legacy_tag_with_a_dated_tag() {
     let _turn = fixtures::lock(COPIES);
     with_docker(async |world| {
         let mark = format!("used-{}", world.config.node.tail());
@@ -251,7 +251,7 @@ fn the_last_use_of_a_copy_is_recorded_even_over_an_old_mark() {
             "{noted:?}"
         );
 
-        // An hour or so later, after an update.
+        // Simulates a tag from an earlier release, which has no last-use time.
         let (repository, tag) = bare.split_once(':').unwrap();
         let options = TagImageOptionsBuilder::default()
             .repo(repository)

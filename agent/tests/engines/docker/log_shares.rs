@@ -12,13 +12,13 @@ use super::{
 };
 
 #[test]
-fn a_container_that_floods_its_log_is_throttled_with_a_notice_and_can_be_stopped() {
+fn log_flood_is_throttled_and_the_container_can_still_stop() {
     with_docker(async |world| {
-        // Without prefixes, the output goes straight to Docker, as that of any other image does.
+        // Without prefixes, output goes straight to Docker, as it does for any other image.
         let limited = r#","labels":{"bramble.log-share":"16384"},"envVars":{"prefix_logs":"false","exec_timeout":"5m","write_timeout":"5m"}"#;
         world.run(start(R1, sh("tee /dev/stderr", limited))).await;
         let address = world.ready(R1).await;
-        // Half an hour's worth, and far more than Docker buffers.
+        // This takes half an hour at the allowed rate, and is far more than Docker buffers.
         let flood = format!("{}\n", "x".repeat(999)).repeat(30_000);
         let call = tokio::spawn(async move {
             let (mut answer, mut request) = TcpStream::connect(address).await?.into_split();
@@ -41,7 +41,7 @@ fn a_container_that_floods_its_log_is_throttled_with_a_notice_and_can_be_stopped
             first.is_some_and(|line| line.text.contains("more than its share of 16Ki per second"))
         })
         .await;
-        // Unthrottled, the rest would take a fraction of this.
+        // Without throttling, the call would finish well within this time.
         sleep(Duration::from_secs(2)).await;
         assert!(!call.is_finished(), "it was not slowed down");
         call.abort();

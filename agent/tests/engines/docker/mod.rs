@@ -239,7 +239,7 @@ fn an_exit_is_reported_with_the_last_output() {
             "{}",
             ending.last_output
         );
-        // The next start removes the remains.
+        // The next start removes the exited container.
         world
             .run(start(R1, desired("env", "bramble/env:latest", "")))
             .await;
@@ -379,7 +379,7 @@ fn built_in_images_are_created_once() {
 }
 
 #[test]
-fn a_function_gets_its_source_code_and_the_python_standard_library_or_a_real_shell() {
+fn python_and_shell_functions_run_with_a_full_runtime() {
     with_docker(async |world| {
         let sources = tempfile::tempdir().unwrap();
         written::write(sources.path(), "dice.openfaas-fn");
@@ -399,7 +399,7 @@ fn a_function_gets_its_source_code_and_the_python_standard_library_or_a_real_she
 }
 
 #[test]
-fn a_python_function_can_use_the_kit_which_is_not_in_its_image() {
+fn python_function_can_use_the_mounted_library_kit() {
     with_docker(async |world| {
         let sources = tempfile::tempdir().unwrap();
         written::write_with(sources.path(), "kit.openfaas-fn", written::KIT);
@@ -450,7 +450,7 @@ fn tmp_is_writable_and_executable_with_a_read_only_root() {
 #[test]
 fn events_wake_the_agent() {
     with_docker(async |world| {
-        // Nothing happens: no wake-up.
+        // Without an event, the agent is not woken.
         tokio::time::timeout(Duration::from_millis(200), world.engine.changed())
             .await
             .unwrap_err();

@@ -1,4 +1,4 @@
-//! Tests the loss of the node's own network, which others may remove: `docker network prune`.
+//! Tests recovery after the node's Docker network is removed, for example by `docker network prune`.
 
 use std::collections::HashMap;
 
@@ -34,7 +34,7 @@ async fn start_several(world: &World) {
 }
 
 #[test]
-fn replicas_that_start_at_once_after_a_prune_share_one_network() {
+fn concurrent_starts_after_a_prune_share_one_network() {
     with_docker(async |world| {
         prune(world).await;
         start_several(world).await;
@@ -51,7 +51,7 @@ fn a_duplicate_network_does_not_block_starts() {
             labels: first.labels,
             ..NetworkCreateRequest::default()
         };
-        // Docker 25 and later refuse to create it.
+        // Docker 25 and later refuse to create a duplicate network.
         _ = world.docker.create_network(second).await;
         start_several(world).await;
         assert_eq!(networks(world).await.len(), 1);

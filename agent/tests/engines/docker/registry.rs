@@ -19,7 +19,7 @@ struct Stored {
     config: Bytes,
     layer: Bytes,
     manifest: Bytes,
-    /// An image for a processor that no node has.
+    /// An image for a CPU architecture that no node has.
     foreign: Bytes,
 }
 

@@ -65,7 +65,7 @@ fn a_frozen_replica_stops_gracefully() {
             .await;
         world.ready(R1).await;
         world.run(Step::Freeze { replica: R1 }).await;
-        // This also works for an agent that did not freeze it.
+        // Stopping also works if a different agent froze the replica.
         world.restart_agent().await;
         let grace = Duration::from_secs(60);
         let end = Step::Stop { replica: R1, grace };
@@ -109,7 +109,7 @@ fn an_unloaded_replica_restarts_unchanged() {
         world.run(unload()).await;
         world.shows(R1, &State::Unloaded).await;
         world.run(unload()).await;
-        // The next agent knows that it has not crashed.
+        // A restarted agent does not mistake the unloaded replica for a crashed one.
         world.restart_agent().await;
         assert_eq!(world.state(R1).await, State::Unloaded);
 

@@ -188,7 +188,7 @@ impl World {
         .await
     }
 
-    /// Waits for the replica to exit, and returns how it did.
+    /// Waits for the replica to exit, and returns the details of its exit.
     pub(crate) async fn ending(&self, replica: ReplicaId) -> agent::engine::Ending {
         wait::until_async("the replica to exit", async || match self.state(replica).await {
             State::Ended(ending) => Ok(ending),
@@ -205,7 +205,7 @@ impl World {
             .unwrap()
     }
 
-    /// Ids of all containers of a node.
+    /// Returns the ids of all of a node's containers.
     pub(crate) async fn containers_of(&self, node: NodeId) -> Vec<String> {
         let filters = HashMap::from([("label".to_owned(), vec![format!("{}={node}", labels::NODE)])]);
         let options = ListContainersOptionsBuilder::default()
@@ -240,14 +240,14 @@ impl World {
         }
     }
 
-    /// Label of the built-in image that a replica runs.
+    /// Returns the hash label of the built-in `env` image.
     pub(crate) async fn builtin_label(&self) -> Option<String> {
         let image = self.docker.inspect_image("bramble/env:latest").await.ok()?;
         image.config?.labels?.remove(builtin::LABEL)
     }
 }
 
-/// Random enough: addresses and times of this process.
+/// Returns bytes that are random enough for a test's node id.
 fn random() -> [u8; 16] {
     use std::hash::{BuildHasher, RandomState};
     let mut bytes = [0; 16];

@@ -51,7 +51,7 @@ async fn children_exit_when_their_node_is_killed() {
         })
         .await;
     }
-    // One replica is busy, so the process of its call must exit too.
+    // One replica is handling a call, whose process must exit too.
     let (_invocation, grandchildren) = keep_busy(replicas[0].1, &replicas[0].0).await;
 
     drop(node);
@@ -98,7 +98,7 @@ async fn keep_busy(address: SocketAddr, pid: &str) -> (TcpStream, Vec<String>) {
     (invocation, started)
 }
 
-/// A node that is killed when its test ends, if not before.
+/// A node process that is killed on drop.
 struct Node(std::process::Child);
 
 impl Drop for Node {

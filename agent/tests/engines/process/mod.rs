@@ -1,4 +1,4 @@
-//! The process engine: real child processes of the built-in functions, no Docker.
+//! Tests the process engine, which runs built-in functions as child processes without Docker.
 
 mod ending;
 
@@ -128,7 +128,7 @@ impl World {
         .await
     }
 
-    /// Calls functions in Python and shell.
+    /// Asserts that a Python function and a shell function both work.
     async fn runs_what_is_written(&self) {
         let python = self.start(ReplicaId(8), "bramble/python", "").await;
         assert_eq!(invoke(python, b"").await, (200, written::python_answer()));
@@ -275,7 +275,7 @@ async fn usage_includes_the_processes_of_invocations() {
 #[tokio::test]
 async fn a_function_can_open_its_standard_streams_by_name() {
     let world = World::new().await;
-    // Its own streams, and those that the watchdog relays.
+    // Covers both direct streams and streams that the watchdog relays.
     for (number, relayed) in [(1, "true"), (2, "false")] {
         let more =
             format!(r#","envProcess":"tee /dev/stderr /dev/stdout","envVars":{{"prefix_logs":"{relayed}"}}"#);
@@ -314,7 +314,7 @@ async fn replicas_get_separate_files_and_host_names_if_the_kernel_allows() {
         let (_, answer) = invoke(address, b"").await;
         assert!(String::from_utf8_lossy(&answer).contains("Hostname: test-r2"));
     }
-    // Each has its own /tmp.
+    // Each replica has its own /tmp.
     let write = world
         .start(ReplicaId(3), "bramble/sh", r#","envProcess":"tee mine""#)
         .await;
@@ -323,7 +323,7 @@ async fn replicas_get_separate_files_and_host_names_if_the_kernel_allows() {
 }
 
 #[tokio::test]
-async fn a_replica_reads_the_source_code_of_its_function_and_cannot_change_it() {
+async fn source_code_is_read_only_for_a_replica() {
     let world = World::new().await;
     let isolated = world.isolates();
     let place = if isolated {
@@ -345,7 +345,7 @@ async fn a_replica_reads_the_source_code_of_its_function_and_cannot_change_it() 
 }
 
 #[tokio::test]
-async fn a_function_has_pythons_whole_standard_library_or_a_real_shell() {
+async fn python_and_shell_functions_run_with_a_full_runtime() {
     let world = World::new().await;
     world.runs_what_is_written().await;
     // Other functions still get the built-in shell.
@@ -393,7 +393,7 @@ async fn replicas_run_with_a_warning_if_the_kernel_forbids_namespaces() {
 }
 
 #[tokio::test]
-async fn other_images_are_rejected_with_the_fix() {
+async fn non_built_in_images_are_rejected_with_a_hint_to_install_docker() {
     let world = World::new().await;
     let reason = world
         .try_start(R1, "ghcr.io/openfaas/figlet:latest", "")

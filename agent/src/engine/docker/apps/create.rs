@@ -44,18 +44,18 @@ const OOM_SCORE: i64 = 100;
 pub(crate) struct NewContainer<'a> {
     pub(crate) copy: Generation,
     pub(crate) order: &'a Order,
-    /// The name of its service.
+    /// The service's name.
     pub(crate) name: &'a str,
     pub(crate) service: &'a Service,
-    /// The id of its image.
+    /// The image id.
     pub(crate) image: &'a str,
     pub(crate) fingerprint: &'a str,
-    /// Its names on the app's network.
+    /// The container's host names on the app's network.
     pub(crate) aliases: Vec<String>,
-    /// The container whose network it shares.
+    /// Another container whose network namespace is shared.
     pub(crate) network_of: Option<&'a str>,
     pub(crate) binds: Vec<Bind>,
-    /// The volumes that it can write to.
+    /// The volumes that are mounted writable.
     pub(crate) volumes: Vec<&'a str>,
 }
 
@@ -65,7 +65,7 @@ pub(crate) struct Bind {
     pub(crate) source: PathBuf,
     pub(crate) target: String,
     pub(crate) read_only: bool,
-    /// Whether Docker fills it from the image while it is empty, as it does with named volumes.
+    /// Whether Docker populates an empty source from the image, as it does with named volumes.
     pub(crate) copies_image: bool,
 }
 
@@ -79,7 +79,8 @@ impl Bind {
         }
     }
 
-    /// Both kinds of mount fail if the source is missing, whereas `HostConfig::binds` would create an empty folder.
+    /// Converts this to a bind or volume mount. Both fail if the source is missing, whereas `HostConfig::binds` would
+    /// create an empty folder.
     pub(super) fn mount(&self) -> Mount {
         let source = self.source.display().to_string();
         let mount = Mount {
@@ -288,7 +289,7 @@ fn host(new: &NewContainer<'_>, mode: &str, gateway: Option<IpAddr>, can: &Capab
                 .collect(),
         ),
         cap_drop: Some(withheld.iter().chain(&service.cap_drop).cloned().collect()),
-        // Docker's default differs between cards and other computers.
+        // Docker's default differs between the Bramble image and other systems.
         security_opt: Some(vec![format!("no-new-privileges:{}", service.no_new_privileges)]),
         sysctls: Some(HashMap::from_iter(service.sysctls.clone())),
         ulimits: Some(ulimits.iter().map(ulimit).collect()),

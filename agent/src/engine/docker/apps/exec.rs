@@ -25,7 +25,7 @@ use crate::engine::EngineError;
 /// Docker always has a key sequence for detaching, and holds back its first key. The default is Ctrl+P, which shells need.
 const DETACH_KEYS: &str = "ctrl-^,ctrl-@,ctrl-^,ctrl-@";
 
-/// How often and how long to wait for the exit code after the output has ended.
+/// The number of polls for the exit code after the output has ended, and the interval between them.
 const EXIT_WAIT: (u32, Duration) = (100, Duration::from_millis(50));
 
 /// A command that was started in a container.
@@ -122,7 +122,7 @@ fn bind(mount: Mount) -> Option<Bind> {
 }
 
 impl Process<'_> {
-    /// Changes the size of its terminal, unless it has exited.
+    /// Resizes the process's terminal, unless the process has exited.
     pub(crate) async fn resize(&self, size: TerminalSize) {
         let options = ResizeExecOptions {
             height: size.rows,
@@ -138,11 +138,11 @@ impl Process<'_> {
         docker.inspect_exec(&self.id).await.ok()
     }
 
-    /// Returns its id on the node, while it runs.
+    /// Returns the process id on the host, or `None` if the process is not running.
     pub(crate) async fn pid(&self) -> Option<i64> {
         loop {
             let found = self.inspect().await?;
-            // Docker learns the id some time after the process has started, and may deliver its output first.
+            // Docker reports the id some time after the process has started, and may deliver its output first.
             if found.exit_code.is_some() || found.pid.is_some_and(|pid| pid > 0) {
                 return found.pid.filter(|pid| *pid > 1 && found.running == Some(true));
             }
@@ -150,7 +150,7 @@ impl Process<'_> {
         }
     }
 
-    /// Returns its exit code, once its output has ended. There is none if its container has been removed.
+    /// Returns the exit code, or `None` if the container has been removed. Call this after the output has ended.
     pub(crate) async fn exit_code(&self) -> Option<u16> {
         for _ in 0..EXIT_WAIT.0 {
             let found = self.inspect().await?;
@@ -162,7 +162,8 @@ impl Process<'_> {
         None
     }
 
-    /// Sends SIGHUP to its process group. Docker has no request for this, and the node may not signal other users.
+    /// Sends SIGHUP to the process group from a tool container. Docker has no API for this, and the node may not signal
+    /// other users' processes.
     pub(crate) async fn hang_up(&self, copy: Generation) -> Result<(), EngineError> {
         let Some(pid) = self.pid().await else {
             return Ok(());

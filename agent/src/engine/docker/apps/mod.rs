@@ -42,27 +42,27 @@ pub(crate) use create::{Bind, NET_RAW, NewContainer};
 pub(crate) use exec::{Attached, Process};
 pub(crate) use tool::Tool;
 
-/// The time that a service has to stop, unless its Compose file says otherwise.
+/// The default grace period for stopping a service. Its Compose file can override this.
 const DEFAULT_GRACE: Duration = Duration::from_secs(10);
 
 /// A container of an app.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct AppContainer {
     pub(crate) id: String,
-    /// The copy that it runs on, or `None` if it belongs to another bramble.
+    /// The app copy that the container uses, or `None` if it belongs to another bramble.
     pub(crate) copy: Option<Generation>,
     pub(crate) service: String,
-    /// Identifies the settings that it was created with.
+    /// Identifies the settings that the container was created with.
     pub(crate) fingerprint: String,
     pub(crate) state: ContainerState,
-    /// Changes whenever it is started.
+    /// The start time, which changes on every restart.
     pub(crate) started_at: String,
     pub(crate) address: Option<IpAddr>,
-    /// The time that it has to stop.
+    /// The grace period for stopping the container.
     pub(crate) grace: Duration,
-    /// The services that it was started after.
+    /// The services that this service depends on.
     pub(crate) depends_on: Vec<String>,
-    /// The volumes that it can write to.
+    /// The volumes that are mounted writable.
     pub(crate) volumes: Vec<String>,
 }
 
@@ -103,7 +103,7 @@ impl DockerEngine {
         )
     }
 
-    /// Returns the labels of everything that belongs to a copy.
+    /// Returns the labels for all Docker objects of an app copy.
     fn copy_labels(&self, copy: Generation) -> HashMap<String, String> {
         let labels = [
             (labels::APP_NODE, self.config.node.to_string()),
@@ -113,7 +113,7 @@ impl DockerEngine {
         labels.map(|(key, value)| (key.to_owned(), value)).into()
     }
 
-    /// Returns the filter for what belongs to this node's apps, or to one copy.
+    /// Returns a filter that matches the Docker objects of `copy`, or of all apps on this node.
     fn app_filter(&self, copy: Option<Generation>) -> HashMap<&'static str, Vec<String>> {
         let labels = match copy {
             Some(copy) => self.copy_labels(copy),
@@ -129,7 +129,7 @@ impl DockerEngine {
         .into()
     }
 
-    /// Lists the services' containers of one copy, or of all.
+    /// Lists the service containers of `copy`, or of all copies if it is `None`.
     pub(crate) async fn app_containers(
         &self,
         copy: Option<Generation>,
@@ -235,7 +235,7 @@ impl DockerEngine {
         created.map_err(|error| start_failed(&new.service.image, &open.platform, error))
     }
 
-    /// Returns the name of a copy's network, with which the names of its containers start.
+    /// Returns the name of a copy's network, which is also the prefix of its container names.
     fn app_network(&self, app: &str, copy: &str) -> String {
         format!("bramble-app-{app}-{copy}-{}", self.config.node.tail())
     }
@@ -283,7 +283,7 @@ impl DockerEngine {
         } else {
             docker.unpause_container(id).await
         };
-        // Status 409 means that it has exited or is already paused.
+        // Status 409 means that the container has exited or is already paused.
         ignore_statuses(done, &[404, 409]).map_err(|error| self.app_failed(error))
     }
 
@@ -299,14 +299,15 @@ impl DockerEngine {
         ignore_statuses(stopped, &[304, 404]).map_err(|error| self.app_failed(error))
     }
 
-    /// Removes a container. Its volumes' data stays, and so does the end of its output.
+    /// Removes a container, but keeps its volume data and its most recent output.
     pub(crate) async fn remove_service(&self, id: &str) -> Result<(), EngineError> {
         self.save_logs(id).await;
         let removed = tool::remove(&self.opened()?.docker, id).await;
         removed.map_err(|error| self.app_failed(error))
     }
 
-    /// Removes the unused networks and Docker volumes of one copy, or of all. Those volumes only refer to the copy's data.
+    /// Removes the unused networks and Docker volumes of `copy`, or of all copies. No data is deleted, because these
+    /// volumes only refer to the copy's directories.
     pub(crate) async fn remove_app_resources(&self, copy: Option<Generation>) -> Result<(), EngineError> {
         let docker = self.opened()?.docker;
         let options = ListNetworksOptionsBuilder::new()
@@ -381,7 +382,7 @@ fn health(found: models::Health) -> Health {
         Some(HealthStatusEnum::STARTING) => Health::Starting,
         Some(HealthStatusEnum::HEALTHY) => Health::Healthy,
         Some(HealthStatusEnum::UNHEALTHY) if found.failing_streak > Some(0) => Health::Unhealthy,
-        // After a pause, Docker calls a container unhealthy until its next check.
+        // After a pause, Docker reports a container as unhealthy until its next check.
         Some(HealthStatusEnum::UNHEALTHY) => match found.log.and_then(|log| log.last()?.exit_code) {
             Some(0) => Health::Healthy,
             _ => Health::Starting,

@@ -1,4 +1,4 @@
-//! Finds the user who should own a service's host folders. Only the image knows the ids of its users.
+//! Finds the user who should own a service's host folders. User ids have to be read from the image.
 
 use std::{io::Read as _, pin::pin};
 
@@ -17,7 +17,7 @@ use crate::engine::EngineError;
 /// The name of the container that is created, but never started, to read an image's files.
 const TOOL: &str = "owners";
 
-/// The part of an archive that is read.
+/// The maximum number of bytes to read from an archive.
 const MAX_BYTES: usize = 256 << 10;
 
 /// A user id and a group id.
@@ -72,7 +72,7 @@ async fn owners_in(docker: &Docker, id: &str, paths: &[&str]) -> Result<Vec<Opti
     Ok(owners)
 }
 
-/// Returns the owner and the start of the text at `path`. A missing path counts as an empty file of root's.
+/// Returns the owner and the start of the text at `path`. A missing path is treated as an empty file owned by root.
 async fn read(docker: &Docker, id: &str, path: &str) -> Result<(Owner, String), Error> {
     let options = DownloadFromContainerOptionsBuilder::default().path(path).build();
     let mut pieces = pin!(docker.download_from_container(id, Some(options)));

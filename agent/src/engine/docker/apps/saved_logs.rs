@@ -88,7 +88,7 @@ impl DockerEngine {
             .collect()
     }
 
-    /// Returns the saved lines that precede the output of the app's `containers`, as far as the request's tail has room.
+    /// Returns the saved lines that precede the output of the app's `containers`, up to the request's tail limit.
     pub(crate) async fn saved_logs(
         &self,
         request: &LogsRequest,
@@ -141,7 +141,7 @@ impl DockerEngine {
                     .is_none_or(|route| route.services.contains_key(service))
         };
         for name in self.saved_log_names() {
-            // A hidden file is being written.
+            // Hidden files are writes in progress.
             if !name.starts_with('.') && !name.split_once('.').is_some_and(is_needed) {
                 _ = fs::remove_file(self.config.app_logs_dir.join(name));
             }

@@ -1,7 +1,7 @@
 //! Runs the node's own programs, such as `tar`, in a container.
 //!
-//! The files in volumes belong to many users, and the node has no right to read them or to change their owners. A tool
-//! has these rights, but sees only one copy and has no network.
+//! The files in volumes belong to many users, and the node lacks permission to read them or change their owners. A tool
+//! container has these permissions, but can access only one app copy and has no network.
 
 use std::path::Path;
 
@@ -37,7 +37,7 @@ const CAPABILITIES: [&str; 5] = ["CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "S
 #[derive(Debug)]
 pub(crate) struct Tool<'a> {
     pub(crate) copy: Generation,
-    /// Distinguishes it from the copy's other tools. It replaces an earlier tool with the same name.
+    /// The tool's name, unique within the copy. Running a tool replaces an earlier one with the same name.
     pub(crate) name: &'a str,
     pub(crate) script: &'a str,
     pub(crate) binds: Vec<Bind>,
@@ -104,7 +104,7 @@ impl DockerEngine {
         self.run_tool_with(tool, &[], None).await
     }
 
-    /// Runs a tool with further capabilities, and optionally among the processes of another container or the node.
+    /// Runs a tool with additional capabilities, optionally in the PID namespace of another container or the host.
     pub(crate) async fn run_tool_with(
         &self,
         tool: Tool<'_>,
@@ -145,7 +145,7 @@ impl DockerEngine {
         let run = async {
             let id = self.create_named(&open, &name, body).await?;
             open.docker.start_container(&id, None).await?;
-            // The client's time limit ends a wait, but not the tool.
+            // The wait request can time out while the tool is still running.
             let state = loop {
                 open.docker.wait_container(&id, None).next().await;
                 let state = open
@@ -173,7 +173,7 @@ impl DockerEngine {
         self.remove_service(&self.tool_name(copy, name)).await
     }
 
-    /// Kills the tools of one copy, or of all.
+    /// Kills the tools of `copy`, or of all copies if it is `None`.
     pub(crate) async fn remove_tools(&self, copy: Option<Generation>) -> Result<(), EngineError> {
         let docker = self.opened()?.docker;
         let mut filter = self.app_filter(copy);

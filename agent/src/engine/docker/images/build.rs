@@ -227,7 +227,7 @@ struct Output {
     before: BTreeSet<String>,
     /// The abbreviated ids of the images that the build used or created.
     images: BTreeSet<String>,
-    /// The node's architecture, as the kernel calls it.
+    /// The node's architecture, as reported by the kernel.
     architecture: String,
     /// The instruction that is currently running.
     step: String,
@@ -236,7 +236,7 @@ struct Output {
 }
 
 impl Output {
-    /// The lines that `message` completes.
+    /// Adds a message from Docker, and returns the lines that it completes.
     fn add(&mut self, message: &BuildInfo) -> Vec<String> {
         if let Some(status) = &message.status {
             return match &message.id {
@@ -373,7 +373,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_order_comes_before_the_context() {
+    async fn request_is_split_into_build_order_and_context() {
         let order = BuildOrder {
             name: "hello:latest".to_owned(),
             ..BuildOrder::default()

@@ -25,7 +25,7 @@ use super::{
     marks::{self, Mark},
 };
 
-/// The properties that never change for one id.
+/// The properties of an image that never change for a given id.
 #[derive(Clone, Debug)]
 struct Fixed {
     platform: Platform,
@@ -77,7 +77,7 @@ impl ImageIndex {
             None => {
                 let fixed = match docker.inspect_image(&image.id).await {
                     Ok(found) => Fixed::of(&found),
-                    // Removed in the meantime.
+                    // The image was removed after it was listed.
                     Err(error) if status(&error) == Some(404) => None,
                     Err(error) => return Err(error),
                 };
@@ -126,7 +126,7 @@ impl Fixed {
     }
 }
 
-/// The platform of an image.
+/// Returns the platform of an image.
 pub(in super::super) fn platform(image: &ImageInspect) -> Option<Platform> {
     let text = |field: &Option<String>| field.clone().unwrap_or_default();
     let (os, architecture) = (text(&image.os), text(&image.architecture));
@@ -185,7 +185,7 @@ pub(in super::super) fn content(image: &ImageInspect) -> String {
     format!("sha256:{}", hex(&Sha256::digest(bytes)))
 }
 
-/// Returns the repositories that Docker knows to have the image.
+/// Returns the repositories that Docker has recorded for the image.
 fn repositories(image: &ImageInspect) -> Vec<String> {
     let pulls = image
         .identity

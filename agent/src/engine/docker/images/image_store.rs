@@ -49,7 +49,7 @@ pub struct DockerImageStore {
 }
 
 impl DockerImageStore {
-    /// Creates a store for the Docker daemon at `place`; see [`connect`].
+    /// Creates a store for the Docker daemon at `address`; see [`connect`].
     pub fn new(place: Option<String>) -> Self {
         Self {
             place,
@@ -57,7 +57,7 @@ impl DockerImageStore {
         }
     }
 
-    /// A connection for one transfer.
+    /// Opens a connection for one transfer.
     pub(super) async fn docker(&self) -> Result<Docker, EngineError> {
         Ok(connect(self.place.as_deref()).await?.with_timeout(TRANSFER_LIMIT))
     }
@@ -136,7 +136,7 @@ impl DockerImageStore {
         }
         if names.is_empty() {
             for id in ids {
-                // Only images that have no other name.
+                // Removes the unnamed images that were just loaded, unless they already had another name.
                 _ = untag(&docker, &id).await;
             }
             return Err(LoadError::Archive(message!(
@@ -305,7 +305,7 @@ fn loaded(lines: &[String]) -> (BTreeSet<String>, Vec<String>) {
     (names, ids)
 }
 
-/// The error for a user whose archive Docker rejects.
+/// Explains why Docker rejected an uploaded archive.
 fn load_failed(error: Error) -> LoadError {
     let text = said(&error).map_or_else(|| error.to_string(), str::to_owned);
     let lower = text.to_lowercase();

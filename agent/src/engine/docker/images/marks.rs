@@ -101,7 +101,8 @@ pub(super) async fn mark(docker: &Docker, id: &str, brought: ImageOrigin) -> Res
     .await
 }
 
-/// Removes these marks. The strongest is removed last, so that the image can still be found after a partial failure.
+/// Removes these marks. The mark with the highest-ranking origin is removed last, so that the image can still be found
+/// after a partial failure.
 pub(super) async fn remove(
     docker: &Docker,
     marks: impl IntoIterator<Item = (Mark, String)>,

@@ -206,7 +206,7 @@ impl Images {
                     .iter()
                     .filter(|held| !before.iter().any(|old| old.id == held.id));
                 for held in new {
-                    // It came with the copy, and was not requested.
+                    // This image arrived with the copy, but was not requested.
                     if mark(docker, &held.id, ImageOrigin::Copied).await.is_ok() {
                         _ = self.image_store.remove_image(&held.id).await;
                     }
@@ -282,8 +282,8 @@ impl Images {
     }
 }
 
-/// Returns whether a copy is the requested image. A different kind of store assigns a different id. In that case, the
-/// holder must have known the image by the right id, and its content must be the same on both nodes.
+/// Returns whether a copy is the requested image. Different kinds of image store assign different ids. In that case,
+/// the source node must have matched the id, and the content must be the same on both nodes.
 fn is_wanted(need: &NeededImage, copy: &HeldImage) -> bool {
     need.is(copy) || (need.content.is_none() && copy.platform == need.platform)
 }

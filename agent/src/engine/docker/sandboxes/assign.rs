@@ -1,4 +1,4 @@
-//! Gives sandboxes to replicas.
+//! Assigns sandboxes to replicas.
 
 use std::{collections::HashMap, fs::File, io};
 
@@ -51,7 +51,8 @@ impl DockerEngine {
         Ok(true)
     }
 
-    /// Creates a sandbox for a replica that may sleep, so that it can be recycled later. Returns `false` for others.
+    /// Starts a replica in a new sandbox, which can be recycled later. Returns `false` if the replica never sleeps or
+    /// cannot use a sandbox.
     pub(in crate::engine::docker) async fn start_in_new_sandbox(
         &self,
         open: &Open,
@@ -114,7 +115,7 @@ impl DockerEngine {
         let Vacant { sandbox, used } = inventory.vacant.remove(index);
         let (function, container) = (function.clone(), sandbox.container.clone());
         inventory.record_assignment(used.is_some());
-        // The code may use the key-value store before the next listing.
+        // Register the caller now, because the function may use the key-value store before the next listing.
         if used.is_some() {
             let earlier = usage::of(&self.cgroups, &container).unwrap_or_default().cpu_time;
             labels.insert(EARLIER_CPU_TIME.to_owned(), earlier.as_micros().to_string());

@@ -32,7 +32,7 @@ pub(super) const STOP: &str = "control/stop";
 pub(super) const VACANT: &str = "control/vacant";
 const ENVIRONMENT: &str = "control/environment";
 
-/// Everything that turns a sandbox into a replica.
+/// The data that a sandbox needs to run as a replica.
 pub(super) struct Assignment {
     pub(super) labels: HashMap<String, String>,
     /// The function's directory for [`SOURCE`] and, if it has any, for [`SECRETS`].
@@ -86,7 +86,8 @@ pub(super) fn assign(home: &Path, key: &str, assignment: &Assignment) -> io::Res
     )
 }
 
-/// Tells the watchdog to end the function, and undoes [`assign`]. After a crash, the next agent removes the sandbox.
+/// Signals the watchdog to stop the function, and undoes [`assign`]. If the agent crashes partway, it removes the
+/// sandbox after restarting.
 pub(super) fn recall(home: &Path, key: &str) -> io::Result<()> {
     let (_lock, folder) = (lock(home)?, home.join(key));
     fs::remove_file(folder.join("labels"))?;
@@ -154,7 +155,7 @@ fn create_private(folder: &Path) -> io::Result<()> {
     fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)
 }
 
-/// Prevents an assignment from seeing half of an update, until the result is dropped.
+/// Locks `home` until the returned file is dropped, so that an assignment never reads a partial update.
 fn lock(home: &Path) -> io::Result<File> {
     create_private(home)?;
     let home = File::open(home)?;
@@ -162,7 +163,8 @@ fn lock(home: &Path) -> io::Result<File> {
     Ok(home)
 }
 
-/// Gives `to` the same contents as `from`. Each file is replaced atomically, by way of the folder `scratch`.
+/// Mirrors `from` to `to` with hard links. Each link is created in `scratch` and then renamed, so files are replaced
+/// atomically.
 fn mirror(from: &Path, to: &Path, scratch: &Path) -> io::Result<()> {
     let mut entries = fs::read_dir(from)?.collect::<io::Result<Vec<_>>>()?;
     // A version of the source code must be complete before the file `current` names it.

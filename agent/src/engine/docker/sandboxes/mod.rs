@@ -31,7 +31,8 @@ use super::{containers::label, labels};
 use crate::engine::{StartPolicy, Supply, sandbox_kind};
 pub(crate) use folder::write_through;
 
-/// This node's sandboxes. A new agent reads them from Docker and the folders, and removes those between two functions.
+/// This node's sandboxes. After a restart, the agent reads them from Docker and their folders, and removes used
+/// sandboxes that have no current function.
 #[derive(Debug)]
 pub(super) struct Sandboxes {
     home: PathBuf,
@@ -72,18 +73,18 @@ struct Sandbox {
 #[derive(Debug)]
 struct Vacant {
     sandbox: Sandbox,
-    /// The namespace that has used it, and when it was recycled.
+    /// The namespace that last used the sandbox, and when it was recycled. `None` if it is unused.
     used: Option<(String, Instant)>,
 }
 
 #[derive(Debug, Default)]
 struct Occupant {
     labels: HashMap<String, String>,
-    /// `None` until the sandbox has been listed, and if it is outdated.
+    /// `None` if the sandbox has not been listed yet, or is outdated.
     sandbox: Option<Sandbox>,
     /// Whether its container is being stopped.
     is_unloading: bool,
-    /// Ends the streams of its log before another function can write to them.
+    /// Cancelled when the replica leaves, to end its log streams before another function can write to them.
     vacated: CancellationToken,
 }
 
@@ -246,7 +247,7 @@ impl Sandboxes {
         (occupant.labels.get(labels::TAG) == label(container, labels::TAG)).then(|| occupant.vacated.clone())
     }
 
-    /// Returns the CPU time that the container of `run` had used before it, or `None` if the run has ended.
+    /// Returns the CPU time that the container had used before `run` started, or `None` if the run has ended.
     pub(super) fn earlier_cpu_time(&self, run: &str) -> Option<Duration> {
         let Some((_, tag)) = run.split_once(' ') else {
             return Some(Duration::ZERO);

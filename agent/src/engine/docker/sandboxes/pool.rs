@@ -1,4 +1,4 @@
-//! Keeps the wanted number of unused sandboxes running, and removes recycled ones that no function has taken.
+//! Keeps the target number of unused sandboxes running, and removes recycled sandboxes that are not reused in time.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap, btree_map::Entry},
@@ -35,16 +35,16 @@ use crate::engine::{
 /// The time after an assignment during which no sandbox is created, so that the new replica has the processor.
 const HEAD_START: Duration = Duration::from_millis(300);
 
-/// How long a recycled sandbox waits for another function: while its kind has a pool, and otherwise.
+/// How long a recycled sandbox is kept for reuse if its kind has a pool, and if it does not.
 const LINGER: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(2));
 
 /// A node is busy for this long after it has reused a sandbox, or assigned two within this time.
 const BUSY_FOR: Duration = Duration::from_secs(2);
 
-/// A busy node's pause before each new sandbox, which takes as much CPU time as ten starts.
+/// The delay before each new sandbox on a busy node. Creating a sandbox takes as much CPU time as ten starts.
 const BUSY_PAUSE: Duration = Duration::from_secs(20);
 
-/// The interval between rounds while something is left to do later.
+/// The interval between maintenance rounds while work is pending.
 const RECHECK: Duration = Duration::from_secs(1);
 
 /// The initial and maximum delay after a failure. Every attempt writes to the card, so the delay doubles each time.
@@ -153,7 +153,8 @@ impl DockerEngine {
         if self.is_starting() {
             sleep(HEAD_START).await;
         }
-        // A claim that ends during the listing still counts, because its container may be missing from it.
+        // Released claims are pruned before listing. A claim released during the listing must still apply, because its
+        // container may not be listed yet.
         self.sandboxes
             .lock()
             .claimed
@@ -298,7 +299,7 @@ impl DockerEngine {
     }
 
     /// Names sandboxes after their first replica, for people who use `docker ps`. A rename writes to the card, so a
-    /// recycled sandbox gets one last name.
+    /// recycled sandbox is renamed only once more, to a generic name.
     async fn rename_used(&self, open: &Open, containers: &[ContainerSummary]) {
         for container in containers.iter().filter(|container| !is_unloaded(container)) {
             let Some(key) = key(container) else { continue };
@@ -383,7 +384,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn failures_delay_only_their_own_kind_and_count_once_per_attempt() {
+    fn backoff_is_per_kind_and_doubles_once_per_attempt() {
         let (mut backoff, now) = (Backoff::default(), Instant::now());
         let python = SandboxKind::for_lessons();
         let shell = SandboxKind {

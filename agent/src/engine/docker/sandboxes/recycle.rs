@@ -1,7 +1,7 @@
-//! Takes a sandbox back from a stopping replica, for another function of the same namespace.
+//! Recycles a stopping replica's sandbox for another function of the same namespace.
 //!
-//! The watchdog cleans the container, and exits if it cannot. A function could imitate its signal that it has finished,
-//! so the signal counts only once the kernel reports that no other process is left.
+//! The watchdog cleans the container, and exits if it cannot. A function could forge the watchdog's completion signal,
+//! so the signal is trusted only once the kernel reports that no other process is left.
 
 use std::{io, sync::Arc, time::Duration};
 
