@@ -12,7 +12,7 @@ use crate::nodes::founding::Founding;
 /// The configuration of a controller.
 #[derive(Clone)]
 pub struct ControllerConfig {
-    /// The node that it runs on.
+    /// The node that the controller runs on.
     pub id: NodeId,
     /// Directory of the log and its snapshots.
     pub dir: PathBuf,

@@ -11,7 +11,7 @@ pub enum ControllerError {
     /// The log or a snapshot cannot be opened.
     #[error("failed to open the bramble's stored state")]
     Open(#[from] OpenError),
-    /// It cannot initialise the log as the first member.
+    /// The founding controller cannot initialise the log.
     #[error("failed to initialise the bramble's log")]
     Initialize(#[from] InitializeError),
     /// The key for secrets cannot be created.

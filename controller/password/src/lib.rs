@@ -1,26 +1,26 @@
 //! Validates and hashes passwords, and derives keys from passphrases.
 //!
-//! Controllers use it to check passwords and encrypt backups, and `bramble-image` uses it to write a hash to cards. May
-//! touch: the kernel's random numbers, for salts.
+//! Controllers use this crate to check passwords and encrypt backups, and `bramble-image` uses it to write a hash to
+//! cards. Its only I/O is reading random numbers for salts.
 //!
-//! Not here: remembering correct passwords, and limiting simultaneous checks (`controller`); the form of a hash on a
-//! card (`api::settings::file`).
+//! `controller` caches verified passwords and limits concurrent checks. `api::settings::file` defines how a hash is
+//! stored on a card.
 
 use api::{Message, ToMessage, message};
 use argon2::{Algorithm, Argon2, Params, PasswordHasher, PasswordVerifier, Version};
 
-/// Shortest password, in characters.
+/// The minimum password length, in characters.
 pub const SHORTEST: usize = 8;
 
-/// Longest, in bytes.
+/// The maximum password length, in bytes.
 pub const LONGEST: usize = 1024;
 
-/// Memory, passes and lanes of argon2id: OWASP's first recommendation.
+/// The argon2id parameters, which follow OWASP's recommendation.
 const MEMORY_KIB: u32 = 19 * 1024;
 const PASSES: u32 = 2;
 const LANES: u32 = 1;
 
-/// Memory and passes of [`key`]. Changing them would make existing backups unreadable.
+/// The argon2id parameters for [`key`]. Changing them would make existing backups unreadable.
 const KEY_MEMORY_KIB: u32 = 19 * 1024;
 const KEY_PASSES: u32 = 8;
 
@@ -28,9 +28,9 @@ const KEY_PASSES: u32 = 8;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", self.message())]
 pub enum Refusal {
-    /// It is too easy to guess.
+    /// The password is too short, and so too easy to guess.
     Short,
-    /// A file that was mistaken for a password.
+    /// The password is too long, probably because a file was supplied by mistake.
     Long,
 }
 
@@ -51,7 +51,7 @@ impl ToMessage for Refusal {
     }
 }
 
-/// argon2 refused, which happens only when memory runs out.
+/// Hashing failed. With argon2, this happens only when memory runs out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", self.message())]
 pub struct HashError;
@@ -65,7 +65,7 @@ impl ToMessage for HashError {
 /// Checks the length of `password`.
 ///
 /// # Errors
-/// Returns a [`Refusal`] if it is too short or too long.
+/// Returns a [`LengthError`] if it is too short or too long.
 pub fn check(password: &str) -> Result<(), Refusal> {
     if password.chars().count() < SHORTEST {
         return Err(Refusal::Short);
@@ -76,11 +76,11 @@ pub fn check(password: &str) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// The hash of `password` in PHC form, with a fresh salt. Takes 19 MiB and some hundred milliseconds on a Pi: call it where
-/// blocking is allowed.
+/// Hashes `password` with a fresh salt, and returns the hash in PHC format. This uses 19 MiB and blocks for a few
+/// hundred milliseconds on a Pi.
 ///
 /// # Errors
-/// [`HashError`] where memory runs out.
+/// [`HashError`] if memory runs out.
 pub fn hash(password: &str) -> Result<String, HashError> {
     let hash = argon2()
         .hash_password(password.as_bytes())
@@ -91,7 +91,7 @@ pub fn hash(password: &str) -> Result<String, HashError> {
 /// Like [`hash()`], but with a fixed salt, so that equal passwords have equal hashes.
 ///
 /// # Errors
-/// [`HashError`] where memory runs out.
+/// [`HashError`] if memory runs out.
 pub fn hash_with_salt(password: &str, salt: &[u8; 32]) -> Result<String, HashError> {
     let hash = argon2()
         .hash_password_with_salt(password.as_bytes(), salt)
@@ -99,16 +99,16 @@ pub fn hash_with_salt(password: &str, salt: &[u8; 32]) -> Result<String, HashErr
     Ok(hash.to_string())
 }
 
-/// Whether `hash` belongs to `password`. Takes as long as [`hash()`].
+/// Returns whether `password` matches `hash`. Takes as long as [`hash()`].
 pub fn is(password: &str, hash: &str) -> bool {
     argon2().verify_password(password.as_bytes(), hash).is_ok()
 }
 
-/// Derives a key from `passphrase` for a file that an attacker could test guesses against for years. Uses as much
-/// memory as [`hash()`] and takes four times as long.
+/// Derives a file encryption key from `passphrase`. To resist offline guessing, it takes four times as long as
+/// [`hash()`], with the same amount of memory.
 ///
 /// # Errors
-/// [`HashError`] where memory runs out.
+/// [`HashError`] if memory runs out.
 pub fn key(passphrase: &str, salt: &[u8; 16]) -> Result<[u8; 32], HashError> {
     let mut key = [0; 32];
     let made =
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn with_the_same_salt_a_password_is_recognised_by_its_hash() {
+    fn same_password_and_salt_give_the_same_hash() {
         let with_salt = |salt| hash_with_salt("s3cret", &[salt; 32]).unwrap();
         assert_eq!(with_salt(1), with_salt(1));
         assert_ne!(with_salt(1), with_salt(2));
@@ -166,7 +166,7 @@ mod tests {
             .iter()
             .map(|byte| format!("{byte:02x}"))
             .collect();
-        // As another program computes it.
+        // The expected value comes from an independent implementation.
         assert_eq!(
             digits,
             "f91278e041bce5f7a5e2f0065726fe0c2633eeee216e53902e111435974d9d75"

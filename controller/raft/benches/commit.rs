@@ -14,11 +14,11 @@ use std::time::{Duration, Instant};
 
 use raft_support::{Counting, Tell, alone_on, size_of};
 
-/// About as large as the command that places a replica.
+/// Pads each command to about the size of one that places a replica.
 const BALLAST: usize = 150;
 const COMMITS: u64 = 2000;
 
-/// The value of `name` in `/proc/self/<file>`, in its unit.
+/// Returns the numeric value of `name` in `/proc/self/<file>`, without converting its unit.
 fn proc_self(file: &str, name: &str) -> u64 {
     let text = std::fs::read_to_string(format!("/proc/self/{file}")).unwrap();
     let line = text.lines().find_map(|line| line.strip_prefix(name)).unwrap();

@@ -1,10 +1,12 @@
 //! Measures how long a bramble is without a leader: `cargo bench -p raft --bench failover`.
 //!
-//! Measured from the loss of the leader to the next command confirmed by a majority, requested from any of the others
-//! every 10 ms, over 100 losses each; the simulated network takes 0.2 to 2 ms each way. The clock is paused: the result
-//! is waiting time, not this computer's work. Finally, checks whether slow cards cause an election within an hour.
-//! `FAILOVERS` overrides the number of losses, and `TIMINGS` the default timings: the heartbeat and the shortest and
-//! longest election timeout in ms, as `100,200,300`.
+//! Each scenario loses the leader 100 times, and measures the time until a majority confirms the next command. A
+//! command is proposed to a random survivor every 10 ms, and the simulated network takes 0.2 to 2 ms each way. The
+//! clock is paused, so the results exclude CPU time. A final scenario checks whether slow cards cause an election
+//! within an hour.
+//!
+//! `FAILOVERS` overrides the number of losses. `TIMINGS` overrides the heartbeat and the minimum and maximum election
+//! timeouts, in milliseconds, as in `100,200,300`.
 
 #![expect(clippy::print_stdout, reason = "figures for people are what a bench is for")]
 #![expect(clippy::unwrap_used, reason = "a bench fails by panicking")]

@@ -42,7 +42,7 @@ use super::{
 /// How long a candidate waits for a voter's card. Both the sync in progress and the sync of the vote may stall.
 const VOTE_PATIENCE: Duration = Duration::from_secs(2);
 
-/// One member's part in elections.
+/// A member's election state.
 pub(crate) struct Elections<M: Machine> {
     id: NodeId,
     peers: Arc<dyn Peers>,
@@ -97,8 +97,8 @@ impl<M: Machine> Elections<M> {
         });
     }
 
-    /// Gives the election in which this member has just voted time to finish, before it helps to start another. Returns
-    /// whether there was such an election.
+    /// If this member has just voted, waits for that election to finish so that it does not help to start another.
+    /// Returns whether it waited.
     pub(crate) async fn let_finish(&self) -> bool {
         let voted = *self.voted.lock();
         let Some(left) = voted.and_then(|voted| self.grace.checked_sub(voted.elapsed())) else {
@@ -116,8 +116,8 @@ impl<M: Machine> Elections<M> {
         })
     }
 
-    /// Asks the voters for `vote`, if it is this member's candidacy. Returns once a majority has stored it, or once
-    /// that seems unlikely.
+    /// Sends early vote requests if this member is the candidate in `vote`. Returns once a majority has stored the
+    /// vote, or once that seems unlikely.
     async fn ask_ahead(&self, vote: VoteOf<Types<M>>, last: Option<LogIdOf<Types<M>>>) {
         if vote.leader_id.node_id != self.id {
             return;

@@ -23,18 +23,19 @@ use super::{
 /// The number of bits in a term that count elections. The remaining bits are its era.
 const ELECTION_BITS: u32 = 32;
 
-/// The era of a term.
+/// Returns the era that a term belongs to.
 pub(super) fn era(term: u64) -> u64 {
     term >> ELECTION_BITS
 }
 
-/// Creates a store on the empty disk `next` from the one on `last`, with `node` as the only controller. `change` makes
-/// the final change to the state and returns the era, which must be later than any previous one.
+/// Creates a store on the empty `new_disk` from the store on `old_disk`, with `node` as the only controller. `change`
+/// makes the final change to the state and returns the era, which must be later than any previous one.
 ///
-/// Entries are applied even if `last` does not mark them as committed, because some were committed with this controller's help.
+/// Entries are applied even if the old store does not mark them as committed, because some were committed with this
+/// controller's help.
 ///
 /// # Errors
-/// [`StoreError`] if `last` is damaged, or one of the disks reports an error.
+/// [`StoreError`] if the old store is damaged, or either disk reports an error.
 pub fn begin_alone<M: Machine>(
     node: NodeId,
     last: Arc<dyn Disk>,

@@ -32,14 +32,14 @@ const LEAP: u64 = 1 << 20;
 pub enum Store {
     /// The store is intact, and the node stops being a controller for a while.
     Whole,
-    /// Damaged.
+    /// The store has lost data that was once durable.
     Damaged,
 }
 
-/// Creates the log that replaces the one on `last`, on the empty disk `next`.
+/// Creates a log on the empty `new_disk` that replaces the log on `old_disk`.
 ///
 /// # Errors
-/// [`StoreError`] if `next` reports an error.
+/// [`StoreError`] if `new_disk` reports an error.
 pub fn begin_successor<M: Machine>(
     node: NodeId,
     last: &dyn Disk,
@@ -71,8 +71,8 @@ pub fn begin_successor<M: Machine>(
     Wal::<Types<M>>::begin(next, memory).map(drop)
 }
 
-/// Whether other controllers have the data that `node` stored on `disk`, which is damaged, judging by what is still
-/// readable.
+/// Returns whether the readable part of the damaged `disk` lists any voter besides `node`. Such a voter also has the
+/// data.
 pub fn others_have_it<M: Machine>(node: NodeId, disk: &dyn Disk) -> bool {
     let remains = SalvagedStore::<M>::of(disk);
     remains.voters.iter().any(|voter| *voter != node)

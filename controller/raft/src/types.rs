@@ -9,13 +9,13 @@ use api::{
 use openraft::{Entry, EntryPayload, RaftTypeConfig, impls};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::DeserializeOwned};
 
-/// A replicated state: the effect of a command must depend on nothing but the state and the command, because every
-/// controller applies the same commands and must arrive at the same state.
+/// A replicated state machine. The effect of a command must depend only on the state and the command, because every
+/// controller applies the same commands and must reach the same state.
 ///
-/// `Versioned` is its form in snapshots, on disk and between controllers. `Clone` is called when a command is applied
-/// while a reader still holds the previous state.
+/// `Versioned` defines the encoding of snapshots, on disk and between controllers. The state is cloned if a command is
+/// applied while a reader still holds the previous state.
 pub trait Machine: Versioned + Clone + Default + Send + Sync + 'static {
-    /// One change; its `Versioned` form goes into the log.
+    /// A change to the state. The log stores its `Versioned` encoding.
     type Command: Versioned + Clone + fmt::Debug + Send + Sync + 'static;
     /// The result of a command, returned to its proposer.
     type Outcome: Serialize + DeserializeOwned + Clone + fmt::Debug + Send + Sync + 'static;

@@ -13,15 +13,16 @@ use tokio::time::Instant;
 /// How long an attempt counts towards the limit.
 const WINDOW: Duration = Duration::from_secs(50);
 
-/// Attempts per address in that time: five at once, and then one every ten seconds on average.
+/// The maximum attempts per address within [`WINDOW`]. This allows a burst of five, and then one every ten seconds on
+/// average.
 const TRIES: usize = 5;
 
 /// Attempts per address for lesson codes. A school network may put a whole class behind one address, and most pupils mistype once
 /// or twice. At one attempt per second, guessing one of 2^14 codes takes hours.
 const TRIES_OF_CLASS: usize = 50;
 
-/// Attempts from all addresses in that time, which is also how many are remembered. At ten a second, finding one of
-/// 2^40 codes takes about two thousand years.
+/// The maximum attempts from all addresses within [`WINDOW`], which also bounds memory use. At ten a second, finding
+/// one of 2^40 codes takes about two thousand years.
 const TRIES_OF_ALL: usize = 500;
 
 /// The origin of a request.
@@ -40,17 +41,17 @@ impl PartialEq for Visitor {
 }
 
 impl Visitor {
-    /// The visitor at this address.
+    /// Creates a visitor with this address.
     pub fn at(address: IpAddr) -> Self {
         Self(address.to_canonical())
     }
 
-    /// The visitor's address.
+    /// Returns the visitor's address.
     pub fn address(self) -> IpAddr {
         self.0
     }
 
-    /// A visitor with unknown address.
+    /// Creates a visitor whose address is unknown.
     pub fn unknown() -> Self {
         Self(Ipv6Addr::UNSPECIFIED.into())
     }
@@ -66,7 +67,7 @@ impl CodeRateLimiter {
         self.lets(visitor, now, TRIES, false)
     }
 
-    /// Returns whether `visitor` may enter a lesson code. Codes that are `right` do not use up an attempt.
+    /// Returns whether `visitor` may enter a lesson code. A correct code does not use up an attempt.
     pub(crate) fn lets_enter(&self, visitor: Visitor, now: Instant, right: bool) -> bool {
         self.lets(visitor, now, TRIES_OF_CLASS, right)
     }

@@ -4,10 +4,10 @@ use subtle::ConstantTimeEq as _;
 
 use crate::leader::VaultError;
 
-/// Characters of a code, without those that look alike.
+/// The alphabet for codes, which omits easily confused characters.
 const DIGITS: &[u8; 32] = b"0123456789abcdefghjkmnpqrstvwxyz";
 
-/// Eight characters in two groups: `k7q2-m9fd`.
+/// Generates a code of eight characters in two groups, such as `k7q2-m9fd`.
 pub(crate) fn random_code() -> Result<String, VaultError> {
     let mut bytes = [0; 8];
     getrandom::fill(&mut bytes).map_err(|_| VaultError::Random)?;
@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_code_can_be_read_out_and_typed_with_or_without_hyphen() {
+    fn codes_are_random_and_ignore_case_spaces_and_hyphens() {
         let code = random_code().unwrap();
         assert_eq!(code.len(), 9);
         assert_ne!(code, random_code().unwrap());

@@ -45,11 +45,11 @@ pub(super) fn routes() -> Vec<Route<Access>> {
     ]
 }
 
-/// The settings of the namespace `name`. They omit its pupil, whose drafts would otherwise be copied into the log with
-/// every change.
+/// Returns the settings of the namespace `name`. They omit its pupil, whose drafts would otherwise be copied into the
+/// log with every change.
 ///
 /// # Errors
-/// 404 if there is none.
+/// 404 if the namespace does not exist.
 pub(crate) fn existing(state: &cluster::State, name: &str) -> Result<Namespace, ApiError> {
     let found = state.namespace(name).map(|found| Namespace {
         pupil: None,
@@ -72,7 +72,7 @@ fn visible(state: &cluster::State, user: &str, name: &str) -> Result<Namespace, 
     existing(state, name)
 }
 
-/// Stores a namespace for `user`.
+/// Stores a namespace on behalf of `user`.
 pub(crate) async fn save(
     bramble: &Bramble,
     user: &str,

@@ -11,7 +11,7 @@ pub(crate) struct Permits {
     held: Arc<Mutex<BTreeMap<String, usize>>>,
 }
 
-/// An amount that is returned when this is dropped.
+/// An amount of the resource, which is released on drop.
 #[derive(Debug)]
 pub(crate) struct Permit {
     permits: Permits,
@@ -25,7 +25,7 @@ impl Permits {
         Self { total, held }
     }
 
-    /// Takes `amount` for `owner`; `None` if that would exceed the owner's `share` or the total.
+    /// Acquires `amount` for `owner`. Returns `None` if that would exceed the owner's `share` or the total.
     pub(crate) fn take(&self, owner: &str, amount: usize, share: usize) -> Option<Permit> {
         let mut held = self.held.lock();
         let own = held.get(owner).copied().unwrap_or_default();
@@ -42,7 +42,7 @@ impl Permits {
 }
 
 impl Permit {
-    /// Returns everything above `amount`.
+    /// Releases everything above `amount`.
     pub(crate) fn shrink_to(&mut self, amount: usize) {
         let returned = self.amount.saturating_sub(amount);
         self.amount -= returned;
@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_owner_gets_a_share_and_all_owners_get_the_total() {
+    fn permits_are_limited_per_owner_and_in_total() {
         let permits = Permits::new(10);
         let mut ada = permits.take("ada", 6, 6).unwrap();
         assert!(permits.take("ada", 1, 6).is_none());

@@ -22,13 +22,13 @@ use crate::{
     leader::Bramble,
 };
 
-/// Longest name, in characters.
+/// The maximum length of a token name, in characters.
 const MAX_NAME: usize = 63;
 
 /// The maximum lifetime of a token, in days.
 const MAX_DAYS: u32 = 3650;
 
-/// The most functions that a token can be limited to. Every gateway holds the list.
+/// The maximum number of functions that a token can be limited to. Every gateway holds the list.
 const MAX_FUNCTIONS: usize = 16;
 
 pub(super) fn routes() -> Vec<Route<Access>> {
@@ -172,7 +172,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_expiry_needs_a_clock_and_a_number_of_days() {
+    fn expiry_requires_a_set_clock_and_a_valid_number_of_days() {
         let now = Timestamp::from_rfc3339("2026-12-01T12:00:00Z").unwrap();
         assert_eq!(end(now, 30).unwrap().to_rfc3339(), "2026-12-31T12:00:00Z");
         let status = |now, days| end(now, days).unwrap_err().into_parts().0;

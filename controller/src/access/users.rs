@@ -28,7 +28,7 @@ use crate::{
     leader::Bramble,
 };
 
-/// Longest name, in characters.
+/// The maximum length of a user name, in characters.
 const MAX_NAME: usize = 63;
 
 const ROLES: [Role; 4] = [Role::Admin, Role::Deployer, Role::Invoker, Role::Viewer];
@@ -98,7 +98,7 @@ async fn hash(auth: &Auth, headers: &HeaderMap, password: String) -> Result<Stri
     hash.map_err(|error| error.for_request(headers))
 }
 
-/// Applies `change` to an existing user. The caller must hold `auth.changing`.
+/// Applies `change` to an existing user. The caller must hold `auth.user_lock`.
 async fn save(
     bramble: &Bramble,
     by: &str,
@@ -221,7 +221,7 @@ async fn check_old(auth: &Auth, headers: &HeaderMap, user: &str, old: &str) -> R
     let checked = auth.check_password(user.to_owned(), old.to_owned());
     match checked.await {
         Ok(_) => Ok(()),
-        // Not 401 or 403: the user is signed in, and may do this.
+        // The status is not 401 or 403, because the user is signed in and may change their password.
         Err(AuthError::Invalid) => Err(ApiError::bad_request(message!(
             "access.wrong-old-password",
             "the old password is wrong; nothing was changed"
@@ -260,7 +260,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn user_names_are_limited_to_characters_that_work_everywhere() {
+    fn invalid_and_reserved_user_names_are_rejected() {
         for good in ["zoe", "zoe.miller", "ci-2", "zoe_m@school"] {
             assert!(check_name(good).is_ok(), "{good}");
         }

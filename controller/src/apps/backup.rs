@@ -36,17 +36,17 @@ pub(crate) struct SavedApp {
     pub(crate) definition: Definition,
     pub(crate) namespaces: BTreeSet<String>,
     pub(crate) stopped: bool,
-    /// Its published ports, including those that Bramble chose. Backups of 0.7 lack them.
+    /// The app's published ports, including those that Bramble chose. Backups from 0.7 lack them.
     #[serde(default, skip_serializing_if = "ports::Published::is_empty")]
     pub(crate) ports: ports::Published,
-    /// The estimated size of its volumes.
+    /// The estimated size of the app's volumes.
     pub(crate) bytes: u64,
-    /// Whether they were on a USB disk.
+    /// Whether the volumes were on a USB disk.
     pub(crate) on_disk: bool,
-    /// The exact images that wrote its data. Backups of 0.7 lack them.
+    /// The exact images that wrote the app's data. Backups from 0.7 lack them.
     #[serde(default, skip_serializing_if = "Images::is_empty")]
     pub(crate) images: Images,
-    /// Its lasting exclusions, and the volumes whose content this backup lacks.
+    /// The app's permanent exclusions, and the volumes whose content this backup omits.
     #[serde(default, skip_serializing_if = "Exclusions::is_empty")]
     pub(crate) exclusions: Exclusions,
 }
@@ -126,7 +126,7 @@ impl Apps {
         self.ask(home.node, request, Body::empty()).await
     }
 
-    /// Whether a restore should add this app: it does not exist, or is still waiting for its volumes.
+    /// Returns whether a restore should add this app, because it does not exist or is still waiting for its volumes.
     pub(crate) fn wants(&self, name: &str) -> bool {
         self.bramble
             .state()
@@ -210,7 +210,7 @@ impl Apps {
             };
             Box::pin(self.deploy(user, deployment))
         };
-        // `None` stands for the cards. The app goes to its earlier kind of storage if it can.
+        // `None` means an SD card. The kind of storage that the app used before is tried first.
         let mut places = self.formatted_disks();
         places.insert(if on_disk { places.len() } else { 0 }, None);
         if *place != v1::AppPlace::default() {

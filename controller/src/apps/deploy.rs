@@ -167,10 +167,10 @@ pub(super) struct Deployment<'a> {
     pub(super) definition: Definition,
     /// The images that must not be looked up again.
     pub(super) images: Images,
-    /// `None` keeps the current ones.
+    /// The namespaces that may connect to the app. `None` leaves them unchanged.
     pub(super) namespaces: Option<BTreeSet<String>>,
     pub(super) place: v1::AppPlace,
-    /// The ports that it had in a backup. Those that Bramble chose are used again if they are free.
+    /// The app's ports in a backup. Automatically assigned ports are reused if they are free.
     pub(super) ports: ports::Published,
     /// The size of the volumes that will follow from a backup.
     pub(super) restored_bytes: Option<u64>,
@@ -178,7 +178,7 @@ pub(super) struct Deployment<'a> {
 }
 
 impl Apps {
-    /// Looks up the app's images, chooses its node and commits it. Returns remarks for the user.
+    /// Looks up the app's images, chooses its node and commits the deployment. Returns notes for the user.
     pub(super) async fn deploy(
         &self,
         user: &str,
@@ -251,7 +251,8 @@ impl Apps {
         Ok(notes)
     }
 
-    /// Looks up the app's images that are not in `images`. One that is not found is left out, unless all are `required`.
+    /// Looks up the app's images that are not in `images`. A missing image is an error if `required` is set, and is
+    /// skipped otherwise.
     async fn find_images(
         &self,
         outline: &Outline,
@@ -275,8 +276,8 @@ impl Apps {
     }
 }
 
-/// Leaves the choice to Bramble where the app asks for the public port or a node port, and returns a note for each. The
-/// Compose reader has done the same for the ports that every bramble uses.
+/// Marks ports for automatic assignment if they clash with the public port or a node port, and returns a note for each.
+/// The Compose reader has already done this for Bramble's fixed ports.
 fn release_configured_ports(state: &cluster::State, outline: &mut Outline) -> Vec<Message> {
     let between_nodes = state.nodes().values().map(|node| node.facts.address.port());
     let configured: BTreeSet<_> = between_nodes.chain(state.gateway().public_port).collect();

@@ -71,7 +71,7 @@ pub(super) fn routes() -> Vec<Route<Apps>> {
 }
 
 impl Apps {
-    /// Calls `with` on the app `name` and the leader's knowledge of the nodes.
+    /// Calls `read` with the leader's view of the nodes and the app `name`.
     pub(super) fn inspect<T>(
         &self,
         name: &str,
@@ -219,10 +219,10 @@ async fn set_standby(State(apps): State<Apps>, user: User, Path(name): Path<Stri
             if is_there || place == v1::AppPlace::default() {
                 return Ok(standby.place.clone());
             }
-            // Another place discards the current copy, which must not be the only one.
+            // Changing the location discards the current standby copy, so the original must still be available.
             plan::check_source(nodes, app).map_err(ApiError::conflict)?;
         }
-        // The old copy stays until the next one is complete.
+        // Needs space for two copies, because the old copy stays until the next one is complete.
         let mut needs = nodes.needs(app);
         needs.bytes = needs.bytes.saturating_mul(2);
         match choose(nodes, needs, &place, Some(app.home.node))? {

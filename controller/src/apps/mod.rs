@@ -84,7 +84,7 @@ impl Apps {
         vec![NodeRoute::exact(SYNC_PATH, self, orders::sync)]
     }
 
-    /// Advances the apps, and looks for their missing images, until `stop` is cancelled.
+    /// Runs the app planner and looks for missing images, until `stop` is cancelled.
     pub(crate) async fn run(&self, stop: &CancellationToken) {
         let planner = run_while_leading(&self.bramble, stop, Planner(self, Trials::default()));
         let finder = run_while_leading(&self.bramble, stop, ImageFinder(self));
@@ -139,7 +139,8 @@ impl Apps {
     }
 }
 
-/// Binds an encrypted definition to its app. No secret's name contains a space.
+/// Returns the context that binds an encrypted definition to its app. It cannot collide with a secret's name, which
+/// never contains a space.
 fn purpose(name: &str) -> String {
     format!("app {name}")
 }
@@ -171,7 +172,7 @@ impl LeaderTask for Planner<'_> {
         for action in actions {
             bramble.propose_and_log(action.into()).await;
         }
-        // An app is unavailable during its move or update.
+        // Polls faster during a move or update, because the app is unavailable until it finishes.
         is_busy.then_some(Duration::from_millis(100))
     }
 

@@ -47,7 +47,7 @@ fn describe(nodes: Nodes<'_>, entry: Entry) -> v1::StoreApp {
                 Meaning::Ask { otherwise: None, .. }
             )
     };
-    // Stands in for the images, so that the check needs no registry.
+    // Uses placeholder image facts, so that the check needs no registry.
     let facts = Arc::new(ImageFacts {
         source: ImageSource::Registry,
         variants: entry

@@ -93,7 +93,7 @@ impl Apps {
         }
     }
 
-    /// Checks that every node that takes part knows about updates. A controller on trial may still return to 0.7.
+    /// Checks that every node involved supports app updates. A controller on trial may still roll back to 0.7.
     fn check_versions(&self, app: &App) -> Result<(), Message> {
         if !self.bramble.all_controllers_have(Release::V0_8) {
             return Err(message!(
@@ -104,8 +104,8 @@ impl Apps {
         plan::check_version(&self.bramble.state(), app)
     }
 
-    /// Turns a deployment into an update if it changes an image, or if an update is in progress. Adds what the user should
-    /// know to `notes`.
+    /// Turns a deployment into an update if it changes an image, or if an update is in progress. Adds messages for the
+    /// user to `notes`.
     pub(super) fn as_update(&self, deployment: &AppAction, notes: &mut Vec<Message>) -> Option<AppAction> {
         let AppAction::PutApp {
             name,
@@ -210,7 +210,7 @@ impl Apps {
         }
         let (mut found, mut problems) = (Images::new(), Vec::new());
         for image in names {
-            // `missing` only keeps a deployment from updating the image.
+            // The `missing` policy applies only to deployments, so an update check ignores it.
             let policy = Some(pull_policy(&model, image)).filter(|policy| *policy == PullPolicy::Never);
             let asks_registry = policy.is_none() && matches!(self.meaning(image), Meaning::Ask { .. });
             match self.find_image(image, policy.unwrap_or_default()).await {

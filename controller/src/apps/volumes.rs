@@ -1,4 +1,4 @@
-//! Keeps a deployment from abandoning volumes by mistake, and deletes the unused ones.
+//! Prevents a deployment from abandoning volumes by mistake, and deletes unused volumes.
 
 use api::{
     apps::{Model, sync::UNUSED_VOLUME_PREFIX},

@@ -37,7 +37,7 @@ const MAX_COST: u8 = 18;
 const CHUNK: usize = 64 << 10;
 const TAG: usize = 16;
 
-/// The keys that protect a file's header and payload.
+/// Derives the keys that protect a file's header and payload.
 fn keys(file_key: &[u8], nonce: &[u8]) -> (hmac::Key, LessSafeKey) {
     let header = Salt::new(HKDF_SHA256, &[]).extract(file_key);
     let header = header.expand(&[b"header"], HMAC_SHA256);
@@ -63,7 +63,7 @@ fn seal(key: &LessSafeKey, nonce: Nonce, content: &[u8], file: &mut Vec<u8>) {
     file.extend_from_slice(tag.expect("a chunk is short").as_ref());
 }
 
-/// Writes a file.
+/// Encrypts an age file incrementally.
 pub(super) struct Sealer {
     key: LessSafeKey,
     number: u64,

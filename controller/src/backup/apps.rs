@@ -28,8 +28,8 @@ pub(super) const RECORDS: &str = "records.jsonl";
 /// How long an app stays paused for a receiver that accepts no data.
 const STALL_LIMIT: Duration = Duration::from_secs(60);
 
-/// The interval between checks of an app whose node sends nothing, and their number. A node first finishes any standby
-/// copy, which can take long.
+/// The interval and maximum number of availability checks while an app's node sends nothing. A node first finishes any
+/// standby copy, which can take a long time.
 const SILENCE: (Duration, u32) = (Duration::from_secs(5), 720);
 
 /// The apps in a backup.
@@ -79,7 +79,7 @@ pub(super) fn volumes_path(app: &str) -> String {
 pub(super) struct Selection {
     apps: Vec<SavedApp>,
     pub(super) skipped: Vec<String>,
-    /// The reason for each of those.
+    /// The reason why each app in `skipped` was skipped.
     problems: Vec<Message>,
     /// The volumes to leave out, as `APP/VOLUME`.
     pub(super) excluded: Vec<String>,
@@ -130,13 +130,13 @@ pub(super) async fn read_app(reader: &mut Reader<'_>, name: &str) -> Result<Save
     read(reader, &app_path(name)).await.map(|AppFile(app)| app)
 }
 
-/// What to leave out of a backup.
+/// The apps and volumes to omit from a backup.
 #[derive(Default)]
 pub(super) struct Omissions<'a> {
     pub(super) unavailable_apps: bool,
     /// Volumes, as `APP/VOLUME`.
     pub(super) volumes: &'a [String],
-    /// Whether to ignore the lasting exclusions.
+    /// Whether to ignore the permanent exclusions.
     pub(super) only_these_volumes: bool,
 }
 
@@ -209,7 +209,7 @@ impl Backups {
             let (name, version, app) = (app.name.clone(), app.version, AppFile(app));
             out.write(&archive::file(&app_path(&name), &encode(&app), 0o600, at))
                 .await?;
-            // These copies are for people. A restore reads only `app.json`.
+            // These copies are only for people to read. A restore uses `app.json`.
             let project = app.0.definition.project;
             let path = format!("apps/{name}/compose.yaml");
             out.write(&archive::file(&path, project.compose.as_bytes(), 0o600, at))
@@ -304,7 +304,8 @@ impl Backups {
         }
     }
 
-    /// Waits for something from the app's node. A node that loses power does not close its connections.
+    /// Waits for `response` while checking that the app's node is still available, because a node that loses power does
+    /// not close its connections.
     async fn while_available<T>(&self, app: &str, response: impl Future<Output = T>) -> Result<T, Failure> {
         let mut response = pin!(response);
         for _ in 0..SILENCE.1 {
@@ -333,7 +334,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_manifest_with_exclusions_differs_from_that_of_version_0_7() {
+    fn manifest_keeps_the_0_7_format_unless_it_has_exclusions() {
         for text in [
             r#"{"v":1,"body":{"apps":["shop"],"skipped":[]}}"#,
             r#"{"v":2,"body":{"apps":["shop"],"skipped":[],"excluded":["shop/media"]}}"#,

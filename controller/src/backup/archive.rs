@@ -48,8 +48,8 @@ fn part_path(stream: &str, number: u64) -> String {
     format!("{stream}.{number:06}")
 }
 
-/// Returns the path of the file that ends an abandoned stream. Version 0.7 takes it for a misplaced part, so it never
-/// uses such a stream either.
+/// Returns the path of the file that ends an abandoned stream. Version 0.7 treats it as an out-of-order part, so it
+/// also rejects the stream.
 fn abandoned_path(stream: &str) -> String {
     format!("{stream}-incomplete")
 }
@@ -161,7 +161,7 @@ impl<'a> Reader<'a> {
             if *path == abandoned_path(stream) {
                 return Err(BadBackup::Abandoned);
             }
-            // Someone may have packed the archive again, in another order.
+            // The archive may have been repacked in a different order.
             if *path != part_path(stream, self.part) {
                 return Err(BadBackup::Damaged);
             }
@@ -197,7 +197,7 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    /// Moves to the next header, and returns whether it is that of a regular file or the end.
+    /// Moves to the next header, and returns whether it marks a regular file or the end of the archive.
     async fn next_header(&mut self) -> Result<bool, BadBackup> {
         let mut skip = self.left.saturating_add(self.padding);
         while skip > 0 {
@@ -227,7 +227,7 @@ impl<'a> Reader<'a> {
         Ok(bytes)
     }
 
-    /// Returns between one and `most` bytes.
+    /// Reads between one and `limit` bytes.
     async fn up_to(&mut self, most: u64) -> Result<Bytes, BadBackup> {
         while self.piece.is_empty() {
             if self.is_last_piece {

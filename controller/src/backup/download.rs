@@ -1,4 +1,5 @@
-//! Tickets with which a browser saves a backup straight to disk. A download cannot send a passphrase or credentials.
+//! Issues tickets that let a browser save a backup straight to disk, because a download cannot send a passphrase or
+//! credentials.
 
 use std::{collections::HashMap, fmt, sync::Arc, time::Duration};
 
@@ -32,7 +33,7 @@ impl fmt::Debug for Tickets {
 }
 
 impl Tickets {
-    /// Returns a new ticket for `order`.
+    /// Returns a new ticket for `request`.
     pub(super) fn issue(&self, order: Order) -> Result<String, VaultError> {
         let mut ticket = [0; 16];
         getrandom::fill(&mut ticket).map_err(|_| VaultError::Random)?;

@@ -3,11 +3,12 @@
 //! ```text
 //! bramble backup 1a2b3c4d               with the checksum of the next line
 //! {"v":1,"body":{"name":…,"salt":…}}    not encrypted (`api::backup::Header`)
-//! [length][sealed piece] …              the content, in pieces; the last one is marked
+//! [length][sealed chunk] …              the content, in chunks; the last one is marked
 //! ```
 //!
-//! Each piece is encrypted with ChaCha20-Poly1305 under a key that is unique to the file. The piece's number, its last-piece flag
-//! and the header are authenticated with it. This distinguishes a wrong passphrase from a truncated or modified file.
+//! Each chunk is encrypted with ChaCha20-Poly1305 under a key that is unique to the file. The chunk's number, its
+//! last-chunk flag and the header are authenticated with it. This distinguishes a wrong passphrase from a truncated or
+//! modified file.
 
 use std::{
     collections::VecDeque,
@@ -30,16 +31,16 @@ use zeroize::Zeroizing;
 use super::upload::Upload;
 use crate::leader::{VaultError, cipher_key};
 
-/// The maximum content size of one piece, in bytes. Only one piece and one line are in memory at a time.
+/// The maximum content size of one chunk, in bytes. Only one chunk and one line are in memory at a time.
 const PIECE: usize = 64 << 10;
 
-/// The length of a piece's authentication tag.
+/// The length of a chunk's authentication tag.
 const TAG: usize = 16;
 
-/// The flag in the length that marks the last piece.
+/// The bit in the length field that marks the last chunk.
 const LAST: u32 = 1 << 31;
 
-/// Starts [`Header::content`] if the content is an [archive](super::archive) instead of lines.
+/// The prefix of [`Header::content`] if the content is an [archive](super::archive) instead of lines.
 pub(super) const ARCHIVE_MARK: &str = "apps-";
 
 /// A key derived from a passphrase.
@@ -50,7 +51,7 @@ pub(super) struct PassphraseKey {
 }
 
 impl PassphraseKey {
-    /// A key for one purpose in the file `id`.
+    /// Derives a subkey for one purpose in the file `id`.
     pub(super) fn derive(&self, purpose: &str, id: &str) -> Zeroizing<[u8; 32]> {
         let mut mac = Hmac::<Sha256>::new_from_slice(&*self.key).expect("HMAC takes keys of any length");
         mac.update(purpose.as_bytes());
@@ -74,12 +75,12 @@ fn nonce(number: u64, is_last: bool) -> Nonce {
     Nonce::assume_unique_for_key(nonce)
 }
 
-/// Writes a file.
+/// Encrypts a backup file incrementally.
 pub(super) struct Sealer {
     key: LessSafeKey,
     header: Vec<u8>,
     number: u64,
-    /// Buffered content that does not fill a piece yet.
+    /// Buffered content that does not fill a chunk yet.
     rest: Zeroizing<Vec<u8>>,
 }
 
@@ -115,7 +116,7 @@ impl Sealer {
     /// Adds content, and returns the bytes to append to the file.
     pub(super) fn add(&mut self, content: &[u8]) -> Vec<u8> {
         self.rest.extend_from_slice(content);
-        // Always leave some content for the last piece.
+        // Always leave some content for the last chunk.
         let whole = self.rest.len().saturating_sub(1) / PIECE * PIECE;
         let rest = Zeroizing::new(self.rest.split_off(whole));
         let whole = std::mem::replace(&mut self.rest, rest);
@@ -290,15 +291,15 @@ impl Head {
     }
 }
 
-/// Reads the content of a file. Its errors are those of [`BadBackup`].
+/// Decrypts the content of a file. Its I/O errors wrap a [`BadBackup`].
 pub(super) struct Content<R> {
     file: R,
     key: LessSafeKey,
     header: Vec<u8>,
-    /// The number of the next piece.
+    /// The number of the next chunk.
     number: u64,
     piece: Zeroizing<Vec<u8>>,
-    /// How much of the piece has been read.
+    /// The number of bytes already read from `chunk`.
     read: usize,
     is_last: bool,
 }
@@ -329,7 +330,7 @@ impl<R: Read> Content<R> {
 }
 
 impl Content<VecDeque<u8>> {
-    /// Returns the verified content of the next piece of an upload, and whether it is the last.
+    /// Returns the verified content of an upload's next chunk, and whether it is the last.
     pub(super) async fn next_from(&mut self, upload: &mut Upload) -> Result<(Bytes, bool), BadBackup> {
         let length = upload.peek(4).await?.first_chunk().ok_or(BadBackup::CutOff)?;
         let length = usize::try_from(u32::from_be_bytes(*length) & !LAST).unwrap_or(usize::MAX);
@@ -416,7 +417,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn pieces_cannot_be_reordered_or_omitted() {
+    fn chunks_cannot_be_reordered_or_omitted() {
         let key = key("otter paper violet engine");
         let file = sealed(&key, &vec![b'x'; 3 * PIECE]);
         let begin = file.len() - 3 * (4 + PIECE + TAG);
@@ -438,7 +439,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_file_of_a_later_version_asks_for_an_update() {
+    fn backup_from_a_newer_version_is_rejected() {
         let header = br#"{"v":2,"body":{}}"#;
         let head = format!("{MAGIC}{:08x}\n", crc32fast::hash(header));
         let file = [head.as_bytes(), header, b"\n"].concat();

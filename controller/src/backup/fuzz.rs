@@ -23,14 +23,14 @@ fn key() -> PassphraseKey {
     }
 }
 
-/// A backup file with this content.
+/// Returns a backup file with this content.
 pub fn seal_backup(content: &[u8]) -> Vec<u8> {
     let begun = Sealer::begin(&key(), "name".to_owned(), "content".to_owned());
     let (mut sealer, head) = begun.expect("the system has random numbers");
     [head, sealer.add(content), sealer.end()].concat()
 }
 
-/// The content of a backup file as this version would write it, and the items in it; `None` if the file is refused.
+/// Returns a backup's content as this version would encode it, and its items. Returns `None` if the file is rejected.
 pub fn read_backup(mut file: &[u8]) -> Option<(String, Vec<Item>)> {
     let head = Head::read(&mut file).ok()?;
     head.salt().ok()?;
@@ -52,7 +52,7 @@ pub fn encrypt_age(content: &[u8]) -> Vec<u8> {
     [head, sealer.add(content), sealer.end()].concat()
 }
 
-/// Opens an age file that arrives in pieces of this size.
+/// Opens an age file that arrives in chunks of this size.
 async fn open_age(file: &[u8], piece: usize) -> Result<(Upload, age::Chunks), BadBackup> {
     let pieces: Vec<_> = file
         .chunks(piece)

@@ -117,7 +117,7 @@ fn new_salt(passphrase: &str) -> Result<[u8; 16], ApiError> {
     Ok(salt)
 }
 
-/// Derives a key for our own format, or for age if there is a cost.
+/// Derives a key for age if `age_cost` is given, or otherwise for Bramble's native format.
 async fn key(
     auth: &Auth,
     headers: &HeaderMap,
@@ -133,7 +133,7 @@ async fn key(
     Ok(PassphraseKey { salt, key })
 }
 
-/// Checks a request for a backup. Without apps, it has the format that earlier versions can restore.
+/// Validates a backup request. A backup without apps uses the format that earlier versions can restore.
 async fn order(
     backups: &Backups,
     user: String,

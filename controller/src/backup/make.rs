@@ -1,4 +1,4 @@
-//! Creates a backup and streams it piece by piece.
+//! Creates a backup and streams it in chunks.
 
 use std::{collections::BTreeSet, io, time::Duration};
 
@@ -32,12 +32,12 @@ use crate::{
     settings::https::{GIVEN_PURPOSE, open_chain},
 };
 
-/// The number of pieces buffered for the receiver.
+/// The number of chunks buffered for the receiver.
 pub(super) const WAITING: usize = 4;
 
 /// The key for a new backup, which also selects its encryption.
 pub(super) enum Key {
-    /// A key for [our own format](super::file).
+    /// A key for [Bramble's native format](super::file).
     Own(PassphraseKey),
     /// A key for [`age`].
     Age(PassphraseKey),
@@ -118,7 +118,7 @@ impl Backups {
             Key::Age(key) => age::Sealer::begin(key).map(|(sealer, head)| (AnySealer::Age(sealer), head))?,
             Key::Own(key) => {
                 let content = if has_apps {
-                    // Volumes can change at any time.
+                    // Uses a random value instead of a fingerprint, because volumes can change at any time.
                     format!("{ARCHIVE_MARK}{:016x}", fastrand::u64(..))
                 } else {
                     fingerprint(&items).await
@@ -236,7 +236,7 @@ fn line(record: &Record) -> Zeroizing<Vec<u8>> {
     line
 }
 
-/// Sends a piece unless it is empty. Returns `None` if the receiver has disconnected.
+/// Sends a chunk unless it is empty. Returns `None` if the receiver has disconnected.
 async fn send(give: &mpsc::Sender<Bytes>, piece: Vec<u8>) -> Option<()> {
     if piece.is_empty() {
         Some(())
@@ -245,8 +245,8 @@ async fn send(give: &mpsc::Sender<Bytes>, piece: Vec<u8>) -> Option<()> {
     }
 }
 
-/// Streams the pieces until an empty one arrives. If none does, the response is aborted, so that a partial backup
-/// cannot be mistaken for a complete one.
+/// Streams chunks until an empty one arrives. If none does, the response is aborted, so that a partial backup cannot be
+/// mistaken for a complete one.
 pub(super) fn pieces(take: mpsc::Receiver<Bytes>) -> impl Stream<Item = io::Result<Bytes>> + Send {
     stream::unfold(Some(take), |take| async move {
         let mut take: mpsc::Receiver<Bytes> = take?;

@@ -120,7 +120,7 @@ enum Record {
     Heartbeat(SecretBytes),
     /// The addresses of the package indexes, one per line.
     PackageIndex(SecretBytes),
-    /// A piece of a wheel or a data file. An empty piece ends the file.
+    /// A chunk of a wheel or data file. An empty chunk ends the file.
     WheelPiece(Value),
     /// A queued call, with its request as it is stored.
     Call { call: QueuedCall, request: Value },

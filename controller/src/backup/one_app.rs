@@ -97,7 +97,7 @@ fn rename(app: &mut SavedApp, name: &str) -> Vec<Message> {
 }
 
 impl Backups {
-    /// Checks that restoring an app as `name` would displace nothing.
+    /// Checks that no existing app or kept volumes use `name`.
     fn check_free(&self, name: &str) -> Result<(), ApiError> {
         if !self.apps.wants(name) {
             return Err(ApiError::conflict(message!(

@@ -50,13 +50,14 @@ const MAX_BYTES: u64 = (512 << 20)
 /// The size that is assumed for a file of unknown length.
 const ASSUMED_BYTES: u64 = 512 << 20;
 
-/// Longest line: a function with all its source code and keys, or the request of a queued call.
+/// The maximum line length. A line can hold a function with all its source code and keys, or the request of a queued
+/// call.
 const MAX_LINE: u64 = 16 << 20;
 
 /// The maximum size of the items in one command. A larger item is sent in a separate command.
 const PART: usize = 256 << 10;
 
-/// The number of pieces buffered while waiting for the card.
+/// The number of chunks buffered while waiting for the card.
 const WAITING: usize = 4;
 
 /// The number of queued calls that are stored concurrently. Each can be up to a megabyte.
@@ -65,7 +66,7 @@ const CALLS: usize = 16;
 /// The maximum number of unchanged items that the confirmation lists by name.
 const NAMED: usize = 12;
 
-/// Reads the lines of a file, each with its length.
+/// An iterator over a backup's records, each with its length in bytes.
 pub(super) struct Records<R>(pub(super) BufReader<Content<R>>);
 
 impl<R: Read> Records<R> {
@@ -115,7 +116,7 @@ struct Backup {
 fn read_whole(file: &File, key: &PassphraseKey) -> Result<Backup, BadBackup> {
     let mut all = records(file, key)?;
     let about = match all.next().transpose()? {
-        // Revisions continue from this one.
+        // New revisions continue from the backup's revision, so it must not be close to overflowing.
         Some((_, Record::About(about))) if about.revision.0 < 1 << 53 => about,
         _ => return Err(BadBackup::Damaged),
     };
@@ -153,7 +154,7 @@ fn parts(items: Vec<(usize, Item)>) -> Vec<Vec<Item>> {
     parts
 }
 
-/// Tests whether a call in the backup belongs to one of `functions` and has not been queued by an earlier attempt.
+/// Returns a predicate that matches calls that belong to one of `functions` and were not queued by an earlier attempt.
 fn missing_calls(state: &State, functions: BTreeSet<FunctionName>) -> impl Fn(&QueuedCall) -> bool + use<> {
     let identity = |call: &QueuedCall| (call.function.clone(), call.id.clone(), call.failed.clone());
     let queued: BTreeSet<_> = state.queue().calls().map(|(_, call, _)| identity(call)).collect();
@@ -186,14 +187,14 @@ fn question(changes: &Changes) -> Message {
     Message::join(" ", [adds, keeps])
 }
 
-/// Free bytes on the card of `folder`.
+/// Returns the number of free bytes on the file system that contains `folder`.
 fn free(folder: &Path) -> io::Result<u64> {
     let card = rustix::fs::statvfs(folder)?;
     Ok(card.f_bavail.saturating_mul(card.f_frsize))
 }
 
-/// Checks that `free` bytes are enough for a file of this length, or of an assumed length if it is unknown. It needs twice its
-/// size, because its queued calls and wheels are stored again.
+/// Checks that `free` bytes are enough to restore a file of `length` bytes, or of an assumed size if that is unknown. A
+/// backup needs twice its size, because its queued calls and wheels are stored again.
 fn check_room(length: Option<u64>, free: u64) -> Result<(), BadBackup> {
     let needed = length.unwrap_or(ASSUMED_BYTES).min(MAX_BYTES) * 2;
     if free < needed {
@@ -231,7 +232,7 @@ fn too_large() -> ApiError {
 }
 
 impl Backups {
-    /// Stores the records of an archive on the card, as a backup without apps that has a temporary key.
+    /// Stores an archive's records on the card as a backup without apps, encrypted with a temporary key.
     pub(super) async fn receive_records(
         &self,
         reader: &mut Reader<'_>,
@@ -301,8 +302,8 @@ impl Backups {
         Ok(stored?)
     }
 
-    /// Restores the backup in `file` for `user`. A bramble that is in use is changed only if that is `confirmed`.
-    /// `apps` describes what the caller restores afterwards.
+    /// Restores the backup in `file` for `user`. A bramble that is in use is changed only if `confirmed` is set. `apps`
+    /// describes what the caller restores afterwards.
     pub(super) async fn restore(
         &self,
         user: &str,
@@ -385,7 +386,7 @@ impl Backups {
             self.queue_calls_again(file, key, is_missing).await?;
         }
         if adds_functions {
-            // From this point, a retry skips them.
+            // After this command, a retry skips the queued calls of these functions.
             let items = Vec::new();
             self.bramble
                 .change(user, BackupAction::Restore { revision, items })

@@ -91,8 +91,8 @@ impl Backups {
         Ok(restored)
     }
 
-    /// Checks that the controllers can store the app's exclusions. If only lasting ones are affected, it drops them and
-    /// returns a warning.
+    /// Checks that the controllers can store the app's exclusions. If they cannot, and there are only permanent
+    /// exclusions, drops them and returns a warning.
     fn check_exclusions(&self, app: &mut SavedApp) -> Result<Option<Message>, ApiError> {
         if app.exclusions.is_empty() || self.bramble.all_controllers_have(Release::V0_8) {
             return Ok(None);

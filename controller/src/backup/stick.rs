@@ -70,7 +70,8 @@ pub(super) async fn serve(backups: Backups, request: NodeRequest) -> Response {
     StatusCode::NO_CONTENT.into_response()
 }
 
-/// Returns the current backup. It skips apps only for a node that keeps their last good backups, which 0.7 does not.
+/// Returns the current backup. Unavailable apps are skipped only if the node retains their last good backups, which 0.7
+/// nodes do not.
 async fn offer(backups: &Backups, headers: HeaderMap) -> Result<Response, ApiError> {
     let Some((own, age)) = keys(&backups.vault, &backups.bramble.state())? else {
         return Ok(StatusCode::NOT_FOUND.into_response());
@@ -103,7 +104,7 @@ async fn offer(backups: &Backups, headers: HeaderMap) -> Result<Response, ApiErr
     Ok((has_apps.then_some([(header::ETAG, name)]), understood, file).into_response())
 }
 
-/// The keys of these backups, for our own format and for age; `None` while they are switched off.
+/// Returns the USB backup keys for Bramble's own format and for age, or `None` if USB backups are disabled.
 fn keys(vault: &Vault, state: &State) -> Result<Option<(PassphraseKey, Option<PassphraseKey>)>, VaultError> {
     let Some(sticks) = state.sticks() else {
         return Ok(None);

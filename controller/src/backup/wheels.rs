@@ -1,4 +1,4 @@
-//! Writes wheels and data files to a backup and reads them back, in pieces that fit a small Pi's memory.
+//! Writes wheels and data files to a backup and reads them back, in chunks that fit a small Pi's memory.
 
 use std::{fs::File, sync::Arc};
 
@@ -9,14 +9,13 @@ use tracing::warn;
 use super::{Backups, Record, file::PassphraseKey, restore::records};
 use crate::{http::ApiError, packages::Packages};
 
-/// The size of a piece, in bytes.
 const PIECE: u64 = 256 << 10;
 
-/// The records of one file.
+/// Reads one file as a sequence of chunk records.
 pub(super) struct Pieces(Option<tokio::fs::File>);
 
 impl Pieces {
-    /// Opens a file. A lost one gives no records, so that it does not prevent the backup of everything else.
+    /// Opens a file. A missing file yields no records, so that the rest of the backup still succeeds.
     pub(super) async fn of(packages: &Packages, sha256: &str) -> Self {
         let file = packages.open_file(sha256).await;
         if file.is_none() {
@@ -38,7 +37,7 @@ impl Pieces {
 }
 
 impl Backups {
-    /// Stores the wheels and data files in `file`, which has already been validated. Their hashes are their names.
+    /// Stores the wheels and data files from `file`, which has already been validated. Each is named after its hash.
     pub(super) async fn store_wheels(&self, file: Arc<File>, key: PassphraseKey) -> Result<(), ApiError> {
         let (give, mut take) = mpsc::channel(2);
         spawn_blocking(move || {

@@ -1,7 +1,7 @@
 //! Reads and sets clocks over the node-to-node port.
 //!
-//! A node first reports its uptime, from which the leader calculates the correct time of that node's boot. An order
-//! contains this time, so it stays accurate however late it is carried out.
+//! A node first reports its uptime, from which the leader calculates the node's correct boot time. The request to set
+//! the clock contains this boot time, so it stays accurate even if it is delayed.
 
 use std::time::Duration;
 
@@ -165,7 +165,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_time_of_a_boot_does_not_depend_on_when_the_node_responded() {
+    fn boot_time_is_independent_of_response_delay() {
         let start = Instant::now();
         let reference = Reference {
             time: Timestamp::from_millis(1_000_000),

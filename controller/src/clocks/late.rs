@@ -8,13 +8,13 @@ use cluster::{NodeAction, nodes::NodePhase};
 use super::{exchange::Exchange, sentences};
 use crate::leader::LeaderTask;
 
-/// The number of seconds after booting during which a node is left to reach a time server.
+/// The number of seconds that a node is given after booting to reach a time server.
 const HEAD_START_S: u64 = 30;
 
-/// The pause after an attempt. Some nodes can never be set, such as those with an older card.
+/// The delay between attempts. Some clocks can never be set, for example on nodes with an older card image.
 const RETRY: Duration = Duration::from_secs(30);
 
-/// The leader's task that sets the clocks of these nodes.
+/// The leader task that sets the clocks of nodes that started without the time.
 pub(super) struct LateNodes<'a>(pub(super) &'a Exchange);
 
 impl LateNodes<'_> {

@@ -85,7 +85,7 @@ async fn confirm_light(
 ) -> Result<Json<Report>, V1Error> {
     let answer: LightAnswer = read_json(&body)?;
     let (node, report) = doctor.ask(&name, Order::Light(answer)).await?;
-    // Only this answer changes the result that was recorded after the test.
+    // The result recorded after the test only changes if the light did not blink.
     if !answer.blinked {
         doctor.record(node, &report).await;
     }
@@ -173,7 +173,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_that_is_too_old_or_busy_is_explained() {
+    fn error_explains_that_a_node_is_too_old_or_busy() {
         for (status, body, expected, text) in [
             (404, "", 409, "pi-7f2a runs Bramble 0.6.0, which has no self-test"),
             (409, "already running", 409, "already running"),

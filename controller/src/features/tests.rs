@@ -120,7 +120,7 @@ fn authorization(value: &str) -> HeaderMap {
     HeaderMap::from_iter([(header::AUTHORIZATION, value.parse().unwrap())])
 }
 
-/// A new token of `user`.
+/// Creates a token for `user`.
 async fn token(features: &Features, user: &str, expires: Option<Timestamp>) -> String {
     let text = new_token();
     let token = Token {
@@ -135,7 +135,7 @@ async fn token(features: &Features, user: &str, expires: Option<Timestamp>) -> S
     text
 }
 
-/// The headers of a new session of `user`, as the portal's own pages send them.
+/// Opens a session for `user`, and returns the headers that the portal would send with it.
 async fn session(features: &Features, user: &str) -> HeaderMap {
     let session = features.access.auth.open_session(user, &HeaderMap::new()).await;
     in_session(&session.unwrap())
@@ -150,7 +150,7 @@ fn in_session(token: &SessionToken) -> HeaderMap {
 }
 
 #[tokio::test]
-async fn every_route_admits_exactly_the_roles_in_the_golden_file_with_every_kind_of_credentials() {
+async fn allowed_roles_match_the_golden_file_for_all_credential_types() {
     let folder = tempfile::tempdir().unwrap();
     let features = leading(folder.path()).await;
     let mut credentials = Vec::new();
@@ -198,7 +198,7 @@ async fn every_route_admits_exactly_the_roles_in_the_golden_file_with_every_kind
         for (role, kind, headers) in &credentials {
             let expected = match roles.split(' ').any(|listed| listed == role.to_string()) {
                 true => REACHED,
-                // Clients test a password with it.
+                // Clients use this route to test a password.
                 false if name == "GET /system/functions" => StatusCode::OK,
                 false => StatusCode::FORBIDDEN,
             };
@@ -209,7 +209,7 @@ async fn every_route_admits_exactly_the_roles_in_the_golden_file_with_every_kind
 }
 
 #[tokio::test]
-async fn credentials_are_valid_for_their_user_until_they_expire_and_only_from_the_portals_pages() {
+async fn credentials_are_checked_for_user_expiry_and_origin() {
     let folder = tempfile::tempdir().unwrap();
     let features = leading(folder.path()).await;
     let identify = async |method: Method, headers: &HeaderMap| {
@@ -234,7 +234,7 @@ async fn credentials_are_valid_for_their_user_until_they_expire_and_only_from_th
     assert_eq!(identify(Method::GET, &session).await, viewer);
     assert!(identify(Method::DELETE, &session).await.is_err());
 
-    // A user without a password signs in another way.
+    // A user without a password cannot sign in with an empty one.
     let pupil = User {
         password_hash: String::new(),
         role: Deployer,

@@ -37,7 +37,8 @@ pub(super) fn routes() -> Vec<Route<Functions>> {
     ]
 }
 
-/// Includes the class, so that a key does not work for a later pupil with the same name in another class.
+/// Returns the purpose that a key is encrypted for. It includes the class, so that the key does not work for a later
+/// pupil with the same name in another class.
 fn purpose(state: &cluster::State, namespace: &str) -> String {
     let class = state.pupil(namespace).map_or("", |pupil| &pupil.lesson);
     format!("the errors of {namespace} in class {class}")
@@ -57,7 +58,7 @@ async fn issue(
     }))
 }
 
-/// Tells a gateway whether a key is valid for a function.
+/// Handles a gateway's request to check whether a key is valid for a function.
 pub(super) async fn check((bramble, vault): (Bramble, Vault), request: NodeRequest) -> StatusCode {
     let state = bramble.state();
     let opened = request.rest.split_once('/').and_then(|(function, key)| {

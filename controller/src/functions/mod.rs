@@ -53,7 +53,8 @@ pub(crate) struct Functions {
     /// Limits the number of open log streams.
     log_streams: Permits,
     build_limits: BuildLimits,
-    /// Shared while a deployment is saved, and exclusive while a patch is saved, so that a patch never undoes a change.
+    /// Deployments take this lock in shared mode and patches take it exclusively, so that a patch never undoes a
+    /// concurrent change.
     deploying: Arc<RwLock<()>>,
 }
 

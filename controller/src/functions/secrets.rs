@@ -15,8 +15,7 @@ use crate::{
     leader::{Bramble, Vault},
 };
 
-/// Returns the secrets that the function names, if the node `from` has to run it: knowing a function's name is not
-/// enough.
+/// Returns a function's secrets, but only if the calling node is assigned to run that function.
 pub(super) async fn serve((bramble, vault): (Bramble, Vault), request: NodeRequest) -> Response {
     let from = request.from;
     let Ok(question) = request.decode::<SecretsRequest>().await else {

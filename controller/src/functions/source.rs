@@ -12,7 +12,7 @@ use cluster::{functions::source::granted, state::versions::Release};
 
 use crate::{http::NodeRequest, leader::Bramble};
 
-/// Returns the source code of the function, if the node `from` has to run it.
+/// Returns a function's source code, but only if the calling node is assigned to run that function.
 pub(super) async fn serve(bramble: Bramble, request: NodeRequest) -> Response {
     let from = request.from;
     let Ok(question) = request.decode::<SourceRequest>().await else {

@@ -33,7 +33,7 @@ const MAX_REQUEST_BYTES: u64 = 64 << 10;
 /// The maximum number of object bytes in one protocol line.
 const MAX_PIECE: usize = 65_515;
 
-/// Ends a group of lines.
+/// Git's flush packet, which ends a group of lines.
 const END: &str = "0000";
 
 pub(super) fn routes() -> Vec<Route<Functions>> {
@@ -116,7 +116,7 @@ fn answer(kind: &'static str, body: Vec<u8>) -> Response {
     (headers, body).into_response()
 }
 
-/// A line of the protocol, which begins with its length.
+/// Encodes `text` as a protocol line, which is prefixed with its length.
 fn line(text: &str) -> String {
     format!("{:04x}{text}\n", text.len() + 5)
 }
@@ -152,7 +152,7 @@ fn advertisement(commit: &str, version_2: bool) -> Vec<u8> {
 fn upload(repository: &Repository, version_2: bool, request: &[u8]) -> Vec<u8> {
     let Repository { commit, pack } = repository;
     let has = |prefix: &str| lines(request).any(|line| line.starts_with(prefix.as_bytes()));
-    // Until then, a client lists commits that it has.
+    // Until it sends `done`, a client lists the commits that it already has.
     let is_done = has("done");
     let nothing_in_common = line("NAK");
     if !version_2 {
@@ -175,7 +175,7 @@ fn upload(repository: &Repository, version_2: bool, request: &[u8]) -> Vec<u8> {
     }
     let mut answer = line("packfile").into_bytes();
     for piece in pack.chunks(MAX_PIECE) {
-        // The data channel. The other two carry progress and errors.
+        // Channel 1 carries data. The other two carry progress and errors.
         answer.extend(format!("{:04x}\x01", piece.len() + 5).into_bytes());
         answer.extend(piece);
     }
@@ -210,7 +210,7 @@ mod tests {
     fn a_version_2_clone_gets_the_refs_and_all_objects() {
         let offer = advertisement("c0ffee", true);
         assert_eq!(offer, b"000eversion 2\n000cls-refs\n0012fetch=shallow\n0000");
-        // As git 2.47 writes them.
+        // These requests match those of git 2.47.
         let refs = upload_text(true, "0014command=ls-refs\n00010009peel\n000csymrefs\n0000");
         assert_eq!(
             refs,
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn a_version_1_clone_is_told_twice_that_the_history_is_complete() {
+    fn version_1_clone_gets_an_empty_shallow_list_in_both_rounds() {
         let offer = String::from_utf8(advertisement("c0ffee", false)).unwrap();
         assert!(
             offer.starts_with("001e# service=git-upload-pack\n0000"),

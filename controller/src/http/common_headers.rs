@@ -7,7 +7,7 @@ use http::HeaderValue;
 pub(super) async fn add(mut response: Response) -> Response {
     gateway::sandbox_data(response.headers_mut());
     if response.body().size_hint().exact().is_none() {
-        // With its default settings, nginx would pass nothing on until its buffer is full.
+        // By default, nginx forwards nothing until its buffer is full.
         let no = HeaderValue::from_static("no");
         response.headers_mut().insert("x-accel-buffering", no);
     }

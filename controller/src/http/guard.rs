@@ -123,7 +123,7 @@ pub(super) async fn guard<A: Authenticator>(
     }
 }
 
-/// Returns the function that a path names. Handlers reject the names that this cannot read.
+/// Returns the function named in a path. Invalid names are left for the handler to reject.
 fn function_in(parameters: &RawPathParams) -> Option<FunctionName> {
     let value = |wanted| {
         parameters

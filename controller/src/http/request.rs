@@ -6,7 +6,7 @@ use serde::de::DeserializeOwned;
 
 use super::ApiError;
 
-/// Reads the body of a request.
+/// Parses a request body as JSON.
 pub(crate) fn read_json<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
     any_case::from_slice(body).map_err(|error| {
         ApiError::bad_request(message!(

@@ -19,7 +19,7 @@ use super::ApiError;
 pub(crate) struct StreamClient(Option<OnUpgrade>);
 
 impl StreamClient {
-    /// Checks that the client's connection can carry input, if it `sends` any.
+    /// Creates a client. Fails if `sends_input` is set but the connection cannot be upgraded.
     pub(crate) fn new(
         upgrade: Option<OnUpgrade>,
         headers: &HeaderMap,
@@ -36,7 +36,7 @@ impl StreamClient {
         Ok(Self(upgrade))
     }
 
-    /// Returns the response that connects the client to `process`, until either disconnects or `cut` completes.
+    /// Returns the response that connects the client to `process`, until either disconnects or `cancelled` completes.
     pub(crate) async fn connect(
         self,
         process: OnUpgrade,

@@ -49,7 +49,7 @@ async fn read<T: Versioned>(bramble: &Bramble, request: NodeRequest) -> Result<(
     Ok((from, body))
 }
 
-/// Marks a response as that of a leader that knows the path.
+/// Adds the header that shows that the leader supports this route.
 fn understood(response: impl IntoResponse) -> Response {
     ([(KV_ANSWER, "1")], response).into_response()
 }

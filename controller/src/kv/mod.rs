@@ -44,16 +44,17 @@ pub const KV_ANSWER: &str = "x-bramble-kv";
 /// The capacity of the write queue. Further writes wait for a free slot.
 const WAITING: usize = 256;
 
-/// How many bytes of values are stored together.
+/// The total size of values at which a batch stops accepting more writes.
 const BYTES_AT_ONCE: usize = 1 << 20;
 
 /// The average time between commands. Each command costs at least one sync of every controller's card.
 const INTERVAL: Duration = Duration::from_millis(200);
 
-/// How far commands may run ahead of that rate, so that a function that writes a few keys in a row does not wait.
+/// How far commands may run ahead of the average rate, so that a function that writes a few keys in a row does not
+/// wait.
 const AHEAD: Duration = Duration::from_secs(5);
 
-/// How often a batch is planned before giving up on concurrent changes.
+/// The maximum number of attempts to commit a batch that conflicts with concurrent changes.
 const ATTEMPTS: usize = 3;
 
 /// Why a request was refused.
@@ -104,10 +105,9 @@ impl ToMessage for KvError {
     }
 }
 
-/// The result of a write, which is the new total after an addition.
+/// The result of a write. For an addition, it contains the new total.
 type Answer = Result<Option<i64>, KvError>;
 
-/// A pending write.
 #[derive(Debug)]
 struct Arrival {
     write: Write,

@@ -101,7 +101,7 @@ fn amount(text: &str) -> Result<i64, Message> {
     })
 }
 
-/// Refuses a node that has no replica of the function to run.
+/// Checks that the calling node has been assigned a replica of the function.
 pub(crate) fn may_ask(state: &cluster::State, from: NodeId, function: &FunctionName) -> Result<(), KvError> {
     let mut replicas = state.replicas_on(from);
     if replicas.any(|(_, replica)| replica.function == *function) {
@@ -196,7 +196,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_replica_that_was_replaced_is_not_told_that_its_function_was_removed() {
+    fn replaced_replica_gets_503_and_removed_function_gets_403() {
         let mut state = cluster::State::default();
         let function = "env.openfaas-fn".parse().unwrap();
         let refused = |state: &cluster::State| {
@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_that_must_wait_is_told_how_long() {
+    fn rate_limited_response_has_a_retry_after_header() {
         let wait = std::time::Duration::from_millis(1500);
         let response = KvError::Refused(Refused::TooOften(wait)).into_response();
         assert_eq!(response.status(), StatusCode::TOO_MANY_REQUESTS);

@@ -72,7 +72,8 @@ impl Bramble {
         }
     }
 
-    /// Returns the state that this controller has applied. Drop it before proposing: applying a command copies a state that is in use.
+    /// Returns the state that this controller has applied. Drop it before proposing, because applying a command copies
+    /// a state that is still in use.
     pub(crate) fn state(&self) -> Arc<State> {
         self.state.borrow().clone()
     }
@@ -92,7 +93,7 @@ impl Bramble {
         self.leadership.borrow().is_me
     }
 
-    /// Returns whether this controller is the leader and has recently heard from a majority.
+    /// Returns whether this controller is the leader and a majority has responded recently.
     pub(crate) fn is_followed(&self) -> bool {
         self.is_leader() && self.raft.has_majority()
     }
@@ -102,7 +103,7 @@ impl Bramble {
         self.state().node(node).map(|node| node.facts.address)
     }
 
-    /// Returns the other nodes that match `which`.
+    /// Returns the other nodes that match `predicate`.
     pub(crate) fn other_nodes(&self, which: impl Fn(&Node) -> bool) -> Vec<Peer> {
         let state = self.state();
         let others = state.nodes().iter().filter(|(id, _)| **id != self.id);
@@ -119,18 +120,19 @@ impl Bramble {
         self.memory.lock()
     }
 
-    /// Returns how long `node` has been silent: since its last response to a probe or, on the leader, its last report.
+    /// Returns the time since `node` last responded to a probe or, on the leader, last sent a report.
     pub(crate) fn silence(&self, node: NodeId, now: Moment) -> Duration {
         let probed = self.standstill.silence(node, now);
         match self.is_leader() {
             true if self.raft.has_majority() => self.memory().liveness.silence(node, now).min(probed),
-            // Its checks are stuck behind a commit, which must not be mistaken for a pause of the whole process.
+            // Without a majority, liveness checks are stuck behind a commit. That must not be mistaken for a pause of
+            // the whole process.
             true => self.memory().liveness.since_report(node, now).min(probed),
             false => probed,
         }
     }
 
-    /// Returns the nodes that are up in `state` but silent. A follower knows this only about the previous leader.
+    /// Returns the nodes that are up in `state` but silent. A follower can only detect this for the previous leader.
     pub(crate) fn silent(&self, state: &State) -> BTreeSet<NodeId> {
         let (leads, now) = (self.is_leader(), self.clock.now());
         // A new leader gives every node a fresh timeout, but knows how long its predecessor has been silent.

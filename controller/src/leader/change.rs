@@ -106,8 +106,8 @@ impl Bramble {
         refuse_outdated(&controllers_before(&self.state(), version))
     }
 
-    /// Deletes the calls of the functions that existed `before`, and have been removed since. Calls that this misses, for example
-    /// because the leader is lost, are given up at their next attempt.
+    /// Deletes the queued calls of functions that existed in `before` and have since been removed. Any calls that are
+    /// missed, for example because the leader is lost, are abandoned at their next attempt.
     async fn delete_orphaned_calls(&self, before: &State) {
         let state = self.state();
         let was_removed = |name| before.function(name).is_some() && state.function(name).is_none();
@@ -183,7 +183,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_card_that_prevents_a_change_is_named() {
+    fn error_names_the_node_with_a_full_or_stalled_card() {
         let explain = |error, card_stalls| explain_failure(error, card_stalls, "window").into_parts();
         let (status, message) = explain(ProposeError::Full, false);
         assert_eq!(status, StatusCode::INSUFFICIENT_STORAGE);
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn controllers_that_could_not_read_a_change_are_named() {
+    fn error_names_the_outdated_controllers() {
         let mut state = State::default();
         let remove = Action::Access(AccessAction::RemoveUser {
             name: "vera".to_owned(),

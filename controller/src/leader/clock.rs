@@ -21,7 +21,7 @@ impl Clock {
         }
     }
 
-    /// Monotonic time, for decisions.
+    /// Returns the monotonic time, which decisions are based on.
     pub(crate) fn now(&self) -> Moment {
         Moment::new(self.start.elapsed())
     }
@@ -43,7 +43,7 @@ impl Clock {
 
     /// Returns the name of this controller's time zone, or UTC if it has none.
     pub(crate) fn own_zone(&self) -> String {
-        // jiff follows only one link, and a card's read-only root needs two.
+        // jiff follows only one symlink, but the read-only root file system of a card uses two.
         let linked = || {
             let path = std::env::var_os("TZ").unwrap_or_else(|| "/etc/localtime".into());
             let file = std::fs::canonicalize(path).ok()?;
@@ -53,13 +53,13 @@ impl Clock {
         name.or_else(linked).unwrap_or_else(|| "UTC".to_owned())
     }
 
-    /// Date and time in the bramble's time zone.
+    /// Returns the date and time in the bramble's time zone.
     pub(crate) fn local(&self, state: &State) -> Zoned {
         let set = state.time_zone().and_then(|name| TimeZone::get(name).ok());
         jiff::Timestamp::now().to_zoned(set.unwrap_or_else(TimeZone::system))
     }
 
-    /// Wall-clock time, for display; on a Pi without network it may be wrong.
+    /// Returns the wall-clock time, for display. It may be wrong on a Pi without a network.
     pub(crate) fn wall(&self) -> Timestamp {
         let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         Timestamp::from_millis(u64::try_from(since_1970.as_millis()).unwrap_or(u64::MAX))

@@ -26,7 +26,7 @@ impl Bramble {
         self.drafts.pending.lock()
     }
 
-    /// Writes all accepted drafts now, if there are any. Those that cannot be written wait for the next batch.
+    /// Writes all accepted drafts now. Drafts that cannot be written stay pending until the next batch.
     pub(crate) async fn flush_drafts(&self) {
         let _writing = self.drafts.writing.lock().await;
         let batches = self.pending_drafts().batches(&self.state());
@@ -63,7 +63,7 @@ impl LeaderTask for Writer<'_> {
     }
 }
 
-/// Writes batches until `stop` is cancelled, and then the last one.
+/// Writes batches until `stop` is cancelled, and then writes a final batch.
 pub(super) async fn run(bramble: &Bramble, stop: &CancellationToken) {
     run_while_leading(bramble, stop, Writer(bramble)).await;
     bramble.flush_drafts().await;

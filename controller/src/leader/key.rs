@@ -21,7 +21,7 @@ use transport::{Client, Peer};
 use super::{Bramble, Vault};
 use crate::http::{ApiError, NodeRequest};
 
-/// Pause before other controllers are asked for the key again.
+/// The delay before the key is requested again.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 
 /// Time limit for another controller's response.
@@ -70,7 +70,7 @@ pub(crate) async fn fetch_if_missing(
                 break;
             }
         }
-        // Release the state: an `Arc` held while a command is applied costs a copy of it.
+        // Release the state, because applying a command copies it if another `Arc` is still held.
         drop(state);
         tokio::select! {
             () = stop.cancelled() => return,
@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_key_is_requested_from_any_holder_even_by_a_leader_that_lacks_it() {
+    fn missing_key_is_requested_from_all_holders_leader_first() {
         let id = NodeId::from_number;
         let mut keyring = Keyring::default();
         assert_eq!(

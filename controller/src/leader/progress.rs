@@ -22,7 +22,7 @@ impl Bramble {
         self.progress.unsaved.lock()
     }
 
-    /// Writes any new results now. Those that cannot be written wait for the next batch.
+    /// Writes any new results now. Results that cannot be written stay pending until the next batch.
     pub(crate) async fn flush_progress(&self) {
         let _writing = self.progress.writing.lock().await;
         let batch = self.unsaved_progress().batch(&self.state());
@@ -51,7 +51,7 @@ impl LeaderTask for Writer<'_> {
     }
 }
 
-/// Writes batches until `stop` is cancelled, and then the last one.
+/// Writes batches until `stop` is cancelled, and then writes a final batch.
 pub(super) async fn run(bramble: &Bramble, stop: &CancellationToken) {
     run_while_leading(bramble, stop, Writer(bramble)).await;
     bramble.flush_progress().await;

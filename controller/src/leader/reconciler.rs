@@ -14,7 +14,7 @@ use tracing::info;
 
 use super::Bramble;
 
-/// Time between passes without a change: silent nodes are detected by a pass.
+/// The interval between passes while the state does not change. These passes detect silent nodes.
 const TICK: Duration = Duration::from_millis(250);
 
 /// The maximum number of consecutive plans without a pause. Each should bring the state closer to the desired one, but
@@ -24,7 +24,7 @@ const MAX_PLANS_AT_ONCE: u32 = 16;
 /// The number of actions that are proposed together, so that they share a write to the cards.
 const PROPOSALS_AT_ONCE: usize = 64;
 
-/// Runs until `stop`, then checkpoints the last counts.
+/// Reconciles until `stop` is cancelled, then checkpoints the invocation counts.
 pub(crate) async fn run(bramble: &Bramble, stop: &CancellationToken) {
     let mut state = bramble.raft.watch();
     let mut leadership = bramble.raft.leadership();
@@ -66,9 +66,9 @@ fn leading_term(leadership: &watch::Receiver<Leadership>) -> Option<u64> {
     leadership.is_me.then_some(leadership.term)
 }
 
-/// One pass over the whole state, and the resulting proposals.
+/// Runs one pass over the whole state, and proposes the resulting actions.
 async fn pass(bramble: &Bramble, state: &mut watch::Receiver<Arc<cluster::State>>) {
-    // Released before anything is proposed: an `Arc` held while a command is applied costs a copy of the state.
+    // Release the state before proposing, because applying a command copies it if another `Arc` is still held.
     let actions = {
         let state = state.borrow_and_update().clone();
         bramble.memory().pass(&state, bramble.id, bramble.clock.now())

@@ -1,4 +1,4 @@
-//! Records whether the bramble has lost its quorum (a *standstill*), and when this controller last heard from a leader.
+//! Records whether the bramble has lost its quorum (a *standstill*), and this controller's last contact with a leader.
 //!
 //! The loops that detect a standstill are in `nodes::standstill`.
 
@@ -13,10 +13,10 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tracing::{info, warn};
 
-/// A leadership transfer leaves a shorter gap than this.
+/// The longest gap between two leaders that still counts as an orderly leadership transfer.
 const HANDOVER: Duration = Duration::from_millis(500);
 
-/// A standstill as this controller sees it.
+/// A loss of quorum that this controller has detected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Noticed {
     /// When the standstill started.
@@ -25,14 +25,14 @@ pub(crate) struct Noticed {
 }
 
 impl Noticed {
-    /// Returns the age of this controller's data at `now`. A leader is assumed to be alive for a while after it was
-    /// last heard.
+    /// Returns the age of this controller's data at `now`. It includes the time for which a silent leader is still
+    /// assumed to be alive.
     pub(crate) fn age(&self, now: Moment) -> Duration {
         now.since(self.since) + UNHEARD
     }
 }
 
-/// Whether there is a standstill. Clones share it.
+/// Tracks whether the bramble has lost its quorum. Clones share the state.
 #[derive(Clone, Debug)]
 pub(crate) struct StandstillMonitor(Arc<Inner>);
 
@@ -43,7 +43,7 @@ struct Inner {
     leader_heard: Mutex<Moment>,
     /// The last other node that was the leader, and when it last sent something.
     followed: Mutex<Option<(NodeId, Moment)>>,
-    /// The leader before that one and when it was last heard, if it fell silent instead of handing over.
+    /// The predecessor of `last_leader` and the time of its last message, if it fell silent instead of handing over.
     lost: Mutex<Option<(NodeId, Moment)>>,
     /// When each node last responded to this controller's probes.
     answered: Mutex<BTreeMap<NodeId, Moment>>,
@@ -97,8 +97,8 @@ impl StandstillMonitor {
         }
     }
 
-    /// Returns the leader that fell silent, from the moment users should see that until its successor has decided on
-    /// its status.
+    /// Returns the previous leader if it has been silent long enough to be shown as down, until its successor has had
+    /// time to decide on its status.
     pub(crate) fn lost_leader(&self, now: Moment) -> Option<NodeId> {
         let (node, heard) = (*self.0.lost.lock())?;
         (UNHEARD..UNHEARD + SILENCE)
@@ -106,7 +106,7 @@ impl StandstillMonitor {
             .then_some(node)
     }
 
-    /// Returns the last other node that was the leader, and when this controller last heard from it in that role.
+    /// Returns the last other node that was the leader, and the time of its last message as leader.
     pub(crate) fn followed(&self) -> Option<(NodeId, Moment)> {
         *self.0.followed.lock()
     }
@@ -132,13 +132,13 @@ impl StandstillMonitor {
         answered.insert(node, now);
     }
 
-    /// Returns how long `node` has not responded. This is only meaningful while this controller is probing.
+    /// Returns the time since `node` last responded. This is only meaningful while this controller is probing.
     pub(crate) fn silence(&self, node: NodeId, now: Moment) -> Duration {
         let answered = self.0.answered.lock();
         now.since(answered.get(&node).copied().unwrap_or_default())
     }
 
-    /// Returns how long this controller has not heard from a leader.
+    /// Returns the time since the last contact with a leader.
     pub(crate) fn leader_silence(&self, now: Moment) -> Duration {
         now.since(*self.0.leader_heard.lock())
     }

@@ -1,7 +1,7 @@
 //! Turns agents' sync requests into commands, and responds with their orders.
 //!
-//! The decisions are made by `cluster::leader::sync`; this module does the waiting. A request is held until there is news for
-//! its node, at most [`MAX_WAIT`].
+//! `cluster::leader::sync` makes the decisions, and this module does the waiting. A request is held until its node's
+//! orders change, for at most [`MAX_WAIT`].
 
 use std::{sync::Arc, time::Duration};
 
@@ -37,7 +37,7 @@ pub(crate) async fn sync(bramble: &Bramble, from: NodeId, request: SyncRequest) 
         return not_leader(bramble);
     }
     let seen = state.borrow_and_update().clone();
-    // Nodes are admitted when they join, and then get a certificate; only the founder never joined.
+    // Every node except the founder is admitted when it joins, before it gets a certificate.
     if seen.node(from).is_none() && from != bramble.id {
         return SyncAnswer::NotAdmitted;
     }
@@ -48,7 +48,7 @@ pub(crate) async fn sync(bramble: &Bramble, from: NodeId, request: SyncRequest) 
     if bramble.memory().has_new_callers(&request) {
         bramble.wake.notify_one();
     }
-    // Release the state: an `Arc` held while a command is applied costs a copy of it.
+    // Release the state, because applying a command copies it if another `Arc` is still held.
     drop(seen);
     for mut action in actions {
         if let Action::Node(NodeAction::AdmitNode { id, controller, .. }) = &mut action {
@@ -97,7 +97,8 @@ pub(crate) async fn sync(bramble: &Bramble, from: NodeId, request: SyncRequest) 
     SyncAnswer::Orders(orders)
 }
 
-/// Proposes phases once, without making the node's next orders wait for the cards.
+/// Proposes reported replica phases unless they are already pending, so that the node's next orders do not wait for the
+/// commit.
 fn propose_in_background(bramble: &Bramble, action: Action) {
     let mut pending = bramble.pending_phases.lock();
     if !pending.contains(&action) {
@@ -113,7 +114,7 @@ fn propose_in_background(bramble: &Bramble, action: Action) {
     }
 }
 
-/// Adds what only the leader knows.
+/// Completes `orders` with data from the leader's memory.
 fn add_leaders_knowledge(bramble: &Bramble, orders: &mut Orders, state: &State, to: NodeId) {
     bramble
         .memory()

@@ -78,7 +78,7 @@ impl std::fmt::Debug for Vault {
 }
 
 impl Vault {
-    /// The vault of the controller on `node`; `own` is derived from that node's key.
+    /// Creates the vault of the controller on `node`. `node_key` is derived from that node's private key.
     pub(crate) fn new(node: NodeId, own: &[u8; 32]) -> Self {
         Self {
             node,
@@ -104,7 +104,7 @@ impl Vault {
         })))
     }
 
-    /// The bramble's key, for a controller that lacks it.
+    /// Returns the bramble's decrypted key, for a controller that lacks it.
     pub(crate) fn hand_over(&self, state: &State) -> Result<KeyAnswer, VaultError> {
         let keyring = state.keyring();
         let closed = keyring.keys.get(&self.node).ok_or(VaultError::NoKey)?;
@@ -115,7 +115,7 @@ impl Vault {
         })
     }
 
-    /// The action that stores the received key for this controller.
+    /// Returns the action that stores the received key for this controller.
     pub(crate) fn keep(&self, handed: &KeyAnswer) -> Result<Action, VaultError> {
         let key = <&[u8; 32]>::try_from(handed.key.0.as_slice()).map_err(|_| VaultError::Sealed)?;
         Ok(Action::Function(FunctionAction::PutKey {
@@ -125,7 +125,7 @@ impl Vault {
         }))
     }
 
-    /// The action that stores the authority in the replicated state.
+    /// Returns the action that stores the certificate authority in the replicated state.
     pub(crate) fn seal_authority(&self, state: &State, authority: &Authority) -> Result<Action, VaultError> {
         let key = Zeroizing::new(authority.key_pem());
         Ok(Action::Node(NodeAction::PutAuthority {
@@ -134,7 +134,7 @@ impl Vault {
         }))
     }
 
-    /// The authority that issues certificates to new nodes.
+    /// Decrypts the certificate authority that issues certificates to new nodes.
     pub(crate) fn authority(&self, state: &State) -> Result<Authority, VaultError> {
         let kept = state.authority().ok_or(VaultError::NoKey)?;
         let key = open(&*self.key(state)?, &kept.key, AUTHORITY_PURPOSE)?;
@@ -147,7 +147,7 @@ impl Vault {
         seal(&*self.key(state)?, value, &name.to_string())
     }
 
-    /// The value of the secret `name`; `None` if there is no such secret.
+    /// Decrypts the secret `name`, or returns `None` if it does not exist.
     pub(crate) fn open(
         &self,
         state: &State,
@@ -191,7 +191,7 @@ impl Vault {
     }
 }
 
-/// Converts these bytes to a key.
+/// Creates a ChaCha20-Poly1305 key from raw bytes.
 pub(crate) fn cipher_key(bytes: &[u8; 32]) -> LessSafeKey {
     LessSafeKey::new(UnboundKey::new(&CHACHA20_POLY1305, bytes).expect("32 bytes are a key"))
 }
@@ -201,7 +201,7 @@ pub(crate) fn cipher_key(bytes: &[u8; 32]) -> LessSafeKey {
 fn seal(key: &LessSafeKey, value: &[u8], purpose: &str) -> Result<Sealed, VaultError> {
     let mut nonce = [0; NONCE_LEN];
     getrandom::fill(&mut nonce).map_err(|_| VaultError::Random)?;
-    // Reserve room for the tag, because a vector that grows leaves a copy behind.
+    // Reserve space for the tag, because a reallocation would leave a copy of the plaintext in memory.
     let mut sealed = Vec::with_capacity(value.len() + CHACHA20_POLY1305.tag_len());
     sealed.extend_from_slice(value);
     let purpose = Aad::from(purpose.as_bytes());
@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn the_state_shows_no_value_and_no_key() {
+    fn state_contains_no_plaintext_secret() {
         let (vault, mut state) = with_key();
         let name = SecretName::new("openfaas-fn", "api-key");
         let sealed = vault.seal(&state, &name, b"hunter2hunter2").unwrap();

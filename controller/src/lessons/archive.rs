@@ -26,7 +26,7 @@ pub(super) const ZIP: &str = "application/zip";
 /// The contents of the note that replaces a lost data file, so that everything else can still be exported.
 pub(super) const MISSING: &[u8] = b"No running controller had this file.\n";
 
-/// The size of the pieces that are sent.
+/// The size of the response body's chunks.
 const PIECE_BYTES: usize = 64 << 10;
 
 #[derive(Debug)]
@@ -89,7 +89,7 @@ impl Archive {
         }
     }
 
-    /// Returns the download of `name`.zip. `now` becomes the time of all files.
+    /// Returns a response that downloads the archive as `name`.zip. `now` is the modification time of all files.
     pub(super) fn download(self, name: &str, packages: Packages, now: &jiff::Zoned) -> Response {
         let options = SimpleFileOptions::default()
             .unix_permissions(0o644)
@@ -144,7 +144,7 @@ impl Archive {
     }
 }
 
-/// Passes what is written to a response body.
+/// A writer that sends its bytes to a response body.
 struct Pieces(mpsc::Sender<io::Result<Vec<u8>>>);
 
 impl Write for Pieces {

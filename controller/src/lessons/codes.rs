@@ -1,6 +1,6 @@
 //! Generates lesson codes. A code is two words that are easy to read out, spell and type.
 
-/// Adjectives.
+/// The first word of a code.
 const FIRST: &str = "\
     amber azure bold brave breezy bright brisk bronze busy calm cheery chilly clean clear clever cloudy comic \
     cool copper coral cosy crimson crisp curly daring dreamy eager early easy elegant fair famous fancy fast \
@@ -11,7 +11,7 @@ const FIRST: &str = "\
     snowy solar solid speedy spotty steady stormy strong sturdy sunny super swift tall teal tidy tiny topaz \
     velvet vivid warm wavy windy wise witty young zesty zippy";
 
-/// Animals.
+/// The second word of a code.
 const SECOND: &str = "\
     badger bear beetle bison bunny camel canary cheetah condor corgi cougar coyote crab crane cricket crow \
     curlew deer dingo dolphin donkey dove dragon duck eagle egret elk emu falcon ferret finch firefly fox frog \
@@ -35,7 +35,7 @@ pub(super) fn draw() -> String {
     format!("{}-{}", word(FIRST, first), word(SECOND, second))
 }
 
-/// Normalises a code by undoing typical copying differences, so `Silver Otter` becomes `silver-otter`.
+/// Normalises a code for comparison by keeping only its letters, in lower case. `Silver Otter` becomes `silverotter`.
 pub(super) fn plain(code: &str) -> String {
     let letters = code.chars().filter(char::is_ascii_alphabetic);
     letters.map(|letter| letter.to_ascii_lowercase()).collect()

@@ -119,12 +119,12 @@ async fn copy(
     Ok(Json(answer))
 }
 
-/// The outcome for one pupil.
+/// The planned action for one pupil.
 #[derive(Clone, Debug, PartialEq)]
 enum Share {
-    /// The function, in the pupil's namespace.
+    /// Deploy the function in the pupil's namespace.
     Deploy { spec: Arc<FunctionSpec>, expect: Expect },
-    /// Nothing, because the pupil has written a function of this name, or changed an earlier copy.
+    /// Do nothing, because the pupil has written a function with this name or changed an earlier copy.
     Keep,
 }
 

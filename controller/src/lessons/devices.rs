@@ -27,7 +27,7 @@ const COOKIE: &str = "bramble_session_device";
 /// The cookie's lifetime in seconds, which is the most that browsers allow. Joining renews it.
 const LIFETIME_S: u32 = 400 * 24 * 3600;
 
-/// The key of a browser.
+/// The random key that identifies a browser.
 pub(super) struct DeviceKey(String);
 
 impl DeviceKey {

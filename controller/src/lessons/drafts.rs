@@ -48,7 +48,8 @@ fn not_yours() -> ApiError {
     ))
 }
 
-/// Allows changes during a pause too, because the last keystrokes may arrive after it has begun.
+/// Checks that `user` may change the drafts in `namespace`. This is allowed while the lesson is paused, because the
+/// last keystrokes may arrive late.
 fn check_writer(bramble: &Bramble, user: &str, namespace: &str) -> Result<(), ApiError> {
     if user != namespace {
         return Err(not_yours());

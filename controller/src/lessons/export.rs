@@ -19,11 +19,11 @@ use cluster::State;
 use serde_json::{Value, json};
 use tar::{Builder, Header};
 
-/// A tar archive with `CODE/NAMESPACE/stack.yaml` for each pupil of the lesson `code` who has functions, and the source code of each
-/// function in a folder beside it. `at` becomes the time of all files.
+/// Builds a tar archive with `CODE/NAMESPACE/stack.yaml` for each pupil in the lesson `code` who has functions, and a
+/// folder beside it with each function's source code. `at` is the modification time of all files.
 ///
 /// # Errors
-/// If a file has a name that no archive can hold.
+/// If a file name is not valid in a tar archive.
 fn archive(state: &State, code: &str, at: Timestamp) -> io::Result<Vec<u8>> {
     let mut archive = Builder::new(Vec::new());
     let mut add = |path: &str, text: &str| append(&mut archive, path, text.as_bytes(), at);
@@ -100,7 +100,7 @@ pub(super) fn entry(spec: &FunctionSpec, folder: &str, source: Option<&Source>) 
             _ => false,
         };
         if !is_empty {
-            // JSON is YAML.
+            // JSON is valid YAML.
             _ = writeln!(entry, "    {key}: {}", literal(&value.to_string()));
         }
     };
@@ -118,7 +118,7 @@ pub(super) fn entry(spec: &FunctionSpec, folder: &str, source: Option<&Source>) 
     add("fprocess", json!(spec.process));
     let mut environment = spec.env.clone();
     if source.is_some() {
-        // Otherwise `lang` would select other conventions than those that the function was written for.
+        // Otherwise `lang` would select different handler conventions from the ones that the function was written for.
         environment.entry(HANDLER_TEMPLATE.to_owned()).or_default();
     }
     add("environment", json!(environment));
@@ -136,7 +136,7 @@ pub(super) fn entry(spec: &FunctionSpec, folder: &str, source: Option<&Source>) 
     entry
 }
 
-/// Name of the template whose functions `runtime` runs.
+/// Returns the name of the template for `runtime`.
 fn template(runtime: Runtime) -> &'static str {
     let its = TEMPLATES
         .iter()

@@ -33,7 +33,7 @@ const USUAL_QUOTA: Quota = Quota {
     cpu: Some(Cpu::from_cores(1)),
 };
 
-/// Longest title, in characters.
+/// The maximum length of a title, in characters.
 const MAX_TITLE: usize = 60;
 
 pub(super) fn routes() -> Vec<Route<Lessons>> {
@@ -136,7 +136,7 @@ fn read_title(typed: &str) -> Result<String, ApiError> {
     Ok(typed.split_whitespace().collect::<Vec<_>>().join(" "))
 }
 
-/// A title that no other lesson has.
+/// Returns the first unused title of the form `Lesson 1`.
 fn numbered(state: &cluster::State) -> String {
     let mut titles = (1..).map(|number: u32| format!("Lesson {number}"));
     let is_free = |title: &String| state.lessons().values().all(|lesson| lesson.title != *title);

@@ -147,7 +147,7 @@ impl Lessons {
         Ok((code.clone(), Arc::clone(class)))
     }
 
-    /// Finds the pupil's seat, and signs them in if nothing stands in the way. Only a private class has a `device`.
+    /// Finds the pupil's seat, and signs them in if they are allowed to join. `device` is set only for a private class.
     async fn admit(
         &self,
         v1::Join {
@@ -161,7 +161,7 @@ impl Lessons {
         headers: &HeaderMap,
     ) -> Result<Response, V1Error> {
         let state = self.bramble.state();
-        // Kept until this controller has applied the command.
+        // Hold the reservation until this controller has applied the command.
         let (seat, _kept) = self.joins.seat(&state, &code, &name);
         let (namespace, pupil) = match seat {
             Seat::Taken { pupil, .. } if !again => {
@@ -177,7 +177,7 @@ impl Lessons {
                 if let Some(device) = device.filter(|device| !pupil.devices.contains(device)) {
                     return self.ask_teacher(&state, namespace, &pupil, device, headers);
                 }
-                // The namespace keeps everything else, which need not go through the log again.
+                // The namespace already stores the other fields, so they need not be written to the log again.
                 let Pupil {
                     lesson, name, colour, ..
                 } = pupil;

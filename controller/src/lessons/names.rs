@@ -4,7 +4,7 @@ use api::{Message, message};
 use icu_normalizer::DecomposingNormalizerBorrowed;
 use transport::join::as_it_looks;
 
-/// Longest first name, in characters.
+/// The maximum length of a first name, in characters.
 const MAX_NAME: usize = 30;
 
 /// The maximum length of a name in an address, leaving room for a number after it.
@@ -13,7 +13,7 @@ const MAX_ADDRESS: usize = 40;
 /// The maximum number of similar names that are suggested.
 const MAX_SIMILAR: usize = 5;
 
-/// The shortest name in which one different letter is taken for a typo.
+/// The minimum name length at which one different letter is treated as a typo.
 const MIN_FOR_TYPO: usize = 3;
 
 /// Whether two names are the same apart from case and encoding.
@@ -76,7 +76,7 @@ fn spellings(name: &str) -> [String; 2] {
 /// Normalises a first name by removing invisible characters and extra spaces.
 ///
 /// # Errors
-/// A sentence for the pupil.
+/// A message for the pupil if the name is empty or too long.
 pub(super) fn read_name(typed: &str) -> Result<String, Message> {
     let seen: String = typed.chars().filter(|letter| !is_invisible(*letter)).collect();
     let words: Vec<&str> = seen.split_whitespace().collect();

@@ -52,7 +52,7 @@ async fn of_class(
     State(bramble): State<Bramble>,
     Path(code): Path<String>,
 ) -> Result<Json<BTreeMap<String, BTreeMap<String, Progress>>>, V1Error> {
-    // The state is read second, so that it has any results that have just left the memory.
+    // Read the state second, so that it includes any results that were written in the meantime.
     let unsaved = bramble.unsaved_progress().clone();
     let state = bramble.state();
     if !state.lessons().contains_key(&code) {

@@ -18,12 +18,12 @@ const STEP: u8 = 5;
 /// Names that would be misleading in lists and addresses.
 const RESERVED: [&str; 3] = ["admin", "bramble", "openfaas"];
 
-/// Where a pupil belongs.
+/// The namespace assigned to a joining pupil.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Seat {
-    /// In a new namespace.
+    /// A new namespace.
     Free { namespace: String, pupil: Pupil },
-    /// In the namespace of a pupil with this name who has already joined.
+    /// The namespace of an existing pupil with the same name.
     Taken { namespace: String, pupil: Pupil },
 }
 
@@ -39,7 +39,7 @@ pub(super) struct Kept {
 }
 
 impl Joins {
-    /// Returns the seat of the pupil `name` in the lesson `code`. A new seat is reserved until the second value is
+    /// Returns the seat of the pupil `name` in the lesson `code`. A new seat is reserved until the reservation is
     /// dropped.
     pub(super) fn seat(&self, state: &State, code: &str, name: &str) -> (Seat, Option<Kept>) {
         let mut under_way = self.0.lock();
@@ -67,7 +67,7 @@ impl Drop for Kept {
 fn seat(state: &State, under_way: &BTreeMap<String, Pupil>, code: &str, name: &str) -> Seat {
     let joining = under_way.iter().filter(|(_, pupil)| pupil.lesson == code);
     let joining = joining.map(|(namespace, pupil)| (namespace.as_str(), pupil));
-    // A pupil may briefly be in both.
+    // A pupil may briefly be both joining and in the state.
     let pupils: BTreeMap<&str, &Pupil> = joining.chain(state.pupils(code)).collect();
     let same = pupils.iter().filter(|(_, pupil)| is_same(&pupil.name, name));
     // Earlier releases accepted names that differ only in their encoding.

@@ -113,7 +113,7 @@ async fn admit_each<F: Future<Output = Result<(), ApiError>>>(
     for node in waiting.into_iter().filter(|node| !node.removed) {
         if let Err(error) = admit(node.id).await {
             let (status, reason) = error.into_parts();
-            // It will send another join request when it is back.
+            // A disconnected node sends another join request when it returns.
             if status != StatusCode::NOT_FOUND {
                 refused.push((status, Message::join(": ", [node.name.into(), reason])));
             }
@@ -180,8 +180,8 @@ mod tests {
         }
     }
 
-    /// Admits nodes 1 to 6, of which 3 was removed before; `answers` are for those that cannot be admitted. Returns
-    /// which nodes were tried.
+    /// Tries to admit nodes 1 to 6, of which node 3 was previously removed. `failures` lists the nodes whose admission
+    /// fails. Returns the attempted nodes and the outcome.
     async fn admitted(answers: &[(u128, StatusCode)]) -> (Vec<NodeId>, Result<(), (StatusCode, Message)>) {
         let asked = RefCell::new(Vec::new());
         let waiting = (1..=6).map(|number| waits(number, number == 3)).collect();

@@ -16,18 +16,18 @@ use tracing::info;
 use super::waiting_nodes::MAX_WAITING;
 use crate::leader::Bramble;
 
-/// Time before the same notice is repeated.
+/// The minimum time between identical notices.
 const AGAIN_AFTER: Duration = Duration::from_secs(600);
 
-/// Maximum number of notices in that time.
+/// The maximum number of notices within [`WINDOW`].
 const MOST: usize = 12;
 
-/// The latest notices.
+/// Tracks recent notices, to suppress repeats and limit the rate.
 #[derive(Debug, Default)]
 struct NoticeLimiter(Vec<(Instant, RejectedPeer)>);
 
 impl NoticeLimiter {
-    /// The notice about a peer rejected at `now`, unless the limit suppresses it.
+    /// Returns the notice for a peer that was rejected at `now`, unless it is a repeat or exceeds the rate limit.
     fn notice(&mut self, rejected_peer: &RejectedPeer, now: Instant) -> Option<Message> {
         let RejectedPeer {
             from, wanted, why, ..

@@ -20,7 +20,7 @@ use crate::{
     leader::{Bramble, Vault},
 };
 
-/// Pause before a proposal that no majority confirmed is repeated.
+/// The delay before retrying a proposal that no majority confirmed.
 const RETRY_DELAY: Duration = Duration::from_millis(300);
 
 /// The initial settings of a new bramble.
@@ -32,12 +32,12 @@ pub struct Founding {
     pub authority: Arc<Authority>,
     /// The code with which the first visitor chooses the admin password; random if not given.
     pub first_visit_code: Option<String>,
-    /// Hash of the admin's password, if it was chosen beforehand: no code is needed then.
+    /// The hash of a preconfigured admin password. If it is set, no first-visit code is needed.
     pub admin_password_hash: Option<String>,
 }
 
 impl std::fmt::Debug for Founding {
-    /// Omits code and hash.
+    /// Omits the first-visit code and the password hash.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Founding")
             .field("name", &self.name)
@@ -82,7 +82,7 @@ pub(crate) async fn run(
     }
 }
 
-/// Creates whatever is missing. The order matters: encryption needs the key.
+/// Creates whatever is missing. The order matters, because encryption needs the key.
 async fn complete_setup(bramble: &Bramble, vault: &Vault, setup: &Setup<'_>) -> Result<(), ControllerError> {
     if let Some(founding) = setup.founding
         && !bramble.state().is_founded()
@@ -125,8 +125,8 @@ async fn complete_setup(bramble: &Bramble, vault: &Vault, setup: &Setup<'_>) -> 
         };
         bramble.propose(action).await?;
     }
-    // This comes last because it ends the founding: a founder that was unplugged earlier still has the settings from
-    // its card.
+    // Storing the authority completes the founding, so it comes last. A founder that is unplugged before then still has
+    // the settings from its card.
     if let Some(founding) = setup.founding
         && bramble.state().authority().is_none()
     {
@@ -136,7 +136,7 @@ async fn complete_setup(bramble: &Bramble, vault: &Vault, setup: &Setup<'_>) -> 
     Ok(())
 }
 
-/// Sets the admin's password, unless it is the same already.
+/// Sets the admin's password, unless it is unchanged.
 async fn set_password(bramble: &Bramble, password: String) -> Result<(), ControllerError> {
     let state = bramble.state();
     let known = state.users().get(ADMIN).map(|admin| admin.password_hash.clone());

@@ -69,7 +69,6 @@ fn unknown_node(name: &str) -> ApiError {
     ))
 }
 
-/// The node with this name.
 fn node_named(state: &cluster::State, name: &str) -> Option<NodeId> {
     let named = |(_, node): &(&NodeId, &Arc<cluster::nodes::Node>)| node.facts.name == name;
     state.nodes().iter().find(named).map(|(id, _)| *id)

@@ -104,7 +104,7 @@ pub(super) async fn replace_node(bramble: &Bramble, user: &str, id: NodeId) -> R
             "there is nothing to replace: no unreachable node in this bramble has the same board"
         )));
     };
-    // It may have been silent only briefly.
+    // The old node may not have been silent long enough to be marked as down.
     let phase = NodePhase::Down;
     let marked = Action::Node(NodeAction::MarkNode { id: old, phase });
     bramble.propose_and_log(marked).await;

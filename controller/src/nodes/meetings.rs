@@ -52,7 +52,7 @@ impl Meetings {
 /// Dissolves this bramble into `into`, if no user has modified it.
 ///
 /// # Errors
-/// A message, if a user has modified it, or no majority of controllers confirms at the moment.
+/// A message if a user has modified the bramble, or if no majority of the controllers confirms the change.
 pub(crate) async fn dissolve_if_unmodified(bramble: &Bramble, into: BrambleId) -> Result<(), String> {
     let action = NodeAction::Dissolve { into, give_up: false };
     let outcome = bramble.propose(action).await.map_err(|error| error.to_string())?;
@@ -60,7 +60,7 @@ pub(crate) async fn dissolve_if_unmodified(bramble: &Bramble, into: BrambleId) -
     Ok(())
 }
 
-/// Dissolves this bramble into `into`, with all that it holds, at the request of `user`.
+/// Dissolves this bramble into `into` at the request of `user`, discarding all its data.
 async fn dissolve_for_user(
     bramble: &Bramble,
     meetings: &Meetings,

@@ -23,7 +23,7 @@ use crate::{
     leader::{Bramble, LeaderTask},
 };
 
-/// Time between passes without a change.
+/// The interval between passes while the membership is stable.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The pause while the membership is changing. It is short, because the bramble tolerates fewer failures until all intended
@@ -65,7 +65,7 @@ impl LeaderTask for Autopilot<'_> {
     }
 }
 
-/// Takes one step; returns whether another one is expected soon.
+/// Makes one membership change, and returns whether another is expected soon.
 async fn take_step(bramble: &Bramble, patience: &mut Patience, progress: &mut Progress) -> bool {
     let (mut members, mut lagging) = (bramble.raft.members(), bramble.raft.lagging());
     let (next, learns) = {

@@ -23,8 +23,8 @@ use crate::{
     leader::Bramble,
 };
 
-/// How long an order for all nodes waits for nodes that a new leader has not heard from. After that, they have either
-/// reported or are down.
+/// How long an order for all nodes waits for nodes that have not yet reported to a new leader. After that, they have
+/// either reported or are down.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// The interval between checks while waiting.
@@ -86,7 +86,7 @@ async fn order_power_action(
     bramble.flush_progress().await;
     let deadline = Instant::now() + PATIENCE;
     let ordered = loop {
-        // Only a leader has heard from the nodes.
+        // Only the leader has the nodes' reports.
         if !bramble.is_followed() {
             return Err(ProposeError::NoLeader.into());
         }

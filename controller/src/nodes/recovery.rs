@@ -39,10 +39,10 @@ pub const RECOVER_PATH: &str = "/api/v1/recover";
 /// first election by this long.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// The pause before more nodes are asked.
+/// The delay between rounds of epoch queries.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
-/// The maximum number of nodes that are asked at once.
+/// The maximum number of nodes that are queried in one round.
 const ASKED: usize = 8;
 
 /// The size limit for a response.
@@ -161,9 +161,9 @@ impl Recoverer {
             && self.gateway.routes().revision.epoch > self.bramble.state().epoch()
     }
 
-    /// Lets this controller stand for election, unless a node reports that the bramble was recovered without it. Returns only if
-    /// such a report arrives while it is the leader, because the nodes that know were unreachable before. The controller must
-    /// then stop.
+    /// Lets this controller stand for election, unless a node reports that the bramble was recovered without it.
+    /// Returns only if a previously unreachable node reports that while this controller is the leader. The controller
+    /// must then stop.
     pub(crate) async fn stand(&self) {
         let mut stands = false;
         loop {
@@ -187,8 +187,8 @@ impl Recoverer {
         }
     }
 
-    /// Returns the nodes that may know of a recovery. These are all other nodes or, while a majority follows this
-    /// controller, those that do not report to it. In a large bramble, only some are returned at a time.
+    /// Returns the nodes that may have seen a recovery. These are all other nodes or, while this controller leads with
+    /// a majority, only the nodes that are down. In a large bramble, it returns a random sample.
     fn nodes_to_ask(&self) -> Vec<Peer> {
         let is_followed = self.bramble.is_followed();
         let mut nodes = self
@@ -199,7 +199,7 @@ impl Recoverer {
         nodes
     }
 
-    /// The latest epoch that this node or any of these others follows.
+    /// Returns the latest epoch known to this node or any of `others`.
     async fn known_epoch(&self, others: &[Peer]) -> u64 {
         let theirs = self.latest_epoch(others, KNOWN_ROUTES_PATH).await;
         theirs.unwrap_or(0).max(self.gateway.routes().revision.epoch)

@@ -28,7 +28,7 @@ const ASK_AFTER: Duration = Duration::from_secs(2);
 /// The longest pause between a response and the next probe. Together with the probe's time limit, it is less than [`UNHEARD`].
 const ASK_EVERY: Duration = Duration::from_millis(500);
 
-/// Returns whether this controller knows of a working leader.
+/// Returns whether this controller is, or is in contact with, a working leader.
 fn is_led(bramble: &Bramble, now: Moment) -> bool {
     let monitor = &bramble.standstill;
     let leads = bramble.is_leader();
@@ -79,8 +79,8 @@ pub(crate) async fn run(bramble: &Bramble, stop: &CancellationToken) {
     }
 }
 
-/// Probes all other nodes while this controller hears no leader, until `stop` is cancelled. A leader without a majority
-/// probes too, because an agent may spend seconds on the lost controllers before it finds this one.
+/// Probes all other nodes while this controller has no contact with a leader, until `stop` is cancelled. A leader
+/// without a majority probes too, because an agent may spend seconds on the lost controllers before it finds this one.
 pub(crate) async fn probe_nodes(bramble: &Bramble, bulk: &Client, stop: &CancellationToken) {
     while stop.run_until_cancelled(tick::next(ASK_EVERY)).await.is_some() {
         let now = bramble.clock.now();

@@ -19,7 +19,7 @@ const SHOWN: Duration = Duration::from_secs(60);
 /// Maximum number of nodes on the list; the connections of waiting nodes are limited separately.
 pub(super) const MAX_WAITING: usize = 256;
 
-/// A node that requests to join.
+/// A node that has asked to join.
 #[derive(Clone, Debug)]
 struct Waiting {
     facts: NodeFacts,
@@ -28,7 +28,7 @@ struct Waiting {
     since: Instant,
     join_requested: Instant,
     removed: bool,
-    /// When it stops blinking its light.
+    /// When the node stops blinking its light.
     identify_until: Option<Instant>,
 }
 
@@ -83,7 +83,7 @@ impl WaitingNodes {
         let mut nodes = self.0.lock();
         match nodes.get_mut(&node) {
             None => Err(not_waiting()),
-            // It sends a join request now and then, and is rejected each time.
+            // A removed node only connects occasionally, and each of its join requests is rejected.
             Some(waiting) if waiting.removed => Err(ApiError::conflict(message!(
                 "nodes.removed-cannot-identify",
                 "a node that was removed cannot blink its status light; only new nodes can"
@@ -100,7 +100,7 @@ impl WaitingNodes {
         self.0.lock().remove(&node);
     }
 
-    /// All waiting nodes, longest first.
+    /// Returns all waiting nodes, longest waiting first.
     pub(crate) fn list(&self, state: &State) -> Vec<v1::WaitingNode> {
         let now = Instant::now();
         let mut nodes = self.0.lock();

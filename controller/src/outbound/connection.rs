@@ -32,11 +32,11 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 pub(crate) enum Trust {
     /// The system's certificate authorities.
     System,
-    /// The certificates in this text (PEM), and those that they signed.
+    /// Only these PEM certificates, and certificates signed by them.
     Only(Vec<u8>),
 }
 
-/// Connects to a host; with TLS if there is a `trust`.
+/// Connects to a host, using TLS if `trust` is set.
 pub(crate) async fn connect(host: &str, port: u16, trust: Option<Trust>) -> io::Result<Box<dyn Stream>> {
     connect_at((host, port), host, trust).await
 }
@@ -51,7 +51,7 @@ pub(crate) async fn connect_at(
     secure(socket, host, trust).await
 }
 
-/// Starts TLS with `host` on `socket` if there is a `trust`.
+/// Starts TLS with `host` on `socket` if `trust` is set.
 pub(super) async fn secure(
     socket: TcpStream,
     host: &str,
@@ -76,7 +76,7 @@ pub(super) async fn in_time<T>(step: impl Future<Output = io::Result<T>>) -> io:
     timeout(LIMIT, step).await.unwrap_or_else(late)
 }
 
-/// Explains `error` to users without knowledge of networks.
+/// Explains a connection error in terms that non-experts understand.
 pub(crate) fn describe_error(error: &io::Error) -> Message {
     if let Some(message) = error.get_ref().and_then(|error| error.downcast_ref::<Message>()) {
         return message.clone();
@@ -89,7 +89,7 @@ pub(crate) fn describe_error(error: &io::Error) -> Message {
         );
     }
     match refused_certificate(error) {
-        // Home-made certificates are often unusual in other ways too.
+        // Self-made certificates often fail other checks too, which are reported as `Other`.
         Some(CertificateError::UnknownIssuer | CertificateError::Other(_)) => {
             message!(
                 "outbound.certificate-untrusted",
@@ -153,7 +153,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wrong_clock_is_named_with_its_time() {
+    fn certificate_date_error_includes_the_local_time() {
         let second = |second| UnixTime::since_unix_epoch(Duration::from_secs(second));
         let early = CertificateError::NotValidYetContext {
             time: second(60),

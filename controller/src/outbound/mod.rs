@@ -22,7 +22,7 @@ use crate::outbound::connection::{Trust, connect_at, describe_error};
 /// The size limit for a response. Manifests and image configurations are only a few kilobytes.
 const MAX_BYTES: usize = 4 << 20;
 
-/// The response.
+/// A response with its complete body.
 #[derive(Debug)]
 pub(crate) struct HttpResponse {
     pub(crate) status: StatusCode,
@@ -30,7 +30,7 @@ pub(crate) struct HttpResponse {
     pub(crate) body: Vec<u8>,
 }
 
-/// Why there is no response.
+/// Why a request failed.
 #[derive(Debug)]
 pub(crate) enum FetchError {
     /// The host cannot be reached, with a short reason.
@@ -39,7 +39,7 @@ pub(crate) enum FetchError {
     TooLong,
 }
 
-/// Requests `uri`: `https`, or `http` if the caller allows it.
+/// Sends a request and reads the whole response. The caller must reject plain `http` where it is not allowed.
 pub(crate) async fn fetch(
     method: &Method,
     uri: &Uri,
@@ -202,7 +202,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn credentials_in_a_url_become_basic_authentication_and_stay_out_of_host() {
+    fn url_credentials_become_basic_auth_and_are_removed_from_host() {
         for (url, host, credentials) in [
             (
                 "http://user:pw@127.0.0.1:18410/x",
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pause_is_requested_in_seconds_or_until_a_time() {
+    fn retry_after_accepts_seconds_or_a_date() {
         let after = |pairs: &[(header::HeaderName, &str)]| {
             let pairs = pairs
                 .iter()

@@ -24,10 +24,10 @@ use crate::http::{ApiError, NodeRequest};
 /// The interval between checks of the files.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// How long a file may exist without being in the state. Until then, a save that failed need not download it again.
+/// How long a file that the state does not list is retained, so that retrying a failed save does not download it again.
 pub(super) const GRACE: Duration = Duration::from_secs(30 * 60);
 
-/// The same for the files of a pupil who has been removed.
+/// The shorter grace period for the files of a pupil who has been removed.
 const PUPIL_GRACE: Duration = Duration::from_secs(60);
 
 /// How long a change waits for the other controllers to copy its wheels.
@@ -61,7 +61,7 @@ impl Packages {
             .other_nodes(|node| node.controller && node.phase != NodePhase::Down)
     }
 
-    /// Ensures that this controller has a wheel if another one does. Returns whether it has it.
+    /// Fetches a wheel from another controller if it is missing here. Returns whether it is now stored locally.
     pub(super) async fn obtain(&self, sha256: &str) -> bool {
         if self.store.has(sha256) {
             return true;
@@ -103,7 +103,7 @@ impl Packages {
         _ = timeout(COPY_LIMIT, join_all(copies)).await;
     }
 
-    /// Like [`Self::spread`], but waits only for the first copy. Returns `false` if all other controllers failed.
+    /// Like [`Self::replicate`], but waits only for the first copy. Returns `false` if all other controllers failed.
     pub(super) async fn spread_to_any(&self, files: &BTreeSet<String>) -> bool {
         let copy = |peer| tokio::spawn(timeout(COPY_LIMIT, self.clone().copy_to(peer, files.clone())));
         let mut copies: FuturesUnordered<_> = self.other_controllers().into_iter().map(copy).collect();
@@ -190,8 +190,7 @@ impl Packages {
     }
 }
 
-/// Sends a file (GET), or copies it from the controller that asks for that (POST). Nodes without a controller can only
-/// get wheels.
+/// Sends a file (GET), or copies it from the calling controller (POST). Nodes without a controller can only get wheels.
 pub(super) async fn serve(packages: Packages, request: NodeRequest) -> Response {
     let (from, sha256) = (request.from, request.rest);
     if request.http.method() == Method::GET {

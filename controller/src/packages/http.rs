@@ -74,7 +74,8 @@ async fn upload(
         return Err(ApiError::with_status(StatusCode::PAYLOAD_TOO_LARGE, store::too_large(&file)).into());
     }
     let sha256 = incoming.sha256();
-    // Waiting for pip keeps a download from taking the name, and runs only one Python at a time.
+    // Taking pip's lock prevents a concurrent download with the same name, and ensures that only one Python process
+    // runs.
     let _turn = packages.resolving.lock().await;
     let stored = packages.bramble.state().packages().wheels.clone();
     let clash = stored

@@ -54,7 +54,7 @@ pub(super) fn checked(typed: &[String]) -> Result<Vec<String>, Message> {
         let url = url.filter(|url| {
             matches!(url.scheme(), "http" | "https")
                 && (url.query(), url.fragment()) == (None, None)
-                // Usually the rest of a password that contains a slash.
+                // An `@` in the path usually means that the password contains an unescaped slash.
                 && !url.path().contains('@')
                 && url.as_str().len() <= MAX_URL_BYTES
         });
@@ -218,7 +218,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn credentials_are_never_shown_and_go_only_to_their_own_server() {
+    fn credentials_are_masked_and_sent_only_to_their_own_server() {
         let typed = [
             "https://anna:secret@a.example/simple",
             "http://token@b.example:81/",

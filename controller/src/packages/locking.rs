@@ -92,7 +92,7 @@ impl Packages {
         locked.await.unwrap_or_else(|_| Err(too_complex()))
     }
 
-    /// Takes a place in the queue for `namespace`.
+    /// Reserves a queue slot for `namespace`, or fails with 429 if none is free.
     pub(super) fn wait_for(&self, namespace: &str) -> Result<Permit, ApiError> {
         let share = if namespace == DEFAULT_NAMESPACE { 16 } else { 1 };
         self.waiting.take(namespace, 1, share).ok_or_else(|| {
@@ -110,7 +110,7 @@ impl Packages {
         recent.insert(key.to_owned(), Instant::now());
     }
 
-    /// Returns those of `targets` that the lock `key` does not list, or lists with a lost wheel.
+    /// Returns the `targets` that the lock `key` does not list, or lists with a lost wheel.
     fn lacking(&self, state: &State, key: &str, targets: &Targets) -> Targets {
         let (lock, lost) = (state.packages().locks.get(key), &self.memory().lost);
         let mut lacking = targets.clone();
@@ -121,7 +121,8 @@ impl Packages {
         lacking
     }
 
-    /// Runs pip for the targets that are lacking, and stores the result for `user` or else for the bramble itself.
+    /// Runs pip for the missing targets, and stores the result on behalf of `user`, or of the bramble if there is no
+    /// user.
     async fn lock(
         &self,
         user: Option<&str>,
@@ -173,7 +174,7 @@ impl Packages {
         self.memory().allowances.spend(namespace, Work { time, bytes });
         let mut resolved = resolved.map_err(|_| too_complex())??;
 
-        // For a target that is already locked, the run only had to bring lost files back.
+        // For a target that is already locked, the run only had to restore lost files.
         resolved.retain(|target, _| !earlier.contains_key(target));
         let needed: Vec<&String> = targets
             .keys()
@@ -255,9 +256,9 @@ pub(super) struct Completer<'a> {
     packages: &'a Packages,
     /// The attempts that failed, by lock and target.
     failed: BTreeMap<(String, String), (Instant, Message)>,
-    /// The uploads and indexes at the time of those attempts.
+    /// The number of uploaded wheels and the index setting at the time of the failed attempts.
     sources: (usize, Option<cluster::packages::Index>),
-    /// When the attempts were last made obsolete by a change to those.
+    /// When `sources` last changed. Earlier failures are retried immediately.
     changed: Instant,
 }
 

@@ -88,7 +88,7 @@ impl Packages {
         ]
     }
 
-    /// Keeps this controller's files and, on the leader, the locks complete until `stop` is cancelled.
+    /// Synchronises this controller's files and, on the leader, completes the locks, until `stop` is cancelled.
     pub(crate) async fn run(&self, stop: &CancellationToken) {
         let completer = run_while_leading(&self.bramble, stop, locking::Completer::new(self));
         // Both can be interrupted at any point, and a run of pip must not delay the shutdown.
@@ -96,7 +96,7 @@ impl Packages {
         stop.run_until_cancelled(both).await;
     }
 
-    /// Never hold the guard across an `await`.
+    /// Locks the unreplicated data. Never hold the guard across an `await`.
     fn memory(&self) -> MutexGuard<'_, locking::Memory> {
         self.memory.lock()
     }

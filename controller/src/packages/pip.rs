@@ -36,7 +36,7 @@ const MAX_METADATA_BYTES: u64 = 1 << 20;
 /// The maximum number of pages and wheels that one run may ask for.
 const MAX_QUESTIONS: usize = 1000;
 
-/// One line from the script.
+/// A request or result from the script, sent as one line of JSON.
 #[derive(Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Question {
@@ -55,7 +55,7 @@ enum Question {
     },
 }
 
-/// Kills the script and the pip processes that it forked.
+/// Kills the script and its pip child processes when dropped.
 struct Group(Option<Pid>);
 
 impl Drop for Group {
@@ -75,12 +75,13 @@ pub(super) struct Run<'a> {
     budget: u64,
     /// The error for exceeding the budget.
     over_budget: Message,
-    /// The bytes that it has downloaded.
+    /// The bytes downloaded so far.
     pub(super) downloaded: u64,
-    /// The wheels in the state and those that it has downloaded, by SHA-256.
+    /// The wheels in the state and the wheels downloaded by this run, by SHA-256.
     pub(super) wheels: BTreeMap<String, Arc<Wheel>>,
     pages: Vec<Temporary>,
-    /// The servers that failed, which are not asked again. That matters only if the other sources are not enough.
+    /// The servers that failed and are skipped for the rest of the run. Their errors are reported only if the other
+    /// sources are not enough.
     failed: BTreeMap<String, Message>,
 }
 
@@ -106,8 +107,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Returns the wheels for each of `targets`, which are all in the store by then. It prefers the versions of the
-    /// `locked` wheels.
+    /// Resolves and stores the wheels for each of `targets`, preferring the versions of the `locked` wheels.
     pub(super) async fn resolve(
         &mut self,
         requirements: &Requirements,
@@ -155,7 +155,7 @@ impl<'a> Run<'a> {
 
     /// Downloads the page of `package` from each index that has one.
     async fn pages(&mut self, package: &str) -> Result<Value, ApiError> {
-        // The script has read the previous ones.
+        // The script has finished reading the previous pages.
         self.pages.clear();
         let mut found = Vec::new();
         for url in self.indexes.pages(package) {
@@ -194,7 +194,7 @@ impl<'a> Run<'a> {
 
     /// Downloads, checks and stores a wheel. `expected` is its SHA-256 according to the index.
     async fn wheel(&mut self, url: &str, file: &str, expected: Option<String>) -> Result<Value, ApiError> {
-        // A wheel whose file was lost must come back unchanged.
+        // A lost wheel must have the same hash when it is downloaded again.
         let known = self.wheels.iter().find(|(_, wheel)| wheel.file == file);
         let expected = known.map(|(sha256, _)| sha256.clone()).or(expected);
         let (sha256, bytes, unpacked_bytes) = match expected.clone().filter(|sha256| self.store.has(sha256)) {
@@ -253,14 +253,14 @@ impl<'a> Run<'a> {
     ) -> Result<Option<store::Incoming>, ApiError> {
         let left = self.budget.saturating_sub(self.downloaded);
         let over_budget = ApiError::with_status(StatusCode::TOO_MANY_REQUESTS, self.over_budget.clone());
-        // A download that cannot succeed must cost nothing.
+        // Reject an oversized download before it uses any of the budget.
         match body.size_hint().lower() {
             announced if announced > limit => return Ok(None),
             announced if announced > left => return Err(over_budget),
             _ => {}
         }
         let mut incoming = self.store.begin().await?;
-        // Counted in advance, in case the run is cancelled.
+        // Charge the budget in advance, in case the run is cancelled.
         self.downloaded += limit.min(left);
         let fits = incoming.add_all(body.into_data_stream(), limit.min(left)).await;
         self.downloaded -= limit.min(left) - incoming.bytes;

@@ -37,13 +37,13 @@ use crate::http::ApiError;
 /// The space that must stay free for the log and for images.
 const RESERVE: u64 = 256 << 20;
 
-/// How long a sender may be silent.
+/// How long a transfer may stall before it fails.
 pub(super) const SILENCE: Duration = Duration::from_secs(30);
 
 /// The time limit for checking a wheel.
 const CHECK_LIMIT: Duration = Duration::from_secs(120);
 
-/// The folder of wheels. Temporary files and folders in it have other names.
+/// The folder of wheels and data files. Temporary entries have names that start with a dot.
 #[derive(Clone, Debug)]
 pub(super) struct Store {
     dir: Arc<Path>,
@@ -73,7 +73,7 @@ pub(crate) struct Incoming {
 }
 
 impl Incoming {
-    /// Appends `piece`.
+    /// Appends `chunk`.
     pub(crate) async fn add(&mut self, piece: &[u8]) -> Result<(), ApiError> {
         self.hasher.update(piece);
         self.bytes += piece.len() as u64;

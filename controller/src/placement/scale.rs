@@ -63,7 +63,7 @@ async fn scale(
     Ok((StatusCode::ACCEPTED, PlainText(message.unwrap_or_default())))
 }
 
-/// The message if a label keeps `function` at a different number of replicas than was requested.
+/// Returns an explanation if a label prevented `function` from scaling to the requested number of replicas.
 fn held(function: &Function, asked: u32) -> Option<Message> {
     let (spec, wanted) = (&function.spec, function.wanted);
     let (label, bound) = match asked.cmp(&wanted) {

@@ -144,7 +144,7 @@ pub(crate) async fn record_backup_result(bramble: &Bramble, node: NodeId, failur
     }
 }
 
-/// Records the problems that begin and end.
+/// The leader task that records when problems start and end.
 struct Watch<'a>(&'a Problems);
 
 impl LeaderTask for Watch<'_> {

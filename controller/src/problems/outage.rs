@@ -49,7 +49,7 @@ pub(super) async fn serve(problems: Problems, request: NodeRequest) -> Result<Ve
             return Err(StatusCode::SERVICE_UNAVAILABLE);
         }
     }
-    // A leader that has lost its majority may still have followers, which must not reassure it.
+    // A leader that has lost its majority may still have followers. They must not report to it that a leader exists.
     let followed = problems.bramble.standstill.followed();
     let follows_caller = !problems.bramble.is_leader() && followed.is_some_and(|(leader, _)| leader == from);
     let has_leader = problems.has_leader() && !follows_caller;
@@ -125,7 +125,7 @@ struct Witness<'a> {
     problems: &'a Problems,
     outage: Option<Outage>,
     had_leader: bool,
-    /// Whether another controller still had a leader when it was last asked.
+    /// Whether another controller still had a leader at the last query.
     is_only_local: bool,
     stability: Stability,
     pacing: Pacing,

@@ -12,7 +12,7 @@ const MAX_MESSAGE_BYTES: usize = 1500;
 /// One message: a group of alerts, a group of all-clears, or a test if there are no notices.
 #[derive(Debug)]
 pub(super) struct Notification<'a> {
-    /// Stays the same when the message is repeated.
+    /// The notification's id, which stays the same across retries.
     id: String,
     notices: &'a [Notice],
 }

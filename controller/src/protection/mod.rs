@@ -21,7 +21,7 @@ use crate::{
     leader::{Bramble, Vault},
 };
 
-/// The header in which a node names the local function that queues a call.
+/// The header in which a node identifies the local function that is queueing a call.
 pub const CALLING_FUNCTION: HeaderName = HeaderName::from_static("x-bramble-calling-function");
 
 /// Checks the callers of protected functions.
@@ -32,21 +32,21 @@ pub(crate) struct Protection {
     vault: Vault,
 }
 
-/// The evidence of who sent a request.
+/// The details that identify the sender of a request.
 #[derive(Clone, Copy)]
 pub(crate) struct Sender<'a> {
     pub(crate) headers: &'a HeaderMap,
     pub(crate) address: Option<IpAddr>,
-    /// The function that sent it, according to `node`.
+    /// The function that sent the request, according to `node`.
     pub(crate) function: Option<&'a FunctionName>,
-    /// The node that received it, unless that is this one.
+    /// The node that received the request, or `None` if it was this node.
     pub(crate) node: Option<NodeId>,
 }
 
 /// A caller who may call a protected function.
 #[derive(Debug)]
 pub(crate) struct Admission {
-    /// The name that the function receives.
+    /// The caller's name, as passed to the function.
     pub(crate) caller: String,
     /// The user behind the credentials, if there were any.
     pub(crate) user: Option<String>,

@@ -14,7 +14,7 @@ use super::{
 /// A call and the location of its request.
 pub(crate) type Place = (QueuedCall, String, usize);
 
-/// All queued calls, the oldest first.
+/// Returns all queued calls with the locations of their requests, oldest first.
 pub(crate) fn places(state: &State) -> Vec<Place> {
     let numbers = state.queue().calls().map(|(number, ..)| number);
     let calls = numbers.filter_map(|number| state.queue().call(number));
@@ -30,7 +30,7 @@ impl Queue {
         Some(to_file(once(&request)))
     }
 
-    /// Queues a call with a request that was stored.
+    /// Queues a call from a backup, given its request in the stored format.
     pub(crate) async fn queue_again(&self, call: QueuedCall, stored: Vec<u8>) -> Result<(), QueueError> {
         let requests = from_file(&Bytes::from(stored)).unwrap_or_default();
         match requests.into_iter().next() {

@@ -55,7 +55,8 @@ pub(super) fn routes() -> Vec<Route<Queue>> {
 /// Returns the selected calls and their states.
 ///
 /// # Errors
-/// If the selection names a call, function or namespace that `user` may not change. A wider one skips such calls.
+/// If the selection names a call, function or namespace that `user` may not change. A broader selection skips such
+/// calls instead.
 fn select(
     queue: &Queue,
     user: &str,

@@ -17,10 +17,11 @@ pub(super) const URL: HeaderName = HeaderName::from_static("x-callback-url");
 
 const START_TIME: HeaderName = HeaderName::from_static("x-start-time");
 
-/// How long the receiver may take.
+/// The time limit for one delivery attempt.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// The DNS limit. The host is stored in the state if the call fails permanently.
+/// The maximum length of a DNS name. It is enforced because the host is stored in the state if the call fails
+/// permanently.
 const MAX_HOST_BYTES: usize = 255;
 
 /// Pauses between attempts.
@@ -44,7 +45,7 @@ pub(super) struct CallResult {
     pub(super) url: Uri,
     pub(super) headers: HeaderMap,
     pub(super) body: Bytes,
-    /// The function that produced it.
+    /// The function that produced the result.
     pub(super) function: FunctionName,
     /// The call's [`CALLER`] header, if a function queued it.
     pub(super) caller: Option<HeaderValue>,
@@ -56,7 +57,7 @@ pub(super) struct CallResult {
 enum Failure {
     /// Another attempt may succeed.
     Temporary(Message),
-    /// The network rules forbid it.
+    /// The network rules forbid the callback.
     Blocked(egress::Blocked),
 }
 
@@ -188,7 +189,7 @@ impl Queue {
                 ),
             };
             let Some(pause) = pause else {
-                // Every user can read the reason.
+                // Every user can read this message, so it includes only the URL's origin.
                 return Err(message!(
                     "queue.callback-failed",
                     "its result could not be sent to {address}: {error}",
@@ -251,7 +252,8 @@ impl Queue {
         })
     }
 
-    /// Queues a call to another function. The first call is not repeated, whatever the outcome of this one.
+    /// Delivers a result by queueing a call to another function. The original call is not repeated, even if the new one
+    /// fails.
     async fn deliver_inside(&self, result: CallResult) -> Result<StatusCode, Message> {
         let CallResult {
             url,

@@ -125,7 +125,8 @@ impl<'a> Found<'a> {
         allows(state, user, ChangeFunctions, Some(self.call.function.namespace())).is_ok()
     }
 
-    /// A response can repeat anything in the request, so only users who may change the function see it.
+    /// Returns the call for the API. An error response can echo the request, so only users who may change the function
+    /// see it.
     fn view(&self, queue: &Queue, may_change: bool) -> v1::QueuedCall {
         let attempts = queue.dispatcher().attempts_of(self.number, self.call);
         let (error, response) = match attempts.error {
@@ -218,7 +219,8 @@ async fn show(
     Ok(Json(request_view(call, request, may_change)))
 }
 
-/// A credential can be anywhere in a request, so only users who may change the function see all of it.
+/// Returns the request for the API. A credential can be anywhere in a request, so only users who may change the
+/// function see all of it.
 fn request_view(call: v1::QueuedCall, request: StoredRequest, may_change: bool) -> v1::QueuedRequest {
     // These may hold the caller's credentials for the bramble itself.
     let is_sign_in = |name: &HeaderName| name == header::AUTHORIZATION || name == header::COOKIE;

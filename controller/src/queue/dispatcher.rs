@@ -36,9 +36,9 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Marks responses that the gateway generated.
 const BY_GATEWAY: HeaderName = HeaderName::from_static("x-openfaas-internal");
 
-/// A task that has finished.
+/// The result of a finished task.
 enum Ended {
-    /// A call, with its error in case it counts as failed, and its result if there is a callback for it.
+    /// A call, with the error to record if it failed, and its result if it has a callback.
     Call(u64, Answer, Box<CallError>, Option<Box<CallResult>>),
     /// The delivery of a result.
     Callback(u64, Option<CallbackSlot>, Result<(), Message>),
@@ -46,8 +46,8 @@ enum Ended {
     Settled(Settled, bool),
 }
 
-/// Makes calls while this controller is the leader. After `stop`, it starts no more, and returns once those in progress
-/// are settled.
+/// Runs calls while this controller is the leader. After `stop` is cancelled, it starts no new calls, and returns once
+/// the running ones are settled.
 pub(super) async fn run(queue: &Queue, stop: &CancellationToken) {
     let mut state = queue.bramble.raft.watch();
     let mut leadership = queue.bramble.raft.leadership();
@@ -217,7 +217,7 @@ async fn make_call(queue: &Queue, number: u64) -> Ended {
             let read = timeout(LIMIT, queue.read_result(&call.function, body)).await;
             let (answer, error, status, body) = match read {
                 Ok(Ok(body)) => (answer, describe(&body), parts.status, body),
-                // A retry would not make it shorter.
+                // A retry would not make the result any smaller.
                 Ok(Err(ResultError::TooLong)) => {
                     let status = StatusCode::PAYLOAD_TOO_LARGE;
                     (function_status(status), describe(&[]), status, Bytes::new())

@@ -1,7 +1,8 @@
-//! Applies a function's network rules to the callbacks that it asks for.
+//! Applies a function's network rules to the callbacks that it requests.
 //!
-//! The leader sends callbacks from outside the function's closed network, so no firewall rule sees them. Instead, the call remembers
-//! which function queued it, and the leader connects only to addresses that this function could reach.
+//! The leader sends callbacks from outside the function's closed network, so no firewall rule applies to them. Instead,
+//! each call records which function queued it, and the leader connects only to addresses that this function could
+//! reach.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -48,8 +49,8 @@ impl ToMessage for Blocked {
     }
 }
 
-/// Resolves the host of `url` and returns the addresses that `egress` allows. The caller must connect to exactly these, because a
-/// second lookup could give another answer. The list is empty if the name does not resolve.
+/// Resolves the host of `url` and returns the addresses that `egress` allows. The caller must connect to exactly these,
+/// because a second lookup could return different addresses. The list is empty if the name does not resolve.
 pub(super) async fn addresses(url: &Uri, egress: &Egress) -> Result<Vec<SocketAddr>, Blocked> {
     // Even a lookup carries data to a name server.
     if *egress == Egress::default() {
@@ -69,7 +70,7 @@ pub(super) async fn addresses(url: &Uri, egress: &Egress) -> Result<Vec<SocketAd
     }
 }
 
-/// Refuses a callback URL that can be judged without a lookup.
+/// Rejects a callback URL that is known to be blocked without a DNS lookup.
 pub(super) fn check(url: &Uri, egress: &Egress) -> Result<(), Blocked> {
     let is_blocked = |address| !reaches(egress, address, &attached_networks());
     if *egress == Egress::default() || host_and_port(url).0.parse().is_ok_and(is_blocked) {
@@ -112,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_callback_reaches_what_its_function_reaches() {
+    fn callbacks_follow_the_functions_egress_rules() {
         let attached = ["198.51.100.7/24".parse().unwrap()];
         for (egress, address, expected) in [
             ("internet", "203.0.113.9", true),
@@ -138,7 +139,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_name_or_another_spelling_does_not_hide_a_local_address() {
+    async fn loopback_is_blocked_by_name_and_in_any_notation() {
         for url in [
             "http://localhost/",
             "http://2130706433/",
@@ -151,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_caller_that_is_unknown_or_removed_reaches_nothing() {
+    fn unknown_or_removed_caller_gets_no_egress() {
         let state = State::default();
         assert_eq!(rules(&state, None), None);
         for caller in [UNKNOWN_CALLER, HeaderValue::from_static("gone.lab")] {

@@ -40,7 +40,7 @@ const DECODED: usize = 4;
 /// The most recently read files, with their requests.
 type Decoded = VecDeque<(String, Arc<Vec<StoredRequest>>)>;
 
-/// The folder of the files.
+/// The folder that stores queued requests, with a cache of decoded files.
 #[derive(Clone, Debug)]
 pub(super) struct Files {
     dir: PathBuf,
@@ -87,7 +87,7 @@ impl Files {
         _ = spawn_blocking(move || paths.iter().for_each(|path| _ = fs::remove_file(path))).await;
     }
 
-    /// The names of all files.
+    /// Returns the names of all files.
     pub(super) async fn list(&self) -> BTreeSet<String> {
         let dir = self.dir.clone();
         let list = move || -> io::Result<BTreeSet<String>> {
@@ -107,14 +107,15 @@ impl Files {
     }
 }
 
-/// Names are random hexadecimal numbers. An interrupted write leaves a name with a leading dot.
+/// Returns whether `name` is a queue file's name, which is a random hexadecimal number. An interrupted write leaves a
+/// name with a leading dot.
 fn is_name(name: &str) -> bool {
     let name = name.strip_prefix('.').unwrap_or(name);
     name.len() == 32 && name.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
 impl Queue {
-    /// The request at `place` of a file; `None` if no controller has the file any more.
+    /// Returns the request at `index` in a file, or `None` if no controller has the file any more.
     pub(super) async fn queued_request(&self, name: &str, place: usize) -> Option<StoredRequest> {
         let files = &self.files;
         let decoded = || files.decoded.lock();
@@ -136,8 +137,8 @@ impl Queue {
         requests.get(place).cloned()
     }
 
-    /// The requests in this controller's copy of a file. A damaged copy is removed, so that the keeper fetches a new
-    /// one.
+    /// Reads the requests in this controller's copy of a file. A damaged copy is removed, so that the keeper fetches a
+    /// new one.
     async fn own_requests(&self, name: &str) -> Option<Vec<StoredRequest>> {
         let files = &self.files;
         let requests = from_file(&files.read(name).await.ok()?).inspect_err(
@@ -175,7 +176,7 @@ impl Queue {
         matches!(answer, Ok(Ok(answer)) if answer.status() == StatusCode::OK)
     }
 
-    /// The other members of Raft, with their addresses.
+    /// Returns the other Raft members, with their addresses.
     pub(super) fn other_controllers(&self) -> Vec<Peer> {
         let members = self.bramble.raft.members();
         let state = self.bramble.state();
@@ -222,7 +223,7 @@ mod tests {
     const NAME: &str = "000102030405060708090a0b0c0d0e0f";
 
     #[tokio::test]
-    async fn a_file_exists_until_it_is_removed_and_names_cannot_escape_the_folder() {
+    async fn files_are_stored_and_removed_and_invalid_names_are_rejected() {
         let folder = tempfile::tempdir().unwrap();
         let files = Files::new(folder.path().join("queue"));
         assert!(files.list().await.is_empty());

@@ -24,7 +24,7 @@ use crate::{
     outbound::origin,
 };
 
-/// Longest body of a queued call.
+/// The maximum body size of a queued call.
 pub(crate) const MAX_BODY_BYTES: usize = 1 << 20;
 
 pub(super) fn routes() -> Vec<Route<Queue>> {
@@ -66,13 +66,13 @@ pub(super) fn target(rest: &str) -> Result<(FunctionName, String), Message> {
     }
 }
 
-/// The name in the path of an invocation, as the client wrote it.
+/// Returns the function name in an invocation path, as the client wrote it.
 pub(super) fn name_in(path: &str) -> &str {
     let rest = path.strip_prefix("/function/").unwrap_or(path);
     &rest[..rest.find(['/', '?']).unwrap_or(rest.len())]
 }
 
-/// The id of a call, in the headers that the gateway signed.
+/// Returns the call id from headers that the gateway has signed.
 pub(super) fn call_id(headers: &HeaderMap) -> String {
     let id = headers.get("x-call-id").and_then(|id| id.to_str().ok());
     id.unwrap_or_default().to_owned()
@@ -120,7 +120,7 @@ async fn enqueue(
     }
     let is_superfluous = gateway::is_cron_connector(&headers);
     let visitor = visitor.map_or_else(Visitor::unknown, |Extension(visitor)| visitor);
-    // Set aside, because signing removes every header that `Connection` names.
+    // Take this header out and restore it afterwards, because signing removes every header that `Connection` names.
     let caller = headers.remove(CALLER);
     let answer = queue
         .gateway
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refused_caller_is_told_when_to_come_back() {
+    fn busy_queue_returns_429_with_retry_after() {
         let answer = QueueError::Busy.into_response();
         assert_eq!(answer.status(), StatusCode::TOO_MANY_REQUESTS);
         assert_eq!(answer.headers()[header::RETRY_AFTER], "10");

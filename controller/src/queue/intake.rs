@@ -34,7 +34,7 @@ use crate::{
     http::ApiError,
 };
 
-/// How many calls and bytes are stored together; a longer request is stored alone.
+/// The number of calls and of bytes at which a batch is full.
 const CALLS_AT_ONCE: usize = 256;
 const BYTES_AT_ONCE: usize = 1 << 20;
 
@@ -91,7 +91,7 @@ impl From<ProposeError> for QueueError {
     }
 }
 
-/// A call that is to be queued.
+/// A call that is waiting to be stored.
 #[derive(Debug)]
 struct Arrival {
     call: QueuedCall,
@@ -107,7 +107,7 @@ struct Arrival {
 /// Accepts calls into the queue. Clones share everything.
 #[derive(Clone, Debug)]
 pub(super) struct Intake {
-    /// Bounded by `room`.
+    /// The channel is unbounded, because `budget` limits its contents.
     sender: mpsc::UnboundedSender<Arrival>,
     receiver: Arc<Mutex<mpsc::UnboundedReceiver<Arrival>>>,
     room: Permits,

@@ -51,7 +51,7 @@ use schedules::Scheduler;
 pub(crate) use backup::places;
 pub use egress::{CALLER, UNKNOWN_CALLER};
 
-/// Path prefix of requests between controllers for the files; the file's name follows.
+/// The path prefix for transferring queue files between controllers. The file's name follows it.
 const FILES_PREFIX: &str = "/v1/queue/";
 
 /// How long calls and messages in progress may delay a planned stop.

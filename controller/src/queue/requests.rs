@@ -18,7 +18,7 @@ pub(crate) struct StoredRequest {
 }
 
 impl StoredRequest {
-    /// Returns roughly how many bytes it takes in a file.
+    /// Returns the approximate size of the request in a file.
     pub(super) fn bytes(&self) -> usize {
         let headers = self
             .headers
@@ -28,7 +28,7 @@ impl StoredRequest {
     }
 }
 
-/// The index.
+/// The first line of a file, with one entry per request.
 #[derive(Serialize, Deserialize)]
 struct Index(Vec<Entry>);
 
@@ -78,7 +78,7 @@ pub(super) fn to_file<'a>(requests: impl Iterator<Item = &'a StoredRequest> + Cl
 /// Decodes a file.
 ///
 /// # Errors
-/// [`DecodeError`] if anything in it is damaged.
+/// [`DecodeError`] if the file is damaged.
 pub(super) fn from_file(file: &Bytes) -> Result<Vec<StoredRequest>, DecodeError> {
     let index = file.iter().position(|byte| *byte == b'\n').unwrap_or(file.len());
     let Index(entries) = decode(&file[..index])?;

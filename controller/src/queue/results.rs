@@ -12,7 +12,7 @@ use tokio::time::sleep;
 use super::Queue;
 use crate::access::{Permit, Permits};
 
-/// Longest result that is sent to a callback; a longer one is reported as status 413.
+/// The maximum size of a result that is sent to a callback. A larger result is reported as status 413.
 const MAX_BYTES: usize = 4 << 20;
 
 /// Results up to this size need no permit, because the number of callback slots already limits them.
@@ -24,14 +24,14 @@ pub(super) const TOTAL_BYTES: usize = 48 * MAX_BYTES;
 /// Time between two attempts to get a permit.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
-/// Why there is no result.
+/// Why a result could not be read.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum ResultError {
     TooLong,
     Broken,
 }
 
-/// A result, with the memory that it takes until its last clone is dropped.
+/// A result and its memory reservation, which lasts until the last clone is dropped.
 struct Held {
     bytes: Vec<u8>,
     _permit: Option<Permit>,
@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_large_result_waits_only_for_those_of_its_own_namespace() {
+    async fn memory_for_large_results_is_limited_per_namespace() {
         let memory = Permits::new(TOTAL_BYTES);
         let result = |namespace, bytes| {
             let read = read(

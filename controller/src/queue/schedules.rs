@@ -33,7 +33,7 @@ impl LeaderTask for Scheduler<'_> {
             let (now, zone) = (queue.bramble.clock.wall(), queue.bramble.clock.zone(&state));
             triggers::due(&state, &queue.triggers(), now, &zone)
         };
-        // All are queued before the next check, so that none is queued twice.
+        // Queue all due runs before the next check, so that none is queued twice.
         let runs = stream::iter(due.runs);
 
         runs.for_each_concurrent(AT_ONCE, |(function, time)| queue_run(queue, function, time))

@@ -138,7 +138,7 @@ impl Runs {
             }
             let observation = Box::pin(self.observe(user, name, run)).await?;
             timeouts += usize::from(observation.has_timed_out());
-            // An assertion that is merely false has no place in the program.
+            // A failed assertion has no location in the program, so it is not recorded as a crash.
             let error = observation.error(run);
             crash = crash.or(error.filter(|error| error.file.is_some() && error.line.is_some()));
             checks.push(judge(check, run, &observation));
@@ -158,7 +158,7 @@ impl Runs {
             };
             let mut progress = self.bramble.unsaved_progress();
             progress.record_score(&state, name, score, at);
-            // The line would be wrong for code that was saved during the checks.
+            // The error's line number would be wrong if the code was saved again during the checks.
             if crash.is_some() && Fingerprint::of_code(&state, name) == Some(code) {
                 progress.record_run(&state, user, name, crash.into(), at);
             }

@@ -56,7 +56,7 @@ pub(super) fn routes() -> Vec<Route<Runs>> {
 
 type RunPath = Path<(String, String, String)>;
 
-/// The key includes the user, so nobody can find another user's run.
+/// Returns a run's key. It includes the user, so that nobody can access another user's run.
 fn key(SignedIn { user }: SignedIn, Path((namespace, name, id)): RunPath) -> Result<RunKey, ApiError> {
     let function = FunctionName::new(&name, &namespace).map_err(|_| not_found())?;
     Ok(RunKey { id, user, function })

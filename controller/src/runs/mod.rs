@@ -73,7 +73,7 @@ impl Runs {
         }
     }
 
-    /// Sends a request to a run's node. A refusal keeps its status.
+    /// Sends a request to a run's node. An error response is returned with its original status.
     async fn relay(
         &self,
         key: RunKey,

@@ -1,4 +1,4 @@
-//! Runs a program for one check, and collects what it does.
+//! Runs a program for one check, and collects its output and exit status.
 
 use std::time::Duration;
 
@@ -19,14 +19,14 @@ use crate::http::ApiError;
 /// How long a program may run. It leaves room for a whole class to share the processors.
 const TIME_LIMIT: Duration = Duration::from_secs(30);
 
-/// The limit at which the node ends a check whose controller has gone.
+/// The time limit after which the node stops a check whose controller has gone.
 pub(super) const NODE_LIMITS: RunLimits = RunLimits { time_limit_s: 45 };
 
 /// How long the controller waits for the result.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 impl Runs {
-    /// Runs `check` as one of `user`'s runs. An error is never the program's fault.
+    /// Runs `check` as one of `user`'s runs. An error means that the check could not run, not that the program failed.
     pub(super) async fn observe(
         &self,
         user: &str,

@@ -90,7 +90,7 @@ impl Runs {
         })
     }
 
-    /// Returns a replica, or `None` if one is worth waiting for.
+    /// Returns the replica to run on, or `None` if the caller should wait for one to start.
     fn place(&self, function: &FunctionName) -> Result<Option<(ReplicaId, NodeId)>, ApiError> {
         let state = self.bramble.state();
         let place = choose(&state, function).map_err(ApiError::conflict)?;

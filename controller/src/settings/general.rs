@@ -94,7 +94,7 @@ async fn change_time_zone(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// The name of a time zone, as the system's list spells it.
+/// Validates a time zone name, and returns its canonical spelling.
 fn known_zone(typed: &str) -> Result<String, ApiError> {
     let zone = jiff::tz::TimeZone::get(typed.trim()).ok();
     let name = zone.and_then(|zone| zone.iana_name().map(str::to_owned));
@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_is_one_short_line_in_any_script() {
+    fn name_is_normalised_to_one_line_and_limited_in_length() {
         let tidy = |typed: &str| tidy_name(typed).ok();
         assert_eq!(
             tidy(" Klasse\n4b\u{1b}  🍇 "),

@@ -39,7 +39,7 @@ const PING_EVERY: Duration = Duration::from_millis(1500);
 /// The interval between checks for a new leader.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A leader is heard several times within this period.
+/// A working leader sends several heartbeats within this period.
 const JUST_NOW: Duration = Duration::from_millis(500);
 
 pub(super) fn routes() -> Vec<Route<Views>> {
@@ -146,7 +146,7 @@ fn for_user(
     })
 }
 
-/// The stream of a page, until it is no longer `allowed`.
+/// Returns a page's event stream, which ends when `access_ended` completes or another controller leads.
 fn follow(
     bramble: &Bramble,
     live: &Live,
@@ -217,7 +217,7 @@ async fn next(listener: &mut Listener, clock: Clock) -> Option<Event> {
             }
             (changed, place, _) = select_all(changes) => changed.ok().map(|()| place)?,
         };
-        // Move it to the back of the queue, so that a slow page gets every kind in turn.
+        // Move this kind to the back of the queue, so that a slow page gets every kind in turn.
         kinds.rotate_left(place + 1);
         let (kind, shown) = kinds.last_mut()?;
         let (kind, rendering) = (*kind, shown.borrow_and_update().clone());

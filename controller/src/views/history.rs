@@ -45,7 +45,7 @@ pub(super) async fn follow(bramble: &Bramble, client: &Client) {
     let (mut source, mut after) = (None, 0);
     loop {
         tick::next(FETCH_EVERY).await;
-        // Each leader counts the intervals in its own way.
+        // Interval numbers are specific to a leader, so start again when the leader changes.
         if source != current() {
             (source, after) = (current(), 0);
         }

@@ -43,13 +43,13 @@ const EVENTS_SHOWN: usize = 50;
 /// Maximum number of open pages: a class with two tabs each.
 const MAX_LISTENERS: usize = 128;
 
-/// How many of those may use the projector's read-only link, so that guests never lock users out.
+/// The maximum number of pages that use the projector's read-only link, so that guests never lock users out.
 const MAX_GUESTS: usize = 64;
 
-/// The kinds that a page assumes to be empty until it hears otherwise.
+/// The kinds of data that a page treats as empty until it receives an update.
 const EMPTY_AT_FIRST: [&str; 3] = ["lessons", "waiting", "problems"];
 
-/// `None` until it is rendered.
+/// The latest rendering, or `None` before the first.
 pub(super) type Shown = Option<Arc<Rendering>>;
 
 /// The renderings and their listeners. Clones share everything.
@@ -87,12 +87,12 @@ pub(crate) enum Page {
     Guest(Audience),
 }
 
-/// One open page, until it is dropped.
+/// An open page's subscription, which ends when dropped.
 #[derive(Debug)]
 pub(crate) struct Listener {
     /// The data to send, by event name.
     pub(crate) kinds: Vec<(&'static str, watch::Receiver<Shown>)>,
-    /// The standstill. Its value is always sent first, even if there is no standstill.
+    /// The current loss of quorum, if any. The initial value is always sent, even if it is `None`.
     pub(crate) standstill: watch::Receiver<Option<Noticed>>,
     /// Cancelled when this controller stops.
     pub(crate) closing: CancellationToken,
@@ -105,7 +105,7 @@ pub(crate) struct Listener {
 }
 
 impl Listener {
-    /// Returns this page's part of a rendering, unless it already has it.
+    /// Returns this page's part of a rendering, or `None` if the page is up to date.
     pub(crate) fn update(&mut self, kind: &'static str, rendering: &Rendering) -> Option<String> {
         let sent = self.sent.entry(kind).or_default();
         let is_assumed = sent.is_none() && EMPTY_AT_FIRST.contains(&kind);

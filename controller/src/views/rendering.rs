@@ -33,7 +33,7 @@ fn hash_of(parts: impl IntoIterator<Item = impl Hash>) -> u64 {
 pub(crate) enum Rendering {
     /// The same for every listener.
     Whole(Piece),
-    /// A list of which each user gets up to `limit` of the entries that are meant for them.
+    /// A list that is filtered per user and truncated to `limit` entries.
     List {
         entries: Vec<Restricted<Piece>>,
         limit: usize,

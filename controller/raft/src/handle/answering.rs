@@ -130,8 +130,8 @@ impl<M: Machine> RaftHandle<M> {
         self.inner.raft.append_entries(request).await.map_err(stopped)
     }
 
-    /// Returns whether a leader other than `candidate` was heard recently. Raft relies on its lease, which stays
-    /// disabled for the rest of the term if the lookout drops it by mistake.
+    /// Returns whether a leader other than `candidate` has been in contact recently. Raft's own check uses the lease,
+    /// which stays disabled for the rest of the term if the leader monitor drops it by mistake.
     async fn hears_leader(&self, candidate: NodeId) -> Result<bool, CallError> {
         let raft = &self.inner.raft;
         let state = raft.with_raft_state(|state| (*state.vote_ref(), state.vote_last_modified()));

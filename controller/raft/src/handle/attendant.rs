@@ -1,5 +1,6 @@
-//! The background task that accompanies Raft. It publishes the leadership and whether Raft is running, requests snapshots as the
-//! log grows, lets a member stand for election once it has caught up, and stops Raft if the disk fails.
+//! The background task that supervises Raft. It publishes the leadership and whether Raft is running, requests
+//! snapshots as the log grows, lets a member stand for election once it has caught up, and stops Raft if the disk
+//! fails.
 
 use std::sync::Arc;
 
@@ -26,7 +27,7 @@ pub struct Leadership {
     pub term: u64,
 }
 
-/// The attendant's published status.
+/// The status that the supervisor publishes.
 pub(crate) struct AttendantStatus {
     pub(crate) leadership: watch::Receiver<Leadership>,
     /// Why Raft stopped, once it has.
@@ -55,7 +56,7 @@ pub(crate) fn start<M: Machine>(
     (AttendantStatus { leadership, stopped }, task)
 }
 
-/// Returns the reason when Raft has stopped.
+/// Supervises Raft until it stops, and returns the reason.
 async fn attend<M: Machine>(
     raft: &Raft<Types<M>, MachineStore<M>>,
     log: &LogStore<Types<M>>,
@@ -108,7 +109,8 @@ async fn attend<M: Machine>(
                     _ = raft.trigger().snapshot().await;
                 }
                 LogNews::Failed { reason } => {
-                    // Raft is informed of failed entries and votes only; the failed write may have been neither.
+                    // Raft sees only failed writes of entries and votes, so it must be stopped explicitly after any
+                    // other failed write.
                     _ = raft.shutdown().await;
                     return reason;
                 }

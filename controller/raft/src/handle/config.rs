@@ -24,9 +24,9 @@ const APPEND_AT_ONCE: u64 = 256;
 /// Configuration of a member.
 #[derive(Clone, Debug)]
 pub struct RaftConfig {
-    /// The node it runs on.
+    /// The node that the member runs on.
     pub id: NodeId,
-    /// Directory of log and snapshots, not shared with anything else; created if it does not exist.
+    /// The directory for the log and snapshots. It is created if necessary, and must not be used for anything else.
     pub dir: PathBuf,
     /// Heartbeat and election timeouts.
     pub timings: Timings,
@@ -34,13 +34,13 @@ pub struct RaftConfig {
 
 /// Heartbeat and election timeouts.
 ///
-/// A silent leader is replaced after `election_max` (its lease) and a random time between `election_min` and
-/// `election_max`; one whose port refuses connections, after a missed heartbeat.
+/// An unresponsive leader is replaced after `election_max` (its lease) plus a random time between `election_min` and
+/// `election_max`. A leader whose port refuses connections is replaced after one missed heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timings {
-    /// The time limit for a response to a heartbeat. The leader's heartbeats are a quarter further apart than this.
+    /// The time limit for a response to a heartbeat. The interval between heartbeats is 25% longer.
     pub heartbeat: Duration,
-    /// The shortest election timeout: silence after which a member stands for election.
+    /// The minimum time without a heartbeat before a member stands for election.
     pub election_min: Duration,
     /// The longest election timeout.
     pub election_max: Duration,
@@ -59,12 +59,13 @@ impl Default for Timings {
 }
 
 impl Timings {
-    /// The time between two heartbeats. The default divides the periods of a node's other loops, which share its wake-ups.
+    /// Returns the interval between heartbeats. The periods of a node's other loops are multiples of the default, so
+    /// that they share wake-ups.
     pub(crate) fn heartbeat_period(self) -> Duration {
         self.heartbeat * 5 / 4
     }
 
-    /// The silence after which a heartbeat is considered missed.
+    /// Returns the time after which a heartbeat is considered missed.
     pub(crate) fn missed(self) -> Duration {
         self.heartbeat * 3 / 2
     }
@@ -76,7 +77,7 @@ impl Timings {
             heartbeat_interval: ms(self.heartbeat),
             election_timeout_min: ms(self.election_min),
             election_timeout_max: ms(self.election_max),
-            // Elections are enabled by `RaftHandle::stand`.
+            // Elections are enabled by `RaftHandle::enable_elections`.
             enable_elect: false,
             enable_pre_vote: Some(true),
             // A leader that lost power may have lost the end of its log. If it resumed leading, it would reuse the indexes of the

@@ -15,8 +15,8 @@ use crate::{
     types::{Machine, Types},
 };
 
-/// The delay before erasing. It includes commands that were already on their way and still mention the data, and lets
-/// several removals share one snapshot.
+/// The delay before erasing. It allows for in-flight commands that still mention the data, and lets several removals
+/// share one snapshot.
 const DELAY: Duration = Duration::from_secs(5);
 
 /// The interval between checks for the snapshot, or for space on a full card.

@@ -10,7 +10,7 @@ pub enum OpenError {
     /// The store cannot be opened.
     #[error("failed to open the replicated state in `{dir}`")]
     Store {
-        /// The store's directory, or "a disk" where it has none.
+        /// The store's directory, or "a disk" for a simulated store.
         dir: String,
         /// The cause.
         #[source]
@@ -28,7 +28,7 @@ pub enum OpenError {
     },
 }
 
-/// Why a command has no outcome.
+/// Why a proposal failed, or its outcome is unknown.
 #[derive(Debug, thiserror::Error)]
 #[error("{}", self.message())]
 pub enum ProposeError {
@@ -49,7 +49,7 @@ pub enum ProposeError {
     Unconfirmed,
     /// This controller has stopped and must be restarted, usually because its disk failed.
     Fatal {
-        /// Why it stopped.
+        /// Why the controller stopped.
         reason: String,
     },
 }
@@ -91,7 +91,7 @@ pub enum InitializeError {
     /// This controller has stopped; see [`ProposeError::Fatal`].
     #[error("this controller has stopped: {reason}")]
     Fatal {
-        /// Why it stopped.
+        /// Why the controller stopped.
         reason: String,
     },
 }
@@ -99,7 +99,8 @@ pub enum InitializeError {
 /// Why a call from another controller failed.
 #[derive(Debug, thiserror::Error)]
 pub enum CallError {
-    /// Unknown call; the caller runs a newer version, which recognises this error by "knows no call".
+    /// The call is unknown, because the caller runs a newer version. The caller recognises this error by the text
+    /// "knows no call".
     #[error("this controller knows no call `{0}`: update it")]
     Unknown(String),
     /// The body is corrupt or of another version.
@@ -111,16 +112,16 @@ pub enum CallError {
         #[source]
         source: DecodeError,
     },
-    /// A piece lies outside its content, or the content is larger than any that a controller sends.
+    /// A chunk extends beyond the declared size of its content, or that size exceeds the limit.
     #[error("the piece does not match the size of its content")]
     BadPiece,
-    /// A piece comes from a former leader.
+    /// The chunk was sent by a former leader.
     #[error("another leader has been elected")]
     Deposed,
     /// A snapshot cannot be stored.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// See [`RaftHandle::is_behind`](super::RaftHandle::is_behind).
+    /// This controller cannot vote until it has caught up. See [`RaftHandle::is_behind`](super::RaftHandle::is_behind).
     #[error("this controller has a new log and does not vote until it has caught up")]
     Learns,
     /// Either the caller or this controller was left out of a recovery and has not noticed.
@@ -139,7 +140,7 @@ pub enum CallError {
     /// This controller has stopped; see [`ProposeError::Fatal`].
     #[error("this controller has stopped: {reason}")]
     Fatal {
-        /// Why it stopped.
+        /// Why the controller stopped.
         reason: String,
     },
 }

@@ -110,7 +110,7 @@ impl<M: Machine> Lookout<M> {
         // A transfer to another member only ends the lease, and does nothing if the vote has changed in the meantime.
         let release = TransferLeaderRequest::new(vote, vote.leader_id.node_id, None);
         _ = self.raft.handle_transfer_leader(release).await?;
-        // The first in line also waits, so that the others can drop the lease.
+        // Even the highest-ranked member waits, so that the others have time to drop the lease.
         sleep(self.timings.heartbeat / 5 * place).await;
         let is_vacant = self
             .raft

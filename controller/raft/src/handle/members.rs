@@ -48,7 +48,7 @@ pub enum MembersError {
     Unconfirmed,
     /// This controller has stopped and must be restarted.
     Fatal {
-        /// Why it stopped.
+        /// Why the controller stopped.
         reason: String,
     },
 }
@@ -171,7 +171,7 @@ impl<M: Machine> RaftHandle<M> {
         self.change(ChangeMembers::ReplaceAllVoters(voters)).await
     }
 
-    /// Removes `node`, a learner.
+    /// Removes the learner `node`.
     ///
     /// # Errors
     /// [`MembersError`]. Some variants mean that the change may still have been made.
@@ -181,7 +181,7 @@ impl<M: Machine> RaftHandle<M> {
     }
 
     async fn change(&self, change: ChangeMembers<NodeId, Member>) -> Result<(), MembersError> {
-        // `false`: a former voter does not stay as a learner.
+        // Passing `false` removes former voters instead of keeping them as learners.
         let changed = self.inner.raft.change_membership(change, false);
         let Ok(changed) = timeout(CHANGE_PATIENCE, changed).await else {
             return Err(MembersError::Unconfirmed);

@@ -61,15 +61,15 @@ struct Inner<M: Machine> {
     raft: Raft<Types<M>, MachineStore<M>>,
     log: LogStore<Types<M>>,
     snapshots: Arc<Snapshots<M>>,
-    /// The transfer that the leader is sending in pieces.
+    /// The chunked transfer that is arriving from the leader.
     incoming: Mutex<Option<Incoming<M>>>,
-    /// The transfers that this member is sending in pieces.
+    /// The chunked transfers that this member is sending.
     transfers: Arc<Transfers>,
     state: watch::Receiver<Arc<M>>,
     news: AttendantStatus,
     /// A description of the message that this version could not understand, if there was one.
     outdated: watch::Sender<Option<String>>,
-    /// Whether a member of a later era has called.
+    /// Whether a call has arrived from a member of a later era (see `recovery`).
     left_behind: AtomicBool,
     peers: Arc<dyn Peers>,
     timings: Timings,
@@ -105,10 +105,10 @@ impl<M: Machine> fmt::Debug for RaftHandle<M> {
     }
 }
 
-/// Channel from the log's thread to the attendant.
+/// Sends events from the log's thread to the supervisor.
 type LogNewsSender = mpsc::UnboundedSender<LogNews>;
 
-/// The two halves of an open store.
+/// The log and state machine of an open store.
 type Store<M> = (LogStore<Types<M>>, MachineStore<M>);
 
 fn open_store<M: Machine>(disk: Arc<dyn Disk>, bell: LogNewsSender) -> Result<Store<M>, StoreError> {
@@ -136,26 +136,27 @@ fn open_directory<M: Machine>(dir: &Path, bell: LogNewsSender) -> Result<(File, 
 }
 
 impl<M: Machine> RaftHandle<M> {
-    /// Opens this controller's store and joins Raft with its content.
+    /// Opens this controller's store and starts Raft from it.
     ///
     /// # Errors
     /// [`OpenError`] if the store cannot be opened, is damaged or is in use.
     ///
     /// # Panics
-    /// Outside of a tokio runtime.
+    /// If called outside a tokio runtime.
     pub async fn open(config: RaftConfig, peers: Arc<dyn Peers>) -> Result<Self, OpenError> {
         let raft = Self::open_waiting(config, peers).await?;
         raft.stand().await;
         Ok(raft)
     }
 
-    /// Opens a member that votes for others, but does not stand for election until [`RaftHandle::stand`] is called.
+    /// Opens a member that votes for others, but does not stand for election until [`RaftHandle::enable_elections`] is
+    /// called.
     ///
     /// # Errors
-    /// As [`RaftHandle::open`].
+    /// See [`RaftHandle::open`].
     ///
     /// # Panics
-    /// As [`RaftHandle::open`].
+    /// See [`RaftHandle::open`].
     pub async fn open_waiting(config: RaftConfig, peers: Arc<dyn Peers>) -> Result<Self, OpenError> {
         let (bell, news) = mpsc::unbounded_channel();
         let dir = config.dir.display().to_string();
@@ -167,10 +168,10 @@ impl<M: Machine> RaftHandle<M> {
         Self::start(config.id, config.timings, store, Some(lock), news, peers).await
     }
 
-    /// Like [`RaftHandle::open`], on any disk: for simulations.
+    /// Like [`RaftHandle::open`], but accepts any disk, for use in simulations.
     ///
     /// # Errors
-    /// As [`RaftHandle::open`].
+    /// See [`RaftHandle::open`].
     pub async fn open_on(
         disk: Arc<dyn Disk>,
         id: NodeId,
@@ -290,7 +291,7 @@ impl<M: Machine> RaftHandle<M> {
         }
         let members: BTreeMap<_, _> = members.into_iter().map(|id| (id, Member {})).collect();
         match raft.initialize(members).await {
-            // "Not allowed": another member was quicker and has already sent its log.
+            // `NotAllowed` means that another member initialised first and has already sent its log.
             Ok(()) | Err(RaftError::APIError(openraft::error::InitializeError::NotAllowed(_))) => Ok(()),
             Err(RaftError::APIError(openraft::error::InitializeError::NotInMembers(_))) => {
                 Err(InitializeError::NotAMember)
@@ -299,15 +300,15 @@ impl<M: Machine> RaftHandle<M> {
         }
     }
 
-    /// The applied state, now and after every batch of commands.
+    /// Subscribes to the applied state, which is updated after every batch of commands.
     ///
-    /// To read for longer than a moment, take the `Arc` out (`borrow().clone()`): a borrow blocks applying. An `Arc`
-    /// held while a command is applied costs one copy of the state.
+    /// A borrow blocks commands from being applied, so clone the `Arc` (`borrow().clone()`) for anything but a brief
+    /// read. Holding the `Arc` while a command is applied costs one copy of the state.
     pub fn watch(&self) -> watch::Receiver<Arc<M>> {
         self.inner.state.clone()
     }
 
-    /// The leadership, now and after every change.
+    /// Subscribes to leadership changes.
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
         self.inner.news.leadership.clone()
     }
@@ -334,7 +335,7 @@ impl<M: Machine> RaftHandle<M> {
         self.inner.log.busy_for() >= STALL
     }
 
-    /// The node this controller runs on.
+    /// Returns the id of the node that this controller runs on.
     pub fn id(&self) -> NodeId {
         self.inner.id
     }
@@ -386,7 +387,7 @@ impl<M: Machine> RaftHandle<M> {
         // An error means that the task panicked, so it has stopped either way.
         _ = self.inner.raft.shutdown().await;
         self.inner.log.close().await;
-        // Waits for a piece that is being written.
+        // Waits for any chunk that is being written.
         self.inner.incoming.lock().await.take();
         let lock = self.inner.lock.lock().await.take();
         // Closing the file is not enough, because a child process that is being spawned shares it until `exec`.

@@ -12,7 +12,7 @@ use crate::{
     types::{Enveloped, Machine},
 };
 
-/// How long a proposer waits for a leader: several elections, and short enough for a user at a keyboard.
+/// How long a proposer waits for a leader. This allows for several elections, but is short enough for interactive use.
 const LEADER_PATIENCE: Duration = Duration::from_secs(2);
 
 /// How long a proposer waits until a majority has the command. A card may stall for seconds.
@@ -22,7 +22,7 @@ const CONFIRM_PATIENCE: Duration = Duration::from_secs(10);
 const FORWARD_PATIENCE: Duration = Duration::from_secs(11);
 
 /// How long to wait for a response from a leader that has been replaced. A leader that was cut off never responds, and
-/// a proposer should not wait [`FORWARD_PATIENCE`] for it.
+/// a proposer should not wait [`FORWARD_TIMEOUT`] for it.
 const REPLACED_LEADER_GRACE: Duration = Duration::from_millis(500);
 
 /// The result of one attempt.
@@ -121,7 +121,7 @@ impl<M: Machine> RaftHandle<M> {
     async fn replaced(&self, leader: NodeId) {
         let mut leadership = self.leadership();
         let other = |now: &Leadership| now.leader.is_some_and(|now| now != leader);
-        // An error means that this controller is being shut down, and will not hear of a new leader.
+        // An error means that this controller is shutting down, so no new leader will be reported.
         _ = leadership.wait_for(other).await;
         sleep(REPLACED_LEADER_GRACE).await;
     }

@@ -1,4 +1,5 @@
-//! Reassembles what the leader sends in pieces (`network::pieces`): snapshots on disk, and append requests in memory.
+//! Reassembles the leader's chunked transfers (`network::chunks`). Snapshots are assembled on disk, and append requests
+//! in memory.
 
 use std::sync::Arc;
 
@@ -19,7 +20,7 @@ use crate::{
 
 /// The transfer in progress. There is only one, because a leader sends one thing at a time.
 pub(super) struct Incoming<M: Machine> {
-    /// The header of the next piece.
+    /// The expected header of the next chunk.
     expected: PieceHeader<M>,
     received: Received<M>,
 }
@@ -32,7 +33,7 @@ enum Received<M: Machine> {
 }
 
 impl<M: Machine> RaftHandle<M> {
-    /// Handles [`call::PIECE`].
+    /// Handles [`call::CHUNK`].
     pub(super) async fn receive(&self, from: NodeId, mut body: Bytes) -> Result<PieceAnswer<M>, CallError> {
         let line = body.iter().position(|byte| *byte == b'\n');
         let line = body.split_to(line.map_or(body.len(), |end| end + 1));

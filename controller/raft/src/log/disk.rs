@@ -1,7 +1,7 @@
 //! The disk operations that this crate needs, and their implementation with files in one directory.
 //!
-//! All operations are synchronous, and a sync on an SD card can stall for seconds. Call them from a separate thread unless
-//! [`Disk::stalls`] returns `false`.
+//! All operations are synchronous, and a sync on an SD card can stall for seconds. Call them from a separate thread
+//! unless [`Disk::may_block`] returns `false`.
 
 use std::{
     fmt,
@@ -14,21 +14,21 @@ use std::{
 
 use rustix::fs::{Advice, fadvise};
 
-/// A flat directory of files. Nothing survives a power cut before it is synced: bytes by [`DiskFile::sync`], names
-/// (created, renamed, removed) by [`Disk::sync_names`].
+/// A flat directory of files. Changes survive a power cut only once they are synced. Use [`DiskFile::sync`] for file
+/// contents, and [`Disk::sync_dir`] after creating, renaming or removing files.
 pub trait Disk: fmt::Debug + Send + Sync + 'static {
-    /// The names of all files.
+    /// Returns the names of all files.
     fn list(&self) -> io::Result<Vec<String>>;
-    /// The whole content of a file.
+    /// Reads a whole file.
     fn read(&self, name: &str) -> io::Result<Vec<u8>>;
-    /// `length` bytes of a file from `offset` on; an error if the file ends earlier.
+    /// Reads `length` bytes at `offset`. Fails if the file is too short.
     fn read_at(&self, name: &str, offset: u64, length: usize) -> io::Result<Vec<u8>> {
         let content = self.read(name)?;
         let rest = usize::try_from(offset).ok().and_then(|at| content.get(at..));
         let part = rest.and_then(|rest| rest.get(..length));
         Ok(part.ok_or(io::ErrorKind::UnexpectedEof)?.to_vec())
     }
-    /// The size of a file, in bytes.
+    /// Returns the size of a file, in bytes.
     fn size_of(&self, name: &str) -> io::Result<u64> {
         Ok(self.read(name)?.len() as u64)
     }
@@ -52,7 +52,7 @@ pub trait Disk: fmt::Debug + Send + Sync + 'static {
     fn stalls(&self) -> bool {
         true
     }
-    /// How long the next batch takes by tokio's clock, on a simulated slow disk; `None` on every other disk.
+    /// Returns how long the next batch takes on tokio's clock, or `None` unless this is a simulated slow disk.
     fn simulated_delay(&self) -> Option<Duration> {
         None
     }
@@ -73,10 +73,10 @@ pub struct RealDisk {
 }
 
 impl RealDisk {
-    /// The directory `dir`, created if it does not exist.
+    /// Opens the directory `dir`, and creates it if necessary.
     ///
     /// # Errors
-    /// If it neither exists nor can be created.
+    /// If the directory cannot be created.
     pub fn new(dir: &Path) -> io::Result<Self> {
         std::fs::create_dir_all(dir)?;
         Ok(Self { dir: dir.to_owned() })
@@ -169,7 +169,7 @@ impl DiskFile for File {
     }
 
     fn sync(&mut self) -> io::Result<()> {
-        // fdatasync: also durable when the file grew, and without a journal write when it did not.
+        // `fdatasync` also persists a new file size, but avoids a journal write if the size is unchanged.
         self.sync_data()
     }
 }

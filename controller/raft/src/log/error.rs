@@ -12,7 +12,7 @@ pub enum StoreError {
     /// after a failed sync, so a retry could acknowledge lost data. The log must be reopened to find out what is
     /// actually stored.
     Disk {
-        /// The operation that failed: "sync".
+        /// The operation that failed, such as "sync".
         action: &'static str,
         /// The file concerned.
         file: String,
@@ -100,7 +100,7 @@ impl StoreError {
         Self::Damaged { file, offset }
     }
 
-    /// Whether a newer version of this program could read it.
+    /// Returns whether the data requires a newer version of this program.
     pub fn is_newer(&self) -> bool {
         matches!(self, Self::Unreadable { source, .. } if source.is_newer())
     }

@@ -16,10 +16,11 @@ use api::encoding::versioned::{self, Versioned};
 use super::disk::DiskFile;
 use crate::types::Envelope;
 
-/// Length and checksum.
+/// The size of a frame's length and checksum fields.
 pub(crate) const HEADER_BYTES: usize = 8;
 
-/// The first bytes of every payload (the envelope of `api::encoding::versioned`); avoids checking for a frame at every byte.
+/// Every payload starts with these bytes (the envelope of `api::encoding::versioned`), so a scan can skip most offsets
+/// without computing a checksum.
 const PAYLOAD_BEGINS: &[u8] = b"{\"v\":";
 
 /// Size of the buffer for a frame that is written straight to a file.
@@ -99,7 +100,7 @@ pub(crate) enum Found<'a> {
         /// The offset after the frame.
         next: usize,
     },
-    /// No frame: zeros, or the end of the file.
+    /// Only zeros remain, or the file has ended.
     LogEnd,
     /// A torn write: invalid data with no intact frame after it.
     Torn,
@@ -107,7 +108,7 @@ pub(crate) enum Found<'a> {
     Damaged,
 }
 
-/// Reads a file's content at `offset`.
+/// Reads the frame at `offset`, or determines why there is none.
 pub(crate) fn look(file: &[u8], offset: usize) -> Found<'_> {
     if let Some((payload, next)) = whole(file, offset) {
         return Found::Frame { payload, next };
@@ -123,7 +124,7 @@ pub(crate) fn look(file: &[u8], offset: usize) -> Found<'_> {
     }
 }
 
-/// The payloads of all intact frames, whatever is between them.
+/// Returns the payloads of all intact frames, skipping any damage between them.
 pub(crate) fn survivors(file: &[u8]) -> impl Iterator<Item = &[u8]> {
     let mut at = 0;
     iter::from_fn(move || {
@@ -140,7 +141,7 @@ pub(crate) fn survivors(file: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-/// The payload of the intact frame at `offset`, if there is one, and the offset after it.
+/// Returns the payload and end offset of the frame at `offset`, if it is intact.
 fn whole(file: &[u8], offset: usize) -> Option<(&[u8], usize)> {
     let (header, rest) = file.get(offset..)?.split_at_checked(HEADER_BYTES)?;
     if !rest.starts_with(PAYLOAD_BEGINS) {
@@ -188,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flipped_byte_is_damage_before_another_frame_and_a_torn_write_otherwise() {
+    fn corrupt_frame_is_torn_if_last_and_damaged_otherwise() {
         let (first, second) = (frame("first"), frame("second"));
         for at in 0..first.len() {
             let mut file = [first.clone(), second.clone(), vec![0; 64]].concat();
@@ -223,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn zeros_before_a_whole_frame_are_damage() {
+    fn zeros_before_an_intact_frame_are_reported_as_damage() {
         let file = [vec![0; 20], frame("hello")].concat();
         assert_eq!(look(&file, 0), Found::Damaged);
     }

@@ -16,7 +16,7 @@ pub struct Memory<C: RaftTypeConfig> {
     pub vote: Option<VoteOf<C>>,
     /// The last purged entry.
     pub purged: Option<LogIdOf<C>>,
-    /// The last entry; the last purged one if none is left.
+    /// The last entry, or the last purged entry if the log is empty.
     pub last: Option<LogIdOf<C>>,
     /// The last entry known to be committed.
     pub committed: Option<LogIdOf<C>>,
@@ -37,7 +37,7 @@ impl<C: RaftTypeConfig> Default for Memory<C> {
 }
 
 impl<C: RaftTypeConfig> Memory<C> {
-    /// Applies one more record.
+    /// Updates the metadata with a record.
     pub(crate) fn take(&mut self, record: &Record<C>) {
         match record {
             Record::Begin(begin) => {
@@ -74,7 +74,7 @@ impl<C: RaftTypeConfig> Memory<C> {
         self.last < self.acknowledged
     }
 
-    /// The first record of a new segment.
+    /// Returns the first record for a new segment.
     pub(crate) fn begin(&self) -> Record<C> {
         Record::Begin(Box::new(Begin {
             vote: self.vote.clone(),

@@ -18,7 +18,7 @@ pub enum Record<C: RaftTypeConfig> {
     Vote(VoteOf<C>),
     /// An entry appended to the log.
     Entry(EntryOf<C>),
-    /// The entries after `after` are discarded; if there is none, all are.
+    /// Discards the entries after `after`, or all entries if it is `None`.
     Truncate {
         /// The last entry that is kept.
         after: Option<LogIdOf<C>>,
@@ -37,11 +37,11 @@ pub struct Begin<C: RaftTypeConfig> {
     pub vote: Option<VoteOf<C>>,
     /// The last purged entry.
     pub purged: Option<LogIdOf<C>>,
-    /// The last entry; the last purged one if none is left.
+    /// The last entry, or the last purged entry if the log is empty.
     pub last: Option<LogIdOf<C>>,
     /// The last entry known to be committed.
     pub committed: Option<LogIdOf<C>>,
-    /// The last entry of this node's previous log, if there was one: see `raft::succession`.
+    /// The last entry of this node's previous log, if there was one (see `raft::succession`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub acknowledged: Option<LogIdOf<C>>,
 }

@@ -20,7 +20,7 @@ use super::{
 
 /// The content of the log when it was opened.
 pub struct Recovered<C: RaftTypeConfig> {
-    /// Everything but the entries; `committed` is never beyond `last`.
+    /// The log's metadata, in which `committed` never exceeds `last`.
     pub memory: Memory<C>,
     /// The entries that were not purged, by index, without gaps.
     pub entries: BTreeMap<u64, C::Entry>,
@@ -57,7 +57,7 @@ impl<C: RaftTypeConfig> std::fmt::Debug for Recovered<C> {
 pub struct TornWrite {
     /// The file.
     pub file: String,
-    /// The offset at which it begins.
+    /// The offset at which the write starts.
     pub offset: usize,
 }
 
@@ -75,7 +75,7 @@ pub(crate) fn memory_of<C: RaftTypeConfig>(disk: &dyn Disk) -> Result<Memory<C>,
     Ok(read(disk)?.map_or_else(Memory::default, |(_, recovered)| recovered.memory))
 }
 
-/// Reads all segments; `None` if there are none.
+/// Reads all segments. Returns `None` if there are none.
 pub(crate) fn read<C: RaftTypeConfig>(disk: &dyn Disk) -> Result<Option<(LogEnd, Recovered<C>)>, StoreError> {
     let (numbers, remains) = numbers(disk)?;
     let mut replay = Replay::<C>::default();
@@ -124,7 +124,7 @@ pub(crate) fn read<C: RaftTypeConfig>(disk: &dyn Disk) -> Result<Option<(LogEnd,
     Ok(Some((end, replay.recovered(cut))))
 }
 
-/// The numbers of the segments that form the log, in order, and of older ones that remain.
+/// Returns the numbers of the log's segments in order, and the numbers of any leftover older segments.
 ///
 /// A purge removes segments from the front, and a power cut may undo some of these removals and not others. Segments
 /// below a gap are useless. The segments above it show whether they were meant to be removed.
@@ -162,7 +162,7 @@ struct Stop {
     torn: bool,
 }
 
-/// Records that are inconsistent with earlier ones.
+/// The error for a record that is inconsistent with earlier records.
 struct Broken;
 
 /// The state that results from the records so far.
@@ -252,8 +252,8 @@ impl<C: RaftTypeConfig> Replay<C> {
     fn record(&mut self, record: Record<C>) -> Result<(), Broken> {
         match &record {
             Record::Begin(begin) if self.begun => {
-                // The state that the previous segment should have ended with. This detects a closed segment that lost
-                // its end.
+                // `Begin` holds the previous segment's final state, so a mismatch means that the previous segment was
+                // truncated.
                 if !self.agrees(begin) {
                     return Err(Broken);
                 }

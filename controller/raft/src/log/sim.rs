@@ -12,7 +12,7 @@ use super::disk::{Disk, DiskFile};
 /// The unit of a write that a disk keeps or loses as a whole.
 const SECTOR_BYTES: usize = 512;
 
-/// A disk in memory. Clones are the same disk.
+/// An in-memory disk. Clones share the same contents.
 #[derive(Clone, Debug, Default)]
 pub struct SimDisk {
     state: Arc<Mutex<State>>,
@@ -25,11 +25,11 @@ pub struct Counts {
     pub changes: u64,
     /// Bytes given to `write_at`.
     pub bytes: u64,
-    /// Calls of `sync` and `sync_names`.
+    /// Calls of `sync` and `sync_dir`.
     pub syncs: u64,
 }
 
-/// The speed of a disk.
+/// The simulated latency of a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pace {
     /// The usual duration of a batch, which varies by up to 20%.
@@ -46,7 +46,7 @@ struct State {
     /// The file that each name refers to, now and after a power cut.
     names: BTreeMap<String, usize>,
     safe_names: BTreeMap<String, usize>,
-    /// Directory changes since the last `sync_names`.
+    /// Directory changes since the last `sync_dir`.
     renamings: Vec<Renaming>,
     counts: Counts,
     power_off: bool,
@@ -112,7 +112,7 @@ impl Rng {
 }
 
 impl SimDisk {
-    /// An empty disk.
+    /// Creates an empty disk.
     pub fn new() -> Self {
         Self::default()
     }
@@ -152,7 +152,7 @@ impl SimDisk {
         }
     }
 
-    /// Plants a bug: from now on syncs do nothing and report success.
+    /// Injects a fault that makes all later syncs report success without doing anything.
     pub fn skip_syncs(&self) {
         self.state.lock().skip_syncs = true;
     }
@@ -168,18 +168,18 @@ impl SimDisk {
         self.state.lock().full = full;
     }
 
-    /// Makes the disk slow, by tokio's clock; `seed` chooses which batches stall. Call it before a log is opened on
-    /// it; the pace can still be changed later.
+    /// Delays writes on tokio's clock. `seed` determines which batches stall. The first call must be made before a log
+    /// is opened on the disk, but the latency can be changed later.
     pub fn slow(&self, pace: Pace, seed: u64) {
         self.state.lock().pace = Some((pace, Rng(seed)));
     }
 
-    /// Counts of operations on this disk so far.
+    /// Returns the operation counts so far.
     pub fn counts(&self) -> Counts {
         self.state.lock().counts
     }
 
-    /// Total size of all files, in bytes.
+    /// Returns the total size of all files, in bytes.
     pub fn size(&self) -> usize {
         let state = self.state.lock();
         state
@@ -189,7 +189,7 @@ impl SimDisk {
             .sum()
     }
 
-    /// Changes a file behind the store's back, as a dying card does; the previous content is lost.
+    /// Corrupts a file directly, as a failing card would. The previous content is lost.
     ///
     /// # Panics
     /// If there is no such file.
@@ -202,7 +202,7 @@ impl SimDisk {
         file.changes.clear();
     }
 
-    /// The state, unless the power is off.
+    /// Locks the state, or fails if the power is off.
     fn running(&self) -> io::Result<MutexGuard<'_, State>> {
         let state = self.state.lock();
         if state.power_off {
@@ -213,7 +213,7 @@ impl SimDisk {
     }
 }
 
-/// Applies a part of a write: each sector it touches is written completely, partly or not at all.
+/// Simulates a torn write, in which each sector is written completely, partly or not at all.
 fn keep_part(Write { offset, bytes }: &Write, content: &mut Vec<u8>, rng: &mut Rng) {
     let mut from = 0;
     while from < bytes.len() {

@@ -33,7 +33,7 @@ use super::{
 /// Maximum size of the entries in one append call, in bytes. A larger entry is sent on its own.
 const APPEND_BYTES: u64 = 512 << 10;
 
-/// An entry in memory.
+/// An in-memory entry and its size.
 struct Measured<C: RaftTypeConfig> {
     entry: C::Entry,
     /// The size of its encoded form.
@@ -68,9 +68,9 @@ struct Contents<C: RaftTypeConfig> {
     entries: BTreeMap<u64, Measured<C>>,
     /// The vote that is known to be durable. The fact that it won the election may not be durable yet.
     safe_vote: Option<VoteOf<C>>,
-    /// The record that this vote has won, held until it can be written together with another record.
+    /// The record of an election win, which is deferred until it can be written with another record.
     won: Option<Record<C>>,
-    /// The newest commit mark. The one in `memory` is the newest that has been written or queued.
+    /// The latest committed entry. `metadata` holds the latest value that has been written or queued.
     committed: Option<LogIdOf<C>>,
 }
 
@@ -80,7 +80,7 @@ struct Shared<C: RaftTypeConfig> {
     writer: Writer<C>,
 }
 
-/// openraft's log store, and its readers; clones are the same log.
+/// Implements openraft's log store and log reader. Clones share the same log.
 pub struct LogStore<C: RaftTypeConfig> {
     shared: Arc<Shared<C>>,
 }
@@ -102,7 +102,7 @@ impl<C: RaftTypeConfig> fmt::Debug for LogStore<C> {
 /// The result of opening a log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Opened {
-    /// There was no log; a new one was created.
+    /// Whether a new log was created because none existed.
     pub fresh: bool,
     /// The index of the last purged entry.
     pub purged: Option<u64>,
@@ -150,7 +150,7 @@ impl<C: RaftTypeConfig<Entry: Clone>> LogStore<C> {
 
     /// Waits until everything written so far is durable or has failed, and closes the files; later writes fail.
     pub async fn close(&self) {
-        // Flush the record that a vote has won. An error means that the log is already closed.
+        // Flush any deferred record of an election win. An error means that the log is already closed.
         _ = self.write(Done::Nobody, |_| Vec::new());
         self.shared.writer.close().await;
     }
@@ -200,7 +200,6 @@ impl<C: RaftTypeConfig<Entry: Clone>> LogStore<C> {
     }
 
     fn contents(&self) -> MutexGuard<'_, Contents<C>> {
-        // No code in here panics half-way through a change.
         self.shared.contents.lock()
     }
 

@@ -57,12 +57,12 @@ pub(crate) fn write_zeros(file: &mut dyn DiskFile, at: &mut u64, end: u64) -> io
     Ok(())
 }
 
-/// The name of segment `number`; names sort like the numbers.
+/// Returns the file name of a segment. Names sort in numerical order.
 pub(crate) fn segment_name(number: u64) -> String {
     format!("log-{number:016x}")
 }
 
-/// The number in a segment's name; `None` for other files.
+/// Parses the number in a segment's file name. Returns `None` for other files.
 pub(crate) fn segment_number(name: &str) -> Option<u64> {
     let digits = name.strip_prefix("log-").filter(|digits| digits.len() == 16)?;
     u64::from_str_radix(digits, 16).ok()
@@ -72,7 +72,7 @@ pub(crate) fn segment_number(name: &str) -> Option<u64> {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Segment {
     pub(crate) number: u64,
-    /// The greatest index of an entry in it.
+    /// The highest entry index in the segment.
     pub(crate) greatest: Option<u64>,
 }
 
@@ -127,7 +127,7 @@ impl<C: RaftTypeConfig> Wal<C> {
         Ok((wal, recovered))
     }
 
-    /// Creates the first segment of a new log with the state `memory`.
+    /// Creates the first segment of a new log with this `metadata`.
     pub(crate) fn begin(disk: Arc<dyn Disk>, memory: Memory<C>) -> Result<Self, StoreError> {
         let first = Segment {
             number: 1,

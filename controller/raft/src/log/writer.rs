@@ -64,11 +64,11 @@ enum Job<C: RaftTypeConfig> {
     Close(oneshot::Sender<()>),
 }
 
-/// The log's files, and the other work of their thread.
+/// The write-ahead log, and the callback for its events.
 struct LogFiles<C: RaftTypeConfig> {
     wal: Wal<C>,
     notify: Box<dyn Fn(LogNews) + Send + Sync>,
-    /// How often this growth was reported.
+    /// The log size that was last reported, in multiples of [`GROWTH_BYTES`].
     growth_reported: u64,
 }
 
@@ -94,7 +94,7 @@ impl<C: RaftTypeConfig> LogFiles<C> {
     }
 }
 
-/// The jobs that were queued when the previous sync ended: one batch.
+/// A batch of the jobs that were queued when the previous sync finished.
 struct WriteBatch<C: RaftTypeConfig> {
     records: Vec<Record<C>>,
     waiting: Vec<Done<C>>,

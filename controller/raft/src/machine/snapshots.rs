@@ -1,12 +1,13 @@
-//! Stores snapshots as files: `snapshot-<index of the next entry>`, with one frame for the header and one for the
+//! Stores snapshots as files named `snapshot-<index of the next entry>`, with one frame for the header and one for the
 //! state.
 //!
-//! A snapshot is written under another name, synced, renamed, and its name synced; only then are older ones removed,
-//! and only after that does the log purge the entries that it covers. So there is an intact snapshot at every moment.
+//! A snapshot is written under a temporary name, synced and renamed, and then the directory is synced. Only then are
+//! older snapshots removed, and only after that does the log purge the entries that it covers. An intact snapshot
+//! therefore exists at all times.
 //!
-//! The leader sends its file as it is, and the receiver writes it to its own disk piece by piece.
+//! The leader sends its file unchanged, and the receiver writes it to disk in chunks.
 //!
-//! Synchronous, like the disk.
+//! All operations are synchronous.
 
 use std::{
     sync::{
@@ -41,7 +42,7 @@ const UNFINISHED: &str = "snapshot.unfinished";
 /// The name of a snapshot that is arriving from the leader.
 const INCOMING: &str = "snapshot.incoming";
 
-/// A snapshot is considered to be in transfer for this long after a piece of it was read.
+/// A snapshot is considered to be in transfer for this long after one of its chunks was read.
 const SENDING: Duration = Duration::from_secs(60);
 
 /// While a snapshot is being sent, the log may grow to the snapshot's size, or to this many bytes if that is more. A new
@@ -68,7 +69,7 @@ pub(crate) struct Stored<M: Machine, N: MemberId> {
     pub(crate) state: M,
 }
 
-/// The index of the first entry that is not in the snapshot.
+/// Returns the index of the first entry that is not in the snapshot.
 fn next_index<C: RaftTypeConfig>(meta: &SnapshotMetaOf<C>) -> u64 {
     meta.last_log_id.as_ref().map_or(0, |id| id.index + 1)
 }
@@ -90,12 +91,12 @@ pub(crate) struct Newest<M: Machine, N: MemberId> {
     pub(crate) meta: SnapshotMetaOf<Types<M, N>>,
     /// The size of its file.
     pub(crate) bytes: u64,
-    /// When another member last read a piece of it.
+    /// When a chunk was last sent to another member.
     sent: Option<Instant>,
 }
 
 impl<M: Machine, N: MemberId> Newest<M, N> {
-    /// The index of the first entry that is not in it.
+    /// Returns the index of the first entry that is not in the snapshot.
     pub(crate) fn next_index(&self) -> u64 {
         next_index::<Types<M, N>>(&self.meta)
     }
@@ -156,7 +157,7 @@ impl<M: Machine, N: MemberId> Snapshots<M, N> {
         done.unwrap_or(Err(StoreError::Stopped))
     }
 
-    /// The newest snapshot, without touching the disk.
+    /// Returns the newest snapshot without accessing the disk.
     pub(crate) fn newest(&self) -> Option<Newest<M, N>> {
         self.newest.lock().clone()
     }
@@ -166,7 +167,7 @@ impl<M: Machine, N: MemberId> Snapshots<M, N> {
         *self.newest.lock() = Some(Newest { meta, bytes, sent });
     }
 
-    /// Records that another member has read a piece of the newest snapshot and needs more.
+    /// Records that another member has received a chunk of the newest snapshot and needs more.
     pub(crate) fn note_sending(&self) {
         if let Some(newest) = &mut *self.newest.lock() {
             newest.sent = Some(Instant::now());
@@ -193,7 +194,7 @@ impl<M: Machine, N: MemberId> Snapshots<M, N> {
         };
         let is_required =
             self.newest().map_or(0, |it| it.next_index()) < self.required.load(Ordering::Relaxed);
-        // The next snapshot is larger by at most a part of the log.
+        // The next snapshot can grow by at most the size of the log.
         (is_required || log >= enough) && self.disk.has_room(last + log)
     }
 
@@ -261,7 +262,7 @@ impl<M: Machine, N: MemberId> Snapshots<M, N> {
         self.unless_replaced(next, checked).map(drop)
     }
 
-    /// A snapshot may be replaced while it is being read, which is not a disk error.
+    /// Converts a read error to `None` if a newer snapshot has replaced the one being read.
     fn unless_replaced<T>(&self, next: u64, read: Result<T, StoreError>) -> Result<Option<T>, StoreError> {
         match read {
             Err(_) if self.newest().is_some_and(|newest| newest.next_index() > next) => Ok(None),
@@ -326,7 +327,7 @@ impl<M: Machine, N: MemberId> Snapshots<M, N> {
         }
     }
 
-    /// The snapshots by the index of the next entry, newest first.
+    /// Returns the next entry index of each snapshot, newest first.
     fn list(&self) -> Result<Vec<u64>, StoreError> {
         let names = self.disk.list().map_err(StoreError::disk("list", "snapshots"))?;
         let mut found: Vec<u64> = names.iter().filter_map(|name| next_index_in(name)).collect();
@@ -435,7 +436,7 @@ mod tests {
     }
 
     #[test]
-    fn a_large_state_is_written_again_only_once_the_log_has_grown_accordingly() {
+    fn snapshot_is_due_once_the_log_reaches_half_its_size() {
         let disk = SimDisk::new();
         let snapshots = open(&disk);
         add_segment(&disk, 1, 512);

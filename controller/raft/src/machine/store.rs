@@ -1,8 +1,8 @@
 //! Implements openraft's state machine.
 //!
-//! The state has one owner, the `watch` channel that publishes it. It is changed there, in place: readers hold an
-//! `Arc` of it only while they read, and the state is copied first only if one does so at that moment
-//! (`Arc::make_mut`). A batch of commands is published once, and its proposers are notified after that.
+//! The `watch` channel that publishes the state also owns it, and commands modify it in place. The state is copied
+//! (`Arc::make_mut`) only if a reader holds its `Arc` at that moment. Each batch of commands is published once, and its
+//! proposers are notified afterwards.
 
 use std::{fmt, io, sync::Arc};
 
@@ -42,15 +42,15 @@ impl<M: Machine, N: MemberId> fmt::Debug for MachineStore<M, N> {
 }
 
 impl<M: Machine, N: MemberId> MachineStore<M, N> {
-    /// Restores the newest snapshot on `disk`, or starts with the default state. `log` is the result of opening the
-    /// log: the snapshot has to cover at least the entries that the log no longer has.
+    /// Restores the newest snapshot on `disk`, or starts with the default state. The snapshot must cover all entries
+    /// that have been purged from `log`.
     ///
     /// # Errors
-    /// [`StoreError`] if the disk reports an error, or snapshot and log do not fit together.
+    /// [`StoreError`] if the disk reports an error, or the snapshot and the log are inconsistent.
     pub fn open(disk: Arc<dyn Disk>, log: &Opened) -> Result<Self, StoreError> {
         let (snapshots, stored) = Snapshots::<M, N>::open(disk, log.purged.map_or(0, |index| index + 1))?;
         if stored.is_some() && log.fresh {
-            // The log's votes are lost with it: this member could vote twice in one term.
+            // The votes were lost with the log, so this member could vote twice in one term.
             return Err(StoreError::Missing {
                 file: "log-*".to_owned(),
             });
@@ -68,7 +68,7 @@ impl<M: Machine, N: MemberId> MachineStore<M, N> {
         })
     }
 
-    /// The applied state, now and after every change.
+    /// Subscribes to the applied state.
     pub fn watch(&self) -> watch::Receiver<Arc<M>> {
         self.state.subscribe()
     }
@@ -133,7 +133,7 @@ impl<M: Machine, N: MemberId> MachineStore<M, N> {
 /// A snapshot, as openraft passes it between the state machine and the network.
 pub struct SnapshotData<M: Machine, N: MemberId = api::NodeId>(pub(crate) Source<M, N>);
 
-/// Where the state of a snapshot is.
+/// The location of a snapshot's state.
 pub(crate) enum Source<M: Machine, N: MemberId = api::NodeId> {
     /// In a file of this store, from which it is read when needed.
     File { store: Arc<Snapshots<M, N>>, bytes: u64 },

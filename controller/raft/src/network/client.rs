@@ -44,7 +44,7 @@ const SLOWEST_BYTES_PER_SECOND: u64 = 64 << 10;
 /// Largest call that versions before 0.7 accept, in bytes.
 const OLD_MAX_CALL_BYTES: u64 = 64 << 20;
 
-/// Time limit for sending `bytes` to a peer and storing them there.
+/// Returns the time limit for sending `bytes` to a peer and storing them there.
 pub(super) fn patience_for(bytes: u64) -> Duration {
     APPEND_PATIENCE + Duration::from_secs(bytes / SLOWEST_BYTES_PER_SECOND)
 }
@@ -52,7 +52,7 @@ pub(super) fn patience_for(bytes: u64) -> Duration {
 /// A future that trait objects can return.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// Makes calls between controllers: the transport's mutual-TLS client, or a test's network.
+/// Makes calls between controllers, over the transport's mutual-TLS client or a simulated network.
 pub trait Peers: Send + Sync + 'static {
     /// Makes the call `rpc` (one of [`call`]) to `to`, and returns the response of its
     /// [`RaftHandle::handle`](crate::RaftHandle::handle). An error means that no response arrived. The kind
@@ -76,13 +76,13 @@ impl Peer {
         self.to
     }
 
-    /// Returns whether the peer's machine refuses the connection within `patience`.
+    /// Returns whether the peer's machine refuses the connection within `time_limit`.
     pub(crate) async fn refuses(&self, patience: Duration) -> bool {
         let answer = timeout(patience, self.peers.call(self.to, call::PING, Bytes::new())).await;
         matches!(answer, Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused)
     }
 
-    /// Makes a call, waits at most `patience`, and decodes the response.
+    /// Makes a call, waits up to `time_limit`, and decodes the response.
     pub(crate) async fn ask<Q: Versioned, A: Versioned>(
         &self,
         rpc: &'static str,
@@ -92,7 +92,7 @@ impl Peer {
         self.send(rpc, versioned::encode(question).into(), patience).await
     }
 
-    /// Like [`Self::ask`], with a body that is already encoded.
+    /// Like [`Self::request`], but with a body that is already encoded.
     pub(super) async fn send<A: Versioned>(
         &self,
         rpc: &'static str,
@@ -208,7 +208,7 @@ impl<M: Machine> PeerNetwork<M> {
         Ok(answer.0)
     }
 
-    /// Sends an encoded append request in pieces; `None` if the peer's version does not support pieces.
+    /// Sends an encoded append request in chunks. Returns `None` if the peer's version does not support chunks.
     async fn append_in_pieces(
         &mut self,
         vote: VoteOf<Types<M>>,
@@ -283,12 +283,12 @@ impl<M: Machine> PeerNetwork<M> {
 
 const REPLACED: &str = "a newer snapshot has replaced this one";
 
-/// An error after which openraft pauses and tries again.
+/// Returns an error that makes openraft back off and retry.
 fn retry<M: Machine>(reason: &'static str) -> Unreachable<Types<M>> {
     Unreachable::new(&io::Error::other(reason))
 }
 
-/// An error that stops this controller.
+/// Returns an error that stops this controller.
 fn unreadable<M: Machine>(error: StoreError) -> StorageError<Types<M>> {
     StorageError::read_snapshot(None, Types::<M>::err_from_string(error.into_io()))
 }

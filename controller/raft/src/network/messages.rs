@@ -24,7 +24,7 @@ pub mod call {
     pub const VOTE: &str = "vote";
     /// Ask whether a vote would be given.
     pub const PRE_VOTE: &str = "pre_vote";
-    /// Send one piece of a snapshot, or of a large append request. Versions before 0.7 do not support it.
+    /// Send one chunk of a snapshot or a large append request. Versions before 0.7 do not support this call.
     pub const PIECE: &str = "piece";
     /// Send the whole state at once; used only by and for versions before 0.7.
     pub const SNAPSHOT: &str = "snapshot";
@@ -36,7 +36,8 @@ pub mod call {
     pub const PING: &str = "ping";
 }
 
-/// Gives openraft's messages a name and a version. They are wrapped because neither they nor the trait are ours.
+/// Defines a named, versioned wrapper for an openraft message. The orphan rule prevents implementing the trait
+/// directly.
 macro_rules! message {
     ($(#[$doc:meta])* $type:ident($inner:ty), $name:literal) => {
         $(#[$doc])*
@@ -99,33 +100,33 @@ impl<M: Machine> Versioned for SnapshotRequest<M> {
     const EXACT: bool = true;
 }
 
-/// The kind of content that is sent in pieces.
+/// The kind of content that is sent in chunks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Content {
     /// An encoded [`AppendRequest`].
     Append {
-        /// Its CRC-32, which distinguishes it from other requests.
+        /// The request's CRC-32, which distinguishes it from other requests.
         checksum: u32,
     },
     /// The leader's snapshot file.
     Snapshot {
-        /// The index of the first entry that is not in it.
+        /// The index of the first entry that is not in the snapshot.
         next_index: u64,
     },
 }
 
-/// The first line of the body of [`call::PIECE`]; the bytes of the piece follow.
+/// The first line of a [`call::CHUNK`] body. The chunk's bytes follow it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(bound = "")]
 pub struct PieceHeader<M: Machine> {
     /// The leader's vote.
     pub vote: VoteOf<Types<M>>,
-    /// The content that the piece belongs to.
+    /// The content that the chunk belongs to.
     pub content: Content,
     /// The size of the whole content, in bytes.
     pub total: u64,
-    /// The piece's offset in the content.
+    /// The chunk's offset in the content.
     pub offset: u64,
 }
 
@@ -135,13 +136,13 @@ impl<M: Machine> Versioned for PieceHeader<M> {
     const EXACT: bool = true;
 }
 
-/// The response to [`call::PIECE`].
+/// The response to [`call::CHUNK`].
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", bound = "")]
 pub enum PieceAnswer<M: Machine> {
-    /// The receiver needs more.
+    /// The receiver expects more chunks.
     Continue {
-        /// How many bytes it has, including those of earlier attempts.
+        /// The number of bytes received so far, including earlier attempts.
         offset: u64,
     },
     /// The append request is complete, and this is its response.
@@ -178,9 +179,9 @@ impl<M: Machine> Versioned for ProposeRequest<M> {
 pub enum ProposeAnswer<M: Machine> {
     /// The leader has applied the command.
     Applied {
-        /// Index of its entry, for waiting until it is applied elsewhere.
+        /// The index of the command's entry, so that the proposer can wait until it is applied locally.
         index: u64,
-        /// Its outcome.
+        /// The command's outcome.
         outcome: M::Outcome,
     },
     /// Not accepted, because the receiver is not the leader, or no longer is.
@@ -188,7 +189,8 @@ pub enum ProposeAnswer<M: Machine> {
         /// The leader, if the member knows it.
         leader: Option<NodeId>,
     },
-    /// Accepted, but with unknown outcome: no majority confirmed it in time, or the leadership changed.
+    /// The command was accepted, but its outcome is unknown because no majority confirmed it in time or the leadership
+    /// changed.
     Unconfirmed,
 }
 

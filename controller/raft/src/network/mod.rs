@@ -1,7 +1,8 @@
 //! Carries openraft's calls between controllers as versioned bodies, over any implementation of [`Peers`].
 //!
-//! `messages` defines the bodies, `client` makes the calls, and `pieces` splits large ones.
-//! [`RaftHandle::handle`](super::RaftHandle::handle) is the server side. Connections and certificates are managed by `transport`.
+//! `messages` defines the bodies, `client` makes the calls, and `chunks` splits large ones.
+//! [`RaftHandle::handle`](super::RaftHandle::handle) is the server side. Connections and certificates are managed by
+//! `transport`.
 
 mod client;
 mod messages;

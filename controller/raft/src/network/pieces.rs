@@ -1,8 +1,8 @@
-//! Sends snapshots and large append requests in pieces.
+//! Sends snapshots and large append requests in chunks.
 //!
-//! Each piece has its own timeout, so a transfer can take as long as it needs. The receiver reports how much it has, so an
-//! interrupted transfer resumes where it stopped. The piece size adapts to the speed of the link, because heartbeats share the
-//! connection and wait behind the current piece.
+//! Each chunk has its own timeout, so a transfer can take as long as it needs. The receiver reports how much it has, so
+//! an interrupted transfer resumes where it stopped. The chunk size adapts to the speed of the link, because heartbeats
+//! share the connection and wait behind the current chunk.
 //!
 //! The receiving side is `handle::receiving`.
 
@@ -19,14 +19,14 @@ use super::{
 };
 use crate::types::Machine;
 
-/// The minimum and maximum size of a piece, in bytes.
+/// The minimum and maximum size of a chunk, in bytes.
 const PIECE_BYTES: (usize, usize) = (16 << 10, 1 << 20);
 
-/// Pieces grow while they take less than the first of these on top of the quickest round trip, and shrink when they take more
-/// than the second. Both are well below an election timeout.
+/// The target range for a chunk's transfer time, excluding the minimum round trip. Chunks grow below this range and
+/// shrink above it. Both limits are well below an election timeout.
 const PIECE_TIME: (Duration, Duration) = (Duration::from_millis(75), Duration::from_millis(200));
 
-/// The size of the pieces for one peer.
+/// The adaptive chunk size for one peer.
 #[derive(Clone, Copy, Debug)]
 struct Pace {
     bytes: usize,
@@ -64,12 +64,12 @@ struct Progress {
     /// count as progress.
     total: u64,
     furthest: u64,
-    /// The number of pieces that made progress.
+    /// The number of chunks that made progress.
     pieces: u64,
 }
 
 impl Transfers {
-    /// A number that grows whenever a transfer to `peer` makes progress.
+    /// Returns a counter that increases whenever a transfer to `peer` makes progress.
     pub(crate) fn pieces(&self, peer: NodeId) -> u64 {
         self.0.lock().get(&peer).map_or(0, |progress| progress.pieces)
     }
@@ -89,7 +89,7 @@ impl Transfers {
     }
 }
 
-/// Sends pieces to one peer.
+/// Sends chunks to one peer.
 pub(super) struct PieceSender {
     pace: Pace,
     transfers: Arc<Transfers>,
@@ -106,18 +106,18 @@ impl PieceSender {
         self.pace.bytes
     }
 
-    /// The length of the piece that `header` introduces.
+    /// Returns the length of the chunk that follows `header`.
     pub(super) fn length<M: Machine>(&self, header: &PieceHeader<M>) -> usize {
         let rest = usize::try_from(header.total - header.offset);
         rest.unwrap_or(usize::MAX).min(self.pace.bytes)
     }
 
-    /// Goes back to the smallest pieces, because a call failed.
+    /// Resets the chunk size to the minimum after a failed call.
     pub(super) fn slow_down(&mut self) {
         self.pace = Pace::default();
     }
 
-    /// Sends one piece. Returns the peer's final response, or advances `header` to the next piece.
+    /// Sends one chunk. Returns the peer's final response, or advances `header` to the next chunk.
     pub(super) async fn send<M: Machine>(
         &mut self,
         peer: &Peer,
@@ -125,7 +125,7 @@ impl PieceSender {
         piece: &[u8],
     ) -> Result<Option<PieceAnswer<M>>, AskError> {
         let body = Bytes::from([&versioned::encode(header), &b"\n"[..], piece].concat());
-        // The peer responds to the last piece only once everything is stored.
+        // The peer responds to the last chunk only once everything is stored.
         let is_last = header.offset + piece.len() as u64 == header.total;
         let patience = patience_for(if is_last { header.total } else { piece.len() as u64 });
         let began = Instant::now();
@@ -143,7 +143,7 @@ impl PieceSender {
             }
             Err(error) => {
                 self.slow_down();
-                // A peer that restarts has lost its pieces.
+                // A peer that restarts loses the chunks that it has received.
                 if error.was_not_delivered() {
                     self.transfers.reset(peer.id());
                 }
@@ -157,7 +157,7 @@ impl PieceSender {
 mod tests {
     use super::*;
 
-    /// The size of the pieces once it has settled, on a link with this round trip time and speed.
+    /// Returns the steady-state chunk size for a link with this round trip time and speed.
     fn settled(round_trip_ms: u64, bytes_per_ms: u64) -> usize {
         let mut pace = Pace::default();
         for _ in 0..20 {
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn pieces_are_small_on_a_slow_link_and_large_on_a_fast_one_whatever_its_latency() {
+    fn chunk_size_adapts_to_bandwidth_regardless_of_latency() {
         assert_eq!(settled(1, 125), 32 << 10);
         assert_eq!(settled(1, 100_000), PIECE_BYTES.1);
         assert_eq!(settled(300, 100_000), PIECE_BYTES.1);

@@ -1,4 +1,4 @@
-//! Tests a single controller: most brambles have only one.
+//! Tests a single controller, which is what most brambles have.
 
 use std::{
     io::{BufRead, BufReader},
@@ -73,7 +73,7 @@ async fn initializing_twice_changes_nothing() {
 }
 
 #[tokio::test]
-async fn without_members_there_is_no_leader_and_the_error_says_so() {
+async fn proposal_without_members_fails_with_no_leader() {
     let disk = Arc::new(SimDisk::new());
     let raft = RaftHandle::<Numbers>::open_on(disk, ME, Timings::default(), Arc::new(Nobody))
         .await
@@ -221,7 +221,7 @@ async fn acknowledged_commands_survive_power_cuts() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_hundred_thousand_commands_leave_a_small_store_that_opens_fast() {
+async fn store_stays_small_after_100_000_commands() {
     let dir = tempfile::tempdir().unwrap();
     let raft = alone(dir.path()).await;
     let before = Instant::now();
@@ -254,7 +254,7 @@ async fn a_hundred_thousand_commands_leave_a_small_store_that_opens_fast() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn large_commands_leave_a_small_store_too() {
+async fn store_stays_small_with_large_commands() {
     let dir = tempfile::tempdir().unwrap();
     let raft = alone(dir.path()).await;
     let mut largest = 0;
@@ -274,7 +274,7 @@ async fn large_commands_leave_a_small_store_too() {
 /// The environment variable that turns this executable into a controller to be killed. It contains the controller's
 /// directory.
 const VICTIM: &str = "RAFT_TEST_VICTIM_DIR";
-/// The first number that it proposes.
+/// The environment variable that holds the first number for that controller to propose.
 const VICTIM_FROM: &str = "RAFT_TEST_VICTIM_FROM";
 
 /// Larger than any number that the killed controller proposes.
@@ -326,7 +326,7 @@ fn acknowledged_commands_survive_a_kill_at_any_moment() {
         let mut lines = BufReader::new(victim.stdout.take().unwrap())
             .lines()
             .map(Result::unwrap);
-        // Sometimes during the start, mostly during a write.
+        // Usually kill the process during a write, but sometimes during startup.
         if random.u32(0..8) > 0 {
             assert!(
                 lines.any(|line| line == "leading"),

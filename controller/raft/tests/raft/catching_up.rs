@@ -37,7 +37,7 @@ impl Case {
         }
     }
 
-    /// One member is off, and needs a snapshot and a large entry after it.
+    /// Creates a case in which one member is stopped, and has missed a snapshot followed by a large entry.
     async fn far_behind() -> Self {
         let mut case = Self::new().await;
         case.bramble.kill(case.late);
@@ -84,9 +84,9 @@ impl Case {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_large_state_arrives_over_a_slow_link_in_small_pieces_and_is_kept() {
+async fn large_state_is_sent_in_chunks_over_a_slow_link_and_persisted() {
     let mut case = Case::far_behind().await;
-    // More than a minute for the snapshot, and more than five seconds for the entry.
+    // At this speed, the snapshot takes over a minute and the entry over five seconds.
     case.limit_link(25);
     case.bramble.start(case.late).await;
     case.until("it begins", |case| case.received(call::PIECE) > 0)
@@ -101,7 +101,7 @@ async fn a_large_state_arrives_over_a_slow_link_in_small_pieces_and_is_kept() {
     );
     case.until("half", |case| case.received(call::PIECE) > STATE / 2)
         .await;
-    // Enough for a new snapshot, which would make the transfer start over.
+    // This would normally trigger a new snapshot, which would restart the transfer.
     case.add(STATE * 2 / 3).await;
 
     case.catches_up().await;
@@ -116,7 +116,7 @@ async fn a_large_state_arrives_over_a_slow_link_in_small_pieces_and_is_kept() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_transfer_continues_after_an_interruption_and_starts_over_after_a_power_cut() {
+async fn transfer_resumes_after_a_disconnect_and_restarts_after_a_power_cut() {
     let mut case = Case::far_behind().await;
     case.limit_link(500);
     case.bramble.start(case.late).await;
@@ -135,7 +135,7 @@ async fn a_transfer_continues_after_an_interruption_and_starts_over_after_a_powe
 }
 
 #[tokio::test(start_paused = true)]
-async fn version_0_6_receives_snapshots_and_entries_through_calls_that_it_supports() {
+async fn version_0_6_catches_up_without_chunked_transfers() {
     let mut case = Case::far_behind().await;
     case.bramble.link(case.late).is_old.store(true, SeqCst);
     case.limit_link(100);
@@ -151,7 +151,7 @@ async fn an_append_carries_a_limited_number_of_bytes() {
     let mut case = Case::new().await;
     case.bramble.link(case.late).is_old.store(true, SeqCst);
     case.bramble.kill(case.late);
-    // Too little for a snapshot.
+    // This is too little data to trigger a snapshot.
     for _ in 0..9 {
         case.add(100 * KIB).await;
     }
@@ -162,7 +162,7 @@ async fn an_append_carries_a_limited_number_of_bytes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_member_without_room_for_the_snapshot_makes_no_progress_until_it_has_room() {
+async fn snapshot_transfer_waits_until_the_receiver_has_disk_space() {
     let mut case = Case::far_behind().await;
     case.bramble.disks[&case.late].set_full(true);
     case.bramble.start(case.late).await;
@@ -177,7 +177,7 @@ async fn a_member_without_room_for_the_snapshot_makes_no_progress_until_it_has_r
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_whose_snapshot_is_damaged_stops_and_another_one_sends_its_own() {
+async fn leader_with_a_damaged_snapshot_stops_and_its_successor_sends_one() {
     let mut case = Case::far_behind().await;
     let disk = &case.bramble.disks[&case.leader];
     let names = disk.list().unwrap();
@@ -193,7 +193,7 @@ async fn a_leader_whose_snapshot_is_damaged_stops_and_another_one_sends_its_own(
 }
 
 #[tokio::test(start_paused = true)]
-async fn pieces_that_do_not_fit_or_come_from_a_former_leader_are_refused() {
+async fn chunks_out_of_range_or_from_a_former_leader_are_rejected() {
     let case = Case::new().await;
     let member = case.bramble.at(case.late);
     member.propose(tell(1)).await.unwrap();

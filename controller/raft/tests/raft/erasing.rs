@@ -1,4 +1,4 @@
-//! Tests that erased data leaves the disk. The clock is paused.
+//! Tests that erased data is removed from the disk. The clock is paused.
 
 use std::time::Duration;
 
@@ -51,7 +51,7 @@ async fn erased_on(disk: &SimDisk) -> RaftHandle<Numbers> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn erased_data_leaves_the_disk_while_commands_keep_arriving() {
+async fn erased_data_is_removed_from_disk_under_load() {
     let disk = SimDisk::new();
     let raft = erased_on(&disk).await;
     let mut applied = 2;

@@ -155,7 +155,7 @@ impl Disk for Gated {
 /// openraft's suite does not notice a log that returns before its entries can be read; a release build of openraft
 /// would then silently skip them.
 #[tokio::test]
-async fn entries_can_be_read_when_append_returns_and_are_acknowledged_only_when_safe() {
+async fn entries_are_readable_immediately_but_acknowledged_once_durable() {
     let dir = tempfile::tempdir().unwrap();
     let disk = Gated::new(&dir);
     let (mut log, _) = open(disk.clone()).unwrap();
@@ -247,7 +247,7 @@ fn slow_disk() -> SimDisk {
 }
 
 #[tokio::test(start_paused = true)]
-async fn saving_a_vote_waits_for_the_card_but_marking_it_as_won_does_not() {
+async fn saving_a_vote_waits_for_a_sync_but_recording_a_win_does_not() {
     let disk = slow_disk();
     let (mut log, _) = open(disk.clone()).unwrap();
     let asked = Instant::now();
@@ -266,7 +266,7 @@ async fn saving_a_vote_waits_for_the_card_but_marking_it_as_won_does_not() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_winning_vote_survives_a_power_cut_as_a_plain_vote() {
+async fn power_cut_after_an_election_win_keeps_the_uncommitted_vote() {
     let disk = slow_disk();
     let (mut log, _) = open(disk.clone()).unwrap();
     log.save_vote(&Vote::new(4, 7)).await.unwrap();
@@ -290,7 +290,7 @@ async fn an_election_win_is_written_with_the_next_entry() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn truncation_is_durable_before_anything_else_happens() {
+async fn truncation_is_durable_when_it_returns() {
     let disk = slow_disk();
     let (mut log, _) = open(disk.clone()).unwrap();
     log.blocking_append((0..10).map(entry)).await.unwrap();
@@ -363,13 +363,13 @@ async fn a_snapshot_survives_a_power_cut_and_older_ones_are_removed() {
 }
 
 #[tokio::test]
-async fn a_snapshot_torn_by_a_power_cut_leaves_the_one_before() {
+async fn torn_snapshot_falls_back_to_the_previous_snapshot() {
     let mut survived = 0;
     for seed in 0..50 {
         let disk = SimDisk::new();
         let (_, mut machine) = open(disk.clone()).unwrap();
         snapshot(&mut machine, 0, 10).await;
-        // The power fails during one of the next snapshot's syncs, either of the file or of its name.
+        // The power fails while the next snapshot's file or directory is being synced.
         disk.fail_after(seed % 2);
         let entries = (10..20).map(|index| Ok((entry(index), None)));
         machine.apply(futures_util::stream::iter(entries)).await.unwrap();
@@ -389,7 +389,7 @@ async fn a_snapshot_torn_by_a_power_cut_leaves_the_one_before() {
 }
 
 #[tokio::test]
-async fn a_damaged_snapshot_is_an_error_that_names_it_and_nothing_is_removed() {
+async fn damaged_snapshot_is_reported_by_name_and_not_removed() {
     let disk = SimDisk::new();
     let (_, mut machine) = open(disk.clone()).unwrap();
     snapshot(&mut machine, 0, 10).await;
@@ -410,7 +410,7 @@ async fn a_damaged_snapshot_is_an_error_that_names_it_and_nothing_is_removed() {
 }
 
 #[tokio::test]
-async fn a_store_without_its_log_or_without_the_snapshot_it_needs_is_an_error() {
+async fn opening_fails_if_the_log_or_a_required_snapshot_is_missing() {
     let disk = SimDisk::new();
     let (mut log, mut machine) = open(disk.clone()).unwrap();
     log.blocking_append((0..10).map(entry)).await.unwrap();

@@ -1,6 +1,5 @@
-//! Tests how quickly a lost leader is replaced, and that slow cards cause no election: three controllers in one
-//! process, with a paused clock where a test covers a long time. `cargo bench -p raft --bench failover` shows
-//! the distributions.
+//! Tests how quickly a lost leader is replaced, and that slow cards cause no election. The controllers run in one
+//! process, mostly on a paused clock. `cargo bench -p raft --bench failover` shows the distributions.
 
 use std::time::Duration;
 
@@ -23,7 +22,7 @@ const SLOW: Pace = Pace {
 /// The duration of a sync on a good card.
 const QUICK: Duration = Duration::from_millis(5);
 
-/// Measured on the paused clock. The benchmark covers a whole hour.
+/// How long to write to slow cards, on the paused clock. The benchmark covers a whole hour.
 const WHILE: Duration = Duration::from_secs(5 * 60);
 
 #[tokio::test(start_paused = true)]
@@ -59,7 +58,7 @@ async fn cards_that_take_five_seconds_delay_commands_but_not_heartbeats() {
     }
 }
 
-/// Loses the leader this many times; returns the median and the longest time to replace it.
+/// Runs `times` failovers, and returns the median and maximum time to replace the leader.
 async fn median_and_worst(bramble: &mut Bramble, loss: Loss, times: usize) -> [Duration; 2] {
     let mut took = Vec::new();
     for _ in 0..times {
@@ -93,7 +92,7 @@ async fn failover_takes_a_few_syncs_longer_on_slow_cards() {
     assert!(median <= Duration::from_secs(1), "{median:?}");
 }
 
-/// A card on which every sync takes `time`.
+/// Returns a latency at which every sync takes `time`.
 fn steady(time: Duration) -> Pace {
     Pace {
         usual: time,
@@ -126,7 +125,7 @@ async fn an_election_takes_one_round_and_two_syncs_whichever_card_stalls() {
             bramble.kill(leader);
             let killed = Instant::now();
             while !bramble.leaderships().iter().any(|now| now.is_me) {
-                // The votes, and the leader's first entry.
+                // Allows one sync for the votes, and one for the leader's first entry.
                 let limit = stall * 2 + Timings::default().election_max;
                 assert!(killed.elapsed() < limit, "seed {seed}, {syncs:?}");
                 sleep(QUICK).await;
@@ -138,7 +137,7 @@ async fn an_election_takes_one_round_and_two_syncs_whichever_card_stalls() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_candidate_does_not_lead_before_its_own_vote_is_durable_and_may_lose_it() {
+async fn candidate_does_not_lead_before_its_own_vote_is_durable() {
     let (mut bramble, leader, followers) = with_followers_cards([QUICK, SLOW.stall], 7).await;
     let (voter, candidate) = (followers[0], followers[1]);
     let term = bramble.leaderships()[0].term;
@@ -155,7 +154,7 @@ async fn a_candidate_does_not_lead_before_its_own_vote_is_durable_and_may_lose_i
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_single_refused_follower_cannot_depose_the_leader() {
+async fn follower_blocked_from_the_leader_cannot_depose_it() {
     for follower in 0..2 {
         let (bramble, leader, followers) = with_followers_cards([QUICK; 2], 7).await;
         let (before, calls) = (bramble.leaderships(), bramble.elections());
@@ -164,7 +163,8 @@ async fn a_single_refused_follower_cannot_depose_the_leader() {
         assert!(bramble.elections() > calls, "it has tried");
         assert_eq!(bramble.leaderships(), before);
 
-        // It also does not help the other follower later, when that one is refused and has an equally long log.
+        // Nor does the first follower later vote for the second, when the second is blocked and has an equally long
+        // log.
         bramble.bar(leader, leader);
         sleep(Duration::from_secs(5)).await;
         bramble.bar(leader, followers[1 - follower]);
@@ -193,7 +193,7 @@ async fn a_stall_of_all_members_does_not_trigger_an_election() {
     for seconds in 1..6 {
         bramble.cut(leader);
         tokio::time::advance(Duration::from_secs(seconds)).await;
-        // The leader is the last to get the processor back.
+        // The leader is the last member to resume after the stall.
         sleep(Duration::from_millis(200)).await;
         bramble.mend(leader);
         sleep(Duration::from_secs(2)).await;

@@ -1,4 +1,4 @@
-//! Checks that controllers' stored data and messages stay readable: every form, against golden files.
+//! Compares every stored format and message with a golden file, to check that it stays readable.
 //!
 //! A golden file changes only together with the version in its envelope, or by gaining a field that has a default.
 //! `UPDATE_GOLDEN=1 cargo test -p raft --test raft_stored golden::` rewrites them.
@@ -233,7 +233,7 @@ fn proposing() {
 }
 
 #[test]
-fn data_from_a_release_is_read_unchanged_and_unknown_fields_have_no_effect() {
+fn released_data_round_trips_and_unknown_fields_are_ignored() {
     for (name, message) in released::messages(include_str!("../released/4e2c220.json")) {
         let read = match name.strip_prefix("raft-").unwrap() {
             "append-request" => released::read_back::<AppendRequest<Numbers>>,
@@ -253,7 +253,7 @@ fn data_from_a_release_is_read_unchanged_and_unknown_fields_have_no_effect() {
         assert_eq!(read(&message).unwrap(), message, "{name}");
         let mut newer = message.clone();
         released::add_unknown(&mut newer);
-        // The others are enum variants, which have no other fields.
+        // A body with a single key is an enum variant, which cannot have extra fields.
         if newer["body"].as_object().is_some_and(|body| body.len() > 1) {
             released::add_unknown(&mut newer["body"]);
         }

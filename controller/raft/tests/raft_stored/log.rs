@@ -38,7 +38,7 @@ fn indexes(recovered: &Recovered<Counted>) -> Vec<u64> {
 /// The name of the first log file.
 const FIRST: &str = "log-0000000000000001";
 
-/// Length of the first log file without its trailing zeros.
+/// Returns the length of the first log file without its trailing zeros.
 fn used(disk: &SimDisk) -> usize {
     disk.read(FIRST)
         .unwrap()
@@ -47,7 +47,8 @@ fn used(disk: &SimDisk) -> usize {
         .map_or(0, |last| last + 1)
 }
 
-/// A log of five batches of one entry each, and the offsets at which they end; the first offset is where they start.
+/// Creates a log of five single-entry batches. Also returns the start offset of the first batch, followed by the end
+/// offset of each.
 fn five_batches() -> (SimDisk, Vec<usize>) {
     let disk = SimDisk::new();
     let (mut wal, _) = open(&disk).unwrap();
@@ -91,7 +92,7 @@ fn truncated_entries_stay_removed_and_are_replaced() {
 }
 
 #[test]
-fn a_purge_beyond_the_end_leaves_an_empty_log_that_continues_from_there() {
+fn log_continues_after_a_purge_beyond_its_end() {
     let disk = SimDisk::new();
     let (mut wal, _) = open(&disk).unwrap();
     wal.write((0..10).map(entry).collect()).unwrap();
@@ -106,7 +107,7 @@ fn a_purge_beyond_the_end_leaves_an_empty_log_that_continues_from_there() {
 }
 
 #[test]
-fn a_batch_is_one_sync_and_one_small_write() {
+fn a_batch_costs_one_sync_and_one_small_write() {
     let disk = SimDisk::new();
     let (mut wal, _) = open(&disk).unwrap();
     let before = disk.counts();
@@ -166,7 +167,7 @@ fn a_last_batch_truncated_at_any_byte_is_dropped_and_earlier_ones_survive() {
             recovered.cut.map(|cut| cut.offset),
             (length > ends[4]).then_some(ends[4])
         );
-        // And the log continues as if the entry had never been there.
+        // The log continues as if the entry had never been written.
         wal.write(vec![entry(4), entry(5)]).unwrap();
         assert_eq!(
             indexes(&open(&disk).unwrap().1),
@@ -190,7 +191,7 @@ fn a_last_batch_with_any_byte_flipped_is_dropped_and_earlier_ones_survive() {
 }
 
 #[test]
-fn a_flipped_byte_before_the_last_batch_is_an_error_with_file_offset_and_remedy() {
+fn corruption_before_the_last_batch_is_reported_with_its_location() {
     let (_, ends) = five_batches();
     for at in 0..ends[4] {
         let (disk, _) = five_batches();
@@ -214,7 +215,7 @@ fn garbage_after_the_last_batch_is_discarded() {
     assert_eq!(recovered.cut.unwrap().offset, ends[5]);
 }
 
-/// Three segments, the first two of them closed, without any purge.
+/// Creates an unpurged log with two closed segments and one open segment. Also returns the number of entries.
 fn three_segments() -> (SimDisk, u64) {
     let disk = SimDisk::new();
     let (mut wal, _) = open(&disk).unwrap();
@@ -227,7 +228,7 @@ fn three_segments() -> (SimDisk, u64) {
 }
 
 #[test]
-fn a_closed_segment_that_lost_anything_is_an_error() {
+fn truncated_closed_segment_is_reported_as_damaged() {
     const SECOND: &str = "log-0000000000000002";
     let (disk, _) = three_segments();
     let content = disk.read(SECOND).unwrap();
@@ -241,7 +242,7 @@ fn a_closed_segment_that_lost_anything_is_an_error() {
             "cut at {cut}: {error}"
         );
     }
-    // Its last batch is gone without a trace: only the next segment reveals it.
+    // If the whole last batch is removed, only the next segment reveals the loss.
     let (disk, _) = three_segments();
     let magic = br#"{"v":1,"#;
     let last = content
@@ -253,7 +254,7 @@ fn a_closed_segment_that_lost_anything_is_an_error() {
 }
 
 #[test]
-fn a_segment_that_is_gone_is_an_error_unless_all_of_it_was_purged() {
+fn missing_segment_is_an_error_unless_it_was_fully_purged() {
     let (disk, _) = three_segments();
     disk.remove(FIRST).unwrap();
     let error = open(&disk).unwrap_err();
@@ -430,7 +431,7 @@ fn run_power_cuts(seed: u64, skip_syncs: bool) -> Result<u64, String> {
     Ok(acknowledged)
 }
 
-/// Large enough for one cycle to span several segments.
+/// Returns an entry that is large enough for one cycle to span several segments.
 fn large_entry(index: u64) -> Record<Counted> {
     let command = raft_support::Tell {
         number: index,

@@ -1,4 +1,4 @@
-//! Tests what controllers store and send for Raft.
+//! Tests Raft's storage and wire formats.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 

@@ -1,5 +1,5 @@
-//! Runs several controllers in one process: on disks that may be slow, over a network that can be cut, with members
-//! that can lose power. Everything uses tokio's clock, so that it can be paused.
+//! Runs several controllers in one process, with simulated slow disks, network partitions and power cuts. Everything
+//! uses tokio's clock, so that time can be paused.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -26,17 +26,17 @@ use tokio::{
 
 use super::{Numbers, tell};
 
-/// Longest latency of a message; the shortest is a tenth of it.
+/// The maximum latency of a message. The minimum is a tenth of this.
 const LATENCY: Duration = Duration::from_millis(2);
 
-/// Interval at which clients ask for a new leader.
+/// The interval at which clients poll for a new leader.
 const ASK: Duration = Duration::from_millis(10);
 
 /// The running members, the cut cables, and the number of requests for votes.
 struct Lan {
     running: Mutex<BTreeMap<NodeId, RaftHandle<Numbers>>>,
     cut: Mutex<BTreeSet<NodeId>>,
-    /// The callers that are refused, and the members that refuse them.
+    /// The (caller, callee) pairs whose connections are refused.
     barred: Mutex<BTreeSet<(NodeId, NodeId)>>,
     elections: AtomicU64,
     rng: Mutex<fastrand::Rng>,
@@ -46,13 +46,13 @@ struct Lan {
 /// The link to one member.
 #[derive(Default)]
 pub(crate) struct Link {
-    /// Its speed, or 0 for unlimited.
+    /// The link's speed, or 0 for unlimited.
     pub(crate) bytes_per_second: AtomicU64,
-    /// Whether the member runs version 0.6, which does not support pieces.
+    /// Whether the member runs version 0.6, which does not support chunked transfers.
     pub(crate) is_old: AtomicBool,
     /// The name and size of each call that has arrived.
     pub(crate) calls: Mutex<Vec<(&'static str, usize)>>,
-    /// Calls wait for the ones before them.
+    /// Serialises the calls on this link.
     turn: tokio::sync::Mutex<()>,
 }
 
@@ -65,7 +65,7 @@ impl Link {
         }
     }
 
-    /// The bytes that have arrived in calls named `rpc`.
+    /// Returns the total bytes received in calls named `rpc`.
     pub(crate) fn bytes_of(&self, rpc: &str) -> usize {
         let calls = self.calls.lock();
         calls.iter().filter(|call| call.0 == rpc).map(|call| call.1).sum()
@@ -132,9 +132,9 @@ impl Peers for Port {
 /// How a leader is lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Loss {
-    /// Its process is killed, and its disk keeps what was synced: callers are refused.
+    /// The leader's process is killed, so connections are refused. Its disk keeps the data that was synced.
     Killed,
-    /// Its cable is unplugged at the switch, so callers get no response.
+    /// The leader's cable is unplugged at the switch, so callers get no response.
     Silent,
 }
 
@@ -149,8 +149,7 @@ pub(crate) struct Bramble {
 }
 
 impl Bramble {
-    /// Starts `count` controllers with an established leader, on disks of this pace. Without a pace, disks take no
-    /// time.
+    /// Starts `count` controllers and waits for a leader. Without a `latency`, disk operations take no time.
     pub(crate) async fn of(count: u8, timings: Timings, pace: Option<Pace>, seed: u64) -> Self {
         let mut rng = fastrand::Rng::with_seed(seed);
         let ids: Vec<_> = (1..=count).map(|id| NodeId::from_number(id.into())).collect();
@@ -199,12 +198,12 @@ impl Bramble {
         &self.lan.links[&to]
     }
 
-    /// Number of requests for votes and pre-votes.
+    /// Returns the number of vote and pre-vote requests so far.
     pub(crate) fn elections(&self) -> u64 {
         self.lan.elections.load(Ordering::SeqCst)
     }
 
-    /// Sends the leader a command every now and then; returns how many it accepted.
+    /// Proposes commands periodically for `duration`, and returns how many were accepted.
     ///
     /// Panics if one is refused.
     pub(crate) async fn write_for(&self, leader: NodeId, duration: Duration) -> u64 {
@@ -218,7 +217,7 @@ impl Bramble {
         number
     }
 
-    /// The leadership as seen by each running member.
+    /// Returns each running member's view of the leadership.
     pub(crate) fn leaderships(&self) -> Vec<Leadership> {
         let running = self.lan.running.lock();
         running.values().map(|raft| *raft.leadership().borrow()).collect()
@@ -239,7 +238,7 @@ impl Bramble {
         self.lan.running.lock().insert(id, raft);
     }
 
-    /// Kills a member's process; what it had not synced is lost.
+    /// Kills a member's process, which may lose unsynced data.
     pub(crate) fn kill(&mut self, id: NodeId) {
         self.powered[&id].store(false, Ordering::SeqCst);
         let raft = self.lan.running.lock().remove(&id).unwrap();
@@ -261,7 +260,7 @@ impl Bramble {
         self.lan.cut.lock().remove(&id);
     }
 
-    /// Waits until there is a leader that all follow and that all have caught up with; returns it.
+    /// Waits until all members follow the same leader and have caught up, and returns that leader.
     pub(crate) async fn settled(&self) -> NodeId {
         let settled = async {
             loop {
@@ -293,8 +292,8 @@ impl Bramble {
             .expect("they agree on a leader")
     }
 
-    /// Loses the leader during other writes, and measures the time until the others have committed the next command;
-    /// one of them is asked every few milliseconds. Then brings the lost member back.
+    /// Takes the leader down while it is handling writes, and returns the time until the others commit a command. A
+    /// command is proposed to a random survivor every few milliseconds. The old leader is then restored.
     pub(crate) async fn failover(&mut self, loss: Loss) -> Duration {
         let leader = self.settled().await;
         let writer = self.at(leader);

@@ -1,4 +1,4 @@
-//! A small state machine for the tests of `raft`: it stores numbers, and how often it received each.
+//! A small state machine for the Raft tests, which counts how often it has received each number.
 
 #![allow(dead_code, reason = "every test file uses its own part")]
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
@@ -29,7 +29,7 @@ pub(crate) struct Numbers {
     pub(crate) told: BTreeMap<u64, u64>,
     /// How many commands were applied.
     pub(crate) applied: u64,
-    /// The ballast of the commands with the number [`KEEP`].
+    /// The padding of the commands with the number [`KEEP`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) ballast: Vec<String>,
 }
@@ -88,13 +88,13 @@ impl Machine for Numbers {
 /// Numbers are stored modulo this, so that the state stays as small as a bramble's.
 pub(crate) const KEPT: u64 = 100_000;
 
-/// The number that marks commands whose ballast stays in the state.
+/// The number that marks commands whose padding is stored in the state.
 pub(crate) const KEEP: u64 = u64::MAX;
 
-/// The number of the command that erases all ballast.
+/// The number of the command that erases all stored padding.
 pub(crate) const ERASE: u64 = u64::MAX - 1;
 
-/// The types of a log that openraft's own suite can use, too.
+/// Raft types with integer member ids, which openraft's own test suite requires.
 pub(crate) type Counted = Types<Numbers, u64>;
 
 pub(crate) fn tell(number: u64) -> Tell {
@@ -115,7 +115,7 @@ impl Peers for Nobody {
 
 pub(crate) const ME: NodeId = NodeId::from_number(7);
 
-/// A single controller on `dir`, leading.
+/// Starts a single controller in `dir`, and waits until it is the leader.
 pub(crate) async fn alone(dir: &Path) -> RaftHandle<Numbers> {
     let config = RaftConfig {
         id: ME,
@@ -125,7 +125,7 @@ pub(crate) async fn alone(dir: &Path) -> RaftHandle<Numbers> {
     leading(RaftHandle::open(config, Arc::new(Nobody)).await.unwrap()).await
 }
 
-/// A single controller on any disk, leading.
+/// Starts a single controller on `disk`, and waits until it is the leader.
 pub(crate) async fn alone_on(disk: impl Disk) -> RaftHandle<Numbers> {
     leading(
         RaftHandle::open_on(Arc::new(disk), ME, Timings::default(), Arc::new(Nobody))
@@ -161,7 +161,7 @@ impl Counting {
         }
     }
 
-    /// Changes, bytes and syncs so far.
+    /// Returns the number of changes, bytes written and syncs so far.
     pub(crate) fn counts(&self) -> [u64; 3] {
         [&self.changes, &self.bytes, &self.syncs].map(|count| count.load(Ordering::SeqCst))
     }
@@ -222,7 +222,8 @@ impl DiskFile for CountingFile {
     }
 }
 
-/// Total size of all files in `dir`. A file removed meanwhile counts as empty: the store cleans up at any time.
+/// Returns the total size of all files in `dir`. A file that disappears counts as empty, because the store may remove
+/// files at any time.
 pub(crate) fn size_of(dir: &Path) -> u64 {
     std::fs::read_dir(dir)
         .unwrap()

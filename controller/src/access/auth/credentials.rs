@@ -8,7 +8,7 @@ use crate::http::SESSION_COOKIE;
 const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 const SEC_FETCH_MODE: HeaderName = HeaderName::from_static("sec-fetch-mode");
 
-/// Longest `Authorization` header that is read, in bytes: a user name and a password of a kilobyte each.
+/// The maximum size of an `Authorization` header, in bytes. It allows a kilobyte each for the user name and password.
 const MAX_AUTHORIZATION_BYTES: usize = 4096;
 
 /// The credentials in a request.
@@ -68,8 +68,8 @@ pub fn cookies(headers: &HeaderMap) -> impl Iterator<Item = &str> {
     all.filter_map(|cookie| str::from_utf8(cookie.trim_ascii()).ok())
 }
 
-/// Whether the request comes from a page of the same origin: judged by the browser's own headers, which no page can
-/// set. Responses of functions are sandboxed, so that their pages have the origin `null`.
+/// Returns whether the request comes from a page of the same origin, based on headers that only the browser can set.
+/// Function responses are sandboxed, so their pages have the origin `null`.
 pub(crate) fn is_same_origin(headers: &HeaderMap) -> bool {
     let text = |name: &HeaderName| headers.get(name).and_then(|value| value.to_str().ok());
     if let Some(site) = text(&SEC_FETCH_SITE) {

@@ -1,7 +1,7 @@
 //! Authenticates users by password, token or portal session.
 //!
-//! [`Auth`] combines the parts: `credentials` parses the request, `remembered` verifies passwords, `sessions` manages the
-//! portal's sessions, `key` protects them from apps, and `client` names the browser.
+//! [`Auth`] combines the parts: `credentials` parses the request, `passwords` verifies passwords, `sessions` manages
+//! the portal's sessions, `key` protects them from apps, and `client` names the browser.
 //!
 //! Each route declares the permission it needs, and `cluster::access::permissions` defines which roles have it.
 
@@ -42,7 +42,7 @@ pub use credentials::{cookies, is_browser};
 pub use remembered::PasswordError;
 pub use sessions::SessionToken;
 
-/// How soon a streaming response ends after its session does.
+/// How often a streaming response rechecks its credentials.
 const ASK_AGAIN: Duration = Duration::from_secs(5);
 
 /// Authenticates requests. Clones share everything.
@@ -265,7 +265,7 @@ impl Auth {
         })
     }
 
-    /// The token that a request with these headers was made with.
+    /// Returns the token that these request headers contain, if it exists.
     pub(crate) fn token_in(&self, headers: &HeaderMap) -> Option<Arc<Token>> {
         match Credentials::read(headers)? {
             Credentials::Basic { password, .. } => self.token(&password),
@@ -274,7 +274,7 @@ impl Auth {
         }
     }
 
-    /// The session that a request with these headers was made in.
+    /// Returns the id of the session that these request headers refer to.
     pub(crate) fn session_in(&self, headers: &HeaderMap) -> Option<SessionId> {
         match Credentials::read(headers)? {
             Credentials::Session(token) => Some(SessionId::from_token(&token)),
@@ -282,7 +282,7 @@ impl Auth {
         }
     }
 
-    /// The hash of a new password.
+    /// Hashes a new password.
     pub(crate) async fn hash(&self, password: String) -> Result<String, AuthError> {
         let hash = self.passwords.hash(move || password::hash(&password)).await;
         hash.map_err(|_| AuthError::Busy)

@@ -23,12 +23,12 @@ pub enum PasswordError {
     /// Too many checks are in progress.
     #[error("too many passwords are being checked at once")]
     Busy,
-    /// It cannot be hashed.
+    /// The password could not be hashed.
     #[error(transparent)]
     Hash(#[from] password::HashError),
 }
 
-/// Checks passwords and remembers successful checks.
+/// Checks passwords and caches successful checks.
 pub(super) struct PasswordCheck {
     key: [u8; 32],
     /// The MAC of the last valid credentials, by user.
@@ -91,7 +91,7 @@ impl PasswordCheck {
         Ok([place, turn.map_err(|_| PasswordError::Busy)?])
     }
 
-    /// Runs `make`, which hashes a password or derives a key, in the same queue as the checks.
+    /// Runs `compute`, which hashes a password or derives a key, in the same queue as the checks.
     ///
     /// # Errors
     /// [`PasswordError::Busy`] if too many checks are in progress.
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn removed_users_do_not_accumulate() {
+    fn password_cache_size_is_bounded() {
         let check = PasswordCheck::default();
         for user in 0..3 * MAX_USERS {
             check.remember(user.to_string(), [1; 32]);
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_client_that_gives_up_finds_the_check_done_when_it_comes_back() {
+    async fn cancelled_check_still_completes_and_is_cached() {
         let check = Arc::<PasswordCheck>::default();
         let hash = password::hash("correct horse").unwrap();
         let attempt = check.check("admin", "correct horse".to_owned(), Some(hash.clone()));

@@ -22,14 +22,14 @@ use crate::{http::SESSION_COOKIE, leader::Bramble};
 /// The maximum number of sessions opened here during a standstill, which is enough for a class.
 const MAX_PROVISIONAL: usize = 64;
 
-/// 32 random bytes as text.
+/// Returns 32 random bytes in URL-safe base64.
 pub(super) fn random() -> String {
     let mut bytes = [0; 32];
     getrandom::fill(&mut bytes).expect("the kernel has random numbers");
     base64::engine::general_purpose::URL_SAFE_NO_PAD.encode(bytes)
 }
 
-/// The token of a new session: sent to the browser as a cookie, and stored nowhere else.
+/// The token of a new session. It is sent to the browser as a cookie, and stored nowhere else.
 #[derive(Clone, PartialEq, Eq)]
 pub struct SessionToken(String);
 

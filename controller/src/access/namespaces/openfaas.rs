@@ -88,7 +88,7 @@ async fn show(
     Ok(Json(namespace.marked()))
 }
 
-/// The namespace that a request is about. Its name may be in the path, in the body, or in both.
+/// Parses the namespace in a request. Its name may be in the path, the body or both.
 fn read(in_path: &str, body: &[u8]) -> Result<FunctionNamespace, ApiError> {
     let mut sent: FunctionNamespace = if body.is_empty() {
         FunctionNamespace::default()

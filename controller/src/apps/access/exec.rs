@@ -54,7 +54,8 @@ async fn exec(
         )
     };
     let permit = apps.admit(&user, home.node)?;
-    // No command runs without an event. Its arguments are left out, because they may include a password.
+    // Every command is recorded as an event before it runs. Its arguments are omitted, because they may include a
+    // password.
     let event = message!(
         "apps.command-sent",
         "The command {program} was sent to service {service} of app {name}.",

@@ -98,7 +98,7 @@ struct Unpacking {
     keep_owners: bool,
 }
 
-/// A request, and the copy that it is about.
+/// A file request, and the copy of the volumes that it applies to.
 #[derive(Debug)]
 struct Job {
     user: String,
@@ -219,7 +219,7 @@ impl Job {
         Ok((sent, Body::from_stream(pieces)).into_response())
     }
 
-    /// Records a change, and passes it to the node. No file changes without an event.
+    /// Records a change as an event, and only then forwards it to the node.
     async fn write(self, apps: Apps, headers: HeaderMap, body: Body) -> Result<StatusCode, V1Error> {
         let permit = apps.admit(&self.user, self.copy.node)?;
         let stopping = || {

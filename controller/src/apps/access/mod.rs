@@ -1,4 +1,4 @@
-//! Admins' access to the inside of an app: commands and files. The app's node does the work.
+//! Lets admins run commands and access files inside an app. Requests are relayed to the app's node.
 
 mod exec;
 mod files;
@@ -22,7 +22,7 @@ use crate::{
 pub(super) const MAX_SESSIONS: usize = 64;
 const SESSIONS_PER_USER: usize = 32;
 
-/// The most characters of a path or a program's name that an event shows.
+/// The maximum number of characters of a path or program name in an event.
 const MAX_SHOWN: usize = 120;
 
 pub(super) fn routes() -> Vec<Route<Apps>> {
@@ -50,7 +50,7 @@ fn choose_service(name: &str, app: &App, service: Option<String>) -> Result<Stri
     }
 }
 
-/// Shortens a text for an event.
+/// Removes control characters from `text`, and truncates it for use in an event.
 fn shown(text: &str) -> String {
     let mut characters = text.chars().filter(|c| !c.is_control());
     let start: String = characters.by_ref().take(MAX_SHOWN).collect();
@@ -109,7 +109,7 @@ impl Apps {
         self.bramble.change(user, action).await.map(drop)
     }
 
-    /// Sends a request to a node. A refusal keeps its status.
+    /// Sends a request to a node. An error response keeps the node's status code.
     async fn relay(
         &self,
         id: NodeId,

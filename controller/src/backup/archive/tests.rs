@@ -68,7 +68,7 @@ async fn a_stream_with_a_missing_part_is_damaged() {
 }
 
 #[tokio::test]
-async fn an_abandoned_stream_is_never_complete_and_does_not_affect_the_next() {
+async fn abandoned_stream_fails_without_affecting_the_next_stream() {
     let key = key([7; 16], 1);
     for length in [0, PART] {
         let mut parts = Parts::new("apps/wiki/volumes.tar".to_owned(), AT);
@@ -95,7 +95,7 @@ async fn an_archive_may_fill_its_last_chunk_exactly() {
 }
 
 #[tokio::test]
-async fn volumes_are_never_complete_in_a_truncated_or_modified_backup() {
+async fn reading_volumes_fails_if_the_backup_is_truncated_or_modified() {
     let key = key([7; 16], 1);
     let volumes = volumes(PART + 200_000);
     let content = archive(&volumes);
@@ -131,7 +131,7 @@ async fn a_wrong_passphrase_and_an_excessive_cost_are_reported() {
 }
 
 #[test]
-fn backups_with_one_key_share_their_salt_but_not_their_encryption() {
+fn backups_with_the_same_key_share_a_salt_but_differ_in_ciphertext() {
     let key = key([7; 16], 1);
     let [one, two] = [(); 2].map(|()| encrypted(&key, &[0; 2 * MAX_HEAD_BYTES]));
     assert_ne!(one[MAX_HEAD_BYTES..], two[MAX_HEAD_BYTES..]);

@@ -7,7 +7,7 @@ use crate::backup::file::tests::key;
 /// A backup in the format of version 0.5, created by an independent program from the description in `file`.
 const SEALED: &[u8] = include_bytes!("../../../tests/golden/backup-1.bramble");
 
-/// Its content.
+/// The decrypted content of `SEALED`.
 const LINES: &str = include_str!("../../../tests/golden/backup-1.jsonl");
 
 fn file(bytes: &[u8]) -> File {
@@ -16,7 +16,7 @@ fn file(bytes: &[u8]) -> File {
     file
 }
 
-/// A file with this content.
+/// Returns an encrypted backup file that contains `lines`.
 fn sealed(key: &PassphraseKey, lines: &str) -> File {
     let (mut sealer, mut bytes) = Sealer::begin(key, "a".to_owned(), "b".to_owned()).unwrap();
     bytes.extend(sealer.add(lines.as_bytes()));
@@ -25,7 +25,7 @@ fn sealed(key: &PassphraseKey, lines: &str) -> File {
 }
 
 #[test]
-fn a_backup_of_an_earlier_version_is_read_as_it_was_written() {
+fn backup_from_version_0_5_is_read_unchanged() {
     let (file, key) = (file(SEALED), key("otter paper violet engine"));
     let read: Vec<Record> = records(&file, &key)
         .unwrap()

@@ -22,7 +22,7 @@ async fn no_route_hides_another() {
 }
 
 #[tokio::test]
-async fn requests_reach_their_handler_by_path_alone_and_within_its_body_limit() {
+async fn requests_are_routed_by_path_and_body_limits_are_enforced() {
     let folder = tempfile::tempdir().unwrap();
     let routes = open(folder.path()).await.node_routes();
     for (method, path, bytes, expected) in [

@@ -27,7 +27,7 @@ use super::{dockerfile::Dockerfile, no_secrets};
 /// The tar block size. Each file's content is padded to whole blocks.
 const BLOCK: [u8; 512] = [0; 512];
 
-/// `skipPush` has no meaning here: no image is sent to a registry.
+/// The build configuration. `skipPush` is ignored, because images are never pushed to a registry.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Config {
@@ -48,11 +48,12 @@ pub(super) struct BuildRequest {
     /// The requested platforms. If empty, all of the bramble's platforms are built.
     pub(super) platforms: BTreeSet<Platform>,
     pub(super) dockerfile: Dockerfile,
-    /// The build context as a tar archive. Its pieces share the request's memory where possible, because they may be large.
+    /// The build context as a tar archive. Its chunks share the request's memory where possible, because they may be
+    /// large.
     pub(super) context: Vec<Bytes>,
 }
 
-/// A file of the context.
+/// A file in the build context.
 struct File {
     path: String,
     kind: EntryType,
@@ -131,7 +132,7 @@ fn wanted(platforms: &[String]) -> Result<BTreeSet<Platform>, Message> {
     }
 }
 
-/// The configuration, and the files of the context.
+/// Extracts the configuration and the files of the build context.
 fn unpack(archive: &Bytes) -> Result<(Bytes, Vec<File>), Message> {
     let damaged = |error: io::Error| {
         message!(
@@ -212,7 +213,7 @@ fn clean(path: &[u8]) -> Result<String, Message> {
     }
 }
 
-/// The files as a tar, with `dockerfile` in place of the original.
+/// Packs the files into a tar archive, with `dockerfile` in place of the original.
 fn pack(files: Vec<File>, dockerfile: &Dockerfile) -> io::Result<Vec<Bytes>> {
     let mut pieces = Vec::new();
     for file in files {
@@ -228,7 +229,7 @@ fn pack(files: Vec<File>, dockerfile: &Dockerfile) -> io::Result<Vec<Bytes>> {
         header.set_uid(0);
         header.set_gid(0);
         header.set_size(u64::try_from(content.len()).unwrap_or(u64::MAX));
-        // Writes the header alone, or several for a long path.
+        // Writes only the header. A long path needs several headers.
         let mut head = Builder::new(Vec::new());
         match &file.link {
             Some(target) => head.append_link(&mut header, &file.path, target)?,

@@ -15,10 +15,10 @@ pub(super) const EMPTY_STAGE: &str = "FROM scratch AS bramble-workdir\nWORKDIR /
 /// Each level of a path takes one step of the build, so only the deepest ones are created for the user.
 const MAX_LEVELS: usize = 6;
 
-/// Longest `user:group`: Linux allows 32 characters for each.
+/// The maximum length of `user:group`. Linux allows 32 characters for each part.
 const MAX_USER_BYTES: usize = 65;
 
-/// The user of a stage's instructions.
+/// The user that a stage's instructions run as.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) enum User {
     /// Only the builder knows the user, because the base image or a variable sets it.
@@ -57,11 +57,11 @@ pub(super) fn is_numeric(owner: &str) -> bool {
     owner.chars().all(|c| c.is_ascii_digit() || c == ':')
 }
 
-/// The directories that a stage is known to have, as its Dockerfile writes them.
+/// The directories that are known to exist in a stage, as written in the Dockerfile.
 #[derive(Debug, Default)]
 pub(super) struct Directories {
     absolute: BTreeSet<String>,
-    /// Valid until a variable changes.
+    /// Paths that contain variables. They are valid until a variable changes.
     with_variables: BTreeSet<String>,
 }
 
@@ -73,7 +73,7 @@ impl Directories {
             let is_new = if level.contains('$') && level.starts_with(['/', '$']) {
                 self.with_variables.insert(level.to_owned())
             } else {
-                // A relative path names another directory each time.
+                // A relative path refers to a different directory each time.
                 !level.starts_with('/') || self.absolute.insert(level.to_owned())
             };
             if is_new && let Some(owner) = owner {
@@ -84,12 +84,12 @@ impl Directories {
         instructions
     }
 
-    /// Records `ENV` or `ARG`.
+    /// Clears the paths that contain variables, after an `ENV` or `ARG` instruction.
     pub(super) fn forget_variables(&mut self) {
         self.with_variables.clear();
     }
 
-    /// The arguments of `COPY` or `ADD` with `/` after the destination, if they need it.
+    /// Returns the arguments of `COPY` or `ADD` with `/` appended to the destination, or `None` if no slash is needed.
     pub(super) fn with_slash(&self, arguments: &str) -> Option<String> {
         match serde_json::from_str::<Vec<String>>(arguments) {
             Ok(mut paths) => {
@@ -123,7 +123,7 @@ impl Directories {
     }
 }
 
-/// `path` and its parents, outermost first.
+/// Returns `path` and its parents, outermost first.
 fn levels(path: &str) -> Vec<&str> {
     let path = path.trim_end_matches('/');
     // A slash after a quote, an escape or the start of `${NAME:-/default}` may not separate anything.
@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_user_becomes_an_owner_only_if_chown_is_sure_to_accept_it() {
+    fn only_valid_chown_arguments_become_owners() {
         for (text, owner) in [
             ("app", "app:0"),
             ("\"app\" ", "app:0"),

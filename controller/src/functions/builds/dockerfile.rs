@@ -37,17 +37,18 @@ const PLATFORM_ARGS: [&str; 8] = [
 /// A Dockerfile for the classic builder.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Dockerfile {
-    /// Its text, with one line for each instruction. Blank lines preserve the line numbers, unless instructions are added.
+    /// The rewritten text, with one line per instruction. Blank lines preserve the line numbers, unless instructions
+    /// are added.
     pub(super) text: String,
-    /// The images that it names, in the form that users write.
+    /// The referenced images, in the form that users write.
     pub(super) images: BTreeSet<String>,
-    /// The [`PLATFORM_ARGS`] that it uses.
+    /// The [`PLATFORM_ARGS`] that the Dockerfile uses.
     pub(super) platform_args: BTreeSet<&'static str>,
     /// Whether a `WORKDIR` may create a directory for root that BuildKit would create for another user.
     pub(super) may_lack_workdir_owner: bool,
 }
 
-/// The value of one of [`PLATFORM_ARGS`] on a node that builds for `platform`, which is also its own.
+/// Returns the value of one of [`PLATFORM_ARGS`] on a node that builds natively for `platform`.
 pub(super) fn platform_arg(name: &str, platform: &Platform) -> String {
     let text = platform.to_string();
     let mut parts = text.split('/');
@@ -154,7 +155,8 @@ impl Dockerfile {
                 .text
                 .extend(stages.split_inclusive('\n').map(renumbered));
         }
-        // BuildKit provides them in every FROM. The classic builder does so only if they are declared before the first.
+        // BuildKit provides the platform arguments in every FROM. The classic builder needs them declared before the
+        // first FROM.
         for name in PLATFORM_ARGS {
             if in_from.contains(&format!("${name}")) || in_from.contains(&format!("${{{name}")) {
                 let declared = format!("ARG {name}\n");
@@ -176,7 +178,8 @@ impl Dockerfile {
     }
 }
 
-/// For each stage, the last line that copies a list of users into it, or 0. Before that line, `--chown` may not find a name.
+/// Returns, for each stage, the last line that copies a `passwd` file into it, or 0. Before that line, `--chown` may
+/// fail to resolve a user name.
 fn users_copied_at(instructions: &[Instruction]) -> Vec<usize> {
     let mut lines = Vec::new();
     for Instruction { text, line, .. } in instructions {
@@ -198,7 +201,7 @@ fn is_copy(instruction: &str) -> bool {
     first_word(instruction).0.eq_ignore_ascii_case("COPY")
 }
 
-/// `instruction` after a stage has been inserted before all others: `COPY --from=0` becomes `COPY --from=1`.
+/// Adjusts `instruction` for a stage inserted at the start, so that `COPY --from=0` becomes `COPY --from=1`.
 fn renumbered(instruction: &str) -> String {
     let words = instruction.split_whitespace().skip(1);
     let mut flags = words.take_while(|word| is_copy(instruction) && word.starts_with("--"));
@@ -212,9 +215,9 @@ fn renumbered(instruction: &str) -> String {
 /// An instruction joined into one line. It is empty for a line without an instruction.
 struct Instruction {
     text: String,
-    /// The number of its first line.
+    /// The line on which the instruction starts.
     line: usize,
-    /// How many lines it has.
+    /// The number of lines that the instruction spans.
     lines: usize,
 }
 
@@ -498,7 +501,7 @@ mod tests {
     }
 
     #[test]
-    fn a_working_directory_is_left_alone_if_its_user_cannot_be_resolved() {
+    fn workdir_is_unchanged_if_the_user_cannot_be_resolved() {
         for text in [
             "FROM x\nWORKDIR /app\n",
             "FROM x\nUSER $NAME\nWORKDIR /app\n",

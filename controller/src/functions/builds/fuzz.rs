@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::dockerfile::Dockerfile;
 
-/// The rewritten Dockerfile, and the images that it names.
+/// Returns the rewritten Dockerfile and the images that it references.
 pub fn rewrite_dockerfile(text: &str) -> Result<(String, BTreeSet<String>), String> {
     Dockerfile::read(text)
         .map(|dockerfile| (dockerfile.text, dockerfile.images))

@@ -114,7 +114,7 @@ async fn build_image(
     let archive = limits.room.receive(owner, &headers, body).await?;
     if let Some(secret) = secret {
         let (headers, archive) = (headers.clone(), archive.clone());
-        // Tens of megabytes keep a Pi busy for a second.
+        // Hashing tens of megabytes takes about a second on a Pi.
         let is_signed = spawn_blocking(move || is_signed(&headers, &secret, &archive)).await;
         if !is_signed.unwrap_or(false) {
             return Err(unsigned(message!(
@@ -176,7 +176,7 @@ async fn build_image(
     Ok((status, Json(BuildResult { log, ..result })).into_response())
 }
 
-/// The last lines of a log, once it ends.
+/// Waits for the log to end, and returns its last lines.
 async fn end_of(lines: &mut mpsc::Receiver<String>) -> Vec<String> {
     let (mut log, mut bytes) = (VecDeque::new(), 0);
     while let Some(line) = lines.recv().await {
@@ -216,7 +216,7 @@ fn is_signed(headers: &HeaderMap, secret: &[u8], archive: &[u8]) -> bool {
         .get(SIGNATURE)
         .and_then(|signature| signature.to_str().ok());
     let signature = signature.and_then(|signature| unhex(signature.strip_prefix("sha256=")?));
-    // Clients treat their secret file the same way.
+    // Clients also trim their secret file.
     let secret = secret.trim_ascii();
     let mut mac = Hmac::<Sha256>::new_from_slice(secret).expect("HMAC takes keys of any length");
     mac.update(archive);
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn a_result_is_written_as_clients_read_it() {
+    fn build_result_is_serialised_in_the_openfaas_format() {
         let text = |result: BuildResult| serde_json::to_string(&result).unwrap();
         assert_eq!(
             text(BuildResult::from(Ok("hello:latest".to_owned()))),

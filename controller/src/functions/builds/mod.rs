@@ -1,9 +1,7 @@
 //! Builds images on the nodes. To `faas-cli`, the bramble looks like a remote builder.
 //!
-//! ```text
-//!   request ─► http (checks), upload ──► archive ─► dockerfile (pure) ─► the nodes that cluster::functions::images chooses
-//!   lines of the log ◄─────────────────────────────────────────────────── each builds for its own platform
-//! ```
+//! `http` authorises a request, `upload` receives it, `archive` unpacks it and `dockerfile` rewrites its Dockerfile.
+//! `cluster::functions::images` then chooses the nodes. Each node builds for its own platform and streams its log back.
 //!
 //! The image stays on the nodes that built it, and is registered under its name like an uploaded image.
 //!
@@ -131,7 +129,7 @@ async fn build(
     }
     let may_lack_workdir_owner = request.dockerfile.may_lack_workdir_owner;
     let mut was_denied = false;
-    // Released as soon as the nodes have it.
+    // Frees the upload's memory as soon as the nodes have received it.
     drop(request);
     let mut built = BTreeMap::new();
     while let Some((node, name, prefix, news)) = news.next().await {

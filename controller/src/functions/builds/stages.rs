@@ -3,15 +3,15 @@
 
 use std::{collections::BTreeSet, iter};
 
-/// The stages of a Dockerfile, in their order.
+/// The stages of a Dockerfile, in order.
 #[derive(Debug)]
 pub(super) struct Stages(Vec<Stage>);
 
 #[derive(Debug)]
 struct Stage {
-    /// Its name in lower case, if it has one.
+    /// The stage's name in lower case, if it has one.
     name: Option<String>,
-    /// The images and stages that it starts from or copies from.
+    /// The images and stages that this stage is based on or copies from.
     sources: Vec<String>,
 }
 
@@ -32,7 +32,7 @@ impl Stages {
             if begins_stage(instruction) {
                 stages.push(Stage {
                     sources: words.next().map(str::to_owned).into_iter().collect(),
-                    // After `AS`.
+                    // The name follows `AS`.
                     name: words.nth(1).map(str::to_lowercase),
                 });
             } else if let Some(stage) = stages.last_mut() {
@@ -47,7 +47,7 @@ impl Stages {
         self.0.len()
     }
 
-    /// The stage before stage `number` that `source` refers to, by name or by number.
+    /// Returns the stage before stage `number` that `source` refers to, by name or by number.
     pub(super) fn find(&self, source: &str, number: usize) -> Option<usize> {
         (0..number).find(|earlier| self.is(*earlier, source))
     }
@@ -69,7 +69,7 @@ impl Stages {
         // A stage refers to earlier ones only.
         for (number, stage) in self.0.iter().enumerate().rev() {
             if needed.contains(&number) {
-                // A variable may stand for any of them.
+                // A variable could refer to any earlier stage.
                 let is_source = |earlier: &usize| {
                     let mut sources = stage.sources.iter();
                     sources.any(|source| source.contains('$') || self.is(*earlier, source))

@@ -22,7 +22,7 @@ use crate::{
     http::ApiError,
 };
 
-/// How long a request waits for earlier builds: longer than one build may run.
+/// How long a request waits for earlier builds. This exceeds the time limit of one build.
 const PATIENCE: Duration = Duration::from_secs(3 * 3600);
 
 /// The maximum number of running and waiting builds, per user and in total.
@@ -38,7 +38,7 @@ pub(crate) struct BuildTurns {
     common: Arc<Line<()>>,
 }
 
-/// The right to build, until it is dropped.
+/// Permission to run a build, released on drop.
 #[derive(Debug)]
 pub(super) struct Turn {
     _common: OwnedMutexGuard<()>,
@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_second_build_waits_for_the_first_but_not_for_ever() {
+    async fn second_build_waits_for_the_first_with_a_timeout() {
         let turns = BuildTurns::default();
         let first = turns.next("ada").await.unwrap();
         turns.next("ben").await.unwrap_err();

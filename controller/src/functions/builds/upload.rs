@@ -1,4 +1,4 @@
-//! Receives build requests into memory, within a total that a small Pi can afford.
+//! Receives build requests into memory, within a budget that suits a small Pi.
 
 use std::time::Duration;
 
@@ -24,10 +24,10 @@ const USER_BYTES: usize = MAX_BYTES + (32 << 20);
 /// The memory for all users' requests. It leaves room for ordinary requests even if one user takes their full share.
 const ROOM_BYTES: usize = USER_BYTES + (32 << 20);
 
-/// Time limit for the arrival of a request, on a slow wireless network.
+/// The time limit for an upload, which allows for a slow wireless network.
 const UPLOAD_LIMIT: Duration = Duration::from_secs(300);
 
-/// The memory for requests; a permit for each byte.
+/// The memory budget for build requests, with one permit per byte.
 #[derive(Clone, Debug)]
 pub(crate) struct UploadRoom(Permits);
 
@@ -37,7 +37,7 @@ impl Default for UploadRoom {
     }
 }
 
-/// A request, and the memory that it reserves until its last piece is dropped.
+/// A request body and its memory reservation, which lasts until the last slice of the body is dropped.
 struct Upload {
     bytes: BytesMut,
     _room: Permit,
@@ -50,7 +50,7 @@ impl AsRef<[u8]> for Upload {
 }
 
 impl UploadRoom {
-    /// Receives a request's body; refuses it at once if there is no room for it.
+    /// Receives a request body. Fails immediately if the body does not fit in the remaining budget.
     pub(super) async fn receive(
         &self,
         user: &str,
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_large_request_leaves_room_for_ordinary_ones_but_not_for_another_large_one() {
+    async fn large_upload_blocks_other_large_uploads_but_not_small_ones() {
         let room = UploadRoom::default();
         let long = of_length(MAX_BYTES);
         let endless = Body::from_stream(stream::pending::<Result<Bytes, Infallible>>());
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_request_reserves_its_actual_size_until_its_last_piece_is_dropped() {
+    async fn upload_reserves_its_size_until_the_last_slice_is_dropped() {
         let room = UploadRoom::default();
         let of_unknown_length = room.receive("ada", &HeaderMap::new(), Body::from("hello")).await;
         let piece = of_unknown_length.unwrap().slice(1..2);
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_request_that_is_too_long_is_refused_before_it_is_sent() {
+    async fn oversized_upload_is_rejected_before_the_body_is_read() {
         let endless = Body::from_stream(stream::pending::<Result<Bytes, Infallible>>());
         let refused = UploadRoom::default()
             .receive("ada", &of_length(MAX_BYTES + 1), endless)

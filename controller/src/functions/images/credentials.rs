@@ -25,7 +25,7 @@ pub(crate) trait OpenSecret: std::fmt::Debug + Send + Sync {
     fn open(&self, state: &State, namespace: &str, name: &str) -> Option<Zeroizing<Vec<u8>>>;
 }
 
-/// The credentials for fetching the image of `function`, if there are any.
+/// Returns the credentials for pulling the image of `function`, if there are any.
 pub(crate) fn of(
     secrets: &dyn OpenSecret,
     state: &State,
@@ -39,7 +39,8 @@ pub(crate) fn of(
         .find_map(|found| find(&found, image.registry()))
 }
 
-/// The credentials for fetching an app's image. Apps have no namespace, so they use those of the default one.
+/// Returns the credentials for pulling an app's image. Apps have no namespace, so they use the default namespace's
+/// credentials.
 pub(crate) fn for_apps(
     secrets: &dyn OpenSecret,
     state: &State,
@@ -48,8 +49,8 @@ pub(crate) fn for_apps(
     find(&secrets.open(state, DEFAULT_NAMESPACE, SECRET)?, image.registry())
 }
 
-/// Whether `config` is a Docker `config.json` without passwords: Docker Desktop keeps them in the computer's own
-/// credential store.
+/// Returns whether `config` is a Docker `config.json` without passwords. Docker Desktop writes such files, because it
+/// uses the computer's credential store.
 pub(crate) fn lacks_passwords(config: &[u8]) -> bool {
     let Some(config) = read(config) else {
         return false;
@@ -70,7 +71,7 @@ fn read(config: &[u8]) -> Option<Value> {
     serde_json::from_str(&Zeroizing::new(text::decode(config).0)).ok()
 }
 
-/// The credentials for `registry` in `config`, a Docker `config.json`.
+/// Finds the credentials for `registry` in `config`, a Docker `config.json`.
 fn find(config: &[u8], registry: &str) -> Option<RegistryCredentials> {
     let config = read(config)?;
     let auths = config.get("auths")?.as_object()?;
@@ -78,7 +79,7 @@ fn find(config: &[u8], registry: &str) -> Option<RegistryCredentials> {
     credentials(of_registry?.1)
 }
 
-/// User and password of an entry, if it has both.
+/// Returns an entry's user name and password, if it has both.
 fn credentials(entry: &Value) -> Option<RegistryCredentials> {
     let text = |name: &str| {
         let text = entry.get(name).and_then(Value::as_str);
@@ -96,7 +97,7 @@ fn credentials(entry: &Value) -> Option<RegistryCredentials> {
     })
 }
 
-/// The registry of an entry: Docker writes Docker Hub as `https://index.docker.io/v1/`.
+/// Returns the normalised registry host of an entry. Docker writes Docker Hub as `https://index.docker.io/v1/`.
 fn host_of(name: &str) -> &str {
     let name = name.trim_start_matches("https://").trim_start_matches("http://");
     match name.split('/').next().unwrap_or_default() {

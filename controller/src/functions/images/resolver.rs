@@ -24,7 +24,7 @@ use crate::{
     leader::{Bramble, Vault},
 };
 
-/// Time between passes without a change.
+/// The interval between passes while the state does not change.
 const TICK: Duration = Duration::from_secs(1);
 
 /// How long a new leader waits for nodes to report their images before it asks a registry for an image that one of
@@ -34,7 +34,7 @@ const PATIENCE: Duration = Duration::from_secs(5);
 /// The maximum number of concurrent registry requests. More would only slow each other down on a school's connection.
 const AT_ONCE: usize = 4;
 
-/// Pause after the first failed request, and the longest pause.
+/// The initial and maximum delay before a failed request is retried.
 const RETRY: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(120));
 
 /// The longest pause that a registry may request. Docker Hub's rate limit uses a six-hour window.
@@ -93,7 +93,7 @@ struct LookupResult {
     result: Result<ImageFacts, RegistryError>,
 }
 
-/// Runs until `stop`; active only while this controller leads.
+/// Resolves images while this controller is the leader, until `stop` is cancelled.
 pub(crate) async fn run(bramble: &Bramble, vault: &Vault, stop: &CancellationToken) {
     let mut resolver = Resolver {
         bramble,
@@ -121,7 +121,7 @@ pub(crate) async fn run(bramble: &Bramble, vault: &Vault, stop: &CancellationTok
         }
         let seen = state.borrow_and_update().clone();
         let actions = resolver.look(&seen);
-        // Release the state: an `Arc` held while a command is applied costs a copy of it.
+        // Release the state, because applying a command copies it if another `Arc` is still held.
         drop(seen);
         for action in actions {
             bramble.propose_and_log(action).await;
@@ -136,14 +136,14 @@ struct Resolver<'a> {
     pauses: Pauses,
     asking: JoinSet<LookupResult>,
     leads_since: Option<Instant>,
-    /// State revision and count of image reports at the last check for new details of pinned images.
+    /// The state revision and the number of image reports when pinned images were last checked for new details.
     learned_at: Option<(u64, u64)>,
     /// Functions with a lower version had their images at the last pass, and are skipped until the next tick.
     resolved_below: u64,
 }
 
 impl Resolver<'_> {
-    /// One pass over the whole state; returns the actions to propose.
+    /// Runs one pass over the whole state, and returns the actions to propose.
     fn look(&mut self, state: &State) -> Vec<Action> {
         if !self.bramble.is_leader() {
             self.leads_since = None;
@@ -289,7 +289,7 @@ pub(crate) async fn find_image(
     Ok(Arc::new(facts))
 }
 
-/// Returns the registry's `result`, or `otherwise` if the registry failed.
+/// Returns the registry's `result`, or `fallback` if the look-up failed.
 fn conclude(
     reference: &Reference,
     result: Result<ImageFacts, RegistryError>,
@@ -310,7 +310,7 @@ fn conclude(
     }
 }
 
-/// Pause before the next attempt, given the number of earlier ones and the last `error`.
+/// Returns the delay before the next attempt, given the number of earlier attempts and the last `error`.
 fn pause(before: u32, error: Option<&RegistryError>) -> Duration {
     let requested = match error {
         Some(RegistryError::TooMany { pause, .. }) => pause.unwrap_or_default().min(LONGEST_REQUESTED_PAUSE),
@@ -323,7 +323,7 @@ fn pause(before: u32, error: Option<&RegistryError>) -> Duration {
         .max(requested)
 }
 
-/// The message for an image that was not found, with a remedy.
+/// Returns the message for a failed look-up, with a suggested fix.
 fn problem(reference: &Reference, error: &RegistryError) -> Message {
     let remedy = match error {
         RegistryError::Unreachable { .. } => {
@@ -366,7 +366,8 @@ fn problem(reference: &Reference, error: &RegistryError) -> Message {
     )
 }
 
-/// The action that stores `facts`, unless the state has them already.
+/// Returns the action that stores `facts`, or `None` if the function has changed or already has the same problem
+/// recorded.
 fn pin(state: &State, wanted: &Wanted, facts: ImageFacts) -> Option<Action> {
     let (name, version) = wanted;
     let function = state
@@ -388,7 +389,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pauses_grow_to_two_minutes() {
+    fn retry_delay_doubles_up_to_two_minutes() {
         let seconds: Vec<u64> = (0..8).map(|before| pause(before, None).as_secs()).collect();
         assert_eq!(seconds, [2, 4, 8, 16, 32, 64, 120, 120]);
         assert_eq!(pause(u32::MAX, None), RETRY.1);
@@ -434,7 +435,7 @@ mod tests {
     }
 
     #[test]
-    fn a_problem_suggests_a_fix() {
+    fn lookup_error_suggests_a_fix() {
         let reference: Reference = "ghcr.io/x/y:1".parse().unwrap();
         let error = RegistryError::Unreachable {
             registry: "ghcr.io".to_owned(),

@@ -38,7 +38,8 @@ use crate::{
 
 type Asked = Query<NamespaceQuery>;
 
-/// The label by which OpenFaaS recognises functions on Kubernetes. Its value is their name; a status always has it.
+/// The label by which OpenFaaS recognises functions on Kubernetes. Every status has it, with the function's name as its
+/// value.
 const FUNCTION: &str = "faas_function";
 
 pub(crate) fn routes() -> Vec<Route<Functions>> {
@@ -80,7 +81,7 @@ async fn list(
     Ok(Json(statuses.into_iter().map(labelled).collect()))
 }
 
-/// Whether a client asks for what a function uses.
+/// The query parameter that requests a function's resource usage.
 #[derive(Debug, Deserialize, JsonSchema)]
 struct UsageQuery {
     /// Set to `1` or `true` to include the function's current resource usage.
@@ -160,7 +161,7 @@ async fn save(
     Ok(StatusCode::ACCEPTED)
 }
 
-/// Checks a deployment and that its secrets and source code exist, and refreshes the nodes' lists of images.
+/// Validates a deployment, checks that its secrets and source code exist, and refreshes the nodes' image lists.
 pub(in crate::functions) async fn validate(
     functions: &Functions,
     deployment: &FunctionDeployment,
@@ -172,7 +173,7 @@ pub(in crate::functions) async fn validate(
         let name = SecretName::new(namespace, secret);
         bramble.state().secret(&name).is_none()
     };
-    // Upstream reports this as an error in the deployment, which it is.
+    // OpenFaaS also reports a missing secret as an invalid deployment.
     if let Some(missing) = spec.secrets.iter().find(missing) {
         return Err(ApiError::bad_request(message!(
             "secrets.missing-for-deployment",
@@ -189,7 +190,7 @@ pub(in crate::functions) async fn validate(
 
 fn invalid_deployment(error: &SpecError) -> ApiError {
     ApiError::bad_request(match error {
-        // The message imitates OpenFaaS and does not include its cause, which explains the fix.
+        // The message imitates OpenFaaS and omits the cause, so append the cause to explain the fix.
         SpecError::Name(cause) => Message::join(": ", [error.message(), cause.message()]),
         _ => error.message(),
     })

@@ -16,18 +16,18 @@ const MAX_BYTES: usize = 4 << 20;
 /// A line's sort key: its timestamp, then its order of arrival.
 type Place = (Timestamp, u64);
 
-/// Lines that wait for earlier ones.
+/// Buffers log lines briefly, so that they can be emitted in timestamp order.
 #[derive(Debug, Default)]
 pub(crate) struct Ordered {
     lines: BTreeMap<Place, String>,
-    /// Arrival times, the oldest first. Entries of lines that are gone are skipped when they reach the front.
+    /// Arrival times, oldest first. Entries for lines that were already emitted are dropped when they reach the front.
     came: VecDeque<(Instant, Place)>,
     count: u64,
     bytes: usize,
 }
 
 impl Ordered {
-    /// Adds a line that was `written` at that time and arrived `now`.
+    /// Adds a line with the timestamp `written` that arrived at `now`.
     pub(crate) fn put(&mut self, line: String, written: Timestamp, now: Instant) {
         let place = (written, self.count);
         self.count += 1;
@@ -47,7 +47,7 @@ impl Ordered {
         self.bytes > MAX_BYTES
     }
 
-    /// Takes the line that was written first.
+    /// Removes and returns the line with the earliest timestamp.
     pub(crate) fn first(&mut self) -> Option<String> {
         let (_, line) = self.lines.pop_first()?;
         self.bytes -= line.len();

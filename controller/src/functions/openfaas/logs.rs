@@ -48,7 +48,7 @@ use crate::{
     leader::Bramble,
 };
 
-/// Longest line of JSON: a log line of maximum length with every character escaped, and the other fields.
+/// The maximum length of a JSON line, which allows for a fully escaped log line and the other fields.
 const MAX_JSON_BYTES: usize = 6 * MAX_LINE_BYTES + 1024;
 
 /// How soon a client that follows the log receives lines from new or returning nodes.
@@ -106,7 +106,8 @@ fn read(query: &str) -> Result<LogsRequest, ApiError> {
                 since = Some(Timestamp::from_rfc3339(&value).ok_or_else(wrong)?);
             }
             "follow" => follow = is_true(&value),
-            // This parameter is our own. `tail` cannot request no lines, because clients send 0 to mean all.
+            // This parameter is a Bramble extension. `tail` cannot request zero lines, because clients send 0 to mean
+            // all.
             "history" => history = is_true(&value),
             _ => {}
         }
@@ -197,7 +198,7 @@ struct LogCollector {
     asked: BTreeSet<NodeId>,
     /// The time of the last line received from each node, by the node's own clock.
     heard: BTreeMap<NodeId, Timestamp>,
-    /// Lines that wait for earlier ones of other replicas.
+    /// Lines that are held back in case another replica sends earlier ones.
     waiting: Ordered,
     look: Interval,
     first: bool,
@@ -270,7 +271,7 @@ impl LogCollector {
         self.first = false;
     }
 
-    /// The next line; `None` after the last one.
+    /// Returns the next line, or `None` after the last one.
     async fn next(&mut self) -> Option<String> {
         let follows = self.wanted.follow;
         loop {
@@ -319,7 +320,7 @@ async fn lines_of(bulk: &Client, peer: Peer, question: Bytes) -> impl Stream<Ite
         let codec = LinesCodec::new_with_max_length(MAX_JSON_BYTES);
         FramedRead::new(StreamReader::new(bytes), codec)
     });
-    // An error ends this node's lines; those of others continue.
+    // An error ends only this node's stream.
     let lines = stream::iter(lines)
         .flatten()
         .take_while(|line| std::future::ready(line.is_ok()));
@@ -355,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn the_query_is_read_as_official_clients_write_it() {
+    fn queries_from_official_clients_are_parsed() {
         let wanted =
             read("name=env&namespace=&follow=1&tail=-1&since=2026-11-21T10%3A20%3A30%2B01%3A00").unwrap();
         assert_eq!(wanted.function.to_string(), "env.openfaas-fn");

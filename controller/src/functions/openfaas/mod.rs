@@ -21,8 +21,8 @@ pub(crate) struct NamespaceQuery {
     pub(crate) namespace: String,
 }
 
-/// The requested namespace, which must exist and be visible to `user`. Clients may send it in the body, in the query,
-/// in both or in neither.
+/// Returns the requested namespace, which must exist and be visible to `user`. Clients may send it in the body, in the
+/// query, in both or in neither.
 pub(crate) fn namespace<'a>(
     bramble: &Bramble,
     user: &str,

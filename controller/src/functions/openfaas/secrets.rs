@@ -38,7 +38,7 @@ use crate::{
     leader::{Bramble, Vault},
 };
 
-/// Longest body: a value of maximum length, sent twice (as text and in base64), and its name.
+/// The maximum body size, which allows for the name and the largest value sent twice, as text and in base64.
 const MAX_BODY_BYTES: usize = 4 * MAX_SECRET_BYTES;
 
 pub(crate) fn routes() -> Vec<Route<Functions>> {
@@ -154,7 +154,7 @@ async fn save(
         )));
     }
     check_name(&secret.name).map_err(|error| ApiError::bad_request(error.message()))?;
-    // The official client sends both; the bytes are the intended value.
+    // The official client sends both fields, and `rawValue` takes precedence.
     let sent = if secret.raw_value.is_empty() {
         std::mem::take(&mut secret.value).into_bytes()
     } else {
@@ -229,7 +229,7 @@ fn users(state: &cluster::State) -> BTreeMap<SecretName, BTreeSet<&FunctionName>
     users
 }
 
-/// The message about functions that use the removed secret; empty if there are none.
+/// Returns a warning about the functions that still use a removed secret, or an empty message if there are none.
 fn missed(state: &cluster::State, secret: &SecretName) -> Message {
     let functions = users(state).remove(secret).unwrap_or_default();
     let functions: Vec<&str> = functions.into_iter().map(FunctionName::name).collect();

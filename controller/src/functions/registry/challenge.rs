@@ -6,19 +6,19 @@ use url::Url;
 /// The authentication that a registry requires.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Challenge {
-    /// Name and password with every request.
+    /// A user name and password with every request.
     Basic,
     /// A token.
     Bearer {
         /// The address that issues tokens.
         realm: String,
-        /// Query parameters for it: `service`, and a `scope` for each resource.
+        /// The query parameters of the token request: `service`, and a `scope` for each resource.
         query: Vec<(String, String)>,
     },
 }
 
 impl Challenge {
-    /// Parses one header; `None` if it requires another method.
+    /// Parses one header. Returns `None` if it is invalid or uses an unsupported scheme.
     pub(super) fn parse(header: &str) -> Option<Self> {
         let (scheme, rest) = header.trim().split_once(' ').unwrap_or((header.trim(), ""));
         if scheme.eq_ignore_ascii_case("basic") {
@@ -61,7 +61,7 @@ fn parameters(text: &str) -> Vec<(String, String)> {
     pairs
 }
 
-/// The address for requesting a token: for the challenge's scope, or else for pulling from `repository`.
+/// Returns the URL for requesting a token. The scope defaults to pulling from `repository` if the challenge has none.
 pub(super) fn token_address(realm: &str, query: &[(String, String)], repository: &str) -> Option<Url> {
     let mut address = Url::parse(realm).ok()?;
     address.query_pairs_mut().extend_pairs(query);
@@ -72,7 +72,7 @@ pub(super) fn token_address(realm: &str, query: &[(String, String)], repository:
     Some(address)
 }
 
-/// The repository in the path of a manifest or blob.
+/// Extracts the repository name from the path of a manifest or blob.
 pub(super) fn repository(path: &str) -> Option<&str> {
     let (path, _reference) = path.strip_prefix("/v2/")?.rsplit_once('/')?;
     path.strip_suffix("/manifests").or(path.strip_suffix("/blobs"))

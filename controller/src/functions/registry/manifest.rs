@@ -8,21 +8,21 @@ use serde::Deserialize;
 pub(super) enum Manifest {
     /// One image.
     Image {
-        /// Digest of its configuration: older engines identify it by this.
+        /// The digest of the image's configuration, which older engines use as the image id.
         config: String,
-        /// Size of its layers, compressed.
+        /// The compressed size of the image's layers.
         size_bytes: u64,
     },
     /// One image for each of several platforms.
     List(Vec<Entry>),
 }
 
-/// An entry of a list.
+/// An entry of a manifest list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Entry {
-    /// Digest of its manifest.
+    /// The digest of the image's manifest.
     pub(super) digest: String,
-    /// Its platform.
+    /// The image's platform.
     pub(super) platform: Platform,
 }
 
@@ -63,7 +63,7 @@ struct RawPlatform {
 }
 
 impl RawPlatform {
-    /// Returns `None` for entries that describe an image rather than being one (`unknown/unknown`).
+    /// Returns `None` for metadata entries such as attestations, whose platform is `unknown/unknown`.
     fn read(&self) -> Option<Platform> {
         let known = |text: &str| !text.is_empty() && text != "unknown";
         (known(&self.os) && known(&self.architecture))
@@ -72,10 +72,10 @@ impl RawPlatform {
 }
 
 impl Manifest {
-    /// Parses Docker's and OCI's formats.
+    /// Parses a manifest in the Docker or OCI format.
     ///
     /// # Errors
-    /// The problem, as a part of a sentence.
+    /// A clause that describes why the manifest is invalid.
     pub(super) fn parse(json: &[u8]) -> Result<Self, Message> {
         let raw: Raw = serde_json::from_slice(json)
             .map_err(|_| message!("images.manifest-invalid", "the manifest is not valid"))?;
@@ -108,10 +108,10 @@ impl Manifest {
     }
 }
 
-/// The platform in an image's configuration.
+/// Reads the platform from an image's configuration.
 ///
 /// # Errors
-/// The problem, as a part of a sentence.
+/// A clause that describes why the configuration is invalid.
 pub(super) fn platform_of(config: &[u8]) -> Result<Platform, Message> {
     let raw: RawPlatform = serde_json::from_slice(config).map_err(|_| {
         message!(
@@ -132,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_list_names_the_image_of_every_platform_and_nothing_else() {
+    fn manifest_list_skips_entries_without_a_platform() {
         let list = br#"{"schemaVersion":2,"mediaType":"application/vnd.oci.image.index.v1+json","manifests":[
             {"mediaType":"m","digest":"sha256:a","size":1,"platform":{"architecture":"arm64","os":"linux","variant":"v8"}},
             {"mediaType":"m","digest":"sha256:b","size":1,"platform":{"architecture":"arm","os":"linux","variant":"v7"}},

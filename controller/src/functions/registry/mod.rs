@@ -40,7 +40,7 @@ use crate::outbound::{FetchError, HttpResponse, fetch, retry_after};
 /// Time limit for a whole look-up. Even a slow school connection handles a few small requests in a fraction of this.
 const LIMIT: Duration = Duration::from_secs(30);
 
-/// Maximum number of redirects: registries redirect requests for blobs to a file store.
+/// The maximum number of redirects. Registries redirect blob requests to a file store.
 const MAX_REDIRECTS: usize = 4;
 
 /// Supported manifest formats.
@@ -50,10 +50,10 @@ const ACCEPTED: &str = "application/vnd.oci.image.index.v1+json, application/vnd
 /// The header with the digest of the manifest in the response.
 const DIGEST: &str = "docker-content-digest";
 
-/// The actual host of Docker Hub.
+/// Docker Hub's name in image references, and its actual host.
 const DOCKER_HUB: (&str, &str) = ("docker.io", "registry-1.docker.io");
 
-/// Why a look-up failed. Prints as a part of a sentence that names the image.
+/// Why a look-up failed. The message is a clause for use in a sentence that names the image.
 #[derive(Debug, thiserror::Error)]
 #[error("{}", self.message())]
 pub(crate) enum RegistryError {
@@ -80,7 +80,7 @@ pub(crate) enum RegistryError {
     TooMany {
         /// The registry.
         registry: String,
-        /// The pause it requests, if any.
+        /// The pause that the registry requested, if any.
         pause: Option<Duration>,
     },
     /// The response is not a valid registry response.
@@ -148,11 +148,11 @@ impl ToMessage for RegistryError {
     }
 }
 
-/// One look-up: the registry, the image and the credentials.
+/// The state of one look-up at a registry.
 struct Visit<'a> {
     reference: &'a Reference,
     credentials: Option<&'a RegistryCredentials>,
-    /// The `Authorization` header that each server has asked for. Another scheme, host or port is another server.
+    /// The `Authorization` header for each origin (scheme, host and port) that has required one.
     authorizations: HashMap<Origin, String>,
 }
 
@@ -225,7 +225,7 @@ impl Visit<'_> {
                     };
                     (entry.platform, variant)
                 };
-                // Engines take the first of equal entries.
+                // Engines use the first entry if several have the same platform.
                 entries.into_iter().rev().map(variant).collect()
             }
         };
@@ -262,8 +262,8 @@ impl Visit<'_> {
         Ok(answer.body)
     }
 
-    /// Requests `path`, follows redirects, and authenticates to each server that requires it. Only the registry itself can ask
-    /// for the user's credentials; other servers are visited anonymously.
+    /// Requests `path`, follows redirects, and authenticates to each server that requires it. Only the registry itself
+    /// can ask for the user's credentials. Requests to other servers are anonymous.
     async fn ask(&mut self, method: &Method, path: &str) -> Result<HttpResponse, RegistryError> {
         let mut url = self.url(path)?;
         let home = url.origin();
@@ -335,7 +335,8 @@ impl Visit<'_> {
             })
     }
 
-    /// The `Authorization` header that meets the challenge in the response `headers` from `url`: a token, or name and password.
+    /// Returns the `Authorization` header, Bearer or Basic, that satisfies the challenge in the response `headers` from
+    /// `url`.
     async fn authorize(
         &self,
         url: &Url,

@@ -2,7 +2,7 @@
 
 use url::{Host, Url};
 
-/// The target of a redirect from `from`; `None` if it is invalid, or would downgrade to an unencrypted connection.
+/// Resolves a redirect from `from`. Returns `None` if it is invalid, or would downgrade to an unencrypted connection.
 pub(super) fn target(from: &Url, location: &str) -> Option<Url> {
     from.join(location).ok().filter(|to| may_lead_to(from, to))
 }

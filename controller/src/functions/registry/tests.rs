@@ -30,7 +30,7 @@ struct Registry {
     config: Vec<u8>,
     image: Vec<u8>,
     list: Vec<u8>,
-    /// Methods and tags of the requests for manifests: `GET 1`.
+    /// The method and tag of each manifest request, such as `GET 1`.
     asked: Mutex<Vec<String>>,
 }
 
@@ -96,7 +96,7 @@ async fn token(State(registry): State<Arc<Registry>>, request: Request) -> Respo
     Json(json!({"access_token": "sesame", "expires_in": 60})).into_response()
 }
 
-/// The file store with the blobs: it must not receive the registry's credentials.
+/// Simulates the file store that blob requests are redirected to.
 async fn elsewhere(State(registry): State<Arc<Registry>>, Path(_): Path<String>) -> Vec<u8> {
     registry.config.clone()
 }
@@ -171,7 +171,7 @@ async fn ask_knowing(
 }
 
 #[tokio::test]
-async fn a_list_provides_all_platforms_and_is_the_only_manifest_requested() {
+async fn manifest_list_provides_all_platforms_in_one_request() {
     let registry = registry(Door::Open).await;
     let facts = ask(&registry, ":1", None).await.unwrap();
     assert_eq!(facts.digest, sha256(&registry.list));

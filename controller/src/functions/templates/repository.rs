@@ -13,7 +13,7 @@ use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 pub(super) struct Repository {
     /// Id of the commit, in hexadecimal.
     pub(super) commit: String,
-    /// All objects.
+    /// A pack file with all objects.
     pub(super) pack: Vec<u8>,
 }
 
@@ -28,7 +28,7 @@ enum Kind {
     Blob = 3,
 }
 
-/// Objects as a pack holds them, by their ids. Equal files are one object.
+/// Packed objects by id. Identical files share one object.
 #[derive(Default)]
 struct Objects(BTreeMap<Id, Vec<u8>>);
 

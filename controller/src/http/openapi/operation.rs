@@ -17,9 +17,9 @@ use crate::http::{ApiError, PlainText, V1Error};
 #[derive(Debug)]
 pub(crate) struct Operation<'a> {
     schemas: &'a mut SchemaGenerator,
-    /// Types of the parameters in the path, in their order.
+    /// The types of the path parameters, in order.
     in_path: Vec<Value>,
-    /// Parameters of the query.
+    /// The query parameters.
     in_query: Vec<Value>,
     /// The request body. It is null if the handler reads raw bytes and the route has not described them.
     body: Option<Value>,
@@ -64,7 +64,7 @@ impl<'a> Operation<'a> {
             let mut parameter =
                 json!({"name": name, "in": "query", "required": required.contains(&json!(name))});
             if let Some(schema) = schema.as_object_mut() {
-                // A parameter is left out, and never null.
+                // An optional parameter is omitted rather than null.
                 schema.remove("nullable");
                 schema.remove("default");
                 if let Some(description) = schema.remove("description") {

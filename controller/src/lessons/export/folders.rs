@@ -15,14 +15,14 @@ use crate::lessons::archive::{Archive, portable};
 /// The folder for a pupil's drafts. No function can have this name.
 const DRAFTS: &str = "_drafts";
 
-/// How the results are written.
+/// The CSV separator and time zone for the results.
 #[derive(Debug)]
 pub(super) struct Locale {
     pub(super) separator: u8,
     pub(super) zone: jiff::tz::TimeZone,
 }
 
-/// Returns the work of the class `code`, in a folder named `title`. `progress` is by namespace and function.
+/// Returns the work of the class `code`, in a folder named `title`. `progress` is keyed by namespace and function.
 pub(super) fn of_class(
     state: &State,
     code: &str,

@@ -22,7 +22,7 @@ const COLUMNS: [&str; 9] = [
 /// Words that a spreadsheet in English or German reads as values.
 const VALUES: [&str; 4] = ["true", "false", "wahr", "falsch"];
 
-/// One row.
+/// A pupil's results for one function.
 #[derive(Debug)]
 pub(super) struct Row<'a> {
     pub(super) pupil: &'a str,
@@ -33,7 +33,7 @@ pub(super) struct Row<'a> {
     pub(super) progress: Progress,
 }
 
-/// Returns the file. Without its byte order mark, Excel would garble names such as Zoë.
+/// Returns the CSV file. It starts with a byte order mark, because Excel would otherwise garble names such as Zoë.
 pub(super) fn csv(rows: Vec<Row<'_>>, separator: u8, zone: &jiff::tz::TimeZone) -> io::Result<Vec<u8>> {
     let mut csv = csv::WriterBuilder::new()
         .delimiter(separator)

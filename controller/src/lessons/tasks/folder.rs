@@ -1,4 +1,5 @@
-//! A task as a ZIP archive: its folder, and a stack file with its settings, which `bramble up` can also deploy. Pure.
+//! Exports and imports a task as a ZIP archive. It contains the task's folder and a stack file with its settings, which
+//! `bramble up` can also deploy. Pure.
 
 #[cfg(test)]
 mod tests;
@@ -61,9 +62,9 @@ pub(super) fn pack(task: Task<'_>) -> Archive {
 /// A task that was read from an archive.
 #[derive(Debug)]
 pub(super) struct Unpacked {
-    /// Its settings and source code. The name is empty if the archive has none, and has not been checked.
+    /// The task's settings and source code. The name is not validated, and is empty if the archive has none.
     pub(super) deployment: FunctionDeployment,
-    /// Its data files.
+    /// The task's data files.
     pub(super) data: Files,
 }
 
@@ -138,7 +139,7 @@ fn extract(bytes: &[u8]) -> Result<Files, Message> {
     let (mut files, mut room) = (Files::new(), MAX_UNPACKED_BYTES);
     for index in 0..archive.len() {
         let entry = archive.by_index(index).map_err(unreadable)?;
-        // macOS writes UTF-8 without saying so, and Windows PowerShell writes backslashes.
+        // macOS writes UTF-8 names without setting the UTF-8 flag, and Windows PowerShell writes backslashes.
         let path = match str::from_utf8(entry.name_raw()) {
             Ok(path) => path.replace('\\', "/"),
             Err(_) => entry.name().map_err(unreadable)?.replace('\\', "/"),

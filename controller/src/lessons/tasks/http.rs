@@ -95,7 +95,7 @@ async fn show(
     Ok(Json(shown))
 }
 
-/// Hands out the task `name` with one command, and reports what became of each pupil's copy.
+/// Hands out the task `name` with one command, and reports the outcome for each pupil.
 pub(in crate::lessons) async fn hand_out(
     bramble: &Bramble,
     user: &str,
@@ -119,7 +119,7 @@ pub(in crate::lessons) async fn hand_out(
     Ok(report)
 }
 
-/// `name` is the task's name, with or without its namespace.
+/// Withdraws a task from a class. `name` may include the task's namespace.
 async fn withdraw(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
@@ -186,7 +186,7 @@ async fn import(
     packages.prepare(&user, &action).await?;
     bramble.change(&user, action).await?;
     if let Err(error) = add_data(&packages, &user, &name, data).await {
-        // Half a task would look complete, and would block another attempt.
+        // A partly imported task would look complete, and would block another attempt.
         _ = bramble
             .change(&user, FunctionAction::RemoveFunction { name })
             .await;

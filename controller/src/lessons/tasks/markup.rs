@@ -3,7 +3,7 @@
 use api::v1::{Markup, MarkupElement};
 use pulldown_cmark::{Event, HeadingLevel, Options, Parser, Tag};
 
-/// Elements that are nested more deeply lose their formatting, so that the tree can be processed recursively.
+/// The maximum nesting depth, which bounds recursion. Deeper elements lose their formatting.
 const MAX_DEPTH: usize = 12;
 
 /// The maximum length of a title, in characters.
@@ -14,7 +14,7 @@ const MAX_TITLE: usize = 100;
 pub(super) struct Instructions {
     /// The text of the first heading.
     pub(super) title: Option<String>,
-    /// Everything else.
+    /// The instructions without the title.
     pub(super) body: Vec<Markup>,
 }
 
@@ -84,7 +84,7 @@ impl Tree {
             Tag::List(None) => "ul",
             Tag::Item => "li",
             Tag::Paragraph => "p",
-            // The page has the first two levels.
+            // The surrounding page already uses `h1` and `h2`.
             Tag::Heading { level, .. } if *level <= HeadingLevel::H2 => "h3",
             Tag::Heading { .. } => "h4",
             Tag::BlockQuote(_) => "blockquote",

@@ -14,7 +14,7 @@ use cluster::{state::versions::controllers_without, tasks::plan};
 
 use crate::leader::{Bramble, LeaderTask};
 
-/// How long joining waits for a task. One that arrives later is announced in the editor.
+/// How long a join waits for the current task. A task that arrives later is announced in the editor.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 /// Waits until a new pupil has their class's current task, if it has one, so that their editor can open it.
@@ -32,7 +32,7 @@ pub(super) async fn wait_for_current_task(bramble: &Bramble, namespace: &str) {
 #[derive(Debug)]
 pub(super) struct Latecomers {
     bramble: Bramble,
-    /// The revision at which there was last nothing to deliver.
+    /// The last revision at which there was nothing to deliver.
     settled: Option<Revision>,
 }
 

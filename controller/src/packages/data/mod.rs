@@ -31,7 +31,7 @@ use crate::{
 /// The bytes that a namespace may write within [`GRACE`], which is how long replaced contents stay on the cards.
 const WRITE_SHARE: usize = 256 << 20;
 
-/// How often a change is planned again because source code was saved at the same moment.
+/// The maximum number of retries for a change that conflicts with a concurrent save.
 const RETRIES: usize = 3;
 
 /// Limits the work that data files cause on the leader.

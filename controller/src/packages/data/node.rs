@@ -1,4 +1,4 @@
-//! Sends data files to the nodes that run their function, and keeps the files of console runs.
+//! Sends data files to the nodes that run their function, and stores the files that console runs write.
 
 use api::{
     FunctionName, NodeId,
@@ -44,7 +44,7 @@ pub(in crate::packages) async fn serve(packages: Packages, request: NodeRequest)
         .ok_or(StatusCode::NOT_FOUND)
 }
 
-/// Keeps the files of a run on the calling node.
+/// Stores the files written by a run on the calling node.
 pub(in crate::packages) async fn keep(
     packages: Packages,
     request: NodeRequest,

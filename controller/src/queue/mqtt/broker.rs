@@ -17,7 +17,7 @@ use crate::outbound::connection::{self, Stream, Trust, connect};
 /// How long a broker may take to accept a connection or a packet.
 const PATIENCE: Duration = Duration::from_secs(8);
 
-/// How long a broker may take to close a connection when it is asked to.
+/// How long to wait for the broker to close the connection after a DISCONNECT.
 const CLOSE: Duration = Duration::from_secs(1);
 
 /// The longest time between two pings.
@@ -34,7 +34,7 @@ pub(super) struct Broker {
     host: String,
     port: u16,
     login: Option<(String, String)>,
-    /// For encrypted connections.
+    /// The certificates to trust, if the connection is encrypted.
     trust: Option<Trust>,
 }
 
@@ -76,7 +76,7 @@ impl Broker {
         })
     }
 
-    /// Its address, without user and password.
+    /// Returns the broker's address, without the user name and password.
     pub(super) fn place(&self) -> String {
         let scheme = if self.trust.is_some() { "mqtts" } else { "mqtt" };
         if self.host.contains(':') {
@@ -86,8 +86,8 @@ impl Broker {
         }
     }
 
-    /// Connects as `client`: with MQTT 5, or with 3.1.1 if the broker does not support 5. With `is_clean`, a new
-    /// session replaces the one that the broker has.
+    /// Connects as `client` with MQTT 5, or with 3.1.1 if the broker does not support 5. If `is_clean` is set, the
+    /// broker discards the existing session.
     pub(super) async fn connect(
         &self,
         client: &str,
@@ -135,7 +135,7 @@ impl Broker {
         }
     }
 
-    /// Connects with one version; `None` if the broker does not seem to speak it.
+    /// Connects with one protocol version. Returns `None` if the broker does not seem to support it.
     async fn open(
         &self,
         version: Version,
@@ -179,7 +179,7 @@ impl Broker {
     }
 }
 
-/// Explains why there is no connection.
+/// Explains why connecting failed, with a suggested fix.
 fn describe_error(error: &io::Error) -> Message {
     let reason = connection::describe_error(error);
     if connection::refused_certificate(error).is_some() {
@@ -215,7 +215,7 @@ pub(super) struct Connection {
     stream: Box<dyn Stream>,
     version: Version,
     unread: BytesMut,
-    /// How many bytes of a message that is too long have yet to be skipped.
+    /// The remaining bytes to skip of an oversized message.
     excess: usize,
     ping_period: Duration,
     pinged: Instant,
@@ -283,7 +283,7 @@ impl Connection {
         }
     }
 
-    /// Sends a ping if one is due. Fails if nothing has arrived since the last one, although the caller `is_reading`.
+    /// Sends a ping if one is due. Fails if `is_reading` is set and nothing has arrived since the previous ping.
     pub(super) async fn keep_alive(&mut self, is_reading: bool) -> Result<(), Message> {
         self.is_heard |= !is_reading;
         if self.pinged.elapsed() < self.ping_period {
@@ -296,7 +296,8 @@ impl Connection {
         self.send(&PING).await
     }
 
-    /// Disconnects, and waits for the broker to hang up: closing a socket with unread data could discard the last acknowledgements.
+    /// Disconnects, and waits for the broker to close the connection, because closing a socket with unread data could
+    /// discard the last acknowledgements.
     pub(super) async fn close(mut self) {
         let closed = async {
             _ = self.send(&DISCONNECT).await;

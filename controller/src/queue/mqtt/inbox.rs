@@ -15,10 +15,10 @@ use tracing::warn;
 use super::{message::Message, packets::AT_ONCE, with_session};
 use crate::queue::{Queue, intake::QueueError, schedules::queue_event};
 
-/// How many calls of one message are queued at the same time.
+/// The number of calls that are queued concurrently for one message.
 const FUNCTIONS_AT_ONCE: usize = 4;
 
-/// Pause before a call that could not be stored is tried again.
+/// The delay before retrying a call that could not be stored.
 const RETRY: Duration = Duration::from_secs(3);
 
 /// The retry pause while the intake is busy, and how long to keep retrying. After that, the namespace must not delay the others
@@ -56,7 +56,7 @@ impl<'a> Inbox<'a> {
         self.pending.len() >= AT_ONCE.into()
     }
 
-    /// Starts to queue a call of each function that `message` runs.
+    /// Starts to queue a call to each function that `message` triggers.
     pub(super) fn add(&mut self, message: Message) {
         let queue = self.queue;
         let copy = topics::Message {
@@ -89,7 +89,8 @@ impl<'a> Inbox<'a> {
     }
 }
 
-/// Queues one call. A refusal that concerns only this function drops the call: waiting would hold up every other function.
+/// Queues one call. If a refusal affects only this function, the call is dropped, because waiting would delay every
+/// other function.
 async fn enqueue(queue: &Queue, function: FunctionName, message: &Message, depth: Option<u8>) {
     let (started, clock) = (Instant::now(), queue.bramble.clock);
     let drop_call = |reason| {

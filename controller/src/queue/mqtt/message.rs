@@ -9,21 +9,21 @@ use http::{HeaderMap, HeaderName, HeaderValue, header::CONTENT_TYPE};
 use super::packets::{MAX_PACKET_BYTES, Version};
 use crate::queue::{http::MAX_BODY_BYTES, schedules};
 
-/// How many user properties become headers: functions refuse requests with very many.
+/// The maximum number of user properties that become headers. Functions reject requests with too many headers.
 const MAX_PROPERTIES: usize = 64;
 
-/// A message.
+/// A message received from the broker.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Message {
     pub(super) topic: String,
     pub(super) payload: Bytes,
     /// The packet identifier to acknowledge; 0 with QoS 0.
     pub(super) number: u16,
-    /// Whether the broker may have sent it before.
+    /// Whether the broker may have sent this message before.
     pub(super) is_repeated: bool,
     pub(super) is_retained: bool,
     pub(super) subscriptions: Vec<u32>,
-    /// How many bytes of a very long packet follow, and have to be skipped.
+    /// The remaining bytes of an oversized packet, which have to be skipped.
     pub(super) excess: usize,
     content_type: Option<String>,
     /// The user properties.
@@ -31,7 +31,7 @@ pub(super) struct Message {
 }
 
 impl Message {
-    /// Takes a PUBLISH packet from `bytes`; `None` while some of it is missing.
+    /// Takes a PUBLISH packet from `bytes`. Returns `None` if the packet is incomplete.
     pub(super) fn read(version: Version, bytes: &mut BytesMut) -> Result<Option<Self>, &'static str> {
         const MALFORMED: &str = "malformed PUBLISH";
         let mut rest = &bytes[1..];
@@ -85,12 +85,12 @@ impl Message {
         Some(())
     }
 
-    /// Whether it is too long to be the body of a queued call.
+    /// Returns whether the payload is too large for the body of a queued call.
     pub(super) fn is_too_long(&self) -> bool {
         self.excess > 0 || self.payload.len() > MAX_BODY_BYTES
     }
 
-    /// The headers of the call. User properties get a prefix, so that a sender cannot forge other headers.
+    /// Returns the headers for the call. User properties get a prefix, so that a sender cannot forge other headers.
     pub(super) fn headers(&self) -> HeaderMap {
         let mut headers = schedules::event_headers("mqtt-connector", &self.topic);
         if let Some(Ok(kind)) = self.content_type.as_deref().map(HeaderValue::try_from) {
@@ -108,7 +108,7 @@ impl Message {
     }
 }
 
-/// Up to four bytes with seven bits each, least significant first.
+/// Reads a variable-length integer of up to four bytes with seven bits each, least significant first.
 fn variable_integer(bytes: &mut impl Buf) -> Option<u32> {
     let mut value = 0;
     for shift in [0, 7, 14, 21] {

@@ -50,7 +50,7 @@ const TICK: Duration = Duration::from_secs(1);
 /// Pause before connecting again after a failure.
 const RETRY: Duration = Duration::from_secs(3);
 
-/// How long the calls of received messages may take to be queued when a connection ends.
+/// How long to wait for a received message to be queued when a connection ends.
 const DRAIN: Duration = Duration::from_secs(2);
 
 /// Stays subscribed while this controller leads. Returns after `stop`, once the received messages are acknowledged.
@@ -64,7 +64,7 @@ pub(super) async fn run(queue: &Queue, stop: &CancellationToken) {
     client.run().await;
 }
 
-/// Calls `with` with the leader's session and the current state.
+/// Calls `f` with the leader's session and the current state.
 fn with_session<T>(queue: &Queue, with: impl FnOnce(&mut Session, &cluster::State) -> T) -> T {
     let (state, mut memory) = (queue.bramble.state(), queue.triggers());
     with(memory.session.get_or_insert_with(|| Session::new(&state)), &state)
@@ -195,7 +195,7 @@ impl Client<'_> {
         Ok(())
     }
 
-    /// Carries out the session's next steps. Returns whether the connection is to stay open.
+    /// Performs the session's next steps. Returns whether the connection should stay open.
     async fn advance(&self, connection: &mut Connection) -> Result<bool, Message> {
         loop {
             match with_session(self.queue, Session::step) {
@@ -245,7 +245,7 @@ impl Client<'_> {
     }
 }
 
-/// The id under which every leader of this bramble connects.
+/// Returns the MQTT client id that every leader of this bramble uses.
 fn client_id(state: &cluster::State) -> String {
     let certificate = state.authority().map_or("", |authority| &authority.certificate);
     format!(

@@ -19,7 +19,8 @@ use super::{
 };
 use crate::{http::ApiError, queue::Queue};
 
-/// The time limit for a message, including the wait for earlier ones. It lets a call fail before its own limit.
+/// The time limit for publishing a message, including the wait for earlier ones. It is short, so that publishing fails
+/// before the function's call times out.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 /// An unused connection is closed after one to two of these periods, before the broker expects a ping.
@@ -117,7 +118,7 @@ impl Queue {
             self.outbox
                 .published()
                 .admit(&state, namespace, &message, depth, now)?;
-            // MQTT 3.1.1 guarantees only 23 characters.
+            // MQTT 3.1.1 only guarantees support for client ids of up to 23 characters.
             client_id(&state)[..20].to_owned() + "out"
         };
         let sent = Box::pin(self.outbox.send(broker, &client, &topic, &payload));

@@ -10,7 +10,7 @@ use rumqttc::{
 use super::message::Message;
 use crate::queue::http::MAX_BODY_BYTES;
 
-/// The keep-alive interval, within which a live client sends the broker something.
+/// The keep-alive interval, within which the client must send at least one packet.
 const KEEP_ALIVE_SECONDS: u16 = 60;
 
 /// How long the broker keeps messages while no client is connected. In version 3.1.1, the broker decides this.
@@ -26,7 +26,7 @@ pub(super) const MAX_PACKET_BYTES: usize = MAX_BODY_BYTES + (128 << 10);
 /// The packet type of a message.
 const PUBLISH: u8 = 3;
 
-/// The packet identifier of every request: there is only one at a time.
+/// The packet identifier of every request. It can be fixed because only one request is in flight at a time.
 const REQUEST: u16 = 1;
 
 /// Ends a connection and keeps the session. The same in both versions.
@@ -35,7 +35,7 @@ pub(super) const DISCONNECT: [u8; 2] = [0xE0, 0];
 /// Requests a ping response. It is the same in both versions, as is [`acknowledgement`].
 pub(super) const PING: [u8; 2] = [0xC0, 0];
 
-/// The acknowledgement of a message.
+/// Encodes the PUBACK packet that acknowledges a message.
 pub(super) fn acknowledgement(number: u16) -> [u8; 4] {
     let [high, low] = number.to_be_bytes();
     [0x40, 2, high, low]
@@ -46,7 +46,7 @@ pub(super) fn acknowledgement(number: u16) -> [u8; 4] {
 pub(super) enum Version {
     /// MQTT 5.
     Five,
-    /// MQTT 3.1.1: the only one that older brokers speak.
+    /// MQTT 3.1.1, for older brokers.
     Three,
 }
 
@@ -57,13 +57,13 @@ pub(super) enum Received {
     Welcome(Welcome),
     /// The connection was refused or closed for this reason.
     Refused(api::Message),
-    /// The broker does not speak this version.
+    /// The broker does not support this protocol version.
     OtherVersion,
     /// The response to a request to subscribe or unsubscribe.
     Answer { is_granted: bool },
     /// The response to a published message, with the reason if the broker rejected it.
     Published { rejection: Option<String> },
-    /// A message.
+    /// A message on a subscribed topic.
     Message(Message),
     /// Any other packet, which only shows that the broker is alive.
     Other,
@@ -72,11 +72,11 @@ pub(super) enum Received {
 /// The properties of a connection that the broker has accepted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Welcome {
-    /// Whether it still had this client's session.
+    /// Whether the broker still had this client's session.
     pub(super) is_resumed: bool,
-    /// Whether it supports subscription identifiers.
+    /// Whether the broker supports subscription identifiers.
     pub(super) has_identifiers: bool,
-    /// After how many seconds of silence it may disconnect the client.
+    /// The number of idle seconds after which the broker may disconnect the client.
     pub(super) keep_alive_s: u16,
 }
 
@@ -197,7 +197,7 @@ impl Version {
         Ok(bytes)
     }
 
-    /// Takes the next packet from `bytes`; `None` while some of it is missing.
+    /// Takes the next packet from `bytes`. Returns `None` if the packet is incomplete.
     pub(super) fn read(self, bytes: &mut BytesMut) -> Result<Option<Received>, api::Message> {
         if bytes.first().is_some_and(|first| first >> 4 == PUBLISH) {
             return Ok(Message::read(self, bytes)

@@ -1,4 +1,4 @@
-//! The routes with which Prometheus finds the nodes, and reads those whose metrics port is closed.
+//! The routes for Prometheus service discovery, and for scraping nodes whose metrics port is closed.
 
 use std::time::Duration;
 

@@ -81,8 +81,8 @@ async fn revoke(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Returns the code of a class's link. It is derived from the bramble's code, so that revoking that ends all links. The
-/// class is identified by its start, because the link must reveal nothing about the code for joining.
+/// Returns the code of a class's link. It is derived from the bramble's code, so revoking that code invalidates all
+/// links. The class is identified by its start time, because the link must reveal nothing about the join code.
 fn class_link(code: &str, lesson: &Lesson) -> String {
     let mut mac = Hmac::<Sha256>::new_from_slice(code.as_bytes()).expect("HMAC takes keys of any length");
     mac.update(json!(lesson.began).to_string().as_bytes());
@@ -100,10 +100,10 @@ fn audience(state: &cluster::State, typed: &str) -> Option<Audience> {
     Some(Audience::Class(class.clone()))
 }
 
-/// Checks the code of a visitor of the read-only link, and returns the class that it shows.
+/// Checks the code of a read-only link, and returns the class that the link shows.
 ///
 /// # Errors
-/// 403 if it is wrong, 429 after too many wrong ones from there.
+/// 403 if the code is wrong, or 429 if the visitor has tried too many wrong codes.
 pub(crate) fn check_show_code(
     bramble: &Bramble,
     live: &Live,

@@ -23,7 +23,7 @@ pub trait Plugs: Debug + Send + Sync {
     /// Unplugs `node` or plugs it back in.
     ///
     /// # Errors
-    /// [`io::ErrorKind::NotFound`] if it has none here.
+    /// [`io::ErrorKind::NotFound`] if the node has no plug here.
     fn set(&self, node: &str, pulled: bool) -> io::Result<()>;
 }
 

@@ -223,7 +223,7 @@ impl Bramble {
         self.lan.calls.lock().get(rpc).copied().unwrap_or(0)
     }
 
-    /// Returns the leader that both it and `member` agree on.
+    /// Waits until `member` follows a leader that also considers itself the leader, and returns its id.
     pub(crate) async fn leader_seen_by(&self, member: NodeId) -> NodeId {
         wait::until_async("a leader", async || {
             let leader = self.at(member).leadership().borrow().leader?;

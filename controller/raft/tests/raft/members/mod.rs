@@ -20,7 +20,7 @@ use tokio::time::Instant;
 use crate::raft_support::{self, Numbers, Tell, tell};
 
 #[tokio::test(start_paused = true)]
-async fn three_elect_a_leader_and_agree_on_200_commands_from_all_of_them() {
+async fn three_members_agree_on_commands_proposed_by_any_member() {
     let bramble = Bramble::of_three().await;
     bramble.leader_seen_by(IDS[2]).await;
     for number in 0..200 {
@@ -52,7 +52,7 @@ async fn leadership_is_transferred_on_request() {
     let took = tokio::time::timeout(Duration::from_secs(5), leadership.wait_for(|now| now.is_me)).await;
     took.expect("the successor is the leader").unwrap();
     println!("handed over in {:?}", before.elapsed());
-    // Quicker than any member could have noticed the old leader's absence.
+    // The transfer finishes before any member could have noticed the old leader's absence.
     assert!(
         before.elapsed() < Timings::default().election_max,
         "{:?}",
@@ -76,7 +76,7 @@ async fn a_member_that_was_away_catches_up_from_the_log() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_member_that_was_away_too_long_is_sent_the_state_and_keeps_it() {
+async fn member_that_is_far_behind_receives_and_persists_a_snapshot() {
     let bramble = Bramble::of_three().await;
     let (leader, [away, other]) = bramble.leader_and_followers().await;
     bramble.stop(away).await;
@@ -162,7 +162,7 @@ async fn a_lost_leader_is_replaced_and_rejoins() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_member_that_was_cut_off_does_not_disturb_the_others_when_it_returns() {
+async fn reconnected_member_does_not_trigger_an_election() {
     let bramble = Bramble::of_three().await;
     let (leader, [away, _]) = bramble.leader_and_followers().await;
     let term = bramble.at(leader).leadership().borrow().term;
@@ -212,7 +212,7 @@ async fn a_power_cut_on_all_members_loses_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn three_full_cards_elect_a_leader_after_a_power_cut_and_accept_commands_that_free_space() {
+async fn full_cards_still_allow_elections_and_commands_that_need_no_space() {
     let mut bramble = Bramble::of_three().await;
     bramble.at(IDS[0]).propose(tell(1)).await.unwrap();
     bramble.disks.values().for_each(|disk| disk.set_full(true));
@@ -244,7 +244,7 @@ async fn committed_entries_survive_the_loss_of_a_members_log() {
         bramble.start(loses).await;
         bramble.plug(behind);
 
-        // They are two of three, but neither has the committed entries.
+        // These two members form a majority, but neither has the committed entries.
         tokio::time::sleep(Duration::from_secs(3)).await;
         let leads = |id: NodeId| bramble.at(id).leadership().borrow().is_me;
         assert!(!leads(loses) && !leads(behind), "{state:?}");
@@ -256,7 +256,7 @@ async fn committed_entries_survive_the_loss_of_a_members_log() {
             );
         }
 
-        // After that, it is a full voter again.
+        // Once it has caught up, the member with the new log is a full voter again.
         wait::until_async("it to catch up", async || !bramble.at(loses).is_behind()).await;
         bramble.stop(leader).await;
         wait::until_async("it to vote again", async || {
@@ -267,7 +267,7 @@ async fn committed_entries_survive_the_loss_of_a_members_log() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_follower_that_lost_the_end_of_its_log_is_sent_it_again_by_the_same_leader() {
+async fn leader_resends_entries_that_a_follower_lost() {
     let bramble = Bramble::of_three().await;
     let (leader, [loses, _]) = bramble.leader_and_followers().await;
     for number in 0..20 {
@@ -320,7 +320,7 @@ async fn idle_members_send_heartbeats_but_write_nothing() {
 async fn a_member_cannot_act_on_behalf_of_another() {
     let bramble = Bramble::of_three().await;
     let (leader, [follower, _]) = bramble.leader_and_followers().await;
-    // A message of the leader, sent by another member.
+    // A heartbeat that claims to be from the leader, but is sent by another node.
     let heartbeat = format!(
         r#"{{"v":1,"body":{{"vote":{{"leader_id":{{"term":9,"node_id":"{leader}"}},"committed":true}},"prev_log_id":null,"entries":[],"leader_commit":null}}}}"#
     );

@@ -10,7 +10,7 @@ use crate::{
 };
 
 #[tokio::test(start_paused = true)]
-async fn a_recovered_survivor_keeps_its_data_and_ignores_a_majority_of_former_members() {
+async fn recovered_member_keeps_its_data_and_ignores_the_old_majority() {
     let mut bramble = Bramble::of_three().await;
     let (leader, [survivor, other]) = bramble.leader_and_followers().await;
     for number in 0..20 {
@@ -40,7 +40,7 @@ async fn a_recovered_survivor_keeps_its_data_and_ignores_a_majority_of_former_me
         "{state:?}"
     );
 
-    // A member that is meant to rejoin learns that its log is useless, and starts again.
+    // A member that is added again detects that its log is obsolete, and starts a new one.
     bramble.at(survivor).add_learner(other).await.unwrap();
     wait::until_async("it to notice", async || bramble.at(other).is_left_behind()).await;
     assert!(!bramble.at(survivor).is_left_behind());
@@ -57,7 +57,7 @@ async fn a_recovered_survivor_keeps_its_data_and_ignores_a_majority_of_former_me
         bramble.applied(survivor, 22).await
     );
 
-    // They survive its loss like any other members.
+    // The rejoined members elect a new leader when the recovered member stops.
     bramble.stop(survivor).await;
     wait::until_async("a new leader", async || bramble.at(other).propose(tell(22)).await).await;
 }

@@ -11,7 +11,7 @@ use crate::{
 };
 
 #[tokio::test(start_paused = true)]
-async fn a_founder_that_left_the_membership_rejoins_as_one_of_several() {
+async fn founder_rejoins_without_taking_over_leadership() {
     let mut bramble = Bramble::founded_by(&IDS[..1]).await;
     let [founder, heir, other] = IDS;
     bramble.leader_seen_by(founder).await;
@@ -27,7 +27,7 @@ async fn a_founder_that_left_the_membership_rejoins_as_one_of_several() {
     bramble.stop(founder).await;
     bramble.begin_next_log(founder, Store::Whole);
 
-    // The entries it receives begin with the time when it was the only voter.
+    // The founder first receives old entries that list it as the only voter.
     bramble.start(founder).await;
     let before = *leadership.borrow();
     bramble.learn(heir, founder).await;
@@ -41,7 +41,7 @@ async fn a_founder_that_left_the_membership_rejoins_as_one_of_several() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_member_grows_to_three_which_survive_the_loss_of_the_first() {
+async fn cluster_grown_to_three_members_survives_losing_its_founder() {
     let bramble = Bramble::founded_by(&IDS[..1]).await;
     let first = bramble.leader_seen_by(IDS[0]).await;
     for number in 0..100 {
@@ -66,7 +66,8 @@ async fn one_member_grows_to_three_which_survive_the_loss_of_the_first() {
 
 #[tokio::test(start_paused = true)]
 async fn a_voter_change_interrupted_by_a_leader_restart_is_completed() {
-    // Growing, replacing, shrinking: the first voters, and the later ones besides the leader.
+    // Covers adding, replacing and removing voters. Each case lists the initial voters, and the final voters besides
+    // the leader.
     for (first, then) in [(&IDS[..1], &IDS[..]), (&IDS[..2], &IDS[2..]), (&IDS[..], &[][..])] {
         let bramble = Bramble::founded_by(first).await;
         let leader = bramble.leader_seen_by(first[0]).await;
@@ -81,7 +82,7 @@ async fn a_voter_change_interrupted_by_a_leader_restart_is_completed() {
         bramble.start(leader).await;
 
         assert_eq!(bramble.finish_voter_change().await.voters, voters);
-        // It needs a majority of the current voters, and no other majority will do.
+        // A majority of the new voters can commit without any other member.
         let needed: Vec<_> = voters.iter().rev().take(voters.len() / 2 + 1).copied().collect();
         let others = IDS.into_iter().filter(|id| !needed.contains(id));
         others.for_each(|id| bramble.unplug(id));
@@ -93,7 +94,7 @@ async fn a_voter_change_interrupted_by_a_leader_restart_is_completed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_change_of_voters_whose_leader_stays_off_is_finished_by_the_next_one() {
+async fn next_leader_completes_an_interrupted_voter_change() {
     let bramble = Bramble::of_three().await;
     let (leader, others) = bramble.leader_and_followers().await;
     bramble.at(leader).propose(tell(1)).await.unwrap();
@@ -119,7 +120,7 @@ async fn a_removed_voter_no_longer_counts_towards_the_majority() {
     );
     bramble.at(stays).propose(tell(1)).await.unwrap();
 
-    // Two are left, and both are needed.
+    // Two voters are left, so a commit needs both.
     bramble.unplug(stays);
     let alone = tokio::time::timeout(Duration::from_secs(2), bramble.at(leader).propose(tell(2))).await;
     assert!(!matches!(alone, Ok(Ok(_))), "{alone:?}");

@@ -92,7 +92,7 @@ async fn the_target_of_a_redirect_gets_its_own_token_and_never_the_password() {
 }
 
 #[tokio::test]
-async fn a_target_that_asks_for_a_password_gets_none_and_is_named() {
+async fn redirect_target_gets_no_password_and_is_named_in_the_error() {
     let mirror = Server::start(|_, _, _| challenge("Basic")).await;
     let error = redirecting_to(&mirror).await.look_up().await.unwrap_err();
     let expected = format!("{} denied access without credentials", mirror.address);

@@ -14,7 +14,7 @@ fn zipped(files: &[(&str, &[u8])]) -> Vec<u8> {
 }
 
 #[test]
-fn a_folder_is_read_as_windows_and_macos_zip_it() {
+fn folders_zipped_on_windows_and_macos_are_read() {
     for (top, slash) in [("", "/"), ("Say Hello/", "/"), ("Year 7/Say Hello/", "\\")] {
         let paths = [
             "handler.py",

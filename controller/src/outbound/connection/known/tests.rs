@@ -11,7 +11,8 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::*;
 
-/// Two authorities with the same name, and a certificate for `broker` without extensions from the first.
+/// Two certificate authorities with the same name, and a certificate for `broker` that has no extensions and is signed
+/// by the first.
 struct Files(tempfile::TempDir);
 
 impl Files {
