@@ -79,7 +79,7 @@ impl Permission {
         Self::Teach,
     ];
 
-    /// The roles that have it.
+    /// Returns the roles that have this permission.
     pub const fn roles(self) -> &'static [Role] {
         match self {
             Self::ViewInfo => &[Role::Admin, Role::Deployer, Role::Invoker, Role::Viewer],

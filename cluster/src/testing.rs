@@ -31,7 +31,7 @@ pub(crate) fn pi(number: u128) -> NodeId {
     NodeId::from_number(number)
 }
 
-/// `env`, or `env.shop` in a namespace.
+/// Parses a function name, such as `env` or `env.shop`.
 pub(crate) fn name(name: &str) -> FunctionName {
     name.parse().unwrap()
 }
@@ -40,7 +40,7 @@ pub(crate) fn moment(ms: u64) -> Moment {
     Moment::new(Duration::from_millis(ms))
 }
 
-/// The facts of a Pi 3 B+ whose operating system sees `mib` of memory.
+/// Returns the facts of a Pi 3 B+ with `mib` of usable memory.
 pub(crate) fn facts(number: u128, mib: u32) -> NodeFacts {
     NodeFacts {
         name: format!("pi-3b-plus-{}", pi(number).tail()),
@@ -229,7 +229,7 @@ impl World {
         })
     }
 
-    /// Permits functions to use `devices` of Pi `number`: names separated by commas.
+    /// Allows functions to use the comma-separated `devices` of Pi `number`.
     pub(crate) fn allowed(self, number: u128, devices: &str) -> Self {
         self.does(NodeAction::AllowDevices {
             id: pi(number),
@@ -291,14 +291,14 @@ impl World {
         self.does(PlacementAction::scale(name(function), replicas, ""))
     }
 
-    /// A call starts waiting for `function`, after all earlier ones.
+    /// Adds a call that waits for `function`, behind all earlier calls.
     pub(crate) fn waiting(mut self, function: &str) -> Self {
         let since = moment(self.waiting.len() as u64);
         self.waiting.insert(name(function), since);
         self
     }
 
-    /// Pi `number` takes no new replicas, because it is short of memory.
+    /// Marks Pi `number` as short of memory, so that it takes no new replicas.
     pub(crate) fn short_of_memory(mut self, number: u128) -> Self {
         self.short_of_memory.insert(pi(number));
         self
@@ -355,7 +355,7 @@ impl World {
         self
     }
 
-    /// One round of reports: every replica on a node that is up becomes `phase`, every draining one is gone.
+    /// Applies one report from each node that is up. Starting replicas enter `phase`, and draining ones are removed.
     pub(crate) fn reported(mut self, phase: Phase) -> Self {
         let nodes: Vec<NodeId> = self.state.nodes().keys().copied().collect();
         for node in nodes {
@@ -399,7 +399,7 @@ impl World {
         self.state
     }
 
-    /// Number of replicas of `function` on each Pi, by the Pi's number, without draining ones.
+    /// Returns the number of replicas of `function` on each Pi, excluding draining ones.
     pub(crate) fn spread(&self, function: &str) -> Vec<(u128, usize)> {
         let mut spread: BTreeMap<NodeId, usize> = BTreeMap::new();
         for (_, replica) in self
@@ -416,7 +416,7 @@ impl World {
             .collect()
     }
 
-    /// Versions of the serving replicas of `function`, oldest replica first.
+    /// Returns the versions of the serving replicas of `function`, oldest replica first.
     pub(crate) fn serving_versions(&self, function: &str) -> Vec<u64> {
         let its = name(function);
         let serving = self
@@ -477,7 +477,7 @@ pub(crate) fn ids<T: IntoIterator<Item = u64>>(numbers: T) -> BTreeSet<ReplicaId
     numbers.into_iter().map(ReplicaId).collect()
 }
 
-/// An image for the platform of all Pis here, built at `created`; its id, content and digest contain its number.
+/// Returns an arm64 image built at `created`, whose id and content hash contain `number`.
 pub(crate) fn held(number: u32, created: i64, names: &[&str]) -> HeldImage {
     HeldImage {
         id: format!("sha256:{number}"),

@@ -4,7 +4,8 @@ use std::{hash::Hash, time::Duration};
 
 use api::Timestamp;
 
-/// A clock that shows an earlier time was never set, because a Pi has no battery-backed clock.
+/// The earliest plausible time. An earlier time means that the clock was never set, because a Pi has no battery-backed
+/// clock.
 pub(crate) const CLOCK_IS_SET_FROM: Timestamp = Timestamp::from_millis(1_735_689_600_000);
 
 /// Whether `wait` has passed since `then`. Setting the clock back by that much counts too, so that it cannot delay
@@ -19,17 +20,17 @@ pub(crate) fn has_passed(then: Timestamp, wait: Duration, now: Timestamp) -> boo
 pub struct Moment(Duration);
 
 impl Moment {
-    /// `elapsed` after the arbitrary start.
+    /// Creates the moment that is `elapsed` after the arbitrary start.
     pub const fn new(elapsed: Duration) -> Self {
         Self(elapsed)
     }
 
-    /// Time from `earlier` to this moment; zero if `earlier` is later.
+    /// Returns the time from `earlier` to this moment, or zero if `earlier` is later.
     pub const fn since(self, earlier: Self) -> Duration {
         self.0.saturating_sub(earlier.0)
     }
 
-    /// The moment that is `wait` after this one.
+    /// Returns the moment that is `wait` after this one.
     pub const fn after(self, wait: Duration) -> Self {
         Self(self.0.saturating_add(wait))
     }

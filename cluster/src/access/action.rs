@@ -35,7 +35,7 @@ pub enum AccessAction {
     OpenSession {
         /// Id of the session.
         id: SessionId,
-        /// Its user.
+        /// The session's user.
         user: String,
         /// The client that opens it, such as "Firefox on Android".
         #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -20,7 +20,7 @@ use crate::{
 };
 
 impl Change<'_> {
-    /// Does nothing once a user exists: the first visit is over.
+    /// Stores the first-visit code, unless a user already exists.
     pub(crate) fn put_first_visit_code(&mut self, code: String) {
         if self.state.users.is_empty() {
             self.state.first_visit_code = Some(code);

@@ -46,7 +46,7 @@ pub struct Namespace {
     /// Whether all of its functions require credentials.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub auth_required: bool,
-    /// Its owner, if it belongs to a lesson.
+    /// The pupil who owns the namespace, if it belongs to a lesson.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pupil: Option<Pupil>,
 }
@@ -82,13 +82,13 @@ impl Namespace {
 }
 
 impl State {
-    /// The namespace `name`.
+    /// Returns the namespace called `name`.
     pub fn namespace(&self, name: &str) -> Option<Arc<Namespace>> {
         let stored = self.namespaces.get(name).cloned();
         stored.or_else(|| (name == DEFAULT_NAMESPACE).then(default_namespace))
     }
 
-    /// All namespaces, by name.
+    /// Returns all namespaces, by name.
     pub fn namespaces(&self) -> BTreeMap<String, Arc<Namespace>> {
         let mut all = self.namespaces.clone();
         all.entry(DEFAULT_NAMESPACE.to_owned())

@@ -17,25 +17,25 @@ use crate::{
 pub enum Denied {
     /// The user was removed.
     Removed(String),
-    /// Their role does not allow it.
+    /// The user's role does not allow the change.
     Role {
-        /// Their role.
+        /// The user's role.
         role: Role,
-        /// The roles that allow it.
+        /// The roles that allow the change.
         needed: &'static [Role],
     },
-    /// They can make changes only in certain namespaces.
+    /// The user can make changes only in certain namespaces.
     Elsewhere {
-        /// The namespaces that they can change.
+        /// The namespaces that the user can change.
         own: BTreeSet<String>,
-        /// The namespace that they tried to change, or `None` if the change affects the whole bramble.
+        /// The namespace that the user tried to change, or `None` if the change affects the whole bramble.
         namespace: Option<String>,
     },
-    /// Their class is paused or closed.
+    /// The user's class is paused or closed.
     Paused {
-        /// Its title.
+        /// The class's title.
         lesson: String,
-        /// Whether it is closed.
+        /// Whether the class is closed.
         is_closed: bool,
     },
     /// A pupil tried to make a function public.
@@ -108,7 +108,7 @@ fn any_of(roles: &[Role]) -> Message {
         .unwrap_or_default()
 }
 
-/// Returns the message of [`Denied::Elsewhere`].
+/// Returns the message of [`Denied::OutOfScope`].
 fn elsewhere(own: &BTreeSet<String>, namespace: Option<&str>) -> Message {
     let own = own.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
     match (namespace, own.is_empty()) {
@@ -135,10 +135,10 @@ fn elsewhere(own: &BTreeSet<String>, namespace: Option<&str>) -> Message {
     }
 }
 
-/// Whether `user` may do `action`.
+/// Checks that `user` may perform `action`.
 ///
 /// # Errors
-/// [`Denied`] if not.
+/// [`Denied`] with the reason.
 pub fn check(state: &State, user: &str, action: &Action) -> Result<(), Denied> {
     let who = known(state, user)?;
     if matches!(action, Action::Access(AccessAction::PutToken { .. })) && !may_use_tokens(state, user) {
@@ -186,10 +186,10 @@ fn stays_in_lesson(state: &State, spec: &FunctionSpec) -> Result<(), Denied> {
     }
 }
 
-/// Whether `user` has `permission` in `namespace`, or in the whole bramble.
+/// Checks that `user` has `permission` in `namespace`, or in the whole bramble if that is `None`.
 ///
 /// # Errors
-/// [`Denied`] if not.
+/// [`Denied`] with the reason.
 pub fn allows(
     state: &State,
     user: &str,
@@ -221,8 +221,8 @@ pub(crate) fn check_class(state: &State, user: &str) -> Result<(), Denied> {
     }
 }
 
-/// Whether the tokens of `user` are accepted. Those of a pupil without a password must not get round a closed class, or
-/// the approval of devices in a private one.
+/// Whether the tokens of `user` are accepted. A pupil without a password must not use a token to enter a closed class,
+/// or to bypass device approval in a private class.
 pub fn may_use_tokens(state: &State, user: &str) -> bool {
     let class = state.lesson_of(user).filter(|_| state.signs_in_with_code(user));
     class.is_none_or(|class| !class.is_closed && !class.is_private)

@@ -54,7 +54,7 @@ fn limits_of(quota: &Quota) -> [Option<u64>; 4] {
     ]
 }
 
-/// Describes an amount of the resource at index `kind` of [`Taken`].
+/// Describes an amount of the resource at index `kind` of [`Usage`].
 fn describe(kind: usize, amount: u64) -> Message {
     match kind {
         0 => message!(

@@ -22,14 +22,15 @@ use crate::{
 /// The idle time after which a session expires: one school day.
 pub const IDLE: Duration = Duration::from_secs(8 * 3600);
 
-/// The age at which a session no longer gets a full [`IDLE`] from a new leader. Without this limit, sessions would never
-/// expire on a bramble that is switched off after each lesson.
+/// The age at which a session no longer gets a full [`IDLE_TIMEOUT`] from a new leader. Without this limit, sessions
+/// would never expire on a bramble that is switched off after each lesson.
 const OLD: Duration = Duration::from_secs(7 * 24 * 3600);
 
-/// How long a new leader waits for an [`OLD`] session to be used. An open page reconnects within seconds.
+/// How long a new leader waits for a session older than [`OLD_SESSION_AGE`] to be used. An open page reconnects within
+/// seconds.
 const RECONNECT: Duration = Duration::from_secs(300);
 
-/// The maximum number of sessions, enough for several classes with two devices per pupil. `sessions::Uses` chooses
+/// The maximum number of sessions, enough for several classes with two devices per pupil. [`SessionActivity`] chooses
 /// which one to evict.
 pub const MAX_SESSIONS: usize = 256;
 

@@ -36,7 +36,7 @@ pub struct Token {
     /// The expiry time, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires: Option<Timestamp>,
-    /// The only functions that it can call. If empty, it has all the rights of its user.
+    /// The only functions that the token can call. If empty, it has all the rights of its user.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub functions: BTreeSet<FunctionName>,
 }
@@ -51,9 +51,9 @@ impl State {
 /// The reason why a token is currently not valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unusable {
-    /// It has expired.
+    /// The token has expired.
     Ended,
-    /// Its expiry cannot be checked, because the clock shows a time before the token was created.
+    /// The expiry cannot be checked, because the clock shows a time before the token was created.
     NoTime,
 }
 
@@ -80,7 +80,7 @@ impl Error for Unusable {}
 /// Checks whether `token` is valid at `now`.
 ///
 /// # Errors
-/// [`Unusable`] if it is not.
+/// [`InvalidToken`] with the reason.
 pub fn check(token: &Token, now: Timestamp) -> Result<(), Unusable> {
     match token.expires {
         Some(end) if now >= end => Err(Unusable::Ended),

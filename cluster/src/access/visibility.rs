@@ -76,7 +76,7 @@ pub enum Audience {
 }
 
 impl Audience {
-    /// Whether `user` belongs to it.
+    /// Whether `user` belongs to this audience.
     pub fn includes(&self, state: &State, user: &str) -> bool {
         match self {
             Self::Everyone => true,

@@ -18,35 +18,35 @@ use crate::{
 pub enum AppAction {
     /// Create or redeploy an app.
     PutApp {
-        /// Its name.
+        /// The app's name.
         name: String,
         /// The version to replace, or `None` to create the app.
         replaces: Option<u64>,
-        /// Its encrypted definition.
+        /// The encrypted definition.
         definition: Sealed,
-        /// The public part of that.
+        /// The non-confidential summary of the definition.
         outline: Outline,
-        /// Its images.
+        /// The resolved images.
         images: Images,
         /// The namespaces whose functions may connect to it.
         namespaces: BTreeSet<String>,
-        /// Where a new app lives, unless volumes were kept for it.
+        /// The node and disk for a new app, unless it reuses a removed app's volumes.
         place: Place,
         /// Whether a new app waits for its volumes from a backup.
         restoring: bool,
-        /// Whether it is stopped.
+        /// Whether the app is stopped.
         stopped: bool,
     },
     /// Change an existing app.
     ChangeApp {
-        /// Its name.
+        /// The app's name.
         name: String,
         /// The change.
         change: AppChange,
     },
     /// Order the deletion of volumes that were kept.
     DeleteVolumes {
-        /// Their copy.
+        /// The copy to delete.
         generation: Generation,
     },
     /// Forget copies that their nodes have deleted.
@@ -60,29 +60,29 @@ pub enum AppAction {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum AppChange {
-    /// Stop it.
+    /// Stop the app.
     Stop,
-    /// Start it.
+    /// Start the app.
     Start,
-    /// Set the namespaces whose functions may connect to it.
+    /// Set the namespaces whose functions may connect to the app.
     Allow(BTreeSet<String>),
-    /// Remove it.
+    /// Remove the app.
     Remove {
         /// Whether to delete its volumes too.
         volumes: bool,
     },
     /// Store images that were missing.
     PinImages {
-        /// The version that needs them.
+        /// The app version that needs the images.
         version: u64,
         /// The images.
         images: Images,
     },
-    /// Record that its home copy exists.
+    /// Record that the app's home copy exists.
     Ready(Generation),
-    /// Begin a move.
+    /// Start moving the app.
     Move(Place),
-    /// Begin a new standby copy.
+    /// Start creating a new standby copy.
     Copy,
     /// Finish a step of the transfer.
     Advance {
@@ -98,16 +98,16 @@ pub enum AppChange {
         /// The cause, unless an admin cancelled it.
         failure: Option<Reason>,
     },
-    /// Update it, or roll it back.
+    /// Update the app, or roll it back.
     Update(Update),
     /// Keep a standby copy.
     Standby {
-        /// Where.
+        /// The node and disk for the standby copy.
         place: Place,
         /// The time between copies.
         every_minutes: u32,
     },
-    /// Delete the standby copy, and make no more.
+    /// Delete the standby copy, and stop creating new ones.
     NoStandby,
     /// Continue from the standby copy, because the app's node is lost.
     Recover {

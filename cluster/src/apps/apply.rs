@@ -101,7 +101,7 @@ impl Change<'_> {
             }
             AppAction::ChangeApp { name, change } => self.change_app(&name, change),
             AppAction::DeleteVolumes { generation } => {
-                // The earlier images must not run on newer data by surprise.
+                // Remove the rollback too, so that the earlier images never run on newer data unexpectedly.
                 if let Some(name) = self.state.apps.rolls_back_to(generation).map(str::to_owned) {
                     return self.change_app(&name, AppChange::Update(Update::Forget));
                 }
@@ -522,7 +522,7 @@ impl Change<'_> {
         }
     }
 
-    /// Repeats the leader's check, because a move can finish while a node's removal is on its way.
+    /// Repeats the leader's check, because a move can finish while the node's removal is being committed.
     pub(crate) fn check_no_volumes_on(&self, node: NodeId) -> Result<(), Refusal> {
         plan::check_removal(self.state, node).map_err(refused)
     }

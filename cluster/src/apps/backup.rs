@@ -97,7 +97,8 @@ pub fn check_exclusion(
     }
 }
 
-/// Lets the bramble choose the ports of the app `name` that another app publishes. Returns each with its service and index.
+/// Marks the ports of app `name` for automatic assignment if another app already publishes them. Returns each such port
+/// with its service and index.
 pub fn release_taken_ports(state: &State, name: &str, model: &mut Model) -> Vec<(String, usize, Port)> {
     let mut released = Vec::new();
     for (service, its) in &mut model.services {

@@ -68,7 +68,7 @@ impl Apps {
         !self.have_existed
     }
 
-    /// The app with this name.
+    /// Returns the app with this name.
     pub fn get(&self, name: &str) -> Option<&App> {
         self.apps.get(name).map(Arc::as_ref)
     }
@@ -83,13 +83,13 @@ impl Apps {
         self.unused.values()
     }
 
-    /// The copy with this generation, if no app uses it and it is not being deleted.
+    /// Returns the copy with this generation, if no app uses it and it is not being deleted.
     fn unused_copy(&self, generation: Generation) -> Option<&Location> {
         let copy = self.unused.get(&generation)?;
         (copy.fate != Fate::Discarded).then_some(&copy.location)
     }
 
-    /// The app whose rollback returns to this copy.
+    /// Returns the app that would use this copy after a rollback.
     fn rolls_back_to(&self, generation: Generation) -> Option<&str> {
         let is_its = |app: &App| app.updates.earlier_copy() == Some(generation);
         self.iter().find(|(_, app)| is_its(app)).map(|(name, _)| name)
@@ -100,13 +100,13 @@ impl Apps {
         self.apps.values().any(|app| !app.updates.is_unused())
     }
 
-    /// The volumes that a removed app with this name left for its successor.
+    /// Returns the volumes that were kept when an app with this name was removed.
     pub fn kept_for(&self, name: &str) -> Option<&Location> {
         let mut kept = self.unused().filter(|copy| copy.fate == Fate::Kept);
         kept.find(|copy| copy.app == name).map(|copy| &copy.location)
     }
 
-    /// The memory that apps reserve, by node. An app that is moving reserves it on both nodes.
+    /// Returns the memory that apps reserve, by node. An app that is moving reserves it on both nodes.
     pub(crate) fn reservations(&self) -> impl Iterator<Item = (NodeId, Memory)> {
         let running = self.apps.values().filter(|app| !app.stopped);
         running.flat_map(|app| {
@@ -117,7 +117,7 @@ impl Apps {
         })
     }
 
-    /// The images of the apps that live on `node` or are being copied to it.
+    /// Returns the images of the apps that are on `node` or are being copied to it.
     pub(crate) fn images_for(&self, node: NodeId) -> impl Iterator<Item = &Arc<ImageFacts>> {
         let is_target = move |app: &App| {
             app.transfer
@@ -142,11 +142,11 @@ impl State {
 /// One app.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct App {
-    /// The revision at which it was last deployed.
+    /// The revision at which the app was last deployed.
     pub version: u64,
     /// Distinguishes its services' virtual addresses from those of other apps.
     pub number: u8,
-    /// Its [`api::apps::Definition`].
+    /// The encrypted [`api::apps::Definition`].
     pub definition: Sealed,
     /// The part of its definition that the leader needs.
     pub outline: Outline,
@@ -160,20 +160,20 @@ pub struct App {
     pub images: Images,
     /// The namespaces whose functions may connect to it.
     pub namespaces: BTreeSet<String>,
-    /// Whether an admin has stopped it.
+    /// Whether an admin has stopped the app.
     pub stopped: bool,
-    /// The copy that it runs on.
+    /// The copy of the volumes that the app runs on.
     pub home: Location,
-    /// Whether that copy exists yet.
+    /// Whether the home copy exists yet.
     pub content: Content,
     /// The move or standby copy in progress.
     pub transfer: Option<Transfer>,
-    /// Its update in progress, and the version that a rollback returns to.
+    /// The update in progress, and the version that a rollback restores.
     #[serde(default, skip_serializing_if = "update::Updates::is_unused")]
     pub updates: update::Updates,
     /// The last failed transfer, unless one has succeeded since.
     pub failure: Option<Failure>,
-    /// Its standby copy, if it should have one.
+    /// The standby copy, if one is configured.
     pub standby: Option<Standby>,
 }
 
@@ -197,24 +197,24 @@ pub type Images = BTreeMap<String, Arc<ImageFacts>>;
 /// The summary of an app that placement and routing use. It contains nothing confidential.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Outline {
-    /// Its services.
+    /// The services, by name.
     pub services: BTreeMap<String, ServiceOutline>,
     /// The names of its volumes.
     pub volumes: BTreeSet<String>,
-    /// The memory that it reserves.
+    /// The memory that the app reserves.
     pub memory: Memory,
-    /// The devices that it needs.
+    /// The devices that the app needs.
     pub devices: Devices,
 }
 
 /// One service in an [`Outline`].
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct ServiceOutline {
-    /// Its image.
+    /// The image name.
     pub image: String,
-    /// The platform that it insists on.
+    /// The required platform, if any.
     pub platform: Option<Platform>,
-    /// Its published ports.
+    /// The published ports.
     pub ports: Vec<Port>,
 }
 
@@ -254,7 +254,7 @@ impl Outline {
 pub struct Place {
     /// The node.
     pub node: NodeId,
-    /// Its USB disk, or `None` for its card.
+    /// The USB disk, or `None` for the SD card.
     pub disk: Option<String>,
 }
 
@@ -263,14 +263,14 @@ pub struct Place {
 pub struct Location {
     /// Identifies the copy.
     pub generation: Generation,
-    /// Its node.
+    /// The node that stores the copy.
     pub node: NodeId,
-    /// Its USB disk, or `None` for the card.
+    /// The USB disk, or `None` for the SD card.
     pub disk: Option<String>,
 }
 
 impl Location {
-    /// Its disk.
+    /// Returns the node and disk that store the copy.
     pub fn place(&self) -> Place {
         Place {
             node: self.node,
@@ -284,15 +284,15 @@ impl Location {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Content {
-    /// The node must create it.
+    /// The node must create the copy.
     New,
-    /// It will be filled from a backup.
+    /// The copy will be restored from a backup.
     Restoring,
-    /// It exists.
+    /// The copy exists.
     Ready,
 }
 
-/// The filling of a new copy from the home copy.
+/// A transfer of an app's volumes from its home copy to a new copy.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Transfer {
     /// The new copy.
@@ -301,7 +301,7 @@ pub struct Transfer {
     pub is_move: bool,
     /// The current step.
     pub step: Step,
-    /// When that step began.
+    /// When the current step started.
     pub since: Timestamp,
 }
 
@@ -328,11 +328,11 @@ pub struct Failure {
     pub is_move: bool,
 }
 
-/// A second node's recent copy of an app. The app's node sends a copy only under an order with a lease, so an app that has
-/// one is known to stop when it is cut off.
+/// A recent copy of an app's volumes on a second node. The app's node sends a copy only while it runs the app under a
+/// lease, so an app with a standby copy always stops when its node is cut off.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Standby {
-    /// Where it is kept.
+    /// The node and disk that store the copy.
     pub place: Place,
     /// The time between copies.
     pub every_minutes: u32,
@@ -355,12 +355,13 @@ pub struct UnusedCopy {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Fate {
-    /// It is kept for the next app with that name.
+    /// The copy is kept for the next app with the same name.
     Kept,
-    /// Another copy took its place, it was made for an update, or it was a removed app's standby copy. It may hold data that
-    /// exists nowhere else, so it is kept until an admin deletes it. Only the copy for a rollback is replaced by the next one.
+    /// The copy was replaced, was created for an update, or was a removed app's standby copy. It may hold data that
+    /// exists nowhere else, so it is kept until an admin deletes it. Only a rollback copy is replaced automatically by
+    /// the next one.
     Superseded,
-    /// Its node must delete it.
+    /// The node must delete the copy.
     Discarded,
 }
 
@@ -383,12 +384,12 @@ impl AppReports {
         }
     }
 
-    /// Notes that `node` is being sent orders, which renews its lease.
+    /// Records that `node` is being sent orders, which renews its lease.
     pub fn note_lease(&mut self, node: NodeId, now: Moment) {
         self.leases.insert(node, now);
     }
 
-    /// The time since the lease of `node` could last have been renewed.
+    /// Returns the time since the last possible renewal of the lease of `node`.
     fn lease_age(&self, node: NodeId, now: Moment) -> Duration {
         now.since(self.leases.get(&node).copied().unwrap_or(self.began))
     }
@@ -403,12 +404,12 @@ impl AppReports {
             .retain(|id, _| state.node(*id).is_some() || is_home(*id));
     }
 
-    /// The report on a copy.
+    /// Returns the latest report on a copy of an app's volumes.
     pub fn copy(&self, location: &Location) -> Option<&CopyReport> {
         self.reports.get(&location.node)?.copies.get(&location.generation)
     }
 
-    /// The size of a copy, once it has been measured.
+    /// Returns the size of a copy, once it has been measured.
     pub fn bytes(&self, location: &Location) -> Option<u64> {
         let volumes = &self.copy(location)?.volumes;
         let sizes = volumes.values().map(|volume| volume.bytes);

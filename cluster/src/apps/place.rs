@@ -14,9 +14,9 @@ use crate::{
 /// An app's requirements for its node.
 #[derive(Clone, Copy, Debug)]
 pub struct Needs<'a> {
-    /// Its services and devices.
+    /// The app's services and devices.
     pub outline: &'a Outline,
-    /// Its images. Any that are missing are assumed to suit every node.
+    /// The resolved images. Any that are missing are assumed to suit every node.
     pub images: &'a Images,
     /// The size of its volumes.
     pub bytes: u64,
@@ -31,7 +31,7 @@ pub struct Nodes<'a> {
     pub state: &'a State,
     /// The nodes' vitals and images.
     pub reports: &'a Reports,
-    /// Their copies and disks.
+    /// The nodes' volume copies and disks.
     pub apps: &'a AppReports,
 }
 
@@ -50,10 +50,10 @@ impl<'a> Nodes<'a> {
         }
     }
 
-    /// Returns the card with the most unreserved memory that can take the app, other than that of `except`.
+    /// Returns the SD card of the suitable node with the most unreserved memory, ignoring `except`.
     ///
     /// # Errors
-    /// Returns each node's reason if there is none.
+    /// Returns each node's reason if none is suitable.
     pub fn choose(self, needs: Needs<'_>, except: Option<NodeId>) -> Result<Place, Message> {
         let others = self.state.nodes().keys().filter(|node| Some(**node) != except);
         let places = others.map(|node| Place {

@@ -25,13 +25,14 @@ pub(super) const RETRY_AFTER: Duration = Duration::from_secs(600);
 /// killed their containers, even if its process was restarted just before that.
 pub const FENCE: Duration = LEASE.saturating_mul(2);
 
-/// Returns the actions to propose. Each names what it relies on, so that it is refused if the app has changed meanwhile.
+/// Returns the actions to propose. Each carries a precondition, so it is refused if the app has changed in the
+/// meantime.
 pub fn plan(nodes: Nodes<'_>, now: Timestamp) -> Vec<AppAction> {
     let apps = &nodes.state.apps;
     let changes = apps
         .iter()
         .filter_map(|(name, app)| Some((name, next(nodes, name, app, now)?)));
-    // A new transfer affects the room that is left for the next.
+    // Start at most one transfer per pass, because each reduces the space available to the next.
     let mut has_begun = false;
     let changes = changes.filter(|(_, change)| {
         !matches!(change, AppChange::Move(_) | AppChange::Copy) || !std::mem::replace(&mut has_begun, true)

@@ -81,7 +81,7 @@ pub fn published(app: &App) -> Published {
         .collect()
 }
 
-/// Chooses the ports that the Compose file leaves open. They stay the same when the app is redeployed.
+/// Chooses the ports that the Compose file leaves unspecified. They stay the same when the app is redeployed.
 pub fn assign(state: &State, name: &str, outline: &mut Outline) {
     if let Some(app) = state.apps.get(name) {
         reclaim(state, name, outline, &published(app));
@@ -89,7 +89,7 @@ pub fn assign(state: &State, name: &str, outline: &mut Outline) {
     fill(state, name, outline, |_, _| AUTOMATIC);
 }
 
-/// Gives open ports the numbers that they had `before`, where those are free.
+/// Gives unassigned ports the numbers that they had `before`, if those are free.
 pub fn reclaim(state: &State, name: &str, outline: &mut Outline, before: &Published) {
     // A service's own ports come first. The rest are for services that were renamed.
     for is_own in [true, false] {
@@ -103,7 +103,7 @@ pub fn reclaim(state: &State, name: &str, outline: &mut Outline, before: &Publis
     }
 }
 
-/// Gives each open port the first of its `candidates` that is free.
+/// Gives each unassigned port the first of its `candidates` that is free.
 fn fill<I: IntoIterator<Item = u16>>(
     state: &State,
     name: &str,

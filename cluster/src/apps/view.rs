@@ -57,7 +57,7 @@ pub fn app(nodes: Nodes<'_>, name: &str, app: &App, now: Timestamp) -> v1::App {
     let (status, sentence) = status(nodes, app, report, &services);
     let usage = |name: &String| report.and_then(|report| report.volumes.get(name));
     let unused = unused(app, report);
-    // The node adds volumes that only an image asks for.
+    // The node's report also includes volumes that only an image declares.
     let volumes: BTreeSet<_> = app
         .outline
         .volumes
@@ -187,7 +187,7 @@ fn status(
             message!("apps.status-moving", "Moving from {node} to {to}.", node, to),
         );
     }
-    // Clients of 0.7 know no other phase to wait in.
+    // Use `Starting`, because 0.7 clients have no other suitable phase to wait in.
     if let Some(pending) = &app.updates.pending {
         return (AppPhase::Starting, update::view::sentence(pending));
     }

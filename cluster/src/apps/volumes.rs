@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn renaming_or_covering_a_volume_leaves_it_behind() {
+    fn renamed_or_shadowed_volume_becomes_unused() {
         let old = Outline::of(&model(["db-1", "logs", "/logs"]));
         let report = CopyReport {
             volumes: ["logs", "older", "db-1-data--0a1b"]

@@ -43,11 +43,11 @@ pub enum BackupAction {
     },
     /// Exclude a volume from every backup, or include it again.
     ExcludeVolume {
-        /// Its app.
+        /// The app's name.
         app: String,
-        /// Its name.
+        /// The volume's name.
         volume: String,
-        /// Whether to exclude it.
+        /// Whether to exclude the volume.
         excluded: bool,
     },
     /// Give an app that is being restored the exclusions from its backup.

@@ -90,7 +90,8 @@ impl Change<'_> {
     fn add_function(&mut self, mut kept: KeptFunction) -> Result<(), Refusal> {
         let name = kept.spec.name.clone();
         self.check_namespace(name.namespace())?;
-        // A restore leaves an existing namespace unchanged, even if that one is open.
+        // A restore leaves an existing namespace unchanged, so protect the function itself if its namespace is
+        // unprotected.
         if kept.auth_required && !self.state.requires_auth(name.namespace()) {
             Arc::make_mut(&mut kept.spec).require_auth();
         }

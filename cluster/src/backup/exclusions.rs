@@ -12,13 +12,14 @@ pub struct Exclusions {
     /// The volumes that every backup excludes.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub always: BTreeSet<String>,
-    /// The volumes that lost their content to an exclusion. The app does not run until an admin starts it.
+    /// The volumes that were restored empty, because the backup excluded them. The app does not run until an admin
+    /// starts it.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub emptied: BTreeSet<String>,
 }
 
 impl Exclusions {
-    /// Whether there are none.
+    /// Whether no volumes are excluded or emptied.
     pub fn is_empty(&self) -> bool {
         self.always.is_empty() && self.emptied.is_empty()
     }

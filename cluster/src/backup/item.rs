@@ -36,14 +36,14 @@ pub enum Item {
     Setting(SavedSetting),
     /// A namespace.
     Namespace {
-        /// Its name.
+        /// The namespace's name.
         name: String,
         /// The namespace.
         namespace: Arc<Namespace>,
     },
     /// A lesson.
     Lesson {
-        /// Its code.
+        /// The join code.
         code: String,
         /// The lesson.
         lesson: Arc<Lesson>,
@@ -86,21 +86,21 @@ pub enum Item {
     ProtectedFunction(Box<KeptFunction>),
     /// A namespace that protects all of its functions. Earlier releases refuse this name too.
     ProtectedNamespace {
-        /// Its name.
+        /// The namespace's name.
         name: String,
         /// The namespace.
         namespace: Arc<Namespace>,
     },
     /// A lesson that is closed or private, or has tasks. Earlier releases refuse this name instead of opening it to everyone.
     Class {
-        /// Its code.
+        /// The join code.
         code: String,
         /// The class.
         lesson: Arc<Lesson>,
     },
     /// The namespace of a pupil who has devices, drafts or results. Earlier releases refuse this name instead of losing them.
     PupilNamespace {
-        /// Its name.
+        /// The namespace's name.
         name: String,
         /// The namespace.
         namespace: Arc<Namespace>,
@@ -110,9 +110,9 @@ pub enum Item {
 /// A function and its data.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct KeptFunction {
-    /// Its spec.
+    /// The function's spec.
     pub spec: Arc<FunctionSpec>,
-    /// How many replicas it has.
+    /// The desired number of replicas.
     pub wanted: u32,
     /// Its source code, if it runs source code instead of an image.
     #[serde(default, skip_serializing_if = "Option::is_none")]

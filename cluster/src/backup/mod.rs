@@ -53,7 +53,7 @@ const KINDS: [fn(usize) -> Message; 8] = [
 ];
 
 impl Item {
-    /// Returns its index in [`KINDS`].
+    /// Returns the item's index in [`KINDS`].
     fn kind(&self) -> usize {
         match self {
             Self::Function(_) | Self::FunctionWithData(_) | Self::ProtectedFunction(_) => 0,
@@ -68,7 +68,7 @@ impl Item {
     }
 }
 
-/// Everything in `state` that belongs in a backup, in the order in which it is restored.
+/// Returns everything in `state` that belongs in a backup, in the order in which it is restored.
 pub fn items(state: &State) -> Vec<Item> {
     let settings = SavedSetting::all(state).map(Item::Setting);
     let namespaces = state.namespaces.iter().map(|(name, namespace)| {

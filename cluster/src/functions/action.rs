@@ -78,7 +78,7 @@ pub enum FunctionAction {
     PutImageFacts {
         /// The image name that functions use.
         image: String,
-        /// Its platforms.
+        /// The image's platforms.
         platforms: BTreeSet<Platform>,
     },
     /// Store the result of looking up a function's image.
@@ -92,14 +92,14 @@ pub enum FunctionAction {
     },
     /// Register an image that a user pushed to this bramble.
     PutImage {
-        /// Its name, as users write it.
+        /// The image name, as users write it.
         name: String,
         /// The image that the name now refers to.
         facts: Arc<ImageFacts>,
     },
     /// Forget a pushed image.
     RemoveImage {
-        /// Its name, as users write it.
+        /// The image name, as users write it.
         name: String,
     },
     /// Record that a node removed images to free space.
@@ -244,7 +244,8 @@ impl FeatureAction for FunctionAction {
     }
 }
 
-/// Returns the requirement for controlling what a function does. A function that reads a global secret affects the whole bramble.
+/// Returns the permission needed to change a function's behaviour. A function that reads a global secret affects the
+/// whole bramble.
 fn to_control(spec: &FunctionSpec) -> Requirement<'_> {
     let namespace = spec.name.namespace();
     if spec.secrets.iter().any(|secret| is_global(namespace, secret)) {

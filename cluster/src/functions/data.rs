@@ -36,7 +36,7 @@ pub const ENTRY_BYTES: u64 = 16 << 10;
 /// A data file of a function.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredFile {
-    /// Its contents.
+    /// The hash and size of the contents.
     pub file: DataFile,
     /// The first version that had these contents.
     pub version: u64,

@@ -64,7 +64,7 @@ impl Function {
         self.older_egress.retain(|version, _| used(*version));
     }
 
-    /// The spec of `version`, while any replica runs it.
+    /// Returns the spec of `version`, if it is current or a replica still runs it.
     pub fn spec_of(&self, version: u64) -> Option<&Arc<FunctionSpec>> {
         if version == self.version {
             Some(&self.spec)
@@ -73,7 +73,7 @@ impl Function {
         }
     }
 
-    /// The image of `version`, where known.
+    /// Returns the image of `version`, if known.
     pub fn image_of(&self, version: u64) -> Option<&Arc<ImageFacts>> {
         if version == self.version {
             self.image.as_ref()
@@ -82,7 +82,7 @@ impl Function {
         }
     }
 
-    /// The source code of `version`, if it has any.
+    /// Returns the source code of `version`, if it has any.
     pub fn source_of(&self, version: u64) -> Option<&Arc<SourceVersion>> {
         if version == self.version {
             self.source.as_ref()
@@ -99,7 +99,7 @@ impl Function {
             .chain(self.source.clone())
     }
 
-    /// Whether it is a task, or still stores the model answer or checks of one in any version.
+    /// Whether the function is a task, or any stored version contains a task's model answer or checks.
     pub(crate) fn holds_answer(&self) -> bool {
         // Only pupils' functions are compressed, and their copies of a task never have these files.
         let earlier = self.earlier_sources.uncompressed().iter();
@@ -119,7 +119,7 @@ impl Function {
         self.earlier_sources.bytes() + super::source::bytes(&self.source)
     }
 
-    /// How many replicas a call starts if there are none.
+    /// Returns the number of replicas that start when a call wakes the function.
     pub(crate) fn replicas_when_woken(&self) -> u32 {
         self.spec.scale_min().unwrap_or(1).max(1)
     }
@@ -148,7 +148,7 @@ impl State {
         following.take_while(move |(name, _)| name.namespace() == namespace)
     }
 
-    /// The function `name`.
+    /// Returns the function called `name`.
     pub fn function(&self, name: &FunctionName) -> Option<&Function> {
         self.functions.get(name).map(Arc::as_ref)
     }

@@ -42,9 +42,9 @@ pub use list::{copies, list};
 pub enum Meaning {
     /// The name refers to this image.
     Found(ImageFacts),
-    /// Query the registry, and use `otherwise` if it is unreachable.
+    /// Query the registry, and use `fallback` if it is unreachable.
     Ask {
-        /// The name.
+        /// The image to look up.
         reference: Reference,
         /// The image that nodes fetched under this name before.
         otherwise: Option<ImageFacts>,
@@ -62,7 +62,7 @@ struct Found<'a> {
     image: &'a HeldImage,
 }
 
-/// All images on nodes that are up.
+/// Returns all images on nodes that are up.
 fn everywhere<'a>(state: &'a State, reports: &'a Reports) -> impl Iterator<Item = Found<'a>> {
     let up = state
         .nodes()
@@ -135,7 +135,7 @@ pub fn meaning(state: &State, reports: &Reports, image: &str, now: Timestamp) ->
     }
 }
 
-/// Whether any image in `own`, which are the nodes' images with the same name as `pushed`, was built after the push.
+/// Whether any image in `local`, which are the nodes' images with the same name as `pushed`, was built after the push.
 fn has_successor(reports: &Reports, pushed: &ImageFacts, own: &[Found<'_>]) -> bool {
     let mut others = own.iter().filter(|found| !pushed.is(found.image));
     let sent_at = i64::try_from(pushed.resolved_at.millis() / 1000).unwrap_or(i64::MAX);
@@ -160,7 +160,7 @@ fn is_called(held: &HeldImage, reference: &Reference) -> bool {
     }
 }
 
-/// The digest under which `held` was fetched from the registry of `reference`.
+/// Returns the digest under which `held` was fetched from the registry of `reference`.
 fn fetched_as<'a>(held: &'a HeldImage, reference: &Reference) -> Option<&'a str> {
     let name = reference.familiar_name();
     let split = held.digests.iter().filter_map(|text| text.split_once('@'));
@@ -220,7 +220,7 @@ pub fn pushed(state: &State, name: &str, image: &HeldImage, node: NodeId, now: T
     }
 }
 
-/// Nodes that are up and hold the image of `facts` for `platform`.
+/// Returns the nodes that are up and hold the image of `facts` for `platform`.
 pub fn holders(
     state: &State,
     reports: &Reports,
@@ -309,7 +309,7 @@ pub fn learned(state: &State, reports: &Reports) -> Vec<Action> {
     actions
 }
 
-/// The images pinned to functions and apps.
+/// Returns the images pinned to functions and apps.
 fn pinned(state: &State) -> impl Iterator<Item = &Arc<ImageFacts>> {
     let functions = state.functions().values();
     let of_functions =
@@ -323,7 +323,7 @@ pub fn from_registries(state: &State) -> Vec<Arc<ImageFacts>> {
     facts.cloned().collect()
 }
 
-/// All images that functions use and that must not be removed anywhere.
+/// Returns the images that functions and apps use, which no node may remove.
 pub fn used(state: &State) -> UsedImages {
     let ids = pinned(state).flat_map(|facts| {
         let variants = facts.variants.values();

@@ -1,9 +1,9 @@
-//! Classifies how freely a function's replicas can be moved and multiplied.
+//! Classifies how freely a function's replicas can be moved and scaled.
 
 use api::FunctionSpec;
 
-/// The freedom that the leader has with a function's replicas. Match on it exhaustively, so that the compiler finds every decision
-/// that a new case affects.
+/// Whether the leader can move a function's replicas freely. Match on it exhaustively, so that the compiler finds every
+/// decision that a new case affects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mobility {
     /// Replicas are interchangeable and can run on any suitable node.

@@ -88,7 +88,7 @@ impl<'de> Deserialize<'de> for SecretName {
 pub struct Secret {
     /// The revision at which it last changed.
     pub version: u64,
-    /// Its value.
+    /// The encrypted value.
     pub value: Sealed,
 }
 
@@ -151,7 +151,7 @@ impl State {
         &self.secrets
     }
 
-    /// The secret `name`, sealed.
+    /// Returns the encrypted secret called `name`.
     pub fn secret(&self, name: &SecretName) -> Option<&Secret> {
         self.secrets.get(name).map(Arc::as_ref)
     }

@@ -83,7 +83,7 @@ impl SourceVersion {
             .collect()
     }
 
-    /// Whether earlier releases would lose a part of it.
+    /// Whether this version has data that releases before 0.8 would lose.
     pub fn needs_0_8(&self) -> bool {
         !self.data.is_empty() || self.saved_as.is_some() || self.by_run
     }
@@ -146,7 +146,7 @@ pub fn needed_by(image: &str) -> Message {
     )
 }
 
-/// The source code for the replicas of `function` on `node`: the newest version that one of them should run.
+/// Returns the newest source code that any replica of `function` on `node` should run.
 pub fn granted<'a>(
     state: &'a State,
     node: NodeId,

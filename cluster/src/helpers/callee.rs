@@ -1,4 +1,4 @@
-//! Finds the function that a caller means by a name such as `dice`, `dice.ada` or `Ada/dice`.
+//! Resolves a callee name such as `dice`, `dice.ada` or `Ada/dice` to a function.
 
 #[cfg(test)]
 mod tests;
@@ -38,7 +38,7 @@ impl Callee {
     }
 }
 
-/// One interpretation of what the caller wrote.
+/// One way to parse the name that the caller passed.
 struct Reading<'a> {
     name: &'a str,
     /// A namespace or a pupil's name.
@@ -60,7 +60,7 @@ fn split_before<'a>(text: &'a str, marks: &[char]) -> (&'a str, &'a str) {
     text.split_at(text.find(marks).unwrap_or(text.len()))
 }
 
-/// Returns the interpretations of `written` for a caller in the namespace `own`, with the preferred one first.
+/// Returns the possible ways to parse `input` for a caller in the namespace `own`, with the preferred one first.
 fn readings<'a>(written: &'a str, own: &'a str) -> Vec<Reading<'a>> {
     let written = written.trim();
     let is_address = split_before(written, &['?']).0.contains("/function/");
@@ -93,7 +93,8 @@ pub fn by_namespace(written: &str, own: &str, exists: impl Fn(&FunctionName) -> 
     callees.find(|callee| exists(&callee.function))
 }
 
-/// Finds the callee, also by the name of a pupil. If the owner is omitted, one classmate may have the function.
+/// Finds the callee, accepting a pupil's name as its owner. Without an owner, it falls back to a unique match among
+/// classmates.
 ///
 /// # Errors
 /// A message if no function matches, or if several do.
@@ -107,7 +108,7 @@ pub fn find(state: &State, written: &str, own: &str) -> Result<Callee, Message> 
     let readings = readings(written, own);
     let namespaces = state.namespaces.iter();
     let owners = namespaces.map(|(namespace, stored)| (namespace, stored.pupil.as_ref()));
-    // A pupil means someone in the same lesson, even if another lesson has a pupil of the same name.
+    // A pupil's call matches only classmates, even if another lesson has a pupil of the same name.
     let owners =
         owners.filter(|(_, pupil)| lesson.zip(*pupil).is_none_or(|(own, pupil)| pupil.lesson == *own));
     let names: BTreeSet<_> = owners

@@ -8,13 +8,13 @@ use api::{Message, message};
 /// The request header with a [`Stamp`]. The watchdog replaces any that a client sends.
 pub const DEADLINE: &str = "x-bramble-deadline";
 
-/// The times of one call.
+/// The start time and deadlines of one call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stamp {
     began: u64,
-    /// Its deadline if it starts no job.
+    /// The deadline if the call starts no job.
     own_end: u64,
-    /// Its deadline if it waits for jobs for as long as it may.
+    /// The deadline if the call waits for jobs for the maximum time.
     latest_end: u64,
 }
 

@@ -103,7 +103,7 @@ impl Published {
     /// Charges a message to the share of `namespace`, and remembers its `depth`.
     ///
     /// # Errors
-    /// [`Refused::TooOften`] if the share is used up.
+    /// [`Refused::RateLimited`] if the share is used up.
     pub fn admit(
         &mut self,
         state: &State,

@@ -35,7 +35,7 @@ pub(super) fn total(cores: &Cores) -> u32 {
     cores.values().sum()
 }
 
-/// Deals out the `free` cores one at a time, always to the account that has the fewest. Returns each claim's cores.
+/// Assigns the `free` cores one at a time, always to the account that has the fewest. Returns each claim's cores.
 pub(super) fn share(mut free: Cores, claims: &[Claim<'_>]) -> Vec<Cores> {
     let mut shares = vec![Cores::new(); claims.len()];
     let mut by_account: BTreeMap<&str, u32> = claims.iter().map(|claim| (&*claim.account, 0)).collect();

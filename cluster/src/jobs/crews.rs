@@ -75,7 +75,8 @@ fn existing(state: &State, name: &FunctionName) -> Cores {
 }
 
 impl Crews {
-    /// Treats surplus replicas as the crews of the previous leader. A rollout has only one.
+    /// Treats surplus replicas as the crews of the previous leader. A single surplus replica is ignored, because a
+    /// rollout creates one too.
     pub(super) fn inherited(state: &State, now: Moment) -> Self {
         let crews = state.functions().iter().filter_map(|(name, function)| {
             let cores = existing(state, name);

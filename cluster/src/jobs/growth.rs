@@ -15,7 +15,7 @@ const RUSH: Duration = Duration::from_secs(1);
 /// The longest that a job waits for a rush to end.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// The time that further workers must save a job.
+/// The minimum time that additional workers must save to be worth starting.
 const WORTHWHILE_MS: u64 = 2000;
 
 /// A job with this much time left gets its exact share, even if that only moves it to a core of its own.
@@ -31,7 +31,8 @@ pub(super) fn is_in_rush(job: &Entry, all: &[Entry], now: Moment) -> bool {
         && all.iter().any(is_newcomer)
 }
 
-/// Whether growing from `workers` to `share` saves enough time, judging by the pace so far. If that is unknown, it does.
+/// Whether growing from `workers` to `share` saves enough time at the job's current pace. Returns `true` if the pace is
+/// unknown.
 pub(super) fn pays_off(progress: JobProgress, workers: u32, share: u32) -> bool {
     let items_left = progress.total.map(|total| total.saturating_sub(progress.done));
     let ms_left = items_left.and_then(|items| items.saturating_mul(progress.ms).checked_div(progress.done));

@@ -40,7 +40,7 @@ const MAX_RUNNING_PER_ACCOUNT: usize = 4;
 /// A whole class may be calling a function in the default namespace.
 const MAX_RUNNING_BY_DEFAULT_NAMESPACE: usize = 32;
 
-/// The number of ended jobs that are remembered.
+/// The number of finished jobs that are remembered.
 const RECENT: usize = 32;
 
 /// The number of watched jobs, newest first, whose results are kept.
@@ -97,7 +97,7 @@ impl Entry {
 pub struct Jobs {
     /// Oldest first.
     entries: Vec<Entry>,
-    /// The replicas that exist for them.
+    /// The replicas that were started for these jobs.
     pub crews: Crews,
 }
 
@@ -248,7 +248,7 @@ impl Jobs {
         }
     }
 
-    /// Returns the ready replicas on the cores of the job at position `at`, alternating between the nodes.
+    /// Returns the ready replicas on the cores of the job at `index`, alternating between the nodes.
     fn workers(&self, state: &State, at: usize) -> Vec<Worker> {
         let job = &self.entries[at];
         let name = &job.ticket.function;

@@ -131,7 +131,7 @@ impl Class {
 }
 
 #[test]
-fn a_job_wakes_its_function_with_a_worker_per_core_and_they_leave_after_it() {
+fn job_starts_one_worker_per_core_and_releases_them_afterwards() {
     let mut class = Class::new(four_nodes().deployed("python").scaled("python", 0)).start("python", None);
     assert_eq!(class.world.spread("python"), [(1, 4), (2, 4), (3, 4), (4, 4)]);
     let first: Vec<_> = class.grants[0].workers[..4]
@@ -147,7 +147,7 @@ fn a_job_wakes_its_function_with_a_worker_per_core_and_they_leave_after_it() {
 }
 
 #[test]
-fn a_limit_on_nodes_an_explicit_maximum_and_devices_restrict_the_workers() {
+fn workers_are_capped_by_node_limit_max_scale_and_devices() {
     let cases = [
         ("python", Some(2), 8),
         (r#"python,"labels":{"com.openfaas.scale.max":"3"}"#, None, 3),
@@ -167,7 +167,7 @@ fn a_limit_on_nodes_an_explicit_maximum_and_devices_restrict_the_workers() {
 }
 
 #[test]
-fn a_pupil_borrows_beyond_the_quota_up_to_the_limit() {
+fn pupil_job_can_exceed_quota_by_the_borrowed_worker_limit() {
     let mut world = four_nodes();
     let namespace = world.state.namespaces.get_mut("ada").unwrap();
     std::sync::Arc::make_mut(namespace).quota = Quota {
@@ -209,19 +209,19 @@ fn rush(jobs: usize) -> Class {
 }
 
 #[test]
-fn in_a_rush_only_the_first_job_starts_workers_and_none_waits() {
+fn later_jobs_in_a_burst_run_without_starting_workers() {
     let class = rush(30);
     assert_eq!(class.workers(), [1; 30]);
     assert!((1..30).all(|at| class.replicas(&format!("f{at}")) == 1));
 }
 
 #[test]
-fn jobs_get_their_shares_when_the_rush_is_over() {
+fn jobs_get_equal_core_shares_after_a_burst() {
     assert_eq!(rush(4).pass(2).workers(), [4; 4]);
 }
 
 #[test]
-fn an_endless_rush_holds_a_job_back_only_for_a_while() {
+fn job_scales_up_after_a_timeout_if_new_jobs_keep_arriving() {
     let mut class = rush(2);
     for (seconds, expected) in [(5, 1), (6, 8)] {
         for _ in 0..seconds * 4 {
@@ -233,7 +233,7 @@ fn an_endless_rush_holds_a_job_back_only_for_a_while() {
 }
 
 #[test]
-fn a_rush_delays_neither_a_race_nor_a_function_without_replicas() {
+fn job_burst_does_not_delay_watched_jobs_or_sleeping_functions() {
     let world = four_nodes().deployed("env").deployed("python");
     let mut class = Class::new(world.deployed("cows").scaled("cows", 0))
         .admit("env", None)
@@ -282,7 +282,7 @@ fn a_nested_job_gets_a_worker_although_its_parent_has_the_only_one() {
 }
 
 #[test]
-fn workers_give_way_to_a_waiting_call() {
+fn workers_are_released_to_make_room_for_a_waiting_call() {
     let world = four_nodes().deployed(r#"env,"requests":{"memory":"150Mi"}"#);
     let world = world
         .deployed(r#"cows,"requests":{"memory":"500Mi"}"#)
@@ -311,7 +311,7 @@ fn workers_stay_if_the_waiting_call_would_not_fit_without_them() {
 }
 
 #[test]
-fn jobs_on_one_node_avoid_each_other() {
+fn single_node_jobs_run_on_different_nodes() {
     let class = Class::new(four_nodes().deployed("python"));
     assert_eq!(
         class.start("python", Some(1)).start("python", Some(1)).workers(),

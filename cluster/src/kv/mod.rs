@@ -80,7 +80,7 @@ pub struct KeyChanges {
 }
 
 impl KeyChanges {
-    /// Returns their size in the log, in bytes.
+    /// Returns the size of these changes in the log, in bytes.
     fn bytes(&self) -> usize {
         let deleted = |key: &str| key.len() + PER_ENTRY;
         let values = self.values.iter();

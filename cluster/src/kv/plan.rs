@@ -36,11 +36,11 @@ pub enum Condition {
 /// A change to a value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// Replace it.
+    /// Replace the value.
     Put(Value),
-    /// Delete it.
+    /// Delete the key.
     Delete,
-    /// Add to it. A missing value is treated as 0.
+    /// Add to the value. A missing value is treated as 0.
     Add(i64),
 }
 

@@ -11,8 +11,8 @@ use crate::{
 /// The length of a preview, in characters.
 const PREVIEW: usize = 120;
 
-/// Summarises the data of `function`. Lists up to `limit` of the entries whose key or text contains `search` in any
-/// case, after skipping `offset` of them.
+/// Summarises the data of `function`. Lists up to `limit` entries whose key or text contains `search`, ignoring case,
+/// after skipping `offset` matches.
 pub fn summary(
     state: &State,
     function: &FunctionName,

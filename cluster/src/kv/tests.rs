@@ -165,7 +165,7 @@ fn only_the_function_that_writes_too_much_is_rate_limited() {
 }
 
 #[test]
-fn a_counter_can_be_updated_all_day() {
+fn frequent_counter_updates_are_not_rate_limited() {
     let mut allowances = Allowances::default();
     let mut world = world();
     for ms in (0..3_600_000).step_by(200) {

@@ -31,8 +31,8 @@ pub enum LeaderAction {
     Admitted {
         /// The action.
         action: Box<Action>,
-        /// For an action that saves source code, the most that its namespace can hold afterwards. The oldest versions
-        /// are dropped to make room.
+        /// For an action that saves source code, the maximum size of its namespace's source code afterwards. The oldest
+        /// versions are dropped to make room.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         source_bytes: Option<u64>,
     },

@@ -69,8 +69,8 @@ pub fn admit(state: &State, pending: &[Claim], action: Action) -> Result<Admissi
     Ok(Admission { action, claims })
 }
 
-/// Shares do not apply to a restore, because a backup must open without loss. But a backup may hold more than a plain
-/// [`crate::BackupAction::Restore`] accepts.
+/// Whether `action` is a restore that a plain [`crate::BackupAction::Restore`] would refuse, for example because of its
+/// size. Shares do not apply to a restore, because it must not lose data.
 fn is_refused_restore(state: &State, action: &Action) -> bool {
     let trial = || {
         state

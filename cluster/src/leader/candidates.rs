@@ -19,7 +19,7 @@ use crate::{
     updates,
 };
 
-/// Returns all nodes as candidates, based on the state and the leader's memory, and updates `patience`. A node that is
+/// Returns all nodes as candidates, based on the state and the leader's memory, and updates `timers`. A node that is
 /// about to power off gives up its controller if another node can take over.
 pub fn candidates(
     state: &State,
@@ -127,12 +127,12 @@ mod tests {
         candidates(&world.state, memory, &membership, &mut patience, moment(now))
     }
 
-    /// The first node as a candidate.
+    /// Returns the first node as a candidate.
     fn as_candidate(world: &World, memory: &LeaderMemory, now: u64) -> ControllerCandidate {
         all(world, memory, now).remove(0)
     }
 
-    /// The only node as a candidate, `later` milliseconds after it last reported these sensors.
+    /// Returns the only node as a candidate, `later` milliseconds after it last reported these sensors.
     fn heard(sensors: Sensors, later: u64) -> ControllerCandidate {
         let world = bramble().nodes(1);
         let mut memory = LeaderMemory::new(&world.state, moment(0));

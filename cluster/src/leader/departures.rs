@@ -1,4 +1,4 @@
-//! Decides when each node that has a shutdown or reboot order may do so. See [`crate::nodes::power`] for the sequence.
+//! Decides when each node may carry out its shutdown or reboot order. See [`crate::nodes::power`] for the sequence.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

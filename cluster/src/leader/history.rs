@@ -28,7 +28,8 @@ const EVERY: Duration = Duration::from_secs(10);
 /// The number of samples in an hour.
 const KEPT: usize = 360;
 
-/// The most runs in a copy, which keeps it to a few megabytes. That is a whole hour of 100 busy functions and 10 nodes.
+/// The maximum number of runs of equal samples in a copy, which keeps it to a few megabytes. That covers a whole hour
+/// of 100 busy functions and 10 nodes.
 const MOST_RUNS: usize = 40_000;
 
 /// The samples of one function or node, the newest last; `None` where nothing is known.
@@ -136,17 +137,17 @@ impl History {
         }
     }
 
-    /// The last hour of all functions together.
+    /// Returns the last hour's samples for all functions combined.
     pub fn overall(&self) -> v1::History<FunctionSample> {
         answer(Some(&self.overall.1))
     }
 
-    /// The last hour of a function.
+    /// Returns the last hour's samples for a function.
     pub fn function(&self, name: &FunctionName) -> v1::History<FunctionSample> {
         answer(self.functions.get(name).map(|(_, series)| series))
     }
 
-    /// The last hour of a node.
+    /// Returns the last hour's samples for a node.
     pub fn node(&self, id: NodeId) -> v1::History<NodeSample> {
         answer(self.nodes.get(&id))
     }
@@ -168,7 +169,7 @@ fn push<T>(series: &mut Series<T>, due: u64, sample: Option<T>) {
     }
 }
 
-/// Returns the last `new` samples, without the oldest ones if they would take more than `most` runs.
+/// Run-length encodes the last `new` samples, dropping the oldest if they need more than `max_runs` runs.
 fn runs<T: Copy + PartialEq>(series: &Series<T>, new: usize, most: usize) -> Runs<T> {
     let mut runs = Runs::new();
     for sample in series.iter().rev().take(new) {
@@ -266,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn a_steady_stream_is_seen_in_each_sample() {
+    fn constant_load_produces_identical_samples() {
         let (world, mut memory) = deployed();
         pass(&world, &mut memory, 0..10);
         assert_eq!(memory.history.function(&name("env")).samples, [], "not yet");
@@ -316,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_leader_continues_its_copy_after_a_gap() {
+    fn new_leader_continues_copied_history_after_a_gap() {
         let (world, mut leader) = deployed();
         let mut follower = leader.clone();
         // The last two copies start again from the beginning.
@@ -344,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn an_hour_is_kept_in_less_than_a_megabyte() {
+    fn one_hour_of_history_uses_less_than_a_megabyte() {
         let (world, mut memory) = deployed();
         pass(&world, &mut memory, 0..10);
         for second in (10..10_000).step_by(10) {

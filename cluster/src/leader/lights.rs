@@ -56,7 +56,7 @@ pub fn add_light(orders: &mut Orders, state: &State, memory: &mut LeaderMemory, 
     memory.record_light(node, orders.light.clone());
 }
 
-/// The light of `node`.
+/// Returns what the status light of `node` should show.
 pub fn light(state: &State, memory: &LeaderMemory, node: NodeId, now: Now) -> Light {
     let mut its: Vec<&Replica> = state
         .replicas_on(node)
@@ -104,7 +104,7 @@ fn glow(phase: Phase) -> Option<Glow> {
     }
 }
 
-/// The most important signal.
+/// Returns the highest-priority signal that applies to `node`.
 fn light_signal(
     state: &State,
     memory: &LeaderMemory,
@@ -143,7 +143,8 @@ fn identifies(state: &State, node: NodeId, wall: Timestamp) -> bool {
     until.is_some_and(|until| wall < until && until.since(wall) <= LONGEST_IDENTIFY)
 }
 
-/// Invocations per second of these replicas: each ready replica of a function is assumed to take an equal share.
+/// Estimates the calls per second that these replicas serve, assuming that a function's ready replicas take equal
+/// shares.
 fn calls_per_second(state: &State, memory: &LeaderMemory, its: &[&Replica]) -> f64 {
     let share = |replica: &&Replica| {
         let rate = memory.rates.rate(&replica.function);

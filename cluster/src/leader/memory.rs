@@ -57,7 +57,7 @@ pub(crate) const JUST_ON_S: u64 = 120;
 /// The time between searches for data about removed nodes, functions and replicas.
 const SWEEP_EVERY: Duration = Duration::from_secs(1);
 
-/// How long a call waits for idle functions to make room, before the workers of jobs do.
+/// How long a call waits for idle functions to free memory before job workers are released.
 const BEFORE_WORKERS_YIELD: Duration = Duration::from_secs(1);
 
 /// The leader's memory.
@@ -75,7 +75,7 @@ pub struct LeaderMemory {
     pub failures: Failures,
     /// The CPU and memory that functions have used.
     pub usage: UsageTotals,
-    /// The last hour of functions and nodes.
+    /// The last hour's samples of functions and nodes.
     pub history: History,
     /// How often the leader scaled each function, by the kind of [`decision`].
     pub decisions: BTreeMap<(FunctionName, &'static str), u64>,
@@ -315,7 +315,7 @@ impl LeaderMemory {
         actions.map(|action| with_preconditions(state, action)).collect()
     }
 
-    /// Returns what the decisions about apps are based on.
+    /// Returns the node data that decisions about apps need.
     pub fn nodes<'a>(&'a self, state: &'a State) -> Nodes<'a> {
         Nodes {
             state,
@@ -424,12 +424,12 @@ impl LeaderMemory {
         self.lights.insert(node, light);
     }
 
-    /// The last signal sent to the light of `node`.
+    /// Returns the last signal sent to the light of `node`.
     pub fn light(&self, node: NodeId) -> Option<&Light> {
         self.lights.get(&node)
     }
 
-    /// The last report from `node` about `replica`.
+    /// Returns the last report from `node` about `replica`.
     pub fn report(&self, node: NodeId, replica: ReplicaId) -> Option<&ReplicaReport> {
         self.heard.get(&node)?.replicas.get(&replica)
     }
@@ -511,7 +511,7 @@ impl LeaderMemory {
         calls
     }
 
-    /// Invocations now waiting for a replica, by function, on nodes that are up.
+    /// Returns the number of calls waiting for a replica of each function, on nodes that are up.
     pub fn waiting(&self, state: &State) -> BTreeMap<FunctionName, u32> {
         let mut waiting: BTreeMap<FunctionName, u32> = BTreeMap::new();
         for (id, heard) in &self.heard {
@@ -526,7 +526,8 @@ impl LeaderMemory {
         waiting
     }
 
-    /// Finished invocations of the function `name`, by HTTP status, as counted by the running processes of all nodes.
+    /// Returns the finished calls to the function `name` by HTTP status, as counted by the running processes of all
+    /// nodes.
     pub fn ended_by_code(&self, name: &FunctionName, function: &Function) -> BTreeMap<u16, u64> {
         let mut by_code: BTreeMap<u16, u64> = BTreeMap::new();
         let counters = self.heard.values().flat_map(|heard| &heard.counters);

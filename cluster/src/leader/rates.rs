@@ -69,10 +69,10 @@ pub struct Rates {
     /// Calls that ended under this leader. The counters in a node's first report are excluded, because they may be
     /// old.
     ended: BTreeMap<FunctionName, Ended>,
-    /// The same for all functions together, including removed ones.
+    /// The finished calls to all functions combined, including removed ones.
     pub(crate) overall: Ended,
     looks: VecDeque<(Moment, BTreeMap<FunctionName, u64>)>,
-    /// The value of `overall` at each of the `looks`.
+    /// The value of `overall` at each of the `samples`.
     overall_looks: VecDeque<Ended>,
 }
 
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn a_steady_stream_has_a_constant_rate_and_silence_has_zero() {
+    fn rate_is_constant_under_steady_load_and_zero_when_idle() {
         let mut rates = Rates::default();
         assert!(rates.rate(&env()) == 0.0);
         for second in 0..20 {

@@ -1,7 +1,7 @@
 //! The leader's side of the sync protocol (`api::leader::sync`), as pure functions.
 //!
-//! The caller proposes the actions that [`receive`] returns, and holds the request until [`answer`] returns a change.
-//! After `api::leader::sync::MAX_WAIT`, it responds with [`orders_now`] as a heartbeat.
+//! The caller proposes the actions that [`receive`] returns, and holds the request until [`orders_if_changed`] returns
+//! orders. After `api::leader::sync::MAX_WAIT`, it responds with [`orders_now`] as a heartbeat.
 //!
 //! Only phase transitions go into the log, so an idle bramble proposes nothing.
 
@@ -144,7 +144,7 @@ fn change(replica: &Replica, report: Option<&ReplicaReport>) -> Option<PhaseChan
         .then(|| PhaseChange::new(phase, reason, restarts))
 }
 
-/// The desired set of `node`.
+/// Returns the replicas that `node` should run.
 pub fn desired(state: &State, node: NodeId) -> BTreeMap<ReplicaId, DesiredReplica> {
     let allowed = state.node(node).map(|node| &node.devices_allowed);
     let its = state

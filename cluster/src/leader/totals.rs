@@ -3,7 +3,7 @@
 //! Gateways report their counters since process start, and `api::leader::totals` merges them so that lost messages and
 //! restarts neither drop nor duplicate calls.
 //!
-//! The state holds a checkpoint, written at most every [`CHECKPOINT_EVERY`]. Newer totals are sent to the nodes,
+//! The state holds a checkpoint, written at most once per [`CHECKPOINT_INTERVAL`]. Newer totals are sent to the nodes,
 //! where a new leader can recover them. They are lost only if all those nodes lose power at once.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -113,7 +113,7 @@ impl LiveTotals {
         its.map(FunctionTotals::total).max().unwrap_or(0)
     }
 
-    /// The checkpoint that is due at `now`, if any: only after [`CHECKPOINT_EVERY`], and only if something changed.
+    /// Returns a checkpoint if [`CHECKPOINT_INTERVAL`] has passed and any totals have changed.
     pub fn due(&mut self, state: &State, now: Moment) -> Option<Action> {
         if now.since(self.checkpointed) < CHECKPOINT_EVERY {
             return None;
@@ -128,7 +128,7 @@ impl LiveTotals {
         (!totals.is_empty()).then_some(Action::Leader(LeaderAction::CheckpointTotals { totals }))
     }
 
-    /// The totals of functions that have changed since the checkpoint in `state`.
+    /// Returns the totals that have changed since the checkpoint in `state`.
     pub fn news(&self, state: &State) -> Totals {
         let is_new = |name: &FunctionName, totals: &FunctionTotals| {
             let function = state.function(name);

@@ -45,7 +45,8 @@ pub enum LessonAction {
         /// Whether to pause it.
         paused: bool,
     },
-    /// Let one pupil's function run for the rest of a pause, instead of any other, so that a teacher can race it.
+    /// Let one pupil's function run for the rest of a pause, so that a teacher can use it in a race. This replaces any
+    /// earlier exemption.
     ExemptFromPause {
         /// The function.
         function: FunctionName,

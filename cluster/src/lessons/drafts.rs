@@ -131,7 +131,7 @@ impl Change<'_> {
 pub fn last_edited(state: &State, namespace: &str) -> Option<String> {
     let own = state.functions_in(namespace);
     let saved = own.filter_map(|(name, function)| Some((name.name(), function.source.as_ref()?)));
-    // A late arrival gets all tasks with one command, so their versions are equal.
+    // A pupil who joins late gets all tasks with one command, so their versions are equal.
     let tasks = state.lesson_of(namespace).map_or(&[][..], |lesson| &lesson.tasks);
     let position = |name: &str| tasks.iter().position(|task| task.name() == name);
     let saved = saved.max_by_key(|(name, source)| (source.version, position(name)));

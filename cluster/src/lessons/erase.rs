@@ -113,7 +113,7 @@ impl Change<'_> {
         self.state.activity.retain(|event| !mentions(event, namespace));
     }
 
-    /// Removes the events that record the joining of the pupil in `namespace`, but not those of a namesake in another
+    /// Removes the join events of the pupil in `namespace`, but not those of a pupil with the same name in another
     /// class.
     pub(crate) fn forget_joining(&mut self, namespace: &str) {
         let Some(stored) = self.state.namespaces.get(namespace).map(Arc::clone) else {
@@ -128,7 +128,7 @@ impl Change<'_> {
             let Some((who, class)) = event.text.split_once(JOINED) else {
                 return true;
             };
-            // The time identifies the first joining even if the class has another title now.
+            // The time identifies the first join event, even if the class has been renamed.
             let is_first = event.time == stored.created && name.is_none_or(|name| name == who);
             !is_first && (name, title.as_deref()) != (Some(who), Some(class))
         });

@@ -34,15 +34,15 @@ pub const MAX_LESSONS: usize = 32;
 /// The maximum number of pupils per lesson. Anyone with the code can join, so a limit is needed.
 pub const MAX_PUPILS: usize = 100;
 
-/// The number of devices that are remembered per pupil. A further one displaces the oldest.
+/// The number of devices that are remembered per pupil. Adding another evicts the oldest.
 pub const MAX_DEVICES: usize = 6;
 
 /// A lesson. Anyone with its code can join and gets a namespace.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lesson {
-    /// Its title.
+    /// The lesson's title.
     pub title: String,
-    /// When it started.
+    /// When the lesson started.
     pub began: Timestamp,
     /// The user who started it.
     pub by: String,
@@ -67,7 +67,7 @@ pub struct Lesson {
 }
 
 impl Lesson {
-    /// Whether earlier releases would lose a part of it.
+    /// Whether the lesson has data that releases before 0.8 would lose.
     pub(crate) fn needs_0_8(&self) -> bool {
         self.is_closed || self.is_private || self.is_joining_closed || !self.tasks.is_empty()
     }
@@ -97,7 +97,7 @@ pub struct Pupil {
 }
 
 impl Pupil {
-    /// Whether earlier releases would lose a part of it.
+    /// Whether the pupil has data that releases before 0.8 would lose.
     pub(crate) fn needs_0_8(&self) -> bool {
         !self.devices.is_empty()
             || !self.drafts.is_empty()
@@ -112,7 +112,7 @@ impl State {
         &self.lessons
     }
 
-    /// The namespaces of the lesson `code`, with their owners.
+    /// Returns the namespaces of the lesson `code`, with their owners.
     pub fn pupils<'a>(&'a self, code: &'a str) -> impl Iterator<Item = (&'a str, &'a Pupil)> {
         let owned = self.namespaces.iter();
         let owned = owned.filter_map(|(name, namespace)| Some((name.as_str(), namespace.pupil.as_ref()?)));

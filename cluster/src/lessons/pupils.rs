@@ -48,7 +48,8 @@ impl Change<'_> {
         }
     }
 
-    /// The old name leaves the activity list, because it may be rude, and deleting the class could no longer find it.
+    /// Renames a pupil, and removes the old name from the activity list. That name may be offensive, and could no
+    /// longer be found when the class is deleted.
     pub(crate) fn rename_pupil(&mut self, code: &str, namespace: &str, name: String) -> Result<(), Refusal> {
         let title = self.state.check_pupil(code, namespace)?;
         let is_taken = |(other, pupil): (&str, &Pupil)| other != namespace && pupil.name == name;

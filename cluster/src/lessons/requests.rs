@@ -26,7 +26,7 @@ pub struct Request {
     pub device: SessionId,
     /// The browser, such as "Safari on iPad".
     pub client: String,
-    /// When the device first asked.
+    /// The time of the device's first request.
     pub since: Timestamp,
 }
 
@@ -37,12 +37,12 @@ struct Entry {
     is_refused: bool,
 }
 
-/// What a device is told until it is approved.
+/// The response to a device that has not been approved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reply {
     /// The teacher has not decided yet.
     Wait,
-    /// The teacher has refused it. It may ask again.
+    /// The teacher has refused the request. The device may send a new one.
     Refused,
 }
 
@@ -51,7 +51,7 @@ pub enum Reply {
 pub struct Requests(BTreeMap<String, Entry>);
 
 impl Requests {
-    /// Adds or renews a request. If the pupil has too many, the one that was heard from least recently is dropped.
+    /// Adds or renews a request. If the pupil has too many, the least recently renewed one is dropped.
     pub fn ask(&mut self, state: &State, request: Request, now: Moment) -> Reply {
         self.sweep(state, now);
         let id = SessionId::from_token(&format!("{} {}", request.namespace, request.device)).to_string();

@@ -11,16 +11,16 @@ use crate::state::{State, apply::Change, outcome::Refusal};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ClassChange {
-    /// Its title.
+    /// The class's title.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub title: Option<String>,
-    /// Whether it is closed.
+    /// Whether the class is closed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub is_closed: Option<bool>,
-    /// Whether it is private.
+    /// Whether the class is private.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub is_private: Option<bool>,
-    /// Whether it refuses new names.
+    /// Whether new pupils are refused.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub is_joining_closed: Option<bool>,
     /// The functions that go to sleep, so that they do not all start when the class reopens. A call wakes them.

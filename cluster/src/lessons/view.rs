@@ -9,7 +9,7 @@ use crate::{
     state::State,
 };
 
-/// All lessons, newest first.
+/// Returns all lessons, newest first.
 pub fn all(state: &State) -> Vec<v1::Lesson> {
     let mut lessons: Vec<_> = state.lessons().iter().collect();
     lessons.sort_by_key(|(_, lesson)| Reverse(lesson.began));
@@ -31,7 +31,7 @@ pub fn all(state: &State) -> Vec<v1::Lesson> {
     lessons.into_iter().map(lesson).collect()
 }
 
-/// The pupil who owns the namespace `name`, if it belongs to a lesson.
+/// Returns the pupil who owns the namespace `name`, if it belongs to a lesson.
 pub fn owner(state: &State, name: &str) -> Option<v1::Pupil> {
     state.namespace(name)?.pupil.as_ref().map(pupil)
 }

@@ -39,7 +39,7 @@ pub fn is_leftover(state: &State, name: &str) -> bool {
     })
 }
 
-/// A lesson sets all four limits of the quota, and neither labels nor annotations.
+/// Whether `namespace` has the settings that a lesson creates: all four quota limits, and no labels or annotations.
 pub(crate) fn looks_like_a_pupils(namespace: &Namespace) -> bool {
     let quota = &namespace.quota;
     namespace.pupil.is_none()

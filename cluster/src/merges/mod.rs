@@ -1,8 +1,8 @@
-//! Plans how a pupil gets the work in another namespace.
+//! Plans merging the work in another namespace into a pupil's own.
 //!
-//! If both have a function of the same name, one of the two gets a number, as in `dice-2`. The function that a pupil has
-//! worked on keeps the name, because a task is recognised by it. A handed-out copy is dropped if it holds nothing that the
-//! other function or the task lacks, so that duplicates do not fill the pupil's quota.
+//! If both have a function of the same name, one of the two gets a number, as in `dice-2`. The function that a pupil
+//! has worked on keeps the name, because tasks are matched by name. A handed-out copy is dropped if the other function
+//! or the task already has all of its content, so that duplicates do not fill the pupil's quota.
 
 mod action;
 mod apply;
@@ -46,11 +46,11 @@ pub struct Merge {
 }
 
 impl Merge {
-    /// Plans moving everything in the namespace `from` to the pupil in `into`. `reseal` encrypts the value of one secret
-    /// for another name.
+    /// Plans moving everything in the namespace `from` to the pupil in `into`. `reseal` encrypts the value of one
+    /// secret for another name.
     ///
     /// # Errors
-    /// Those of `reseal`.
+    /// If `reseal` fails.
     pub fn plan<E>(
         state: &State,
         from: &str,

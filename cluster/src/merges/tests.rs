@@ -84,7 +84,7 @@ fn work(world: &World) -> Vec<String> {
 }
 
 #[test]
-fn everything_moves_even_beyond_the_quota() {
+fn merge_moves_all_work_even_beyond_the_quota() {
     let put_secret = |namespace| FunctionAction::PutSecret {
         name: SecretName::new(namespace, "key"),
         value: Sealed(String::new()),

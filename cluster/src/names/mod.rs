@@ -13,13 +13,13 @@ use crate::{
     state::{State, versions::Release},
 };
 
-/// The highest number in an automatic name. A device that answers for every name must not cause endless writes.
+/// The highest number in an automatic name. A device that claims every name must not cause endless writes.
 const LAST_NUMBER: u32 = 30;
 
 /// The longest label of a host name.
 const MAX_LENGTH: usize = 63;
 
-/// Returns the nodes that would not follow a new name.
+/// Returns the nodes whose version is too old to adopt a new name.
 fn outdated_nodes(state: &State) -> Vec<&str> {
     let facts = state.nodes().values().map(|node| &node.facts);
     let outdated = facts.filter(|facts| Release::of(&facts.version) < Release::V0_8);

@@ -23,7 +23,7 @@ use crate::{
 pub enum NodeAction {
     /// Found the bramble. This happens only once.
     Found {
-        /// Its name.
+        /// The bramble's name.
         name: String,
         /// Whether it may choose another name if this one is in use. Versions before 0.8 omit it.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -33,7 +33,7 @@ pub enum NodeAction {
     AdmitNode {
         /// Id of the node.
         id: NodeId,
-        /// Facts about it.
+        /// The node's facts.
         facts: Box<NodeFacts>,
         /// Whether it runs a controller.
         controller: bool,
@@ -82,14 +82,14 @@ pub enum NodeAction {
     NameNode {
         /// Id of the node.
         id: NodeId,
-        /// Its new name.
+        /// The new name.
         name: String,
     },
     /// Update a node's facts: new address, more memory, another version.
     UpdateFacts {
         /// Id of the node.
         id: NodeId,
-        /// Its current facts.
+        /// The node's current facts.
         facts: Box<NodeFacts>,
     },
     /// Mark a node as down or up. Marking it as up clears its power order, which has been carried out or no longer
@@ -159,7 +159,7 @@ pub enum NodeAction {
         /// The end time, by the proposer's clock. `None` stops it now.
         until: Option<Timestamp>,
     },
-    /// Dissolve this bramble: its nodes move to another one.
+    /// Dissolve this bramble, so that its nodes move to another one.
     Dissolve {
         /// The other bramble.
         into: BrambleId,

@@ -36,7 +36,7 @@ impl Change<'_> {
     }
 
     /// Admitting a node that is already a member only updates its facts. Nothing is placed on a node that has not
-    /// reported yet: it may have been switched off again.
+    /// reported yet, because it may have been switched off again.
     pub(crate) fn admit_node(&mut self, id: NodeId, facts: NodeFacts, controller: bool, awaited: bool) {
         self.state.removed.remove(&id);
         self.state.refused.remove(&id);
@@ -175,8 +175,8 @@ impl Change<'_> {
         }
     }
 
-    /// Discards the last reported phases of a lost node, and does not wait for its draining replicas: when it comes
-    /// back it stops whatever it should not run.
+    /// Marks a node as up or down. A lost node's reported phases and draining replicas are discarded, because it stops
+    /// any unwanted replicas when it returns.
     pub(crate) fn mark_node(&mut self, id: NodeId, phase: NodePhase) -> Result<(), Refusal> {
         let revision = self.revision;
         let node = self.node(id)?;

@@ -5,16 +5,16 @@
 //! even one tolerates no extra failure. A single voter has a learner that holds a copy. Briefly silent nodes are
 //! included, so a bramble that was switched off overnight returns with the same controllers.
 //!
-//! Nodes may be unplugged half a minute apart: after [`GONE`], a missing controller is replaced or the voters shrink.
-//! A controller with a failed card is replaced as soon as another node is available.
+//! Nodes may be unplugged half a minute apart, so after [`ABSENCE_TIMEOUT`] a missing controller is replaced or the
+//! voters shrink. A controller with a failed card is replaced as soon as another node is available.
 //!
 //! To avoid flapping, a working controller stays unless a user excludes it, and temporary conditions only affect the
 //! choice of a new one. If two numbers of controllers fit, the current one stays. A returning node is eligible within
-//! seconds the first time, and waits longer each further time ([`Patience`]).
+//! seconds the first time, and waits longer each further time ([`EligibilityTimers`]).
 //!
 //! Each step is safe in isolation. A new controller catches up before it votes, a replacement is a single change of
-//! voters, and a leader hands over before it is removed. A learner that makes no progress is set aside for a while,
-//! and an interrupted change of voters is finished first.
+//! voters, and a leader hands over before it is removed. A learner that makes no progress is set aside for a while, and
+//! an interrupted change of voters is finished first.
 
 mod choice;
 mod patience;
@@ -56,7 +56,7 @@ pub const STALLING_CARD: Duration = Duration::from_millis(200);
 /// Cards that finish 99 of 100 small writes within this time rank equally.
 const SWIFT_CARD: Duration = Duration::from_micros(12_500);
 
-/// Assumed for a card without measurements.
+/// The write latency assumed for a card without measurements.
 const ORDINARY_CARD: Duration = Duration::from_millis(50);
 
 /// The preferred amount of memory for a controller.
@@ -69,9 +69,9 @@ pub enum ControllerPreference {
     /// No preference.
     #[default]
     None,
-    /// It should be a controller.
+    /// The node should be a controller.
     Pinned,
-    /// It should not be a controller.
+    /// The node should not be a controller.
     Excluded,
 }
 
@@ -79,7 +79,7 @@ impl ControllerPreference {
     /// All preferences.
     const ALL: [Self; 3] = [Self::None, Self::Pinned, Self::Excluded];
 
-    /// Its name in the API.
+    /// Returns the name used in the API.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::None => "none",
@@ -104,13 +104,13 @@ impl ControllerPreference {
 /// A node, as a candidate for controller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ControllerCandidate {
-    /// Its id.
+    /// The node's id.
     pub id: NodeId,
-    /// Its memory.
+    /// The node's total memory.
     pub memory: Memory,
-    /// Whether it reports to the leader.
+    /// Whether the node reports to the leader.
     pub up: bool,
-    /// How long its machine has been running.
+    /// The machine's uptime.
     pub up_for: Duration,
     /// How long it has been silent; zero while it is up, and while it may be starting.
     pub silent_for: Duration,
@@ -120,7 +120,7 @@ pub struct ControllerCandidate {
     pub throttled: bool,
     /// Median time of a small synced write to its card, where measured.
     pub fsync_p50: Option<Duration>,
-    /// The 99th percentile of that time.
+    /// The 99th percentile of the time for a small synced write.
     pub fsync_p99: Option<Duration>,
     /// Whether it was recently a learner and made no progress.
     pub set_aside: bool,
@@ -223,7 +223,7 @@ pub enum MembershipStep {
     Nothing,
 }
 
-/// The right number of controllers for this many nodes.
+/// Returns the default number of controllers for this many nodes.
 pub const fn fitting(nodes: usize) -> usize {
     match nodes {
         0..=2 => 1,
@@ -232,7 +232,7 @@ pub const fn fitting(nodes: usize) -> usize {
     }
 }
 
-/// The next step towards the number of controllers that a user set, or that fits the nodes.
+/// Returns the next step towards the `wanted` number of controllers, or the default number if that is `None`.
 pub fn step(
     candidates: &[ControllerCandidate],
     membership: &Membership,

@@ -50,7 +50,7 @@ pub const MAX_IN_SIGHT: usize = 256;
 /// The next step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BootstrapStep {
-    /// Send this node a join request, and pass the result to [`Bootstrap::answered`].
+    /// Send this node a join request, and pass the result to [`Bootstrap::record_result`].
     Join {
         /// The node.
         node: NodeId,
@@ -83,7 +83,7 @@ pub struct Decision {
 /// The result of a join request. There is no variant for admission, because that ends this phase.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// It is a candidate itself, with our key or keyless as we are, and has not founded yet.
+    /// The peer is also a candidate, with the same key or also without one, and has not founded a bramble yet.
     NotYet,
     /// We are on the list of nodes that a user can admit, and the connection stays open. If it closes without
     /// admission, that is reported as another result.
@@ -91,19 +91,20 @@ pub enum Answer {
         /// The bramble in which we are waiting.
         bramble: BrambleId,
     },
-    /// It is a member without a controller; these nodes run one.
+    /// The peer is a member without a controller. The listed nodes run one.
     Elsewhere(Vec<(NodeId, SocketAddr)>),
-    /// It cannot decide yet, like every bramble in its first seconds.
+    /// The peer cannot decide yet, which is normal in a bramble's first seconds.
     Busy,
-    /// It rejected the request, for example because a user refused us.
+    /// The peer rejected the request, for example because a user refused this node.
     Refused,
-    /// It was unreachable or did not respond.
+    /// The peer was unreachable or did not respond.
     Unreachable,
-    /// It is not what it claims to be: it has a different key or certificate authority, or the exchange was corrupt.
+    /// The peer failed verification, because it has a different key or certificate authority, or the exchange was
+    /// corrupt.
     Distrusted,
 }
 
-/// The memory of one candidate.
+/// The state of a node that has not joined or founded a bramble yet.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Bootstrap {
     me: NodeId,
@@ -114,13 +115,13 @@ pub struct Bootstrap {
     waiting_at: BTreeMap<BrambleId, NodeId>,
     /// The candidate that has this node's vote, and when the vote was last sent.
     voted: Option<(NodeId, Moment)>,
-    /// When a candidate with a lower id was last in the running.
+    /// When a candidate with a lower id was last eligible to found.
     outranked: Option<Moment>,
     /// When a candidate last sent a join request here.
     last_join_request: Option<Moment>,
     /// Whether there is any sign of another node that belongs with this one.
     expects_others: bool,
-    /// Until when this node only collects announcements.
+    /// The time until which this node only collects announcements.
     listens_until: Option<Moment>,
 }
 
@@ -279,7 +280,7 @@ impl Bootstrap {
         self.elect(link_since, now)
     }
 
-    /// Members of brambles that this node could join.
+    /// Returns the visible members of brambles that this node could join.
     fn hosts(&self) -> impl Iterator<Item = (NodeId, BrambleId, Role, &Seen)> {
         self.seen.iter().filter_map(|(id, seen)| match seen.standing {
             Standing::Member {
@@ -442,7 +443,7 @@ impl Bootstrap {
         sleep(votes_until.map_or(ready, |until| until.min(ready)))
     }
 
-    /// The candidate other than `lowest` that may still found with this node's vote.
+    /// Returns the candidate other than `lowest` that could still use this node's vote to found a bramble.
     fn bound_to(&self, lowest: NodeId, now: Moment) -> Option<NodeId> {
         let (founder, voted) = self.voted?;
         let seen = self.seen.get(&founder)?;

@@ -15,7 +15,7 @@ use crate::{
 /// missed reports.
 pub const LOOK_EVERY: Duration = Duration::from_millis(1500);
 
-/// When the leader last heard from each node; not replicated.
+/// The time of each node's last report to the leader. Not replicated.
 #[derive(Clone, Debug)]
 pub struct Liveness {
     heard: BTreeMap<NodeId, Moment>,
@@ -29,7 +29,7 @@ pub struct Liveness {
 }
 
 impl Liveness {
-    /// A new leader has heard from no node, so each gets a full timeout before it is marked down.
+    /// Creates the tracker for a new leader. Each node gets a full timeout before it is marked down.
     pub fn new(now: Moment) -> Self {
         Self {
             heard: BTreeMap::new(),
@@ -60,7 +60,7 @@ impl Liveness {
         self.awake = now;
     }
 
-    /// Returns how long this leader has not heard from `node`.
+    /// Returns how long `node` has been silent while this leader was awake.
     pub fn silence(&self, node: NodeId, now: Moment) -> Duration {
         let heard = self.heard.get(&node).copied().unwrap_or_default();
         now.since(heard.max(self.listening_since))
@@ -71,7 +71,8 @@ impl Liveness {
         now.since(self.heard.get(&node).copied().unwrap_or(self.elected))
     }
 
-    /// Nodes that have been silent for too long and are not marked down yet. Call this every [`LOOK_EVERY`].
+    /// Returns the nodes that have been silent for too long and are not marked down yet. Call this at least every
+    /// [`MAX_CHECK_INTERVAL`].
     pub fn overdue(&mut self, state: &State, now: Moment) -> Vec<NodeId> {
         self.note_awake(now);
         self.heard.retain(|id, _| state.node(*id).is_some());
@@ -84,7 +85,7 @@ impl Liveness {
             .collect()
     }
 
-    /// The commands that mark [`overdue`](Self::overdue) nodes as down.
+    /// Returns the actions that mark [`overdue`](Self::overdue) nodes as down.
     pub fn losses(&mut self, state: &State, now: Moment) -> Vec<Action> {
         let lost = self.overdue(state, now).into_iter();
         lost.map(|id| {
@@ -110,7 +111,7 @@ mod tests {
         Moment::new(Duration::from_millis(ms))
     }
 
-    /// Checks twice a second until `until`, while each of `speaking` reports, and returns the overdue nodes.
+    /// Checks twice a second until `until`, while the `reporting` nodes report, and returns the overdue nodes.
     fn look(
         liveness: &mut Liveness,
         state: &State,
@@ -129,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn everyone_gets_a_full_timeout_after_a_standstill() {
+    fn nodes_get_a_full_timeout_after_a_loss_of_quorum() {
         let state = bramble().nodes(2).build();
         let mut liveness = Liveness::new(at(0));
         look(&mut liveness, &state, 0, 60_000, &[]);
@@ -139,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_leader_gives_everyone_a_full_timeout() {
+    fn new_leader_gives_every_node_a_full_timeout() {
         let state = bramble().nodes(2).build();
         let mut liveness = Liveness::new(at(60_000));
         assert_eq!(look(&mut liveness, &state, 60_000, 64_500, &[]), []);
@@ -154,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_short_blip_moves_nothing() {
+    fn brief_silence_does_not_make_a_node_overdue() {
         let state = bramble().nodes(1).build();
         let mut liveness = Liveness::new(at(0));
         look(&mut liveness, &state, 0, 10_000, &[pi(1)]);

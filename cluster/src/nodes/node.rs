@@ -14,56 +14,56 @@ use crate::{
     state::State,
 };
 
-/// One node, as the bramble knows it.
+/// The replicated record of one node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Node {
-    /// The facts it reports about itself.
+    /// The facts that the node reports about itself.
     pub facts: NodeFacts,
-    /// Whether it reports to the leader.
+    /// Whether the node is reporting to the leader.
     pub phase: NodePhase,
-    /// Whether it has been admitted but has never reported. It is [`NodePhase::Down`] until its agent reports.
+    /// Whether the node has been admitted but has never reported. It is [`NodePhase::Down`] until its agent reports.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub awaited: bool,
-    /// Whether it accepts no new replicas. Its existing replicas stay unless it is also drained.
+    /// Whether the node is closed to new replicas. Its existing replicas stay unless it is also drained.
     pub cordoned: bool,
-    /// Whether a user has drained it. A drained node is always cordoned.
+    /// Whether a user has drained the node. A drained node is always cordoned.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub drained: bool,
-    /// Its power order, if any. While the node is up, other nodes take over its work. It powers off once it is marked
-    /// as down.
+    /// The pending shutdown or reboot, if any. While the node is up, other nodes take over its work. It powers off once
+    /// it is marked as down.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub power: Option<PowerOrder>,
-    /// Whether it runs a controller.
+    /// Whether the node runs a controller.
     pub controller: bool,
-    /// The name that a user gave it, which replaces its own.
+    /// The name set by a user, which replaces the name that the node reports.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub given_name: Option<String>,
-    /// The user's preference for it as a controller.
+    /// The user's preference for running a controller on this node.
     #[serde(
         rename = "wish",
         default,
         skip_serializing_if = "ControllerPreference::is_none"
     )]
     pub preference: ControllerPreference,
-    /// Devices that an admin permitted functions to use on it, whether it has them or not.
+    /// The devices that an admin lets functions use on this node, whether or not they are attached.
     #[serde(default, skip_serializing_if = "Devices::is_empty")]
     pub devices_allowed: Devices,
-    /// When it was admitted.
+    /// When the node was admitted.
     pub joined: Timestamp,
-    /// The revision at which its desired set last changed, which is the number of its [`Generation`].
+    /// The revision at which the node's desired set last changed, which is the number of its [`Generation`].
     pub generation: u64,
-    /// Revision at which its ability to take replicas last changed: phase, cordon, memory, cores, platforms, engine,
-    /// devices. A placement planned at another epoch is stale.
+    /// The revision at which the node's ability to take replicas last changed (phase, cordon, memory, cores, platforms,
+    /// engine or devices). A placement planned at another epoch is stale.
     pub epoch: u64,
 }
 
 impl Node {
-    /// Whether its replicas should move to other nodes that have room.
+    /// Whether the node's replicas should move to other nodes that have room.
     pub fn is_emptied(&self) -> bool {
         self.drained || self.power.is_some()
     }
 
-    /// Whether it has a power order and is still waiting for its turn.
+    /// Whether the node is still waiting for its turn to shut down or reboot.
     pub fn is_leaving(&self) -> bool {
         self.power.is_some() && self.phase == NodePhase::Up
     }
@@ -73,9 +73,9 @@ impl Node {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum NodePhase {
-    /// Its agent reports to the leader.
+    /// The node's agent reports to the leader.
     Up,
-    /// It has been silent for longer than [`api::leader::sync::SILENCE`], so its replicas run elsewhere.
+    /// The node has been silent for longer than [`api::leader::sync::SILENCE`], so its replicas run elsewhere.
     Down,
 }
 
@@ -110,7 +110,7 @@ impl State {
             .map_or_else(|| id.to_string(), |node| node.facts.name.clone())
     }
 
-    /// Whether the node `id` was removed: it stays out until someone admits it again.
+    /// Whether the node `id` was removed. It cannot rejoin until a user admits it again.
     pub fn is_removed(&self, id: NodeId) -> bool {
         self.removed.contains(&id)
     }
@@ -135,7 +135,7 @@ impl State {
         self.authority.as_ref()
     }
 
-    /// The bramble that this one has dissolved into: every node moves to it.
+    /// The bramble that this one has dissolved into, and that every node moves to.
     pub fn dissolved(&self) -> Option<BrambleId> {
         self.dissolved
     }

@@ -28,16 +28,16 @@ pub(crate) const RETURN: Duration = Duration::from_secs(60);
 pub struct PowerOrder {
     /// Whether to shut down or reboot.
     pub action: PowerAction,
-    /// The run that it applies to: [`api::leader::sync::SyncRequest::incarnation`].
+    /// The [`api::leader::sync::SyncRequest::incarnation`] of the process that the order applies to.
     pub incarnation: u64,
 }
 
 /// The reason why a node cannot be shut down or rebooted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CannotOrder {
-    /// It runs a version that is too old.
+    /// The node runs a version that is too old.
     Outdated(String),
-    /// It is not reporting.
+    /// The node is not reporting.
     Silent(String),
 }
 
@@ -69,7 +69,7 @@ impl std::error::Error for CannotOrder {}
 /// Returns the action that shuts down or reboots `node`, or all nodes that are up if it is `None`.
 ///
 /// # Errors
-/// [`CannotOrder`] if one of them cannot receive the order.
+/// [`PowerOrderError`] if one of them cannot receive the order.
 pub fn order(
     state: &State,
     reports: &Reports,

@@ -17,7 +17,8 @@ pub const UNHEARD: Duration = Duration::from_secs(3);
 /// The time without a leader after which a standstill is declared, if too many controllers are silent.
 const CERTAIN: Duration = Duration::from_millis(500);
 
-/// The corresponding wait if enough controllers are up. An election takes several seconds on slow cards.
+/// The time without a leader after which a standstill is declared, if enough controllers are up. An election takes
+/// several seconds on slow cards.
 const ELECTION: Duration = Duration::from_secs(10);
 
 /// A longer standstill may need intervention, because a Pi that was plugged back in would have started by then.
@@ -40,8 +41,8 @@ impl StandstillWatch {
         }
     }
 
-    /// Returns the start of the standstill, if there is one. `is_led` is whether this controller knows of a leader,
-    /// and `too_few` whether too many controllers are silent to elect one.
+    /// Returns the start of the standstill, if there is one. `has_leader` is whether this controller has a leader, and
+    /// `too_few` whether too few controllers respond to elect one.
     pub fn look(&mut self, is_led: bool, too_few: bool, now: Moment) -> Option<Moment> {
         // After a longer gap, this controller was itself paused and may have missed the leader.
         if is_led || now.since(self.looked) > LOOK_EVERY {
@@ -60,12 +61,12 @@ pub struct Standstill {
     pub too_few: bool,
     /// The names of the silent controllers, where known.
     pub missed: Vec<String>,
-    /// Whether it has lasted a long time.
+    /// Whether the standstill has lasted long enough to suggest recovery.
     pub is_long: bool,
 }
 
 impl Standstill {
-    /// Describes a standstill that has lasted for `ago`.
+    /// Describes a standstill that has lasted for `duration`.
     pub fn new(too_few: bool, missed: Vec<String>, ago: Duration) -> Self {
         Self {
             too_few,
@@ -132,7 +133,7 @@ pub fn unheard(state: &State, silence: impl Fn(NodeId) -> Duration) -> BTreeSet<
 
 impl State {
     /// Returns the state for display only. The `silent` nodes are down and their replicas stopped, even if that is not
-    /// committed yet, and there is no leader unless `is_led`.
+    /// committed yet, and there is no leader unless `has_leader`.
     pub fn as_seen(self: &Arc<Self>, silent: &BTreeSet<NodeId>, is_led: bool) -> Arc<Self> {
         if silent.is_empty() && is_led {
             return Arc::clone(self);

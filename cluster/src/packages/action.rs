@@ -23,9 +23,9 @@ use crate::{
 pub enum PackageAction {
     /// Create a lock, or add the targets that it lacks.
     PutLock {
-        /// The function that needs it.
+        /// The function that needs the lock.
         function: FunctionName,
-        /// The key of its requirements.
+        /// The key of the function's requirements.
         key: String,
         /// The wheels for each target.
         targets: WheelsByTarget,
@@ -44,13 +44,13 @@ pub enum PackageAction {
         sha256: String,
         /// The wheel.
         wheel: Arc<Wheel>,
-        /// As for [`Self::PutLock`].
+        /// The locks to remove if they are still unused, as in [`Self::PutLock`].
         #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
         evict: BTreeSet<String>,
     },
     /// Remove a wheel that no function uses.
     RemoveWheel {
-        /// Its file name.
+        /// The wheel's file name.
         file: String,
     },
     /// Set the indexes.
@@ -198,7 +198,8 @@ impl Change<'_> {
         }
     }
 
-    /// Also removes the unused locks with another version of the package, so that the next function can get this one.
+    /// Registers a wheel, and removes the unused locks with another version of its package so that the next function
+    /// can use the new wheel.
     fn put_wheel(&mut self, sha256: String, wheel: Arc<Wheel>, evict: &BTreeSet<String>) {
         let text = message!(
             "packages.uploaded",
@@ -260,7 +261,7 @@ impl Change<'_> {
         }
     }
 
-    /// Removes the unused locks that match `which`, and the downloaded wheels that no remaining lock lists.
+    /// Removes the unused locks that match `predicate`, and the downloaded wheels that no remaining lock lists.
     fn drop_unused_locks(&mut self, which: impl Fn(&str, &Lock) -> bool) {
         let unused = self.state.unused_locks();
         let packages = &mut self.state.packages;

@@ -33,7 +33,7 @@ const SMALLEST_WHEEL: u64 = 256 << 10;
 /// The storage charged for a lock, and again for each wheel in it. This limits the size of the replicated state.
 const LOCK_ENTRY: u64 = 32 << 10;
 
-/// The number of targets at which a lock forgets those that no node has. Until then, a node can roll back offline.
+/// The number of targets at which a lock drops the targets that no node has. Until then, a node can roll back offline.
 const MAX_TARGETS: usize = 6;
 
 const HOUR: Duration = Duration::from_secs(3600);
@@ -144,7 +144,7 @@ pub fn admit(
     })
 }
 
-/// An amount of work.
+/// The time and downloads spent on installing packages.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Work {
     /// The time that pip runs, including its downloads.

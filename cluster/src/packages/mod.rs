@@ -44,9 +44,9 @@ pub struct Packages {
 /// The indexes that wheels are downloaded from.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Index {
-    /// Their addresses without credentials.
+    /// The index URLs without credentials.
     pub shown: Vec<String>,
-    /// Their complete addresses, one per line.
+    /// The complete index URLs, one per line.
     pub urls: Sealed,
 }
 
@@ -57,9 +57,9 @@ pub struct Wheel {
     pub file: String,
     /// The size of the file.
     pub bytes: u64,
-    /// The size of its contents.
+    /// The size of the unpacked contents.
     pub unpacked_bytes: u64,
-    /// The namespace that it was downloaded for, or `None` if a user uploaded it.
+    /// The namespace that the wheel was downloaded for, or `None` if a user uploaded it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub downloaded_for: Option<String>,
 }
@@ -74,7 +74,7 @@ impl Wheel {
 /// The wheels that satisfy a set of requirements.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lock {
-    /// The namespace that it was created for.
+    /// The namespace that the lock was created for.
     pub namespace: String,
     /// The wheels for each kind of Python. An entry never changes.
     pub targets: WheelsByTarget,

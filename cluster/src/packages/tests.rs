@@ -133,7 +133,7 @@ fn constraints_and_nodes_that_are_down_narrow_the_targets() {
 }
 
 #[test]
-fn requirements_that_a_release_stored_have_no_effect() {
+fn requirements_without_a_lock_have_no_effect() {
     let world = mixed()
         .does(deploy("game", "-e .\ndice"))
         .scaled("game", 2)
@@ -143,7 +143,7 @@ fn requirements_that_a_release_stored_have_no_effect() {
 }
 
 #[test]
-fn packages_wait_for_every_controller_and_raise_the_version_of_the_state() {
+fn packages_need_updated_controllers_and_raise_the_state_version() {
     let old = bramble().node_with(1, 924, |facts| "0.6.0".clone_into(&mut facts.version));
     assert_eq!(outdated(&old.state, &spec("game")).len(), 1);
     let index = PackageAction::SetPackageIndex {
@@ -221,7 +221,7 @@ fn a_namespace_gets_its_share_of_storage_after_unused_wheels_are_evicted() {
 }
 
 #[test]
-fn time_and_downloads_are_shared_by_the_hour() {
+fn pip_time_and_downloads_have_hourly_limits() {
     let (state, mut allowances) = (mixed().build(), Allowances::default());
     let all = allowances.left(&state, "ada", moment(0)).unwrap();
     assert_eq!((all.time, all.bytes), (Duration::from_secs(600), 256 << 20));

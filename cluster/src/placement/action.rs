@@ -24,7 +24,7 @@ pub enum PlacementAction {
     ScaleFunction {
         /// The function.
         name: FunctionName,
-        /// The number; 0 is allowed.
+        /// The number of replicas, which may be 0.
         replicas: u32,
         /// The load that requires this number. Empty if a user set it or a call woke the function.
         #[serde(flatten, with = "i18n::reason::or_empty")]
@@ -39,7 +39,7 @@ pub enum PlacementAction {
         relies_on: FunctionPrecondition,
         /// The expected value of [`crate::functions::Function::scaled_by_load`].
         scaled_by_load: bool,
-        /// The number; 0 is allowed.
+        /// The number of replicas, which may be 0.
         replicas: u32,
         /// The load that requires this number. Empty if a call woke the function.
         #[serde(flatten, with = "i18n::reason::or_empty")]

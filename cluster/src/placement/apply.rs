@@ -92,7 +92,8 @@ impl Change<'_> {
         self.has_room(relies_on, place)
     }
 
-    /// Draining replicas are included, because they hold their memory until their node reports them gone.
+    /// Checks that the new replicas fit on their nodes. Draining replicas count, because they hold their memory until
+    /// their node reports them gone.
     fn has_room(&self, relies_on: &Preconditions, place: &[Placement]) -> Result<(), Stale> {
         let mut asked: BTreeMap<NodeId, (Memory, Cpu)> = BTreeMap::new();
         let nodes: BTreeSet<NodeId> = place.iter().map(|placement| placement.node).collect();
@@ -187,7 +188,8 @@ impl Change<'_> {
         self.forget_old_versions(&replica.function);
     }
 
-    /// A node reports on its own replicas only, cannot revive one that is draining, and cannot drop one that is not.
+    /// Applies the phases that a node reported. A node can change only its own replicas. It cannot revive a draining
+    /// replica, or drop one that is not draining.
     pub(crate) fn replica_phases(
         &mut self,
         node: NodeId,

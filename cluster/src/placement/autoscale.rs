@@ -74,15 +74,15 @@ pub struct Autoscaler {
 
 #[derive(Clone, Debug, Default)]
 struct History {
-    /// Requests in flight at the last sample. A single sample does not amount to a load.
+    /// Requests in flight at the last sample. Used to ignore a spike that lasts only one sample.
     in_flight: u32,
-    /// The numbers that would have been enough, the oldest first; the first one may be older than the window.
+    /// The replica counts that would have been enough, oldest first. The first entry may be older than the window.
     recommended: VecDeque<(Moment, u32)>,
 }
 
 impl Autoscaler {
-    /// Whether it is time to decide. That happens once a second, and immediately after a deployment that may have set
-    /// fewer replicas than the load needs.
+    /// Whether a scaling decision is due. That happens once a second, and immediately after a deployment that may have
+    /// set fewer replicas than the load needs.
     pub fn is_due(&self, state: &State, now: Moment) -> bool {
         let is_early = self.looked.is_some_and(|looked| now.since(looked) < LOOK_EVERY);
         let is_short = |name: &FunctionName, function: &Function| {
@@ -147,7 +147,7 @@ pub fn decision(state: &State, action: &Action) -> Option<(FunctionName, &'stati
     Some((name.clone(), word))
 }
 
-/// The newest version of any function.
+/// Returns the newest version of any function.
 fn newest(state: &State) -> u64 {
     let versions = state.functions().values().map(|function| function.version);
     versions.max().unwrap_or_default()

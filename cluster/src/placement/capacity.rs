@@ -17,7 +17,7 @@ pub struct Amounts {
 }
 
 impl Amounts {
-    /// The sum.
+    /// Returns the sum.
     #[must_use]
     pub fn plus(self, other: Self) -> Self {
         Self {
@@ -26,7 +26,7 @@ impl Amounts {
         }
     }
 
-    /// The difference; never below zero.
+    /// Returns the difference, saturating at zero.
     #[must_use]
     pub fn minus(self, other: Self) -> Self {
         Self {
@@ -68,7 +68,7 @@ pub fn request_of(replica: &Replica) -> Amounts {
     }
 }
 
-/// Total requests of the replicas and apps on each node; draining replicas count until they are gone.
+/// Returns the total requests of the replicas and apps on each node. Draining replicas count until they are gone.
 pub fn requested(state: &State) -> BTreeMap<NodeId, Amounts> {
     let mut requested: BTreeMap<NodeId, Amounts> = BTreeMap::new();
     for replica in state.replicas().values() {
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn eleven_functions_of_the_usual_size_fit_on_a_board_with_one_gigabyte() {
+    fn eleven_default_sized_functions_fit_on_a_1_gb_board() {
         let each = Memory::from_mib(64).bytes();
         assert_eq!(memory_for_replicas(924).bytes() / each, 11);
     }

@@ -56,7 +56,7 @@ fn with_problem(fit: Fit, problem: &impl ToMessage) -> Fit {
     }
 }
 
-/// The bramble with the deployments so far.
+/// A copy of the state to which the deployments are applied in turn.
 struct Trial<'a> {
     before: &'a State,
     state: State,
@@ -126,7 +126,7 @@ impl Trial<'_> {
         fit
     }
 
-    /// Returns the room for an existing function, if `written` contains only its name.
+    /// Returns the room for an existing function, if `submitted` contains only its name.
     fn as_deployed(&self, written: &FunctionDeployment) -> Option<Room> {
         let named = FunctionDeployment {
             service: written.service.clone(),
@@ -161,7 +161,7 @@ impl Trial<'_> {
             .map_err(|refusal| refusal.message())
     }
 
-    /// The image of `spec` and whether it is known; if not, one that suits every node.
+    /// Returns the image of `spec` and whether it is known. An unknown image is assumed to suit every node.
     fn image(&self, spec: &FunctionSpec) -> (Option<ImageFacts>, bool) {
         if built_in(&spec.image).is_some() {
             return (None, true);
@@ -193,7 +193,8 @@ impl Trial<'_> {
         (Some(assumed), false)
     }
 
-    /// `stays` is whether the function's current replicas already match `request`.
+    /// Computes how many replicas fit. `is_unchanged` is whether the function's current replicas already match
+    /// `request`.
     fn room(&self, request: PlacementRequest<'_>, wanted: u32, stays: bool, image_known: bool) -> Room {
         let spec = request.spec;
         let nodes = self.nodes.room(request, stays);

@@ -21,7 +21,7 @@ use crate::{
 /// The number of replicas above which a node takes no guests.
 const MAX_REPLICAS: u64 = 400;
 
-/// A node's last 50 places are for namespaces that have fewer than five replicas on it.
+/// A node's last 50 slots are reserved for namespaces that have fewer than five replicas on it.
 const RESERVED: (u64, u64) = (50, 5);
 
 /// The maximum size of a guest's code, data and secrets, which stay in its node's memory while it is unloaded.
@@ -31,7 +31,7 @@ const MAX_FILE_BYTES: u64 = 64 << 10;
 const FIT_PER_NODE: usize = 40;
 
 impl Replica {
-    /// Whether nothing is reserved for it.
+    /// Whether the replica has no memory or CPU reserved.
     pub(crate) fn is_guest(&self) -> bool {
         capacity::request_of(self) == Amounts::default()
     }
@@ -216,7 +216,7 @@ impl<'a> Hosts<'a> {
         let suitable: Vec<_> = suitable.collect();
         let lightest = suitable.iter().map(|(_, host)| host.load()).min()?;
         let (node, host) = suitable.into_iter().min_by_key(|(node, host)| {
-            // Only the node that has the old version knows to try the new one before reporting it as ready.
+            // Only the node that has the old version tests the new one before reporting it as ready.
             let is_replacement = state
                 .replicas_of(&spec.name)
                 .any(|(_, old)| old.node == **node && !old.is_draining());
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn a_guest_needs_a_current_node_and_two_functions_that_may_sleep() {
+    fn guest_placement_needs_an_updated_node_and_functions_that_can_sleep() {
         for (world, first_sleeps, second_sleeps, is_guest) in [
             (bramble().current_node(1), true, true, true),
             (bramble().current_node(1), true, false, false),
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn a_guest_leaves_when_its_memory_goes_to_a_function_that_stays_awake() {
+    fn guest_is_drained_when_an_always_on_function_takes_its_memory() {
         let world = deploy(deploy(bramble().current_node(1), "a", 500, true), "b", 500, true);
         let world = deploy(world.scaled("a", 0).settled(), "awake", 500, false);
         assert_eq!(guests(&world), ["b"]);
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn one_namespace_cannot_take_all_places_on_a_node() {
+    fn one_namespace_cannot_take_all_slots_on_a_node() {
         let world = bramble().current_node(1);
         let mut host = Host::of(&world.state, pi(1));
         for namespace in ["first", "second"] {
@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn many_namespaces_keep_to_one_node_each_and_a_single_one_uses_all() {
+    fn small_namespaces_use_one_node_each_and_a_large_one_is_spread() {
         for (namespaces, per_node) in [(20, 5), (1, 1)] {
             let mut world = (1..=4).fold(bramble(), World::current_node);
             for number in 0..namespaces {

@@ -45,7 +45,7 @@ impl ReplicaIndex {
         self.by_id.get_mut(id)
     }
 
-    /// The same rule applies as for [`Self::get_mut`].
+    /// The caller must not change a replica's node or function.
     pub(crate) fn values_mut(&mut self) -> impl Iterator<Item = &mut Arc<Replica>> {
         self.by_id.values_mut()
     }

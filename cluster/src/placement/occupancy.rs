@@ -51,7 +51,7 @@ impl OccupancyRecord {
     }
 }
 
-/// The occupancy of the nodes that have reported.
+/// Returns the occupancy of the nodes that have reported.
 pub(crate) fn occupancy(
     state: &State,
     records: &BTreeMap<NodeId, &OccupancyRecord>,

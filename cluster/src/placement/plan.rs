@@ -32,10 +32,10 @@ use crate::{
     time::Moment,
 };
 
-/// The part of the leader's knowledge that a plan needs.
+/// The leader's unreplicated observations that a plan needs.
 #[derive(Clone, Debug, Default)]
 pub struct Observed {
-    /// The node that plans.
+    /// The leader that computes the plan.
     pub leader: NodeId,
     /// The functions whose calls are waiting for a replica, and since when.
     pub waiting: BTreeMap<FunctionName, Moment>,
@@ -53,7 +53,7 @@ pub struct Observed {
     pub workers: BTreeMap<FunctionName, Workers>,
 }
 
-/// The next actions, and what cannot be done.
+/// The next actions, and the replicas that could not be placed.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Plan {
     /// The actions to propose, in order. Each has its own preconditions, so any of them may be refused.

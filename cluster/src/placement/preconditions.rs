@@ -19,9 +19,9 @@ pub struct Preconditions {
 /// Preconditions on one function.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FunctionPrecondition {
-    /// [`crate::functions::Function::version`].
+    /// The expected [`crate::functions::Function::version`].
     pub version: u64,
-    /// [`crate::functions::Function::wanted`].
+    /// The expected [`crate::functions::Function::wanted`].
     pub wanted: u32,
 }
 
@@ -38,11 +38,11 @@ impl FunctionPrecondition {
 /// Preconditions on one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodePrecondition {
-    /// [`crate::nodes::Node::epoch`].
+    /// The expected [`crate::nodes::Node::epoch`].
     pub epoch: u64,
-    /// The total memory that its replicas may request. The command carries it because the rule that derives it may
-    /// change between versions.
+    /// The total memory that the node's replicas may request. The command carries it because the rule that derives it
+    /// may change between versions.
     pub memory: Memory,
-    /// The total CPU that its replicas may request.
+    /// The total CPU that the node's replicas may request.
     pub cpu: Cpu,
 }

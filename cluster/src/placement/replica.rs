@@ -13,17 +13,17 @@ use crate::{
 /// One replica: its placement, and the last report of its node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Replica {
-    /// Its function.
+    /// The function that the replica runs.
     pub function: FunctionName,
-    /// Version of the function that it runs.
+    /// The version of the function.
     pub version: u64,
-    /// Its node.
+    /// The node that runs the replica.
     pub node: NodeId,
-    /// Memory reserved for it on its node.
+    /// The memory reserved on the node.
     pub memory: Memory,
-    /// CPU reserved for it on its node.
+    /// The CPU reserved on the node.
     pub cpu: Cpu,
-    /// Its phase; [`Phase::Draining`] is final.
+    /// The current phase. [`Phase::Draining`] is final.
     pub phase: Phase,
     /// The reason for the phase, as a sentence. May be empty.
     #[serde(flatten, with = "i18n::reason::or_empty")]
@@ -31,7 +31,7 @@ pub struct Replica {
     /// How often its node restarted it.
     #[serde(default)]
     pub restarts: u32,
-    /// When it entered its phase.
+    /// When the replica entered its current phase.
     pub since: Timestamp,
 }
 
@@ -40,7 +40,7 @@ impl Replica {
         self.reason = stored(reason);
     }
 
-    /// Whether it is draining: no longer desired, but its node has not yet reported it gone.
+    /// Whether the replica is no longer desired, but its node has not yet reported it gone.
     pub fn is_draining(&self) -> bool {
         self.phase == Phase::Draining
     }
@@ -49,22 +49,22 @@ impl Replica {
 /// One new replica. Its id is assigned when the command is applied.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Placement {
-    /// Its function.
+    /// The function to run.
     pub function: FunctionName,
-    /// Version of the function: the one in the preconditions.
+    /// The version of the function, which must match the preconditions.
     pub version: u64,
-    /// Its node.
+    /// The node to run the replica on.
     pub node: NodeId,
-    /// Memory reserved for it there.
+    /// The memory to reserve on the node.
     pub memory: Memory,
-    /// CPU reserved for it there.
+    /// The CPU to reserve on the node.
     pub cpu: Cpu,
 }
 
 /// A change to a replica, as reported by its node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PhaseChange {
-    /// Its phase.
+    /// The new phase.
     pub phase: Phase,
     /// The reason, in a plain sentence; may be empty.
     #[serde(flatten, with = "i18n::reason::or_empty")]

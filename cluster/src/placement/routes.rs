@@ -21,7 +21,7 @@ use crate::{
 /// The number of changes in the journal. A node that has missed more receives all routes.
 const JOURNAL_LENGTH: usize = 256;
 
-/// The routes for `state`. Draining replicas get no new invocations; during an update, ready replicas of both
+/// Returns the routes for `state`. Draining replicas get no new calls. During an update, ready replicas of both
 /// versions serve.
 pub fn routes(state: &State) -> Routes {
     let nodes = state.nodes();

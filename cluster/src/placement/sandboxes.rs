@@ -15,10 +15,11 @@ const SIZES: [u8; 4] = [3, 1, 1, 1];
 /// The sizes while a lesson is open. With four nodes, thirty pupils can each start a function at once.
 const LESSON_SIZES: [u8; 4] = [8, 2, 1, 1];
 
-/// The number of functions from which a kind gets a lesson's pool even without a lesson.
+/// The number of functions at which a sandbox kind gets a lesson-sized pool even without a lesson.
 const MANY_FUNCTIONS: usize = 30;
 
-/// The size for a kind with more functions than fit. Each namespace needs a sandbox before it can recycle one.
+/// The pool size for a sandbox kind with more functions than fit in memory. Each namespace needs a sandbox before it
+/// can recycle one.
 const CROWDED_SIZE: u8 = 16;
 
 /// Returns the pools for the source code functions and classes in `state`. Closed classes need none.

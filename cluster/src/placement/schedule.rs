@@ -39,12 +39,12 @@ use crate::{
 pub struct PlacementRequest<'a> {
     /// The spec to run.
     pub spec: &'a FunctionSpec,
-    /// The image that its name refers to, where known.
+    /// The resolved image of the spec, if known.
     pub image: Option<&'a ImageFacts>,
 }
 
 impl<'a> PlacementRequest<'a> {
-    /// The current version of `function`.
+    /// Creates a request for the current version of `function`.
     pub fn of(function: &'a Function) -> Self {
         Self {
             spec: &function.spec,
@@ -52,7 +52,7 @@ impl<'a> PlacementRequest<'a> {
         }
     }
 
-    /// This version of `function`, while any replica runs it.
+    /// Creates a request for `version` of `function`, or returns `None` if that version is no longer stored.
     pub fn of_version(function: &'a Function, version: u64) -> Option<Self> {
         Some(Self {
             spec: function.spec_of(version)?,
@@ -73,7 +73,7 @@ impl<'a> PlacementRequest<'a> {
 /// A node's number of replicas of the function, its unrequested memory and its id. The greatest rank is the best.
 type Rank = (Reverse<u32>, Memory, Reverse<NodeId>);
 
-/// The state, with the placements planned so far on top.
+/// The state, plus the placements planned so far.
 #[derive(Debug)]
 pub struct Draft<'a> {
     /// The state that the plan is based on.
@@ -86,7 +86,7 @@ pub struct Draft<'a> {
 }
 
 impl<'a> Draft<'a> {
-    /// A draft without placements.
+    /// Creates a draft without placements.
     pub fn new(state: &'a State) -> Self {
         Self {
             state,
@@ -199,8 +199,8 @@ impl<'a> Draft<'a> {
         best.map(|(_, node)| node).ok_or_else(|| self.refusals(request))
     }
 
-    /// Adds up to `number` replicas and returns their nodes. The choices are those of [`Self::schedule`], but the nodes are
-    /// ranked only once.
+    /// Adds up to `number` replicas and returns their nodes. Makes the same choices as [`Self::schedule`], but ranks
+    /// the nodes only once.
     pub(crate) fn place(
         &mut self,
         request: PlacementRequest<'_>,

@@ -21,7 +21,7 @@ use crate::{
 /// The idle time after which a function sleeps if other functions need its memory.
 const IDLE: Duration = Duration::from_secs(60);
 
-/// The calls of a function, as all gateways count them.
+/// A function's call counts, summed over all gateways.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Calls {
     /// The number of calls that have started.
@@ -48,7 +48,7 @@ impl State {
         let sleeps_by_default = match Mobility::of(spec) {
             _ if self.is_task(spec) => true,
             Mobility::Free => self.is_in_lesson(spec.name.namespace()),
-            // It may be blinking a light or watching a button between calls.
+            // The function may be blinking a light or watching a button between calls.
             Mobility::DeviceBound => false,
         };
         let setting = self
@@ -58,7 +58,7 @@ impl State {
     }
 }
 
-/// Returns the action that puts a function to sleep before its time.
+/// Returns the action that puts a function to sleep early to free its memory.
 fn evict(name: &FunctionName, idle: Duration) -> Action {
     let reason = message!(
         "scaling.idle-and-crowded",
@@ -94,7 +94,7 @@ impl Idle {
                 wanted: function.wanted,
             };
             let quiet = self.0.entry(name.clone()).or_insert_with(|| seen.clone());
-            // Its image may take a long time to arrive.
+            // A starting replica is not idle, because its image may take a long time to arrive.
             let starts = state
                 .replicas_of(name)
                 .any(|(_, replica)| replica.phase == Phase::Starting);
@@ -102,7 +102,7 @@ impl Idle {
                 || calls.under_way > 0
                 || quiet.started != seen.started
                 || quiet.version != seen.version
-                // A user has scaled it up.
+                // A user has scaled the function up.
                 || quiet.wanted < seen.wanted;
             let since = if is_used { now } else { quiet.since };
             *quiet = Quiet { since, ..seen };

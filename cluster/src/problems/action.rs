@@ -25,7 +25,7 @@ pub enum ProblemAction {
     RecordProblems {
         /// The new problems.
         began: Vec<Problem>,
-        /// The keys of those that ended.
+        /// The keys of the resolved problems.
         ended: Vec<String>,
     },
     /// Record a loss of quorum that is over.
@@ -39,12 +39,12 @@ pub enum ProblemAction {
     RecordBackupResult {
         /// The node with the stick.
         node: NodeId,
-        /// Why it failed, or `None` if it succeeded.
+        /// Why the backup failed, or `None` if it succeeded.
         failure: Option<Reason>,
     },
     /// Remove notices that the receiver has accepted.
     ConfirmNotices {
-        /// Their numbers.
+        /// The serial numbers of the notices.
         numbers: Vec<u64>,
     },
     /// Mute a problem.
@@ -54,7 +54,7 @@ pub enum ProblemAction {
     },
     /// Unmute a problem.
     UnmuteProblem {
-        /// Its key.
+        /// The problem's key.
         key: String,
     },
     /// Set the receiver of notifications.

@@ -4,8 +4,8 @@
 //! state and reports ─► Survey ─► Tracker ─► ProblemAction::RecordProblems ─► events, and notices in the outbox
 //! ```
 //!
-//! `views::problems` makes the survey. The state holds only what has begun and what is still to be sent, so a new leader
-//! neither repeats an alert nor forgets an all-clear. [`outage`] covers the time without a leader.
+//! `views::problems` builds the survey. The state holds only the open problems and the unsent notices, so a new leader
+//! neither repeats an alert nor loses an all-clear. [`outage`] covers the time without a leader.
 
 mod action;
 pub mod outage;
@@ -46,9 +46,9 @@ const MAX_TEXT_BYTES: usize = 600;
 /// Something that needs attention.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Problem {
-    /// Identifies it. Unlike the id that users see, this does not change when a node is renamed.
+    /// The problem's unique key. Unlike the id that users see, this does not change when a node is renamed.
     pub key: String,
-    /// Its description.
+    /// The description for users.
     pub details: ProblemDetails,
     /// The affected node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -86,12 +86,12 @@ fn bounded(text: Message) -> Message {
     format!("{}…", &text[..text.floor_char_boundary(MAX_TEXT_BYTES)]).into()
 }
 
-/// A problem that has begun.
+/// A recorded problem that is not resolved yet.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct OpenProblem {
     pub(crate) problem: Problem,
     pub(crate) since: Timestamp,
-    /// Whether its alert has been queued.
+    /// Whether the alert has been queued.
     announced: bool,
 }
 
@@ -100,14 +100,14 @@ pub(crate) struct OpenProblem {
 pub struct Mute {
     /// The problem.
     pub problem: Problem,
-    /// Whether it stays muted after it ends.
+    /// Whether the problem stays muted after it is resolved.
     pub always: bool,
 }
 
 /// An alert or all-clear that is waiting to be sent.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Notice {
-    /// Its serial number.
+    /// The notice's serial number.
     pub number: u64,
     /// When the problem began or ended.
     pub at: Timestamp,
@@ -120,9 +120,9 @@ pub struct Notice {
 /// The service that receives notifications.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Receiver {
-    /// The format that it expects.
+    /// The format that the service expects.
     pub format: NotificationFormat,
-    /// Its encrypted address.
+    /// The service's encrypted URL.
     pub url: Sealed,
 }
 
@@ -138,7 +138,7 @@ pub struct Problems {
     pub muted: BTreeMap<String, Mute>,
     /// The unsent notices, oldest first.
     pub outbox: Vec<Notice>,
-    /// Why the latest backup failed, by the node with the USB stick.
+    /// The reason why the latest backup failed, keyed by the node with the USB stick.
     pub(crate) backup_failures: BTreeMap<NodeId, Reason>,
     /// When a stick last had a current backup, even if nothing had to be saved.
     pub(crate) backup_verified: Option<Timestamp>,
@@ -173,7 +173,8 @@ impl Problems {
             .collect()
     }
 
-    /// Returns the mutes that a backup includes. It omits those of nodes, because another bramble has other nodes.
+    /// Returns the mutes that a backup includes. Mutes of node problems are omitted, because another bramble has other
+    /// nodes.
     pub(crate) fn lasting_mutes(&self) -> Option<Vec<Mute>> {
         let lasting = self
             .muted

@@ -24,7 +24,7 @@ use crate::{
 /// How long a loss of quorum lasts before it is reported. By then, any leader elsewhere has marked this node as down.
 const REPORT_AFTER: Duration = Duration::from_secs(20);
 
-/// The corresponding times after a power cut, and during a planned restart.
+/// The reporting delays after a power cut, and during a planned restart.
 const AFTER_POWER_CUT: Duration = Duration::from_mins(2);
 const DURING_RESTART: Duration = Duration::from_mins(10);
 
@@ -33,11 +33,11 @@ const DURING_RESTART: Duration = Duration::from_mins(10);
 pub struct Outage {
     /// The id of the bramble's key, in case the controller later joins another bramble.
     bramble: String,
-    /// The last revision before it.
+    /// The last revision before the outage.
     pub revision: Revision,
-    /// When it was noticed.
+    /// When the outage was detected.
     pub since: Timestamp,
-    /// Its description.
+    /// The description of the outage.
     pub problem: Problem,
     /// Whether any controller has sent its alert.
     pub announced: bool,
@@ -60,7 +60,7 @@ impl Outage {
         }
     }
 
-    /// Whether it has already been recorded, or belongs to another bramble.
+    /// Whether the outage has already been recorded, or belongs to another bramble.
     pub fn is_obsolete(&self, state: &State) -> bool {
         self.bramble != state.keyring.id || self.revision < state.problems.last_outage
     }
@@ -92,15 +92,16 @@ impl Stability {
     }
 }
 
-/// What a controller tells the others about an outage.
+/// The outage status that a controller shares with the others.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct OutageStatus {
-    /// Whether it is in contact with a leader.
+    /// Whether the controller is in contact with a leader.
     pub has_leader: bool,
-    /// Whether it is about to send the alert. It sets this before it asks the others, so two never send at once.
+    /// Whether the controller is about to send the alert. It sets this before it queries the others, so two never send
+    /// at once.
     pub sending: bool,
-    /// Whether it knows that the alert was sent.
+    /// Whether the alert is known to have been sent.
     pub announced: bool,
 }
 
@@ -113,7 +114,7 @@ impl Versioned for OutageStatus {
 /// it started.
 pub fn delay(state: &State, had_leader: bool) -> Duration {
     let mut controllers = state.nodes().iter().filter(|(_, node)| node.controller);
-    // A Pi keeps its order while it is shut down, which may be for weeks.
+    // A Pi keeps its power order while it is shut down, which may be for weeks.
     let is_restarting = |node: &Node| {
         node.is_leaving()
             || node

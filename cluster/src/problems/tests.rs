@@ -86,7 +86,7 @@ fn a_lasting_problem_causes_no_further_writes() {
 }
 
 #[test]
-fn repeats_while_the_network_is_down_are_sent_once() {
+fn problem_that_recurs_while_offline_is_reported_once() {
     let mut leader = Leader {
         is_online: false,
         ..Leader::new()
@@ -134,7 +134,7 @@ fn failing_functions_cannot_crowd_out_other_problems_or_fill_the_state() {
 }
 
 #[test]
-fn an_outage_is_recorded_once_and_not_for_a_pi_that_was_merely_unplugged_from_the_network() {
+fn outage_is_recorded_once_and_never_from_an_isolated_node() {
     let mut leader = Leader::new();
     let standstill = Standstill::new(true, Vec::new(), Duration::ZERO);
     let outage = Box::new(Outage::new(
@@ -154,7 +154,7 @@ fn an_outage_is_recorded_once_and_not_for_a_pi_that_was_merely_unplugged_from_th
 }
 
 #[test]
-fn the_rate_limit_holds_back_only_warnings_and_retry_after_holds_back_everything() {
+fn serious_problems_bypass_the_rate_limit_but_not_retry_after() {
     let mut waiting = [Notice {
         number: 1,
         at: Timestamp::default(),

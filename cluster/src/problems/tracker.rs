@@ -25,21 +25,21 @@ pub(super) const FORGET_AFTER: Duration = Duration::from_hours(1);
 /// Changes that are due within this time of each other are recorded together, and so share a message.
 const GROUP_WITHIN: Duration = Duration::from_secs(5);
 
-/// The most time that one survey can account for. Nothing was observed during a longer gap.
+/// The maximum time that one survey can account for. Nothing was observed during a longer gap.
 const MAX_STEP: Duration = Duration::from_secs(4);
 
-/// The shares of the recorded problems for all functions, and for those of one namespace.
+/// The maximum number of recorded problems for all functions, and for the functions of one namespace.
 const FUNCTIONS_SHARE: usize = MAX_PROBLEMS / 2;
 const NAMESPACE_SHARE: usize = MAX_PROBLEMS / 8;
 
 /// When a problem is listed and recorded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Onset {
-    /// It is listed immediately, and recorded once it has lasted this long.
+    /// The problem is listed immediately, and recorded once it has lasted this long.
     After(Duration),
-    /// It is normal for this long, as during a reboot. It is then listed and recorded.
+    /// The condition is normal for this long, as during a reboot. It is then listed and recorded.
     ExpectedFor(Duration),
-    /// It is listed but not recorded, for example because the alert about its cause covers it.
+    /// The problem is listed but not recorded, for example because the alert about its cause covers it.
     ListOnly,
 }
 
@@ -76,7 +76,8 @@ pub struct Tracker {
 
 #[derive(Clone, Debug, Default)]
 struct History {
-    /// The part of its delay that has passed, from 0 to 1. The delay can change, as when a starting app fails.
+    /// The fraction of the onset delay that has passed, from 0 to 1. The delay can change, as when a starting app
+    /// fails.
     progress: f64,
     absent_for: Duration,
     was_open: bool,
@@ -84,7 +85,7 @@ struct History {
 }
 
 impl Tracker {
-    /// Takes in a survey, and returns the changes that are due. It repeats them until `recorded` includes them.
+    /// Processes a survey, and returns the changes that are due. They are repeated until `recorded` includes them.
     pub fn observe(&mut self, recorded: &Problems, survey: &Survey, now: Moment) -> Option<ProblemAction> {
         let step = now
             .since(self.last_survey.replace(now).unwrap_or(now))

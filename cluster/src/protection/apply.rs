@@ -57,7 +57,8 @@ impl Change<'_> {
             return;
         }
         for (name, mut function) in self.state.functions.clone() {
-            // Only the function's owners can recreate a neighbour, as `deploy --replace` does.
+            // Grants to functions in the same namespace stay, because only its owners can recreate them, as `deploy
+            // --replace` does.
             let suffix = format!(".{}", name.namespace());
             let is_neighbour = |caller: &str| caller.starts_with("function:") && caller.ends_with(&suffix);
             let revoked: BTreeSet<_> = function

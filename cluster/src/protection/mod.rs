@@ -1,4 +1,5 @@
-//! Derives the rules of protected functions and the identities of their callers, and keeps both from older versions.
+//! Derives the rules of protected functions and the identities of their callers, and withholds both from nodes on older
+//! versions.
 
 mod apply;
 #[cfg(test)]
@@ -65,7 +66,8 @@ impl State {
                 .any(|function| function.spec.is_protected())
     }
 
-    /// Whether a controller before 0.8 would open a function, or give a limited token all of its user's rights.
+    /// Whether a controller before 0.8 would leave a function unprotected, or give a limited token all of its user's
+    /// rights.
     pub(crate) fn protection_needs_0_8(&self) -> bool {
         self.has_protection() || self.tokens.values().any(|token| !token.functions.is_empty())
     }

@@ -26,7 +26,7 @@ pub enum QueueAction {
     QueueCalls {
         /// Name of the file with the requests.
         file: String,
-        /// Its size.
+        /// The size of the file.
         bytes: u64,
         /// The calls, in the order of the file.
         calls: Vec<QueuedCall>,
@@ -40,7 +40,7 @@ pub enum QueueAction {
         handled: BTreeMap<FunctionName, Range<u64>>,
         /// The name of the file with the requests. It is empty if there are no calls.
         file: String,
-        /// Its size.
+        /// The size of the file.
         bytes: u64,
         /// The calls, in the order of the file.
         calls: Vec<QueuedCall>,
@@ -57,7 +57,7 @@ pub enum QueueAction {
     },
     /// Retry dead letters.
     RetryCalls {
-        /// Their numbers.
+        /// The numbers of the calls.
         calls: BTreeSet<u64>,
     },
     /// Record the session at the MQTT broker for the next leader.

@@ -35,7 +35,7 @@ pub struct Dispatcher {
     attempts: BTreeMap<u64, Attempts>,
     /// The attempts of the calls that became dead letters under this leader.
     given_up: BTreeMap<u64, Attempts>,
-    /// Whether `given_up` has grown since deleted calls were last removed from it.
+    /// Whether `dead_letters` has grown since deleted calls were last removed from it.
     has_given_up: bool,
     figures: BTreeMap<FunctionName, Figures>,
 }
@@ -43,9 +43,9 @@ pub struct Dispatcher {
 /// The finished attempts of one call.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Attempts {
-    /// Their number.
+    /// The number of attempts.
     pub count: u32,
-    /// The reason why the last one failed.
+    /// The reason why the last attempt failed.
     pub error: Option<CallError>,
     /// The time of the retry, while the call waits for it.
     pub next: Option<Moment>,
@@ -71,16 +71,16 @@ struct Line {
     /// Calls that are running, or have finished but are not settled yet.
     under_way: BTreeSet<u64>,
     running: usize,
-    /// The slots that its results take while they are sent to callback URLs.
+    /// The slots that the function's results take while they are sent to callback URLs.
     callbacks: u64,
 }
 
-/// The slots that one result takes until it is returned to [`Dispatcher::called_back`].
+/// The slots that one result holds until they are passed to [`Dispatcher::release_callback`].
 #[derive(Debug)]
 pub struct CallbackSlot {
     function: FunctionName,
     slots: u64,
-    /// Whether a failed delivery is retried. It is not while many results of the function are waiting.
+    /// Whether a failed delivery is retried. False while many results of the function are waiting.
     pub may_retry: bool,
 }
 
@@ -116,7 +116,7 @@ impl Dispatcher {
         );
         for (name, line) in &self.lines {
             running.take(name.namespace(), line.running as u64);
-            // Calls that were already running can take a function past the share. That must not stop its neighbours.
+            // Calls that were already running can take a function past its share. That must not block other functions.
             let share = share(state, name.namespace(), Resource::Callbacks);
             callbacks.take(name.namespace(), line.callbacks.min(share));
         }
@@ -149,7 +149,7 @@ impl Dispatcher {
                 let Some(number) = line.waiting.pop_first() else {
                     break;
                 };
-                // A user may have deleted it, or another leader may have run it.
+                // A user may have deleted the call, or another leader may have run it.
                 let call = state.queue().call(number);
                 if call.is_none_or(|(call, ..)| call.failed.is_some()) {
                     self.attempts.remove(&number);
@@ -210,7 +210,7 @@ impl Dispatcher {
         verdict
     }
 
-    /// Records why the last attempt of a call failed, or that it did not.
+    /// Records the error of a call's last attempt, or `None` if it succeeded.
     pub fn record_error(&mut self, number: u64, error: Option<CallError>) {
         if let Some(attempts) = self.attempts.get_mut(&number) {
             attempts.error = error;
@@ -282,7 +282,7 @@ impl Dispatcher {
         }
     }
 
-    /// Returns the attempts of a call. Of an earlier leader's dead letter, only their number is known.
+    /// Returns the attempts of a call. For a dead letter from an earlier leader, only the count is known.
     pub fn attempts_of(&self, number: u64, call: &QueuedCall) -> Attempts {
         let given_up = self.given_up.get(&number).filter(|_| call.failed.is_some());
         let known = self.attempts.get(&number).or(given_up);

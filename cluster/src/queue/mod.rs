@@ -42,7 +42,7 @@ pub struct Queue {
     /// How often users have retried calls.
     #[serde(default)]
     pub(crate) retries: u64,
-    /// The calls, in batches as they were accepted, by the number of the first one.
+    /// The calls in the batches in which they were accepted, keyed by the number of each batch's first call.
     pub(crate) batches: BTreeMap<u64, Arc<CallBatch>>,
     /// When each function was last triggered by its schedule, a message or an event.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -60,7 +60,7 @@ pub struct Queue {
 pub struct CallBatch {
     /// Name of the file on the controllers.
     pub file: String,
-    /// Its size.
+    /// The size of the file.
     pub bytes: u64,
     /// When the calls were accepted.
     pub at: Timestamp,
@@ -71,7 +71,7 @@ pub struct CallBatch {
 /// One queued call.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct QueuedCall {
-    /// Its `X-Call-Id`.
+    /// The call's `X-Call-Id`.
     pub id: String,
     /// The function.
     pub function: FunctionName,
@@ -105,7 +105,7 @@ impl QueuedCall {
 }
 
 impl Queue {
-    /// The calls in order, each with its number and batch.
+    /// Returns the calls in order, each with its number and batch.
     pub fn calls(&self) -> impl Iterator<Item = (u64, &QueuedCall, &CallBatch)> {
         self.batches.values().flat_map(|batch| {
             let calls = batch.calls.iter();
@@ -113,7 +113,7 @@ impl Queue {
         })
     }
 
-    /// The call `number`, with its batch and its place in the batch's file.
+    /// Returns the call `number`, with its batch and its index in the batch's file.
     pub fn call(&self, number: u64) -> Option<(&QueuedCall, &CallBatch, usize)> {
         let (first, batch) = self.batches.range(..=number).next_back()?;
         let place = usize::try_from(number - first).ok()?;
@@ -151,7 +151,7 @@ impl CallBatch {
 ///
 /// If that changes the text, the id is dropped, because its arguments contain the URL too.
 pub(crate) fn without_credentials(message: Message) -> Message {
-    // This matches what releases stored, so it must not be reworded.
+    // This matches text that earlier releases stored, so it must not be reworded.
     const BEFORE_URL: &str = "its result could not be sent to ";
     let redacted = || {
         let (before, rest) = message.split_once(BEFORE_URL)?;

@@ -26,14 +26,14 @@ pub struct Answer {
     pub retry_after: Option<Duration>,
 }
 
-/// The consequence of a response.
+/// The next step for a call after a response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
     /// The call is done, and its response is final.
     Done,
-    /// It is retried after this delay.
+    /// The call is retried after this delay.
     Again(Duration),
-    /// It failed permanently, for this reason.
+    /// The call failed permanently, for this reason.
     GivenUp(Message),
 }
 
@@ -69,7 +69,7 @@ impl RetryPolicy {
         }
     }
 
-    /// Judges the response to attempt number `attempts`.
+    /// Returns the verdict for the response to attempt number `attempts`.
     pub fn judge(&self, answer: Answer, attempts: u32) -> Verdict {
         if !answer.by_gateway && !self.codes.contains(&answer.status) {
             return Verdict::Done;

@@ -23,12 +23,13 @@ pub struct Settled {
 }
 
 impl Settled {
-    /// Whether there are none.
+    /// Whether there are no calls to record.
     pub fn is_empty(&self) -> bool {
         self.done.is_empty() && self.failed.is_empty()
     }
 
-    /// Returns the action that records them. Each newly failed call may displace an earlier one of its own namespace.
+    /// Returns the action that records the calls. Each new dead letter may displace an earlier one in the same
+    /// namespace.
     pub fn action(&self, state: &State) -> Action {
         let mut newly_failed = BTreeMap::<&str, usize>::new();
         for (call, ..) in self
@@ -48,7 +49,8 @@ impl Settled {
     }
 }
 
-/// Returns the failed calls that make room for `new` ones. Failed calls get a tenth of a namespace's calls and half of its bytes.
+/// Returns the dead letters to delete to make room for `new` ones. Dead letters may use a tenth of a namespace's calls
+/// and half of its bytes.
 fn displaced(state: &State, account: &str, new: usize) -> Vec<u64> {
     let failed = state
         .queue()

@@ -36,8 +36,9 @@ impl<'a> Slots<'a> {
         }
     }
 
-    /// Whether a function in `namespace` may start a call. Limits count double for a function that holds no slot yet (`is_first`), and
-    /// the pool does so again for a namespace that holds none. That way, busy functions never stop an idle one.
+    /// Whether a function in `namespace` may start a call. The limits are doubled for a function that holds no slot yet
+    /// (`is_first`), and the pool is doubled again for a namespace that holds none, so busy functions never block an
+    /// idle one.
     pub(super) fn has_room(&self, namespace: &str, share: u64, is_first: bool) -> bool {
         let used = self.by_namespace.get(self.state.account(namespace));
         let used = used.copied().unwrap_or_default();

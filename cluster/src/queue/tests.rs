@@ -167,7 +167,7 @@ fn a_deleted_call_is_neither_started_nor_retried() {
 }
 
 #[test]
-fn a_delay_can_be_ended_and_a_dead_letter_keeps_its_attempts() {
+fn retry_delay_can_be_skipped_and_dead_letters_keep_their_attempt_count() {
     let mut leader = Leader::new(bramble().does(queued(&["a", "b"])));
     let attempts = |leader: &Leader| {
         let (call, ..) = leader.world.state.queue().call(0).unwrap();
@@ -238,7 +238,7 @@ fn annotations_set_the_retry_policy() {
 }
 
 #[test]
-fn the_oldest_failed_calls_make_room() {
+fn oldest_dead_letter_is_dropped_at_the_limit() {
     const MAX_FAILED: usize = 1000;
     let calls: Vec<&str> = vec!["env"; MAX_FAILED + 1];
     let mut world = bramble().does(queued(&calls));
@@ -254,10 +254,10 @@ fn the_oldest_failed_calls_make_room() {
 }
 
 #[test]
-fn failed_calls_displace_only_those_of_their_own_namespace_and_only_one_each() {
+fn new_dead_letter_displaces_only_one_from_its_own_namespace() {
     let calls = [vec!["env.ben"], vec!["env.ada"; 101]].concat();
     let fail = |numbers: std::ops::Range<u64>| numbers.map(|number| (number, "no".into())).collect();
-    // Version 0.6 kept more of them than a pupil's share allows.
+    // Version 0.6 kept more dead letters than a pupil's share allows.
     let earlier = QueueAction::settle([].into(), fail(0..101));
     let world = bramble()
         .class(&["ada", "ben"])
@@ -327,7 +327,7 @@ fn one_namespace_cannot_take_all_running_calls() {
 }
 
 #[test]
-fn a_callback_url_that_a_release_stored_is_shown_without_credentials() {
+fn callback_url_stored_by_an_older_release_is_redacted() {
     for (stored, shown) in [
         (
             "http://user:pw@10.0.0.2:81/hook?token=t: it answered 500",
@@ -352,7 +352,7 @@ fn a_callback_url_that_a_release_stored_is_shown_without_credentials() {
 }
 
 #[test]
-fn calls_of_a_misspelt_or_noisy_function_do_not_displace_those_of_its_neighbours() {
+fn missing_or_noisy_function_does_not_displace_other_dead_letters() {
     for noisy in ["misspelt.ada", "noisy.ada"] {
         let calls = [vec!["env.ada"], vec![noisy; 40]].concat();
         let world = bramble()

@@ -30,7 +30,7 @@ impl State {
     }
 }
 
-/// Whether there is a broker.
+/// Whether a broker is configured.
 pub(crate) fn has_broker(state: &State) -> bool {
     state
         .secret(&SecretName::new(DEFAULT_NAMESPACE, BROKER))
@@ -43,7 +43,8 @@ pub fn are_wanted(state: &State) -> bool {
     functions.any(|function| filters(&function.spec).next().is_some())
 }
 
-/// The topics of a function that are valid MQTT filters. A broker may disconnect a client that sends any other.
+/// Returns the function's topics that are valid MQTT filters. A broker may disconnect a client that sends an invalid
+/// filter.
 fn filters(spec: &FunctionSpec) -> impl Iterator<Item = &str> {
     spec.topics().filter(|filter| topic::check(filter).is_ok())
 }

@@ -39,7 +39,7 @@ pub struct Due {
     pub next: Option<Timestamp>,
 }
 
-/// The runs that are due at `now`. `zone` is the bramble's time zone.
+/// Returns the runs that are due at `now`. `zone` is the bramble's time zone.
 pub fn due(state: &State, memory: &Memory, now: Timestamp, zone: &str) -> Due {
     let mut due = Due::default();
     for (name, function) in state.functions() {
@@ -88,7 +88,7 @@ fn since(
     } else {
         last.max(earliest)
     };
-    // The clock was set back: waiting for the old time could take years.
+    // If the clock was set back, waiting for the old time could take years.
     let is_ahead = last > now.after(LATE);
     let last = if is_ahead { Timestamp::default() } else { last };
     (last, (now >= CLOCK_IS_SET_FROM).then_some(after))

@@ -23,7 +23,7 @@ const ADMIN_SHARE: usize = 8;
 /// How long a run counts towards its user's share after its last report.
 const LEASE: Duration = Duration::from_secs(10);
 
-/// The runs that the leader has heard of recently. A new leader learns them from their reports.
+/// The runs that were recently admitted or reported. A new leader rebuilds the list from their reports.
 #[derive(Debug, Default)]
 pub struct ActiveRuns(BTreeMap<RunKey, Moment>);
 
@@ -31,7 +31,7 @@ impl ActiveRuns {
     /// Counts a new run.
     ///
     /// # Errors
-    /// Its user has no share left.
+    /// If the user already has the maximum number of runs.
     pub fn admit(&mut self, state: &State, key: &RunKey, now: Moment) -> Result<(), Message> {
         self.0.retain(|_, heard| now.since(*heard) < LEASE);
         let is_admin = allows(state, &key.user, Permission::Teach, None).is_ok();
@@ -52,7 +52,7 @@ impl ActiveRuns {
         self.0.remove(key);
     }
 
-    /// Records a report, and returns the reason why the run must stop, if it must.
+    /// Records a report, and returns a reason if the run must stop.
     pub fn report(&mut self, state: &State, report: &Report, now: Moment) -> Option<Message> {
         if report.ended {
             self.release(&report.key);
@@ -83,7 +83,8 @@ pub fn check_access(state: &State, user: &str, function: &FunctionName) -> Resul
         .map_or(Ok(()), |suspension| Err(suspension.message()))
 }
 
-/// Returns the reason why a run's replica cannot wait for it. One that is merely surplus drains until the run ends.
+/// Returns a reason if a run must stop because its replica is being removed. A replica that is merely surplus drains
+/// until the run ends.
 fn eviction(state: &State, report: &Report) -> Option<Message> {
     let function = state.function(&report.key.function);
     let current = state.replica(report.replica).filter(|replica| {
@@ -107,7 +108,7 @@ fn eviction(state: &State, report: &Report) -> Option<Message> {
 /// Chooses the replica for a run. Returns `None` while the function has no ready replica with its current settings.
 ///
 /// # Errors
-/// All such replicas are on nodes that have no consoles.
+/// If all ready replicas are on nodes that are too old to support consoles.
 pub fn choose(state: &State, name: &FunctionName) -> Result<Option<(ReplicaId, NodeId)>, Message> {
     let version = state.function(name).map(|function| function.version);
     let mut result = Ok(None);

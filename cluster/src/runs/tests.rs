@@ -40,7 +40,7 @@ fn only_users_who_may_change_a_function_get_its_console() {
 }
 
 #[test]
-fn a_new_leader_counts_reported_runs_until_they_end_or_fall_silent() {
+fn reported_runs_count_until_they_end_or_their_lease_expires() {
     let (state, mut runs) = (class("0.8.0").build(), ActiveRuns::default());
     for number in 0..USER_SHARE {
         assert_eq!(
@@ -71,7 +71,7 @@ fn a_run_stops_when_its_function_is_switched_off_or_its_node_is_drained() {
 }
 
 #[test]
-fn an_older_node_is_named_instead_of_being_chosen() {
+fn run_on_an_outdated_node_is_refused() {
     let refusal = choose(&class("0.7.0").state, &name("game.ada")).unwrap_err();
     assert!(refusal.contains("needs version 0.8"), "{refusal}");
 }

@@ -45,7 +45,7 @@ pub enum SettingsAction {
     },
     /// Set the time zone for quiet hours, and for schedules that do not specify one.
     SetTimeZone {
-        /// Its name, such as `Europe/Berlin`, or `None` to use the zone on the leader's card.
+        /// The zone's name, such as `Europe/Berlin`, or `None` to use the zone on the leader's card.
         zone: Option<String>,
     },
     /// Set the code in the projector's link, which lets anyone watch.
@@ -157,7 +157,7 @@ impl fmt::Display for SettingsAction {
 }
 
 impl Change<'_> {
-    /// Gateways get the settings with their routes.
+    /// Stores the gateway settings, which gateways receive with their routes.
     pub(crate) fn set_gateway(&mut self, settings: GatewaySettings) {
         if std::mem::replace(&mut self.state.settings.gateway, settings.clone()) != settings {
             self.routes_changed();
@@ -192,7 +192,7 @@ impl Change<'_> {
         self.record(None, None, text);
     }
 
-    /// Every node gets new orders, because these specify whether its replicas may sleep.
+    /// Stores the sleep setting. Every node gets new orders, because these specify whether its replicas may sleep.
     pub(crate) fn set_sleep(&mut self, after_s: Option<u32>) {
         if std::mem::replace(&mut self.state.settings.sleep_after_s, after_s) == after_s {
             return;
@@ -244,7 +244,7 @@ impl Change<'_> {
         }
     }
 
-    /// Nodes get the name with their routes.
+    /// Stores the `.local` name, which nodes receive with their routes.
     fn set_local_name(&mut self, local_name: Option<LocalName>) {
         let text = match &local_name {
             // A user may have changed the bramble since the leader decided.
@@ -323,7 +323,7 @@ impl Change<'_> {
         }
     }
 
-    /// The routes notify nodes that they must request certificates again.
+    /// Applies an HTTPS change. The new routes make nodes request their certificates again.
     pub(crate) fn change_https(&mut self, change: HttpsChange) {
         let https = &mut self.state.settings.https;
         let text = match change {

@@ -49,7 +49,8 @@ pub(crate) struct Settings {
     pub(crate) run_limits: RunLimits,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) local_name: Option<LocalName>,
-    /// Whether the founder allowed automatic renaming. A 0.7 controller drops the flag, which only prevents that.
+    /// Whether the founder allowed automatic renaming. A 0.7 controller drops the flag, which merely disables the
+    /// renaming.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) may_rename: bool,
 }

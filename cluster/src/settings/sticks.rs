@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::sealed::Sealed;
 
-/// Backups to USB sticks, while they are switched on.
+/// The configuration of backups to USB sticks. Present only while they are enabled.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StickBackups {
     /// The salt used to derive the key from the passphrase, in hexadecimal.
@@ -20,11 +20,11 @@ pub struct StickBackups {
 /// A backup on a USB stick.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SavedBackup {
-    /// When it was saved.
+    /// When the backup was saved.
     pub at: Timestamp,
     /// Name of the node with the stick.
     pub node: String,
-    /// The apps that it lacks.
+    /// The apps that are missing from the backup.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing_apps: Vec<String>,
 }

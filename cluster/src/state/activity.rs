@@ -18,9 +18,9 @@ pub(crate) const QUIET: Duration = Duration::from_secs(600);
 /// An entry of the activity list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Event {
-    /// Its time.
+    /// When the event happened.
     pub time: Timestamp,
-    /// Its author.
+    /// Who caused the event.
     pub actor: Actor,
     /// The function concerned, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -41,11 +41,11 @@ impl State {
 }
 
 impl Change<'_> {
-    /// Adds an event to the activity list. The bramble's own events are not repeated within [`QUIET`], because a crash loop
-    /// would push out everything else.
+    /// Adds an event to the activity list. The bramble's own events are not repeated within [`REPEAT_WINDOW`], because
+    /// a crash loop would push out everything else.
     ///
-    /// Repeats are recognised by their text, since commands from a release have no ids. When you reword an event, keep its
-    /// arguments, so that the same events count as repeats.
+    /// Repeats are recognised by their text, since commands from older releases have no ids. When you reword an event,
+    /// keep its arguments, so that the same events count as repeats.
     pub(crate) fn record(&mut self, function: Option<FunctionName>, node: Option<NodeId>, message: Message) {
         let text = stored(message);
         let is_repeat = |event: &Event| event.text == text && self.is_recent(event);

@@ -58,7 +58,7 @@ impl State {
 /// One command being applied.
 pub(crate) struct Change<'a> {
     pub(crate) state: &'a mut State,
-    /// When it was proposed.
+    /// When the command was proposed.
     pub(crate) at: Timestamp,
     pub(crate) actor: &'a Actor,
     /// The revision that the state has afterwards, unless the command is refused.
@@ -69,14 +69,15 @@ pub(crate) struct Change<'a> {
 /// The limits on source code and key-value data that hold for a command.
 #[derive(Clone, Copy)]
 pub(crate) enum Limits {
-    /// The totals of version 0.6. They are part of what its commands mean.
+    /// The total limits of version 0.6. They must not change, because the results of its commands depend on them.
     Released,
-    /// Those of an [`crate::LeaderAction::Admitted`].
+    /// The limits for a command wrapped in [`crate::LeaderAction::Admitted`].
     Admitted { source_bytes: Option<u64> },
 }
 
 impl Limits {
-    /// Returns the total that takes the place of a `released` one. Shares add up to less, even on top of data from a release.
+    /// Returns the total limit that applies, given the `legacy` limit of 0.6. All shares add up to less, even on top of
+    /// data from an older release.
     pub(crate) const fn total(self, released: usize) -> usize {
         match self {
             Self::Released => released,
@@ -86,7 +87,7 @@ impl Limits {
 }
 
 impl Change<'_> {
-    /// Refuses users' changes once the bramble has dissolved, because they would be lost.
+    /// Applies `action`, but refuses users' changes once the bramble has dissolved, because they would be lost.
     fn checked(&mut self, action: Action) -> Result<(), Refusal> {
         match (self.actor, self.state.dissolved) {
             (Actor::User(_), Some(into)) => Err(Refusal::Dissolved(into)),

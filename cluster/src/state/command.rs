@@ -13,9 +13,9 @@ use crate::Action;
 /// One change to the state, as it is stored in the log.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Command {
-    /// When it was proposed, by the proposer's clock.
+    /// When the command was proposed, by the proposer's clock.
     pub at: Timestamp,
-    /// Its author.
+    /// The author of the change.
     pub actor: Actor,
     /// The change.
     pub action: Action,
@@ -87,10 +87,10 @@ impl fmt::Display for Actor {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Expect {
-    /// It must not exist.
+    /// The target must not exist.
     Absent,
-    /// It must exist.
+    /// The target must exist.
     Present,
-    /// Either.
+    /// The target may or may not exist.
     Any,
 }

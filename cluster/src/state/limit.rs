@@ -1,6 +1,6 @@
 //! The names of the limits in [`Refusal::TooMany`], and their messages.
 //!
-//! The names are sent between controllers, and releases print them as they are, so they must not change.
+//! The names are sent between controllers, and older releases print them verbatim, so they must not change.
 
 use api::{Message, message};
 
@@ -13,7 +13,7 @@ pub(crate) const LESSONS: &str = "lessons";
 pub(crate) const PUPILS: &str = "pupils in one lesson";
 pub(crate) const KEY_VALUE_MB: &str = "MB in the key-value store";
 
-/// Returns the refusal for the limit `name`, whose value is `most`.
+/// Returns the refusal for the limit `name`, whose value is `max`.
 pub(crate) fn too_many(name: &str, most: usize) -> Refusal {
     Refusal::TooMany {
         what: name.to_owned(),
@@ -21,7 +21,7 @@ pub(crate) fn too_many(name: &str, most: usize) -> Refusal {
     }
 }
 
-/// Returns the message for the limit `name`, which may be one that only a newer version has.
+/// Returns the message for the limit `name`. The name may be unknown if it comes from a newer version.
 pub(super) fn reached(name: &str, most: u32) -> Message {
     match name {
         USERS => message!(

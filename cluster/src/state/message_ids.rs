@@ -1,7 +1,7 @@
 //! Limits the size of the message ids in the state.
 //!
-//! An id repeats the variable parts of its text, such as a replica's last output. Ids serve only for translation: releases drop
-//! them, so no decision may depend on one.
+//! An id repeats the variable parts of its text, such as a replica's last output. Ids serve only for translation. Older
+//! releases drop them, so no decision may depend on one.
 
 use api::{Message, MessageId, message::Argument};
 

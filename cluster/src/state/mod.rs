@@ -119,13 +119,16 @@ impl Versioned for State {
     const NEWEST: u32 = 7;
     const EXACT: bool = true;
 
-    /// Makes earlier versions refuse a state with data that they would ignore and then lose. For 0.1, that is queued
-    /// calls and the sleep setting. For 0.3 and earlier, it is source code, key-value data, gateway settings,
-    /// namespaces and users' rights in them. For 0.4 and earlier, it is power orders, drains, updates and backups to
-    /// USB sticks. For 0.5 and earlier, it is the portal's name, the time zone, the projector's link and HTTPS. For 0.6
-    /// and earlier, it is shares, schedules without the cron topic, the MQTT session, topic prefixes, system
-    /// updates, Python packages, the limits for jobs and apps. For 0.7, it is the `.local` name, apps' updates,
-    /// excluded volumes, data files, and what classes add to lessons.
+    /// Returns the oldest format that can hold this state, so that earlier releases refuse data that they would ignore
+    /// and then lose.
+    ///
+    /// - 0.1 lacks queued calls and the sleep setting.
+    /// - 0.3 lacks source code, key-value data, gateway settings, namespaces and users' rights in them.
+    /// - 0.4 lacks power orders, drains, updates and backups to USB sticks.
+    /// - 0.5 lacks the portal's name, the time zone, the projector's link and HTTPS.
+    /// - 0.6 lacks shares, schedules without the cron topic, the MQTT session, topic prefixes, system updates, Python
+    ///   packages, job limits and apps.
+    /// - 0.7 lacks the `.local` name, app updates, excluded volumes, data files and classes.
     fn version(&self) -> u32 {
         let has_source =
             |function: &Arc<Function>| function.source.is_some() || !function.earlier_sources.is_empty();
@@ -191,7 +194,7 @@ impl State {
         self.epoch > 0
     }
 
-    /// Whether a user has ever changed anything: an unmodified bramble can dissolve into another one without loss.
+    /// Whether a user has ever changed anything. An unmodified bramble can dissolve into another one without loss.
     /// Never reset.
     pub fn is_modified_by_user(&self) -> bool {
         self.modified_by_user

@@ -33,10 +33,10 @@ impl Versioned for Outcome {
 }
 
 impl Outcome {
-    /// The revision, or the refusal as an error.
+    /// Returns the new revision.
     ///
     /// # Errors
-    /// The [`Refusal`], if there is one.
+    /// The [`Refusal`], if the command was refused.
     pub fn into_result(self) -> Result<Revision, Refusal> {
         match self {
             Self::Applied(revision) => Ok(revision),
@@ -84,9 +84,9 @@ pub enum Refusal {
     SourceChanged {
         /// The current version.
         version: u64,
-        /// When it was saved.
+        /// When that version was saved.
         at: Timestamp,
-        /// Its author.
+        /// The author of that version.
         by: Actor,
     },
     /// The total size of all functions' source code would exceed what controllers store.
@@ -109,10 +109,10 @@ pub enum Refusal {
     Egress {
         /// The requested egress.
         asked: Egress,
-        /// The most that its namespace allows.
+        /// The maximum egress that the namespace allows.
         allowed: Egress,
     },
-    /// A lesson has this code.
+    /// Another lesson already has this code.
     LessonExists,
     /// No lesson has this code.
     NoSuchLesson,
@@ -138,7 +138,7 @@ pub enum Refusal {
     /// A user has modified this bramble, so it does not dissolve automatically.
     #[serde(rename = "has_work")]
     ModifiedByUser,
-    /// This bramble has dissolved into that one.
+    /// This bramble has dissolved into the given bramble.
     Dissolved(BrambleId),
     /// No app has this name.
     NoSuchApp(String),

@@ -23,17 +23,17 @@ pub struct Delivery {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TaskAction {
-    /// Add a task to a class, or hand it out again. The class's other pupils are then owed a copy.
+    /// Add a task to a class, or hand it out again. Pupils who are not in `delivery` get their copies later.
     HandOutTask {
         /// The code of the class.
         code: String,
         /// The task, and the pupils who get it at once.
         delivery: Delivery,
-        /// The number of functions that the quotas of the class and its pupils are raised to first.
+        /// The value to which the function quotas of the class and its pupils are raised before the delivery.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         quota: Option<u32>,
     },
-    /// Give pupils the copies that they are owed.
+    /// Give pupils the copies that they have not received yet.
     DeliverTasks {
         /// The copies.
         deliveries: Vec<Delivery>,

@@ -49,7 +49,7 @@ impl Change<'_> {
             }
             None => Arc::make_mut(lesson).tasks.push(task.clone()),
         }
-        // `None` is unlimited as a quota, and no change as a request.
+        // A current quota of `None` means unlimited. A requested quota of `None` means no change.
         let raised = |before: Option<u32>| before.and(before.max(quota));
         let lesson = Arc::make_mut(lesson);
         lesson.quota.functions = raised(lesson.quota.functions);
@@ -61,7 +61,8 @@ impl Change<'_> {
                 continue;
             };
             namespace.quota.functions = raised(namespace.quota.functions);
-            // A pupil who has deleted this task is owed it again. Other entries go once they no longer matter.
+            // A pupil who has deleted this task gets it again. Other entries are dropped once both the task and the
+            // copy are gone.
             if let Some(pupil) = &mut namespace.pupil {
                 pupil.tasks.retain(|received| {
                     let mut others = lesson.tasks.iter().filter(|other| *other != task);
@@ -82,7 +83,8 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Gives the pupils a copy, unless that would replace their work. Only `again` serves those who have had one before.
+    /// Gives the pupils a copy, unless that would replace their work. Pupils who have had a copy before are skipped
+    /// unless `redeliver` is set.
     pub(super) fn deliver_task(&mut self, delivery: &Delivery, again: bool) {
         let Some(starter) = self.state.task(&delivery.task).map(|task| task.starter()) else {
             return;
@@ -118,7 +120,7 @@ impl Change<'_> {
             .as_mut()
     }
 
-    /// The copy starts asleep, so it needs no container until its pupil runs it.
+    /// Creates a pupil's copy. It starts asleep, so it needs no container until the pupil runs it.
     fn create_copy(&mut self, spec: Arc<FunctionSpec>, starter: &SourceVersion) -> Result<(), Refusal> {
         self.check_egress(&spec)?;
         if let Some(reason) = self.state.exceeded(&spec, 0) {
@@ -183,7 +185,8 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Withdraws a deleted function from all classes, so that a later function with its name is not taken for the task.
+    /// Withdraws a deleted function from all classes, so that a later function with its name is not mistaken for the
+    /// task.
     pub(crate) fn forget_task(&mut self, name: &FunctionName) {
         let lessons = self.state.lessons.values_mut();
         for lesson in lessons.filter(|lesson| lesson.tasks.contains(name)) {

@@ -27,9 +27,9 @@ pub const MAX_TASKS: usize = 100;
 pub struct Task<'a> {
     /// The teacher's function.
     pub name: &'a FunctionName,
-    /// Its spec.
+    /// The function's spec.
     pub spec: &'a FunctionSpec,
-    /// Its current files, including the teacher's.
+    /// The current files, including those that only the teacher may see.
     pub source: &'a SourceVersion,
     function: &'a Function,
 }
@@ -47,7 +47,7 @@ enum Holding {
 }
 
 impl Task<'_> {
-    /// Returns the reason why it cannot be handed out.
+    /// Returns a reason if the task cannot be handed out.
     pub fn problem(&self) -> Option<Message> {
         match self.spec.secrets.first() {
             Some(secret) => Some(message!(
@@ -97,7 +97,7 @@ impl State {
         self.task(lesson.tasks.iter().find(|task| task.name() == name.name())?)
     }
 
-    /// Whether the file `path` of the function `name` must be kept from its replicas.
+    /// Whether the file `path` of the function `name` must be withheld from its replicas.
     pub fn is_withheld(&self, name: &FunctionName, path: &str) -> bool {
         tasks::is_for_teacher(path) && self.task(name).is_some()
     }
@@ -110,7 +110,7 @@ impl State {
         self.bounded(Arc::new(spec))
     }
 
-    /// `apply` relies on this, so changing it requires a new action.
+    /// Returns the state of a pupil's copy of `task`. `apply` relies on this, so changing it requires a new action.
     fn holding(&self, task: Task<'_>, pupil: &str) -> Holding {
         let name = task.name.name();
         let (Some(copy), Some(pupil)) = (self.function(&task.copy_name(pupil)), self.pupil(pupil)) else {

@@ -139,7 +139,7 @@ fn handing_out_again_replaces_only_untouched_copies() {
 }
 
 #[test]
-fn late_arrivals_get_every_task_once() {
+fn pupil_who_joins_late_gets_every_task_once() {
     let mut world = class(&[]).does(task("count", "one"));
     for function in ["greet", "count"] {
         hand_out(&mut world, function, false).unwrap();
@@ -181,7 +181,7 @@ fn two_tasks_of_a_class_cannot_share_a_name() {
 }
 
 #[test]
-fn neither_a_namesake_nor_a_pupils_function_becomes_the_task() {
+fn recreated_or_pupil_owned_function_is_not_treated_as_the_task() {
     let mut world = class(&["ada"]);
     hand_out(&mut world, "greet", false).unwrap();
     let world = world.does(remove("greet")).does(task("greet", "other"));

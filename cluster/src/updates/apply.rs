@@ -12,7 +12,7 @@ use crate::{
 };
 
 impl Change<'_> {
-    /// Ignores changes that refer to an earlier update.
+    /// Applies `change`, unless it refers to an earlier update.
     pub(crate) fn change_update(&mut self, change: UpdateChange) -> Result<(), Refusal> {
         match change {
             UpdateChange::Start { version, source } => self.start_update(version, None, source),

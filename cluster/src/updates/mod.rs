@@ -94,7 +94,7 @@ impl Updates {
 /// One update of all nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Update {
-    /// Its number, which is the revision at which it started.
+    /// The update's number, which is the revision at which it started.
     pub number: u64,
     /// The version that nodes get.
     pub version: Version,
@@ -146,7 +146,7 @@ pub enum UpdateChange {
     StartSystem {
         /// The system's version.
         version: Version,
-        /// Its architecture.
+        /// The system's architecture.
         architecture: Architecture,
         /// The node that has the file.
         source: NodeId,
@@ -431,7 +431,7 @@ pub(crate) fn note_stick(state: &State, reports: &Reports, node: NodeId) -> Opti
     controllers_without(state, &note).is_empty().then_some(note)
 }
 
-/// The order for the node `to`, if it is its turn.
+/// Returns the update order for the node `to`, if it is that node's turn.
 pub(crate) fn order(state: &State, to: NodeId) -> Option<UpdateOrder> {
     let update = state
         .updates()

@@ -223,7 +223,7 @@ fn the_next_node_waits_a_limited_time_for_functions_to_be_ready_again() {
         panic!("the first node does not wait");
     };
     let world = world.does(UpdateAction::ChangeUpdate { change: turn });
-    // It was silent for so long that its replica must become ready again.
+    // The node was silent for so long that its replica must become ready again.
     let world = runs_now(world.down(2).up(2), 2, "0.7.0");
     let UpdateStep::Wait(words) = next(&world, &members) else {
         panic!("{:?}", next(&world, &members));

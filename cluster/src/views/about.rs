@@ -9,7 +9,7 @@ use api::{
     words::{bytes, duration},
 };
 
-/// All facts about `node`, in display order. Unknown ones are left out.
+/// Returns the known facts about `node`, in display order.
 pub fn about(node: &Node) -> Vec<Fact> {
     let mut facts = Facts::default();
     facts.board(node);

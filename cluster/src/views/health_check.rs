@@ -1,4 +1,4 @@
-//! Points out an image's `HEALTHCHECK` that is not used, or a missing one that should be.
+//! Reports an image's `HEALTHCHECK` that is not used, or one that is enabled but missing.
 
 use api::{
     Message,

@@ -45,7 +45,7 @@ pub use summary::{function_summaries, function_summaries_where};
 /// The maximum number of events in the response about a function.
 const EVENTS_SHOWN: usize = 50;
 
-/// All functions of `namespace`, by name.
+/// Returns the status of each function in `namespace`, sorted by name.
 pub fn function_statuses(state: &State, memory: &LeaderMemory, namespace: &str) -> Vec<FunctionStatus> {
     let its = state
         .functions()
@@ -55,7 +55,7 @@ pub fn function_statuses(state: &State, memory: &LeaderMemory, namespace: &str) 
         .collect()
 }
 
-/// The function `name`, as OpenFaaS clients see it.
+/// Returns the status of the function `name` for OpenFaaS clients.
 pub fn function_status(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Option<FunctionStatus> {
     Some(status(state, memory, name, state.function(name)?))
 }
@@ -79,7 +79,7 @@ pub fn function_usage(state: &State, memory: &LeaderMemory, name: &FunctionName)
     Some(FunctionUsage::new(used.cpu, used.memory))
 }
 
-/// The function `name`, with all details that OpenFaaS has no field for.
+/// Returns the function `name`, including the details that OpenFaaS has no field for.
 pub fn function(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Option<v1::Function> {
     let function = state.function(name)?;
     let placements = state.replicas_of(name).map(|(id, replica)| {
@@ -183,7 +183,7 @@ fn unplaceable(
     let draft = Draft::from_reports(state, &memory.reports);
     let mut refusals = draft.refusals(PlacementRequest::of(function));
     if refusals.len() < state.nodes().len() {
-        // A node has room, so the next plan will place it there.
+        // A node has room, so the next plan will place the replica there.
         refusals.clear();
     }
     refusals
@@ -253,7 +253,7 @@ pub fn problem(
     Some(status_for_callers(state, memory, name))
 }
 
-/// The sentences that say nothing about a function's code or output.
+/// The ids of the messages that reveal nothing about a function's code or output.
 const HARMLESS: [&str; 4] = [
     "status.blocked",
     "status.ready",
@@ -280,7 +280,7 @@ fn status_for_callers(state: &State, memory: &LeaderMemory, name: &FunctionName)
 /// The number of ignored settings that a function's status mentions.
 const MOST_WARNINGS: usize = 5;
 
-/// The status of the function `name`, in sentences for users.
+/// Returns the status of the function `name`, as sentences for users.
 pub fn sentences(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Vec<Message> {
     let Some(function) = state.function(name) else {
         return Vec::new();
@@ -418,7 +418,7 @@ fn no_room(state: &State, refusals: &BTreeMap<NodeId, Reason>) -> Message {
     )
 }
 
-/// All nodes, by name.
+/// Returns all nodes, sorted by name.
 pub fn nodes(state: &State, memory: &LeaderMemory) -> Vec<v1::Node> {
     let requested = capacity::requested(state);
     let view = |(id, node): (&NodeId, &std::sync::Arc<Node>)| {
@@ -487,7 +487,8 @@ pub fn nodes(state: &State, memory: &LeaderMemory) -> Vec<v1::Node> {
     nodes
 }
 
-/// Returns what a node's lights show, without the replicas of private functions, because every viewer gets the nodes.
+/// Returns the state of a node's lights. Replicas of private functions are omitted, because every viewer can list the
+/// nodes.
 fn light(state: &State, memory: &LeaderMemory, node: NodeId) -> Option<api::nodes::light::Light> {
     let mut light = memory.light(node)?.clone();
     light
@@ -496,7 +497,7 @@ fn light(state: &State, memory: &LeaderMemory, node: NodeId) -> Option<api::node
     Some(light)
 }
 
-/// All warnings of a node, in sentences.
+/// Returns all warnings of a node as sentences.
 fn warnings(problems: &[Warning], vitals: Option<&NodeVitals>) -> Vec<Message> {
     let software = vitals
         .into_iter()
@@ -504,7 +505,7 @@ fn warnings(problems: &[Warning], vitals: Option<&NodeVitals>) -> Vec<Message> {
     problems.iter().map(ToMessage::message).chain(software).collect()
 }
 
-/// The activity list, newest first.
+/// Returns the activity list, newest first.
 pub fn events(state: &State) -> Vec<v1::Event> {
     state.activity().rev().map(|one| event(state, one)).collect()
 }

@@ -101,7 +101,7 @@ pub fn events(state: &State) -> Vec<Restricted<v1::Event>> {
         let shown = event(state, stored);
         let audience = match &stored.function {
             Some(name) if is_private_function(state, name) => Audience::Owners(name.namespace().to_owned()),
-            // For example, a change to their own secrets.
+            // A private pupil's own actions, such as changing a secret.
             None if is_private_namespace(state, &shown.actor) => Audience::Owners(shown.actor.clone()),
             None if has_private_class && may_name_pupil(stored) => Audience::Staff,
             _ => Audience::Everyone,
@@ -111,7 +111,8 @@ pub fn events(state: &State) -> Vec<Restricted<v1::Event>> {
     state.activity().rev().map(restrict).collect()
 }
 
-/// Events do not record which user or namespace they mention, so any that could is treated as if it did.
+/// Whether `event` might name a pupil. Events do not record which user or namespace they mention, so this errs on the
+/// side of privacy.
 fn may_name_pupil(event: &Event) -> bool {
     let feature = event.text.id().and_then(|id| id.id.split('.').next());
     event.node.is_none() && !feature.is_some_and(|feature| IMPERSONAL.contains(&feature))

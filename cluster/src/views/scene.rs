@@ -31,7 +31,8 @@ const SAMPLES: usize = 30;
 /// The name and image of the function that "Send traffic" calls.
 const BUSYWORK: (&str, &str) = ("busywork", "bramble/primes:latest");
 
-/// The scene stays on that function for this many samples after its last call, so that a class can watch it scale down.
+/// The scene keeps showing [`BUSYWORK`] for this many samples after its last call, so that a class can watch it scale
+/// down.
 const LINGERING_SAMPLES: usize = 9;
 
 /// The class that a projector shows.
@@ -39,7 +40,7 @@ const LINGERING_SAMPLES: usize = 9;
 pub enum Audience {
     /// The class with this code.
     Class(String),
-    /// None was chosen. If only one class is open, it is shown unless it is private.
+    /// No class was chosen. If only one class is open, it is shown unless it is private.
     Anyone,
 }
 
@@ -58,12 +59,12 @@ impl Audience {
 #[derive(Debug, Serialize)]
 pub struct Scene<'a> {
     pis: Vec<Pi<'a>>,
-    /// By `name.namespace`.
+    /// The functions, keyed by `name.namespace`.
     functions: BTreeMap<String, ShownFunction<'a>>,
     class: Option<Class<'a>>,
-    /// The start time of that class, for clients of 0.7.
+    /// The start time of the shown class, for clients of 0.7.
     lessons: Vec<String>,
-    /// A change prompts a teacher's page that has no class yet to look for one.
+    /// The number of open classes. When it changes, a teacher's page that has no class yet looks for one.
     open_classes: usize,
     /// Whether only the function that "Send traffic" calls is shown.
     traffic: bool,
@@ -87,22 +88,22 @@ struct Pi<'a> {
     phase: v1::NodePhase,
     leader: bool,
     controller: bool,
-    /// Whether there would be no leader without it.
+    /// Whether the bramble would have no leader without this Pi.
     keep_on: bool,
     replicas: Vec<ShownReplica>,
-    /// How many further replicas it has.
+    /// The number of replicas that are not listed.
     more: usize,
-    /// The total number of calls that its replicas have handled. An increase means that it has responded. This is
-    /// unknown until it has reported to this leader.
+    /// The total number of calls that the Pi's replicas have handled, so an increase shows activity. `None` until the
+    /// Pi has reported to this leader.
     calls: Option<u64>,
-    /// The share of its processor that its replicas use.
+    /// The percentage of the Pi's CPU that its replicas use.
     cpu_percent: u64,
-    /// Unknown without a recent report.
+    /// The calls that the Pi's gateway has finished, or `None` without a recent report.
     gateway: Option<Finished>,
 }
 
 /// The calls that have entered the bramble through one Pi since it started. The Pi counts them itself, so they include
-/// calls that ended during an election. A call to a pupil's program always counts as answered.
+/// calls that ended during an election. A call to a pupil's program always counts as successful.
 #[derive(Debug, Serialize)]
 struct Finished {
     answered: u64,
@@ -122,7 +123,8 @@ struct ShownFunction<'a> {
     name: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
     pupil: Option<v1::Pupil>,
-    /// Whether it is failing, which a pupil's never is here. The error is left out, because it can quote source code or data.
+    /// Whether the function is failing. Always false for a pupil's function. The error is omitted, because it can quote
+    /// source code or data.
     failing: bool,
     ready: usize,
     wanted: usize,
@@ -243,7 +245,8 @@ fn busywork<'a>(state: &'a State, memory: &LeaderMemory) -> Option<(&'a Function
     (function.spec.image == BUSYWORK.1 && is_called).then_some((name, function))
 }
 
-/// Returns the functions of the class `code` if it is open, and those that belong to no pupil. It never visits the others.
+/// Returns the functions of the class `code` if it is open, and those that belong to no pupil. Other classes' functions
+/// are not iterated over.
 fn functions_for<'a>(state: &'a State, code: Option<&str>) -> BTreeMap<&'a FunctionName, &'a Function> {
     let mut functions = BTreeMap::new();
     for (name, namespace) in state.namespaces() {

@@ -18,13 +18,13 @@ use crate::{
     state::State,
 };
 
-/// All functions of all namespaces, by name.
+/// Returns summaries of the functions in all namespaces, sorted by name.
 pub fn function_summaries(state: &State, memory: &LeaderMemory) -> Vec<v1::FunctionSummary> {
     let all = function_summaries_where(state, memory, |_| true);
     all.into_iter().map(|(_, summary)| summary).collect()
 }
 
-/// The functions that are `wanted`, with their names.
+/// Returns the name and summary of each function that matches `wanted`.
 pub fn function_summaries_where<'a>(
     state: &'a State,
     memory: &LeaderMemory,
@@ -82,14 +82,14 @@ fn roughly(used: &Amounts) -> FunctionUsage {
     )
 }
 
-/// The problem, if there is one; otherwise the number of ready replicas.
+/// Returns a sentence about the function's first problem, or else about its ready replicas.
 pub(super) fn sentence(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Message {
     let sentences = sentences(state, memory, name);
     let worst = sentences.get(1).or(sentences.first());
     worst.cloned().unwrap_or_default()
 }
 
-/// The status according to the replicas alone.
+/// Returns the function's phase, based only on its replicas.
 pub(super) fn phase(
     state: &State,
     memory: &LeaderMemory,

@@ -115,20 +115,20 @@ fn a_function_shows_the_total_usage_of_its_replicas() {
 }
 
 #[test]
-fn a_memory_limit_that_docker_would_refuse_is_raised_in_orders_and_reported() {
+fn memory_limit_below_the_docker_minimum_is_raised_and_reported() {
     let function = r#"env,"limits":{"memory":"5Mi"}"#;
     let world = bramble().nodes(1).deployed(function).settled();
     assert_eq!(
         sentences(&world.state, &heard(&world), &name("env"))[1],
         "Its memory limit is raised from 5 MiB to 6 MiB, the minimum that Docker allows."
     );
-    // Older agents do not raise it themselves.
+    // Older agents do not raise the limit themselves.
     let (_, replica) = sync::desired(&world.state, pi(1)).pop_first().unwrap();
     assert_eq!(replica.spec.limits.unwrap().memory.unwrap().text(), "6Mi");
 }
 
 #[test]
-fn a_failing_replica_says_why() {
+fn status_includes_the_reason_for_a_failing_replica() {
     let world = bramble().nodes(1).deployed("env").planned();
     let change = crate::placement::PhaseChange::new(Phase::Failing, "ran out of memory (limit 16 MiB)", 3);
     let world = world.does(PlacementAction::ReplicaPhases {
@@ -146,7 +146,7 @@ fn a_failing_replica_says_why() {
 }
 
 #[test]
-fn a_function_at_zero_says_what_wakes_it() {
+fn scaled_to_zero_status_mentions_the_next_call() {
     let world = bramble().nodes(1).deployed("env").scaled("env", 0).settled();
     assert_eq!(
         sentences(&world.state, &heard(&world), &name("env")),
@@ -155,7 +155,7 @@ fn a_function_at_zero_says_what_wakes_it() {
 }
 
 #[test]
-fn a_bramble_without_nodes_says_so() {
+fn status_reports_a_bramble_without_nodes() {
     let world = bramble().deployed("env");
     assert_eq!(
         sentences(&world.state, &heard(&world), &name("env"))[1],
@@ -246,7 +246,7 @@ fn a_summary_shows_the_phase_of_a_function() {
 }
 
 #[test]
-fn why_names_the_problem_and_a_fix() {
+fn diagnosis_names_the_problem_and_a_fix() {
     let world = bramble()
         .nodes(2)
         .deployed("env")
@@ -263,7 +263,7 @@ fn why_names_the_problem_and_a_fix() {
 }
 
 #[test]
-fn why_explains_automatic_scaling_until_a_user_scales_the_function() {
+fn diagnosis_explains_autoscaling_but_not_manual_scaling() {
     let mentions = |world: &World, ending: &str| {
         let why = function(&world.state, &heard(world), &name("env")).unwrap().why;
         why.iter().any(|why| why.ends_with(ending))
@@ -295,7 +295,7 @@ fn problem_of_env(world: &World) -> Option<String> {
 }
 
 #[test]
-fn an_unplugged_only_node_is_a_problem_but_a_starting_replica_is_not() {
+fn problem_is_reported_if_the_only_eligible_node_is_down() {
     let only_there = r#"env,"constraints":["kubernetes.io/hostname=pi-3b-plus-0002"]"#;
     let world = bramble().nodes(2).deployed(only_there).planned();
     assert_eq!(problem_of_env(&world), None, "it is starting");
@@ -316,7 +316,7 @@ fn an_unplugged_only_node_is_a_problem_but_a_starting_replica_is_not() {
 }
 
 #[test]
-fn a_function_without_room_has_a_problem_unless_others_are_leaving() {
+fn lack_of_memory_is_a_problem_unless_replicas_are_draining() {
     let large = |name: &str| format!(r#"{name},"requests":{{"memory":"500Mi"}}"#);
     let world = bramble().nodes(1).deployed(&large("other")).settled();
     let world = world.deployed(&large("env")).planned();

@@ -10,7 +10,7 @@ use crate::{
     state::{State, command::Actor},
 };
 
-/// The status of a function, the state of each replica, and possible remedies.
+/// Describes a function's status, the state of each replica, and possible fixes.
 pub(super) fn why(
     state: &State,
     memory: &LeaderMemory,
@@ -56,7 +56,7 @@ pub(super) fn why(
                 id,
                 node
             )),
-            // Failing ones are covered by the sentences above.
+            // Failing replicas are covered by the sentences above.
             Phase::Ready | Phase::Failing => {}
         }
         if replica.restarts > 0 {
@@ -113,7 +113,7 @@ pub(super) fn why(
 /// Returns the event that explains the current number of replicas, unless a user chose that number.
 fn scaling(state: &State, name: &FunctionName, function: &Function) -> Option<Message> {
     let mut events = state.activity_since(function.updated).rev();
-    // Events that a release stored have no id, so this matches the text.
+    // Events stored by older releases have no id, so this matches the text.
     let event = events
         .find(|event| event.function.as_ref() == Some(name) && event.text.contains(" was scaled from "))?;
     (event.actor == Actor::Bramble).then(|| event.text.clone())

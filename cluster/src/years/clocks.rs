@@ -8,7 +8,7 @@ use crate::{testing::name, views};
 /// The length of the summer holidays, in days.
 const SUMMER: i64 = 60;
 
-/// The errors of a wrong clock, in days.
+/// The offsets of a wrong clock, in days.
 const ERRORS: [i64; 2] = [-200, 200];
 
 /// Daily schedules, each with the number of runs that it catches up after a break.
@@ -33,7 +33,7 @@ fn a_daily_schedule_follows_local_time_for_five_years() {
 }
 
 #[test]
-fn a_schedule_catches_up_at_most_one_run_after_the_summer() {
+fn schedule_catches_up_at_most_one_run_after_a_long_shutdown() {
     for (schedule, caught_up) in SCHEDULES {
         let mut bramble = Simulation::new();
         bramble.schedule(schedule);
@@ -99,7 +99,7 @@ fn an_expired_session_stays_expired_after_a_restart() {
 }
 
 #[test]
-fn unused_sessions_expire_on_a_bramble_that_runs_for_one_lesson_at_a_time() {
+fn unused_sessions_expire_soon_after_a_long_shutdown() {
     let mut bramble = Simulation::new();
     let (forgotten, open_page) = (bramble.sign_in(), bramble.sign_in());
     bramble.restart(SUMMER);

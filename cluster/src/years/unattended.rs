@@ -1,4 +1,4 @@
-//! A bramble whose failures nobody deals with.
+//! Tests that the state stays bounded when failures are never dealt with.
 
 use api::{
     Message, encoding::versioned::encode, nodes::sensors::Severity, problems::NotificationFormat,

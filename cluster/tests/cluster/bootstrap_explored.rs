@@ -1,5 +1,5 @@
-//! Explores founding exhaustively for a small number of nodes: every order in which nodes boot, announcements are heard
-//! and cables fail, up to a number of steps. A step is one second, with timings shortened accordingly.
+//! Explores founding exhaustively for a small number of nodes. It covers every order in which nodes boot, announcements
+//! arrive and cables fail, up to a number of steps. A step is one second, with timings shortened accordingly.
 //!
 //! From every reachable state, the network is then left undisturbed, and exactly one bramble has to remain.
 
@@ -53,7 +53,7 @@ struct Scene {
     steps: u64,
     /// The step at which all remaining nodes boot.
     all_booted_by: u64,
-    /// Number of steps for which an announcement may stay unheard, by each listener separately.
+    /// The maximum number of steps by which an announcement is delayed, for each listener separately.
     unheard: u64,
     /// How often one node's cable may fail without its link going down, and for how long.
     cuts: u8,
@@ -71,7 +71,7 @@ enum Life {
 struct World {
     at: u64,
     lives: Vec<Life>,
-    /// The last announcement that each node heard from every other, and how long a newer one has been pending.
+    /// The last announcement that each node received from every other, and how long a newer one has been pending.
     heard: Vec<Vec<(Option<Standing>, u64)>>,
     /// Until when each node is cut off.
     cut_until: Vec<u64>,
@@ -177,12 +177,12 @@ impl World {
     fn boot(&mut self, node: usize, scene: &Scene) {
         let mut candidate = Bootstrap::new(id(node), scene.key, scene.timings);
         candidate.link(true, self.now());
-        // A new process has heard nothing, and the others must discover it again.
+        // A new process has received no announcements, and the others must discover it again.
         self.heard[node].fill((None, 0));
         self.lives[node] = Life::Candidate(Box::new(candidate));
     }
 
-    /// One second; `choices` decides every event that may happen in it.
+    /// Simulates one second. `choices` decides every event that may happen in it.
     fn step(&mut self, scene: &Scene, choices: &mut Choices) {
         self.at += 1;
         let busy = self.at <= scene.steps;
@@ -217,7 +217,7 @@ impl World {
                 if listener == speaker || announced == heard || self.lives[listener] == Life::Off {
                     continue;
                 }
-                // The announcement of a speaker that is cut off stays in effect.
+                // The last announcement of a disconnected node stays in effect.
                 if !self.connected(listener, speaker) {
                     continue;
                 }
@@ -330,7 +330,7 @@ impl World {
             .position(|life| matches!(life, Life::Member { bramble, founder: true } if *bramble == wanted))
     }
 
-    /// Founders that have heard of each other's brambles decide which one stays.
+    /// Lets founders that have discovered each other's brambles decide which one remains.
     fn meet(&mut self, scene: &Scene) {
         for ours in 0..scene.nodes {
             let Some(
@@ -354,7 +354,7 @@ impl World {
                 self.dissolved.insert(bramble);
             }
         }
-        // A node that hears that its bramble has dissolved starts again.
+        // A node restarts as a candidate once it learns that its bramble has dissolved.
         for node in 0..scene.nodes {
             if let Life::Member { bramble, founder } = self.lives[node]
                 && self.dissolved.contains(&bramble)
@@ -391,11 +391,11 @@ struct Explored {
     states: usize,
     /// The largest number of brambles founded on one path.
     founded: usize,
-    /// The events that led to it.
+    /// The events on that path.
     how: String,
 }
 
-/// Visits every state that can be reached in `scene`.
+/// Visits every state that can be reached in `scenario`.
 fn explore(scene: &Scene) -> Result<Explored, String> {
     let start = World::new(scene);
     let mut explored = Explored {
@@ -446,7 +446,7 @@ const SCENE: Scene = Scene {
 };
 
 #[test]
-fn two_nodes_found_one_bramble_whenever_they_boot_and_hear_each_other() {
+fn two_nodes_form_one_bramble_in_any_boot_and_discovery_order() {
     for key in [Some(KEY), None] {
         let explored = explore(&Scene { key, ..SCENE }).unwrap();
         assert_eq!(explored.founded, 1);
@@ -455,7 +455,7 @@ fn two_nodes_found_one_bramble_whenever_they_boot_and_hear_each_other() {
 }
 
 #[test]
-fn three_nodes_found_one_bramble_whenever_they_boot_and_hear_each_other() {
+fn three_nodes_form_one_bramble_in_any_boot_and_discovery_order() {
     for key in [Some(KEY), None] {
         let scene = Scene {
             nodes: 3,
@@ -470,7 +470,7 @@ fn three_nodes_found_one_bramble_whenever_they_boot_and_hear_each_other() {
 }
 
 #[test]
-fn four_nodes_found_one_bramble_whenever_they_boot() {
+fn four_nodes_form_one_bramble_in_any_boot_order() {
     let scene = Scene {
         nodes: 4,
         steps: 9,
@@ -482,7 +482,7 @@ fn four_nodes_found_one_bramble_whenever_they_boot() {
 }
 
 #[test]
-fn a_node_whose_cable_fails_while_founding_founds_no_second_bramble() {
+fn brief_cable_fault_during_founding_creates_no_second_bramble() {
     for nodes in [2, 3, 4] {
         let scene = Scene {
             nodes,
@@ -499,7 +499,7 @@ fn a_node_whose_cable_fails_while_founding_founds_no_second_bramble() {
 }
 
 #[test]
-fn cables_that_fail_for_long_may_found_two_brambles_and_one_remains() {
+fn brambles_founded_during_long_cable_faults_merge_into_one() {
     let scene = Scene {
         nodes: 3,
         steps: 8,
@@ -539,7 +539,7 @@ fn nodes_that_found_early_behind_blocked_ports_end_up_in_one_bramble() {
 
 /// Checks that the explorer finds bugs, such as a founder that does not wait for the others' votes.
 #[test]
-fn the_explorer_detects_an_impatient_founder() {
+fn explorer_detects_a_founder_that_does_not_wait_for_votes() {
     let scene = Scene {
         steps: 9,
         all_booted_by: 3,

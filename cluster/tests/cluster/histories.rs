@@ -97,8 +97,8 @@ fn write(function: u8, mib: Option<u32>, text: u8) -> Action {
     })
 }
 
-/// A plan and the state that it was based on. That is compared with the state when the plan arrives, independently of
-/// the checks in `apply`.
+/// A plan and the state that it was based on. The test compares that state with the current one when the plan arrives,
+/// independently of the checks in `apply`.
 struct Planned {
     action: Action,
     state: State,
@@ -145,7 +145,7 @@ struct History {
 const CODE: &str = "silver-otter";
 
 impl History {
-    /// A bramble with a lesson that one pupil has joined.
+    /// Creates a bramble with a lesson that one pupil has joined.
     fn new() -> Self {
         let lesson = Lesson {
             title: "Class 4b".to_owned(),
@@ -283,7 +283,7 @@ impl History {
         match outcome {
             Outcome::Applied(_) => assert!(!outdated, "a stale plan was applied: {}", planned.action),
             Outcome::Refused(Refusal::Stale(Stale::Node(id))) => {
-                // To a plan, a node that went down and came back is a different one, though it looks the same.
+                // A node that went down and came back looks the same, but has a new epoch, which makes the plan stale.
                 let epoch = |state: &State| state.node(id).map(|node| node.epoch);
                 assert_ne!(epoch(&planned.state), epoch(&was), "refused without reason");
             }

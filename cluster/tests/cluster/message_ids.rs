@@ -76,8 +76,8 @@ fn a_state_without_ids_is_read_unchanged_and_differs_only_in_wording() {
     }
 }
 
-/// Applies `action` to the golden state `name`, with its ids and without them as a release would. Returns the first result as the
-/// next leader reads it from a snapshot.
+/// Applies `action` to the golden state `name`, both with its ids and without them as an older release would. Returns
+/// the first result as the next leader reads it from a snapshot.
 fn applied(name: &str, action: impl Into<Action>) -> State {
     let command = Command::by_user("ada", Timestamp::from_millis(1_795_228_830_000), action);
     let command: Value = serde_json::from_slice(&encode(&command)).unwrap();

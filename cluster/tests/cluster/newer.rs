@@ -43,7 +43,7 @@ pub(crate) fn read(name: &str, message: &Value) -> Result<Value, DecodeError> {
 }
 
 #[test]
-fn every_command_and_state_of_a_released_version_is_read_as_it_was_written() {
+fn released_commands_and_states_round_trip() {
     for (name, message) in messages(RELEASED) {
         assert_eq!(read(&name, &message).unwrap(), message, "{name}");
     }
@@ -88,8 +88,9 @@ fn an_unknown_value_asks_for_an_update() {
     }
 }
 
-/// Commands and states, by golden file, that the released version does not know or knows without a field. Each is written
-/// only when every controller knows it: see docs/internals/decisions/0023-versions-side-by-side.md before you add one.
+/// The golden files of commands and states that are new, or have a new field, since the released version. Each is
+/// written only once every controller supports it. Read docs/internals/decisions/0023-versions-side-by-side.md before
+/// adding one.
 const NEW: &[&str] = &[
     // `versions::controllers_before`
     "command-admit-node-python",

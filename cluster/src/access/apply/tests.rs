@@ -49,7 +49,7 @@ fn session(user: &str, text: &str) -> Action {
     })
 }
 
-/// Two users, each with a session and a token.
+/// Returns a bramble with two users, each with a session and a token.
 fn world() -> World {
     let world = bramble()
         .user("ada", Role::Admin, None)

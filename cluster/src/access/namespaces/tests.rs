@@ -115,7 +115,7 @@ fn egress_applies_in_the_untouched_default_namespace() {
 }
 
 #[test]
-fn storing_the_default_namespace_renews_the_orders_of_restricted_replicas_once() {
+fn storing_default_namespace_restarts_restricted_replicas_once() {
     let open = bramble().current_node(1).deployed("env").settled();
     assert_eq!(enforce_default_egress(&open.state), None);
 

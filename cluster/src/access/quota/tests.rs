@@ -181,7 +181,7 @@ fn a_sleeping_function_is_not_woken_beyond_the_quota_and_callers_see_why() {
 }
 
 #[test]
-fn a_refusal_that_the_leader_sent_gets_its_id_back() {
+fn message_id_is_restored_for_a_forwarded_refusal() {
     let quota = Quota {
         functions: Some(0),
         ..NONE

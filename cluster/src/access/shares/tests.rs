@@ -212,7 +212,7 @@ fn concurrent_saves_that_fit_together_are_both_applied() {
 }
 
 #[test]
-fn a_full_default_namespace_leaves_room_for_pupils_and_its_backup_can_be_restored() {
+fn full_default_namespace_blocks_neither_pupils_nor_a_restore() {
     let mut world = bramble().class(&["ada"]);
     let fitting = (0..).take_while(|number| world.request(save(&format!("f{number}"), 0, 255 * KIB)).is_ok());
     assert_eq!(fitting.count(), 64);

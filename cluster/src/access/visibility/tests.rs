@@ -54,7 +54,7 @@ fn with_source(world: World, rest: &str, file: &str) -> World {
 }
 
 #[test]
-fn work_in_a_private_class_is_visible_to_those_who_may_change_it_even_during_a_pause() {
+fn private_work_is_visible_only_to_its_editors_even_when_paused() {
     assert_eq!(viewers(&school(false), "hello.ada"), USERS);
     let mut world = school(true);
     for is_paused in [false, true] {
@@ -67,7 +67,7 @@ fn work_in_a_private_class_is_visible_to_those_who_may_change_it_even_during_a_p
 }
 
 #[test]
-fn a_task_stays_hidden_while_any_version_holds_its_answer() {
+fn task_is_hidden_while_any_version_contains_the_model_answer() {
     let world = with_source(school(false), "", "README.md");
     assert_eq!(viewers(&world, "greet"), USERS);
     let task = r#","annotations":{"bramble.task":"true"}"#;

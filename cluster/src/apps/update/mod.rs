@@ -64,18 +64,18 @@ impl Updates {
 /// Everything that determines what an app runs.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Edition {
-    /// Its encrypted definition.
+    /// The encrypted definition.
     pub definition: Sealed,
-    /// The public part of that.
+    /// The non-confidential summary of the definition.
     pub outline: Outline,
-    /// Its exact images.
+    /// The pinned images.
     pub images: Images,
 }
 
 /// An update or a rollback in progress.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Pending {
-    /// The revision at which it began.
+    /// The revision at which the update or rollback started.
     pub id: u64,
     /// The current step.
     pub step: Step,
@@ -96,32 +96,32 @@ pub struct Incoming {
     pub retention: Retention,
 }
 
-/// What an update does with the version from before the previous update.
+/// How an update treats the existing rollback version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Retention {
-    /// Replace it, and delete its copy.
+    /// Replace the rollback version, and delete its copy.
     Replace,
-    /// Replace it, but keep its copy as unused volumes.
+    /// Replace the rollback version, but keep its copy as unused volumes.
     SetAside,
-    /// Keep it for a rollback, and keep the new copy as unused volumes.
+    /// Keep the rollback version, and keep the new copy as unused volumes.
     Keep,
 }
 
 /// The version of an app from before an update.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Earlier {
-    /// Its edition. Clean-up spares these images.
+    /// The earlier edition. Its images are excluded from clean-up.
     pub edition: Edition,
     /// The unused copy with its data, if one was made.
     pub copy: Option<Generation>,
-    /// Why no copy was made, unless an admin chose that.
+    /// The reason why the volumes were not copied, unless an admin chose to skip the copy.
     pub no_copy: Option<Reason>,
     /// When it was replaced.
     pub replaced_at: Timestamp,
     /// When the app was last updated. This is later if that update followed a failed one.
     pub updated_at: Timestamp,
-    /// Whether the app has not been healthy since then.
+    /// Whether the app has yet to become healthy after the last update.
     pub is_on_trial: bool,
 }
 
@@ -129,11 +129,11 @@ pub struct Earlier {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Copying {
-    /// It is abandoned if the copy fails.
+    /// The update is abandoned if the copy fails.
     Required,
-    /// It continues if the copy fails.
+    /// The update continues if the copy fails.
     Preferred,
-    /// It makes no copy, for this reason or because an admin chose that.
+    /// No copy is created. The reason is `None` if an admin chose to skip it.
     Skipped(Option<Reason>),
 }
 
@@ -141,7 +141,7 @@ pub enum Copying {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Update {
-    /// Begin an update, or give the one in progress another edition.
+    /// Start an update, or replace the edition of the update in progress.
     Begin {
         /// The version to replace.
         replaces: u64,
@@ -156,7 +156,7 @@ pub enum Update {
         /// Whether a stopped app starts afterwards.
         starts: bool,
     },
-    /// Begin a rollback.
+    /// Start a rollback.
     RollBack {
         /// The version to replace.
         replaces: u64,
@@ -192,7 +192,7 @@ pub enum Update {
 }
 
 impl App {
-    /// Returns its current edition.
+    /// Returns the app's current edition.
     pub fn edition(&self) -> Edition {
         Edition {
             definition: self.definition.clone(),
@@ -201,13 +201,13 @@ impl App {
         }
     }
 
-    /// The images of the update in progress, or else its current ones.
+    /// Returns the images of the update in progress, or else the current images.
     pub fn latest_images(&self) -> &Images {
         let incoming = self.updates.incoming();
         incoming.map_or(&self.images, |(incoming, _)| &incoming.edition.images)
     }
 
-    /// The images of its current, incoming and earlier editions.
+    /// Returns the images of the app's current, incoming and earlier editions.
     pub(crate) fn all_images(&self) -> impl Iterator<Item = &Arc<ImageFacts>> {
         let incoming = self.updates.incoming().map(|(incoming, _)| &incoming.edition);
         let earlier = self.updates.earlier.as_ref().map(|earlier| &earlier.edition);

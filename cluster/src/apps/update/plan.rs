@@ -23,16 +23,16 @@ use crate::{
 /// How long an updated app must be healthy without a restart. A broken server often exits just after it has started.
 pub const TRIAL: Duration = Duration::from_secs(10);
 
-/// For this long after an update, any doubt about the app's health is blamed on the update.
+/// The period after an update in which health problems are attributed to that update.
 const SUSPICION: Duration = Duration::from_secs(86_400);
 
-/// The number of an app's unused copies, besides that for a rollback, at which updates stop adding more.
+/// The maximum number of unused copies that updates leave per app, not counting the rollback copy.
 const MAX_SPARE_COPIES: usize = 3;
 
 /// Checks that the app is not being moved, updated or rolled back.
 ///
 /// # Errors
-/// Names what is in progress.
+/// A message that names the operation in progress.
 pub fn check_idle(name: &str, app: &App) -> Result<(), Message> {
     if app.moving().is_some() {
         return Err(message!(
@@ -54,7 +54,7 @@ pub fn check_idle(name: &str, app: &App) -> Result<(), Message> {
 /// Checks that the app's node has a version that supports updates with a rollback.
 ///
 /// # Errors
-/// Names the node.
+/// If the node is too old.
 pub fn check_version(state: &State, app: &App) -> Result<(), Message> {
     let node = state.node(app.home.node);
     match node.filter(|node| Release::of(&node.facts.version) < Release::V0_8) {
@@ -67,7 +67,7 @@ pub fn check_version(state: &State, app: &App) -> Result<(), Message> {
     }
 }
 
-/// Returns what the app would need of its node with `edition`.
+/// Returns the app's requirements if it ran `edition`.
 pub fn needs<'a>(nodes: Nodes<'a>, app: &'a App, edition: &'a Edition) -> Needs<'a> {
     Needs {
         outline: &edition.outline,
@@ -79,7 +79,7 @@ pub fn needs<'a>(nodes: Nodes<'a>, app: &'a App, edition: &'a Edition) -> Needs<
 /// Checks that there is room for the images of `edition` and a copy of the volumes.
 ///
 /// # Errors
-/// Returns what is lacking.
+/// If there is not enough space, or the app has too many unused copies.
 pub fn check_room(
     nodes: Nodes<'_>,
     name: &str,
@@ -243,7 +243,7 @@ pub struct Trials {
 }
 
 impl Trials {
-    /// Takes note of the reports, and returns an action for each app that has been healthy for [`TRIAL`].
+    /// Records which apps are healthy, and returns an action for each that has been healthy for [`TRIAL`].
     pub fn observe(&mut self, nodes: Nodes<'_>, now: Moment) -> Vec<AppAction> {
         let apps = nodes.state.apps.iter();
         let on_trial = apps.filter(|(_, app)| app.updates.is_on_trial() && app.updates.pending.is_none());

@@ -45,7 +45,7 @@ fn an_update_replaces_all_labels_and_environment_variables() {
 }
 
 #[test]
-fn an_update_keeps_the_scale_unless_its_label_says_otherwise() {
+fn update_keeps_replica_count_unless_a_label_sets_it() {
     let world = bramble().deployed("env").scaled("env", 4).deployed("env");
     assert_eq!(wanted(&world), 4);
     let world = world.deployed(&min_max(2, 9));

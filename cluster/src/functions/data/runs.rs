@@ -17,8 +17,8 @@ const MAX_GROWN_BYTES: usize = MAX_SOURCE_BYTES / 2;
 /// The number of files that a report names.
 const NAMED: usize = 3;
 
-/// Returns the changes that keep the files of `run`, and a report of those that it leaves out. `written` describes each
-/// file that the run wrote. A text file of the source code remains one if it can, and all others become data files.
+/// Returns the changes that save the files of `run`, and a report of any skipped files. `written` describes each file
+/// that the run wrote. Source files stay source files where possible, and all others become data files.
 pub fn merge(
     state: &State,
     current: &SourceVersion,
@@ -44,7 +44,7 @@ pub fn merge(
         if is_same || path.split('/').any(|part| part == "__pycache__") {
             continue;
         }
-        // If the base has left the history, any text file may have been edited.
+        // If the base version is no longer in the history, any text file may have been edited.
         let is_edited = text != base.as_ref().and_then(|base| base.source.files.get(path))
             || stored.is_some_and(|stored| stored.version > run.base);
         let source = changes.source.as_ref().unwrap_or(&current.source);

@@ -58,7 +58,7 @@ fn commit(world: &mut World, name: FunctionName, changes: FileChanges) -> Result
     Ok(())
 }
 
-/// Keeps the files of a run, and returns its report.
+/// Saves the files of a run, and returns its report.
 fn keep(world: &mut World, base: u64, files: &[(&str, Option<&str>)]) -> String {
     let changes = files
         .iter()
@@ -97,7 +97,7 @@ fn upload(world: &mut World, function: &str, path: &str, mib: u64) -> Result<(),
 }
 
 #[test]
-fn an_editor_conflicts_only_with_kept_files_that_it_would_overwrite() {
+fn edit_conflicts_only_if_it_overwrites_files_saved_by_a_run() {
     let mut world = game();
     let opened = current(&world).version;
     keep(&mut world, opened, &[("log.txt", Some("1"))]);
@@ -233,7 +233,7 @@ fn older_nodes_never_run_a_function_without_its_data_files() {
 }
 
 #[test]
-fn a_file_that_is_renamed_to_a_refused_name_keeps_its_old_one() {
+fn renaming_to_an_invalid_name_keeps_the_original_file() {
     let mut world = game();
     let base = current(&world).version;
     for (renamed, remains) in [("old/.best", true), ("old/best", false)] {

@@ -15,7 +15,7 @@ use api::{
 use super::{Found, everywhere};
 use crate::{functions::Function, nodes::reports::Reports, state::State};
 
-/// One name, and what it refers to.
+/// The image that a name in the list refers to.
 #[derive(Debug, Default)]
 struct Entry<'a> {
     digest: &'a str,
@@ -61,7 +61,7 @@ impl<'a> Entry<'a> {
     }
 }
 
-/// All images by name: those that a node holds, that were pushed to the bramble, or that a function or app uses.
+/// Lists by name all images that a node holds, that were pushed to the bramble, or that a function or app uses.
 pub fn list(state: &State, reports: &Reports) -> Vec<v1::Image> {
     let everything: Vec<Found<'_>> = everywhere(state, reports).collect();
     let entries = entries(state, &everything);
@@ -71,7 +71,7 @@ pub fn list(state: &State, reports: &Reports) -> Vec<v1::Image> {
         .collect()
 }
 
-/// One image of the list, with its name on each node that holds it.
+/// Returns one image of the list, with its id on each node that holds it.
 pub fn copies(state: &State, reports: &Reports, name: &str) -> Option<(v1::Image, Vec<(NodeId, String)>)> {
     let everything: Vec<Found<'_>> = everywhere(state, reports).collect();
     let entries = entries(state, &everything);
@@ -159,7 +159,7 @@ fn uses(function: &Function, everything: &[Found<'_>], name: &str, entry: &Entry
     by_name || pinned.any(|facts| entry.matches(facts, everything))
 }
 
-/// A function's name as users write it.
+/// Returns a function's name, omitting the default namespace.
 fn short(name: &FunctionName) -> String {
     if name.namespace() == DEFAULT_NAMESPACE {
         name.name().to_owned()

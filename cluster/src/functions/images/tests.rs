@@ -10,7 +10,7 @@ fn at() -> Timestamp {
     Timestamp::from_millis(5)
 }
 
-/// The leader's memory once every Pi listed here has reported its images.
+/// Returns the leader's memory after each listed Pi has reported its images.
 fn heard(world: &World, holdings: &[(u128, Vec<HeldImage>)]) -> LeaderMemory {
     let mut memory = LeaderMemory::new(&world.state, moment(0));
     for (number, images) in holdings {
@@ -231,7 +231,7 @@ fn holders_are_matched_by_content_if_their_image_ids_differ() {
 }
 
 #[test]
-fn learned_image_facts_are_pinned_so_that_copies_outlive_the_first_holder() {
+fn image_copies_are_found_after_the_first_holder_goes_down() {
     let world = bramble()
         .nodes(2)
         .deployed(r#"figlet,"image":"ghcr.io/x/figlet:1""#)
@@ -296,7 +296,7 @@ fn holdings_are_remembered_until_new_ones_are_reported() {
 }
 
 #[test]
-fn a_redeployment_looks_the_image_up_again_and_older_replicas_keep_theirs() {
+fn redeploy_resolves_image_again_without_changing_old_replicas() {
     let figlet = r#"figlet,"image":"ghcr.io/x/figlet""#;
     let world = bramble()
         .nodes(1)
@@ -386,7 +386,7 @@ fn the_list_shows_names_holders_and_users() {
 }
 
 #[test]
-fn an_image_goes_to_the_node_with_the_most_space_or_is_refused_if_none_has_enough() {
+fn push_picks_the_node_with_most_space_or_fails_if_all_are_full() {
     let world = bramble().nodes(2);
     let mut memory = LeaderMemory::new(&world.state, moment(0));
     for (number, free) in [(1, 1_000_000_000), (2, 2_000_000_000)] {

@@ -50,7 +50,7 @@ impl Change<'_> {
     }
 
     /// Stores the bramble's key, encrypted so that only the controller `node` can open it. A key that another
-    /// controller already stored is not replaced: secrets are sealed with it.
+    /// controller already stored is never replaced, because secrets are encrypted with it.
     pub(crate) fn put_key(&mut self, node: NodeId, id: String, key: Sealed) -> Result<(), Refusal> {
         let keyring = &mut self.state.keyring;
         if !keyring.keys.is_empty() && keyring.id != id {

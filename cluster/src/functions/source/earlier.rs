@@ -22,10 +22,11 @@ use crate::{
     state::{State, apply::Change},
 };
 
-/// The source code that one command compresses, so that applying it does not hold up a slow Pi.
+/// The amount of source code that one command compresses, limited so that applying it does not stall a slow Pi.
 const BYTES_PER_COMMAND: usize = 512 << 10;
 
-/// The size limit for decompressed JSON, in which a byte of source code takes up to six. Backups can contain anything.
+/// The size limit for decompressed JSON, needed because backups are untrusted. JSON escaping can turn one byte of
+/// source code into six.
 const MAX_JSON_BYTES: u64 = 8 * MAX_VERSIONS_BYTES as u64;
 
 /// Earlier versions of source code.
@@ -85,7 +86,7 @@ impl EarlierSources {
         }
     }
 
-    /// Whether earlier releases would lose any of it.
+    /// Whether releases before 0.8 would lose any of this data.
     pub(crate) fn needs_0_8(&self) -> bool {
         match self {
             Self::Plain(versions) => versions.iter().any(|version| version.needs_0_8()),

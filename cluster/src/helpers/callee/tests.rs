@@ -52,7 +52,7 @@ fn school() -> State {
 }
 
 #[test]
-fn a_function_is_found_as_pupils_write_its_name() {
+fn callee_is_resolved_from_every_supported_name_format() {
     let state = school();
     for (written, called) in [
         ("dice", "dice.ben"),

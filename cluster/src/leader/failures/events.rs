@@ -1,6 +1,6 @@
 //! Records in the activity list that a function started failing or recovered, and limits how often that happens.
 //!
-//! Only the first of these events is ever delayed. The second follows it at most once.
+//! Only failure events are delayed. Each is followed by at most one recovery event.
 
 use std::time::Duration;
 
@@ -51,10 +51,10 @@ impl Change<'_> {
     }
 }
 
-/// What the activity list says about one function.
+/// A function's health as last recorded in the activity list.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Announced {
-    /// Whether its last event says that it is failing.
+    /// Whether the last event reported a failure.
     pub(super) is_failing: bool,
     /// The time of the last recovery that an earlier leader recorded.
     pub(super) recovered_at: Option<Timestamp>,

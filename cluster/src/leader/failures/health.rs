@@ -130,7 +130,7 @@ mod tests {
     use super::*;
     use crate::testing::moment;
 
-    /// A function whose health is judged after every report.
+    /// A function whose health is evaluated after every report.
     #[derive(Default)]
     struct Watched {
         health: Health,
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn one_success_after_many_failures_counts_only_after_a_while() {
+    fn one_success_after_many_failures_recovers_after_a_delay() {
         let mut function = Watched::default();
         function.after(0, 0, 20);
         assert!(function.after(5000, 1, 0));
@@ -181,7 +181,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn stray_failures_among_successes_never_count(
+        fn isolated_failures_never_mark_a_function_as_failing(
             rounds in prop::collection::vec((0..100_000_u64, 5..1000_u64, 0..100_000_u64), 1..50),
         ) {
             let mut function = Watched::default();
@@ -192,14 +192,14 @@ mod tests {
         }
 
         #[test]
-        fn three_failures_in_a_row_count_after_any_history(history in any_history(), pause in 0..100_000_u64) {
+        fn three_consecutive_failures_mark_a_function_as_failing(history in any_history(), pause in 0..100_000_u64) {
             let mut function = with_history(history);
             (0..RUN).for_each(|_| _ = function.after(pause, 0, 1));
             prop_assert!(function.after(3000, 0, 0));
         }
 
         #[test]
-        fn three_successes_in_a_row_count_after_any_history(history in any_history(), pause in 0..100_000_u64) {
+        fn three_consecutive_successes_mark_a_function_as_healthy(history in any_history(), pause in 0..100_000_u64) {
             let mut function = with_history(history);
             (0..RUN).for_each(|_| _ = function.after(pause, 1, 0));
             prop_assert!(!function.after(3000, 0, 0));
@@ -207,7 +207,7 @@ mod tests {
 
         /// One gateway reports only successes, and another only failures.
         #[test]
-        fn a_steady_share_of_failures_gives_a_steady_verdict(percent in 1..100_u64, was_failing in any::<bool>()) {
+        fn constant_failure_rate_gives_a_stable_health_status(percent in 1..100_u64, was_failing in any::<bool>()) {
             let mut function = Watched::default();
             function.after(0, u64::from(!was_failing), u64::from(was_failing));
             let verdicts: Vec<bool> = (0..60)

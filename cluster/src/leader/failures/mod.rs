@@ -48,7 +48,7 @@ pub struct LastError {
 struct Counted {
     created: Timestamp,
     succeeded: u64,
-    /// By status.
+    /// The number of failed calls, by HTTP status.
     failed: BTreeMap<u16, u64>,
 }
 
@@ -61,7 +61,7 @@ struct Batch {
     status: u16,
 }
 
-/// What is known about one function.
+/// The health and last error of one function.
 #[derive(Clone, Debug)]
 struct Record {
     created: Timestamp,
@@ -124,9 +124,9 @@ impl Failures {
         }
     }
 
-    /// Updates all verdicts, and returns the events to record.
+    /// Updates the health of all functions, and returns the events to record.
     pub(crate) fn judge(&mut self, state: &State, now: Moment) -> Vec<Action> {
-        // A new leader first hears from every gateway.
+        // A new leader waits until every gateway has had time to report.
         if now.since(self.began) < SETTLE {
             return Vec::new();
         }
@@ -234,7 +234,7 @@ impl Record {
         }
     }
 
-    /// Starts afresh if the function has been changed or replaced.
+    /// Resets the record if the function has been changed or replaced.
     fn follow(&mut self, state: &State, name: &FunctionName, function: &Function) {
         let (version, _) = last_change(function);
         if self.created != function.created {

@@ -107,7 +107,7 @@ fn a_function_fails_at_one_gateway_and_recovers_at_another() {
 }
 
 #[test]
-fn the_response_is_in_no_view_that_every_user_gets() {
+fn error_response_body_is_hidden_from_shared_views() {
     let mut scene = Scene::new();
     scene.fail(0, 1);
     let (state, memory) = (&scene.world.state, &scene.memory);
@@ -121,7 +121,7 @@ fn the_response_is_in_no_view_that_every_user_gets() {
 }
 
 #[test]
-fn a_new_leader_keeps_the_verdict_and_does_not_repeat_the_event() {
+fn new_leader_keeps_failing_status_without_repeating_the_event() {
     let mut scene = Scene::new();
     scene.fail(0, 1);
     scene.world.wait_ms(3_600_000);
@@ -132,7 +132,7 @@ fn a_new_leader_keeps_the_verdict_and_does_not_repeat_the_event() {
 }
 
 #[test]
-fn sleep_keeps_the_verdict_and_a_new_version_clears_it() {
+fn failing_status_survives_sleep_but_not_a_redeployment() {
     let mut scene = Scene::new();
     scene.fail(0, 5);
     scene.world = scene.world.scaled("env", 0).settled();
@@ -147,7 +147,7 @@ fn sleep_keeps_the_verdict_and_a_new_version_clears_it() {
 }
 
 #[test]
-fn client_errors_do_not_count_and_older_gateways_do() {
+fn only_5xx_statuses_from_older_gateways_count_as_failures() {
     let mut scene = Scene::new();
     for status in [404, 429, 499] {
         scene.count(0, status, 50);
@@ -162,7 +162,7 @@ fn client_errors_do_not_count_and_older_gateways_do() {
 }
 
 #[test]
-fn a_stray_failure_is_shown_but_changes_nothing_else() {
+fn isolated_failure_is_shown_without_changing_the_status() {
     let mut scene = Scene::new();
     scene.succeed(0, 50);
     scene.fail(1, 1);

@@ -82,7 +82,7 @@ fn a_starting_replica_is_shown_only_on_its_own_node() {
 }
 
 #[test]
-fn power_matters_more_than_heat_and_heat_more_than_the_card() {
+fn warning_priority_is_power_then_heat_then_card() {
     let world = bramble().nodes(1);
     let (card, heat, power) = (
         problem(LightSignal::WarningCard),
@@ -131,7 +131,7 @@ fn identify_lasts_until_its_deadline_and_overrides_other_signals() {
     assert_eq!(at(NOON.wall), LightSignal::Identify);
     assert_eq!(at(until), LightSignal::WarningPower);
     assert_eq!(signal_of(&world, &[], 1), LightSignal::Joined);
-    // The clock was a day behind when it was set.
+    // The signal still shows if the clock is set back slightly.
     assert_eq!(at(Timestamp::from_millis(0)), LightSignal::Identify);
     let world = world.does(NodeAction::Identify {
         id: pi(2),

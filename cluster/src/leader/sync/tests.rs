@@ -49,7 +49,7 @@ fn an_unknown_node_with_a_valid_certificate_is_admitted() {
 }
 
 #[test]
-fn a_removed_node_stays_out() {
+fn report_from_a_removed_node_is_rejected() {
     let world = bramble().nodes(2).does(NodeAction::RemoveNode { id: pi(2) });
     assert_eq!(actions_for(&world, 2, &report(&world.state, 2)), Err(NotAdmitted));
 }
@@ -189,7 +189,7 @@ fn a_served_call_no_longer_wakes_a_function() {
     memory.forget_served(&world.state);
     world = world.scaled("env", 0).settled();
     assert_eq!(memory.waiting(&world.state), [].into());
-    // An invocation that arrives after that wakes it.
+    // A later call wakes the function.
     receive(&world.state, &mut memory, pi(1), &request, moment(2)).unwrap();
     memory.forget_served(&world.state);
     assert_eq!(memory.waiting(&world.state), [(name("env"), 1)].into());
@@ -217,7 +217,7 @@ fn a_newly_started_agent_receives_everything() {
 }
 
 #[test]
-fn an_agent_that_is_ahead_is_left_alone() {
+fn agent_with_a_newer_generation_gets_no_orders() {
     let world = bramble().nodes(1).deployed("env").settled();
     let mut request = report(&world.state, 1);
     request.generation = Some(generation(2, 1));
@@ -289,7 +289,7 @@ fn a_new_leader_recovers_the_totals_from_any_node() {
 }
 
 #[test]
-fn a_new_function_with_an_old_name_starts_at_zero() {
+fn recreated_function_starts_with_zero_totals() {
     let world = bramble().nodes(1).deployed("env");
     let mut memory = LeaderMemory::new(&world.state, moment(0));
     let before = invoked(&world.state, 1, 1, 100);

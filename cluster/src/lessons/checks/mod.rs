@@ -39,16 +39,16 @@ pub fn prepare(check: &Check, replacement: Option<(String, String)>, proof: Stri
     }
 }
 
-/// What a program did during a check.
+/// A program's output and exit status during a check.
 #[derive(Clone, Debug, Default)]
 pub struct Observation {
     /// The start of its standard output.
     pub output: Vec<u8>,
     /// The explanation of its error, or of an assertion that failed.
     pub failure: Option<FailureEvent>,
-    /// The proof that it returned.
+    /// The random token that the runtime returns to prove that the assertions ran.
     pub proof: Option<String>,
-    /// Its exit code.
+    /// The program's exit code.
     pub code: u16,
     /// Whether it was stopped at the time limit.
     pub is_overdue: bool,

@@ -45,7 +45,7 @@ fn the_replica_gets_whole_lines_of_input_but_not_the_expected_output() {
 }
 
 #[test]
-fn the_right_output_does_not_excuse_a_crash_or_a_timeout() {
+fn crash_or_timeout_fails_the_check_despite_correct_output() {
     for (code, is_overdue, words) in [
         (1, false, "status 1"),
         (137, false, "memory"),
@@ -62,7 +62,7 @@ fn the_right_output_does_not_excuse_a_crash_or_a_timeout() {
 }
 
 #[test]
-fn assertions_pass_only_with_their_own_proof() {
+fn assertions_pass_only_with_the_matching_proof_token() {
     let check = Check {
         python: Some("assert True".to_owned()),
         ..Check::default()
@@ -80,7 +80,7 @@ fn assertions_pass_only_with_their_own_proof() {
 }
 
 #[test]
-fn endless_output_is_cut_short() {
+fn oversized_output_is_truncated_and_fails_the_check() {
     let mut observation = printing("42");
     for _ in 0..3 {
         observation.add_output(&vec![b'\n'; MAX_OUTPUT_BYTES]);

@@ -21,7 +21,7 @@ pub(super) const MAX_PUPIL_BYTES: usize = 64 << 10;
 /// The maximum total size of one class's drafts, in bytes. Classes do not share it, so one cannot block another.
 pub(super) const MAX_CLASS_BYTES: usize = 32 * MAX_PUPIL_BYTES;
 
-/// The size at which a command takes no more pupils' drafts, in bytes.
+/// The batch size in bytes at which a new command is started.
 const BYTES_AT_ONCE: usize = 1 << 20;
 
 /// The maximum length of an editor's id.
@@ -74,7 +74,7 @@ impl ToMessage for DraftError {
 pub struct PendingDrafts {
     /// The changes that have been taken for writing. They remain until the state has them.
     writing: BTreeMap<String, DraftChanges>,
-    /// The changes since then.
+    /// The changes accepted since the last batch was taken.
     waiting: BTreeMap<String, DraftChanges>,
 }
 
@@ -174,7 +174,7 @@ impl PendingDrafts {
         batches
     }
 
-    /// Forgets the changes from [`Self::batches`] that `state` has, or can no longer take.
+    /// Drops the changes from [`Self::batches`] that are now stored, or whose pupil or function no longer exists.
     pub fn drop_written(&mut self, state: &State) {
         self.writing.retain(|namespace, changes| {
             changes.retain(|editor, draft| {

@@ -86,7 +86,7 @@ impl Class {
 }
 
 #[test]
-fn a_class_is_written_with_one_command_and_only_after_a_change() {
+fn changed_drafts_of_a_class_are_written_with_one_command() {
     let mut class = Class::of(&["ada", "ben"]);
     for text in ["p", "print"] {
         assert!(!class.put("ada", "a", draft("hello", text)).unwrap().stored);
@@ -114,7 +114,7 @@ fn a_failed_batch_is_repeated_and_later_changes_win() {
 }
 
 #[test]
-fn a_device_replaces_only_the_text_that_it_has_seen() {
+fn another_devices_draft_is_replaced_only_if_its_tag_matches() {
     let mut class = Class::of(&["ada"]);
     let continuing = |tag: Option<u64>| NewDraft {
         replaces: [("laptop".to_owned(), tag.unwrap())].into(),
@@ -152,7 +152,7 @@ fn a_draft_beyond_a_pupils_limits_is_refused_and_displaces_nothing() {
 }
 
 #[test]
-fn a_class_has_a_limit_and_large_batches_are_split() {
+fn class_draft_limit_is_enforced_and_large_batches_are_split() {
     let names: Vec<_> = (0..MAX_CLASS_BYTES / MAX_PUPIL_BYTES)
         .map(|number| format!("p{number}"))
         .collect();
@@ -190,7 +190,7 @@ fn invalid_drafts_are_refused() {
 }
 
 #[test]
-fn saving_clears_the_same_text_and_removing_the_function_clears_the_rest() {
+fn save_clears_matching_drafts_and_function_removal_clears_all() {
     let mut class = Class::of(&["ada"]);
     class.put("ada", "a", draft("hello", "one")).unwrap();
     class.put("ada", "b", draft("hello", "two")).unwrap();

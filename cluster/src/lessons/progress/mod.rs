@@ -22,7 +22,7 @@ pub use action::ProgressAction;
 
 use crate::state::State;
 
-/// The most functions in one batch.
+/// The maximum number of functions in one batch.
 const MAX_BATCH: usize = 400;
 
 /// The latest results of one function.
@@ -43,7 +43,7 @@ pub struct Progress {
 pub struct LastRun {
     /// When it ended. Repeating the pupil's newest run with the same code and outcome does not change this.
     pub at: Timestamp,
-    /// How it ended.
+    /// The run's outcome.
     pub outcome: RunOutcome,
     /// Identifies the code.
     pub code: Fingerprint,

@@ -131,7 +131,7 @@ fn closing_signs_pupils_out_and_keeps_them_out() {
 }
 
 #[test]
-fn closing_joining_refuses_only_new_names() {
+fn only_existing_pupils_can_join_after_joining_is_closed() {
     let mut world = changed(lesson(), r#"{"joining_closed":true}"#);
     assert!(matches!(
         refused(&mut world, join("ben", "Ben")),
@@ -147,7 +147,7 @@ fn closing_joining_refuses_only_new_names() {
 }
 
 #[test]
-fn calls_follow_a_new_name_and_a_later_pupil_can_take_the_old_one() {
+fn renamed_pupil_is_called_by_the_new_name_and_frees_the_old_one() {
     let world = lesson()
         .does(join("ben", "Ben"))
         .deployed("dice.ben")
@@ -274,7 +274,7 @@ fn removing_a_pupil_with_a_common_word_as_a_name_keeps_other_events() {
 }
 
 #[test]
-fn backups_keep_a_class_in_items_that_earlier_releases_refuse() {
+fn backup_with_a_private_class_or_devices_requires_0_8() {
     let restore = |state: &State| {
         Action::from(BackupAction::Restore {
             revision: state.revision(),

@@ -68,7 +68,7 @@ impl Patience {
         silence: &BTreeMap<NodeId, Option<Duration>>,
         now: Moment,
     ) {
-        // A voter has caught up after all.
+        // A node that has become a voter has caught up, so clear its backoff.
         self.set_aside.retain(|id, _| !membership.voters.contains(id));
         // A learner that is off cannot catch up, so it is not penalised.
         let lacks = |id: &NodeId| {

@@ -102,7 +102,7 @@ impl Table {
         }
     }
 
-    /// Runs one autopilot step for a leader that was elected at `led`.
+    /// Runs one autopilot step for a leader that was elected at `elected_at`.
     fn look(&mut self, led: u64) {
         let now = Moment::new(Duration::from_millis(self.now));
         for node in &mut self.nodes {

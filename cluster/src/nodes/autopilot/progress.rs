@@ -21,7 +21,7 @@ const STUCK_AFTER: Duration = Duration::from_secs(30);
 pub struct Position {
     /// The index of the last entry that it is known to have.
     pub entry: Option<u64>,
-    /// The number of new pieces of snapshots and large entries that it has received.
+    /// The number of new chunks of snapshots and large entries that the controller has received.
     pub pieces: u64,
 }
 
@@ -74,7 +74,7 @@ mod tests {
     use crate::testing::{moment, pi};
 
     #[test]
-    fn a_lagging_controller_is_stuck_if_it_receives_neither_entries_nor_pieces() {
+    fn lagging_controller_is_stuck_without_new_entries_or_chunks() {
         let mut progress = Progress::default();
         let mut is_stuck = |second: u64, at: Option<(u64, u64)>| {
             let position = |(entry, pieces)| {

@@ -1,5 +1,4 @@
-//! Simulates hours of a bramble, second by second: controllers change for lasting conditions, and not for temporary
-//! ones.
+//! Simulates a bramble for hours, to check that controllers change for lasting conditions but not for temporary ones.
 
 use std::collections::BTreeMap;
 
@@ -213,7 +212,7 @@ fn a_slow_learner_gets_more_time_while_it_makes_progress_up_to_a_limit() {
 }
 
 #[test]
-fn three_voters_return_within_seconds_after_one_partition_and_later_after_repeats() {
+fn voters_are_restored_with_backoff_after_repeated_partitions() {
     let mut hours = Hours::settled(4);
     let mut waits = Vec::new();
     for _ in 0..4 {
@@ -247,7 +246,7 @@ fn an_even_set_keeps_its_existing_learners_despite_temporary_conditions() {
     let mut all: Vec<ControllerCandidate> = (1..=4).map(node).collect();
     let mut membership = alone();
     for _ in 0..40 {
-        // Each second a different one is too hot.
+        // Each round changes the throttling of a different node.
         all.rotate_left(1);
         all[0].throttled = !all[0].throttled;
         let next = step(&all, &membership, Some(5));

@@ -367,7 +367,7 @@ fn the_next_leader_finishes_an_interrupted_change_of_voters() {
 proptest! {
     /// Whatever happens to the nodes, every step preserves a majority, and the steps terminate.
     #[test]
-    fn every_history_ends_with_an_odd_number_and_never_loses_its_majority(
+    fn membership_keeps_quorum_and_settles_on_an_odd_voter_count(
         changes in prop::collection::vec((1_u8..12, 0_u8..6, any::<bool>()), 1..60),
     ) {
         let mut all: BTreeMap<u8, ControllerCandidate> = (1..=4).map(|number| (number, node(number))).collect();

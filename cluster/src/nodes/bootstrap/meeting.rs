@@ -20,9 +20,9 @@ const SEARCH_INTERVALS: (Duration, Duration) = (Duration::from_secs(2), Duration
 /// The properties of a bramble that matter when two meet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SeenBramble {
-    /// Its id.
+    /// The bramble's id.
     pub bramble: BrambleId,
-    /// Its join key.
+    /// The tag of the bramble's join key, if it has one.
     pub key: Option<KeyTag>,
     /// Whether a user has ever modified it.
     pub modified_by_user: bool,
@@ -31,7 +31,7 @@ pub struct SeenBramble {
 }
 
 impl SeenBramble {
-    /// The bramble that a member announces; `None` for a candidate.
+    /// Returns the bramble that a member announces, or `None` for a candidate.
     pub fn of(standing: &Standing) -> Option<Self> {
         match *standing {
             Standing::Member {
@@ -92,7 +92,7 @@ pub fn search_interval(ours: SeenBramble, uptime: Duration, timings: &BootstrapT
 /// The outcome of meeting another bramble.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Meeting {
-    /// It has a different key, or is our own bramble.
+    /// The other bramble has a different key, or is our own.
     Unrelated,
     /// The other one will dissolve into ours.
     TheyDissolve,

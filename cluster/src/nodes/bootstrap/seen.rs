@@ -10,7 +10,7 @@ use crate::Moment;
 /// A visible node.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct Seen {
-    /// Its announcement.
+    /// The status that the node announces.
     pub(super) standing: Standing,
     pub(super) addresses: Vec<SocketAddr>,
     /// The time when this announcement was first seen.
@@ -80,7 +80,7 @@ impl Seen {
         self.shunned_until.is_some()
     }
 
-    /// Gives it another chance, with a full timeout, once it has been ignored for long enough.
+    /// Stops ignoring the node once that period has ended, and restarts its timeout.
     pub(super) fn forgive(&mut self, now: Moment) {
         if self.shunned_until.is_some_and(|until| until <= now) {
             self.shunned_until = None;

@@ -58,7 +58,7 @@ fn member(node: u128, of: u128, key: Option<KeyTag>, role: Role) -> Sighting {
     )
 }
 
-/// Node 5 with its link up from the first second.
+/// Creates node 5, whose link is up from the start.
 fn five(key: Option<KeyTag>) -> Bootstrap {
     let mut five = Bootstrap::new(id(5), key, BootstrapTimings::usual());
     five.link(true, at(0));
@@ -91,7 +91,7 @@ fn a_lone_node_founds_five_seconds_after_its_link_is_up() {
 }
 
 #[test]
-fn a_node_that_knows_of_others_waits_a_minute_for_them() {
+fn node_that_expects_others_waits_a_minute_before_founding() {
     let signs: [fn(&mut Bootstrap); 4] = [
         Bootstrap::expect_others,
         |node| node.left_bramble(at(0)),
@@ -110,7 +110,7 @@ fn a_node_that_knows_of_others_waits_a_minute_for_them() {
 }
 
 #[test]
-fn a_node_that_left_a_bramble_listens_before_it_joins_the_best_one_with_a_leader() {
+fn after_leaving_a_node_waits_then_joins_the_best_bramble_with_a_leader() {
     let mut node = five(Some(KEY));
     node.left_bramble(at(0));
     node.sighted(&member(7, 3, Some(KEY), Role::Leader(1)), at(0));
@@ -121,7 +121,7 @@ fn a_node_that_left_a_bramble_listens_before_it_joins_the_best_one_with_a_leader
 }
 
 #[test]
-fn a_busy_bramble_is_asked_again_sooner_than_one_that_refused() {
+fn join_is_retried_sooner_after_busy_than_after_a_rejection() {
     for (answer, again) in [(Answer::Busy, 3), (Answer::Refused, 21)] {
         let mut node = five(Some(KEY));
         node.sighted(&member(7, 1, Some(KEY), Role::Node), at(1));
@@ -230,7 +230,7 @@ fn an_unreachable_candidate_is_eventually_ignored() {
 }
 
 #[test]
-fn a_candidate_that_had_our_vote_gets_a_longer_timeout() {
+fn voted_for_candidate_gets_a_longer_timeout() {
     let mut node = five(Some(KEY));
     node.sighted(&candidate(2, Some(KEY)), at(0));
     assert!(joins(&node.decide(at(0)).step, 2));
@@ -249,7 +249,7 @@ fn a_candidate_that_had_our_vote_gets_a_longer_timeout() {
             _ => {}
         }
     }
-    // Unreachable from second 2 on, which is noticed by a join request every other second.
+    // The candidate is unreachable from second 2. Join requests, sent every other second, detect this.
     assert_eq!(passed_over, Some(33));
 }
 
@@ -374,7 +374,7 @@ fn a_node_without_a_key_waits_at_every_visible_bramble() {
 }
 
 #[test]
-fn keyless_nodes_found_if_all_are_keyless() {
+fn keyless_node_founds_a_bramble_if_no_candidate_has_a_key() {
     let mut node = five(None);
     node.join_requested(&candidate(6, None), true, at(3));
     assert_eq!(

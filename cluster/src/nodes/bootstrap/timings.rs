@@ -9,9 +9,9 @@ pub struct BootstrapTimings {
     pub discovery: Duration,
     /// How long a candidate waits after discovering a new node before it founds a bramble.
     pub settle: Duration,
-    /// How long a candidate that knows of no other node waits before it founds a bramble.
+    /// How long a candidate that has seen no other node waits before it founds a bramble.
     pub lone_founding_delay: Duration,
-    /// How long a candidate that knows of other nodes, but lacks their votes, waits before it founds a bramble anyway.
+    /// How long a candidate that expects other nodes, but lacks their votes, waits before it founds a bramble anyway.
     pub solo_founding_delay: Duration,
     /// Time between two join requests to the same node.
     pub join_interval: Duration,
@@ -28,7 +28,7 @@ pub struct BootstrapTimings {
     pub again_after_refusal: Duration,
     /// How long a node that did not prove its claims is ignored.
     pub ignore_unverified: Duration,
-    /// How long a member may hear nothing from its bramble before it moves to another one with the same key. Much
+    /// How long a member may be out of contact with its bramble before it moves to another one with the same key. Much
     /// longer than any election or restart of a leader.
     pub orphan_timeout: Duration,
     /// The orphan timeout for a young member without a controller. It may have been admitted just before its bramble
@@ -45,7 +45,7 @@ pub struct BootstrapTimings {
 const PER_JOIN_REQUEST: Duration = Duration::from_millis(50);
 
 impl BootstrapTimings {
-    /// For networks with multicast, and switches that start on the same power strip.
+    /// Returns the timings for networks with multicast, where the switch may boot at the same time as the nodes.
     pub const fn usual() -> Self {
         Self {
             // mDNS queries at 0, 1 and 3 seconds, so every reachable node has responded by then.
@@ -69,7 +69,7 @@ impl BootstrapTimings {
         }
     }
 
-    /// For nodes that were given the others' addresses, and are all started at once on one machine.
+    /// Returns short timings for nodes that are given each other's addresses and start together on one machine.
     pub const fn brisk() -> Self {
         Self {
             discovery: Duration::from_millis(1_000),
@@ -90,7 +90,7 @@ impl BootstrapTimings {
         }
     }
 
-    /// Time between join requests if `others` may send theirs to the same node.
+    /// Returns the time between join requests when `others` more nodes may be sending to the same node.
     pub(super) fn join_interval_among(&self, others: usize) -> Duration {
         let others = u32::try_from(others).unwrap_or(u32::MAX);
         self.join_interval.max(PER_JOIN_REQUEST.saturating_mul(others))

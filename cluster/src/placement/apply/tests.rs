@@ -6,7 +6,7 @@ use crate::{
 };
 
 #[test]
-fn a_draining_replica_never_comes_back() {
+fn draining_replica_cannot_become_ready_again() {
     let world = bramble()
         .nodes(1)
         .deployed("env")

@@ -7,7 +7,7 @@ use api::{FunctionSpec, Message, message, text::duration};
 use super::Load;
 use crate::functions::Mobility;
 
-/// The default maximum.
+/// The default maximum number of replicas.
 const MAX: u32 = 20;
 
 /// The default time for which fewer replicas must have been enough before any are removed.
@@ -33,7 +33,7 @@ pub enum Measure {
 /// The load that one replica should have.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Target {
-    /// The measure.
+    /// How the load is measured.
     pub measure: Measure,
     /// The target value per replica.
     pub per_replica: f64,
@@ -55,7 +55,7 @@ const USUAL: [Target; 2] = [
 /// How a function is scaled.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Policy {
-    /// The target that needs the most replicas applies.
+    /// The load targets. The target that needs the most replicas applies.
     pub targets: Vec<Target>,
     /// The minimum number of replicas.
     pub min: u32,
@@ -75,7 +75,7 @@ pub(super) fn most_replicas(spec: &FunctionSpec) -> Option<u32> {
 }
 
 impl Policy {
-    /// The policy of a function; `None` where its number of replicas does not depend on the load.
+    /// Returns the function's policy, or `None` if its number of replicas does not depend on the load.
     pub fn of(spec: &FunctionSpec) -> Option<Self> {
         let label = |key: &str| spec.labels.get(&format!("com.openfaas.scale.{key}"));
         let number = |key: &str| label(key).and_then(|text| text.trim().parse::<f64>().ok());
@@ -113,7 +113,7 @@ impl Policy {
         })
     }
 
-    /// The number of replicas for `load`, and why.
+    /// Returns the number of replicas for `load`, and the reason.
     pub fn recommend(&self, load: Load) -> (u32, Message) {
         let needs = self.targets.iter().map(|target| target.need(load));
         let (needed, reason) = needs

@@ -116,7 +116,7 @@ fn a_single_spike_does_not_trigger_scaling() {
 }
 
 #[test]
-fn a_number_set_by_a_user_holds_until_the_load_needs_more() {
+fn manual_replica_count_stays_until_the_load_needs_more() {
     let mut env = Scaled::deployed("env");
     env.world = std::mem::replace(&mut env.world, bramble()).scaled("env", 3);
     assert_eq!(env.under(0, 0.0, 300).replicas(), 3);
@@ -225,7 +225,7 @@ proptest! {
     #![proptest_config(ProptestConfig { rng_seed: proptest::test_runner::RngSeed::Fixed(1), ..ProptestConfig::with_cases(50) })]
 
     #[test]
-    fn the_number_is_between_min_and_max_and_never_smaller_for_more_load(
+    fn recommendation_is_within_limits_and_monotonic_in_load(
         (min, max) in (1_u32..10, 0_u32..30),
         (in_flight, more) in (0_u32..10_000, 0_u32..10_000),
         (rate, faster) in (0.0..10_000.0, 0.0..10_000.0),

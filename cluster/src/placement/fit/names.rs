@@ -7,7 +7,7 @@ use crate::State;
 /// The maximum length of a name that leaves room for a hyphen and a number.
 const STEM: usize = 55;
 
-/// Whether a function of `namespace` can be called `name`.
+/// Returns whether `name` is invalid, taken or free in `namespace`.
 pub(super) fn judge(state: &State, name: &str, namespace: &str) -> NameIs {
     let is_taken = |name: FunctionName| state.function(&name).is_some();
     // The namespace is validated separately.

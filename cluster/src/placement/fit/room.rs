@@ -45,7 +45,7 @@ struct Place {
     /// The total requests of other functions on the node.
     others: Amounts,
     most: u32,
-    /// The reason why it accepts no replicas, or no additional ones.
+    /// The reason why the node accepts no replicas, or no additional ones.
     reason: Option<Reason>,
 }
 
@@ -56,8 +56,8 @@ impl<'a> Nodes<'a> {
         Self { draft, requested }
     }
 
-    /// Returns the room for `request` on each node, sorted by name. `stays` is whether the function's current replicas
-    /// already match it.
+    /// Returns the room for `request` on each node, sorted by name. `is_unchanged` is whether the function's current
+    /// replicas already match the request.
     pub(super) fn room(&self, request: PlacementRequest<'_>, stays: bool) -> Vec<NodeRoom> {
         let room = |place: Place| {
             let reason = place.reason.filter(|_| place.most == 0);

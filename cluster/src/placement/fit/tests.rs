@@ -74,7 +74,7 @@ fn the_predicted_capacity_matches_what_the_planner_places() {
 }
 
 #[test]
-fn every_node_without_room_says_why() {
+fn each_node_without_room_has_a_reason() {
     let world = admin().node(1, 724).node(2, 279).node(3, 724).cordoned(3);
     let room = answer(&world, sized("big", 400)).room.unwrap();
     let reasons: Vec<_> = room.nodes.iter().map(|node| node.reason.as_deref()).collect();
@@ -159,7 +159,7 @@ fn quotas_labels_and_permissions_apply() {
 }
 
 #[test]
-fn an_image_suits_every_node_until_it_is_known() {
+fn unknown_image_is_assumed_to_run_on_every_node() {
     let hello = json!({"service": "new", "image": "ghcr.io/me/hello:1", "secrets": ["key"]});
     let world = admin().nodes(1);
     let unknown = answer(&world, hello.clone());

@@ -28,7 +28,8 @@ const QUIET: Duration = Duration::from_secs(60);
 /// The quiet time before each further move.
 const PAUSE: Duration = Duration::from_secs(10);
 
-/// A node takes a replica from another only if its free memory is greater by this fraction of its memory for replicas.
+/// A node takes a replica from another only if it has more free memory, by at least its capacity divided by this
+/// number.
 const MUCH: u64 = 8;
 
 /// The leader's record of moves. A new leader drains a replica that a move has just started, and decides again.
@@ -50,7 +51,7 @@ struct Move {
     function: FunctionName,
     version: u64,
     to: NodeId,
-    /// [`crate::nodes::Node::epoch`].
+    /// The target node's [`crate::nodes::Node::epoch`].
     epoch: u64,
 }
 
@@ -111,7 +112,7 @@ impl Rebalancer {
     }
 }
 
-/// Returns a worthwhile move that is not in `made`.
+/// Returns a worthwhile move that is not in `attempted`.
 fn next(draft: &Draft<'_>, made: &BTreeSet<Move>) -> Option<(Move, Action)> {
     let state = draft.state;
     state.functions().iter().find_map(|(name, function)| {
@@ -130,7 +131,7 @@ fn next(draft: &Draft<'_>, made: &BTreeSet<Move>) -> Option<(Move, Action)> {
     })
 }
 
-/// The node to which one of the function's replicas should move.
+/// Returns the node to which one of the function's replicas should move.
 fn better_node(draft: &Draft<'_>, name: &FunctionName, function: &Function) -> Option<NodeId> {
     let state = draft.state;
     let replicas: Replicas<'_> = state.replicas_of(name).collect();

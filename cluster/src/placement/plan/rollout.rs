@@ -32,7 +32,7 @@ pub(super) struct Rollout<'a, 'd> {
     name: &'a FunctionName,
     function: &'a Function,
     draft: &'d mut Draft<'a>,
-    /// Replicas of the current version, on nodes that are up and keep them.
+    /// Replicas of the current version that can stay on their nodes.
     fresh: Replicas<'a>,
     /// Replicas on nodes that are up, which either run an older version or must move.
     old: Replicas<'a>,
@@ -49,7 +49,7 @@ pub(super) struct Rollout<'a, 'd> {
 pub(super) struct Done {
     /// The step to propose, if any.
     pub(super) assign: Option<Action>,
-    /// Why not all replicas could be placed, for every node; empty if all could.
+    /// Each node's reason for rejecting a replica. Empty if all replicas were placed.
     pub(super) refusals: BTreeMap<NodeId, Reason>,
 }
 
@@ -97,7 +97,7 @@ impl<'a, 'd> Rollout<'a, 'd> {
                     || (state.is_protected(&function.spec) && is_on_open_network())
                     || (replica.phase == Phase::Failing && unfit)
             };
-            // A replica that is ready may still fail each call there, if the card cannot be read either.
+            // On a failed card, even a ready replica may fail every call, because the card may be unreadable too.
             let is_to_move = node.is_emptied() || rollout.draft.has_failed_card(replica.node);
             if rollout.draft.is_expected(node) && replica.version == function.version {
                 rollout.fresh.push((id, replica));
@@ -145,7 +145,7 @@ impl<'a, 'd> Rollout<'a, 'd> {
         usize::try_from(self.draft.state.wanted(self.function)).unwrap_or(usize::MAX)
     }
 
-    /// Places the workers that fit. A job makes do with fewer, so the rest are not refusals.
+    /// Places the workers that fit. A job can run with fewer, so the rest are not reported as refusals.
     fn place_workers(&mut self, workers: &Workers) {
         let request = PlacementRequest::of(self.function);
         let most = most_workers(self.function) as usize;
@@ -251,7 +251,7 @@ impl<'a, 'd> Rollout<'a, 'd> {
         }
     }
 
-    /// The fewest old replicas on `node` that have to be drained to make room for a new one there.
+    /// Returns the fewest old replicas on the node that must be drained to make room for a new one.
     fn room_on(&self, node_id: NodeId) -> Option<Vec<ReplicaId>> {
         let state = self.draft.state;
         let node = state.node(node_id)?;
@@ -364,7 +364,7 @@ impl<'a, 'd> Rollout<'a, 'd> {
     }
 }
 
-/// One more replica of `function` on `node`.
+/// Returns the placement for one more replica of `function` on `node`.
 pub(super) fn placement(name: &FunctionName, function: &Function, node: NodeId) -> Placement {
     Placement {
         function: name.clone(),
@@ -406,8 +406,8 @@ pub(super) fn assign(
     })
 }
 
-/// Chooses the `number` most dispensable replicas: those that do not serve, then from the node that has the most of
-/// them, then from the one with the least free memory, the newest first.
+/// Chooses `number` replicas to drain. It prefers replicas that are not serving, then the node with the most replicas,
+/// then the node with the least free memory, then the newest replica.
 pub(super) fn choose(replicas: &Replicas<'_>, number: usize, draft: &Draft<'_>) -> Vec<ReplicaId> {
     if number == 0 {
         return Vec::new();

@@ -88,7 +88,7 @@ fn replicas_that_are_not_serving_are_drained_first() {
 }
 
 #[test]
-fn a_function_scaled_to_zero_runs_nothing_until_a_call_is_waiting() {
+fn waiting_call_wakes_a_function_scaled_to_zero() {
     let world = bramble()
         .nodes(2)
         .deployed("env")
@@ -115,7 +115,7 @@ fn a_woken_function_starts_with_its_minimum_number_of_replicas() {
 }
 
 #[test]
-fn replicas_of_a_lost_node_go_elsewhere() {
+fn replicas_of_a_lost_node_are_rescheduled() {
     let world = bramble()
         .nodes(3)
         .deployed("env")
@@ -204,7 +204,7 @@ fn without_room_for_an_extra_replica_an_old_one_is_drained_first() {
 
 #[test]
 fn a_new_replica_overcommits_beside_the_old_one_if_memory_is_actually_free() {
-    // Two functions, each of which fits once.
+    // The nodes have no unrequested memory for an extra replica.
     let mut world = bramble()
         .node(1, 140)
         .node(2, 100)
@@ -310,7 +310,7 @@ fn an_update_that_fits_nowhere_leaves_the_old_version_alone() {
 }
 
 #[test]
-fn a_node_that_shrinks_gives_up_its_newest_replicas() {
+fn newest_replicas_are_evicted_when_node_memory_shrinks() {
     let world = bramble()
         .node(1, 300)
         .node(2, 100)
@@ -327,7 +327,7 @@ fn a_node_that_shrinks_gives_up_its_newest_replicas() {
 }
 
 #[test]
-fn a_replica_that_fails_where_it_can_never_run_goes_elsewhere() {
+fn failing_replica_on_an_incompatible_node_is_rescheduled() {
     let image = r#"figlet,"image":"figlet:arm64""#;
     let world = bramble().node_with(1, 4000, |facts| {
         facts.platforms = vec!["linux/arm/v7".parse().unwrap()]
@@ -351,7 +351,7 @@ fn a_replica_that_fails_where_it_can_never_run_goes_elsewhere() {
 }
 
 #[test]
-fn replicas_leave_a_failed_card_and_serve_there_until_others_are_ready() {
+fn replicas_on_a_failed_card_serve_until_replaced_elsewhere() {
     for (phase, meanwhile) in [(Phase::Ready, &[(1, 1), (2, 1)][..]), (Phase::Failing, &[(2, 1)])] {
         let world = bramble().nodes(2).deployed("env").planned();
         assert_eq!(world.spread("env"), [(1, 1)]);
@@ -374,7 +374,7 @@ fn replicas_leave_a_failed_card_and_serve_there_until_others_are_ready() {
 }
 
 #[test]
-fn a_plan_that_comes_too_late_is_refused() {
+fn stale_plan_is_refused() {
     let late = |change: fn(World) -> World| {
         let mut world = bramble().nodes(2).deployed("env").scaled("env", 2);
         let actions = world.plan().actions;
@@ -510,7 +510,7 @@ fn a_replica_that_fits_nowhere_else_stays_on_a_drained_node() {
 }
 
 #[test]
-fn nodes_that_were_shut_down_together_have_a_minute_to_start_together() {
+fn replicas_stay_on_shut_down_nodes_during_the_boot_grace_period() {
     let world = bramble().nodes(2).deployed("env").scaled("env", 2).settled();
     let world = world.ordered_off(&[1, 2]).down(1).down(2).up(1);
     let steps = |all_start| {

@@ -10,34 +10,34 @@ use api::{
 /// Why a node cannot take a replica. Its message follows the node's name and a colon.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reason {
-    /// It does not report to the leader.
+    /// The node is not reporting to the leader.
     OutOfReach,
-    /// It was admitted, and has not reported yet.
+    /// The node was admitted, but has not reported yet.
     Joining,
-    /// It is cordoned.
+    /// The node is cordoned.
     Cordoned,
-    /// It was ordered to shut down or reboot.
+    /// The node was ordered to shut down or reboot.
     SwitchedOff,
-    /// It runs only built-in functions.
+    /// The node runs only built-in functions.
     BuiltInOnly {
-        /// Its engine.
+        /// The node's engine.
         engine: EngineKind,
         /// The requested image.
         image: String,
     },
-    /// Its version is too old for the function, which runs source code or has egress rules.
+    /// The node's version is too old for a feature that the function uses, such as source code or egress rules.
     Outdated {
-        /// The version that it runs.
+        /// The version that the node runs.
         version: String,
     },
-    /// It cannot run the image's platforms.
+    /// The node supports none of the image's platforms.
     Platform {
         /// The best platform that the node runs, if it reports any.
         node: Option<Platform>,
         /// The image's platforms.
         image: Vec<Platform>,
     },
-    /// Its memory pages are too large for the image's program.
+    /// The node's memory pages are too large for the image's program.
     PageSize {
         /// The node's page size, in bytes.
         node: u32,
@@ -48,20 +48,20 @@ pub enum Reason {
     ImageUnknown,
     /// The image was not found.
     NoImage(Message),
-    /// The function's packages are not locked for its Python, or it reports none.
+    /// The function's packages are not locked for the node's Python, or the node reports no Python.
     NoPackages(Option<PythonFacts>),
-    /// It does not satisfy a constraint.
+    /// The node does not satisfy a constraint.
     Constraint(String),
-    /// It lacks devices that the function requests.
+    /// The node lacks devices that the function requests.
     NoDevices {
-        /// Its engine.
+        /// The node's engine.
         engine: EngineKind,
         /// The missing devices.
         lacking: Devices,
     },
-    /// No admin has permitted functions to use the requested devices there.
+    /// No admin has allowed functions to use the requested devices on the node.
     DevicesNotAllowed {
-        /// The node's name, for the command that permits it.
+        /// The node's name, for the suggested command.
         node: String,
         /// The devices that are not permitted.
         refused: Devices,
@@ -86,9 +86,9 @@ pub enum Reason {
         /// The node's CPU for replicas.
         of: Cpu,
     },
-    /// Its programs use more memory than they should.
+    /// The node reports a lasting memory shortage.
     ShortOfMemory,
-    /// Its card is no longer writable.
+    /// The node's card is no longer writable.
     CardFailed,
 }
 

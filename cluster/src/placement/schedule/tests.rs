@@ -126,7 +126,7 @@ fn nothing_is_placed_before_its_image_is_found() {
 }
 
 #[test]
-fn a_program_for_small_memory_pages_is_not_placed_on_large_ones() {
+fn image_linked_for_4k_pages_is_not_placed_on_a_16k_node() {
     let figlet = r#"figlet,"image":"figlet:latest""#;
     let world = bramble()
         .node_with(1, 924, |facts| facts.page_bytes = 16_384)

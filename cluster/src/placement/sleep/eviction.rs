@@ -19,13 +19,13 @@ use crate::{
     time::Moment,
 };
 
-/// How long a function must have been idle to give way to a waiting call. Nodes report their calls once a second.
+/// How long a function must be idle before it is evicted for a waiting call. Nodes report their calls once a second.
 const FOR_A_CALL: Duration = Duration::from_secs(2);
 
-/// How long it must have been idle to give way to a function that has no replica and no caller.
+/// How long a function must be idle before it is evicted for a function that has no replica and no caller.
 const FOR_A_DEPLOYMENT: Duration = Duration::from_secs(10);
 
-/// How long a pupil's function must have been idle to give way to a node's headroom.
+/// How long a pupil's function must be idle before it is evicted to restore a node's headroom.
 const FOR_HEADROOM: Duration = Duration::from_secs(30);
 
 /// The capacity to keep free during a lesson, so that sandboxes fit and a call need not wait for an eviction.
@@ -143,7 +143,8 @@ impl<'a> Eviction<'a> {
             }
         }
         let mut candidates: BTreeMap<NodeId, Vec<(Duration, &Replica)>> = BTreeMap::new();
-        // Cancelling such a start loses nothing, and the newest ones are probably still queued.
+        // Cancelling a start that no call is waiting for loses nothing, and the newest starts are probably still
+        // queued.
         let starts_uncalled = |name: &FunctionName| {
             !waiting.contains_key(name)
                 && state
@@ -233,7 +234,7 @@ mod tests {
         format!(r#"{function},"requests":{{"memory":"{mib}Mi"}}"#)
     }
 
-    /// A full node. Only `a` and `b` may sleep, and they were last called after one and zero seconds.
+    /// Creates a full node. Only `a` and `b` may sleep. `b` was last called at 0 s, and `a` at 1 s.
     fn full() -> (World, Idle) {
         let world = bramble().current_node(1).lesson(&["zoe"]);
         let functions = ["a.zoe", "b.zoe", "awake"].into_iter();
@@ -301,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_evicted_in_vain() {
+    fn nothing_is_evicted_if_the_function_still_would_not_fit() {
         let (world, idle) = full();
         assert!(can_make_room(&world.state, pi(1), &spec(&sized("new", 400))));
         assert!(!can_make_room(&world.state, pi(1), &spec(&sized("new", 600))));

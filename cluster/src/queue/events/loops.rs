@@ -44,7 +44,7 @@ struct Streak {
     /// The number of batches. Events in the same batch cannot have caused each other.
     rounds: u32,
     events: u32,
-    /// All of its calls have lower numbers than this.
+    /// All calls in the streak have lower numbers than this.
     next_call: u64,
     ends: Moment,
 }

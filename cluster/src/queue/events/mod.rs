@@ -60,11 +60,11 @@ struct Event {
     actor: Actor,
     text: String,
     subject: Subject,
-    /// Whether its function was private. It may have been removed since.
+    /// Whether the subject function was private. Stored because the function may have been removed since.
     is_private: bool,
 }
 
-/// What an event is about.
+/// The function, node, app or problem that an event concerns.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Subject {
@@ -94,7 +94,7 @@ impl Event {
         }
     }
 
-    /// Whether the function `name` subscribes to it. A function never receives events about itself.
+    /// Whether the function `name` subscribes to this event. A function never receives events about itself.
     fn is_wanted_by(&self, state: &State, name: &FunctionName) -> bool {
         state
             .function(name)
@@ -128,7 +128,7 @@ impl State {
 }
 
 impl Change<'_> {
-    /// Stores an event for the functions that subscribe to it. Without any, the state is unchanged.
+    /// Stores an event for the functions that subscribe to it. Does nothing if there are no subscribers.
     pub(crate) fn emit(
         &mut self,
         kind: EventKind,

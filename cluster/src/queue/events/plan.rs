@@ -14,7 +14,7 @@ use crate::{
     state::State,
 };
 
-/// Once a namespace has this many calls and dropped events in a plan, its other functions wait for the next one.
+/// Once a namespace has this many calls and dropped events in a plan, its other functions wait for the next plan.
 const BATCH_SIZE: usize = 256;
 
 /// The approximate size of a stored request without its body.
@@ -31,7 +31,7 @@ pub struct Call {
 }
 
 impl Call {
-    /// Returns the kind of its event.
+    /// Returns the kind of the event.
     pub fn kind(&self) -> EventKind {
         self.event.kind
     }

@@ -32,7 +32,7 @@ fn action(state: &State, batch: &Batch) -> QueueAction {
     )
 }
 
-/// Runs one pass of the leader, and returns its batches as one.
+/// Runs one pass of the leader, and returns its batches merged into one.
 fn pass(world: &mut World, guard: &mut LoopGuard, second: u64) -> Batch {
     let (mut all, now) = (Batch::default(), moment(second * 1000));
     guard.expire(&world.state, now);

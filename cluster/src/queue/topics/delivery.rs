@@ -15,18 +15,18 @@ use super::record::{Record, Subscription};
 /// A copy of a message, as the broker sends it.
 #[derive(Clone, Copy, Debug)]
 pub struct Message<'a> {
-    /// Its topic.
+    /// The topic.
     pub topic: &'a str,
-    /// Its body.
+    /// The body.
     pub payload: &'a [u8],
-    /// The identifiers of the subscriptions for which it was sent.
+    /// The identifiers of the subscriptions for which this copy was sent.
     pub subscriptions: &'a [u32],
-    /// Whether it was stored at the broker, and is sent in response to a subscription.
+    /// Whether the message was stored at the broker, and is sent in response to a subscription.
     pub retained: bool,
 }
 
 impl Message<'_> {
-    /// A hash of topic and body, valid within this process.
+    /// Returns a hash of the topic and body, which is valid only within this process.
     pub fn digest(&self) -> u64 {
         let mut hasher = DefaultHasher::new();
         (self.topic, self.payload).hash(&mut hasher);
@@ -45,7 +45,7 @@ pub(super) struct Delivery {
 }
 
 impl Delivery {
-    /// The functions that take this copy.
+    /// Returns the functions that receive this copy.
     pub(super) fn recipients(&mut self, record: &Record, message: &Message) -> Vec<FunctionName> {
         let wants_it = |name: &FunctionName| {
             let mut filters = record.functions.get(name).into_iter().flat_map(|it| &it.filters);
@@ -75,8 +75,8 @@ impl Delivery {
         let ids = matching.iter().map(|one| one.id);
         let carried: Vec<u32> = ids.filter(|id| message.subscriptions.contains(id)).collect();
         if carried.is_empty() {
-            // The backlog of an inherited session has no identifiers. It ends where a subscription's identifier first appears: later
-            // copies without one come from stale subscriptions.
+            // The backlog of an inherited session has no identifiers, and ends where a subscription's identifier first
+            // appears. Later copies without an identifier come from stale subscriptions.
             let is_taken = if record.inherited {
                 !matching.iter().any(|one| self.seen.contains(&one.id))
             } else {
@@ -96,7 +96,8 @@ impl Delivery {
         functions.flatten().filter(wants_it).collect()
     }
 
-    /// Stops expecting copies of the latest message: one for a shared subscription may have gone to another client.
+    /// Stops expecting copies of the latest message, because the copy for a shared subscription may have gone to
+    /// another client.
     pub(super) fn end_message(&mut self) {
         self.expected.1.clear();
     }

@@ -10,7 +10,7 @@ use crate::state::State;
 /// The largest subscription identifier of MQTT 5.
 const MAX_ID: u32 = (1 << 28) - 1;
 
-/// The session at the broker, as a leader leaves it to the next one.
+/// The state of the session at the broker, saved for the next leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
     /// The broker's address, without user and password.
@@ -36,7 +36,8 @@ impl Record {
 pub(super) struct Subscription {
     pub(super) filter: String,
     pub(super) id: u32,
-    /// Whether it certainly exists. Otherwise it is about to be added or removed, or the broker has refused it.
+    /// Whether the subscription is known to exist. Otherwise it is about to be added or removed, or the broker has
+    /// refused it.
     pub(super) granted: bool,
 }
 
@@ -47,7 +48,7 @@ pub(super) struct Subscriber {
     pub(super) filters: BTreeSet<String>,
 }
 
-/// The functions that have valid topics.
+/// Returns the functions that have valid topics.
 pub(super) fn subscribers(state: &State) -> BTreeMap<FunctionName, Subscriber> {
     let subscribers = state.functions().iter().filter_map(|(name, function)| {
         let filters: BTreeSet<_> = super::filters(&function.spec).map(str::to_owned).collect();
@@ -58,13 +59,13 @@ pub(super) fn subscribers(state: &State) -> BTreeMap<FunctionName, Subscriber> {
 }
 
 impl Record {
-    /// The filters that functions name.
+    /// Returns the filters of all functions.
     pub(super) fn wanted(&self) -> BTreeSet<String> {
         let functions = self.functions.values();
         functions.flat_map(|function| function.filters.clone()).collect()
     }
 
-    /// The subscriptions that certainly exist, oldest first.
+    /// Returns the subscriptions that are known to exist, oldest first.
     pub(super) fn granted(&self) -> impl Iterator<Item = &Subscription> {
         self.subscriptions.iter().filter(|one| one.granted)
     }

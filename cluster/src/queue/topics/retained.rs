@@ -24,9 +24,9 @@ pub(super) struct Retained {
 struct Newcomer {
     /// The filters that the function has added.
     added: BTreeSet<String>,
-    /// The filters that it had before: it has seen their messages.
+    /// The function's earlier filters, whose messages it has already received.
     earlier: BTreeSet<String>,
-    /// Digests of the messages that it has received since.
+    /// Digests of the messages that the function has received since it added the filters.
     received: BTreeSet<u64>,
 }
 
@@ -75,14 +75,14 @@ impl Retained {
                 && !any_matches(&newcomer.earlier)
                 && newcomer.received.insert(message.digest());
         }
-        // It may come again as a retained message.
+        // The message may arrive again as a retained message.
         if newcomer.received.len() < MAX_REMEMBERED {
             newcomer.received.insert(message.digest());
         }
         true
     }
 
-    /// Stops expecting the messages that were requested: the broker has had time to send them.
+    /// Stops expecting the requested retained messages, because the broker has had time to send them.
     pub(super) fn expire(&mut self) {
         self.newcomers
             .retain(|_, newcomer| !newcomer.added.is_disjoint(&self.missing));

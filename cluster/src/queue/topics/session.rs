@@ -1,7 +1,8 @@
-//! The leader's session at the broker: compares the subscriptions with the functions' topics, and chooses the next request.
+//! The leader's session at the broker. Compares the subscriptions with the functions' topics, and chooses the next
+//! request.
 //!
-//! There is one request at a time, so that a refusal or a disconnect can be traced to its filter. New subscriptions are made before
-//! old ones are removed, and each change is saved before the broker hears of it.
+//! There is one request at a time, so that a refusal or a disconnect can be traced to its filter. New subscriptions are
+//! made before old ones are removed, and each change is saved before it is sent to the broker.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,7 +19,7 @@ use super::{
 };
 use crate::state::State;
 
-/// Seconds until a denied filter is requested again: the broker's rules may have changed.
+/// Seconds until a denied filter is requested again, in case the broker's rules have changed.
 const RETRY_DENIED_S: u32 = 60;
 
 /// Seconds until a filter is requested again after it made the broker disconnect. Each attempt interrupts all
@@ -42,38 +43,38 @@ const INHERITED_S: u32 = 3;
 pub enum Step {
     /// Replicate [`Session::record`].
     Save,
-    /// Subscribe, and report the response with [`Session::answered`].
+    /// Subscribe, and report the response with [`Session::record_response`].
     Subscribe {
         /// The filter.
         filter: String,
-        /// Its identifier, if the broker supports those.
+        /// The subscription identifier, if the broker supports them.
         id: Option<u32>,
-        /// Whether its retained messages are needed.
+        /// Whether to request the filter's retained messages.
         retained: bool,
     },
-    /// Unsubscribe from this filter, and report the response with [`Session::answered`].
+    /// Unsubscribe from this filter, and report the response with [`Session::record_response`].
     Unsubscribe(String),
     /// Connect again, with a clean start.
     Reconnect,
 }
 
-/// A request that has not been answered.
+/// A request that is awaiting a response.
 #[derive(Clone, Debug)]
 struct Request {
     filter: String,
     is_subscribe: bool,
-    /// The functions' filters whose retained messages it asks for.
+    /// The functions' filters whose retained messages this request fetches.
     fetches: BTreeSet<String>,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Refusal {
-    /// Whether the broker disconnects instead of answering.
+    /// Whether the broker disconnects instead of responding.
     is_fatal: bool,
     retry_in_s: u32,
 }
 
-/// The session, as the current leader knows it.
+/// The current leader's view of the session.
 #[derive(Clone, Debug, Default)]
 pub struct Session {
     record: Record,
@@ -105,7 +106,8 @@ pub struct Session {
 }
 
 impl Session {
-    /// The session of a new leader. Without a record, an earlier version may have served the functions that exist.
+    /// Creates the session for a new leader. If there is no record, existing functions are not treated as new, because
+    /// an earlier version may have served them.
     pub fn new(state: &State) -> Self {
         let record = state.mqtt().cloned().unwrap_or_else(|| Record {
             functions: subscribers(state),
@@ -181,7 +183,7 @@ impl Session {
         self.refused.clear();
     }
 
-    /// The next step; `None` if there is nothing to do until something happens.
+    /// Returns the next step, or `None` if there is nothing to do for now.
     pub fn step(&mut self, state: &State) -> Option<Step> {
         self.follow(state);
         if self.request.is_some() {
@@ -239,7 +241,7 @@ impl Session {
         }
     }
 
-    /// The functions that `message` runs.
+    /// Returns the functions that `message` triggers.
     pub fn receive(&mut self, state: &State, message: &Message) -> Vec<FunctionName> {
         self.follow(state);
         (self.is_active, self.quiet_s) = (true, 0);
@@ -370,7 +372,8 @@ impl Session {
         self.changed();
     }
 
-    /// The next filter to subscribe to: a new or unconfirmed one, one whose retained messages are needed, or a refused one that is due again.
+    /// Returns the next filter to subscribe to. A filter qualifies if it is new or unconfirmed, needs its retained
+    /// messages, or is due for a retry.
     fn next_addition(&self) -> Option<String> {
         let granted: BTreeSet<_> = self.record.granted().map(|one| &one.filter).collect();
         let is_needed = |filter: &&String| {
@@ -397,7 +400,7 @@ impl Session {
         addition.or(retry.map(|(filter, _)| filter)).cloned()
     }
 
-    /// The functions' filters whose retained messages are missing, and that a subscription to `filter` would bring.
+    /// Returns the functions' filters whose missing retained messages a subscription to `filter` would fetch.
     fn fetches<'a>(&'a self, filter: &'a str) -> impl Iterator<Item = &'a String> {
         let is_merged = !self.record.identifiers && !topic::is_shared(filter);
         let missing = self.retained.missing.iter();
@@ -419,7 +422,8 @@ impl Session {
 
     /// Marks the subscriptions that are no longer desired for removal.
     fn retire(&mut self) {
-        // The backlog may have copies only for the old subscription. A shared one cannot wait: it takes messages from other clients.
+        // The backlog may have copies only for the old subscription. A shared subscription cannot wait, because it
+        // takes messages from other clients.
         let has_backlog = self.quiet_s == 0 && self.unchanged_s < BACKLOG_S;
         for one in &mut self.record.subscriptions {
             let stays = if one.granted {

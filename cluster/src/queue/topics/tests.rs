@@ -46,7 +46,7 @@ struct Link {
     session: Session,
     style: Style,
     denied: Vec<&'static str>,
-    /// The filter at which the broker disconnects.
+    /// The filter that makes the broker disconnect.
     fatal: &'static str,
     subscriptions: BTreeMap<String, Option<u32>>,
     retained: BTreeMap<&'static str, u32>,
@@ -192,7 +192,7 @@ impl Link {
         }
     }
 
-    /// The functions that have run since the last call.
+    /// Returns the functions that have run since the last call.
     fn ran(&mut self) -> Vec<String> {
         self.settle();
         let mut names: Vec<_> = self.runs.drain(..).map(|run| run.0.name().to_owned()).collect();
@@ -212,7 +212,7 @@ impl Link {
 }
 
 #[test]
-fn a_denied_or_fatal_filter_does_not_stop_those_that_it_covers() {
+fn rejected_wildcard_filter_does_not_block_narrower_filters() {
     for style in [FIVE, THREE] {
         let mut link = Link::new(style);
         (link.denied, link.fatal) = (vec!["#"], "door/#");
@@ -236,7 +236,7 @@ fn a_denied_or_fatal_filter_does_not_stop_those_that_it_covers() {
 }
 
 #[test]
-fn without_identifiers_what_cannot_be_guaranteed_is_reported() {
+fn overlapping_filters_get_a_notice_without_subscription_ids() {
     let mut link = Link::new(THREE);
     link.denied = vec!["home/+/+"];
     link.deploy("kind", "home/+/power");
@@ -259,7 +259,7 @@ fn a_shared_filter_runs_only_for_its_share() {
     link.deploy("worker", "$share/g/jobs/a");
     link.settle();
     link.publish("jobs/a", false);
-    // Another member of the group gets this one.
+    // Another member of the group gets this message.
     let shared = link.subscriptions["$share/g/jobs/a"].unwrap();
     link.backlog.retain(|packet| packet.2 != [shared]);
     assert_eq!(link.ran(), ["audit"]);
@@ -299,7 +299,7 @@ fn a_function_with_many_topics_does_not_delay_anothers_subscription() {
 }
 
 #[test]
-fn a_function_that_leaves_its_group_gets_the_groups_messages_until_it_has_its_own() {
+fn switching_from_a_shared_to_a_plain_filter_loses_no_message() {
     let mut link = Link::new(FIVE);
     link.deploy("worker", "$share/g/jobs/a");
     link.settle();
@@ -338,7 +338,7 @@ fn a_session_without_a_record_delivers_its_backlog_and_is_then_replaced() {
 }
 
 #[test]
-fn stale_copies_are_ignored_while_messages_never_pause() {
+fn stale_copies_are_ignored_under_continuous_traffic() {
     let mut link = Link::new(FIVE);
     link.deploy("log", "garden/#");
     link.subscriptions.insert("garden/x".to_owned(), None);
@@ -350,7 +350,7 @@ fn stale_copies_are_ignored_while_messages_never_pause() {
 }
 
 #[test]
-fn another_broker_sends_its_retained_messages_but_an_expired_session_does_not() {
+fn retained_messages_run_for_a_new_broker_but_not_an_expired_session() {
     let mut link = Link::new(FIVE);
     link.publish("door", true);
     link.deploy("bell", "door");
@@ -446,7 +446,8 @@ fn check_history(style: Style, events: Vec<Event>) {
                 link.runs.retain(|(other, _)| *other != name(function));
             }
             Event::Publish(topic, retain) => {
-                // Such a broker repeats what is published between a subscription and the removal of the one that it replaces.
+                // An MQTT 3 broker duplicates messages that are published while both an old subscription and its
+                // replacement exist.
                 while style == THREE && link.step() {}
                 let number = link.publish(topic, retain);
                 topics.insert(number, topic);
@@ -464,7 +465,7 @@ fn check_history(style: Style, events: Vec<Event>) {
             Event::Tick => link.tick(),
             Event::Settle => link.settle(),
             Event::ChangeLeader => {
-                // A leader that hands over has saved what it knows, and its successor gets the backlog.
+                // A leader saves its record before it hands over, and its successor gets the backlog.
                 link.save();
                 link.change_leader();
             }

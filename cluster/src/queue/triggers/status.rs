@@ -102,11 +102,11 @@ impl Memory {
 /// The leader's clock.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock<'a> {
-    /// The time that it shows.
+    /// The current time.
     pub now: Timestamp,
     /// The bramble's time zone.
     pub zone: &'a str,
-    /// Whether it merely continued from the last shutdown, because no time server has answered yet.
+    /// Whether the clock merely continued from the last shutdown, because no time server has responded yet.
     pub is_restored: bool,
 }
 

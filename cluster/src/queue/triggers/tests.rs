@@ -26,7 +26,7 @@ fn deploy(state: &mut State, now: &str, annotations: &str) {
     ));
 }
 
-/// A bramble whose function `bell` was deployed at noon.
+/// Returns a bramble whose function `bell` was deployed at noon.
 fn with_bell(annotations: &str) -> State {
     let mut state = bramble().state;
     let annotations = format!(r#""topic":"cron-function",{annotations}"#);
@@ -180,7 +180,7 @@ fn delays_do_not_add_up_in_an_interval() {
 }
 
 #[test]
-fn a_stored_schedule_without_the_cron_topic_is_dormant_until_it_is_deployed_again() {
+fn old_schedule_without_the_cron_topic_is_dormant_until_redeployed() {
     for topic in ["", r#""topic":"door","#, r#""topic":"com.openfaas.cron","#] {
         let annotations = format!(r#"{topic}"schedule":"* * * * *""#);
         let stored = stored(&annotations);
@@ -232,7 +232,7 @@ fn a_stored_trigger_that_can_never_fire_is_reported() {
 }
 
 #[test]
-fn a_restored_clock_is_reported_for_times_of_day() {
+fn unsynchronised_clock_is_reported_only_for_time_of_day_schedules() {
     let clock = Clock {
         is_restored: true,
         ..clock(NOON)
@@ -267,7 +267,7 @@ fn a_refused_run_is_counted_once_and_the_schedule_continues() {
 }
 
 #[test]
-fn a_preview_lists_the_times_at_which_the_schedule_then_runs() {
+fn preview_matches_the_actual_run_times() {
     let now = "2026-12-18T12:02:00Z";
     for draft in ["*/5 * * * *", "@every 7m", "0 8 * * MON; @every 30h"] {
         let mut state = stored("");

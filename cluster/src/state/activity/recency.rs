@@ -24,7 +24,7 @@ impl State {
 }
 
 impl Change<'_> {
-    /// Whether `event` was recorded within [`QUIET`] of this command.
+    /// Whether `event` was recorded within [`REPEAT_WINDOW`] of this command.
     pub(crate) fn is_recent(&self, event: &Event) -> bool {
         // Before 0.8, every event with a future time was recent, and all controllers must reach the same result.
         !has_passed(event.time, QUIET, self.at)

@@ -60,7 +60,7 @@ fn when_staged(world: &World, members: &Membership) -> UpdateStep {
 }
 
 #[test]
-fn pis_that_cannot_install_a_system_are_skipped_and_told_which_file_to_use() {
+fn system_update_skips_unsupported_nodes_and_suggests_another_file() {
     let (mut world, members) = at_first_turn();
     let ordered = order(&world.state, pi(2)).unwrap();
     assert_eq!(
@@ -129,7 +129,7 @@ fn a_system_is_refused_unless_it_is_newer_and_a_pi_supports_it() {
 }
 
 #[test]
-fn a_system_update_is_never_written_for_controllers_that_would_misread_it() {
+fn system_update_needs_version_0_7_on_all_controllers() {
     let (world, _) = mixed();
     assert!(world.state.version() < 6);
     let world = runs_now(world, 3, "0.6.0");

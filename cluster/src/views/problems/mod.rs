@@ -23,7 +23,7 @@ use crate::{
     time::{CLOCK_IS_SET_FROM, Moment},
 };
 
-/// Everything from which problems are found.
+/// The inputs for detecting problems.
 #[derive(Clone, Copy, Debug)]
 pub struct Evidence<'a> {
     /// The replicated state.

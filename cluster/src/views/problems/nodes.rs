@@ -129,7 +129,8 @@ fn lost(evidence: &Evidence<'_>, id: NodeId, node: &Node) -> Problem {
     about_node("node-lost", id, node, Severity::Serious, texts)
 }
 
-/// Degrees of the same fault share a kind, so that one getting worse does not send an all-clear.
+/// Converts a node's warning to a problem. All severities of a fault share a kind, so a worsening fault does not send
+/// an all-clear.
 fn from_warning(id: NodeId, its: &Node, warning: Warning) -> Problem {
     let node = &its.facts.name;
     let (kind, title) = match warning.code.as_str() {
@@ -186,7 +187,7 @@ fn check_controllers(&Evidence { state, memory, .. }: &Evidence<'_>, survey: &mu
             "problems.no-spare-fix-allow",
             "Run `bramble nodes controllers auto`, and allow at least three Pis to be controllers."
         );
-        // Unless an admin has asked for one controller, more are normally on their way.
+        // More controllers are normally added soon, unless an admin has asked for only one.
         let onset = if state.controllers_wanted() == Some(1) {
             Onset::After
         } else {

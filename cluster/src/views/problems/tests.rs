@@ -132,7 +132,7 @@ fn a_planned_absence_is_a_problem_only_if_the_pi_fails_to_return() {
 }
 
 #[test]
-fn a_failing_schedule_lasts_until_a_call_succeeds() {
+fn failing_schedule_is_a_problem_until_a_call_succeeds() {
     let world = bramble()
         .nodes(1)
         .deployed(r#"env,"annotations": {"schedule": "@every 1h"}"#)

@@ -19,7 +19,7 @@ const BACKUP_AGE: Duration = Duration::from_hours(8 * 24);
 const STICK_INTERVAL: Duration = Duration::from_mins(70);
 const FIRST_REQUEST: Duration = Duration::from_mins(10);
 
-/// After a failure, it asks only once a day.
+/// After a failed backup, the node retries only once a day.
 const FAILED_STICK_INTERVAL: Duration = Duration::from_hours(25);
 
 const CERTIFICATE_NOTICE: Duration = Duration::from_hours(30 * 24);

@@ -60,7 +60,7 @@ fn the_scene_is_the_same_whether_or_not_a_pupils_program_works() {
 }
 
 #[test]
-fn the_teachers_own_functions_can_fail() {
+fn failures_of_a_teachers_function_are_shown() {
     let state = with_a_class().planned().reported(Phase::Failing).state;
     let scene = scene(&state, &class(), "env", 500);
     assert_eq!(scene["functions"]["env.openfaas-fn"]["failing"], true);

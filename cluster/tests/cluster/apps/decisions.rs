@@ -45,7 +45,7 @@ fn images() -> Images {
 }
 
 #[test]
-fn a_pi_that_cannot_take_an_app_is_passed_over_with_its_reason() {
+fn unsuitable_node_is_rejected_for_an_app_with_a_reason() {
     let (mut outline, images) = (outline(400), images());
     outline.services.get_mut("db").unwrap().image = "mariadb:11".to_owned();
     let needs = Needs {
@@ -111,7 +111,7 @@ fn an_app_goes_to_the_pi_with_the_most_unreserved_memory() {
 }
 
 #[test]
-fn apps_wait_for_older_controllers_and_name_older_pis() {
+fn apps_need_updated_controllers_and_warn_about_outdated_nodes() {
     let mut leader = Leader::with_shop();
     let action = Action::from(leader.put("broker", outline(64), card(2)));
     assert_eq!(
@@ -191,7 +191,7 @@ fn an_automatic_port_survives_a_redeployment() {
 }
 
 #[test]
-fn kept_volumes_serve_the_next_app_with_that_name_until_they_are_deleted() {
+fn retained_volumes_are_reused_by_an_app_with_the_same_name() {
     let mut leader = Leader::with_shop();
     let home = leader.shop().home.clone();
     let delete = || AppAction::DeleteVolumes {
@@ -232,7 +232,7 @@ fn removing_an_app_keeps_its_standby_copy_unless_the_volumes_are_deleted() {
 }
 
 #[test]
-fn a_restored_app_waits_for_its_volumes_and_leaves_kept_ones_alone() {
+fn restored_app_waits_for_its_data_instead_of_reusing_old_volumes() {
     let mut leader = Leader::with_shop();
     leader.change(AppChange::Remove { volumes: false });
     let mut restore = leader.put("shop", outline(64), card(1));
@@ -264,7 +264,7 @@ fn a_drain_moves_an_app_unless_it_uses_a_usb_disk() {
 }
 
 #[test]
-fn volumes_on_a_usb_disk_survive_a_new_card_and_those_on_the_old_card_are_reported_lost() {
+fn replacing_a_card_keeps_usb_volumes_and_reports_the_rest_lost() {
     let disk = |number| Place {
         disk: Some("usb".to_owned()),
         ..card(number)
@@ -325,7 +325,7 @@ fn heavy_writes_cause_a_warning_only_on_a_card() {
 }
 
 #[test]
-fn without_a_nodes_report_the_warning_names_the_volumes_that_were_last_dropped() {
+fn dropped_volumes_cause_a_warning_without_a_node_report() {
     let mut leader = Leader::with_shop();
     let warnings = ["data", "typo", "typo"].map(|name| {
         let volumes = [name.to_owned(), "logs".to_owned()].into();
@@ -509,7 +509,7 @@ fn place_functions(leader: &mut Leader) {
 }
 
 #[test]
-fn functions_make_way_for_an_app_that_needs_their_memory() {
+fn functions_are_evicted_for_an_app_that_needs_their_memory() {
     let mut leader = Leader::new();
     leader.admit(1, facts(1), 4000);
     deploy_function(&mut leader, "", 400);

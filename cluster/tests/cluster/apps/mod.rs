@@ -1,4 +1,4 @@
-//! Single decisions about apps. The agent has the simulated histories, in `agent/src/apps/simulation`.
+//! Tests individual decisions about apps. The simulated histories are in `agent/src/apps/simulation`.
 
 mod decisions;
 mod names;
@@ -99,7 +99,7 @@ impl Leader {
         self.apply(action).into_result().unwrap();
     }
 
-    /// Takes an agent's regular report, and returns the actions that follow. A removed node gets `None`.
+    /// Processes an agent's regular report, and returns the resulting actions, or `None` for a removed node.
     fn hear(&mut self, from: NodeId, request: &SyncRequest) -> Option<Vec<Action>> {
         let now = self.now();
         receive(&self.state, &mut self.memory, from, request, now).ok()

@@ -13,7 +13,7 @@ use cluster::{
 
 use super::{Leader, card, facts, outline, pi};
 
-/// An app whose services leave the published number of these container ports open.
+/// Returns an app that publishes these container ports on automatically assigned host ports.
 fn publishing(services: &[(&str, u16)]) -> Outline {
     let service = |(name, target): &(&str, u16)| {
         let port = Port {
@@ -77,7 +77,7 @@ fn a_restored_app_gets_its_ports_back_if_they_are_free() {
 }
 
 #[test]
-fn an_apps_address_follows_the_brambles_name_and_yields_to_a_node() {
+fn app_hostname_follows_the_bramble_name_unless_a_node_has_it() {
     let mut leader = Leader::with_shop();
     deploy(&mut leader, "shop", &[("web", 80)]);
     let shop = |leader: &Leader| view::app(leader.nodes(), "shop", leader.shop(), leader.wall());

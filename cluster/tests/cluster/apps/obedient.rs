@@ -1,4 +1,4 @@
-//! Helpers for a leader whose Pis do as they are told.
+//! Helpers for a leader whose nodes carry out every order successfully.
 
 use api::{
     Message, NodeFacts, NodeVitals,
@@ -38,7 +38,7 @@ impl Leader {
         self.hear(pi(number), &request).unwrap();
     }
 
-    /// Three Pis, with the app `shop` running on the second.
+    /// Creates three Pis, with the app `shop` running on the second.
     pub(super) fn with_shop() -> Self {
         let mut leader = Self::new();
         (1..=3).for_each(|number| leader.admit(number, facts(number), 4000));
@@ -47,7 +47,7 @@ impl Leader {
         leader
     }
 
-    /// The same, with a standby copy on the third.
+    /// Like [`Self::with_shop`], with a standby copy on the third Pi.
     pub(super) fn with_standby() -> Self {
         let mut leader = Self::with_shop();
         leader.change(AppChange::Standby {

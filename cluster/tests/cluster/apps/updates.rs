@@ -28,7 +28,7 @@ use cluster::{
 
 use super::{Leader, card, facts, obedient::assert_says, outline, pi};
 
-/// Returns a version of the app `shop`. Those whose names start with `bad` never become healthy.
+/// Returns a version of the app `shop`. Versions whose names start with `bad` never become healthy.
 fn edition(version: &str) -> Edition {
     let variant = ImageVariant {
         ids: [version.to_owned()].into(),
@@ -53,7 +53,7 @@ fn edition(version: &str) -> Edition {
 /// A complete copy of the volumes.
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Data {
-    /// The versions that have run on it, in order.
+    /// The versions that have run on this copy, in order.
     versions: Vec<String>,
     rows: u32,
 }
@@ -142,7 +142,7 @@ struct World {
 }
 
 impl World {
-    /// Three Pis with this much free space, and version 1 running on the second.
+    /// Creates three Pis with `free_mib` of free space, and version 1 running on the second.
     fn new(free_mib: u64) -> Self {
         let mut leader = Leader::new();
         (1..=3).for_each(|number| leader.admit(number, facts(number), free_mib));
@@ -283,14 +283,14 @@ impl World {
 enum Cut {
     /// The app's Pi restarts before the leader notices.
     Brief,
-    /// It is marked as down.
+    /// The app's Pi is off for long enough to be marked as down.
     Long,
     /// The leader restarts too.
     Everything,
 }
 
 #[test]
-fn a_power_cut_at_any_step_of_an_update_and_a_rollback_leaves_one_complete_copy_in_use() {
+fn update_and_rollback_survive_a_power_cut_at_any_step() {
     let mut steps = Vec::new();
     for cut in [Cut::Brief, Cut::Long, Cut::Everything] {
         for (in_update, in_rollback) in (0..14).zip((0..6).cycle()) {
@@ -361,7 +361,7 @@ fn only_an_update_of_a_healthy_app_replaces_the_earlier_version() {
 }
 
 #[test]
-fn a_restart_prolongs_the_trial_and_casts_doubt_on_a_recent_update() {
+fn service_restart_extends_the_trial_and_keeps_the_earlier_version() {
     let mut world = World::new(4000);
     world.begin("2", Copying::Skipped(None));
     let leader = &mut world.leader;
@@ -456,7 +456,7 @@ fn a_failed_copy_ends_an_update_but_not_a_deployment() {
 }
 
 #[test]
-fn an_update_can_be_cancelled_or_given_another_edition_but_excludes_a_move() {
+fn pending_update_can_be_cancelled_or_replaced_but_blocks_a_move() {
     let mut world = World::new(4000);
     world.begin("2", Copying::Required);
     world.run(6);
@@ -503,7 +503,7 @@ fn a_rollback_after_a_move_returns_to_the_copy_and_renews_the_standby_copy() {
 }
 
 #[test]
-fn the_earlier_version_ends_with_its_copy_and_with_the_app() {
+fn earlier_version_is_dropped_when_its_copy_or_the_app_is_deleted() {
     let mut world = World::new(4000);
     world.update("2");
     let kept = view::list(world.leader.nodes(), world.leader.wall()).kept;
@@ -539,7 +539,7 @@ fn an_image_changes_only_if_the_variant_for_the_apps_pi_does() {
 }
 
 #[test]
-fn version_0_7_neither_reads_updates_nor_carries_them_out() {
+fn app_updates_need_version_0_8_on_controllers_and_nodes() {
     let mut world = World::new(4000);
     let begin = Action::from(world.beginning("2", Copying::Required));
     assert_eq!(world.leader.state.version(), 6);

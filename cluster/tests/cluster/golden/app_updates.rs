@@ -1,4 +1,4 @@
-//! Updates and rollbacks of apps.
+//! Golden files for app updates and rollbacks.
 
 use api::{NodeId, Reason, message};
 use cluster::{

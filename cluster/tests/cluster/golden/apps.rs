@@ -1,4 +1,4 @@
-//! Apps, their copies and their transfers.
+//! Golden files for apps, their copies and their transfers.
 
 use api::{
     Generation, Memory, NodeId, Timestamp,
@@ -54,7 +54,7 @@ pub(super) fn put(name: &str, published: u16, restoring: bool) -> AppAction {
     }
 }
 
-/// The copy that was ordered at this revision.
+/// Returns the id of the copy that was ordered at revision `number`.
 pub(super) fn copy(number: u64) -> Generation {
     Generation { epoch: 1, number }
 }

@@ -1,4 +1,4 @@
-//! Backups.
+//! Golden files for backups.
 
 use std::sync::Arc;
 
@@ -25,7 +25,7 @@ fn sticks() -> StickBackups {
     }
 }
 
-/// One of each kind.
+/// Returns one backup item of each kind.
 fn items() -> Vec<Item> {
     let (
         Action::Settings(SettingsAction::SetGateway { settings }),

@@ -1,4 +1,4 @@
-//! Private and closed classes, in the state and in backups.
+//! Golden files for private and closed classes, in the state and in backups.
 
 use api::{FunctionName, Revision, SessionId, Timestamp, encoding::versioned::Versioned as _};
 use cluster::{

@@ -1,4 +1,4 @@
-//! Compressed source code.
+//! Golden files for compressed source code.
 
 use std::sync::Arc;
 

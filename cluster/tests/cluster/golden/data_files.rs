@@ -1,4 +1,4 @@
-//! Data files, in the state and in backups.
+//! Golden files for data files, in the state and in backups.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Pupils' drafts.
+//! Golden files for pupils' drafts.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Subscriptions to events, the outbox, and the JSON that functions receive.
+//! Golden files for event subscriptions and the outbox, and a check of the JSON that functions receive.
 
 use std::sync::Arc;
 

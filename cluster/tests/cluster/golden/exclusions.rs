@@ -1,4 +1,4 @@
-//! Volumes that backups exclude.
+//! Golden files for volumes that are excluded from backups.
 
 use api::{Generation, NodeId, Timestamp, apps::sync::Task, encoding::versioned::Versioned as _};
 use cluster::{
@@ -14,7 +14,7 @@ fn command(action: impl Into<Action>) -> Command {
 }
 
 #[test]
-fn exclusions_are_stored_and_an_emptied_app_runs_only_after_it_is_started() {
+fn exclusions_are_stored_and_an_app_restored_empty_needs_a_start() {
     let (mut state, id) = (State::default(), NodeId::from_number(1));
     let found = NodeAction::Found {
         name: "bramble".to_owned(),

@@ -1,4 +1,4 @@
-//! Grants for publishing MQTT messages.
+//! Golden files for grants to publish MQTT messages.
 
 use api::Timestamp;
 use cluster::{

@@ -174,7 +174,7 @@ fn pin_image(version: u64, problem: Option<&str>) -> Action {
     })
 }
 
-/// One action of each kind, in a sensible order.
+/// Returns one action of each original kind, in the order in which they are applied.
 fn actions() -> Vec<(&'static str, Action)> {
     vec![
         (
@@ -287,7 +287,7 @@ fn sealed(what: &str) -> Sealed {
     Sealed(format!("c2VhbGVk{what}"))
 }
 
-/// Actions added later: secrets and membership.
+/// Returns actions for secrets and membership.
 fn later_actions() -> Vec<(&'static str, Action)> {
     vec![
         (
@@ -366,7 +366,7 @@ fn later_actions() -> Vec<(&'static str, Action)> {
     ]
 }
 
-/// Nodes that are admitted before they report, and a reflashed card.
+/// Returns actions that admit a node before it reports, and let it replace a reflashed node.
 fn newest_actions() -> Vec<(&'static str, Action)> {
     let newcomer = NodeId::from_number(3);
     let admit = Action::Node(NodeAction::AdmitNode {
@@ -390,7 +390,7 @@ fn newest_actions() -> Vec<(&'static str, Action)> {
     ]
 }
 
-/// A node with devices, some of which functions may use.
+/// Returns actions that add a node with devices, and allow functions to use one of them.
 fn with_devices() -> [Action; 3] {
     let found = Action::Node(NodeAction::Found {
         name: "bramble".to_owned(),
@@ -411,7 +411,7 @@ fn with_devices() -> [Action; 3] {
     [found, admit, allow]
 }
 
-/// A bramble that a user has modified and then dissolved.
+/// Returns a bramble that a user has dissolved, and the action that dissolved it.
 fn ended() -> (State, Action) {
     let into = BrambleId::from_number(0x1122_3344);
     let dissolve = Action::Node(NodeAction::Dissolve { into, give_up: true });
@@ -426,7 +426,6 @@ fn ended() -> (State, Action) {
     (state, dissolve)
 }
 
-/// Queued calls.
 fn queueing() -> Vec<(&'static str, Action)> {
     let call = |id: &str| QueuedCall::new(id.to_owned(), name());
     let queue = Action::Queue(QueueAction::QueueCalls {
@@ -447,7 +446,7 @@ fn queueing() -> Vec<(&'static str, Action)> {
     ]
 }
 
-/// A function that uses the key-value store.
+/// Returns actions that deploy a function and change its key-value data.
 fn kv_actions() -> Vec<(&'static str, Action)> {
     let value = |text: &str| Some(Value::from(text.as_bytes()));
     let values = [("colour", value("red")), ("old", None), ("visits", value("17"))];
@@ -520,7 +519,7 @@ fn change_source() -> Action {
     })
 }
 
-/// Signing in to the portal.
+/// Returns actions that create a user, and open and close sessions.
 fn signing_in() -> Vec<(&'static str, Action)> {
     let open = |token| {
         Action::Access(AccessAction::OpenSession {
@@ -549,7 +548,7 @@ fn take_card_password() -> Action {
     })
 }
 
-/// A node that is drained and shut down.
+/// Returns actions that drain a node and shut it down.
 fn emptying() -> [(&'static str, Action); 2] {
     let power = Action::Node(NodeAction::Power {
         action: PowerAction::Shutdown,

@@ -1,4 +1,4 @@
-//! Users, tokens, namespaces and lessons.
+//! Golden files for users, tokens, namespaces and lessons.
 
 use std::collections::{BTreeMap, BTreeSet};
 

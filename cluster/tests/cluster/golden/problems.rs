@@ -1,4 +1,4 @@
-//! Problems, outages and the settings for notifications.
+//! Golden files for problems, outages and notification settings.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Pupils' results.
+//! Golden files for pupils' results.
 
 use std::sync::Arc;
 

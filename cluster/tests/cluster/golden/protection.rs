@@ -1,4 +1,4 @@
-//! Protected functions and namespaces, and limited tokens.
+//! Golden files for protected functions and namespaces, and limited tokens.
 
 use std::sync::Arc;
 

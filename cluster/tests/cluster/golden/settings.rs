@@ -1,4 +1,4 @@
-//! The portal's name, the time zone, the projector's link, and HTTPS.
+//! Golden files for settings, such as the portal's name, the time zone, the projector's link and HTTPS.
 
 use api::{Revision, Timestamp, encoding::versioned::Versioned as _};
 use cluster::{

@@ -1,4 +1,4 @@
-//! Shares of common resources.
+//! Golden files for shares of common resources.
 
 use api::Timestamp;
 use cluster::{

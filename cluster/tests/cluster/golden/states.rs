@@ -1,4 +1,4 @@
-//! The state after each feature has been used.
+//! Golden files for the state after each feature has been used.
 
 use api::{NodeId, Revision, Timestamp, encoding::versioned::decode};
 use cluster::{Action, Command, NodeAction, Outcome, State};
@@ -118,7 +118,7 @@ fn a_state_with_the_sleep_setting_matches_its_golden_file() {
     was_version_1(include_str!("../../golden/state-sleep.json"), &state);
 }
 
-/// Versions 0.2 and 0.3 wrote such a state as version 1.
+/// Asserts that `written`, which 0.2 and 0.3 stored as format version 1, decodes to `state`.
 fn was_version_1(written: &str, state: &State) {
     assert!(written.ends_with("\"v\": 1\n}\n"), "{written}");
     let read = decode::<State>(written.as_bytes()).unwrap();

@@ -1,4 +1,4 @@
-//! Tasks that are handed out to a class.
+//! Golden files for tasks that are handed out to a class.
 
 use std::sync::Arc;
 

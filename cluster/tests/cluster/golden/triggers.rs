@@ -1,4 +1,4 @@
-//! Schedules without the cron topic, and the session at the MQTT broker.
+//! Golden files for schedules without the cron topic, and the session at the MQTT broker.
 
 use std::sync::Arc;
 

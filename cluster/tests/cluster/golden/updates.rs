@@ -1,4 +1,4 @@
-//! Updates of Bramble.
+//! Golden files for updates of Bramble.
 
 use api::Timestamp;
 use cluster::{Command, Outcome, State, UpdateAction, updates::UpdateChange};

@@ -60,7 +60,7 @@ pub(super) enum Event {
     Pause {
         paused: bool,
     },
-    /// The leader plans; its proposals are pending.
+    /// The leader computes a plan, whose proposals become pending.
     Plan {
         waiting: Option<u8>,
     },
@@ -68,7 +68,7 @@ pub(super) enum Event {
     Arrive {
         which: u8,
     },
-    /// A node reports: some replicas change, some draining ones are gone.
+    /// A node reports new phases for some replicas, and optionally that its draining replicas are gone.
     Report {
         node: u8,
         phases: Vec<u8>,

@@ -1,4 +1,4 @@
-//! Tests which of two brambles stays.
+//! Tests which bramble remains when two discover each other.
 
 use super::*;
 
@@ -18,7 +18,7 @@ fn young(bramble: SeenBramble) -> SeenBramble {
     }
 }
 
-/// All combinations of a few properties.
+/// Returns a bramble for each combination of id, key, modification and age.
 fn all() -> Vec<SeenBramble> {
     let mut all = Vec::new();
     for number in 1..=3 {
@@ -125,7 +125,7 @@ fn a_young_bramble_dissolves_into_an_established_one_unless_it_is_modified() {
 }
 
 #[test]
-fn a_bramble_of_an_earlier_release_is_ranked_by_the_rule_of_that_release() {
+fn age_is_ignored_when_meeting_a_bramble_of_an_older_release() {
     for ours in all() {
         for theirs in all() {
             let released = |bramble| SeenBramble {
