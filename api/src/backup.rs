@@ -1,6 +1,6 @@
 //! The unencrypted header of a backup file, and the protocol for saving backups on a USB stick.
 //!
-//! Not here: the contents of a backup (`cluster::backup`) and its encryption (`controller::backup`).
+//! See `cluster::backup` for the contents of a backup, and `controller::backup` for its encryption.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD_NO_PAD};
 use serde::{Deserialize, Serialize};
@@ -28,24 +28,26 @@ pub const AGE_TYPE: &str = "application/x-age";
 /// The start of any other backup file. The rest of the line is the checksum of the next line, which is a [`Header`].
 pub const MAGIC: &str = "bramble backup ";
 
-/// The maximum combined length of these two lines, in bytes.
+/// The maximum combined length of the [`MAGIC`] line and the header line, in bytes.
 pub const MAX_HEAD_BYTES: usize = 4096;
 
 /// The request header that names the volumes whose content a node leaves out of a copy's archive, separated by commas.
 pub const EXCLUDE_HEADER: &str = "x-bramble-exclude";
 
-/// The header with a node's [`Unavailable`]. A leader that understands it repeats it, and appends a [`Footer`].
+/// The header that carries a node's [`Unavailable`] policy. A leader that supports the header echoes it and appends a
+/// [`Footer`].
 pub const UNAVAILABLE_HEADER: &str = "x-bramble-unavailable-apps";
 
 /// The length of a [`Footer`], which has room for the names of all apps.
 pub const FOOTER_BYTES: usize = 4096;
 
-/// What a node with a USB stick wants the leader to do about apps that are unavailable before the backup starts.
+/// How the leader should handle apps that are unavailable before a backup starts. Chosen by the node with the USB
+/// stick.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unavailable {
     /// Refuse the backup.
     Wait,
-    /// Leave them out.
+    /// Omit the unavailable apps.
     Skip,
     /// Like `Wait`, but offer a backup even if the stick has today's, because that one lacks apps.
     Retry,
@@ -84,7 +86,7 @@ impl Versioned for Footer {
 }
 
 impl Footer {
-    /// Returns its encoding, padded with spaces to [`FOOTER_BYTES`].
+    /// Encodes the footer and pads it with spaces to [`FOOTER_BYTES`].
     pub fn padded(&self) -> Vec<u8> {
         let mut bytes = encode(self);
         bytes.resize(FOOTER_BYTES, b' ');
@@ -120,7 +122,8 @@ impl Header {
         decode(lines.next().filter(|header| header.ends_with(b"\n"))?).ok()
     }
 
-    /// Describes the age file that starts with `begin`. Its nonce stands for its content, so no two are alike.
+    /// Builds a header for the age file that starts with `head`. The nonce serves as the content fingerprint, so every
+    /// file differs.
     pub fn of_age(name: &str, begin: &[u8]) -> Option<Self> {
         let rest = begin.strip_prefix(AGE_MAGIC.as_bytes())?;
         let salt = STANDARD_NO_PAD

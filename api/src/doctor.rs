@@ -2,7 +2,7 @@
 //!
 //! Reports are attached to public bug reports, so they have no field for addresses, serial numbers or settings.
 //!
-//! Not here: the tests and their verdicts (`hardware::doctor`, `agent::doctor`).
+//! The checks themselves are in `hardware::doctor` and `agent::doctor`.
 
 use std::fmt;
 

@@ -61,13 +61,13 @@ pub struct GatewaySettings {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", self.message())]
 pub enum GatewaySettingsError {
-    /// A trusted proxy.
+    /// A trusted proxy is neither an address nor a network.
     Proxy(String),
-    /// The time limit.
+    /// The upstream timeout is out of range.
     Timeout,
-    /// The port.
+    /// The public port is 0 or reserved.
     Port,
-    /// The path.
+    /// The base path is malformed or reserved.
     Path,
 }
 
@@ -132,7 +132,7 @@ impl GatewaySettings {
             .map(|limit| Duration::from_secs(limit.into()))
     }
 
-    /// Whether `address` is that of a trusted proxy.
+    /// Whether `address` belongs to a trusted proxy.
     pub fn trusts(&self, address: IpAddr) -> bool {
         let address = Network::from(address.to_canonical());
         let mut networks = self.trusted_proxies.iter();
@@ -163,10 +163,10 @@ impl GatewaySettings {
     }
 }
 
-/// Reads addresses and networks of proxies.
+/// Parses a list of proxy addresses and networks.
 ///
 /// # Errors
-/// [`GatewaySettingsError::Proxy`] for the first text that is neither.
+/// [`GatewaySettingsError::Proxy`] for the first invalid entry.
 pub fn proxies<'a>(
     texts: impl IntoIterator<Item = &'a str>,
 ) -> Result<BTreeSet<Network>, GatewaySettingsError> {
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_that_make_no_sense_are_refused() {
+    fn invalid_settings_are_rejected() {
         use GatewaySettingsError::{Path, Port, Timeout};
         assert_eq!(settings("{}").check(), Ok(()));
         let good = r#"{"upstream_timeout_s":600,"public_port":8090,"base_path":"/a/b-1","trusted_proxies":["10.0.0.0/8"]}"#;
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn a_proxy_is_known_by_its_address_or_network() {
+    fn trusted_proxies_match_by_address_or_network() {
         let settings = settings(r#"{"trusted_proxies":["192.168.1.9","10.1.0.0/16","fd00::/8"]}"#);
         for trusted in ["192.168.1.9", "::ffff:192.168.1.9", "10.1.255.1", "fd12::1"] {
             assert!(settings.trusts(trusted.parse().unwrap()), "{trusted}");
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_trusted_proxies_say_of_a_visitor_counts() {
+    fn forwarded_for_is_honoured_only_from_trusted_proxies() {
         let settings = settings(r#"{"trusted_proxies":["10.0.0.1","10.0.0.2"]}"#);
         let visitor = |client: &str, said: &str| settings.visitor(client.parse().unwrap(), said).to_string();
         assert_eq!(visitor("10.0.0.1", "203.0.113.7"), "203.0.113.7");
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_below_the_base_path_is_told_from_one_that_only_begins_like_it() {
+    fn base_path_is_stripped_only_at_a_segment_boundary() {
         let settings = settings(r#"{"base_path":"/bramble"}"#);
         assert_eq!(settings.below_base_path("/bramble/ui/?a=b"), Some("/ui/?a=b"));
         assert_eq!(settings.below_base_path("/bramble"), Some("/"));

@@ -17,18 +17,18 @@ pub const HISTORY_PREFIX: &str = "/v1/history/";
 /// Samples, oldest first, each with the number of times that it occurs in a row. `None` is a gap.
 pub type Runs<T> = Vec<(u16, Option<T>)>;
 
-/// The samples of some intervals. Every series ends at `until`, but may start later than the others.
+/// The samples for a range of intervals. Every series ends at `until`, but may start later than the others.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct HistoryCopy {
     /// The number of intervals that are omitted because the receiver has them.
     pub after: u64,
     /// The number of intervals so far.
     pub until: u64,
-    /// All functions together.
+    /// The combined samples of all functions.
     pub overall: Runs<FunctionSample>,
-    /// Every function.
+    /// The samples of each function.
     pub functions: BTreeMap<FunctionName, Runs<FunctionSample>>,
-    /// Every node.
+    /// The samples of each node.
     pub nodes: BTreeMap<NodeId, Runs<NodeSample>>,
 }
 

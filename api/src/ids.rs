@@ -45,7 +45,7 @@ impl ToMessage for IdError {
     }
 }
 
-/// The first 16 bytes of the SHA-256 of `bytes`: as resistant to collisions as ids need to be.
+/// Returns the first 16 bytes of the SHA-256 of `bytes`, which is collision-resistant enough for ids.
 pub(crate) fn short_digest(bytes: &[u8]) -> [u8; 16] {
     let mut id = [0; 16];
     id.copy_from_slice(&Sha256::digest(bytes)[..16]);
@@ -57,17 +57,17 @@ pub(crate) fn short_digest(bytes: &[u8]) -> [u8; 16] {
 pub struct NodeId([u8; 16]);
 
 impl NodeId {
-    /// The id for this public key (SubjectPublicKeyInfo, DER).
+    /// Derives the id from a public key (SubjectPublicKeyInfo, DER).
     pub fn from_public_key(spki_der: &[u8]) -> Self {
         Self(short_digest(spki_der))
     }
 
-    /// An id made of `number`, for tests and simulations.
+    /// Creates an id from `number`, for tests and simulations.
     pub const fn from_number(number: u128) -> Self {
         Self(number.to_be_bytes())
     }
 
-    /// The last four hexadecimal digits: the end of the node's name.
+    /// Returns the last four hexadecimal digits, which form the suffix of the node's name.
     pub fn tail(&self) -> String {
         format!("{:02x}{:02x}", self.0[14], self.0[15])
     }
@@ -81,7 +81,7 @@ written_in_hexadecimal!(NodeId, 16);
 pub struct SessionId([u8; 16]);
 
 impl SessionId {
-    /// The session with this token.
+    /// Derives the id from a session token.
     pub fn from_token(token: &str) -> Self {
         Self(short_digest(token.as_bytes()))
     }
@@ -110,18 +110,18 @@ impl FromStr for ReplicaId {
 
 travels_as_string!(ReplicaId);
 
-/// Version of the whole replicated state: grows with every applied command.
+/// The version of the whole replicated state. It increases with every applied command.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Revision(pub u64);
 
-/// Version of a node's desired set. Orders by epoch first: the epoch grows when a bramble is recovered or restored,
-/// so that no node mistakes the older state for a newer one.
+/// The version of a node's desired set, ordered by epoch first. The epoch increases when a bramble is recovered or
+/// restored, so that no node mistakes the previous state for a newer one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Generation {
     /// How often the bramble was recovered or restored.
     pub epoch: u64,
-    /// Grows whenever the node's desired set changes.
+    /// Increases whenever the node's desired set changes.
     pub number: u64,
 }
 
@@ -146,8 +146,7 @@ impl FromStr for Generation {
 
 travels_as_string!(Generation);
 
-/// Whether `text` is a valid name of a function or a namespace (a DNS label: Kubernetes' rule, which OpenFaaS clients
-/// share).
+/// Whether `text` is a valid function or namespace name. Like Kubernetes, OpenFaaS clients require a DNS label.
 pub fn is_dns_label(text: &str) -> bool {
     let inner = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-';
     (1..=63).contains(&text.len())
@@ -170,10 +169,10 @@ struct NameParts {
 pub const DEFAULT_NAMESPACE: &str = "openfaas-fn";
 
 impl FunctionName {
-    /// The function `name` of `namespace`; an empty namespace means [`DEFAULT_NAMESPACE`].
+    /// Creates a function name. An empty namespace means [`DEFAULT_NAMESPACE`].
     ///
     /// # Errors
-    /// [`IdError::Name`] if either is not 1 to 63 lowercase letters, digits and inner `-`.
+    /// [`IdError::Name`] unless both parts consist of 1 to 63 lowercase letters, digits and inner hyphens.
     pub fn new(name: &str, namespace: &str) -> Result<Self, IdError> {
         let namespace = if namespace.is_empty() {
             DEFAULT_NAMESPACE
@@ -227,7 +226,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_id_reads_back_what_it_prints() {
+    fn node_id_round_trips_through_text() {
         let id = NodeId::from_public_key(b"some key");
         assert_eq!(id.to_string().parse::<NodeId>().unwrap(), id);
         assert_eq!(id.to_string().len(), 32);
@@ -235,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn an_id_of_the_wrong_shape_is_refused() {
+    fn malformed_ids_are_rejected() {
         assert!("7f2a".parse::<NodeId>().is_err());
         assert!("+0000000000000000000000000000001".parse::<NodeId>().is_err());
         assert!("7".parse::<ReplicaId>().is_err());
@@ -261,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn a_later_epoch_beats_any_number() {
+    fn generations_are_ordered_by_epoch_first() {
         let restored = Generation { epoch: 2, number: 1 };
         assert!(
             restored

@@ -16,7 +16,7 @@ pub const CLAIM_PATH: &str = "/v1/names";
 pub struct NameClaim {
     /// The term in which the node is the leader, if it is.
     pub term: Option<u64>,
-    /// One entry for each of its interfaces.
+    /// One entry for each network interface.
     pub networks: Vec<NetworkClaim>,
 }
 
@@ -31,7 +31,7 @@ impl Versioned for NameClaim {
 pub struct NetworkClaim {
     /// The node's addresses on the network.
     pub addresses: BTreeSet<IpAddr>,
-    /// The names that it publishes there, or would publish if the nodes that outrank it were lost.
+    /// The names that the node publishes on this network, or would publish if all higher-ranked nodes were lost.
     pub names: BTreeSet<String>,
 }
 
@@ -79,7 +79,7 @@ pub struct LocalNameSetting {
     pub is_automatic: bool,
 }
 
-/// Whether `name` is a valid host name: lower case letters, digits, and hyphens within.
+/// Whether `name` is a valid host name, consisting of lowercase letters, digits and inner hyphens.
 pub fn is_host_name(name: &str) -> bool {
     let allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
     (1..=63).contains(&name.len())

@@ -91,9 +91,9 @@ pub struct TerminalSize {
 /// The result of a process.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Exit {
-    /// Its exit code.
+    /// The exit code.
     pub code: u16,
-    /// The reason why it could not be run to its end.
+    /// Why the process could not run to completion.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<Reason>,
 }

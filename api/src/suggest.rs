@@ -23,7 +23,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn slips_and_beginnings_are_understood_and_other_names_are_not() {
+    fn only_typos_and_prefixes_get_suggestions() {
         let names = ["env", "figlet", "word-count", "primes"].map(str::to_owned);
         let rows = [
             ("evn", Some("env")),

@@ -21,22 +21,22 @@ impl Memory {
     /// No memory at all.
     pub const ZERO: Self = Self(0);
 
-    /// `bytes` bytes.
+    /// Creates an amount from a number of bytes.
     pub const fn from_bytes(bytes: u64) -> Self {
         Self(bytes)
     }
 
-    /// `mib` times 1024 times 1024 bytes.
+    /// Creates an amount from a number of mebibytes.
     pub const fn from_mib(mib: u32) -> Self {
         Self(mib as u64 * 1024 * 1024)
     }
 
-    /// The amount in bytes.
+    /// Returns the amount in bytes.
     pub const fn bytes(self) -> u64 {
         self.0
     }
 
-    /// The amount as users write it: `256Mi`, or a number of bytes.
+    /// Formats the amount as a quantity such as `256Mi`, or as a number of bytes.
     pub fn to_quantity(self) -> String {
         let units = [("Gi", 30), ("Mi", 20)];
         let fits = |(_, bits): &&(&str, u32)| self.0 > 0 && self.0.trailing_zeros() >= *bits;
@@ -46,19 +46,19 @@ impl Memory {
         }
     }
 
-    /// The difference; never below zero.
+    /// Subtracts `other`, stopping at zero.
     pub const fn saturating_sub(self, other: Self) -> Self {
         Self(self.0.saturating_sub(other.0))
     }
 
-    /// The sum; stops at the largest number instead of overflowing.
+    /// Adds `other`, saturating instead of overflowing.
     pub const fn saturating_add(self, other: Self) -> Self {
         Self(self.0.saturating_add(other.0))
     }
 }
 
 impl fmt::Display for Memory {
-    /// Whole mebibytes where the amount is that large (`128 MiB`), else bytes.
+    /// Formats the amount in whole mebibytes (`128 MiB`), or in bytes if it is below 1 MiB.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         const MIB: u64 = 1024 * 1024;
         if self.0 >= MIB {
@@ -161,22 +161,22 @@ impl Cpu {
     /// No CPU at all.
     pub const ZERO: Self = Self(0);
 
-    /// `millis` thousandths of a core.
+    /// Creates an amount from thousandths of a core.
     pub const fn from_millis(millis: u32) -> Self {
         Self(millis)
     }
 
-    /// `cores` whole cores.
+    /// Creates an amount from whole cores.
     pub const fn from_cores(cores: u16) -> Self {
         Self(cores as u32 * 1000)
     }
 
-    /// The amount in thousandths of a core.
+    /// Returns the amount in thousandths of a core.
     pub const fn millis(self) -> u32 {
         self.0
     }
 
-    /// The amount as users write it: `500m`, or a number of cores.
+    /// Formats the amount as a quantity such as `500m`, or as a number of cores.
     pub fn to_quantity(self) -> String {
         match self.0 % 1000 {
             0 => (self.0 / 1000).to_string(),
@@ -184,19 +184,19 @@ impl Cpu {
         }
     }
 
-    /// The difference; never below zero.
+    /// Subtracts `other`, stopping at zero.
     pub const fn saturating_sub(self, other: Self) -> Self {
         Self(self.0.saturating_sub(other.0))
     }
 
-    /// Both together; stops at the largest number instead of overflowing.
+    /// Adds `other`, saturating instead of overflowing.
     pub const fn saturating_add(self, other: Self) -> Self {
         Self(self.0.saturating_add(other.0))
     }
 }
 
 impl ToMessage for Cpu {
-    /// In cores, with as many decimals as needed: `0.05 cores`, `2 cores`.
+    /// Formats the amount in cores, such as `0.05 cores` or `2 cores`.
     fn message(&self) -> Message {
         let count = f64::from(self.0) / 1000.0;
         message!("units.cores", ["{count} core", "{count} cores"], count)
@@ -221,31 +221,31 @@ impl FromStr for Cpu {
     }
 }
 
-/// A point in time: milliseconds since 1970-01-01 UTC, by the clock of the node that made it.
+/// A point in time, in milliseconds since 1970-01-01 UTC by the clock of the node that created it.
 ///
-/// For display and for ordering the actions of one leader. Pis have no clock at boot, so no decision compares
-/// timestamps of different nodes.
+/// Used for display and for ordering one leader's actions. A Pi's clock is not set at boot, so no decision compares
+/// timestamps from different nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Timestamp(u64);
 
 impl Timestamp {
-    /// `ms` milliseconds after 1970-01-01 UTC.
+    /// Creates a timestamp from milliseconds since 1970-01-01 UTC.
     pub const fn from_millis(ms: u64) -> Self {
         Self(ms)
     }
 
-    /// Milliseconds since 1970-01-01 UTC.
+    /// Returns the milliseconds since 1970-01-01 UTC.
     pub const fn millis(self) -> u64 {
         self.0
     }
 
-    /// Time from `earlier` to this point; zero if `earlier` is later.
+    /// Returns the time elapsed since `earlier`, or zero if `earlier` is later.
     pub const fn since(self, earlier: Self) -> Duration {
         Duration::from_millis(self.0.saturating_sub(earlier.0))
     }
 
-    /// This point, `by` later.
+    /// Returns this time plus `duration`.
     pub fn after(self, by: Duration) -> Self {
         Self(
             self.0
@@ -253,13 +253,13 @@ impl Timestamp {
         )
     }
 
-    /// Parses RFC 3339 in any time zone; `None` for any other text. Times before 1970 count as 1970.
+    /// Parses an RFC 3339 time with any offset, or returns `None`. Times before 1970 are clamped to 1970.
     pub fn from_rfc3339(text: &str) -> Option<Self> {
         let time: jiff::Timestamp = text.parse().ok()?;
         Some(Self(u64::try_from(time.as_millisecond()).unwrap_or(0)))
     }
 
-    /// As RFC 3339 in UTC, the way OpenFaaS clients expect it: `2026-11-21T10:20:30Z`.
+    /// Formats the time as RFC 3339 in UTC, as OpenFaaS clients expect: `2026-11-21T10:20:30Z`.
     pub fn to_rfc3339(self) -> String {
         i64::try_from(self.0)
             .ok()
@@ -268,8 +268,7 @@ impl Timestamp {
     }
 }
 
-/// A value that clients expect back exactly as they wrote it, and that has to be checked: the text is kept, and
-/// parsed once.
+/// A parsed value together with its original text, which clients expect back unchanged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Written<T> {
     text: String,
@@ -278,7 +277,7 @@ pub struct Written<T> {
 }
 
 impl<T> Written<T> {
-    /// The text as the client wrote it.
+    /// Returns the text as the client wrote it.
     pub fn text(&self) -> &str {
         &self.text
     }
@@ -331,7 +330,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn memory_reads_every_suffix_of_the_contract() {
+    fn memory_accepts_kubernetes_suffixes() {
         let bytes = |text: &str| text.parse::<Memory>().unwrap().bytes();
         assert_eq!(bytes("128Mi"), 128 << 20);
         assert_eq!(bytes("1Gi"), 1 << 30);
@@ -349,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn memory_that_makes_no_sense_is_refused_with_examples() {
+    fn invalid_memory_is_rejected_with_examples() {
         for text in [
             "",
             "Mi",
@@ -384,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn an_amount_is_written_as_it_can_be_typed() {
+    fn quantities_round_trip() {
         for text in ["256Mi", "1Gi", "64000000", "0"] {
             assert_eq!(text.parse::<Memory>().unwrap().to_quantity(), text);
         }
@@ -395,7 +394,7 @@ mod tests {
     }
 
     #[test]
-    fn amounts_are_shown_as_people_say_them() {
+    fn amounts_are_displayed_in_readable_units() {
         assert_eq!(Memory::from_mib(128).to_string(), "128 MiB");
         assert_eq!(Cpu::from_millis(50).to_string(), "0.05 cores");
         assert_eq!(Cpu::from_cores(4).to_string(), "4 cores");
@@ -403,7 +402,7 @@ mod tests {
     }
 
     #[test]
-    fn a_written_value_goes_back_as_it_came() {
+    fn written_value_serialises_as_its_original_text() {
         let memory: Written<Memory> = serde_json::from_str("\"0.5Gi\"").unwrap();
         assert_eq!(memory.value, Memory::from_mib(512));
         assert_eq!(serde_json::to_string(&memory).unwrap(), "\"0.5Gi\"");

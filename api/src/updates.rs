@@ -1,6 +1,6 @@
 //! Software updates: version numbers, the manifest of an update file, and the messages between leader and nodes.
 //!
-//! Not here: reading and checking the file (`update`), which node gets it next (`cluster`).
+//! The `update` crate reads and verifies the file, and `cluster` decides which node is updated next.
 
 use std::{collections::BTreeMap, fmt, str::FromStr};
 
@@ -28,7 +28,7 @@ const SYSTEM_MANIFEST: &str = "bramble-system-update 1 ";
 pub struct Version([u32; 3]);
 
 impl Version {
-    /// The version of this program.
+    /// Returns the version of this program.
     pub fn own() -> Self {
         Self::of(env!("CARGO_PKG_VERSION"))
     }
@@ -62,7 +62,7 @@ impl FromStr for Version {
         let version = numbers
             .ok()
             .and_then(|numbers| Some(Self(numbers.try_into().ok()?)));
-        // Versions become names of folders: each has one spelling.
+        // Versions are used as folder names, so only the canonical spelling is accepted.
         let version = version.filter(|version| version.to_string() == text);
         version.ok_or_else(|| NoVersion(text.to_owned()))
     }
@@ -214,16 +214,16 @@ impl Manifest {
 /// unreadable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UpdateOrder {
-    /// Number of the update, for reports on it.
+    /// The update's number, which reports refer to.
     pub number: u64,
     /// The [`UpdateId`].
     pub version: String,
-    /// Nodes that have its file; the node asks them in this order.
+    /// The nodes that have the update file, in the order in which to try them.
     #[serde(default)]
     pub holders: Vec<NodeId>,
 }
 
-/// A node's report on an update that it was ordered to make.
+/// A node's report on an update that it was ordered to install.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UpdateReport {
     /// Number of the update.
@@ -244,7 +244,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn versions_are_compared_by_their_numbers_and_have_one_spelling() {
+    fn versions_compare_numerically_and_must_be_canonical() {
         let version = |text: &str| text.parse::<Version>().unwrap();
         assert!(version("0.10.0") > version("0.9.12") && version("1.0.0") > version("0.99.99"));
         assert_eq!(version("0.5.0").to_string(), "0.5.0");
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn a_manifest_is_read_as_it_was_always_written() {
+    fn original_manifest_format_is_parsed() {
         let text = "bramble-update 1 0.6.0\n00ff  arm64/bramble\n11ee  arm64/builtin/functions\n";
         let manifest = Manifest::parse(text).unwrap();
         assert_eq!(manifest.id.to_string(), "0.6.0");
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn a_system_update_names_its_architecture_and_is_not_mistaken_for_a_version() {
+    fn system_update_id_has_an_architecture_and_is_not_a_version() {
         let id = Manifest::id_in("bramble-system-update 1 0.8.0 armhf").unwrap();
         assert_eq!(id.file_name(), "bramble-0.8.0-armhf-system.update");
         assert_eq!(id.to_string().parse(), Ok(id));

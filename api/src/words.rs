@@ -1,10 +1,10 @@
-//! Formats sizes and durations for users. Pure.
+//! Formats sizes and durations for users.
 //!
-//! Not here: the formats for programs ([`crate::units`]).
+//! See [`crate::units`] for the machine-readable formats.
 
 use std::time::Duration;
 
-/// `905 MiB`, `1.8 GiB`: three figures at most.
+/// Formats a size in its largest binary unit, such as `905 MiB` or `1.8 GiB`.
 pub fn bytes(bytes: u64) -> String {
     const UNITS: [&str; 5] = ["B", "KiB", "MiB", "GiB", "TiB"];
     let (mut whole, mut unit) = (bytes, 0);
@@ -21,7 +21,7 @@ pub fn bytes(bytes: u64) -> String {
     }
 }
 
-/// `12 s`, `5 min`, `3 h 20 min`, `4 d 2 h`: the two largest units.
+/// Formats a duration with up to two units, such as `12 s`, `5 min`, `3 h 20 min` or `4 d 2 h`.
 pub fn duration(duration: Duration) -> String {
     let seconds = duration.as_secs();
     let pair = |large: u64, unit: &str, small: u64, small_unit: &str| match small {
@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sizes_have_at_most_three_figures_and_a_unit() {
+    fn sizes_use_the_largest_binary_unit() {
         let rows = [
             (0, "0 B"),
             (1023, "1023 B"),
@@ -56,7 +56,7 @@ mod tests {
     }
 
     #[test]
-    fn times_are_told_in_the_two_largest_units() {
+    fn durations_use_at_most_two_units() {
         let rows = [
             (5, "5 s"),
             (61, "1 min"),

@@ -1,7 +1,7 @@
 //! Namespace limits: the resources that functions may use ([`Quota`]) and the addresses that they may connect to
 //! ([`Egress`]).
 //!
-//! Not here: namespaces themselves and their permissions (`cluster`), and enforcement on each node (`agent`).
+//! The `cluster` crate manages namespaces and their permissions, and `agent` enforces the limits on each node.
 
 use std::{
     collections::BTreeSet,
@@ -26,13 +26,13 @@ pub struct Quota {
     /// Number of functions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub functions: Option<u32>,
-    /// Number of replicas, as wanted.
+    /// Number of desired replicas.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replicas: Option<u32>,
-    /// Memory that these replicas request.
+    /// Total memory requested by the replicas.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub memory: Option<Memory>,
-    /// CPU that these replicas request.
+    /// Total CPU requested by the replicas.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cpu: Option<Cpu>,
 }
@@ -41,23 +41,23 @@ pub struct Quota {
 /// of `internet`, `lan`, addresses and networks.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Egress {
-    /// Addresses elsewhere on the Internet.
+    /// Public addresses outside the local network.
     pub internet: bool,
     /// The whole local network, including the nodes.
     pub lan: bool,
-    /// These addresses, wherever they are.
+    /// Specific addresses and networks, whether local or public.
     pub networks: BTreeSet<Network>,
 }
 
 impl Egress {
-    /// The Internet, and nothing in the local network.
+    /// Allows the Internet, but not the local network.
     pub const INTERNET: Self = Self {
         internet: true,
         lan: false,
         networks: BTreeSet::new(),
     };
 
-    /// Everything.
+    /// Allows every destination.
     pub const ALL: Self = Self {
         internet: true,
         lan: true,
@@ -73,7 +73,7 @@ impl Egress {
         }
     }
 
-    /// Whether it is everything.
+    /// Whether every destination is allowed.
     pub fn is_all(&self) -> bool {
         self.internet && self.lan
     }
@@ -85,7 +85,7 @@ impl Egress {
             && other.networks.iter().all(|network| self.covers(*network))
     }
 
-    /// Whether it reaches all addresses of `network`.
+    /// Whether every address in `network` is allowed.
     pub fn covers(&self, network: Network) -> bool {
         let is_local = || LOCAL_NETWORKS.iter().any(|local| local.contains(network));
         // Devices on a home network may have public IPv6 addresses.
@@ -217,12 +217,12 @@ const fn v6(first: u16, length: u8) -> Network {
 }
 
 impl Network {
-    /// Its first address.
+    /// Returns the network's first address.
     pub const fn first(self) -> IpAddr {
         self.first
     }
 
-    /// Whether all addresses of `other` are in it.
+    /// Whether this network contains every address in `other`.
     pub fn contains(self, other: Self) -> bool {
         self.first.is_ipv4() == other.first.is_ipv4()
             && self.length <= other.length
@@ -230,7 +230,7 @@ impl Network {
     }
 }
 
-/// This address alone.
+/// Creates a network that contains a single address.
 impl From<IpAddr> for Network {
     fn from(first: IpAddr) -> Self {
         let length = longest(first);
@@ -238,7 +238,7 @@ impl From<IpAddr> for Network {
     }
 }
 
-/// The first address of the network of `address`.
+/// Masks `address` to a prefix of `length` bits.
 fn first(address: IpAddr, length: u8) -> IpAddr {
     match address {
         IpAddr::V4(address) => {
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn what_functions_reach_is_written_as_people_say_it() {
+    fn egress_is_parsed_and_formatted() {
         assert_eq!(egress("none"), Egress::default());
         assert_eq!(egress("internet"), Egress::INTERNET);
         assert_eq!(egress("lan, internet"), Egress::ALL);
@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_reached_is_refused_with_examples() {
+    fn invalid_destinations_are_rejected_with_examples() {
         for text in [
             "",
             "all",
@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn more_than_is_allowed_is_told_from_less() {
+    fn egress_allows_only_its_subsets() {
         for (allowed, asked) in [
             ("none", "none"),
             ("internet", "none"),
@@ -358,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_there_is_a_common_part_and_a_sum() {
+    fn egress_intersection_and_union_are_computed() {
         for (one, other, both, either) in [
             ("internet,lan", "lan", "lan", "internet,lan"),
             ("lan", "internet", "none", "internet,lan"),

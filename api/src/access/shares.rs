@@ -1,6 +1,6 @@
-//! The resources that all namespaces draw on, and how amounts of them are written.
+//! The resources shared by all namespaces, and the format of their amounts.
 //!
-//! Not here: how large the shares are, and how usage is counted (`cluster::access::shares`).
+//! `cluster::access::shares` sizes the shares and counts usage.
 
 use std::{fmt, str::FromStr};
 
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn formatted_amounts_can_be_typed_back() {
+    fn formatted_amounts_round_trip() {
         for (resource, amount, text) in [
             (Resource::QueuedCalls, 2048, "2048"),
             (Resource::Secrets, 0, "0"),

@@ -6,7 +6,7 @@ const TOKEN_PREFIX: &str = "bramble_";
 /// The length of a token after the prefix: 32 random bytes in base64.
 const TOKEN_LENGTH: usize = 43;
 
-/// The token with these random characters.
+/// Builds a token from its random part.
 pub fn token(random: &str) -> String {
     format!("{TOKEN_PREFIX}{random}")
 }

@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{encoding::versioned::Versioned, streams::TerminalSize};
 
-/// Followed by a generation. Takes an [`Exec`] with its service, and is upgraded to a stream.
+/// The path prefix for running a command, followed by a generation. The request holds an [`Exec`] that names its
+/// service, and is upgraded to a stream.
 pub const EXEC_PREFIX: &str = "/v1/apps/exec/";
 
 /// The size limit for an [`Exec`].

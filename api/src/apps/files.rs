@@ -8,13 +8,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::encoding::versioned::{Versioned, decode, encode};
 
-/// Followed by a generation. The query is a [`FileRequest`], and the bodies hold the content.
+/// The path prefix for file operations, followed by a generation. The query is a [`FileRequest`], and the bodies hold
+/// the content.
 pub const FILES_PREFIX: &str = "/v1/apps/files/";
 
 /// The response header with the total size of the files in a download.
 pub const TOTAL_BYTES: &str = "x-bramble-total-bytes";
 
-/// The most entries in a [`Listing`].
+/// The maximum number of entries in a [`Listing`].
 pub const MAX_ENTRIES: usize = 10_000;
 
 /// A controller's request to the node that has the files.
@@ -24,7 +25,7 @@ pub struct FileRequest {
     pub service: Option<String>,
     /// The path. An empty one lists the volumes.
     pub path: String,
-    /// What to do with it.
+    /// The operation to perform.
     pub action: FileAction,
 }
 
@@ -55,7 +56,7 @@ pub enum FileAction {
     Read,
     /// Sends a tar archive.
     Pack {
-        /// Whether a link at the path itself stands for its target.
+        /// Whether to follow the path if it is a symbolic link.
         follow_link: bool,
     },
     /// Creates or replaces a file.
@@ -78,7 +79,7 @@ pub enum FileAction {
 }
 
 impl FileAction {
-    /// Whether it changes files.
+    /// Whether the action modifies files.
     pub fn writes(&self) -> bool {
         !matches!(self, Self::List | Self::Read | Self::Pack { .. })
     }

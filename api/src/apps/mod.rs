@@ -46,13 +46,14 @@ pub const DEFAULT_PIDS: i64 = 2048;
 /// The default limit on a service's open files. Debian's Docker allows a billion, and some servers allocate memory for each.
 pub const DEFAULT_OPEN_FILES: i64 = 65_536;
 
-/// The most seconds that a service has to stop. This is well below the time that a node has to power off.
+/// The maximum grace period for stopping a service, in seconds. This is well below a node's time limit for powering
+/// off.
 pub const MAX_STOP_SECONDS: u64 = 240;
 
 /// The port at which a node accepts its functions' connections to apps.
 pub const LINK_PORT: u16 = 8079;
 
-/// The label that tells a node which names a function needs for apps: `db.shop=198.18.1.1,shop=198.18.1.1`.
+/// The label that lists the app host names a function needs: `db.shop=198.18.1.1,shop=198.18.1.1`.
 pub const HOSTS_LABEL: &str = "bramble.app-hosts";
 
 /// The image that runs the Mosquitto broker which is installed on the node.
@@ -103,7 +104,7 @@ impl fmt::Debug for Project {
 pub struct Definition {
     /// The files and variables that the user sent.
     pub project: Project,
-    /// The services and volumes that they describe.
+    /// The services and volumes that the project describes.
     pub model: Model,
 }
 

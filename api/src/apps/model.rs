@@ -49,11 +49,12 @@ pub struct Service {
     pub working_dir: Option<String>,
     pub hostname: Option<String>,
     pub domainname: Option<String>,
-    /// Its other names within the app: its `container_name`, and aliases from `networks` and `links`.
+    /// The service's other names within the app: its `container_name`, and aliases from `networks` and `links`.
     pub aliases: BTreeSet<String>,
-    /// The service whose network it shares, from `network_mode: service:NAME`. [`Self::depends_on`] includes it.
+    /// The service whose network this one shares, from `network_mode: service:NAME`. Also listed in
+    /// [`Self::depends_on`].
     pub network_of: Option<String>,
-    /// Whether it has `network_mode: none`.
+    /// Whether the service has `network_mode: none`.
     pub no_network: bool,
     /// The ports that every node publishes.
     pub ports: Vec<Port>,
@@ -61,11 +62,11 @@ pub struct Service {
     pub extra_hosts: Vec<String>,
     pub dns: Vec<String>,
     pub dns_search: Vec<String>,
-    /// Its volumes, files, secrets and configs.
+    /// The mounted volumes, files, secrets and configs.
     pub mounts: Vec<Mount>,
     /// The mount options of each in-memory folder.
     pub tmpfs: BTreeMap<String, String>,
-    /// The services that it waits for. There are no cycles.
+    /// The service's dependencies. There are no cycles.
     pub depends_on: BTreeMap<String, Condition>,
     pub healthcheck: Option<HealthCheck>,
     pub restart: Restart,
@@ -87,14 +88,14 @@ pub struct Service {
     pub memory_reservation: Option<Memory>,
     pub cpus: Option<Cpu>,
     pub pids_limit: Option<u32>,
-    /// The kinds of device that it needs an admin to allow.
+    /// The kinds of device that the service needs. An admin must allow them.
     pub devices: Devices,
     /// The node's path for each device that has another path in the container.
     pub device_paths: BTreeMap<String, String>,
 }
 
 impl Service {
-    /// Returns the memory to reserve for it. A limit is often generous, so it only lowers the default.
+    /// Returns the memory to reserve for the service. Limits are often generous, so a limit can only lower the default.
     pub fn memory_request(&self) -> Memory {
         let default = self.memory_limit.unwrap_or(DEFAULT_SERVICE_MEMORY);
         self.memory_reservation
@@ -109,7 +110,7 @@ pub enum PullPolicy {
     /// Every time.
     #[default]
     Always,
-    /// Only if the app does not have it yet.
+    /// Only if the app does not have the image yet.
     Missing,
     /// Like [`Self::Missing`], but never in a registry.
     Never,
@@ -162,7 +163,7 @@ const SYSTEM: [(u16, Protocol); 10] = [
 ];
 
 impl Port {
-    /// Whether no app can publish it on any bramble.
+    /// Whether the port is reserved for the system on every bramble, so apps cannot publish it.
     pub fn is_reserved(self) -> bool {
         SYSTEM.contains(&(self.published, self.protocol))
     }
@@ -213,9 +214,9 @@ pub struct Mount {
 pub enum MountSource {
     /// One of [`Model::volumes`].
     Volume {
-        /// Its name.
+        /// The volume's name.
         name: String,
-        /// Whether the service cannot write to it.
+        /// Whether the volume is mounted read-only.
         read_only: bool,
     },
     /// A read-only file. The node keeps it in memory.
@@ -230,18 +231,19 @@ pub enum MountSource {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Volume {
-    /// The user and group that own it when it is created, instead of root.
+    /// The user and group that own the new volume, instead of root.
     pub owner: Option<(u32, u32)>,
-    /// Whether it starts without the content and owner that the image has at its mount point.
+    /// Whether to skip copying the image's content and owner at the mount point into the new volume.
     pub no_copy: bool,
-    /// Files that are copied into it when it is created, and again when they change, unless a service has modified them.
+    /// Files that are copied into the new volume, and again when they change, unless a service has modified them.
     pub files: Files,
-    /// Makes it a single writable file instead of a folder. It is updated like `files`.
+    /// Makes the volume a single writable file instead of a folder. The file is updated like `files`.
     pub file: Option<File>,
-    /// Whether it replaces a path on the host. It then hides the image's content, and the node chooses any missing `owner`.
+    /// Whether the volume replaces a host path. If so, it hides the image's content, and the node chooses any missing
+    /// `owner`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_host_path: bool,
-    /// The empty folders that it is created with, by relative path.
+    /// The empty folders to create in the new volume, by relative path.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub empty_folders: BTreeSet<String>,
 }
@@ -284,12 +286,12 @@ fn from_base64<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<u8>, D:
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Condition {
-    /// It has been started.
+    /// The dependency has started.
     #[default]
     Started,
-    /// Its health check succeeds.
+    /// The dependency passes its health check.
     Healthy,
-    /// It has exited with code 0.
+    /// The dependency has exited with code 0.
     Completed,
 }
 

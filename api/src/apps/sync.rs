@@ -21,29 +21,31 @@ use crate::{
     Devices, Generation, NodeId, Reason, encoding::versioned::Versioned, functions::images::ImageFacts,
 };
 
-/// Where the leader takes a [`Report`], and responds with an [`Answer`].
+/// The path at which the leader accepts a [`Report`] and returns a [`AppSyncResponse`].
 pub const SYNC_PATH: &str = "/v1/app-sync";
 
 /// The prefix of the paths that every node serves.
 pub const NODE_PREFIX: &str = "/v1/apps/";
 
-/// Followed by a generation. `GET` streams that copy as a tar archive, and `PUT` fills it from one. The
-/// query of a transfer is the generation of its new copy.
+/// The path prefix for copies, followed by a generation. `GET` streams that copy as a tar archive, and `PUT` fills it
+/// from one. In a transfer, the query is the generation of the new copy.
 pub const COPY_PREFIX: &str = "/v1/apps/copies/";
 
-/// Followed by `GENERATION/VERSION/VOLUME`. `DELETE` deletes that volume if this version of the app is current and does not use it.
+/// The path prefix for unused volumes, followed by `GENERATION/VERSION/VOLUME`. `DELETE` deletes the volume if that
+/// version of the app is current and does not use it.
 pub const UNUSED_VOLUME_PREFIX: &str = "/v1/apps/unused-volumes/";
 
-/// Followed by `APP/SERVICE/PROTOCOL/PORT`. The request is upgraded to a connection to that port.
+/// The path prefix for tunnels, followed by `APP/SERVICE/PROTOCOL/PORT`. The request is upgraded to a connection to
+/// that port.
 pub const TUNNEL_PREFIX: &str = "/v1/apps/tunnels/";
 
 /// Takes a [`LogsRequest`], and responds with one [`LogLine`] per line.
 pub const LOGS_PATH: &str = "/v1/apps/logs";
 
-/// Followed by a [`Disk::id`]. `POST` erases that disk and prepares it for volumes.
+/// The path prefix for formatting, followed by a [`Disk::id`]. `POST` erases that disk and prepares it for volumes.
 pub const FORMAT_PREFIX: &str = "/v1/apps/format/";
 
-/// The longest time for which the leader holds a request without news.
+/// How long the leader holds a long poll open if nothing changes.
 pub const MAX_WAIT: Duration = Duration::from_secs(5);
 
 /// How long an app with a standby copy keeps running without a response from the leader.
@@ -56,13 +58,13 @@ pub const CARD_RESERVE: u64 = 256 << 20;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Report {
-    /// The [`Answer::digest`] of the orders that the node has.
+    /// The [`AppSyncResponse::digest`] of the node's current orders.
     pub digest: String,
-    /// The copies in those orders.
+    /// The state of each copy in the node's orders.
     pub copies: BTreeMap<Generation, CopyReport>,
     /// The node's USB disks.
     pub disks: Vec<Disk>,
-    /// The published ports on which it cannot listen.
+    /// The published ports on which the node cannot listen.
     pub blocked_ports: BTreeSet<Port>,
 }
 
@@ -75,11 +77,11 @@ impl Versioned for Report {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct CopyReport {
-    /// How far the node has got with it.
+    /// The copy's phase.
     pub phase: CopyPhase,
     /// The current problem or activity, if any.
     pub reason: Option<Reason>,
-    /// The [`Order::version`] that `services` is about.
+    /// The [`Order::version`] that `services` refers to.
     pub version: u64,
     /// The services. Empty once none has a container, unless the copy is told to run.
     pub services: BTreeMap<String, ServiceReport>,
@@ -90,12 +92,12 @@ pub struct CopyReport {
     /// Some of the files whose new versions were not copied into their volumes, because a service had modified them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub skipped_files: Vec<String>,
-    /// The volumes that no service of `version` mounts. `None` until that version has started, and from a node with 0.7.
+    /// The volumes that no service of `version` mounts. `None` until that version has started, or if the node runs 0.7.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unused_volumes: Option<BTreeSet<String>>,
 }
 
-/// How far a node has got with a copy.
+/// A node's progress with a copy.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CopyPhase {
@@ -108,7 +110,7 @@ pub enum CopyPhase {
     Present,
     /// The copy should exist, but does not.
     Missing,
-    /// The node has given up preparing or receiving it.
+    /// The node has given up preparing or receiving the copy.
     Failed,
     /// The copy has been deleted.
     Gone,
@@ -118,11 +120,11 @@ pub enum CopyPhase {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ServiceReport {
-    /// Its phase.
+    /// The service's phase.
     pub phase: ServicePhase,
-    /// The reason why it is waiting or failing.
+    /// Why the service is waiting or failing.
     pub reason: Option<Reason>,
-    /// How often it has been restarted.
+    /// The number of restarts.
     pub restarts: u32,
 }
 
@@ -149,9 +151,9 @@ pub enum ServicePhase {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct VolumeUsage {
-    /// The space that it takes.
+    /// The disk space used.
     pub bytes: u64,
-    /// The estimated bytes written per day, once it has been watched for long enough.
+    /// The estimated bytes written per day, once the volume has been monitored for long enough.
     pub daily_write_bytes: Option<u64>,
 }
 
@@ -188,11 +190,11 @@ impl Versioned for Answer {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Orders {
-    /// Its copies. It stops the containers of any other copy, but deletes data only for [`Task::Discard`].
+    /// The node's copies. The node stops the containers of any other copy, but deletes data only for [`Task::Discard`].
     pub copies: BTreeMap<Generation, Order>,
     /// The routes to all apps, by name.
     pub routes: BTreeMap<String, Route>,
-    /// The names of all nodes, which no app can have on the local network. Empty from a leader with 0.7.
+    /// The names of all nodes, which apps cannot use on the local network. Empty if the leader runs 0.7.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub node_names: BTreeSet<String>,
 }
@@ -211,7 +213,7 @@ pub struct Order {
     pub version: u64,
     /// The definition, for tasks that [need it](Task::needs_model).
     pub model: Option<Arc<Model>>,
-    /// The results of looking up its images, by name.
+    /// The lookup results for the app's images, by name.
     pub images: BTreeMap<String, Arc<ImageFacts>>,
     /// The devices that an admin has allowed on this node.
     pub devices: Devices,
@@ -223,28 +225,28 @@ pub struct Order {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Task {
-    /// Keep it, without running the app.
+    /// Keep the copy without running the app.
     #[default]
     Keep,
-    /// Create it, without any volumes.
+    /// Create the copy without any volumes.
     Create,
-    /// Wait for a controller to fill it from a backup.
+    /// Wait for a controller to fill the copy from a backup.
     Await,
-    /// Run the app on it.
+    /// Run the app on the copy.
     Run {
         /// Whether to stop after [`LEASE`] without a response from the leader.
         leased: bool,
     },
     /// Fetch the app's images.
     Prepare,
-    /// Fill it from another copy.
+    /// Fill the copy from another one.
     Receive {
-        /// The node that has that copy.
+        /// The node that has the source copy.
         from: NodeId,
-        /// That copy.
+        /// The source copy.
         source: Generation,
     },
-    /// Delete it.
+    /// Delete the copy.
     Discard,
 }
 
@@ -258,20 +260,20 @@ impl Task {
 /// The route to one app.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Route {
-    /// Its node.
+    /// The node that hosts the app.
     pub node: NodeId,
-    /// The namespaces whose functions may connect to it.
+    /// The namespaces whose functions may connect to the app.
     pub namespaces: BTreeSet<String>,
-    /// Its services, by name.
+    /// The app's services, by name.
     pub services: BTreeMap<String, ServiceRoute>,
 }
 
 /// The route to one service.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServiceRoute {
-    /// The virtual address at which functions reach it.
+    /// The virtual address at which functions reach the service.
     pub address: Ipv4Addr,
-    /// Its published ports.
+    /// The service's published ports.
     pub ports: Vec<Port>,
 }
 
@@ -281,7 +283,7 @@ pub struct ServiceRoute {
 pub struct LogsRequest {
     /// The app.
     pub app: String,
-    /// Only this service.
+    /// Restricts the output to this service.
     pub service: Option<String>,
     /// The number of recent lines of each service.
     pub tail: u32,

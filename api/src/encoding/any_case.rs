@@ -20,7 +20,7 @@ pub fn from_slice<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Error> {
     let text = marked.as_deref().map_or_else(|| str::from_utf8(bytes), Ok);
     let text = text.map_err(|_| Error::custom("the text is not valid UTF-8"))?;
     let read = T::deserialize(AnyCase(serde_json::from_str(text)?));
-    // Parsing the original text again gives the position of the mistake.
+    // Parsing the original text again gives the position of the error.
     read.map_err(|error| serde_json::from_str::<T>(text).err().unwrap_or(error))
 }
 
@@ -63,7 +63,7 @@ impl<'de> Deserializer<'de> for AnyCase {
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Error> {
-        // The library would also accept a list of values without their names.
+        // serde_json would also accept an array of unnamed values.
         let Value::Object(entries) = self.0 else {
             return Err(Error::custom("expected a JSON object"));
         };
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_count_in_any_letter_case_and_names_of_variables_stay_as_they_are() {
+    fn field_names_ignore_case_and_map_keys_are_preserved() {
         let clean = r#"{"service":"hello","image":"x","envProcess":"cat","envVars":{"Greeting":"hi"},"limits":{"memory":"64Mi"}}"#;
         let other = r#"{"Service":"hello","IMAGE":"x","EnvProcess":"cat","EnvVars":{"Greeting":"hi"},"Limits":{"Memory":"64Mi"}}"#;
         assert_eq!(read(other), read(clean));
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_an_empty_text() {
+    fn null_is_read_as_an_empty_string() {
         let read = read(r#"{"service":"hello","image":null,"envVars":{"empty":null}}"#);
         assert_eq!(
             (read.image.as_str(), read.env_vars.unwrap()["empty"].as_str()),
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_keys_the_one_that_is_spelt_right_counts() {
+    fn exact_case_key_takes_precedence() {
         assert_eq!(
             read(r#"{"service":"right","Service":"wrong","z":1}"#).service,
             "right"
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mistake_is_told_with_its_place() {
+    fn errors_report_the_position_or_cause() {
         let error = from_slice::<FunctionDeployment>(b"{\"service\":\n7}").unwrap_err();
         assert!(error.to_string().contains("line 2"), "{error}");
         let error = from_slice::<FunctionDeployment>(b"{\"Service\":7}").unwrap_err();

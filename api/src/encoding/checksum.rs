@@ -3,7 +3,7 @@
 //! The checksum is on the first line. TOML parsers treat that line as a comment and PEM parsers skip it, so older
 //! versions can still read the file.
 //!
-//! Not here: JSON values, whose checksum is in the envelope ([`crate::encoding::versioned::encode_checked`]).
+//! JSON values carry their checksum in the envelope instead ([`crate::encoding::versioned::encode_checked`]).
 
 /// The prefix of the checksum line.
 const BEGIN: &str = "# crc32 ";
@@ -30,13 +30,13 @@ mod tests {
     const TEXT: &str = "name = \"garden\"\nwork = true\n";
 
     #[test]
-    fn a_text_comes_back_also_from_a_file_without_a_checksum() {
+    fn text_is_read_with_or_without_a_checksum() {
         assert_eq!(check(&add(TEXT)), Some(TEXT));
         assert_eq!(check(TEXT), Some(TEXT));
     }
 
     #[test]
-    fn whichever_bit_flips_and_wherever_the_end_is_missing_no_other_text_comes_back() {
+    fn bit_flips_and_truncation_never_yield_corrupt_text() {
         let file = add(TEXT);
         for bit in 0..file.len() * 8 {
             let mut damaged = file.clone().into_bytes();

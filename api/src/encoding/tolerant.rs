@@ -53,7 +53,7 @@ pub(crate) fn from_str<T: DeserializeOwned>(text: &str) -> Result<T, serde_json:
     Err(error)
 }
 
-/// One step from a value to a part of it.
+/// One segment of a path into a JSON value.
 #[derive(Clone, Debug)]
 enum Step {
     /// A field of an object, the content of a variant, or an entry of a map that has an unreadable name.
@@ -67,9 +67,9 @@ enum Step {
 /// A value that cannot be read.
 #[derive(Debug)]
 struct Unreadable {
-    /// Whether it is of a kind that only another version knows.
+    /// Whether the value is probably from another version, rather than malformed.
     is_unknown: bool,
-    /// Whether `path` leads to something that can be left out; until then it is empty.
+    /// Whether `path` leads to a value that can be dropped. If not, `path` is empty.
     is_placed: bool,
     /// The path to the value, innermost step first.
     path: Vec<Step>,
@@ -84,7 +84,7 @@ impl Unreadable {
         }
     }
 
-    /// Prepends a step from the containing value. `can_go` is whether that value is valid without this part.
+    /// Adds the step from the containing value. `is_optional` is whether that value is valid without this part.
     fn within(mut self, step: Step, can_go: bool) -> Self {
         if self.is_placed || can_go {
             self.is_placed = true;
@@ -164,7 +164,7 @@ fn remove(json: &mut Value, path: &[Step], unreadable: &Value) {
     }
 }
 
-/// Reads a value as `serde_json` does, and remembers where it could not.
+/// Deserialises a value like `serde_json`, but records the path of any failure.
 struct Reader<'de>(&'de Value);
 
 impl<'de> Deserializer<'de> for Reader<'de> {
@@ -257,7 +257,7 @@ impl<'de> Deserializer<'de> for Reader<'de> {
 /// The items of a list or tuple.
 struct Items<'de> {
     items: std::iter::Enumerate<std::slice::Iter<'de, Value>>,
-    /// Whether it is a list, which can do without one.
+    /// Whether items may be dropped. True for lists, false for tuples.
     can_go: bool,
 }
 
@@ -495,7 +495,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_known_is_read_as_ever() {
+    fn known_values_are_deserialised_normally() {
         let text = r#"{"colours":["red",{"mixed":[1,2]},{"named":{"name":"mauve"}}],"beds":{"7":[{"flower":{"petals":5}}]}}"#;
         let read = garden(text);
         assert_eq!(
@@ -507,7 +507,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_value_counts_as_the_fields_default() {
+    fn unknown_value_falls_back_to_the_field_default() {
         for unknown in [r#""ultraviolet""#, r#"{"striped":{"with":"red"}}"#, "7", "[]"] {
             let text = format!(
                 r#"{{"best":{{"petals":5,"colour":{unknown},"likes":{unknown}}},"colours":["red"]}}"#
@@ -522,7 +522,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unreadable_item_or_entry_is_passed_over_and_the_others_stay() {
+    fn only_unreadable_items_and_entries_are_dropped() {
         let read = garden(
             r#"{"colours":["ultraviolet","red",{"mixed":["a lot"]},7,"ultraviolet","grey"],
                 "beds":{"1":[{"flower":{"colour":"red"}},{"flower":{"petals":5}}],"2":"wild","third":[],"4":[]}}"#,
@@ -535,13 +535,13 @@ mod tests {
     }
 
     #[test]
-    fn a_variant_for_all_others_stands_for_those_with_content_too() {
+    fn catch_all_variant_also_matches_variants_with_content() {
         let read = garden(r#"{"beds":{"1":["moss",{"tree":{"height":7}}]}}"#);
         assert_eq!(read.beds[&1], [Plant::Other, Plant::Other]);
     }
 
     #[test]
-    fn one_unknown_value_in_very_many_places_is_no_matter() {
+    fn repeated_unknown_value_does_not_exhaust_the_limit() {
         let flowers = vec![r#"{"flower":{"petals":5,"colour":"ultraviolet"}}"#; 10_000].join(",");
         let read = garden(&format!(r#"{{"beds":{{"1":[{flowers}]}}}}"#));
         assert_eq!(read.beds[&1].len(), 10_000);

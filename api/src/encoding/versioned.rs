@@ -26,13 +26,13 @@ pub trait Versioned: Serialize + DeserializeOwned {
     const NAME: &'static str;
     /// The version that this program writes.
     const VERSION: u32;
-    /// The newest version that it reads.
+    /// The newest version that this program can read.
     const NEWEST: u32 = Self::VERSION;
     /// Whether an unknown value is an error. Set this for replicated data.
     const EXACT: bool = false;
 
-    /// The version to write this value in: a later one than [`Self::VERSION`] if it has a part that older programs must not
-    /// overlook.
+    /// Returns the version to write this value in. It is later than [`Self::VERSION`] if the value has data that older
+    /// programs must not ignore.
     fn version(&self) -> u32 {
         Self::VERSION
     }
@@ -50,7 +50,7 @@ pub enum DecodeError {
         #[source]
         source: serde_json::Error,
     },
-    /// Written by a newer version of this program, which knows more.
+    /// The value contains data from a newer version of this program.
     #[error("the {name} contains data from a newer version of Bramble: update this node")]
     Unknown {
         /// Name of the value.
@@ -101,7 +101,7 @@ struct EnvelopeIn<'a> {
     body: &'a RawValue,
 }
 
-/// Why encoding has no error.
+/// The `expect` message for serialisation, which cannot fail.
 const NEVER_FAILS: &str = "our own types have string keys and no failing serializers";
 
 /// Encodes `value` in its stored or sent form.
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_comes_back_from_its_envelope() {
+    fn value_round_trips_through_its_envelope() {
         let note = Note {
             text: "snow".to_owned(),
         };
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn a_field_from_the_future_is_passed_over() {
+    fn unknown_field_is_ignored() {
         let bytes = br#"{"v":3,"body":{"text":"snow","flakes":12}}"#;
         assert_eq!(decode::<Note>(bytes).unwrap().text, "snow");
     }
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_to_be_the_same_everywhere_is_read_exactly_or_not_at_all() {
+    fn replicated_data_rejects_unknown_values() {
         assert_eq!(decode::<Law>(br#"{"v":1,"body":"Snow"}"#).unwrap(), Law::Snow);
         let error = decode::<Law>(br#"{"v":1,"body":"Hail"}"#).unwrap_err();
         assert!(error.is_newer());
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_version_is_named_and_not_guessed() {
+    fn unknown_format_version_is_reported() {
         let error = decode::<Note>(br#"{"v":4,"body":{"text":"snow"}}"#).unwrap_err();
         assert_eq!(
             error.to_string(),
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_has_a_later_version_only_with_what_others_must_not_overlook() {
+    fn later_version_is_written_only_when_its_field_is_set() {
         for (until, bytes) in [
             (None, r#"{"v":1,"body":{}}"#),
             (Some(7), r#"{"v":2,"body":{"until":7}}"#),
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_is_an_error_and_never_a_panic() {
+    fn corrupt_data_is_rejected_without_panicking() {
         let note = Note {
             text: "snow".to_owned(),
         };

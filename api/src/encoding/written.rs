@@ -2,7 +2,7 @@
 
 use crate::{Message, ToMessage, message};
 
-/// Describes a type as text, for the API's description.
+/// Implements `JsonSchema` for a type that is serialised as a string.
 macro_rules! described_as_string {
     ($type:ty) => {
         impl schemars::JsonSchema for $type {
@@ -60,7 +60,7 @@ impl ToMessage for NotAnIdentity {
     }
 }
 
-/// Implements the hexadecimal text form for an id of some bytes.
+/// Implements hexadecimal formatting and parsing for an id that wraps a byte array.
 macro_rules! written_in_hexadecimal {
     ($type:ident, $bytes:literal) => {
         impl std::fmt::Display for $type {

@@ -19,7 +19,7 @@ pub fn read<T: DeserializeOwned>(text: &str) -> Result<T, Message> {
             .ok()
             .and_then(|number| text.lines().nth(number.checked_sub(1)?));
         let is_parsers = matches!(error.without_snippet(), Error::ExternalMessage { .. });
-        // The parser takes some tabs for lines that begin with no space at all.
+        // The parser mistakes some tab-indented lines for unindented ones.
         let problem = match line {
             Some(line) if is_parsers && indentation(line).contains('\t') => tab(),
             _ => error_text(error.without_snippet()),
@@ -58,7 +58,7 @@ fn tab() -> Message {
     message!("yaml.tab", "tabs are not allowed here: use spaces instead")
 }
 
-/// Invisible characters at the beginning of a line.
+/// Returns the line's leading whitespace.
 fn indentation(line: &str) -> &str {
     &line[..line.len() - line.trim_start().len()]
 }
@@ -181,7 +181,7 @@ fn of_form(kind: &ErrorKind) -> Message {
     }
 }
 
-/// Decodes a file however an editor saved it. Also returns a note for each guess.
+/// Decodes a file, tolerating other encodings, code fences and curly quotes. Also returns a note for each guess.
 pub fn understood(bytes: &[u8]) -> (String, Vec<Message>) {
     let (text, wrong) = text::decode(bytes);
     let (text, curly) = straighten(&unfenced(text));
@@ -218,7 +218,7 @@ fn encoding_problem(problem: &str) -> Message {
     found.unwrap_or_else(|| problem.into())
 }
 
-/// `text` without the fence of a block of code, which is copied with it from chats and manuals. Lines keep their numbers.
+/// Strips a Markdown code fence, which is often copied from chats and manuals. Line numbers are preserved.
 fn unfenced(text: String) -> String {
     let inner = text.trim_end().strip_suffix("\n```").and_then(|fenced| {
         let (blank, rest) = fenced.split_once("```")?;
@@ -228,8 +228,8 @@ fn unfenced(text: String) -> String {
     inner.unwrap_or(text)
 }
 
-/// `text` with straight quotes where a word processor put curly ones around a whole value, and whether there were any: for YAML
-/// they would be a part of it. Within a value, and in blocks of text, they stay.
+/// Replaces curly quotes around a whole value with straight ones, because YAML would treat them as part of the value.
+/// Quotes inside values and block scalars are left alone. Also returns whether anything changed.
 fn straighten(text: &str) -> (String, bool) {
     let (mut block, mut brackets) = (None, 0);
     let mut straight = String::with_capacity(text.len());
@@ -261,7 +261,7 @@ fn straighten_line(line: &str, brackets: &mut usize, straight: &mut String) {
             '“' | '”' | '„' | '«' | '‘' | '’' | '‚' if value_begins => {
                 if let Some(inner) = between_curly_quotes(after, *brackets > 0) {
                     *straight += &serde_json::Value::from(inner).to_string();
-                    // The closing one.
+                    // Skip the closing quote.
                     let closing = after[inner.len()..].chars().next().map_or(0, char::len_utf8);
                     rest = &after[inner.len() + closing..];
                     value_begins = false;
@@ -290,7 +290,7 @@ fn straighten_line(line: &str, brackets: &mut usize, straight: &mut String) {
     }
 }
 
-/// The value that `text` begins with, up to a curly quote that ends it.
+/// Returns `text` up to its closing curly quote, if that quote ends the value.
 fn between_curly_quotes(text: &str, in_brackets: bool) -> Option<&str> {
     let (end, closing) = text
         .char_indices()
@@ -306,7 +306,7 @@ fn between_curly_quotes(text: &str, in_brackets: bool) -> Option<&str> {
     ends.then(|| &text[..end])
 }
 
-/// `text` as a YAML scalar that every reader takes for a string.
+/// Formats `text` as a YAML scalar that every parser reads as a string.
 pub fn scalar(text: &str) -> String {
     let harmless = |c: char| c.is_ascii_alphanumeric() || "_-./:=+@".contains(c);
     let plain = text.chars().all(harmless)
@@ -326,7 +326,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn curly_quotes_around_a_value_are_straight_and_others_are_text() {
+    fn only_curly_quotes_around_a_whole_value_are_straightened() {
         for (written, meant) in [
             ("fprocess: “cat”\r\n", "fprocess: \"cat\"\r\n"),
             ("  - ‘a \"b\"’\n", "  - \"a \\\"b\\\"\"\n"),
@@ -360,7 +360,7 @@ mod tests {
     }
 
     #[test]
-    fn a_scalar_is_read_back_as_the_string_it_was() {
+    fn scalars_round_trip_as_strings() {
         for text in [
             "abc",
             "",
@@ -389,7 +389,7 @@ mod tests {
     }
 
     #[test]
-    fn empty_documents_do_no_harm_and_a_second_one_is_reported() {
+    fn empty_documents_are_ignored_and_multiple_documents_rejected() {
         for text in ["a\n---\n", "---\na\n...\n", "a\n---\n# nothing\n---\n"] {
             assert_eq!(read::<String>(text).as_deref(), Ok("a"), "{text:?}");
         }
@@ -398,7 +398,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_said_with_its_line_and_its_cure() {
+    fn errors_include_the_line_number_and_a_fix() {
         type Lists = std::collections::BTreeMap<String, Vec<String>>;
         for (text, line, cure) in [
             ("a: [x]\n\tb: [y]\n", 2, "tab"),

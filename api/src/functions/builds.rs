@@ -1,9 +1,9 @@
 //! The protocol between a controller and the node that builds an image.
 //!
 //! The request is one line with the [`BuildOrder`], followed by the build context as a tar archive. The response has
-//! one [`BuildNews`] per line, and ends with [`BuildNews::Built`] or [`BuildNews::Failed`].
+//! one [`BuildEvent`] per line, and ends with [`BuildEvent::Built`] or [`BuildEvent::Failed`].
 //!
-//! Not here: build requests from users (the `controller` crate) and the builder (the `agent` crate).
+//! The `controller` crate handles users' build requests, and `agent` runs the builds.
 
 use std::collections::{BTreeMap, BTreeSet};
 

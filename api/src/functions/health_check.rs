@@ -11,7 +11,7 @@ pub const ANNOTATION: &str = "bramble.healthcheck";
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum HealthCheckKind {
-    /// It tests a watchdog's lock file, which the HTTP probe already covers.
+    /// A check of the watchdog's lock file, which the HTTP probe already covers.
     Watchdog,
     /// Any other check.
     Custom,

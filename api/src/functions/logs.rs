@@ -14,10 +14,10 @@ use crate::{
 /// line.
 pub const LOGS_PATH: &str = "/v1/logs";
 
-/// Default age of the oldest lines, if a request limits neither time nor number.
+/// How far back to read if a request has neither `since` nor `tail`.
 pub const RECENT: Duration = Duration::from_secs(300);
 
-/// Longest line that is passed on, in bytes; longer ones are split.
+/// The maximum line length in bytes. Longer lines are split.
 pub const MAX_LINE_BYTES: usize = 16 << 10;
 
 /// A request for log lines.
@@ -25,14 +25,14 @@ pub const MAX_LINE_BYTES: usize = 16 << 10;
 pub struct LogsRequest {
     /// The function.
     pub function: FunctionName,
-    /// Only lines of this replica.
+    /// Restricts the output to this replica.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub instance: Option<ReplicaId>,
-    /// At most this many of the last lines of each replica.
+    /// The maximum number of recent lines per replica.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tail: Option<u32>,
-    /// Only lines written since, by the clock of the node that runs the replica. If neither this nor `tail` is given,
-    /// [`RECENT`] lines.
+    /// The earliest time to include, by the clock of the replica's node. If `tail` is also unset, the default is
+    /// [`RECENT`] ago.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Timestamp>,
     /// Whether to follow the log.
@@ -52,10 +52,10 @@ pub struct LogLine {
     pub name: String,
     /// The function's namespace.
     pub namespace: String,
-    /// The replica that wrote it.
+    /// The replica that wrote the line.
     pub instance: String,
-    /// When it was written, RFC 3339, by the clock of the replica's node.
+    /// The time in RFC 3339 format, by the clock of the replica's node.
     pub timestamp: String,
-    /// The text, without the end of the line.
+    /// The text, without the line ending.
     pub text: String,
 }

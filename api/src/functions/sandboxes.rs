@@ -51,8 +51,8 @@ impl SandboxKind {
 /// The unused sandboxes of one kind that a node should keep.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pool {
-    /// Their kind.
+    /// The kind of sandbox.
     pub kind: SandboxKind,
-    /// Their number.
+    /// The number of sandboxes.
     pub size: u8,
 }

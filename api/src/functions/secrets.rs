@@ -11,10 +11,10 @@ use crate::{Message, ToMessage, encoding::versioned::Versioned, ids::FunctionNam
 /// Path on the node-to-node port where the leader takes a [`SecretsRequest`].
 pub const SECRETS_PATH: &str = "/v1/secrets";
 
-/// Longest value, in bytes.
+/// The maximum size of a value, in bytes.
 pub const MAX_SECRET_BYTES: usize = 1 << 20;
 
-/// Longest name, in characters.
+/// The maximum length of a name, in characters.
 const MAX_NAME: usize = 253;
 
 /// An invalid secret.
@@ -25,7 +25,7 @@ pub enum SecretError {
     Name(String),
     /// The value is empty.
     Empty,
-    /// The value is text that functions would read with a zero byte beside each letter.
+    /// The value is UTF-16 without a byte order mark, so functions would see a zero byte beside each letter.
     Utf16,
     /// The value is too long.
     TooLong,
@@ -54,7 +54,7 @@ impl ToMessage for SecretError {
     }
 }
 
-/// Checks the name of a secret: it is used as a file name.
+/// Checks that a secret's name is safe to use as a file name.
 ///
 /// # Errors
 /// [`SecretError::Name`].
@@ -118,7 +118,7 @@ pub struct SecretInUse {
     pub may_change: bool,
 }
 
-/// A node's request for the secrets that a function names. Answered only if the node has to run the function.
+/// A node's request for a function's secrets. It is granted only if the function is assigned to that node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SecretsRequest {
     /// The function.
@@ -171,7 +171,7 @@ impl Versioned for KeyAnswer {
 /// A secret's value, for a node that runs the function.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OpenSecret {
-    /// Version of the value; grows when it is changed.
+    /// The value's version, which increases with every change.
     pub version: u64,
     /// The value.
     pub value: SecretBytes,
@@ -221,7 +221,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_become_files_so_they_lead_nowhere_else() {
+    fn secret_names_must_be_safe_file_names() {
         for good in ["a", "api-key", "db.password", "0"] {
             assert_eq!(check_name(good), Ok(()), "{good}");
         }
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn every_byte_is_kept_but_the_mark_of_a_password_that_notepad_saved() {
+    fn values_are_unchanged_unless_they_have_a_byte_order_mark() {
         let notepad = |text: &str| -> Vec<u8> {
             let units = "\u{feff}".encode_utf16().chain(text.encode_utf16());
             units.flat_map(u16::to_le_bytes).collect()
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn values_travel_whole_and_are_never_shown() {
+    fn values_round_trip_and_are_hidden_in_debug_output() {
         let secret = OpenSecret {
             version: 3,
             value: SecretBytes((0..=255).collect()),

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Version of the format, as stores of OpenFaaS functions state it.
+/// The version of the OpenFaaS store format.
 const FORMAT: &str = "0.2.1";
 
-/// Platforms as stores name them. Clients on a laptop request `x86_64`, users write `amd64`.
+/// The platform names used in stores. Clients on a laptop request `x86_64`, while users write `amd64`.
 const PLATFORMS: [&str; 4] = ["x86_64", "amd64", "arm64", "armhf"];
 
-/// The author of the built-in functions, and the address of their description.
+/// The author of the built-in functions.
 const AUTHOR: &str = "Bramble";
 
 /// The built-in functions, as listed by `functions list --json`.
@@ -24,31 +24,31 @@ pub struct Catalogue {
 /// One built-in function.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 pub struct CatalogueEntry {
-    /// Its name: that of its image, after `bramble/`.
+    /// The function's name, which is its image name without `bramble/`.
     pub name: String,
-    /// Its title.
+    /// The display title.
     pub title: String,
     /// A one-sentence description.
     pub sentence: String,
-    /// Its category: `text`, `pictures`, `numbers`, `network`, `machine`, `pages`.
+    /// The category: `text`, `pictures`, `numbers`, `network`, `machine` or `pages`.
     #[serde(default)]
     pub category: String,
-    /// Its icon: SVG.
+    /// The icon, as SVG.
     #[serde(default)]
     pub icon: String,
     /// An example request and its response.
     #[serde(default)]
     pub example: serde_json::Value,
-    /// The query parameters that it accepts.
+    /// The query parameters that the function accepts.
     #[serde(default)]
     pub options: Vec<StoreOption>,
-    /// Its environment when deployed.
+    /// Environment variables for the deployment.
     #[serde(default)]
     pub environment: BTreeMap<String, String>,
-    /// Its labels when deployed.
+    /// Labels for the deployment.
     #[serde(default)]
     pub labels: BTreeMap<String, String>,
-    /// Its annotations when deployed.
+    /// Annotations for the deployment.
     #[serde(default)]
     pub annotations: BTreeMap<String, String>,
     /// Memory that a replica requests, such as `16Mi`.
@@ -151,7 +151,7 @@ pub struct StoreOption {
 }
 
 impl Catalogue {
-    /// The catalogue as a store whose address is `origin` (`http://bramble.local`).
+    /// Converts the catalogue to a store served at `origin`, such as `http://bramble.local`.
     pub fn store(&self, origin: &str) -> Store {
         let entry = |function: &CatalogueEntry| StoreEntry {
             title: function.title.clone(),
@@ -180,7 +180,7 @@ impl Catalogue {
         }
     }
 
-    /// The icon of the function `name`.
+    /// Returns the icon of the function `name`.
     pub fn icon(&self, name: &str) -> Option<&str> {
         let function = self.functions.iter().find(|function| function.name == name)?;
         (!function.icon.is_empty()).then_some(function.icon.as_str())
@@ -197,7 +197,7 @@ mod tests {
         {"name":"python","title":"Python","sentence":"Runs it.","mode":"direct","hidden":true}]}"#;
 
     #[test]
-    fn every_entry_that_is_not_hidden_is_there_for_every_platform_that_clients_ask_for() {
+    fn store_lists_visible_entries_for_every_platform() {
         let catalogue: Catalogue = serde_json::from_str(TOLD).unwrap();
         let store = serde_json::to_value(catalogue.store("http://bramble.local")).unwrap();
         assert_eq!(store["functions"].as_array().unwrap().len(), 1, "{store}");
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn a_store_of_others_is_understood() {
+    fn third_party_store_is_parsed() {
         let other = r#"{"version":"0.2.1","functions":[{"title":"Figlet","name":"figlet","author":"x",
             "description":"d","images":{"arm64":"ghcr.io/x/figlet:latest"},"fprocess":"figlet","repo_url":"u"}]}"#;
         let store: Store = serde_json::from_str(other).unwrap();

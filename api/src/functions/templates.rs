@@ -3,7 +3,7 @@
 //! They are embedded from `functions/templates/`, and their images are based on built-in ones, so neither creating nor
 //! building a function needs Internet access.
 //!
-//! Not here: the Git repository that clients clone (`controller`), and packaging a folder (`cli`).
+//! The `controller` crate serves the Git repository that clients clone, and `cli` packages a function's folder.
 
 use crate::{Message, ToMessage, functions::source::Runtime, message};
 
@@ -19,7 +19,7 @@ pub const EXACT_MAP_MODE: (&str, &str) = ("map_mode", "exact");
 /// A template.
 #[derive(Debug)]
 pub struct Template {
-    /// Its name: `lang` in a stack file.
+    /// The template's name, used as `lang` in a stack file.
     pub name: &'static str,
     /// The language of its handlers.
     pub language: &'static str,
@@ -27,7 +27,7 @@ pub struct Template {
     pub description: &'static str,
     /// The runtime that runs its handlers as source code; none if they need an image.
     pub runtime: Option<Runtime>,
-    /// The text of each file, by its path. Those below `function/` are the beginning of a new function.
+    /// The text of each file, by path. The files under `function/` are the starter code for a new function.
     pub files: &'static [(&'static str, &'static str)],
 }
 
@@ -76,7 +76,7 @@ pub static TEMPLATES: [Template; 5] = [
     },
 ];
 
-/// The template of this name.
+/// Looks up a template by name.
 pub fn find(name: &str) -> Option<&'static Template> {
     TEMPLATES.iter().find(|template| template.name == name)
 }
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn every_file_of_the_folder_is_in_the_program() {
+    fn every_template_file_is_embedded() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../functions/templates");
         let mut there = Vec::new();
         files_below(&root, &root, &mut there);
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn a_deployment_is_refused_only_if_its_runtime_does_not_support_the_value() {
+    fn only_unsupported_handler_templates_are_rejected() {
         let check = |image: &str, value: &str| {
             let deployment =
                 serde_json::json!({"service": "f", "image": image, "envVars": {HANDLER_TEMPLATE: value}});

@@ -1,7 +1,7 @@
 //! The messages between a job's coordinator and the leader.
 //!
-//! A [`Start`] is answered with a [`Ticket`], and each [`Report`] with a [`Grant`]. Reports repeat the ticket, so a new
-//! leader learns about running jobs from them.
+//! The leader responds to a [`Start`] with a [`Ticket`], and to each [`Report`] with a [`Grant`]. Reports repeat the
+//! ticket, so a new leader learns about running jobs from them.
 
 use std::{collections::BTreeSet, fmt, net::IpAddr};
 
@@ -25,7 +25,7 @@ pub struct Start {
     pub name: String,
     /// The calling function, if the client is one.
     pub caller: Option<FunctionName>,
-    /// Otherwise the request's headers, which identify a user.
+    /// The request's headers, which identify the user if the client is not a function.
     pub headers: Vec<(String, String)>,
     /// The client's address. Nodes before 0.8 do not send it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -58,17 +58,17 @@ pub enum Starter {
 /// An admitted job.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ticket {
-    /// Its id.
+    /// The job's id.
     pub id: String,
-    /// The function that handles its items.
+    /// The function that handles the job's items.
     pub function: FunctionName,
-    /// The user or function that started it.
+    /// The user or function that started the job.
     pub starter: Starter,
     /// The maximum number of nodes.
     pub nodes: Option<u32>,
-    /// The tag under which a page is watching it.
+    /// The tag under which a page is watching the job.
     pub watch: Option<String>,
-    /// Its time limit in seconds.
+    /// The time limit in seconds.
     pub time_limit_s: u32,
     /// The version of the source code that all items use, if the function has any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -86,9 +86,9 @@ pub struct Ticket {
 pub struct Report {
     /// The job.
     pub ticket: Ticket,
-    /// Its progress.
+    /// The job's progress.
     pub progress: JobProgress,
-    /// The nodes that it was last granted, so that a new leader keeps them.
+    /// The nodes in the job's latest grant, so that a new leader keeps them.
     pub nodes: BTreeSet<NodeId>,
     /// The position of `spans` in the job's timeline.
     pub first_span: usize,
@@ -105,14 +105,14 @@ pub struct Grant {
     pub down: BTreeSet<NodeId>,
     /// The number of spans that the leader has.
     pub spans: usize,
-    /// Why the job must end, if it must.
+    /// The reason to stop the job, if any.
     pub stop: Option<JobFailure>,
 }
 
 /// A replica that handles one of a job's items at a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Worker {
-    /// Its node.
+    /// The replica's node.
     pub node: NodeId,
     /// The replica.
     pub replica: ReplicaId,

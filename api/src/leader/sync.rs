@@ -51,13 +51,13 @@ use crate::{
 /// Path on the node-to-node port where the leader takes a [`SyncRequest`].
 pub const SYNC_PATH: &str = "/v1/sync";
 
-/// Path on the node-to-node port where the leader returns the [`LatestRoutes`]; other nodes do not answer it.
+/// Path on the node-to-node port where the leader returns the [`LatestRoutes`]. Other nodes do not serve it.
 pub const ROUTES_PATH: &str = "/v1/routes";
 
 /// Path on the node-to-node port where every node returns, as [`LatestRoutes`], the version of the routes that it has.
 pub const KNOWN_ROUTES_PATH: &str = "/v1/known-routes";
 
-/// Where a node serves its Prometheus metrics to controllers. Versions before 0.7 return 404.
+/// The path at which a node serves its Prometheus metrics to controllers. Versions before 0.7 return 404.
 pub const METRICS_PATH: &str = "/v1/metrics";
 
 /// Path prefix on the node-to-node port where the leader explains, in plain text, why a function cannot run. The
@@ -67,7 +67,7 @@ pub const PROBLEM_PREFIX: &str = "/v1/problem/";
 /// The prefix of the path at which a controller checks an error key. The function's name, a slash and the key follow.
 pub const ERROR_KEY_PREFIX: &str = "/v1/error-key/";
 
-/// Longest time for which a sync request is held without news.
+/// How long the leader holds a sync request open if nothing changes.
 pub const MAX_WAIT: Duration = Duration::from_secs(1);
 
 /// How long requests may be brief after a complete one was sent, and how long a brief one is held. Complete requests are
@@ -81,7 +81,7 @@ pub const BRIEF_COUNTERS: usize = 32;
 /// responses plus half a second for the network. Shorter gaps move no replicas.
 pub const SILENCE: Duration = Duration::from_millis(4500);
 
-/// Longest sync request, in bytes: a node with hundreds of replicas and functions stays far below.
+/// The maximum size of a sync request, in bytes. Even a node with hundreds of replicas and functions needs far less.
 pub const MAX_REQUEST_BYTES: usize = 4 << 20;
 
 /// The phase of a replica. An unknown phase is treated as `starting`.
@@ -121,24 +121,23 @@ impl fmt::Display for Phase {
 /// An agent's request to the leader.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct SyncRequest {
-    /// A random number drawn when this process began, so that totals which start again from zero are recognised as
-    /// those of a new process.
+    /// A random number chosen at process start, so that the leader can detect counters that have restarted from zero.
     pub incarnation: u64,
     /// Facts about this node.
     pub facts: NodeFacts,
-    /// Its current condition.
+    /// The node's current condition.
     pub vitals: NodeVitals,
-    /// The last generation that this agent applied; `None` since its start.
+    /// The last generation that this agent applied, or `None` if it has applied none since it started.
     pub generation: Option<Generation>,
-    /// The last route revision that this agent applied; `None` since its start.
+    /// The last route revision that this agent applied, or `None` if it has applied none since it started.
     pub routes: Option<Generation>,
     /// Whether this agent can apply [`RouteChanges`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub accepts_route_changes: bool,
-    /// All replicas on this node. `None` until the agent has listed them (its engine is not reachable): then missing
-    /// replicas mean nothing.
+    /// All replicas on this node. `None` means unknown, because the agent has not yet been able to list them from its
+    /// engine.
     pub replicas: Option<BTreeMap<ReplicaId, ReplicaReport>>,
-    /// The counts of this node's gateway since this process began.
+    /// The gateway's counters since this process started.
     pub counters: Vec<FunctionCounters>,
     /// Whether `counters` lists only functions with calls in flight or waiting. The response then has no totals.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -146,7 +145,7 @@ pub struct SyncRequest {
     /// Images on the node's engine.
     #[serde(default)]
     pub holdings: Holdings,
-    /// Peers that this node rejected lately.
+    /// Peers that this node rejected recently.
     #[serde(rename = "strangers", default, skip_serializing_if = "Vec::is_empty")]
     pub rejected_peers: Vec<RejectedPeer>,
     /// The outcome of the last update that this node was ordered to install.
@@ -161,8 +160,7 @@ pub struct SyncRequest {
     /// The last [`Orders::urgent`] that this agent received; `None` before version 0.7.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub urgent: Option<BTreeSet<ReplicaId>>,
-    /// The latest totals that this node received, or saved at a planned stop; sent only to a leader that has not
-    /// answered yet.
+    /// The latest totals that this node received, or saved at a planned stop. Sent only until a leader first responds.
     #[serde(default, skip_serializing_if = "Totals::is_empty")]
     pub totals: Totals,
 }
@@ -175,12 +173,12 @@ impl Versioned for SyncRequest {
 /// A peer that a node rejected, for the activity list.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct RejectedPeer {
-    /// Its address.
+    /// The peer's address.
     pub from: IpAddr,
-    /// Its id, if that was proved.
+    /// The peer's id, if verified.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<NodeId>,
-    /// The purpose of its connection.
+    /// The purpose of the connection.
     #[serde(default)]
     pub wanted: Wanted,
     /// The reason, as a clause.
@@ -202,9 +200,9 @@ pub enum Wanted {
 /// A node's report on one replica.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaReport {
-    /// Its function.
+    /// The replica's function.
     pub function: FunctionName,
-    /// Its phase.
+    /// The replica's phase.
     #[serde(default)]
     pub phase: Phase,
     /// The reason for the phase, or empty if none is needed.
@@ -213,13 +211,13 @@ pub struct ReplicaReport {
     /// How often it was restarted after it died.
     #[serde(default)]
     pub restarts: u32,
-    /// Its HTTP address, as seen from its own node.
+    /// The replica's HTTP address, as seen from its own node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<SocketAddr>,
-    /// Its resource usage, once measured.
+    /// The resource usage, once measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub usage: Option<ReplicaUsage>,
-    /// Version of the source code that its next call runs; absent without any.
+    /// The source code version that the next call runs, if the function has source code.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<u64>,
 }
@@ -228,11 +226,11 @@ pub struct ReplicaReport {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ReplicaUsage {
-    /// Processor time since its program started, in milliseconds.
+    /// CPU time since the program started, in milliseconds.
     pub cpu_time_ms: u64,
-    /// Average use of the processor over the last seconds; its start does not count.
+    /// Average CPU usage over the last few seconds, excluding start-up.
     pub cpu: Cpu,
-    /// Memory, without what the kernel could take back at once; zero if the kernel does not count it.
+    /// Memory in use, excluding what the kernel can reclaim immediately. Zero if the kernel has no memory accounting.
     pub memory: Memory,
 }
 
@@ -242,15 +240,16 @@ pub struct ReplicaUsage {
 pub struct FunctionCounters {
     /// The function.
     pub function: FunctionName,
-    /// When it was first deployed, according to the routes: a later function of the same name begins at zero.
+    /// When the function was first deployed, according to the routes. A later function with the same name starts at
+    /// zero.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub created: Option<Timestamp>,
-    /// Number of invocations that began.
+    /// Number of invocations started.
     pub started: u64,
-    /// Number of invocations that ended, by HTTP status.
+    /// Number of finished invocations, by HTTP status.
     pub finished: BTreeMap<u16, u64>,
-    /// Number of invocations that ended, by duration: one number for each of [`BUCKETS`](text::metrics::BUCKETS), then that of the longer
-    /// ones, without the zeros at the end. Empty if it comes from an older version.
+    /// A histogram of invocation durations, with one count for each of [`BUCKETS`](text::metrics::BUCKETS) and one for
+    /// longer calls. Trailing zeros are omitted. Older versions leave it empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub durations: Vec<u64>,
     /// Number of invocations in progress right now.
@@ -268,7 +267,7 @@ pub struct FunctionCounters {
 /// The reason why a call failed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CallError {
-    /// When, by the clock of the node that was asked.
+    /// The time of the failure, by the clock of the node that received the call.
     pub at: Timestamp,
     /// The explanation from a runtime or a gateway, or else the status.
     #[serde(flatten, with = "i18n::text")]
@@ -299,25 +298,25 @@ impl ToMessage for CallError {
 }
 
 impl FunctionCounters {
-    /// Number of invocations that ended, with any status.
+    /// Returns the number of finished invocations, with any status.
     pub fn ended(&self) -> u64 {
         let finished = self.finished.values();
         finished.fold(0, |sum, ended| sum.saturating_add(*ended))
     }
 
-    /// Number of invocations that succeeded: those that ended with a status below 400.
+    /// Returns the number of invocations that finished with a status below 400.
     pub fn succeeded(&self) -> u64 {
         let succeeded = self.finished.range(..400);
         succeeded.fold(0, |sum, (_, ended)| sum.saturating_add(*ended))
     }
 
-    /// Number of invocations that failed: those that ended with a status of 500 or above.
+    /// Returns the number of invocations that finished with a status of 500 or above.
     pub fn failed(&self) -> u64 {
         let failed = self.finished.range(500..);
         failed.fold(0, |sum, (_, ended)| sum.saturating_add(*ended))
     }
 
-    /// Whether these counters belong to the function first deployed at `created`. Assumed if the gateway does not know.
+    /// Whether these counters belong to the function first deployed at `created`. True if they have no deployment time.
     pub fn is_since(&self, created: Timestamp) -> bool {
         self.created.is_none_or(|own| own == created)
     }
@@ -333,9 +332,9 @@ impl FunctionCounters {
 pub enum SyncAnswer {
     /// The leader's orders.
     Orders(Orders),
-    /// This node does not lead; ask the leader, if it is known.
+    /// The responding node is not the leader.
     NotLeader {
-        /// The leader and its address.
+        /// The leader and its address, if known.
         leader: Option<(NodeId, SocketAddr)>,
     },
     /// The node is not (or no longer) part of this bramble.
@@ -359,7 +358,7 @@ pub struct Orders {
     /// The changes since the routes that the agent has.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub route_changes: Option<RouteChanges>,
-    /// The state of its light.
+    /// The state of the node's status light.
     pub light: Light,
     /// Version of this node's image list that the leader has; if it differs, the node sends the whole list.
     #[serde(default)]
@@ -370,7 +369,7 @@ pub struct Orders {
     /// Whether a user has ever changed anything in this bramble.
     #[serde(rename = "work", default, skip_serializing_if = "std::ops::Not::not")]
     pub modified_by_user: bool,
-    /// The bramble has dissolved into this one: the node stops its replicas, and moves to it.
+    /// The bramble into which this one has dissolved. The node stops its replicas and moves there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dissolved: Option<BrambleId>,
     /// The power action to perform now. The node exits and sends no further requests.
@@ -379,7 +378,7 @@ pub struct Orders {
     /// This node's name in the bramble.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// The version of this program that the node is to run from now on, while it is its turn.
+    /// The update to install. Set only while it is this node's turn.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub update: Option<UpdateOrder>,
     /// The other nodes that hold the images which this node needs, by [`ImageFacts::digest`].
@@ -414,23 +413,23 @@ pub struct Orders {
 /// One replica that a node should run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DesiredReplica {
-    /// Version of the function; a replica of another version is another replica.
+    /// The function's version. A replica never changes version.
     pub version: u64,
     /// The spec to run.
     pub spec: FunctionSpec,
-    /// The result of looking up its image when this version was deployed; `None` for built-in images.
+    /// The result of looking up the image when this version was deployed. `None` for built-in images.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<Arc<ImageFacts>>,
-    /// Versions of its secrets, by name; their values are requested separately (`api::functions::secrets`).
+    /// The version of each secret, by name. The values are requested separately (`api::functions::secrets`).
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub secrets: BTreeMap<String, u64>,
-    /// The devices to pass to it: those that it requests and an admin has allowed on this node.
+    /// The devices that the function requests and an admin has allowed on this node.
     #[serde(default, skip_serializing_if = "Devices::is_empty")]
     pub devices: Devices,
-    /// Version of its source code, which is requested separately (`api::functions::source`); `None` for a function without.
+    /// The version of the source code, if any. The code is requested separately (`api::functions::source`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<u64>,
-    /// The addresses that it may connect to, apart from the gateway. `None`, as sent by older leaders, allows
+    /// The addresses that the replica may connect to, apart from the gateway. `None`, as sent by older leaders, allows
     /// everything.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub egress: Option<Egress>,
@@ -439,12 +438,12 @@ pub struct DesiredReplica {
 /// The routes to all functions: everything that a gateway needs to forward invocations.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Routes {
-    /// Version of the routes (epoch, then revision of the state that they are made from); a gateway refuses one that
-    /// is older than its own.
+    /// The epoch and revision of the state that the routes were built from. A gateway rejects routes older than its
+    /// own.
     pub revision: Generation,
     /// Admitted nodes and their addresses.
     pub nodes: BTreeMap<NodeId, SocketAddr>,
-    /// Removed nodes: all members refuse connections with them, though they have certificates.
+    /// Removed nodes. Members refuse connections with them, even though they still have certificates.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub removed: BTreeSet<NodeId>,
     /// The nodes that run a controller, for forwarding requests to the management API.
@@ -491,7 +490,7 @@ impl Routes {
 pub struct RouteChanges {
     /// The version that the changes are based on.
     pub since: Generation,
-    /// The version that they lead to.
+    /// The resulting version.
     pub revision: Generation,
     /// The new route to each affected function, or `None` if it was removed.
     pub functions: BTreeMap<FunctionName, Option<FunctionRoute>>,
@@ -500,7 +499,7 @@ pub struct RouteChanges {
 /// The version of the latest routes, for a gateway that may have missed them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LatestRoutes {
-    /// Their version.
+    /// The version of the routes.
     pub revision: Generation,
 }
 
@@ -515,7 +514,7 @@ pub struct FunctionRoute {
     /// When the function was first deployed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub created: Option<Timestamp>,
-    /// Its ready replicas and their nodes.
+    /// The ready replicas and their nodes.
     pub ready: BTreeMap<ReplicaId, NodeId>,
     /// The concurrency limit of each ready replica that has one.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -523,13 +522,13 @@ pub struct FunctionRoute {
     /// The function's own timeout in seconds, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit_s: Option<u32>,
-    /// Whether it is served at the port for public functions.
+    /// Whether the function is served on the public port.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub public: bool,
-    /// Whether its errors are hidden from callers other than its owners, and it is left out of the metrics.
+    /// Whether the function is left out of the metrics, and shows its errors only to its owners.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub private: bool,
-    /// The rules for calling it, if it is protected.
+    /// The access policy, if the function is protected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub policy: Option<Arc<Policy>>,
 }

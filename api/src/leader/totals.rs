@@ -1,7 +1,7 @@
 //! Invocation totals of functions, as exchanged between leader and nodes.
 //!
-//! Each gateway counts from zero when its process begins. The totals record each process separately, so that the same
-//! report may come twice, late, or from another node, and nothing is lost or counted twice.
+//! Each gateway counts from zero when its process starts. The totals record each process separately, so a report can
+//! arrive twice, late or via another node without anything being lost or counted twice.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ use crate::{
 /// in flight, and incarnations have no order. Reports live for seconds, so none arrives three restarts late.
 const PROCESSES_KEPT: usize = 3;
 
-/// Stands for all processes of a node that ended before the separately recorded ones.
+/// The placeholder incarnation for the sum of a node's older processes.
 const EARLIER: u64 = 0;
 
 /// The totals of functions, by name.
@@ -31,7 +31,7 @@ impl Versioned for Totals {
 }
 
 impl Totals {
-    /// Whether it is empty.
+    /// Whether there are no totals.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -40,21 +40,21 @@ impl Totals {
 /// Invocations of one function.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FunctionTotals {
-    /// When the function was first deployed: a removed function has nothing to do with a later one of the same name.
+    /// When the function was first deployed. This distinguishes it from a removed function with the same name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub created: Option<Timestamp>,
-    /// The part that is no longer known by node. Earlier versions of this program add old counts of nodes to it.
+    /// Invocations that are no longer attributed to a node. Earlier releases fold old per-node counts into this.
     pub base: u64,
     /// The counts of each node's latest processes, the newest last.
     pub nodes: BTreeMap<NodeId, Vec<Counted>>,
 }
 
-/// The count of one process of a node.
+/// The invocation count of one process on a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Counted {
-    /// The process of the node; 0 for all earlier ones together.
+    /// Identifies the process. 0 stands for the sum of all older processes.
     pub incarnation: u64,
-    /// Number of invocations that ended since it began.
+    /// Number of invocations finished since the process started.
     pub total: u64,
 }
 
@@ -64,7 +64,7 @@ impl FunctionTotals {
         self.created.is_none_or(|own| own == created)
     }
 
-    /// All invocations ever counted.
+    /// Returns the total number of invocations.
     pub fn total(&self) -> u64 {
         let counted = self.nodes.values().flatten();
         counted.fold(self.base, |sum, counted| sum.saturating_add(counted.total))
@@ -86,7 +86,7 @@ impl FunctionTotals {
 
     /// Merges totals that another node has received, now or earlier.
     pub fn join(&mut self, heard: &Self) {
-        // The side with the larger sum of earlier processes is the later one.
+        // The side with the larger sum of older processes is more recent.
         let mut older = heard.nodes.clone();
         let same_base = heard.base == self.base;
         if heard.base > self.base {
@@ -104,7 +104,7 @@ impl FunctionTotals {
                 match find(ours, counted.incarnation) {
                     Some(known) => known.total = known.total.max(counted.total),
                     None if same => ours.insert(first, counted),
-                    // It is included in that sum.
+                    // Already included in the sum of older processes.
                     None => {}
                 }
             }
@@ -120,13 +120,13 @@ fn find(processes: &mut [Counted], incarnation: u64) -> Option<&mut Counted> {
         .find(|counted| counted.incarnation == incarnation)
 }
 
-/// The sum of the processes that are no longer recorded separately.
+/// Returns the sum for the processes that are no longer recorded separately.
 fn earlier(processes: &[Counted]) -> u64 {
     let first = processes.first().filter(|first| first.incarnation == EARLIER);
     first.map_or(0, |first| first.total)
 }
 
-/// Sums up the oldest processes beyond [`PROCESSES_KEPT`].
+/// Folds all but the newest [`MAX_PROCESSES`] processes into one entry.
 fn shorten(processes: &mut Vec<Counted>) {
     while processes.len() > PROCESSES_KEPT + 1 {
         let second = processes.remove(1);
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn every_process_counts_once_however_many_there_were() {
+    fn each_process_is_counted_once_across_many_restarts() {
         let mut totals = FunctionTotals::default();
         for incarnation in 1..=100 {
             totals.observe(PI, incarnation, 5);
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn what_several_heard_is_put_together_and_counted_once() {
+    fn merging_totals_never_counts_twice() {
         let mut mine = counted(&[(PI, 1, 10), (OTHER, 7, 5)]);
         let theirs = counted(&[(PI, 1, 8), (PI, 2, 3), (OTHER, 7, 6)]);
         for _ in 0..3 {
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn processes_that_one_has_added_up_are_not_counted_again() {
+    fn compacted_processes_are_not_counted_again() {
         let early: Vec<_> = (1..=4).map(|incarnation| (PI, incarnation, 10)).collect();
         let late: Vec<_> = (1..=9).map(|incarnation| (PI, incarnation, 10)).collect();
         let (early, late) = (counted(&early), counted(&late));
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn what_an_earlier_version_added_up_is_not_counted_again() {
+    fn base_from_an_earlier_release_is_not_counted_again() {
         let old = counted(&[(PI, 1, 10), (PI, 2, 10)]);
         let new = FunctionTotals {
             base: 10,

@@ -3,8 +3,7 @@
 //! A function gets a device only if it requests it with [`ANNOTATION`], the node has it
 //! ([`crate::NodeFacts::devices`]), and an admin has allowed it on that node.
 //!
-//! Not here: the files of a device (the `hardware` crate), which replicas get it (`cluster`), how it is passed to a
-//! replica (`agent`).
+//! The `hardware` crate finds the device files, `cluster` decides which replicas get them, and `agent` passes them in.
 
 use std::{borrow::Cow, collections::BTreeSet, fmt, str::FromStr};
 
@@ -19,7 +18,7 @@ pub const ANNOTATION: &str = "bramble.devices";
 /// A kind of device.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Device {
-    /// The pins of the header.
+    /// The GPIO header's pins.
     Gpio,
     /// The bus for sensors and small displays.
     I2c,
@@ -27,7 +26,7 @@ pub enum Device {
     Spi,
     /// Cameras.
     Camera,
-    /// Serial ports: microcontrollers on USB, and the port of the header.
+    /// Serial ports, both on USB and on the GPIO header.
     Serial,
 }
 
@@ -35,7 +34,7 @@ impl Device {
     /// All kinds.
     pub const ALL: [Self; 5] = [Self::Gpio, Self::I2c, Self::Spi, Self::Camera, Self::Serial];
 
-    /// Its name, as users write it.
+    /// Returns the name that users write.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Gpio => "gpio",
@@ -89,7 +88,7 @@ pub struct Devices {
 }
 
 impl Devices {
-    /// All kinds.
+    /// Returns the set of all known devices.
     pub fn all() -> Self {
         Device::ALL.into_iter().collect()
     }
@@ -104,7 +103,7 @@ impl Devices {
         self.known.iter().copied()
     }
 
-    /// The devices that are not in `others`.
+    /// Returns the devices that are not in `others`.
     pub fn without(&self, others: &Self) -> Self {
         Self {
             known: &self.known - &others.known,
@@ -112,7 +111,7 @@ impl Devices {
         }
     }
 
-    /// The intersection.
+    /// Returns the devices that are in both sets.
     pub fn both(&self, others: &Self) -> Self {
         Self {
             known: &self.known & &others.known,
@@ -120,7 +119,7 @@ impl Devices {
         }
     }
 
-    /// The union.
+    /// Returns the devices that are in either set.
     pub fn either(&self, others: &Self) -> Self {
         Self {
             known: &self.known | &others.known,
@@ -128,7 +127,7 @@ impl Devices {
         }
     }
 
-    /// In command-line form: `gpio,i2c`.
+    /// Formats the set as a command-line argument, such as `gpio,i2c`.
     pub fn typed(&self) -> String {
         self.joined(",")
     }
@@ -142,7 +141,7 @@ impl Devices {
         known.chain(self.unknown.iter().map(String::as_str))
     }
 
-    /// The devices named in `text`, a comma-separated list that was checked when it was written.
+    /// Parses a comma-separated list that has already been validated. Unknown names are preserved.
     pub fn named_in(text: &str) -> Self {
         Self::named(words(text))
     }
@@ -181,7 +180,7 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split(',').map(str::trim).filter(|word| !word.is_empty())
 }
 
-/// `gpio, i2c`
+/// Formats the set as a list, such as `gpio, i2c`.
 impl fmt::Display for Devices {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.joined(", "))
@@ -220,7 +219,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn devices_are_read_as_people_write_them() {
+    fn device_lists_are_parsed_and_formatted() {
         let devices: Devices = " i2c,gpio ,gpio,".parse().unwrap();
         assert_eq!(devices.to_string(), "gpio, i2c");
         assert_eq!(devices.typed(), "gpio,i2c");
@@ -235,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn what_only_a_newer_version_knows_stays_and_counts_like_the_others() {
+    fn unknown_devices_survive_serialisation_and_set_operations() {
         let json = r#"["gpio","teleporter"]"#;
         let offered: Devices = serde_json::from_str(json).unwrap();
         assert_eq!(serde_json::to_string(&offered).unwrap(), json);

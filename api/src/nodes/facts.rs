@@ -30,9 +30,9 @@ pub struct Platform {
 }
 
 impl Platform {
-    /// A platform in Docker's terms; an empty variant means the architecture's usual one.
+    /// Creates a platform from Docker's names. An empty variant means the architecture's default.
     pub fn new(os: &str, architecture: &str, variant: &str) -> Self {
-        // Docker may omit or spell out the only variant of an architecture: use one form for both.
+        // Docker may omit or spell out an architecture's default variant, so normalise it.
         let variant = match (architecture, variant) {
             ("arm64", "v8") | ("amd64", "v1") => "",
             ("arm", "") => "v7",
@@ -92,11 +92,11 @@ impl<'de> Deserialize<'de> for Platform {
     }
 }
 
-/// Facts about a node: replicated, so that any controller can place replicas on it; sent whole in every sync request,
-/// and proposed to Raft only when they have changed.
+/// Facts about a node. They are replicated, so that any controller can place replicas on it. Every sync request
+/// includes them in full, but they are proposed to Raft only when they change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeFacts {
-    /// The node's name: board and end of its id, such as `pi-3b-plus-7f2a`.
+    /// The node's name, made from its board and the end of its id, such as `pi-3b-plus-7f2a`.
     pub name: String,
     /// The board's model name, such as `Raspberry Pi 3 Model B Plus`, or the kind of machine if it is not a Pi.
     pub board: String,
@@ -120,16 +120,16 @@ pub struct NodeFacts {
     /// The board's serial number, if it has one. It identifies a board whose card was reflashed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub serial: Option<String>,
-    /// Devices that it offers to functions.
+    /// The devices that the node offers to functions.
     #[serde(default, skip_serializing_if = "Devices::is_empty")]
     pub devices: Devices,
     /// Further facts about the board.
     #[serde(default, skip_serializing_if = "BoardDetails::is_empty")]
     pub details: BoardDetails,
-    /// The system on its card, if the card supports system updates.
+    /// The system on the node's card, if the card supports system updates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub system: Option<crate::updates::SystemFacts>,
-    /// Its Python, if it has one and supports packages.
+    /// The node's Python installation, if it has one and supports packages.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub python: Option<crate::packages::PythonFacts>,
 }
@@ -153,22 +153,22 @@ pub struct BoardDetails {
 }
 
 impl BoardDetails {
-    /// Whether there are no facts.
+    /// Whether no details are known.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
 }
 
-/// How a node runs replicas. An engine that only a newer version knows is taken for one that runs any image.
+/// How a node runs replicas. An unknown engine from a newer version is assumed to run any image.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum EngineKind {
-    /// As containers of Docker Engine.
+    /// In Docker containers.
     #[default]
     Docker,
     /// As child processes, for built-in functions only.
     Process,
-    /// Not at all: for simulations.
+    /// Replicas are only simulated.
     Fake,
 }
 
@@ -186,17 +186,17 @@ impl fmt::Display for EngineKind {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Shortage {
-    /// It has enough.
+    /// The node has enough memory.
     #[default]
     None,
-    /// It is stopping idle replicas.
+    /// The node is stopping idle replicas.
     Short,
-    /// It also takes no new replicas, since it has been short for a while.
+    /// The shortage has persisted, so the node also accepts no new replicas.
     Lasting,
 }
 
 impl Shortage {
-    /// Whether it has enough.
+    /// Whether the node has enough memory.
     pub fn is_none(&self) -> bool {
         *self == Self::None
     }
@@ -204,11 +204,11 @@ impl Shortage {
 
 /// Returns how much of the operating system's `memory` is available to replicas.
 ///
-/// The system, the engine and this program take about 150 MiB where the system is trimmed for a board with 512 MB,
-/// 200 MiB on boards with 1 GB; larger boards get a tenth, at least 256 MiB, because they run more at a time.
+/// The system, the engine and this program use about 150 MiB on a trimmed 512 MB board, and 200 MiB on a 1 GB board.
+/// Larger boards run more at once, so they reserve a tenth of their memory and at least 256 MiB.
 pub fn memory_for_replicas(memory: Memory) -> Memory {
-    // Firmware and graphics take their share first: a board with 512 MB shows up to 490 MiB, one with 1 GB up to
-    // 970 MiB, one with 2 GB more than 1800 MiB.
+    // Firmware and graphics reserve some memory, so a 512 MB board reports up to 490 MiB, a 1 GB board up to 970 MiB,
+    // and a 2 GB board over 1800 MiB.
     let reserve = if memory <= Memory::from_mib(640) {
         Memory::from_mib(150)
     } else if memory <= Memory::from_mib(1536) {
@@ -224,11 +224,11 @@ pub fn memory_for_replicas(memory: Memory) -> Memory {
 pub struct NodeVitals {
     /// Time since the machine started, in seconds.
     pub uptime_s: u64,
-    /// Runnable processes on average over the last minute.
+    /// The one-minute load average.
     pub load: f64,
     /// Memory that could still be used without swapping.
     pub memory_available: Memory,
-    /// Whether that is too little.
+    /// How short of memory the node is.
     #[serde(default, skip_serializing_if = "Shortage::is_none")]
     pub shortage: Shortage,
     /// Size of the file system that holds the node's state, in bytes.
@@ -243,10 +243,11 @@ pub struct NodeVitals {
     /// Readings of its sensors.
     #[serde(default, skip_serializing_if = "Sensors::is_empty")]
     pub sensors: Sensors,
-    /// Problems of the machine, the worst first.
+    /// The machine's problems, worst first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub problems: Vec<Warning>,
-    /// How many calls each of its replicas has taken since this process began, from any gateway; without those that have had none.
+    /// The number of calls that each replica has received from any gateway since this process started. Replicas without
+    /// calls are omitted.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub calls: BTreeMap<ReplicaId, u64>,
     /// The state of the bramble's name on this node's networks. Versions before 0.8 do not report it.
@@ -259,7 +260,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_usual_variant_is_the_same_platform_spelled_or_not() {
+    fn default_platform_variants_are_normalised() {
         assert_eq!(
             "linux/arm64/v8".parse::<Platform>().unwrap().to_string(),
             "linux/arm64"

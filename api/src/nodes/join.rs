@@ -14,12 +14,12 @@ use crate::{Memory, NodeId, encoding::versioned::Versioned, ids::short_digest};
 pub struct BrambleId([u8; 16]);
 
 impl BrambleId {
-    /// The bramble whose authority has this certificate (DER).
+    /// Derives the id from the certificate authority's certificate (DER).
     pub fn from_authority(certificate_der: &[u8]) -> Self {
         Self(short_digest(certificate_der))
     }
 
-    /// An id made of `number`, for tests and simulations.
+    /// Creates an id from `number`, for tests and simulations.
     pub const fn from_number(number: u128) -> Self {
         Self(number.to_be_bytes())
     }
@@ -33,7 +33,7 @@ written_in_hexadecimal!(BrambleId, 16);
 pub struct KeyTag([u8; 8]);
 
 impl KeyTag {
-    /// The tag with these bytes.
+    /// Creates a tag from its bytes.
     pub const fn from_bytes(bytes: [u8; 8]) -> Self {
         Self(bytes)
     }
@@ -41,7 +41,7 @@ impl KeyTag {
 
 written_in_hexadecimal!(KeyTag, 8);
 
-/// The role of a member in its bramble. One that only a newer version knows is neither leader nor controller.
+/// A member's role in its bramble. An unknown role from a newer version is treated as [`Self::Node`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
@@ -60,18 +60,18 @@ pub enum Role {
 pub enum Standing {
     /// The node is not part of a bramble.
     Candidate {
-        /// The join key that it holds; a node without one waits for admission by a user.
+        /// The tag of the node's join key. A node without one waits for a user to admit it.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         key: Option<KeyTag>,
     },
-    /// It is part of a bramble.
+    /// The node is part of a bramble.
     Member {
         /// The bramble.
         bramble: BrambleId,
-        /// The join key that admits nodes to it; without one, a user admits them.
+        /// The tag of the bramble's join key. Without one, a user must admit new nodes.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         key: Option<KeyTag>,
-        /// Its role there.
+        /// The node's role.
         #[serde(default)]
         role: Role,
         /// Whether a user has ever changed anything in that bramble. Never reset.
@@ -86,15 +86,15 @@ pub enum Standing {
 /// A node's announcement.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Announcement {
-    /// Its id.
+    /// The node's id.
     pub node: NodeId,
-    /// Whether it is part of a bramble.
+    /// Whether the node is part of a bramble.
     pub standing: Standing,
     /// The board's model name.
     pub board: String,
-    /// Its memory.
+    /// The node's total memory.
     pub memory: Memory,
-    /// Version of the program that it runs.
+    /// The version of Bramble that the node runs.
     pub version: String,
 }
 
@@ -106,7 +106,7 @@ impl Versioned for Announcement {
 /// A discovered node.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Sighting {
-    /// Its announcement.
+    /// The node's announcement.
     pub announcement: Announcement,
     /// The addresses of its node-to-node port, the best first. IPv6 link-local addresses include their scope.
     pub addresses: Vec<SocketAddr>,
@@ -117,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn identities_read_back_what_they_print() {
+    fn ids_round_trip_through_text() {
         let bramble = BrambleId::from_authority(b"some certificate");
         assert_eq!(bramble.to_string().parse::<BrambleId>().unwrap(), bramble);
         let key = KeyTag::from_bytes([0, 1, 2, 3, 0xfc, 0xfd, 0xfe, 0xff]);
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn an_identity_of_the_wrong_shape_is_refused() {
+    fn malformed_key_tags_are_rejected() {
         for bad in [
             "",
             "00010203fcfdfef",

@@ -1,6 +1,6 @@
 //! A node's sensor readings and hardware warnings.
 //!
-//! Not here: reading and evaluating sensors (`hardware`).
+//! The `hardware` crate reads and evaluates the sensors.
 
 use std::fmt;
 
@@ -72,7 +72,7 @@ impl Sensors {
         *self == Self::default()
     }
 
-    /// Whether the machine has readings, but none that reveals a weak power supply.
+    /// Whether the machine has sensors, but none that can detect a weak power supply.
     pub fn leave_power_open(&self) -> bool {
         !self.is_empty() && self.under_voltage.is_none()
     }

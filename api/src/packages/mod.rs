@@ -102,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wheel_name_gives_the_package_and_cannot_be_a_path() {
+    fn wheel_names_are_parsed_and_paths_are_rejected() {
         let name = wheel_name("Dice_Cup-1.0+x-2-cp313-abi3-manylinux_2_17_aarch64.manylinux2014_aarch64.whl");
         assert_eq!(name, Ok(("dice-cup".to_owned(), "1.0+x")));
         for wrong in [

@@ -17,7 +17,7 @@ const MAX_REQUIREMENTS: usize = 100;
 /// The maximum length of a requirement.
 const MAX_LENGTH: usize = 300;
 
-/// The endings that make pip treat a name as a file.
+/// The extensions that make pip treat a name as a file.
 const ARCHIVES: [&str; 12] = [
     ".whl", ".zip", ".tar", ".gz", ".tgz", ".bz2", ".tbz", ".xz", ".txz", ".lz", ".tlz", ".lzma",
 ];
@@ -57,8 +57,8 @@ impl Requirements {
         &self.0
     }
 
-    /// Returns the key of their lock, or `None` if no package is listed. Stored locks depend on it, so neither the hash
-    /// nor the normal form may change.
+    /// Returns the key of the lock for these requirements, or `None` if there are none. Stored locks depend on it, so
+    /// neither the hash nor the normal form may change.
     pub fn key(&self) -> Option<String> {
         let lines: Vec<&str> = self.0.iter().map(String::as_str).collect();
         (!lines.is_empty()).then(|| hex(&Sha256::digest(lines.join("\n"))[..16]))

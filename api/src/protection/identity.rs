@@ -85,7 +85,7 @@ fn escape(name: &str) -> String {
 /// Everything that a gateway needs to check a token without a leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KnownToken {
-    /// The caller that it identifies.
+    /// The caller that the token identifies.
     pub identity: Identity,
     /// For a token that expires, the earliest plausible time and the expiry time.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -109,7 +109,7 @@ fn invalid_rules_are_rejected_and_admit_nobody_if_already_stored() {
 }
 
 #[test]
-fn a_call_that_was_queued_without_credentials_is_refused_once_they_are_required() {
+fn anonymous_queued_call_is_rejected_once_auth_is_required() {
     let policy = door(&json!({})).unwrap().call_policy(true).unwrap();
     assert!(policy.check_admitted(None).is_err() && policy.check_admitted(Some(ANONYMOUS)).is_err());
     assert_eq!(policy.check_admitted(Some("trigger:mqtt")), Ok("trigger:mqtt"));

@@ -21,7 +21,7 @@ macro_rules! kinds {
             /// All kinds.
             pub const ALL: &[Self] = &[$(Self::$variant,)*];
 
-            /// Returns its name, such as `node.lost`.
+            /// Returns the event's name, such as `node.lost`.
             pub const fn name(self) -> &'static str {
                 match self {
                     $(Self::$variant => $name,)*
@@ -77,12 +77,12 @@ kinds! {
 pub struct TriggerEvent {
     /// Identifies the event within its bramble. It is the same for every function and every attempt.
     pub id: String,
-    /// Its kind.
+    /// The kind of event.
     #[serde(rename = "type")]
     pub kind: EventKind,
-    /// Its time by the leader's clock, in RFC 3339 format.
+    /// The time by the leader's clock, in RFC 3339 format.
     pub time: String,
-    /// The user who caused it, or `bramble`.
+    /// The user who caused the event, or `bramble`.
     pub actor: String,
     /// An English description.
     pub text: String,

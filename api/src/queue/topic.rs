@@ -144,13 +144,13 @@ pub fn is_shared(filter: &str) -> bool {
     filter.starts_with(SHARE)
 }
 
-/// `filter` without the prefix of a shared subscription.
+/// Strips any shared subscription prefix from `filter`.
 pub fn unshared(filter: &str) -> &str {
     let parts = filter.strip_prefix(SHARE).and_then(|rest| rest.split_once('/'));
     parts.map_or(filter, |(_, filter)| filter)
 }
 
-/// Whether `filter` matches `topic`. If `topic` is a filter too: whether `filter` matches everything that it does.
+/// Whether `filter` matches `topic`. If `topic` is itself a filter, returns whether `filter` covers all of its topics.
 pub fn matches(filter: &str, topic: &str) -> bool {
     let filter = unshared(filter);
     // A leading wildcard excludes the topics about the broker itself.
@@ -169,7 +169,7 @@ pub fn matches(filter: &str, topic: &str) -> bool {
     }
 }
 
-/// If some topic matches both filters: the narrowest plain filter that covers both.
+/// Returns the narrowest unshared filter that covers both filters, or `None` if they do not overlap.
 pub fn merge(one: &str, other: &str) -> Option<String> {
     let (one, other) = (unshared(one), unshared(other));
     if one.starts_with('$') != other.starts_with('$') {

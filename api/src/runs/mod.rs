@@ -87,7 +87,7 @@ pub struct CheckRun {
 pub struct Assertions {
     /// The statements.
     pub python: String,
-    /// A random text. The runtime returns it in an event once the last statement has finished.
+    /// A random string that the runtime returns in an event once the last statement has finished.
     pub proof: String,
 }
 
@@ -106,10 +106,10 @@ pub struct RunExit {
     /// The exit code, and the reason why the run was ended or its files were not kept.
     #[serde(flatten)]
     pub exit: Exit,
-    /// Whether the program was stopped before its end.
+    /// Whether the program was stopped before it finished.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stopped: bool,
-    /// The version of the source code that holds the files that it wrote.
+    /// The source code version that contains the files the program wrote.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<u64>,
 }
@@ -117,11 +117,11 @@ pub struct RunExit {
 /// Identifies a run and its owner.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct RunKey {
-    /// The id of its node, a dash and a random number.
+    /// The node's id, a dash and a random number.
     pub id: String,
-    /// The user who started it.
+    /// The user who started the run.
     pub user: String,
-    /// Its function.
+    /// The function being run.
     pub function: FunctionName,
 }
 
@@ -145,13 +145,13 @@ impl Versioned for NodeRequest {
 pub enum Operation {
     /// Start the program.
     Start {
-        /// The replica to run it in.
+        /// The replica in which to run the program.
         replica: ReplicaId,
         /// The client's request.
         run: NewRun,
         /// The admin's limits.
         limits: RunLimits,
-        /// What makes it a check, if it is one.
+        /// The check's settings, if this run is one of a task's checks.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         check: Option<Box<CheckRun>>,
     },
@@ -160,25 +160,25 @@ pub enum Operation {
         /// The number of the first frame.
         from: u64,
     },
-    /// Pass on input.
+    /// Forward input to the program.
     Input {
-        /// The number of this request, by which a repeated one is recognised.
+        /// The request's sequence number, used to detect duplicates.
         sequence: Option<u64>,
     },
     /// Stop the program.
     Stop,
 }
 
-/// Tells the leader about a run.
+/// A node's report to the leader about a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
     /// The run.
     pub key: RunKey,
-    /// Its replica.
+    /// The replica that hosts the run.
     pub replica: ReplicaId,
-    /// Whether it has ended.
+    /// Whether the run has ended.
     pub ended: bool,
-    /// How it ended, unless it was a check, was stopped or lost its replica.
+    /// How the run ended, unless it was a check, was stopped or lost its replica.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outcome: Option<RunOutcome>,
 }
@@ -191,7 +191,7 @@ impl Versioned for Report {
 /// The leader's response to a [`Report`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Verdict {
-    /// The reason why the run must stop, if it must.
+    /// The reason to stop the run, if any.
     pub stop: Option<Reason>,
 }
 

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Message, MessageId, i18n, message, message::Argument};
 
-/// The most characters of an error, and the most bytes of its message id and of its file's name.
+/// Size limits for an error's text, message id and file name.
 const MAX_ERROR_CHARS: usize = 400;
 const MAX_ID_BYTES: usize = 1024;
 const MAX_FILE_BYTES: usize = 200;

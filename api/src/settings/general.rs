@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Message, i18n};
 
-/// Longest name of the portal, in characters: a headline on a phone.
+/// The maximum length of the portal's name, in characters. It must fit in a heading on a phone.
 pub const MAX_NAME: usize = 40;
 
 /// The name that the portal shows.

@@ -1,6 +1,6 @@
 //! HTTPS for browsers and API clients: the API types, and how nodes get their certificates (docs/operating/https.md).
 //!
-//! Not here: the TLS between nodes (`transport`).
+//! The `transport` crate handles TLS between nodes.
 
 use std::collections::BTreeSet;
 

@@ -142,7 +142,7 @@ fn decode(text: &str) -> Vec<u8> {
 /// Hosts that are reached directly.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Exception {
-    /// A name and all names below it.
+    /// A domain and all its subdomains.
     Domain(String),
     /// Hosts that are given by an address in this network. Names are not resolved for the comparison.
     Network(Network),
@@ -155,7 +155,7 @@ impl Exception {
         domains.into_iter().chain(LOCAL_NETWORKS.map(Self::Network))
     }
 
-    /// Whether it applies to `host`, which is a name or an address without brackets.
+    /// Whether the exception applies to `host`, which is a name or an address without brackets.
     pub fn covers(&self, host: &str) -> bool {
         match self {
             Self::Domain(domain) => {

@@ -28,7 +28,7 @@ const KEYS: [&str; 4] = ["name", "input", "output", "python"];
 /// One check of a pupil's program. It has an expected output, assertions, or both.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Check {
-    /// What it checks, in words for pupils.
+    /// A description of the check, shown to pupils.
     pub name: String,
     /// The lines that the program reads.
     pub input: String,
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn checks_that_would_never_run_are_a_mistake() {
+    fn checks_that_would_never_run_are_rejected() {
         let assertion = format!("{GREETS}python = 'assert x'");
         assert!(read(Runtime::Python, CHECKS_FILE, &assertion).is_ok());
         let problem = read(Runtime::JavaScript, CHECKS_FILE, &assertion).unwrap_err();

@@ -1,4 +1,4 @@
-//! Looking after a class: its settings, its pupils and their devices.
+//! Managing a class: its settings, its pupils and their devices.
 
 use std::collections::BTreeMap;
 

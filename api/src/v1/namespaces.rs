@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_quota_is_told_as_it_is_typed() {
+    fn quota_round_trips_with_its_units() {
         let text = r#"{"functions":5,"memory":"1Gi","cpu":"500m"}"#;
         let typed: Quota = serde_json::from_str(text).unwrap();
         let quota = namespaces::Quota::from(typed);

@@ -1,4 +1,4 @@
-//! The messages for commands and files in apps, against golden files.
+//! Golden file tests for the messages that run commands and access files in apps.
 
 use api::{
     apps::{

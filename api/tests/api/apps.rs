@@ -1,4 +1,4 @@
-//! An app's stored definition and the messages about apps, against golden files.
+//! Golden file tests for stored app definitions and app messages.
 
 use std::sync::Arc;
 

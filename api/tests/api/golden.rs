@@ -1,6 +1,6 @@
-//! Checks that nodes of older and newer versions understand each other: the sync protocol, against golden files.
+//! Golden file tests for the sync protocol, which check that older and newer nodes stay compatible.
 //!
-//! A golden file changes only together with the version in its envelope, or by gaining a field that has a default.
+//! A golden file may change only together with the version in its envelope, or by gaining a field that has a default.
 //! `UPDATE_GOLDEN=1 cargo test -p api` rewrites them.
 
 use std::{
@@ -108,7 +108,7 @@ fn totals() -> Totals {
 }
 
 #[test]
-fn the_version_of_the_routes_is_written_as_it_always_was() {
+fn latest_routes_match_their_golden_file() {
     let revision = Generation { epoch: 1, number: 43 };
     matches_golden("latest-routes", &LatestRoutes { revision });
 }
@@ -127,12 +127,12 @@ fn a_name_claim_matches_its_golden_file() {
 }
 
 #[test]
-fn totals_are_kept_as_they_always_were() {
+fn totals_match_their_golden_file() {
     matches_golden("totals", &totals());
 }
 
 #[test]
-fn a_sync_request_is_written_as_it_always_was() {
+fn sync_requests_match_their_golden_files() {
     let request = SyncRequest {
         incarnation: 7,
         facts: NodeFacts {
@@ -310,7 +310,7 @@ fn a_sync_request_is_written_as_it_always_was() {
 }
 
 #[test]
-fn a_sync_answer_is_written_as_it_always_was() {
+fn sync_responses_match_their_golden_files() {
     let node = NodeId::from_number(1);
     let orders = Orders {
         urgent: BTreeSet::new(),
@@ -494,7 +494,7 @@ fn a_sync_answer_is_written_as_it_always_was() {
 }
 
 #[test]
-fn what_nodes_ask_of_logs_secrets_code_and_images_is_written_as_it_always_was() {
+fn log_secret_source_and_image_messages_match_their_golden_files() {
     let logs = LogsRequest {
         function: name(),
         instance: Some(ReplicaId(12)),
@@ -581,7 +581,7 @@ fn what_nodes_ask_of_logs_secrets_code_and_images_is_written_as_it_always_was() 
 }
 
 #[test]
-fn builds_are_written_as_they_always_were() {
+fn build_messages_match_their_golden_files() {
     let order = BuildOrder {
         name: "hello:latest".to_owned(),
         args: BTreeMap::from([("GREETING".to_owned(), "hi".to_owned())]),
@@ -597,7 +597,7 @@ fn builds_are_written_as_they_always_were() {
 }
 
 #[test]
-fn what_a_node_announces_is_written_as_it_always_was() {
+fn announcements_match_their_golden_files() {
     let announcement = Announcement {
         node: NodeId::from_number(1),
         standing: Standing::Member {
@@ -638,7 +638,7 @@ fn clock_messages_keep_their_format() {
 }
 
 #[test]
-fn the_beginning_of_a_backup_is_written_as_it_always_was() {
+fn backup_messages_match_their_golden_files() {
     let header = Header {
         name: "class-4b-2026-11-21".to_owned(),
         content: "0011223344556677".to_owned(),
@@ -659,7 +659,7 @@ fn the_beginning_of_a_backup_is_written_as_it_always_was() {
 }
 
 #[test]
-fn the_certificates_of_a_node_are_written_as_they_always_were() {
+fn certificate_messages_match_their_golden_files() {
     let names = BTreeSet::from(["bramble.local".to_owned()]);
     let request = api::settings::https::CertificatesRequest { names: names.clone() };
     matches_golden("certificates-request", &request);

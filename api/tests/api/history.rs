@@ -1,4 +1,4 @@
-//! The graphs' samples as controllers copy them, against a golden file.
+//! Golden file test for the graph samples that controllers copy from the leader.
 
 use api::{
     NodeId,

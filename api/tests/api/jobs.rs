@@ -1,4 +1,4 @@
-//! The messages between a job's coordinator and the leader, against golden files.
+//! Golden file tests for the messages between a job's coordinator and the leader.
 
 use api::{
     NodeId, ReplicaId,

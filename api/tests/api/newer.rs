@@ -1,6 +1,6 @@
 //! Checks that messages containing values from a newer version can be read without losing anything else.
 //!
-//! Not here: replicated data, which is read strictly (`cluster/tests/cluster/newer.rs`).
+//! Replicated data is read strictly, and is tested in `cluster/tests/cluster/newer.rs`.
 
 use api::{
     encoding::versioned::DecodeError,
@@ -64,7 +64,7 @@ fn read(name: &str, message: &Value) -> Result<Value, DecodeError> {
 }
 
 #[test]
-fn every_message_of_a_released_version_is_read_as_it_was_written() {
+fn released_messages_round_trip() {
     for (name, message) in messages(RELEASED) {
         assert_eq!(read(&name, &message).unwrap(), message, "{name}");
     }
@@ -91,7 +91,7 @@ fn unknown_fields_items_and_entries_change_nothing() {
 }
 
 #[test]
-fn an_unknown_value_counts_as_one_that_is_known_and_the_rest_stays() {
+fn unknown_value_becomes_the_default_and_the_rest_is_preserved() {
     let messages = messages(RELEASED);
     for (name, way, counts_as) in OPEN {
         let mut expected = messages[name]["body"].clone();

@@ -1,4 +1,4 @@
-//! The data that nodes exchange about protected functions, against golden files.
+//! Golden file tests for the data that nodes exchange about protected functions.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The messages for console runs, against golden files.
+//! Golden file tests for console run messages.
 
 use api::{
     ReplicaId,

@@ -8,18 +8,18 @@ use std::collections::BTreeMap;
 use api::encoding::versioned::{DecodeError, Versioned, decode, encode};
 use serde_json::{Value, json};
 
-/// The messages in a file of this folder, by name.
+/// Parses one release's JSON into its messages, by name.
 pub(crate) fn messages(file: &str) -> BTreeMap<String, Value> {
     serde_json::from_str(file).unwrap()
 }
 
-/// Reads a message, and writes it again.
+/// Decodes a message and encodes it again.
 pub(crate) fn read_back<T: Versioned>(message: &Value) -> Result<Value, DecodeError> {
     let value = decode::<T>(message.to_string().as_bytes())?;
     Ok(serde_json::from_slice(&encode(&value)).unwrap())
 }
 
-/// Values that no version knows.
+/// Returns values that no version recognises.
 pub(crate) fn unknown_values() -> [Value; 2] {
     [
         json!("from-the-future"),
@@ -27,7 +27,7 @@ pub(crate) fn unknown_values() -> [Value; 2] {
     ]
 }
 
-/// The ways to all objects and lists in `json`, as JSON pointers.
+/// Returns JSON pointers to all objects and arrays in `json`.
 pub(crate) fn containers(json: &Value) -> Vec<String> {
     let parts: Vec<(String, &Value)> = match json {
         Value::Object(fields) => fields

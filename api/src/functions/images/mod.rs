@@ -1,10 +1,10 @@
 //! Container images: their names, the images that a node holds, and the results of looking them up.
 //!
-//! One image has several ids: an engine identifies it by the digest of its configuration or of its manifest,
-//! depending on how it stores images, and a registry by the digest of its manifest or of a list of manifests.
-//! [`HeldImage::content`] is the same everywhere, so copies are compared by it.
+//! One image has several ids. An engine identifies it by the digest of its configuration or manifest, depending on how
+//! it stores images. A registry uses the digest of its manifest or manifest list. [`HeldImage::content`] is the same
+//! everywhere, so it is used to compare copies.
 //!
-//! Not here: parsing manifests and asking registries (the `controller` crate), engines (the `agent` crate).
+//! The `controller` crate parses manifests and queries registries, and `agent` manages the engine.
 
 mod reference;
 
@@ -48,8 +48,8 @@ pub fn space_to_load(bytes: u64) -> u64 {
     bytes.saturating_mul(2).saturating_add(SPARE)
 }
 
-/// The name of the built-in function with this image: `env` for `bramble/env` and `bramble/env:latest`. Every node
-/// builds these images itself.
+/// Returns the name of the built-in function with this image, such as `env` for `bramble/env` or `bramble/env:latest`.
+/// Every node builds these images itself.
 pub fn built_in(image: &str) -> Option<&str> {
     let name = image
         .strip_prefix("docker.io/")
@@ -62,15 +62,15 @@ pub fn built_in(image: &str) -> Option<&str> {
 /// The result of looking up an image's name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ImageFacts {
-    /// `sha256:…` of the manifest or list of manifests if it comes from a registry, else of the image itself; empty
-    /// if it was not found.
+    /// The `sha256:…` digest of the manifest or manifest list for a registry image, and otherwise of the image itself.
+    /// Empty if the image was not found.
     pub digest: String,
-    /// Where it was found.
+    /// Where the image was found.
     #[serde(default)]
     pub source: ImageSource,
-    /// Its platforms, with the known facts of each variant.
+    /// The image's variants, by platform.
     pub variants: BTreeMap<Platform, ImageVariant>,
-    /// When it was looked up.
+    /// The time of the lookup.
     pub resolved_at: Timestamp,
     /// The reason why the image was not found, and how to fix it.
     #[serde(flatten, with = "i18n::problem")]
@@ -89,27 +89,27 @@ pub enum ImageSource {
     /// In its registry.
     #[default]
     Registry,
-    /// Nowhere.
+    /// The image was not found.
     Nowhere,
 }
 
 /// An image for one platform.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ImageVariant {
-    /// Digests by which an engine may identify it: of its configuration, of its manifest.
+    /// The configuration and manifest digests by which an engine may identify the image.
     pub ids: BTreeSet<String>,
     /// [`HeldImage::content`], once a node has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub content: Option<String>,
     /// The total size of its layers in bytes, if known. Sizes from a registry are compressed.
     pub size_bytes: u64,
-    /// Largest memory pages that its program supports, in bytes, once a node has checked.
+    /// The largest page size that the image's program supports, in bytes, once a node has checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub page_bytes: Option<u32>,
 }
 
 impl ImageFacts {
-    /// The result for an image that was not found, and the reason.
+    /// Creates the result for an image that was not found.
     pub fn nowhere(problem: impl Into<Message>, at: Timestamp) -> Self {
         Self {
             digest: String::new(),
@@ -120,7 +120,7 @@ impl ImageFacts {
         }
     }
 
-    /// The variant for a node with these `platforms`, the best first.
+    /// Returns the best variant for a node. `platforms` is in order of preference.
     pub fn variant_for(&self, platforms: &[Platform]) -> Option<(&Platform, &ImageVariant)> {
         platforms
             .iter()
@@ -153,26 +153,26 @@ impl ImageVariant {
 /// One image on a node's engine.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HeldImage {
-    /// The engine's id for it: `sha256:…`.
+    /// The engine's id for the image: `sha256:…`.
     pub id: String,
-    /// `sha256:…` over its layers and configuration: the same in every engine.
+    /// A `sha256:…` digest of the layers and configuration, which is the same in every engine.
     pub content: String,
-    /// Its platform.
+    /// The image's platform.
     pub platform: Platform,
-    /// Its size in bytes, unpacked.
+    /// The unpacked size in bytes.
     pub size_bytes: u64,
-    /// When it was built, in seconds since 1970, according to its builder.
+    /// The build time recorded by the builder, in seconds since 1970.
     pub created: i64,
-    /// Its names on this node.
+    /// The image's names on this node.
     #[serde(default)]
     pub names: BTreeSet<String>,
-    /// The references that it was fetched by: `ghcr.io/x/y@sha256:…`.
+    /// The digest references used to fetch the image: `ghcr.io/x/y@sha256:…`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub digests: BTreeSet<String>,
-    /// How Bramble brought it here, if it did.
+    /// How the image reached this node, if Bramble put it there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub brought: Option<ImageOrigin>,
-    /// Largest memory pages that its program supports, in bytes, if that was checked.
+    /// The largest page size that the image's program supports, in bytes, if checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub page_bytes: Option<u32>,
     /// The kind of its `HEALTHCHECK`, if it has one. Nodes before 0.8 never report it.
@@ -207,7 +207,7 @@ impl Versioned for Holdings {
     const VERSION: u32 = 1;
 }
 
-/// A node's answer after loading an archive of images.
+/// A node's response after loading an archive of images.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Loaded {
     /// The images, by their names in the archive.
@@ -222,7 +222,7 @@ impl Versioned for Loaded {
 /// The images that functions use, by all their known ids and contents.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UsedImages {
-    /// Digests.
+    /// The image ids and content digests.
     pub ids: BTreeSet<String>,
 }
 
@@ -266,7 +266,7 @@ impl std::fmt::Debug for RegistryCredentials {
 /// Response to [`CREDENTIALS_PATH`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CredentialsAnswer {
-    /// `None` if there are none for this registry.
+    /// The credentials for the registry, if any.
     pub credentials: Option<RegistryCredentials>,
 }
 
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn an_image_is_known_by_each_of_its_ids_for_its_own_platform_only() {
+    fn image_matches_any_of_its_ids_but_only_on_its_platform() {
         let variant = ImageVariant {
             ids: ["sha256:config".to_owned(), "sha256:manifest".to_owned()].into(),
             content: Some("sha256:content".to_owned()),
@@ -326,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_runs_the_best_of_its_platforms_that_there_is() {
+    fn best_available_variant_is_chosen_for_a_node() {
         let arm_v7 = Platform::new("linux", "arm", "v7");
         let facts = ImageFacts {
             variants: [(arm_v7.clone(), ImageVariant::default())].into(),
@@ -338,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_latest_of_our_own_images_are_built_in() {
+    fn only_bramble_images_tagged_latest_are_built_in() {
         assert_eq!(built_in("bramble/env"), Some("env"));
         assert_eq!(built_in("docker.io/bramble/env:latest"), Some("env"));
         for other in [

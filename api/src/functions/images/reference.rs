@@ -4,7 +4,7 @@ use std::{fmt, str::FromStr};
 
 use crate::{Message, ToMessage, message};
 
-/// The registry of images whose name contains none.
+/// The default registry.
 const DOCKER_HUB: &str = "docker.io";
 
 /// The full name of an image.
@@ -32,27 +32,27 @@ impl ToMessage for ReferenceError {
 }
 
 impl Reference {
-    /// Host of the registry, and port if there is one: `docker.io`, `localhost:5000`.
+    /// Returns the registry's host and optional port, such as `docker.io` or `localhost:5000`.
     pub fn registry(&self) -> &str {
         &self.registry
     }
 
-    /// Path of the image in its registry: `library/figlet`.
+    /// Returns the image's path in its registry, such as `library/figlet`.
     pub fn repository(&self) -> &str {
         &self.repository
     }
 
-    /// Its tag; `latest` if the name has none. Has no meaning if there is a digest.
+    /// Returns the tag, which defaults to `latest`. A digest takes precedence over it.
     pub fn tag(&self) -> &str {
         &self.tag
     }
 
-    /// The digest in the name, if any.
+    /// Returns the digest in the name, if any.
     pub fn digest(&self) -> Option<&str> {
         self.digest.as_deref()
     }
 
-    /// The name without tag and digest, in the short form that users write: `figlet`, `ghcr.io/x/y`.
+    /// Returns the short name without tag or digest, such as `figlet` or `ghcr.io/x/y`.
     pub fn familiar_name(&self) -> String {
         match (self.registry.as_str(), self.repository.strip_prefix("library/")) {
             (DOCKER_HUB, Some(short)) => short.to_owned(),
@@ -73,7 +73,7 @@ impl Reference {
 }
 
 impl fmt::Display for Reference {
-    /// In the short form that users write.
+    /// Formats the reference in its short form.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let name = self.familiar_name();
         match &self.digest {
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn a_digest_goes_before_a_tag() {
+    fn digest_takes_precedence_over_tag() {
         let digest = format!("sha256:{}", "0a".repeat(32));
         let found = read(&format!("ghcr.io/x/y:1@{digest}"));
         assert_eq!((found.tag(), found.digest()), ("1", Some(digest.as_str())));
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn what_names_no_image_is_refused() {
+    fn invalid_image_names_are_rejected() {
         for text in [
             "",
             ":1",
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn only_registries_on_this_machine_do_without_tls() {
+    fn loopback_registries_are_detected() {
         for (text, is) in [
             ("localhost:5000/x", true),
             ("127.0.0.1:5000/x", true),

@@ -150,7 +150,7 @@ where
 }
 
 impl FunctionResources {
-    /// Checks the strings; `None` where all are empty.
+    /// Validates the amounts. Returns `None` if none is set.
     pub(crate) fn check(&self, which: &'static str) -> Result<Option<Resources>, SpecError> {
         for (field, value) in [
             ("nvidia.com/gpu", &self.nvidia_gpu),
@@ -180,8 +180,8 @@ impl FunctionResources {
                 least: LEAST_MEMORY,
             });
         }
-        // As in Docker, 0 means no limit. Passed on, it would either lift the node's default limit or leave no room at
-        // all.
+        // As in Docker, 0 means no limit. Drop it, because it would either lift the node's default limit or allow no
+        // resources at all.
         let resources = Resources {
             memory: memory.filter(|memory| !is_limit || memory.value > Memory::ZERO),
             cpu: cpu.filter(|cpu| !is_limit || cpu.value > Cpu::ZERO),
@@ -270,7 +270,7 @@ pub struct FunctionUsage {
 }
 
 impl FunctionUsage {
-    /// These amounts in the contract's types.
+    /// Converts the amounts to the types that OpenFaaS uses.
     pub fn new(cpu: Cpu, memory: Memory) -> Self {
         Self {
             cpu: cpu.millis().into(),
@@ -287,19 +287,19 @@ fn is_zero_u32(number: &u32) -> bool {
     *number == 0
 }
 
-/// Counts of a function, for [`FunctionStatus::new`].
+/// A function's replica and invocation counts, for [`FunctionStatus::new`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FunctionNumbers {
     /// Desired number of replicas.
     pub wanted: u32,
     /// Number of ready replicas.
     pub ready: u32,
-    /// Number of invocations ever counted.
+    /// Total number of invocations.
     pub invocations: u64,
 }
 
 impl FunctionStatus {
-    /// The status of `spec`, first deployed at `created`.
+    /// Builds the status of `spec`, which was first deployed at `created`.
     pub fn new(spec: &FunctionSpec, created: Timestamp, numbers: FunctionNumbers) -> Self {
         Self {
             name: spec.name.name().to_owned(),
@@ -435,7 +435,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_the_official_client_sends_is_read() {
+    fn official_client_deployment_is_parsed() {
         let text = r#"{"service":"env","image":"functions/alpine:latest","network":"","envProcess":"env",
             "envVars":{"a":"1"},"constraints":null,"secrets":[],"labels":{},"annotations":null,
             "limits":null,"requests":{"memory":"40Mi"},"readOnlyRootFilesystem":false,"namespace":"openfaas-fn"}"#;
@@ -445,7 +445,7 @@ mod tests {
     }
 
     #[test]
-    fn a_status_always_has_labels_and_annotations_and_omits_what_is_not_set() {
+    fn status_omits_unset_fields_except_labels_and_annotations() {
         let deployment = FunctionDeployment {
             service: "env".to_owned(),
             image: "bramble/env:latest".to_owned(),
@@ -460,7 +460,7 @@ mod tests {
     }
 
     #[test]
-    fn amounts_come_back_exactly_as_they_were_written() {
+    fn amounts_keep_their_original_notation() {
         let deployment: FunctionDeployment =
             serde_json::from_str(r#"{"service":"env","image":"x","limits":{"memory":"0.5Gi","cpu":"100m"}}"#)
                 .unwrap();
@@ -475,7 +475,7 @@ mod tests {
     }
 
     #[test]
-    fn amounts_that_earlier_versions_do_not_know_come_back_in_other_words() {
+    fn amounts_that_older_versions_cannot_parse_are_reformatted() {
         let deployment: FunctionDeployment = serde_json::from_str(
             r#"{"service":"env","image":"x","limits":{"memory":"1.28e8","cpu":"250000u"}}"#,
         )

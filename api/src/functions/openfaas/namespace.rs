@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::null_as_default;
 
-/// The label and annotation with the value 1 by which OpenFaaS knows a namespace of functions.
+/// The label and annotation that OpenFaaS sets to 1 to mark a function namespace.
 const MARK: &str = "openfaas";
 
 /// A namespace.
@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_namespace_is_read_as_official_clients_write_it() {
+    fn official_client_namespace_is_parsed_and_marked() {
         let text = r#"{"name":"lab","annotations":{"openfaas":"1"},"labels":null}"#;
         let sent: FunctionNamespace = serde_json::from_str(text).unwrap();
         assert_eq!(

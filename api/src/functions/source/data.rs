@@ -34,7 +34,7 @@ pub struct DataFile {
 }
 
 impl DataFile {
-    /// Describes `contents`.
+    /// Computes the hash and size of `contents`.
     pub fn of(contents: &[u8]) -> Self {
         Self {
             sha256: hex(&Sha256::digest(contents)),
@@ -46,7 +46,8 @@ impl DataFile {
 /// Data files by path.
 pub type DataFiles = BTreeMap<String, DataFile>;
 
-/// Checks the path of a data file, which may contain spaces and any script. Hidden files are left to the platform.
+/// Checks the path of a data file, which may contain spaces and non-ASCII letters. Hidden files are reserved for the
+/// platform.
 ///
 /// # Errors
 /// A message with the rules.
@@ -165,7 +166,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_can_be_natural_but_stay_inside_the_folder() {
+    fn names_allow_unicode_and_spaces_but_not_path_traversal() {
         for name in ["Größe (1).csv", "my pictures/cat.PNG", "log 12:30.txt", "猫"] {
             assert!(check_data_name(name).is_ok(), "{name}");
         }

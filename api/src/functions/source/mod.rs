@@ -45,10 +45,10 @@ pub enum Runtime {
 }
 
 impl Runtime {
-    /// All of them, in the order in which users see them.
+    /// All runtimes, in display order.
     pub const ALL: [Self; 3] = [Self::Python, Self::JavaScript, Self::Shell];
 
-    /// The built-in image that runs it.
+    /// Returns the runtime's built-in image.
     pub fn image(self) -> &'static str {
         match self {
             Self::Python => "bramble/python",
@@ -57,7 +57,7 @@ impl Runtime {
         }
     }
 
-    /// The runtime that `image` is, if it is one.
+    /// Returns the runtime whose built-in image is `image`, if any.
     pub fn of_image(image: &str) -> Option<Self> {
         let name = built_in(image)?;
         Self::ALL
@@ -65,7 +65,7 @@ impl Runtime {
             .find(|runtime| built_in(runtime.image()) == Some(name))
     }
 
-    /// The file with the handler, which every source has.
+    /// Returns the name of the required handler file.
     pub fn handler(self) -> &'static str {
         match self {
             Self::Python => "handler.py",
@@ -102,21 +102,21 @@ pub struct Source {
     pub files: BTreeMap<String, String>,
 }
 
-/// Invalid source code, reported so that its sender can correct it.
+/// A validation error in a function's source code.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", self.message())]
 pub enum SourceError {
     /// The file with the handler is missing.
     NoHandler(&'static str),
-    /// An invalid name.
+    /// A file name is invalid.
     Name(String),
-    /// One name for a file and a folder.
+    /// A file and a folder have the same name.
     Folder(String),
-    /// Something other than text.
+    /// A file contains binary data.
     NotText(String),
     /// Too many files.
     TooMany(usize),
-    /// Too much text.
+    /// The total size exceeds the limit.
     TooLong(usize),
 }
 
@@ -166,10 +166,10 @@ impl Source {
         (self.runtime == Runtime::Python).then_some(text.as_str())
     }
 
-    /// Checks names and sizes.
+    /// Validates the files' names, contents and sizes.
     ///
     /// # Errors
-    /// [`SourceError`] names the first fault.
+    /// Returns the first problem found.
     pub fn check(&self) -> Result<(), SourceError> {
         let handler = self.runtime.handler();
         if !self.files.contains_key(handler) {
@@ -194,7 +194,7 @@ impl Source {
         }
     }
 
-    /// Bytes of all files and their names.
+    /// Returns the total size of the files and their names, in bytes.
     pub fn bytes(&self) -> usize {
         self.files
             .iter()
@@ -210,8 +210,7 @@ pub fn is_text(text: &str) -> bool {
         .any(|c| c.is_ascii_control() && !matches!(c, '\t' | '\n' | '\r' | '\x0c'))
 }
 
-/// Whether a file may have this name, which becomes a path below the directory of the function. Hidden files are left to the
-/// platform.
+/// Whether `name` is a valid relative path within the function's directory. Hidden files are reserved for the platform.
 pub fn is_file_name(name: &str) -> bool {
     let is_part = |part: &str| {
         let usual = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '-' | '.');
@@ -220,7 +219,7 @@ pub fn is_file_name(name: &str) -> bool {
     name.len() <= MAX_NAME && name.split('/').all(is_part)
 }
 
-/// The folders on the way to the file `name`, the outermost first: `a` and `a/b` for `a/b/c.py`.
+/// Returns the parent folders of `name`, outermost first: `a` and `a/b` for `a/b/c.py`.
 pub fn folders(name: &str) -> impl Iterator<Item = &str> {
     name.match_indices('/').map(|(end, _)| &name[..end])
 }
@@ -270,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn a_source_has_its_handler_and_names_that_lead_nowhere_else() {
+    fn source_requires_a_handler_and_safe_file_names() {
         let good = source(&[("handler.py", "x"), ("lib/dice_2.py", ""), ("data.json", "{}")]);
         assert_eq!(good.check(), Ok(()));
         assert_eq!(
@@ -303,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn a_runtime_is_known_by_its_image() {
+    fn runtime_is_identified_by_its_image() {
         for image in [
             "bramble/python",
             "bramble/python:latest",
@@ -317,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn a_source_has_a_greatest_size() {
+    fn source_size_and_file_count_are_limited() {
         let long = "x".repeat(MAX_SOURCE_BYTES);
         assert!(matches!(
             source(&[("handler.py", &long)]).check(),

@@ -6,18 +6,18 @@ use serde::{Deserialize, Serialize};
 
 use super::SpecError;
 
-/// A constraint on the nodes that may run a function: their fact `key` must have this `value`.
+/// A placement constraint. A node may run the function only if its property `key` equals `value`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Constraint {
-    /// As the client wrote it.
+    /// The constraint as the client wrote it.
     pub text: String,
-    /// The fact of a node that is compared.
+    /// The node property to compare.
     pub key: ConstraintKey,
-    /// The value that the fact must have.
+    /// The required value.
     pub value: String,
 }
 
-/// The facts of a node that a constraint can name.
+/// The node properties that a constraint can test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ConstraintKey {
@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn constraints_are_read_in_all_the_spellings_of_old_stack_files() {
+    fn legacy_constraint_spellings_are_accepted() {
         for text in ["node.platform.os == linux", "kubernetes.io/os=linux", "os=linux"] {
             let constraint = Constraint::parse(text).unwrap();
             assert_eq!(

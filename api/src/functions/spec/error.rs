@@ -15,13 +15,13 @@ use crate::{
     units::{Memory, QuantityError},
 };
 
-/// An invalid deployment, reported so that its sender can correct it.
+/// A validation error in a deployment.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", self.message())]
 pub enum SpecError {
     /// No name.
     NoName,
-    /// An invalid name of a secret.
+    /// An invalid secret name.
     Secret(SecretError),
     /// No image.
     NoImage,
@@ -29,7 +29,7 @@ pub enum SpecError {
     Source(#[from] SourceError),
     /// Both an image and source code.
     ImageAndSource,
-    /// An invalid name of a function.
+    /// An invalid function name.
     Name(#[source] IdError),
     /// An invalid image reference.
     Image(String),
@@ -42,43 +42,43 @@ pub enum SpecError {
     },
     /// A request above the limit.
     RequestAboveLimit(&'static str),
-    /// Less memory than any replica takes.
+    /// A memory amount that is too small for any replica.
     TooLittleMemory {
         /// The field, such as `limits.memory`.
         field: &'static str,
         /// The amount as written.
         text: String,
-        /// Its meaning.
+        /// The parsed amount.
         memory: Memory,
         /// The minimum.
         least: Memory,
     },
     /// A constraint of an unknown form.
     Constraint(String),
-    /// An invalid name of an environment variable.
+    /// An invalid environment variable name.
     EnvName(String),
-    /// An invalid value of an environment variable.
+    /// An invalid environment variable value.
     EnvValue(String),
     /// An invalid duration for the watchdog.
     Duration(&'static str, String),
-    /// An invalid number of requests for the watchdog.
+    /// An invalid value of `max_inflight`.
     MaxInflight(String),
     /// An invalid value of `handler_template`.
     Conventions(UnknownConventions),
     /// A label with an invalid value.
     Label {
-        /// Its name.
+        /// The label's key.
         key: String,
-        /// Its value.
+        /// The invalid value.
         text: String,
         /// A description of the valid values.
         expected: Box<Message>,
     },
     /// An annotation with an invalid value.
     Annotation {
-        /// Its name.
+        /// The annotation's key.
         key: String,
-        /// Its value.
+        /// The invalid value.
         text: String,
         /// A description of the valid values.
         expected: Box<Message>,

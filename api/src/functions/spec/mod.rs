@@ -1,6 +1,6 @@
 //! The validated form of a deployment, parsed from the JSON in [`crate::functions::openfaas`].
 //!
-//! Strings that clients expect back exactly as they wrote them are kept beside their meaning.
+//! Where clients expect a string back exactly as they wrote it, the text is stored alongside the parsed value.
 
 mod constraint;
 mod error;
@@ -51,34 +51,35 @@ const ZERO_DURATION: &str = "com.openfaas.scale.zero-duration";
 /// The default idle time after which a function that may sleep is scaled to zero.
 pub const IDLE_LIMIT: Duration = Duration::from_secs(15 * 60);
 
-/// The annotation that names the user of the program, by number.
+/// The annotation that sets the numeric user id that the program runs as.
 const USER: &str = "com.openfaas.uid";
 
 /// The label that limits concurrent calls per replica.
 const MAX_INFLIGHT: &str = "bramble.max-inflight";
 
-/// Memory request of a replica whose function sets no `requests` (and no `limits`).
+/// The memory request of a replica whose function sets neither `requests` nor `limits`.
 ///
-/// A small compiled function with its watchdog and its share of the engine takes 15 to 25 MiB, an interpreted one 40
-/// to 60 MiB: with 64 MiB, eleven of them fit onto a Pi with 1 GB without any calculation by the user.
+/// A small compiled function uses 15 to 25 MiB, including its watchdog and engine overhead, and an interpreted one 40
+/// to 60 MiB. At 64 MiB, eleven replicas fit on a 1 GB Pi without any tuning.
 pub const DEFAULT_MEMORY_REQUEST: Memory = Memory::from_mib(64);
 
-/// The smallest memory limit that is enforced: Docker refuses lower ones.
+/// The smallest memory limit that Docker accepts.
 pub const MIN_MEMORY_LIMIT: Memory = Memory::from_mib(6);
 
-/// CPU request of a replica whose function sets none: a twentieth of a core, since functions mostly wait.
+/// The default CPU request of a replica. A twentieth of a core is enough, because functions are mostly idle.
 pub const DEFAULT_CPU_REQUEST: Cpu = Cpu::from_millis(50);
 
-/// Memory limit of a replica whose function has source code and sets none: a mistake in it must not take a Pi's memory.
+/// The default memory limit for source code functions, so that a bug cannot exhaust a Pi's memory.
 pub(crate) const SOURCE_MEMORY_LIMIT: &str = "128Mi";
 
-/// More replicas than any bramble can run: certainly a typing error.
+/// The maximum replica count. No bramble can run this many, so a larger number must be a typo.
 pub const MAX_REPLICAS: u32 = 10_000;
 
 /// The default for each of the watchdog's timeouts.
 const USUAL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// When `exec_timeout` is raised, the read and write timeouts are at least this long, and exceed it by `TO_SPARE`.
+/// When `exec_timeout` is raised, the read and write timeouts are at least this long, and exceed it by
+/// `TIMEOUT_MARGIN`.
 const LEAST_TIMEOUT: Duration = Duration::from_secs(600);
 const TO_SPARE: Duration = Duration::from_secs(5);
 
@@ -120,16 +121,16 @@ pub struct FunctionSpec {
     /// Annotations; some control probes.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub annotations: BTreeMap<String, String>,
-    /// Constraints on the nodes that may run it.
+    /// Placement constraints.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub constraints: Vec<Constraint>,
-    /// Limits of a replica.
+    /// Resource limits for each replica.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limits: Option<Resources>,
-    /// Requests, by which a replica is placed.
+    /// Resource requests for each replica, used for placement.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub requests: Option<Resources>,
-    /// Names of the secrets that it reads.
+    /// The names of the secrets that the function can read.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub secrets: BTreeSet<String>,
     /// Whether the replica may write only to `/tmp`.
@@ -142,7 +143,7 @@ pub struct FunctionSpec {
     /// The protection annotations that a deployment keeps unless it sets them.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub pinned: BTreeSet<String>,
-    /// The events that trigger it. Specs from before version 0.8 have none, whatever their annotations say.
+    /// The events that trigger the function. Specs from before version 0.8 have none, regardless of their annotations.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub events: BTreeSet<EventKind>,
 }
@@ -265,7 +266,7 @@ impl FunctionSpec {
         Ok(())
     }
 
-    /// Memory request of one replica: the one set, else its limit, else [`DEFAULT_MEMORY_REQUEST`].
+    /// Returns a replica's memory request, falling back to its limit and then to [`DEFAULT_MEMORY_REQUEST`].
     pub fn memory_request(&self) -> Memory {
         let of = |r: &Option<Resources>| r.as_ref().and_then(|r| r.memory.as_ref()).map(|m| m.value);
         of(&self.requests)
@@ -273,7 +274,7 @@ impl FunctionSpec {
             .unwrap_or(DEFAULT_MEMORY_REQUEST)
     }
 
-    /// CPU request of one replica: the one set, else its limit, else [`DEFAULT_CPU_REQUEST`].
+    /// Returns a replica's CPU request, falling back to its limit and then to [`DEFAULT_CPU_REQUEST`].
     pub fn cpu_request(&self) -> Cpu {
         let of = |r: &Option<Resources>| r.as_ref().and_then(|r| r.cpu.as_ref()).map(|c| c.value);
         of(&self.requests)
@@ -281,13 +282,13 @@ impl FunctionSpec {
             .unwrap_or(DEFAULT_CPU_REQUEST)
     }
 
-    /// Memory limit of one replica, if the user set one; 0 is none. Never below [`MIN_MEMORY_LIMIT`].
+    /// Returns a replica's memory limit, raised to at least [`MIN_MEMORY_LIMIT`], or `None` if it is unset or 0.
     pub fn memory_limit(&self) -> Option<Memory> {
         let limit = self.limits.as_ref()?.memory.as_ref()?.value;
         (limit > Memory::ZERO).then_some(limit.max(MIN_MEMORY_LIMIT))
     }
 
-    /// The memory limit as the user set it, if that is too small to be enforced.
+    /// Returns the user's memory limit if it is too small to enforce.
     pub fn too_small_memory_limit(&self) -> Option<Memory> {
         let limit = self.limits.as_ref()?.memory.as_ref()?.value;
         (self.memory_limit()? > limit).then_some(limit)
@@ -300,7 +301,7 @@ impl FunctionSpec {
         }
     }
 
-    /// CPU limit of one replica, if the user set one.
+    /// Returns a replica's CPU limit, if set.
     pub fn cpu_limit(&self) -> Option<Cpu> {
         self.limits.as_ref()?.cpu.as_ref().map(|c| c.value)
     }
@@ -309,7 +310,7 @@ impl FunctionSpec {
         self.annotations.get(devices::ANNOTATION).map(String::as_str)
     }
 
-    /// The devices that it requests.
+    /// Returns the devices that the function requests.
     pub fn devices(&self) -> Devices {
         self.asked_devices().map(Devices::named_in).unwrap_or_default()
     }
@@ -329,12 +330,12 @@ impl FunctionSpec {
         number.filter(|number| *number <= MAX_REPLICAS)
     }
 
-    /// Initial number of replicas, which is also the minimum for automatic scaling, if its labels set one.
+    /// Returns the initial replica count, which is also the autoscaling minimum, if a label sets it.
     pub fn scale_min(&self) -> Option<u32> {
         self.scale_label("min")
     }
 
-    /// Maximum number of replicas, if its labels set one. Zero means no maximum.
+    /// Returns the maximum replica count, if a label sets it. A label of 0 means no maximum.
     pub fn scale_max(&self) -> Option<u32> {
         self.scale_label("max").filter(|max| *max > 0)
     }
@@ -358,12 +359,12 @@ impl FunctionSpec {
             .or_insert_with(|| "true".to_owned());
     }
 
-    /// The readiness probe: the defaults, and the annotations listed in docs/reference/openfaas.md.
+    /// Returns the readiness probe, as configured by the annotations listed in docs/reference/openfaas.md.
     pub fn readiness(&self) -> Probe {
         Probe::read(&self.annotations, "ready")
     }
 
-    /// The liveness probe of a running replica.
+    /// Returns the liveness probe for a running replica.
     pub fn liveness(&self) -> Probe {
         Probe {
             runs_health_check: self.runs_health_check(),
@@ -371,7 +372,8 @@ impl FunctionSpec {
         }
     }
 
-    /// How many calls each replica takes at once, if its label limits them, or else the variable that watchdogs read.
+    /// Returns the limit on concurrent calls per replica, from the label or else the watchdog's `max_inflight`
+    /// variable.
     pub fn max_inflight(&self) -> Option<u32> {
         let limit = self.labels.get(MAX_INFLIGHT);
         let limit = limit.or_else(|| self.env.get("max_inflight"));
@@ -379,7 +381,7 @@ impl FunctionSpec {
         (most > 0).then_some(most)
     }
 
-    /// The user that its program runs as, in place of its image's own.
+    /// Returns the user id that overrides the image's user, if set.
     pub fn user(&self) -> Option<u32> {
         self.annotations.get(USER)?.trim().parse().ok()
     }
@@ -389,7 +391,7 @@ impl FunctionSpec {
         settings::ignored(&self.labels, &self.annotations)
     }
 
-    /// Whether it is served at the port for public functions, if there is one.
+    /// Whether the function is served on the public port, if one is configured.
     pub fn is_public(&self) -> bool {
         let label = self.labels.get(PUBLIC);
         label.is_some_and(|text| text.trim().eq_ignore_ascii_case("true"))
@@ -423,11 +425,11 @@ impl FunctionSpec {
             .chain(others)
     }
 
-    /// Grace period of a stopping replica: the one set for its watchdog (`healthcheck_interval` + `write_timeout`, 30
-    /// s each by default upstream), at most ten minutes or one call.
+    /// Returns the grace period for stopping a replica. This is the watchdog's `healthcheck_interval` plus
+    /// `write_timeout` (30 s each by default upstream), capped at ten minutes or the call timeout, whichever is longer.
     pub fn stop_grace(&self) -> Duration {
         let most = Duration::from_secs(600);
-        // A call without a limit may never end, and its replica would keep its memory from the next version.
+        // A call without a timeout may never end, and its replica would hold memory that the next version needs.
         let call = self.exec_timeout().unwrap_or_default();
         let call = if call < LONGEST { call } else { most };
         let write = self.variable("write_timeout").unwrap_or(USUAL_TIMEOUT.max(call));
@@ -451,7 +453,7 @@ fn set_memory(runtime: Runtime, limits: &mut Option<Resources>, requests: &mut O
     requests.get_or_insert_default().memory = request.or(usual_request);
 }
 
-/// The secrets in a deployment, without duplicates.
+/// Validates and deduplicates a deployment's secret names.
 fn secrets(written: &FunctionDeployment) -> Result<BTreeSet<String>, SpecError> {
     let names = written.secrets.iter().flatten();
     names

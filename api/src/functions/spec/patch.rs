@@ -75,7 +75,7 @@ impl FunctionPatch {
         }
     }
 
-    /// Whether it sets or removes the schedule.
+    /// Whether the patch sets or removes the schedule.
     pub fn changes_schedule(&self) -> bool {
         self.annotations.contains_key(schedule::ANNOTATION)
     }
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn a_patch_changes_only_what_it_names() {
+    fn patch_changes_only_the_given_settings() {
         let patch = json!({
             "envProcess": "", "envVars": {"A": null, "C": ""}, "limits": {"cpu": ""}, "secrets": [],
         });

@@ -30,7 +30,7 @@ pub struct Probe {
 }
 
 impl Default for Probe {
-    /// The defaults of the OpenFaaS chart: no delay, every 2 s, 1 s each, three failures.
+    /// Returns the OpenFaaS chart's defaults: no delay, a 2 s period, a 1 s timeout and three failures.
     fn default() -> Self {
         Self {
             path: None,
@@ -45,7 +45,7 @@ impl Default for Probe {
 }
 
 impl Probe {
-    /// The probe of a `kind` (`ready` or `health`) that the annotations of a function set.
+    /// Reads a probe from a function's annotations. `kind` is `ready` or `health`.
     pub(super) fn read(annotations: &BTreeMap<String, String>, kind: &str) -> Self {
         let get = |key: &str| annotations.get(&annotation(kind, key));
         let milliseconds = |key: &str| {
@@ -76,7 +76,7 @@ impl Probe {
         }
     }
 
-    /// Checks that all numbers and durations of probes are valid: others would be silently ignored.
+    /// Validates the probes' numbers and durations, because invalid ones would be silently ignored.
     pub(super) fn check(annotations: &BTreeMap<String, String>) -> Result<(), SpecError> {
         type IsValid = fn(&str) -> bool;
         let a_duration = message!("spec.expected-probe-duration", "a duration such as 5 or 1m30s");

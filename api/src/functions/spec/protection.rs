@@ -1,7 +1,7 @@
 //! Edits the annotations that protect a function.
 //!
-//! A deployment replaces all annotations. Those that were set in another way are *pinned*, so that deploying an
-//! unchanged stack file does not open the function.
+//! A deployment replaces all annotations. Annotations set in any other way are *pinned*, so that deploying an unchanged
+//! stack file does not remove the protection.
 
 use std::collections::BTreeSet;
 
@@ -9,13 +9,13 @@ use super::FunctionSpec;
 use crate::protection::{ALLOW, ALLOW_FROM, ANNOTATIONS, AUTH, Identity, Policy, REQUIRED, grant, items};
 
 impl FunctionSpec {
-    /// Whether its own annotations restrict who may call it. Its namespace may do so too.
+    /// Whether the function's own annotations restrict its callers. Its namespace may do so too.
     pub fn is_protected(&self) -> bool {
         ANNOTATIONS.iter().any(|key| self.annotations.contains_key(*key))
     }
 
-    /// Returns the rules for calling it, or `None` if anyone may call it. Earlier releases stored annotations without
-    /// validating them, so an invalid value protects the function and admits nobody.
+    /// Returns the function's access policy, or `None` if anyone may call it. Earlier releases stored annotations
+    /// without validating them, so an invalid value protects the function and admits nobody.
     pub fn call_policy(&self, namespace_requires_auth: bool) -> Option<Policy> {
         if !namespace_requires_auth && !self.is_protected() {
             return None;
@@ -32,7 +32,7 @@ impl FunctionSpec {
         })
     }
 
-    /// Makes it require credentials.
+    /// Makes the function require credentials.
     pub fn require_auth(&mut self) {
         if self
             .annotations

@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_that_make_no_sense_are_refused_with_what_is_needed() {
+    fn invalid_settings_are_rejected_with_the_expected_format() {
         for (key, text, needed) in [
             ("com.openfaas.scale.min", "many", "0 to 10000"),
             ("com.openfaas.scale.target", "5,5", "50 or 0.9"),
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn those_of_working_stack_files_are_taken_as_they_are() {
+    fn settings_from_existing_stack_files_are_accepted() {
         for (key, text) in [
             ("com.openfaas.scale.max", " 5 "),
             ("com.openfaas.scale.target-proportion", "0.7"),

@@ -12,7 +12,7 @@ pub(super) fn check(extra: &str) -> Result<FunctionSpec, SpecError> {
 }
 
 #[test]
-fn the_smallest_deployment_is_name_and_image() {
+fn deployment_needs_only_a_name_and_an_image() {
     let spec = check("").unwrap();
     assert_eq!(spec.name.to_string(), "env.openfaas-fn");
     assert_eq!(spec.memory_request(), DEFAULT_MEMORY_REQUEST);
@@ -20,7 +20,7 @@ fn the_smallest_deployment_is_name_and_image() {
 }
 
 #[test]
-fn a_limit_counts_as_request_where_there_is_no_request() {
+fn request_defaults_to_the_limit() {
     let spec = check(r#","limits":{"memory":"128Mi","cpu":"100m"}"#).unwrap();
     assert_eq!(spec.memory_request(), Memory::from_mib(128));
     assert_eq!(spec.cpu_request(), Cpu::from_millis(100));
@@ -29,7 +29,7 @@ fn a_limit_counts_as_request_where_there_is_no_request() {
 }
 
 #[test]
-fn a_memory_limit_below_dockers_minimum_is_kept_as_typed_and_enforced_as_that_minimum() {
+fn tiny_memory_limit_is_stored_but_dockers_minimum_is_enforced() {
     for (typed, is_raised) in [("1Mi", true), ("5Mi", true), ("6M", true), ("6Mi", false)] {
         let spec = check(&format!(r#","limits":{{"memory":"{typed}"}}"#)).unwrap();
         assert_eq!(spec.memory_limit(), Some(Memory::from_mib(6)));
@@ -47,7 +47,7 @@ fn a_limit_of_zero_is_no_limit() {
 }
 
 #[test]
-fn a_function_with_source_code_has_a_limit_of_memory_that_its_user_can_change() {
+fn source_function_has_an_overridable_default_memory_limit() {
     let amounts_of = |text: &str| {
         let text = format!(r#"{{"service":"hello",{text}}}"#);
         let spec = FunctionSpec::check(&serde_json::from_str(&text).unwrap(), "").unwrap();
@@ -73,7 +73,7 @@ fn a_function_with_source_code_has_a_limit_of_memory_that_its_user_can_change() 
 }
 
 #[test]
-fn each_field_that_makes_no_sense_is_named() {
+fn validation_errors_name_the_invalid_field() {
     let cases = [
         (r#","limits":{"memory":"lots"}"#, "limits.memory"),
         (r#","requests":{"cpu":"-1"}"#, "requests.cpu"),
@@ -123,14 +123,14 @@ fn each_field_that_makes_no_sense_is_named() {
 }
 
 #[test]
-fn devices_are_asked_for_by_an_annotation_and_none_without() {
+fn devices_are_requested_only_by_annotation() {
     assert!(check("").unwrap().devices().is_empty());
     let spec = check(r#","annotations":{"bramble.devices":"i2c, gpio"}"#).unwrap();
     assert_eq!(spec.devices().to_string(), "gpio, i2c");
 }
 
 #[test]
-fn a_watchdog_is_told_its_times_in_a_form_that_every_one_reads() {
+fn watchdog_durations_are_normalised_to_go_syntax() {
     let spec =
         check(r#","envVars":{"exec_timeout":"1 s","read_timeout":"1m30s","write_timeout":"","wait":"1 s"}"#);
     let env = spec.unwrap().env;
@@ -150,7 +150,7 @@ fn a_watchdog_is_told_its_times_in_a_form_that_every_one_reads() {
 }
 
 #[test]
-fn a_function_without_the_label_sleeps_as_the_bramble_says() {
+fn unlabelled_function_uses_the_cluster_idle_limit() {
     let minutes = |minutes: u64| Some(Duration::from_secs(60 * minutes));
     let limits = |labels: &str| {
         let spec = check(&format!(r#","labels":{{{labels}}}"#)).unwrap();
@@ -167,7 +167,7 @@ fn a_function_without_the_label_sleeps_as_the_bramble_says() {
 }
 
 #[test]
-fn a_label_or_the_variable_of_the_watchdog_limits_the_calls_at_once() {
+fn max_inflight_comes_from_the_label_or_watchdog_variable() {
     let limit = |value: &str, label: &str| {
         let spec = check(&format!(
             r#","envVars":{{"max_inflight":"{value}"}},"labels":{{{label}}}"#
@@ -182,14 +182,14 @@ fn a_label_or_the_variable_of_the_watchdog_limits_the_calls_at_once() {
 }
 
 #[test]
-fn a_replica_gets_the_grace_that_its_watchdog_takes() {
+fn stop_grace_follows_the_watchdog_timeouts() {
     assert_eq!(check("").unwrap().stop_grace(), Duration::from_secs(60));
     let spec = check(r#","envVars":{"write_timeout":"5s","healthcheck_interval":"1"}"#).unwrap();
     assert_eq!(spec.stop_grace(), Duration::from_secs(6));
 }
 
 #[test]
-fn a_long_call_needs_one_variable_and_its_replica_waits_for_it() {
+fn long_exec_timeout_raises_io_timeouts_and_stop_grace() {
     let watchdog = |env: &str| {
         let spec = check(&format!(r#","envVars":{{{env}}}"#)).unwrap();
         let env: Vec<_> = spec
@@ -209,7 +209,7 @@ fn a_long_call_needs_one_variable_and_its_replica_waits_for_it() {
 }
 
 #[test]
-fn only_a_function_that_says_so_is_public() {
+fn function_is_public_only_if_labelled() {
     for (labels, is_public) in [
         ("", false),
         (r#""bramble.public":"false""#, false),

@@ -22,30 +22,31 @@ impl FunctionSpec {
         self.listed_topics().any(|topic| topic == schedule::CRON)
     }
 
-    /// The topics of MQTT or of a connector for whose messages it runs.
+    /// Returns the MQTT or connector topics that trigger the function.
     pub fn topics(&self) -> impl Iterator<Item = &str> {
         self.listed_topics()
             .filter(|topic| ![schedule::CRON, CRON_ALIAS].contains(topic))
     }
 
-    /// The annotation `schedule`, unless it is blank.
+    /// Returns the `schedule` annotation, unless it is blank.
     pub fn written_schedule(&self) -> Option<&str> {
         let text = self.annotations.get(schedule::ANNOTATION)?.trim();
         (!text.is_empty()).then_some(text)
     }
 
-    /// Whether it has a schedule that was ignored when it was deployed, and that stays off until it is deployed again.
+    /// Whether the function has a schedule that was ignored at deployment. Such a schedule stays off until the next
+    /// deployment.
     pub fn has_dormant_schedule(&self) -> bool {
         self.written_schedule().is_some() && !self.standalone_schedule && !self.has_cron_topic()
     }
 
-    /// The schedule by which it runs.
+    /// Returns the function's active schedule, if any.
     pub fn schedule(&self) -> Option<Schedule> {
         let text = self.written_schedule().filter(|_| !self.has_dormant_schedule())?;
         Schedule::parse(text).ok()
     }
 
-    /// Checks that its annotations name a schedule that can run, or none at all.
+    /// Checks that the function's schedule, if it has one, can run.
     ///
     /// # Errors
     /// Returns the reason why the schedule would never run.
@@ -63,7 +64,7 @@ impl FunctionSpec {
             .map_or("", String::as_str)
     }
 
-    /// Whether it lists events, but was deployed by a version that ignored them.
+    /// Whether the function lists events, but was deployed by a version that ignored them.
     pub fn has_dormant_events(&self) -> bool {
         self.events.is_empty() && !events::parse(self.written_events()).is_ok_and(|kinds| kinds.is_empty())
     }
@@ -96,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn a_schedule_runs_alone_and_beside_any_topics() {
+    fn schedule_runs_with_or_without_topics() {
         for (topic, topics) in [
             (None, &[][..]),
             (Some("cron-function"), &[]),

@@ -1,19 +1,22 @@
-//! `${…}` in stack files, with the forms that `faas-cli` understands (those of drone/envsubst). Pure.
+//! Expands `${…}` in stack files. Every form that `faas-cli` supports (through drone/envsubst) is implemented, so that
+//! the same files work with both tools.
 //!
 //! ```text
-//!   ${V}                     the value; nothing where it is not set
-//!   ${V:-d} ${V:=d} ${V=d}   d where it is empty; d may hold ${…} again (so do ${V:?d} and ${V:+d} there, and here)
-//!   ${V^} ${V^^}             first letter, all letters large;  ${V,} ${V,,} small
-//!   ${V:p} ${V:p:n}          from character p on, n of them; a negative p counts from the end
-//!   ${#V}                    how many characters
-//!   ${V#x} ${V##x}           without the shortest, longest beginning that looks like x;  ${V%x} ${V%%x} end
-//!   ${V/a/b} ${V//a/b}       the first a, all a replaced;  ${V/#a/b} ${V/%a/b} at the beginning, at the end
-//!   $$                       a dollar;  \/ and \\ a slash and a backslash
+//!   ${V}                     the value, or an empty string if unset
+//!   ${V:-d} ${V:=d} ${V=d}   d if the value is empty; d may contain ${…}
+//!   ${V:?d} ${V:+d}          the same, as in drone/envsubst
+//!   ${V^} ${V^^}             upper-case the first letter, or all letters
+//!   ${V,} ${V,,}             lower-case the first letter, or all letters
+//!   ${V:p} ${V:p:n}          the substring from position p, of length n; a negative p counts from the end
+//!   ${#V}                    the length in characters
+//!   ${V#x} ${V##x}           strip the shortest or longest prefix that matches x
+//!   ${V%x} ${V%%x}           strip the shortest or longest suffix that matches x
+//!   ${V/a/b} ${V//a/b}       replace the first a, or every a, with b
+//!   ${V/#a/b} ${V/%a/b}      replace a leading or trailing a with b
+//!   $$ \/ \\                 a literal dollar sign, slash or backslash
 //! ```
 //!
-//! All of them, also the rare ones: a stack file that works with `faas-cli` works here.
-//!
-//! Not here: patterns ([`text::glob`]).
+//! Patterns are matched by [`text::glob`].
 
 use text::glob::{self, Pattern};
 
@@ -25,9 +28,9 @@ const DEEPEST: usize = 16;
 /// A substitution that is unterminated or has an unknown form.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct BadSubstitution {
-    /// Its line, from 1.
+    /// The line number, starting at 1.
     pub(super) line: usize,
-    /// Its first characters.
+    /// The first characters of the substitution.
     pub(super) begins: String,
 }
 
@@ -82,7 +85,7 @@ pub(super) fn substitute(text: &str, value: &dyn Fn(&str) -> String) -> Result<S
 struct Reader<'a> {
     text: &'a str,
     at: usize,
-    /// Substitutions that have begun and not ended.
+    /// The current nesting depth.
     depth: usize,
     value: &'a dyn Fn(&str) -> String,
 }
@@ -110,7 +113,7 @@ impl Reader<'_> {
         there
     }
 
-    /// The first of `choices` that is there; longer ones have to come first.
+    /// Consumes the first of `choices` that matches. Longer choices must come first.
     fn take_any(&mut self, choices: &[&'static str]) -> Option<&'static str> {
         choices.iter().copied().find(|choice| self.take(choice))
     }
@@ -129,7 +132,7 @@ impl Reader<'_> {
         (!name.is_empty()).then_some(name)
     }
 
-    /// The rest of a substitution after `${`, with its end.
+    /// Expands the substitution that follows `${`, and consumes its closing brace.
     fn substitution(&mut self) -> Option<String> {
         if self.depth == DEEPEST {
             return None;
@@ -177,7 +180,7 @@ impl Reader<'_> {
         self.take("}").then(|| replace(&value, which, &old, &new))
     }
 
-    /// Text and substitutions up to and with `}`.
+    /// Reads a default value, including nested substitutions and the closing `}`.
     fn default(&mut self) -> Option<String> {
         let mut text = String::new();
         loop {
@@ -192,7 +195,7 @@ impl Reader<'_> {
         }
     }
 
-    /// One substitution, or text as long as it is `wanted`; never nothing.
+    /// Reads one nested substitution, or a non-empty run of characters that satisfy `accept`.
     fn argument(&mut self, wanted: impl Fn(char) -> bool, escapes: bool) -> Option<String> {
         if self.take("${") {
             return self.substitution();
@@ -212,7 +215,7 @@ impl Reader<'_> {
         (!text.is_empty()).then_some(text)
     }
 
-    /// `p}` or `p:n}`.
+    /// Reads `p}` or `p:n}`, and returns that substring of `value`.
     fn part_of(&mut self, value: &str) -> Option<String> {
         let from = self.argument(|c| c != ':' && c != '}', false)?;
         let length = if self.take(":") {
@@ -271,7 +274,7 @@ fn cut(value: &str, which: &str, pattern: &str) -> String {
         }
     };
     let mut places = ends.filter(matching);
-    // The shortest beginning and the longest end come first.
+    // The first match is the shortest prefix or the longest suffix.
     let place = match which {
         "#" | "%%" => places.next(),
         _ => places.next_back(),
@@ -317,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn every_form_gives_what_the_other_tool_gives() {
+    fn every_form_expands_as_in_faas_cli() {
         let rows = [
             ("plain text", "plain text"),
             ("${V}", "abcABC123ABCabc"),
@@ -345,7 +348,7 @@ mod tests {
             ("${LOUD,}", "lOUD"),
             ("${LOUD,,}", "loud"),
             ("${none^}${none,}", ""),
-            // Parts.
+            // Substrings.
             ("${V:3}", "ABC123ABCabc"),
             ("${V:3:3}", "ABC"),
             ("${V:12:99}", "abc"),
@@ -359,7 +362,7 @@ mod tests {
             ("${#V}", "15"),
             ("${#word}", "6"),
             ("${#none}", "0"),
-            // Beginnings and ends.
+            // Prefixes and suffixes.
             ("${dir#*/}", "to/file"),
             ("${dir##*/}", "file"),
             ("${path#*/}", "path/to/file.tar.gz"),
@@ -393,7 +396,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_understood_is_said_with_its_line() {
+    fn invalid_substitutions_report_their_line() {
         let bad = [
             "${", "${}", "${V", "${V:-x", "${ V}", "${V!}", "${V:}", "${V^x}", "${#}", "${V/a}", "${V///b}",
             "${V#}", "${V:1:}",

@@ -13,7 +13,7 @@ use crate::{
     i18n, message,
 };
 
-/// Longest stack file that a bramble reads, in bytes.
+/// The maximum size of an uploaded stack file, in bytes.
 pub const MAX_STACK_BYTES: usize = 128 << 10;
 
 /// Response to POST `/api/v1/stack`: the contents of a stack file.
@@ -48,7 +48,7 @@ pub struct ListedFunction {
 }
 
 impl StackListing {
-    /// Reads the bytes of a stack file, and nothing else.
+    /// Parses a stack file without reading any other file or the environment.
     pub fn of(bytes: &[u8]) -> Self {
         let (text, guesses) = yaml::understood(bytes);
         let notes = guesses.into_iter().chain(unused_keys(&text)).collect();

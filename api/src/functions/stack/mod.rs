@@ -1,9 +1,9 @@
 //! Parses `stack.yaml` the way `faas-cli` does, for both the command line and the portal.
 //!
-//! Text → substitution of `${…}` → [`Stack`] (as written) → a deployment for each function. Unknown keys are skipped,
-//! and [`unused_keys`] reports them.
+//! After `${…}` substitution, the text is parsed into a [`Stack`], which yields a deployment for each function. Unknown
+//! keys are skipped, and [`unused_keys`] reports them.
 //!
-//! Not here: the files and the environment that a stack file refers to, and flags (the commands).
+//! The commands handle flags, and read the files and environment that a stack file refers to.
 
 mod envsubst;
 mod listing;
@@ -58,7 +58,7 @@ pub struct TemplateSource {
     /// The template's name.
     #[serde(default, alias = "Name")]
     pub name: Option<String>,
-    /// Its Git repository; without one, OpenFaaS's template store.
+    /// The Git repository. Defaults to the OpenFaaS template store.
     #[serde(default, alias = "Source")]
     pub source: Option<String>,
 }
@@ -77,37 +77,37 @@ pub type Texts = BTreeMap<String, Option<String>>;
 /// One function of a stack file as written.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct StackFunction {
-    /// Name of the template that it was built from.
+    /// The name of the function's template.
     #[serde(default, alias = "Lang")]
     pub lang: Option<String>,
-    /// The folder with its files.
+    /// The folder with the function's files.
     #[serde(default, alias = "Handler")]
     pub handler: Option<String>,
     /// Whether the image is built elsewhere.
     #[serde(default)]
     pub skip_build: Option<bool>,
-    /// Values for the arguments of its Dockerfile.
+    /// The Dockerfile's build arguments.
     #[serde(default)]
     pub build_args: Option<Texts>,
-    /// Groups of packages for its image, which its template names.
+    /// The template's package groups to install in the image.
     #[serde(default)]
     pub build_options: Option<Vec<String>>,
     /// Files with secrets for the build.
     #[serde(default)]
     pub build_secrets: Option<Texts>,
-    /// Whether it names platforms to build for.
+    /// Whether the `platforms` key is present.
     #[serde(default, alias = "Platforms", deserialize_with = "is_present")]
     pub platforms: bool,
-    /// Its image.
+    /// The container image.
     #[serde(default, alias = "Image")]
     pub image: Option<String>,
     /// The watchdog's command.
     #[serde(default, alias = "Fprocess")]
     pub fprocess: Option<String>,
-    /// Its namespace.
+    /// The namespace.
     #[serde(default, alias = "Namespace")]
     pub namespace: Option<String>,
-    /// Its environment.
+    /// Environment variables.
     #[serde(default, alias = "Environment")]
     pub environment: Option<Texts>,
     /// Files with further variables, which override `environment`.
@@ -116,7 +116,7 @@ pub struct StackFunction {
     /// Names of secrets.
     #[serde(default, alias = "Secrets")]
     pub secrets: Option<Vec<String>>,
-    /// Which nodes may run it.
+    /// Placement constraints.
     #[serde(default, alias = "Constraints")]
     pub constraints: Option<Vec<String>>,
     /// Labels.
@@ -179,7 +179,7 @@ fn resources(written: StackResources) -> Option<FunctionResources> {
     (resources != FunctionResources::default()).then_some(resources)
 }
 
-/// Amounts as written.
+/// Unparsed amounts of memory and CPU.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct StackResources {
     /// Memory.
@@ -198,13 +198,13 @@ pub struct EnvironmentFile {
     pub environment: Option<Texts>,
 }
 
-/// The settings of a template, beside its files.
+/// A template's settings, stored alongside its files.
 #[derive(Clone, Debug, Default, Deserialize)]
 pub struct Template {
     /// The watchdog's command in images of this template.
     #[serde(default)]
     pub fprocess: Option<String>,
-    /// The folder for the function's files, among its own.
+    /// The folder within the template that receives the function's files.
     #[serde(default)]
     pub handler_folder: Option<String>,
     /// Packages that functions can add.
@@ -212,10 +212,10 @@ pub struct Template {
     pub build_options: Option<Vec<BuildOption>>,
 }
 
-/// A group of packages of a template.
+/// A group of packages that a template offers.
 #[derive(Clone, Debug, Default, Deserialize)]
 pub struct BuildOption {
-    /// Its name.
+    /// The group's name.
     pub name: String,
     /// The packages.
     #[serde(default)]
@@ -266,17 +266,17 @@ impl Stack {
         Ok(stack)
     }
 
-    /// The gateway that it names.
+    /// Returns the provider's gateway URL, if set.
     pub fn gateway(&self) -> Option<&str> {
         self.provider.as_ref()?.gateway.as_deref()
     }
 
-    /// Its settings for builds.
+    /// Returns the build settings.
     pub fn configuration(&self) -> Configuration {
         self.configuration.clone().unwrap_or_default()
     }
 
-    /// Its functions, by name.
+    /// Returns the functions, by name.
     pub fn functions(self) -> BTreeMap<String, StackFunction> {
         self.functions.unwrap_or_default()
     }

@@ -46,7 +46,7 @@ fn stack(text: &str) -> Result<Stack, Message> {
 }
 
 #[test]
-fn a_whole_stack_file_is_read_as_the_other_tool_reads_it() {
+fn stack_file_is_parsed_as_in_faas_cli() {
     let stack = stack(STACK).unwrap();
     assert_eq!(stack.gateway(), Some("http://127.0.0.1:8080"));
     let functions = stack.functions();
@@ -74,7 +74,7 @@ fn a_whole_stack_file_is_read_as_the_other_tool_reads_it() {
 }
 
 #[test]
-fn settings_with_a_capital_letter_count_and_typing_errors_are_told() {
+fn capitalised_keys_are_accepted_and_typos_are_reported() {
     let text = STACK.replace("    environment:", "    Environment:");
     let functions = stack(&text).unwrap().functions();
     assert_eq!(
@@ -127,7 +127,7 @@ fn substitution_can_be_switched_off() {
 }
 
 #[test]
-fn what_is_wrong_is_said_with_its_line() {
+fn parse_errors_report_the_line_or_cause() {
     let rows = [
         (
             "provider:\n  name: openfaas\nfunctions:\n  a:\n    image: x\n   b: y\n",
@@ -156,7 +156,7 @@ fn what_is_wrong_is_said_with_its_line() {
 }
 
 #[test]
-fn a_stack_file_is_the_same_however_it_was_saved() {
+fn encoding_and_editor_quirks_do_not_affect_parsing() {
     let clean = r#"
 version: 1.0
 provider:
@@ -191,7 +191,7 @@ functions:
 const HEAD: &str = "provider:\n  name: openfaas\nfunctions:\n";
 
 #[test]
-fn a_listing_knows_no_environment_and_no_files_and_says_what_needs_them() {
+fn listing_reports_variables_and_files_without_reading_them() {
     let listing = StackListing::of(
         format!("{STACK}    lang: node\n    handler: ./fn1\n    environment_file: [Cargo.toml]\n    lables: {{a: “${{PATH}}”}}\n").as_bytes(),
     );
@@ -219,7 +219,7 @@ fn a_listing_knows_no_environment_and_no_files_and_says_what_needs_them() {
 }
 
 #[test]
-fn files_that_would_take_a_pi_s_memory_or_stack_are_refused() {
+fn files_that_would_exhaust_memory_or_stack_are_rejected() {
     let long = "x".repeat(50_000);
     let aliases = vec!["*x"; 99].join(",");
     let many: String = (0..=100).map(|at| format!("  f{at}: {{image: x}}\n")).collect();
@@ -241,7 +241,7 @@ fn files_that_would_take_a_pi_s_memory_or_stack_are_refused() {
         (many, "more than 100 functions"),
         (String::new(), NO_FUNCTIONS),
     ] {
-        // Half of what a node's threads have.
+        // Half the stack size of a node's threads.
         let thread = std::thread::Builder::new().stack_size(512 << 10);
         let read = thread.spawn(move || StackListing::of(format!("{HEAD}{functions}").as_bytes()));
         let listing = read.unwrap().join().unwrap();

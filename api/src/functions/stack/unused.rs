@@ -52,7 +52,7 @@ struct Resources {
     requests: Option<Keys>,
 }
 
-/// A message for each key in the text of a stack file that has no effect.
+/// Returns a warning for each key in a stack file that has no effect.
 pub fn unused_keys(text: &str) -> Vec<Message> {
     let mut notes = Vec::new();
     // Other keys at the top may hold YAML anchors, so only likely typos are reported.
@@ -86,7 +86,7 @@ pub fn unused_keys(text: &str) -> Vec<Message> {
     notes
 }
 
-/// The keys that are neither `known` nor extensions (`x-…`). Keys of one word may be capitalised.
+/// Returns the keys that are neither `known` nor extensions (`x-…`). Single-word keys may be capitalised.
 fn unknown<'a>(keys: &'a Keys, known: &'a [&str]) -> impl Iterator<Item = &'a str> {
     let is = |key: &str, known: &str| {
         key == known || !known.contains('_') && key.eq_ignore_ascii_case(known) && key[1..] == known[1..]

@@ -5,35 +5,35 @@ use std::{fmt, str::FromStr};
 /// The data and clock pins of a Blinkt!.
 pub const BLINKT_PINS: [u8; 2] = [23, 24];
 
-/// The light of a node.
+/// The hardware that a node uses as its status light.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum LightConfig {
-    /// None.
+    /// No light.
     None,
     /// The board's own LED: `onboard`.
     #[default]
     Onboard,
-    /// The board's own LED, which the brightness 0 lights: `onboard,inverted`.
+    /// The board's own LED, where a brightness of 0 turns it on: `onboard,inverted`.
     OnboardInverted,
     /// Any LED that the kernel lists: `led:NAME`.
     Led {
-        /// Its name below `/sys/class/leds`.
+        /// The LED's name in `/sys/class/leds`.
         name: String,
-        /// Whether it is lit when the kernel calls it dark.
+        /// Whether the LED is lit when the kernel reports it as off.
         inverted: bool,
     },
     /// An LED on a pin: `gpio:17`.
     Gpio {
-        /// The pin, by the number that Raspberry Pi gives it (GPIO 17 is pin 11 of the header).
+        /// The GPIO number. For example, GPIO 17 is pin 11 of the header.
         pin: u8,
-        /// Whether it is lit when the pin is low.
+        /// Whether the LED is lit when the pin is low.
         inverted: bool,
     },
     /// Red, green and blue on three pins: `rgb:17,27,22`.
     Rgb {
         /// The pins.
         pins: [u8; 3],
-        /// Whether they are lit when the pins are low (a common anode).
+        /// Whether the LEDs are lit when the pins are low (common anode).
         inverted: bool,
     },
     /// A Blinkt! on the header: `blinkt`.
@@ -43,7 +43,7 @@ pub enum LightConfig {
 }
 
 impl LightConfig {
-    /// The header pins that it uses, by number.
+    /// Returns the GPIO numbers of the pins that the light uses.
     pub fn pins(&self) -> &[u8] {
         match self {
             Self::Gpio { pin, .. } => std::slice::from_ref(pin),
@@ -57,22 +57,22 @@ impl LightConfig {
 /// An invalid light setting.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ParseLightConfigError {
-    /// No light has that name.
+    /// The kind of light is unknown.
     #[error(
         "unknown light `{0}`: use `onboard`, `led:NAME`, `gpio:17`, `rgb:17,27,22`, `blinkt`, `terminal` or `none`"
     )]
     Unknown(String),
-    /// There is no LED with such a name.
+    /// The LED name is invalid.
     #[error("invalid LED name `{0}`: use one listed by `ls /sys/class/leds`, such as `led:ACT`")]
     BadName(String),
     /// Not a number, or the wrong number of pins.
     #[error("`{text}` must specify {wanted} by GPIO number, such as `{example}`")]
     BadPins {
-        /// The text.
+        /// The invalid setting.
         text: String,
         /// How many pins are needed.
         wanted: &'static str,
-        /// An example of a valid text.
+        /// An example of a valid setting.
         example: &'static str,
     },
     /// A pin that must not be used.
@@ -80,7 +80,7 @@ pub enum ParseLightConfigError {
     Taken {
         /// The pin.
         pin: u8,
-        /// Its purpose.
+        /// Why the pin cannot be used.
         why: &'static str,
     },
     /// One pin was named twice.
@@ -130,7 +130,7 @@ impl FromStr for LightConfig {
     }
 }
 
-/// Names are looked up below a directory, and must not lead out of it.
+/// Validates an LED name. It becomes part of a path, so it must not escape its directory.
 fn led_name(name: &str) -> Result<String, ParseLightConfigError> {
     let name = name.trim();
     if name.is_empty() || name.starts_with('.') || name.contains('/') {
@@ -192,7 +192,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_line_reads_back_as_it_was_written() {
+    fn light_settings_round_trip() {
         for text in [
             "none",
             "onboard",
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn every_refusal_names_the_cure() {
+    fn every_error_suggests_a_fix() {
         for (text, cure) in [
             ("", "`onboard`"),
             ("disco", "unknown light `disco`: use `onboard`, `led:NAME`"),

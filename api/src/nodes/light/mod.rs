@@ -1,8 +1,8 @@
-//! The state that a node's status light displays. The leader sends it, and the agent overrides the signal when it knows
-//! better.
+//! The state that a node's status light displays. The leader sends it, and the agent overrides the signal for local
+//! conditions.
 //!
-//! To add a signal, start with the table in `signal`. Not here: choosing a signal (`cluster`, `agent`), frames and
-//! lamps (`hardware`).
+//! To add a signal, start with the table in `signal`. The `cluster` and `agent` crates choose the signal, and
+//! `hardware` renders it.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -17,10 +17,10 @@ pub use config::{BLINKT_PINS, LightConfig, ParseLightConfigError};
 pub use quiet::{ParseQuietHoursError, QuietHours};
 pub use signal::{LightSignal, Look, Strength, Strip};
 
-/// Pixels of the longest strip.
+/// The number of pixels on the longest supported strip.
 pub const PIXELS: usize = 8;
 
-/// Pixels for replicas: the last one shows the signal of the node.
+/// The number of pixels available for replicas. The strip's last pixel shows the node's signal.
 pub const REPLICA_PIXELS: usize = PIXELS - 1;
 
 /// The state of a node's status light.
@@ -39,7 +39,7 @@ pub struct Light {
 }
 
 impl Light {
-    /// This signal, without invocations and replicas, at the default brightness.
+    /// Creates a light that shows `signal` at the default brightness, with no calls or replicas.
     pub fn of(says: LightSignal) -> Self {
         Self {
             says,
@@ -96,7 +96,7 @@ impl LightSettings {
     /// Default brightness, in percent.
     pub const BRIGHTNESS: u8 = 50;
 
-    /// The brightness at this minute of the day, in percent.
+    /// Returns the brightness at this minute of the day, in percent.
     pub fn brightness_at(self, minute_of_day: u16) -> u8 {
         match self.quiet {
             Some(quiet) if quiet.contain(minute_of_day) => 0,

@@ -9,9 +9,9 @@ use crate::{Message, ToMessage, message};
 /// A daily period during which status lights stay off, such as `22:00-07:00`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QuietHours {
-    /// Minute of the day at which they begin.
+    /// The start, in minutes after midnight.
     from: u16,
-    /// Minute of the day at which they end.
+    /// The end, in minutes after midnight.
     to: u16,
 }
 
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn what_names_no_hours_is_refused_with_an_example() {
+    fn invalid_quiet_hours_are_rejected_with_an_example() {
         for text in [
             "",
             "22-7",

@@ -14,7 +14,7 @@ pub struct Look {
     pub rhythm_ms: &'static [u16],
     /// Red, green and blue, from 0 to 255 each.
     pub colour: [u8; 3],
-    /// Its brightness.
+    /// The relative brightness.
     pub strength: Strength,
     /// The layout on an LED strip.
     pub strip: Strip,
@@ -42,7 +42,7 @@ pub enum Strip {
     Whole,
     /// The signal on the first pixel.
     First,
-    /// One pixel after the other is lit, from the first one on.
+    /// The pixels light up in turn, starting with the first.
     Filling,
     /// A lit pixel moves to the end and back.
     Running,
@@ -219,14 +219,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_signal_is_sent_by_its_name() {
+    fn signals_are_serialised_by_name() {
         for says in LightSignal::ALL {
             assert_eq!(serde_json::to_value(says).unwrap(), says.name());
         }
     }
 
     #[test]
-    fn the_more_important_signal_is_the_greater() {
+    fn signals_are_ordered_by_priority() {
         assert!(LightSignal::ALL.is_sorted());
         assert!(LightSignal::Identify > LightSignal::CutOff);
         assert!(LightSignal::WarningPower > LightSignal::WarningCard);

@@ -1,6 +1,6 @@
 //! The five fields of a crontab line, and the times that they select.
 //!
-//! Fields mean what they mean to robfig/cron, which OpenFaaS's cron connector uses. `L`, `W`, `#` and Sunday as 7 are additions.
+//! The fields follow robfig/cron, which OpenFaaS's cron connector uses. `L`, `W`, `#` and Sunday as 7 are extensions.
 
 use jiff::{
     SignedDuration, Timestamp,
@@ -15,7 +15,7 @@ const HORIZON_YEARS: i16 = 41;
 struct Field {
     min: i8,
     max: i8,
-    /// Where `*` and `5/2` end.
+    /// The last value of open-ended ranges such as `*` and `5/2`.
     open_end: i8,
     /// Names of the values, starting at `min`.
     names: &'static [&'static str],
@@ -81,7 +81,7 @@ impl Field {
     }
 }
 
-/// Numbers from 0 to 63.
+/// A bit set of numbers from 0 to 63.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Set(u64);
 
@@ -95,7 +95,7 @@ impl Set {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Days {
     OfMonth(Set),
-    /// `L`
+    /// `L`: the last day of the month.
     LastOfMonth,
     /// `15W`: the day from Monday to Friday that is closest to this one, within the month.
     NearestWorkday(i8),
@@ -174,8 +174,8 @@ impl Crontab {
         })
     }
 
-    /// The first matching time after `after`. A local time that daylight saving time skips never matches, and one that it repeats
-    /// matches twice.
+    /// Returns the first matching time after `after`. A local time skipped by daylight saving never matches, and a
+    /// repeated one matches twice.
     pub(super) fn next_after(&self, after: Timestamp, zone: &TimeZone) -> Option<Timestamp> {
         let last_year = zone.to_datetime(after).year() + HORIZON_YEARS;
         let mut from = Timestamp::from_second(after.as_second() + 1).ok()?;
@@ -191,7 +191,7 @@ impl Crontab {
         }
     }
 
-    /// The first matching local time that is not before `from`.
+    /// Returns the first matching local time at or after `from`.
     fn first_from(&self, from: DateTime, last_year: i16) -> Option<DateTime> {
         let from = from.checked_add(SignedDuration::from_secs(59)).ok()?;
         let (mut date, mut earliest) = (from.date(), (from.hour(), from.minute()));

@@ -21,13 +21,13 @@ pub const ANNOTATION: &str = "schedule";
 /// The annotation that controls whether missed runs are made up: `once` or `skip`.
 pub const MISSED_RUNS: &str = "bramble.missed-runs";
 
-/// The annotation that names a function's events.
+/// The annotation that lists the topics that trigger a function.
 pub const TOPIC: &str = "topic";
 
 /// The topic by which the cron connector finds functions with a schedule.
 pub const CRON: &str = "cron-function";
 
-/// Most rules in a new schedule. The leader evaluates each of them every second.
+/// The maximum number of rules in a new schedule. The leader evaluates each of them every second.
 const MAX_RULES: usize = 100;
 
 /// Names of common schedules.
@@ -47,7 +47,7 @@ const NAMED: [(&str, &str); 7] = [
 pub enum ScheduleError {
     /// Text that cannot be parsed.
     Invalid(String),
-    /// A rule such as 30 February.
+    /// A rule that never matches, such as 30 February.
     Never(String),
     /// More rules than the leader evaluates.
     TooMany,
@@ -90,7 +90,7 @@ pub struct Schedule(Vec<Rule>);
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Rule {
     Every(Duration),
-    /// With its own time zone, if it names one.
+    /// A crontab line and its optional time zone.
     Crontab(Crontab, Option<TimeZone>),
 }
 
@@ -138,7 +138,7 @@ impl Schedule {
         times.min()
     }
 
-    /// Whether it needs to know the time of the day.
+    /// Whether the schedule depends on the time of day.
     pub fn needs_clock(&self) -> bool {
         self.0.iter().any(|rule| matches!(rule, Rule::Crontab(..)))
     }
@@ -158,7 +158,7 @@ impl Rule {
             return every.map(Self::Every).ok_or_else(wrong);
         }
         let named = NAMED.iter().find(|(name, _)| text.eq_ignore_ascii_case(name));
-        // The connector knows `?`, too, for fields that do not matter.
+        // The cron connector also accepts `?` as a wildcard.
         let fields = named.map_or(text, |(_, crontab)| crontab).replace('?', "*");
         let words: Vec<&str> = fields.split_whitespace().chain(zone.split_whitespace()).collect();
         let (fields, zone) = match words.split_first_chunk().ok_or_else(wrong)? {
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn the_next_time_is_that_of_the_earliest_rule() {
+    fn next_run_comes_from_the_earliest_rule() {
         let at = "2026-12-18T07:58:30Z";
         assert_eq!(next("*/5 * * * *", at, "UTC"), "2026-12-18T08:00:00Z");
         assert_eq!(next("@hourly; 59 * * * *", at, "UTC"), "2026-12-18T07:59:00Z");
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn the_clock_on_the_wall_counts_in_winter_and_summer() {
+    fn schedules_follow_local_time_across_daylight_saving() {
         assert_eq!(
             next("0 8 * * *", "2026-03-27T12:00:00Z", "Europe/Berlin"),
             "2026-03-28T07:00:00Z"
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_cron_connector_understands_means_the_same() {
+    fn cron_connector_syntax_is_supported() {
         for schedule in [
             "CRON_TZ=Asia/Tokyo 0 8 * * ?",
             "TZ=Asia/Tokyo 0 8 ? * *",
@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn days_are_selected_as_robfig_cron_does_and_december_has_a_last_day() {
+    fn day_fields_follow_robfig_cron_and_support_extensions() {
         for (schedule, day) in [
             ("0 0 L * *", "2026-12-31"),
             ("0 0 * * 4L", "2026-12-31"),
@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_schedule_is_named_with_an_example() {
+    fn invalid_schedules_are_rejected_with_an_example() {
         for wrong in [
             "",
             "soon",

@@ -56,7 +56,7 @@ struct OpenString {
     /// The straight form of its opening quote.
     quote: char,
     is_curly: bool,
-    /// Whether it is an item of a list, as opposed to the value of a key.
+    /// Whether the string is a list item, as opposed to the value of a key.
     is_item: bool,
     start: usize,
 }

@@ -3,9 +3,10 @@
 //! A mistake never stops the node. Each is reported with its line number and a fix, and the remaining settings apply.
 //! All keys are optional. docs/reference/bramble.toml is the documented example, and is tested.
 //!
-//! [`editors`] decodes the file, [`parts`] separates the node's settings from the card's, and [`pieces`] parses both.
+//! [`editors`] decodes the file, [`parts`] separates the node's settings from the card's, and [`sections`] parses both.
 //!
-//! Not here: the meaning of the card's settings (`appliance`), finding and reading the file (`node`), and writing it to cards (`image-builder`).
+//! The `appliance` crate interprets the card's settings, `node` finds and reads the file, and `image-builder` writes it
+//! to cards.
 
 pub mod editors;
 pub mod parts;
@@ -34,7 +35,7 @@ pub const NODE_PORT: u16 = 7443;
 /// The default name of a bramble, if its founder's card has none.
 pub const DEFAULT_NAME: &str = "bramble";
 
-/// All known keys, as suggested for a misspelt one.
+/// All known keys. They also serve as suggestions for misspelt ones.
 const KEYS: [&str; 13] = [
     "bramble",
     "portal",
@@ -51,10 +52,10 @@ const KEYS: [&str; 13] = [
     "https_port",
 ];
 
-/// Shortest join key, in characters: five words have more, and a word or a date has less.
+/// The minimum length of a join key, in characters. It admits five words, but not a single word or a date.
 pub const SHORTEST_JOIN_KEY: usize = 16;
 
-/// Longest join key, in characters: a longer one is probably a file that was pasted by mistake.
+/// The maximum length of a join key, in characters. Anything longer is probably a file pasted by mistake.
 pub const LONGEST_JOIN_KEY: usize = 256;
 
 /// A string from the file with its line number, for reporting problems later.
@@ -73,7 +74,7 @@ pub struct Settings {
     pub bramble: Option<String>,
     /// The `.local` name of the portal, if it differs from the bramble's name.
     pub portal: Option<String>,
-    /// The join key, neither too short nor too long.
+    /// The join key. Its length has been validated.
     pub join_key: Option<String>,
     /// The node's name.
     pub node_name: Option<String>,
@@ -110,9 +111,9 @@ impl fmt::Debug for Settings {
 /// The possible address of another node.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Peer {
-    /// An address or a name.
+    /// An IP address or host name.
     pub place: String,
-    /// Its node-to-node port.
+    /// The node-to-node port.
     pub port: u16,
 }
 
@@ -161,7 +162,7 @@ impl Peer {
                     .bytes()
                     .all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
         };
-        // So does a string of only digits and dots.
+        // A string of only digits and dots is a malformed address, not a host name.
         let is_name = name.contains(|c: char| !c.is_ascii_digit() && c != '.');
         if is_name && name.split('.').all(is_label) && port > 0 {
             Ok(Self {
@@ -423,8 +424,8 @@ impl Reader {
     }
 }
 
-/// A warning if `join_key` is obviously weak. Such a key stays valid, because cards in use may have it. No warning does not
-/// mean that the key is strong: only a random one is.
+/// Returns a warning if `join_key` is obviously weak. Such a key stays valid, because existing cards may use it.
+/// Passing this check does not make a key strong; only a random key is.
 pub fn weak_join_key(join_key: &str) -> Option<&'static str> {
     let key = join_key.trim().to_lowercase();
     let words = key.split(|c: char| !c.is_alphanumeric());
@@ -479,7 +480,7 @@ fn not_known(key: &str) -> String {
     }
 }
 
-/// Checks a name that is to precede `.local`.
+/// Validates a host name for use under `.local`.
 fn name(key: &str, value: &DeValue<'_>) -> Result<String, String> {
     let text = read_string(key, value)?;
     let name = text.to_ascii_lowercase();

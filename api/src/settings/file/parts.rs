@@ -1,5 +1,5 @@
-//! Separates the node's lines of a `bramble.toml` from the card's. Only the beginning of each line is examined, so that
-//! an invalid line does not affect the others.
+//! Splits a `bramble.toml` into the node's lines and the card's. Only the start of each line is examined, so that an
+//! invalid line does not affect the others.
 
 /// The keys below `[card]`.
 pub const CARD_KEYS: [&str; 14] = [
@@ -19,7 +19,7 @@ pub const CARD_KEYS: [&str; 14] = [
     "proxy_ca",
 ];
 
-/// The keys of a network.
+/// The keys of a Wi-Fi network.
 pub const NETWORK_KEYS: [&str; 8] = [
     "ssid",
     "password",
@@ -31,7 +31,7 @@ pub const NETWORK_KEYS: [&str; 8] = [
     "method",
 ];
 
-/// The beginning of a line.
+/// The kind of a line, judging by how it starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Begins {
     /// `[card]`, `[[card.wifi]]` and the like.
@@ -40,11 +40,11 @@ pub enum Begins {
     OtherHeader,
     /// `country =` and the like, `card.country =`, or `[wifi]`.
     CardKey,
-    /// `ssid =` and the like: alone, or within a value of several lines.
+    /// `ssid =` and the like, either alone or within a multi-line value.
     NetworkKey,
-    /// A key that is not the system's.
+    /// A key that does not belong to the card.
     OtherKey,
-    /// In the middle of a value, or with no key.
+    /// The continuation of a value, or any other line without a key.
     Nothing,
 }
 
@@ -56,7 +56,7 @@ pub(super) fn begins(line: &str) -> Begins {
             // A list within a list.
             None => Begins::Nothing,
             Some((word, _)) if is_card(word) => Begins::CardHeader,
-            // [wifi] for [card.wifi].
+            // `[wifi]` written instead of `[card.wifi]`.
             Some((word, _)) if CARD_KEYS.contains(&word) => Begins::CardKey,
             Some((_, rest)) if rest.starts_with([']', '.']) => Begins::OtherHeader,
             Some(_) => Begins::Nothing,
@@ -74,12 +74,12 @@ pub(super) fn begins(line: &str) -> Begins {
     }
 }
 
-/// Whether `name` is the name of the system's table, in upper or lower case: no other table can be meant.
+/// Whether `name` refers to the `[card]` table. Case is ignored, because no other table could be meant.
 pub fn is_card(name: &str) -> bool {
     name.eq_ignore_ascii_case("card")
 }
 
-/// The first word of `text`, in quotes or without, and the text after it.
+/// Splits `text` into its first word, which may be quoted, and the rest.
 fn first_word(text: &str) -> Option<(&str, &str)> {
     let text = text.trim_start();
     let (word, rest) = match text.strip_prefix(['"', '\'']) {
@@ -92,7 +92,7 @@ fn first_word(text: &str) -> Option<(&str, &str)> {
     (!word.is_empty()).then_some((word, rest.trim_start()))
 }
 
-/// Splits a `bramble.toml`, with every line at its place: the node's part, and the system's.
+/// Splits a `bramble.toml` into the node's part and the card's part. Both keep the original line numbers.
 pub fn split(text: &str) -> (String, String) {
     let (mut node, mut card) = (String::new(), String::new());
     let (mut below_card, mut is_cards) = (false, false);
@@ -104,7 +104,7 @@ pub fn split(text: &str) -> (String, String) {
         }
         is_cards = match begins(line) {
             _ if below_card => true,
-            // Above the line [card] or without one, where it is written by mistake: the node has no such key.
+            // A card key misplaced outside `[card]`. This is unambiguous, because the node has no such key.
             Begins::CardKey | Begins::NetworkKey => true,
             Begins::OtherKey | Begins::OtherHeader => false,
             _ => is_cards,

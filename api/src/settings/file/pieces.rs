@@ -1,5 +1,5 @@
-//! Parses each setting of a `bramble.toml` separately, so that an unclosed bracket or quote costs only its own value. The
-//! readers of the node's settings and of the card's both use it.
+//! Parses each setting of a `bramble.toml` separately, so that an unclosed bracket or quote affects only its own value.
+//! Used for both the node's settings and the card's.
 
 use toml::{
     Spanned,
@@ -17,19 +17,19 @@ pub const BACKSLASH_FIX: &str = "write each backslash twice, or put the value in
 /// One key or table, with the lines that follow it.
 #[expect(missing_debug_implementations, reason = "it may contain passwords")]
 pub struct Piece<'a> {
-    /// The kind of its first line.
+    /// The kind of the section's first line.
     pub begins: Begins,
-    /// Its keys and values, as far as they could be parsed.
+    /// The keys and values, as far as they could be parsed.
     pub table: DeTable<'a>,
-    /// Its first syntax error. Any others are usually caused by it.
+    /// The first syntax error. Any others usually follow from it.
     pub problem: Option<SettingsProblem>,
     text: &'a str,
     lines_before: usize,
-    /// The offset of that error. A value that extends beyond it may be incomplete.
+    /// The offset of the first syntax error. A value that extends beyond it may be incomplete.
     error_at: usize,
 }
 
-/// Splits `text` before each line for which `starts_piece` is true, and parses the pieces.
+/// Splits `text` before each line for which `starts_section` is true, and parses the sections.
 pub fn pieces(text: &str, starts_piece: impl Fn(Begins) -> bool) -> Vec<Piece<'_>> {
     let mut pieces = Vec::new();
     let (mut start, mut offset, mut lines_before) = (0, 0, 0);
@@ -103,13 +103,14 @@ impl<'a> Piece<'a> {
         }
     }
 
-    /// Returns the line of the file, counted from 1, that contains this offset in the piece.
+    /// Converts an offset within this section to a line number in the file, starting at 1.
     pub fn line(&self, offset: usize) -> usize {
         let before = self.text.get(..offset).unwrap_or(self.text);
         self.lines_before + before.matches('\n').count() + 1
     }
 
-    /// Returns whether `value` was read completely. A network that lacks its password would be an open one.
+    /// Returns whether `value` was read completely. A Wi-Fi network that lost its password would otherwise be treated
+    /// as open.
     pub fn is_complete(&self, value: &Spanned<DeValue<'_>>) -> bool {
         let end = value.span().end;
         let written = self.text.get(value.span()).unwrap_or_default();
@@ -140,7 +141,7 @@ pub fn read_string(key: &str, value: &DeValue<'_>) -> Result<String, String> {
     }
 }
 
-/// Returns the problem of a key that already has a value on the line `first`.
+/// Returns the error for a key that was already set on line `first`.
 pub fn set_twice(key: &str, first: usize) -> String {
     format!("`{key}` is set twice; the value on line {first} is used: remove one of them")
 }

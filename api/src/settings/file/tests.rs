@@ -9,7 +9,7 @@ fn complaints(text: &str) -> Vec<String> {
 }
 
 #[test]
-fn the_documented_example_says_nothing_as_it_is_and_everything_when_its_lines_are_used() {
+fn example_file_sets_nothing_until_uncommented_and_covers_all_keys() {
     assert_eq!(read(EXAMPLE), (Settings::default(), Vec::new()));
     let used: String = EXAMPLE
         .lines()
@@ -123,7 +123,7 @@ const WRONG: [(&str, &str, &[&str]); 38] = [
 ];
 
 #[test]
-fn whatever_is_wrong_with_a_key_is_named_with_line_and_cure_and_the_good_rest_counts() {
+fn each_invalid_value_is_reported_and_other_settings_apply() {
     for key in KEYS {
         assert!(WRONG.iter().any(|(of, ..)| *of == key), "{key} is not looked at");
     }
@@ -172,19 +172,19 @@ fn whatever_is_wrong_with_a_key_is_named_with_line_and_cure_and_the_good_rest_co
 }
 
 #[test]
-fn what_can_only_be_checked_on_the_pi_carries_its_line() {
+fn interfaces_keep_their_line_numbers() {
     let (settings, _) = read("# A card.\nlight = [\n  \"blinkt\",\n  \"gpio:99\"]\ninterfaces = \"eht0\"\n");
     let lines = |all: &[Written]| all.iter().map(|one| one.line).collect::<Vec<_>>();
     assert_eq!(lines(&settings.interfaces), [5]);
 }
 
 #[test]
-fn an_empty_or_missing_file_is_a_good_one() {
+fn empty_file_is_valid() {
     assert_eq!(read(""), (Settings::default(), Vec::new()));
 }
 
 #[test]
-fn what_is_wrong_is_named_with_line_and_cure_and_the_rest_counts() {
+fn multiple_problems_are_reported_with_lines_and_fixes() {
     let text = "bramble = \"Class-4B\"\njoin-key = \"five random words are good\"\nengine = \"podman\"\n\nnode_name = \"no spaces please\"\npeers = [\"192.168.1.20\", \"not an address\"]\nlight = 3\n";
     let (settings, _) = read(text);
     assert_eq!(settings.bramble.as_deref(), Some("class-4b"));
@@ -208,7 +208,7 @@ fn what_is_wrong_is_named_with_line_and_cure_and_the_rest_counts() {
 }
 
 #[test]
-fn a_line_that_is_no_toml_does_not_take_the_others_along() {
+fn invalid_toml_line_does_not_affect_other_settings() {
     for broken in [
         "join_key = five words without quotes",
         "this is no setting",
@@ -225,7 +225,7 @@ fn a_line_that_is_no_toml_does_not_take_the_others_along() {
 }
 
 #[test]
-fn what_is_written_twice_is_told_with_the_one_that_counts() {
+fn duplicate_key_is_reported_and_the_first_value_wins() {
     let text = "bramble = \"class-4b\"\nportal = \"a\"\nbramble = \"class-5\"\n";
     assert_eq!(read(text).0.bramble.as_deref(), Some("class-4b"));
     assert_eq!(
@@ -235,7 +235,7 @@ fn what_is_written_twice_is_told_with_the_one_that_counts() {
 }
 
 #[test]
-fn a_syntax_error_costs_one_setting_and_is_reported_on_its_line() {
+fn syntax_error_affects_one_setting_and_reports_its_line() {
     for broken in [
         "light = [\"onboard\", \"blinkt\"",
         "light = [\"onboard\", \"blinkt\",",
@@ -276,7 +276,7 @@ fn a_syntax_error_costs_one_setting_and_is_reported_on_its_line() {
 }
 
 #[test]
-fn a_stray_backslash_is_named() {
+fn stray_backslash_is_reported() {
     for value in [
         r#""my\secret""#,
         r#""C:\users\me""#,
@@ -331,7 +331,7 @@ fn the_onboard_led_replaces_an_invalid_light() {
 }
 
 #[test]
-fn files_as_windows_writes_them_are_read() {
+fn byte_order_mark_and_crlf_are_accepted() {
     let (settings, complaints) = read("\u{feff}bramble = \"garden\"\r\nengine = \"docker\"\r\n");
     assert_eq!(complaints, []);
     assert_eq!(settings.bramble.as_deref(), Some("garden"));
