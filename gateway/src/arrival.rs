@@ -24,8 +24,8 @@ use tokio::{
 };
 
 use crate::{
-    answers::{self, Answer},
     gateway::Inner,
+    responses::{self, Answer},
     table::Entry,
     waiting::ANSWER_LIMIT,
 };
@@ -80,14 +80,14 @@ impl Inner {
                 return Ok(found);
             }
             let (limit, failure): (_, Option<fn() -> Answer>) = if latest.is_some() {
-                (NEWER_ROUTES_LIMIT, Some(answers::routes_unconfirmed))
+                (NEWER_ROUTES_LIMIT, Some(responses::routes_unconfirmed))
             } else if routes.nodes.is_empty() {
                 // No routes have arrived yet, because they always include at least this node.
-                (FIRST_ROUTES, Some(answers::nothing_known_yet))
+                (FIRST_ROUTES, Some(responses::nothing_known_yet))
             } else if routes.leader.is_none() && routes.controllers.is_empty() {
                 (ROUTES_TRAVEL, None)
             } else {
-                (CONFIRMATION_LIMIT, Some(answers::routes_unconfirmed))
+                (CONFIRMATION_LIMIT, Some(responses::routes_unconfirmed))
             };
             tokio::select! {
                 biased;

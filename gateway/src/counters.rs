@@ -24,7 +24,7 @@ use tokio::{sync::Notify, time::timeout};
 use crate::{
     holding::Gate,
     last_error::LastError,
-    line::{Line, Turn},
+    limiter::{Line, Turn},
     waiting::Problem,
 };
 

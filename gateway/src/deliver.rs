@@ -11,13 +11,13 @@ use tracing::debug;
 
 use crate::{
     Body,
-    answers::{self, Answer},
     counters::LocalCall,
     gateway::Inner,
     headers::{self, I18N, REFUSED, TIMELINE},
     local::{HEAD_LIMIT, Local, LocalError},
     path,
     request::{AttemptError, Outgoing},
+    responses::{self, Answer},
     table::Target,
     timeline::Step,
 };
@@ -85,7 +85,7 @@ impl Inner {
         let mut answer = match sent {
             Ok(answer) => answer,
             Err(LocalError::Encoded) => {
-                let mut answer = answers::unsupported_coding();
+                let mut answer = responses::unsupported_coding();
                 self.name_node(&mut answer.headers);
                 return Ok(answer);
             }

@@ -11,7 +11,7 @@ use http1::{
     name::{CONNECTION, CONTENT_TYPE, HOST, UPGRADE, USER_AGENT},
 };
 
-use crate::answers::Answer;
+use crate::responses::Answer;
 
 /// Identifies the call in all logs and traces.
 pub(crate) const CALL_ID: Name = Name::new("x-call-id");

@@ -19,11 +19,11 @@ use tokio::{sync::Notify, time::timeout};
 
 use crate::{
     Gateway,
-    answers::{self, Answer},
     counters::ReplicaLoad,
     gateway::Inner,
     headers,
     local::Local,
+    responses::{self, Answer},
     table::{ReplicaLocation, Target},
 };
 
@@ -175,7 +175,7 @@ impl Inner {
         // A frozen replica does not wait for other functions to start.
         let waiter = is_unloaded.then(|| self.waking.join(&function, patience));
         let mut refusal = match waiter {
-            Some(None) => answers::too_many_starts(&function),
+            Some(None) => responses::too_many_starts(&function),
             waiter => {
                 let waiter = waiter.flatten();
                 tokio::select! {
@@ -187,14 +187,14 @@ impl Inner {
                             }
                             return Ok(local);
                         }
-                        Err(_) => answers::not_woken(function.name(), patience),
+                        Err(_) => responses::not_woken(function.name(), patience),
                     },
                     true = async {
                         match &waiter {
                             Some(waiter) => waiter.falls_behind().await,
                             None => false,
                         }
-                    } => answers::too_many_starts(&function),
+                    } => responses::too_many_starts(&function),
                 }
             }
         };

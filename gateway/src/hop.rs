@@ -14,13 +14,13 @@ use api::{NodeId, ReplicaId};
 
 use crate::{
     Body, Gateway,
-    answers::{self, Answer},
     choose::choose,
     gateway::Inner,
     headers::{NODE, REFUSED, TIMELINE},
     path, protection,
     remote::Remote,
     request::{AttemptError, Outgoing},
+    responses::{self, Answer},
     table::{Entry, ReplicaLocation, Target},
     timeline::{Step, Trace},
     tunnel,
@@ -62,7 +62,7 @@ impl Inner {
 
     async fn serve_hop(&self, peer: NodeId, outgoing: &mut Outgoing) -> Answer {
         let Some((replica, called)) = path::hop(outgoing.target.as_str()) else {
-            return answers::no_such_path();
+            return responses::no_such_path();
         };
         if !outgoing.target.as_str().starts_with(path::CHECKED_HOP_PREFIX) {
             if self
@@ -71,7 +71,7 @@ impl Inner {
                 .find(called.function)
                 .is_some_and(|entry| entry.policy.is_some())
             {
-                return answers::refused(CALLER_UNCHECKED);
+                return responses::refused(CALLER_UNCHECKED);
             }
             outgoing.headers.remove(&protection::RESERVED);
         }
@@ -96,7 +96,7 @@ impl Inner {
                     outgoing.source.settle();
                     return answer;
                 }
-                Err(AttemptError::Busy) => return answers::refused(REPLICA_BUSY),
+                Err(AttemptError::Busy) => return responses::refused(REPLICA_BUSY),
                 Err(AttemptError::Refused) => {
                     target.load.avoid(self.now_ms());
                     refused = Some(target.replica);
@@ -105,7 +105,7 @@ impl Inner {
             }
         }
         debug!(%peer, %replica, "refused a hop: the replica is gone");
-        answers::refused(REPLICA_GONE)
+        responses::refused(REPLICA_GONE)
     }
 
     /// Returns the requested replica if it is local, or else another local replica of the same function.
@@ -127,7 +127,7 @@ impl Inner {
 
     /// Returns the error response for a broken connection to a local replica.
     fn broken_off(&self, function: &str) -> Answer {
-        let mut answer = answers::broken(function.split('.').next().unwrap_or(function));
+        let mut answer = responses::broken(function.split('.').next().unwrap_or(function));
         self.name_node(&mut answer.headers);
         answer
     }
@@ -166,7 +166,7 @@ impl Inner {
     /// Sends a hop over HTTP/2, or on a dedicated connection if it is an upgrade.
     async fn request(&self, peer: Peer, path: String, outgoing: &Outgoing) -> Result<Answer, AttemptError> {
         let Ok(uri) = Uri::try_from(path) else {
-            let mut answer = answers::path_too_long();
+            let mut answer = responses::path_too_long();
             self.name_node(&mut answer.headers);
             return Ok(answer);
         };

@@ -17,7 +17,6 @@ use tokio::time::{Instant, timeout};
 
 use crate::{
     Body, Caller, FromFunction, FromOutside, Gateway, OverHttps,
-    answers::{self, Answer},
     choose::choose,
     counters::Call,
     gateway::Inner,
@@ -25,6 +24,7 @@ use crate::{
     protection::{self, Admitted, Origin, Recognise},
     request::{AttemptError, Outgoing},
     request_body::Source,
+    responses::{self, Answer},
     retry::{Attempt, Failure, Next, Retry, Verdict, Wait},
     sandbox,
     table::{Entry, ReplicaLocation, Table},
@@ -141,9 +141,9 @@ impl Inner {
         }
         let error_key = private_errors::take_key(&mut outgoing.headers);
         let mut answer = if service_worker {
-            answers::no_service_worker()
+            responses::no_service_worker()
         } else if cron_connector {
-            answers::runs_by_itself()
+            responses::runs_by_itself()
         } else {
             self.dispatch(
                 table,
@@ -188,7 +188,7 @@ impl Inner {
     ) -> Answer {
         self.job_limit.announce(&mut outgoing.headers);
         let Some(called) = path::public(outgoing.target.as_str()) else {
-            return answers::no_such_path();
+            return responses::no_such_path();
         };
         let known = table.find(called.function).cloned();
         drop(table);
@@ -196,7 +196,7 @@ impl Inner {
             Some(entry) => entry,
             None => match Box::pin(self.arrives(called.function, |_| true)).await {
                 Ok(Some(entry)) => entry,
-                Ok(None) => return answers::unknown_function(called.function),
+                Ok(None) => return responses::unknown_function(called.function),
                 Err(answer) => return answer,
             },
         };
@@ -212,12 +212,12 @@ impl Inner {
             };
         }
         if !is_allowed(&outgoing.method) {
-            return answers::method_not_allowed();
+            return responses::method_not_allowed();
         }
         let mut call = Call::begin(entry.counts.clone());
         let most = self.config.max_calls;
         let mut answer = if call.together() > most {
-            answers::too_many(entry.function.name(), most)
+            responses::too_many(entry.function.name(), most)
         } else {
             let rest_at = outgoing.target.as_str().len() - called.rest.len();
             self.carry(&mut call, entry, rest_at, outgoing, least).await
@@ -227,7 +227,7 @@ impl Inner {
             let upgrade = outgoing.upgrade.take();
             return tunnel::open(upgrade, answer, call).unwrap_or_else(|| {
                 let called = path::public(outgoing.target.as_str());
-                answers::broken(called.map_or("", |called| called.function))
+                responses::broken(called.map_or("", |called| called.function))
             });
         }
         last_error::capture(&mut answer, call.counts());
@@ -290,7 +290,7 @@ impl Inner {
             let limit = entry.invoke_limit(self.config.invoke_limit).max(least);
             let is_moving = || outgoing.source.moved() || self.job_callers.contain(&entry.function);
             let Some(outcome) = in_time(is_moving, answer, limit).await else {
-                return answers::timed_out(entry.function.name(), limit);
+                return responses::timed_out(entry.function.name(), limit);
             };
             if let Some(failure) = self.failure(&outcome, &entry, least) {
                 let attempt = Attempt {
@@ -316,9 +316,9 @@ impl Inner {
                     outgoing.source.settle();
                     answer
                 }
-                Err(AttemptError::Busy) => answers::all_busy(name, self.turn_limit(&entry, least)),
-                Err(AttemptError::Broken) => answers::broken(name),
-                Err(AttemptError::Refused) => answers::unreachable(name),
+                Err(AttemptError::Busy) => responses::all_busy(name, self.turn_limit(&entry, least)),
+                Err(AttemptError::Broken) => responses::broken(name),
+                Err(AttemptError::Refused) => responses::unreachable(name),
             };
         }
     }
@@ -363,9 +363,9 @@ impl Inner {
                 let limit = self.turn_limit(entry, least);
                 tokio::select! {
                     has_turn = call.wait_for_turn(limit) => if !has_turn {
-                        return Err(answers::all_busy(entry.function.name(), limit));
+                        return Err(responses::all_busy(entry.function.name(), limit));
                     },
-                    () = outgoing.source.client_left() => return Err(answers::client_left()),
+                    () = outgoing.source.client_left() => return Err(responses::client_left()),
                 }
             }
             Wait::Subscribe { was_refused } => {
@@ -384,7 +384,7 @@ impl Inner {
                 } else {
                     self.request_replica(call);
                     if !changes.changed_or_elapsed(REFUSED_PAUSE).await {
-                        return Err(answers::unreachable(entry.function.name()));
+                        return Err(responses::unreachable(entry.function.name()));
                     }
                 }
             }
@@ -392,7 +392,7 @@ impl Inner {
         headers::deduct(&mut outgoing.headers, began.elapsed());
         let name = entry.function.to_string();
         let current = self.table.load().find(&name).cloned();
-        let current = current.ok_or_else(|| answers::unknown_function(&name))?;
+        let current = current.ok_or_else(|| responses::unknown_function(&name))?;
         if current.policy.is_some() && current.policy != entry.policy {
             return Err(protection::refuse(&entry.function, &Denial::RulesChanged));
         }

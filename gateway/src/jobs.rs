@@ -15,13 +15,14 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
 use crate::{
-    Caller, Gateway, answers,
+    Caller, Gateway,
     counters::Call,
     headers::{self, I18N, JOB, JOB_LIMIT, TASK, TIME_LEFT, VERSION},
     private_errors::{replacement, reveals_error},
     protection,
     request::{AttemptError, Outgoing},
     request_body::Source,
+    responses,
     table::ReplicaLocation,
 };
 
@@ -198,7 +199,7 @@ impl Gateway {
                 Ok(response) => break response?,
                 // The item may have started a job of its own.
                 Err(_) if job.task.is_none() && inner.job_callers.contain(&entry.function) => {}
-                Err(_) => break read(answers::timed_out(entry.function.name(), limit), "").await?,
+                Err(_) => break read(responses::timed_out(entry.function.name(), limit), "").await?,
             }
         };
         call.answered(StatusCode::from_u16(response.status).unwrap_or(StatusCode::BAD_GATEWAY));
@@ -217,7 +218,7 @@ impl ItemResponse {
     }
 }
 
-async fn read(answer: answers::Answer, item_type: &str) -> Result<ItemResponse, NoResponse> {
+async fn read(answer: responses::Answer, item_type: &str) -> Result<ItemResponse, NoResponse> {
     if headers::is_busy(&answer) {
         return Err(NoResponse::Refused);
     }

@@ -17,7 +17,7 @@ use http1::{Headers, Name};
 use parking_lot::Mutex;
 use transport::BoxError;
 
-use crate::{Body, Gateway, answers::Answer, counters::FunctionCounts, headers::I18N};
+use crate::{Body, Gateway, counters::FunctionCounts, headers::I18N, responses::Answer};
 
 /// The header that gives the file and line of an error in a function's source code.
 pub(crate) const FUNCTION_ERROR: Name = Name::new("x-function-error");
@@ -198,7 +198,7 @@ mod tests {
     use http_body_util::BodyExt;
 
     use super::*;
-    use crate::{answers, counters::Call};
+    use crate::{counters::Call, responses};
 
     fn answer(status: u16, headers: &[(Name, &str)], body: impl Into<Bytes>) -> Answer {
         let status = StatusCode::from_u16(status).unwrap();
@@ -264,7 +264,7 @@ mod tests {
     #[tokio::test]
     async fn gateway_message_ids_are_preserved_and_nested_ids_are_dropped() {
         let counts = Arc::<FunctionCounts>::default();
-        let timed_out = answers::timed_out("env", Duration::from_secs(5));
+        let timed_out = responses::timed_out("env", Duration::from_secs(5));
         let error = reported(&counts, timed_out).await.unwrap();
         assert_eq!(error.text.id().unwrap().id, "gateway.timed-out");
 

@@ -20,7 +20,6 @@
 
 #![cfg_attr(not(test), warn(missing_docs))]
 
-mod answers;
 mod arrival;
 mod backlog;
 mod body;
@@ -36,7 +35,7 @@ mod hop;
 mod invoke;
 mod jobs;
 mod last_error;
-mod line;
+mod limiter;
 mod local;
 mod metrics;
 mod ordinary;
@@ -47,6 +46,7 @@ mod protection;
 mod remote;
 mod request;
 mod request_body;
+mod responses;
 mod retry;
 mod runs;
 mod sandbox;
@@ -56,7 +56,6 @@ mod timeline;
 mod tunnel;
 mod waiting;
 
-pub use answers::{RUNS_BY_ITSELF, line_response, message_response, refuse_bad_host, text_response};
 pub use body::Body;
 pub use counters::Demand;
 pub use drained_body::DrainedBody;
@@ -70,6 +69,7 @@ pub use ordinary::{Admission, IDLE_PATIENCE};
 pub use path::HOP_PREFIX;
 pub use protection::{Admitted, Recognise, denial_response};
 pub use request_body::{RequestBody, Source as RequestSource};
+pub use responses::{RUNS_BY_ITSELF, line_response, message_response, refuse_bad_host, text_response};
 pub use runs::RunCall;
 pub use sandbox::sandbox_data;
 pub use threads::Threads;

@@ -6,7 +6,7 @@ use http1::client::{Error, HeadLimit, Trust};
 use tokio::{net::TcpStream, time::timeout};
 use transport::BoxError;
 
-use crate::{answers::Answer, pool::Pool, request::Outgoing};
+use crate::{pool::Pool, request::Outgoing, responses::Answer};
 
 /// Idle time after which a connection is closed. It is well below the watchdogs' 30 s timeout.
 const IDLE_LIMIT: Duration = Duration::from_secs(10);

@@ -16,8 +16,8 @@ use tokio_util::task::AbortOnDropHandle;
 use transport::{SerialHost, SerialPeer, Stream};
 
 use crate::{
-    Body, Caller, Gateway, HOP_PREFIX, Recognise, Threads, answers, gateway::Inner, path::PUBLIC_PREFIX,
-    request::Outgoing,
+    Body, Caller, Gateway, HOP_PREFIX, Recognise, Threads, gateway::Inner, path::PUBLIC_PREFIX,
+    request::Outgoing, responses,
 };
 
 /// The timeout for a client's handshake and for the head of each request.
@@ -116,7 +116,7 @@ impl Service for ForClient<'_> {
 
     fn answer(&self, request: Request) -> impl Future<Output = Response<Body>> {
         if let Err(problem) = server::check_host(Version::HTTP_11, request.headers.all(HOST)) {
-            return ready(*answers::bad_host(problem)).left_future();
+            return ready(*responses::bad_host(problem)).left_future();
         }
         let answer = self
             .gateway

@@ -24,7 +24,7 @@ use tokio::{
 };
 use transport::{BoxError, Stream};
 
-use crate::{answers::Answer, request_body::RequestBody};
+use crate::{request_body::RequestBody, responses::Answer};
 
 /// The number of idle connections that are retained for the full idle timeout. Each costs about 5 kB on this node and
 /// 12 kB in a replica.

@@ -13,11 +13,11 @@ use tokio::time::timeout;
 
 use crate::{
     Caller, Gateway,
-    answers::{self, Answer},
     gateway::Inner,
     headers::{I18N, NODE},
     last_error::{FUNCTION_ERROR, FUNCTION_ERROR_I18N},
     path,
+    responses::{self, Answer},
     waiting::ANSWER_LIMIT,
 };
 
@@ -81,7 +81,7 @@ impl Inner {
         if is_own || self.accepts_key(&function, key.as_deref()).await {
             return answer;
         }
-        let mut hidden = answers::platform_error(answer.status, &replacement(&function));
+        let mut hidden = responses::platform_error(answer.status, &replacement(&function));
         if let Some(node) = answer.headers.get(NODE) {
             hidden.headers.append(NODE, node);
         }

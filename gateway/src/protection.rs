@@ -25,9 +25,9 @@ use transport::Peer;
 
 use crate::{
     Body, Caller,
-    answers::{self, Answer},
     gateway::Inner,
     headers::{FORWARDED_FOR, FORWARDED_HOST},
+    responses::{self, Answer},
     table::Entry,
 };
 
@@ -87,7 +87,7 @@ pub fn denial_response(function: &FunctionName, denial: &Denial) -> Response<Bod
 
 pub(crate) fn refuse(function: &FunctionName, denial: &Denial) -> Answer {
     let status = StatusCode::from_u16(denial.status()).unwrap_or(StatusCode::FORBIDDEN);
-    let mut answer = answers::platform_error(status, &denial.explain(function));
+    let mut answer = responses::platform_error(status, &denial.explain(function));
     if status == StatusCode::UNAUTHORIZED {
         // Never Basic, because a browser would remember the password and send it for any page that asks.
         answer

@@ -12,10 +12,10 @@ use tracing::debug;
 use transport::{Client, Peer};
 
 use crate::{
-    answers::Answer,
     local,
     pool::Pool,
     request::{AttemptError, Outgoing},
+    responses::Answer,
 };
 
 /// The number of calls within [`IDLE_TIMEOUT`] for which a serial connection saves as much as its handshake costs.

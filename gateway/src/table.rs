@@ -22,7 +22,7 @@ use transport::Peer;
 use crate::{
     counters::{FunctionCounts, ReplicaLoad},
     double_buffer::{DoubleBuffer, Patch},
-    line::Line,
+    limiter::Line,
     local::Local,
     remote::Remote,
 };

@@ -6,7 +6,7 @@ use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 use tokio::io::copy_bidirectional;
 
-use crate::{answers::Answer, headers::upgrade_of, request::Upgrade};
+use crate::{headers::upgrade_of, request::Upgrade, responses::Answer};
 
 /// Returns the client's protocol upgrade, if the request asks for a valid one.
 pub(crate) fn wanted(request: &mut Parts, headers: &Headers) -> Option<Upgrade> {

@@ -13,9 +13,9 @@ use tokio::{
 use transport::Peer;
 
 use crate::{
-    answers::{self, Answer},
     counters::Call,
     gateway::Inner,
+    responses::{self, Answer},
     table::Entry,
 };
 
@@ -89,7 +89,7 @@ impl Inner {
         let waiter = self
             .starting
             .join(function, limit)
-            .ok_or_else(|| answers::too_many_starts(function))?;
+            .ok_or_else(|| responses::too_many_starts(function))?;
         let problem = async {
             let turn = if entry.counts.is_demanded() {
                 None
@@ -112,10 +112,10 @@ impl Inner {
         tokio::select! {
             biased;
             routed = timeout_at(until, self.routed(entry)) => {
-                routed.map_err(|_| answers::no_replica(&function.to_string(), limit))?;
+                routed.map_err(|_| responses::no_replica(&function.to_string(), limit))?;
             }
-            problem = problem => return Err(answers::cannot_run(function.name(), &problem)),
-            true = waiter.falls_behind() => return Err(answers::too_many_starts(function)),
+            problem = problem => return Err(responses::cannot_run(function.name(), &problem)),
+            true = waiter.falls_behind() => return Err(responses::too_many_starts(function)),
         }
         waiter.finish();
         Ok(())

@@ -13,7 +13,7 @@ use ring::digest::{self, SHA256};
 
 use crate::{
     arch::{Arch, Kernel},
-    making,
+    partial,
     tools::{self, Tool},
 };
 
@@ -270,7 +270,7 @@ impl Layer {
         // The path is absolute because the kernel's hook changes its directory.
         let file = self.file(&cache.canonicalize()?);
         // The file has a temporary name until it is complete.
-        let part = making::file(&file)?;
+        let part = partial::file(&file)?;
         let out = part.path().to_string_lossy();
         let mut command = tools::command("mmdebstrap");
         command

@@ -25,7 +25,7 @@ use crate::{
     inspect,
     names::file_name,
     overlay::{self, Programs},
-    release::{self, Facts, bill, block_map, together},
+    release::{self, Facts, bill, block_map, combined},
     tools,
 };
 
@@ -158,8 +158,8 @@ pub fn build(wanted: &Wanted) -> Result<()> {
     for end in [output_staging::MANIFEST, ".json"] {
         made.write(end, &pretty(&manifest)?)?;
     }
-    let all = together::merge(&made.manifests(manifest)?);
-    write(&made.folder.path().join(together::NAME), &pretty(&all)?)?;
+    let all = combined::merge(&made.manifests(manifest)?);
+    write(&made.folder.path().join(combined::NAME), &pretty(&all)?)?;
     made.finish()?;
     steps.done();
     say(&format!(

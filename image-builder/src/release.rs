@@ -6,7 +6,7 @@
 
 pub mod bill;
 pub mod block_map;
-pub mod together;
+pub mod combined;
 
 use std::{
     fs::File,

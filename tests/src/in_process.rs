@@ -6,7 +6,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-mod handling;
+mod hardware;
 mod program;
 mod replica;
 mod slots;

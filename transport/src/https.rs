@@ -4,11 +4,11 @@
 //! No keys are shared with node-to-node TLS, so a certificate for one is never valid for the other.
 
 mod authority;
-mod given;
 mod server;
 #[cfg(test)]
 mod tests;
+mod uploaded;
 
 pub use authority::{can_certify, certify, fingerprint, new_authority};
-pub use given::{GivenError, check, describe};
 pub use server::server_config;
+pub use uploaded::{GivenError, check, describe};

@@ -18,7 +18,6 @@
 
 #![cfg_attr(not(test), warn(missing_docs))]
 
-mod answer;
 mod authority;
 mod body;
 mod client;
@@ -34,6 +33,7 @@ mod peers;
 mod pending;
 mod reach;
 mod read_ahead;
+mod response_body;
 mod serial;
 mod server;
 mod stream;
@@ -41,12 +41,12 @@ mod system_roots;
 mod tls;
 mod verify;
 
-pub use answer::Answer;
 pub use authority::{Authority, AuthorityError};
 pub use body::{Body, BoxError};
 pub use client::{Client, ClientError, ConnectError, Peer};
 pub use identity::{Identity, IdentityError, NodeKey};
 pub use network::Network;
+pub use response_body::Answer;
 pub use serial::{SerialHost, SerialPeer};
 pub use server::{Hosts, PeerId, PeerStatus, REMOVED, serve, serve_with};
 pub use stream::Stream;

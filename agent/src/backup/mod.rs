@@ -9,7 +9,7 @@
 //! [`crate::updates`] installs updates.
 
 mod folder;
-mod loan;
+mod mount;
 mod order;
 mod rotation;
 mod updates;
@@ -43,7 +43,7 @@ use transport::{Answer, Body, Client, Peer};
 
 use crate::{config::AgentConfig, machine::light::NodeLight, updates::Updates};
 use folder::Latest;
-pub(crate) use loan::Lender;
+pub(crate) use mount::Lender;
 
 /// The interval between scans for sticks.
 const LOOK: Duration = Duration::from_secs(5);
@@ -271,10 +271,10 @@ impl Sticks {
     /// Saves a backup to a stick. Returns the stick's latest backup. The error describes
     /// the stick's problem, or is `None` if the download was interrupted.
     async fn save(&self, device: &str, offer: Offer) -> Result<Latest, Option<Message>> {
-        let loan = self.lender.borrow(device).await;
-        let loan = loan.ok_or_else(|| Some(unusable()))?;
+        let mount = self.lender.borrow(device).await;
+        let mount = mount.ok_or_else(|| Some(unusable()))?;
         let (give, take) = mpsc::channel(WAITING);
-        let (folder, header, has_footer) = (loan.folder(), offer.header, offer.has_footer);
+        let (folder, header, has_footer) = (mount.folder(), offer.header, offer.has_footer);
         let saving = spawn_blocking(move || folder::save(&folder, header, pieces(take), has_footer));
         let mut piece = Some(Ok(offer.begin));
         let mut rest = offer.rest;
@@ -291,7 +291,7 @@ impl Sticks {
         }
         drop(give);
         let saved = saving.await.unwrap_or_else(|error| Err(io::Error::other(error)));
-        if !loan.give_back().await {
+        if !mount.give_back().await {
             let problem = message!(
                 "backup.stick-busy",
                 "it could not be unmounted; shut this Pi down before you remove it"

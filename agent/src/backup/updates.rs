@@ -7,7 +7,7 @@ use gateway::Body;
 use http::Response;
 use tokio::{spawn, task::spawn_blocking};
 
-use super::{Sticks, loan::Loan};
+use super::{Sticks, mount::Loan};
 use crate::updates::{UpdateError, told, updates_in};
 
 /// Returns the newest program update, and the newest system update for each architecture.

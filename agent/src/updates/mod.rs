@@ -13,9 +13,9 @@
 //! `cluster::updates` decides which node updates next, and the `bramble` program launches the selected version.
 
 mod file;
-mod kept;
 mod orders;
 mod port;
+mod store;
 mod system;
 
 use std::{
@@ -50,9 +50,9 @@ use crate::{
     replicas::handles::Report,
 };
 
-pub(crate) use kept::updates_in;
-pub use kept::{Chosen, KeptVersions};
 pub(crate) use port::told;
+pub(crate) use store::updates_in;
+pub use store::{Chosen, KeptVersions};
 pub use update::{UpdateError, UpdateKey};
 
 /// How long a version must stay in contact with a leader to pass its trial.
@@ -155,10 +155,10 @@ impl Updates {
         work: impl FnOnce(&KeptVersions) -> Result<T, UpdateError> + Send + 'static,
     ) -> Result<T, UpdateError> {
         let turn = Arc::clone(&self.0.writing).lock_owned().await;
-        let kept = self.0.kept.clone();
+        let store = self.0.kept.clone();
         let written = spawn_blocking(move || {
             let _turn = turn;
-            work(&kept)
+            work(&store)
         });
         written
             .await
@@ -179,7 +179,9 @@ impl Updates {
             minutes = PATIENCE.as_secs() / 60
         );
         // Even if this cannot be saved, the version's starts are still counted.
-        _ = self.write(move |kept| Ok(kept.give_up(version, problem)?)).await;
+        _ = self
+            .write(move |store| Ok(store.give_up(version, problem)?))
+            .await;
         self.start_another();
     }
 
@@ -276,7 +278,7 @@ impl Updates {
     async fn pass_trial(&self) -> Result<(), UpdateError> {
         if !self.0.has_proved.load(SeqCst) {
             let version = self.0.program.version;
-            self.write(move |kept| Ok(kept.prove(version)?)).await?;
+            self.write(move |store| Ok(store.prove(version)?)).await?;
             info!("version {version} passed its trial period");
             self.0.has_proved.store(true, SeqCst);
         }

@@ -8,4 +8,4 @@
 
 mod docker;
 mod process;
-mod written;
+mod source_code;

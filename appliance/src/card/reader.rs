@@ -5,7 +5,7 @@ use std::{borrow::Cow, collections::BTreeMap};
 use api::settings::file::{
     SettingsProblem,
     parts::{self, Begins},
-    pieces::{self, Piece, read_string},
+    sections::{self, Piece, read_string},
 };
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
@@ -25,7 +25,7 @@ const LISTS: [&str; 5] = [
 pub fn read(text: &str) -> (Card, Vec<SettingsProblem>) {
     let mut reader = Reader::default();
     let mut below_card = false;
-    for piece in pieces::pieces(text, |begins| {
+    for piece in sections::pieces(text, |begins| {
         matches!(begins, Begins::CardHeader | Begins::CardKey)
     }) {
         below_card |= piece.begins == Begins::CardHeader;
@@ -113,7 +113,7 @@ impl Reader {
                 Err("addresses must have the form addresses = { pi-7f2a = \"192.168.1.21/24\" }".to_owned())
             }
             (_, value) => match self.seen.get(key) {
-                Some(first) => Err(pieces::set_twice(key, *first)),
+                Some(first) => Err(sections::set_twice(key, *first)),
                 None => {
                     self.seen.insert(key.to_owned(), line);
                     self.take(key, value)

@@ -1,7 +1,7 @@
 //! The settings of a Wi-Fi network, and their checks.
 
 use api::settings::{
-    file::{parts::NETWORK_KEYS, pieces::BACKSLASH_FIX},
+    file::{parts::NETWORK_KEYS, sections::BACKSLASH_FIX},
     proxy::is_host_name,
 };
 use toml::de::DeValue;

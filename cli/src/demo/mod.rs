@@ -10,12 +10,12 @@
 mod boards;
 mod cpu_caps;
 mod cpu_shares;
-mod front;
 mod layout;
-mod mint;
-mod notice;
 mod plugs;
 mod power;
+mod provision;
+mod proxy;
+mod registry;
 mod supervisor;
 mod tour;
 
@@ -173,8 +173,9 @@ async fn start(args: DemoArgs) -> Result<()> {
         .or(args.data)
         .expect("there is either a temporary folder or --data");
     let layout = Layout::create(&root)?;
-    let password = mint::password(&layout)?;
-    let (nodes, _reserved) = mint::nodes(&layout, usize::from(args.nodes), engine, docker_socket.as_deref())?;
+    let password = provision::password(&layout)?;
+    let (nodes, _reserved) =
+        provision::nodes(&layout, usize::from(args.nodes), engine, docker_socket.as_deref())?;
 
     let caps = match CpuCaps::apply(&args.cpu, &nodes, engine, docker_socket.as_deref()).await {
         Err(error) if matches!(args.cpu, CpuShares::Given(_)) => {
@@ -194,7 +195,7 @@ async fn start(args: DemoArgs) -> Result<()> {
         }
     }
     // A failure to register is harmless, because `--data` can always locate the demo.
-    let notice = notice::Notice::put_up(layout.path());
+    let notice = registry::Notice::put_up(layout.path());
 
     let stop = CancellationToken::new();
     let wiring = Wiring {
@@ -210,7 +211,7 @@ async fn start(args: DemoArgs) -> Result<()> {
             println!("{sentence}")
         }));
     }
-    let front = tokio::spawn(front::serve(
+    let front = tokio::spawn(proxy::serve(
         listener,
         nodes.iter().map(|n| n.http).collect(),
         stop.clone(),
@@ -218,7 +219,7 @@ async fn start(args: DemoArgs) -> Result<()> {
 
     if let Some(listener) = encrypted {
         let ports = nodes.iter().filter_map(|node| node.https).collect();
-        tokio::spawn(front::serve(listener, ports, stop.clone()));
+        tokio::spawn(proxy::serve(listener, ports, stop.clone()));
     }
 
     let client = ApiClient::new(&portal, USER, &password)?;

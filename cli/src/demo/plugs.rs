@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use super::{
     layout::{Layout, NodeFolder},
-    notice,
+    registry,
 };
 
 /// How long the running demo may take to react.
@@ -86,7 +86,7 @@ impl Plugs for Layout {
 
 /// Finds the running demo. If there are several, prompts the user to choose, or fails without a terminal.
 fn the_one_that_runs() -> Result<Layout> {
-    let mut demos: Vec<Layout> = notice::running()
+    let mut demos: Vec<Layout> = registry::running()
         .into_iter()
         .filter_map(|folder| Layout::open(folder).ok())
         .collect();

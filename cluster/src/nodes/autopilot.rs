@@ -17,7 +17,6 @@
 //! an interrupted change of voters is finished first.
 
 mod choice;
-mod patience;
 #[cfg(test)]
 mod plugs;
 mod progress;
@@ -25,14 +24,15 @@ mod progress;
 mod stability;
 #[cfg(test)]
 mod tests;
+mod timers;
 
 use std::{cmp::Reverse, collections::BTreeSet, time::Duration};
 
 use api::{Memory, NodeId};
 use serde::{Deserialize, Serialize};
 
-pub use patience::{LEARNING, Patience};
 pub use progress::{Position, Progress};
+pub use timers::{LEARNING, Patience};
 
 use choice::{choose, copy_keeper, fitting_now, make_odd};
 

@@ -18,7 +18,7 @@ use tracing::warn;
 
 use super::{
     exchange::{Exchange, Observed, Reference},
-    sentences,
+    messages,
 };
 use crate::http::{ApiError, Route, SignedIn, Tag, V1Error, get, put, read_json};
 
@@ -71,7 +71,7 @@ async fn set(
     // Run in a task, so that the event is recorded even if the client disconnects.
     let task = tokio::spawn(async move {
         let outcomes = exchange.set_all(&nodes, reference, false).await;
-        if let Some(event) = sentences::set_by_admin(&outcomes, reference.time)
+        if let Some(event) = messages::set_by_admin(&outcomes, reference.time)
             && let Err(error) = exchange
                 .bramble
                 .change(&user, NodeAction::note_attempt(event))
@@ -118,7 +118,7 @@ fn check_agreement(node: &str, known: Timestamp, requested: Timestamp) -> Result
         "no clock was set because {node} has a time server and its time, {time}, differs from yours by more \
          than five minutes; correct the clock on your device and try again",
         node,
-        time = sentences::in_utc(known)
+        time = messages::in_utc(known)
     )))
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use api::clocks::ClockSource;
 use cluster::{NodeAction, nodes::NodePhase};
 
-use super::{exchange::Exchange, sentences};
+use super::{exchange::Exchange, messages};
 use crate::leader::LeaderTask;
 
 /// The number of seconds that a node is given after booting to reach a time server.
@@ -53,7 +53,7 @@ impl LeaderTask for LateNodes<'_> {
             });
         if let Some((name, reference)) = source {
             let outcomes = self.0.set_all(&nodes, reference, true).await;
-            if let Some(event) = sentences::set_from_node(&outcomes, &name) {
+            if let Some(event) = messages::set_from_node(&outcomes, &name) {
                 self.0
                     .bramble
                     .propose_and_log(NodeAction::note_attempt(event).into())

@@ -6,7 +6,7 @@
 mod exchange;
 mod http;
 mod late;
-mod sentences;
+mod messages;
 
 use tokio_util::sync::CancellationToken;
 use transport::Client;

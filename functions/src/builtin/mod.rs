@@ -9,8 +9,8 @@
 //! Each is a plain function from a [`call::Call`] to a [`call::Reply`], in its category's folder. Only the oldest, in
 //! `machine`, read their streams and variables directly.
 
-mod apart;
 mod call;
+mod isolated;
 mod listen;
 mod machine;
 pub(crate) mod network;
@@ -27,8 +27,8 @@ use std::time::Duration;
 
 use tokio::sync::Semaphore;
 
-use self::apart::Bounds;
 use self::call::{Call, Reply};
+use self::isolated::Bounds;
 use crate::args;
 use crate::tools::Failure;
 

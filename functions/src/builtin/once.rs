@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use tokio::runtime::{Builder, LocalOptions};
 
 use super::call::{Answer, Call, Refusal, Reply};
-use super::{Builtin, Work, apart};
+use super::{Builtin, Work, isolated};
 use crate::tools::Failure;
 
 /// Handles one call.
@@ -25,7 +25,7 @@ pub(super) fn run(builtin: &Builtin) -> Result<u8, Failure> {
 /// If standard input or output fails.
 pub(super) fn run_apart(builtin: &Builtin) -> Result<u8, Failure> {
     if let Work::Apart { bounds, .. } = &builtin.work {
-        apart::keep_within(bounds);
+        isolated::keep_within(bounds);
     }
     let answer = reply(builtin)?.unwrap_or_else(Answer::from);
     let mut out = io::stdout().lock();

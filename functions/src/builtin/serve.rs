@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use tokio::time::timeout;
 
 use super::call::{Answer, Call, Refusal};
-use super::{Builtin, Work, apart, listen};
+use super::{Builtin, Work, isolated, listen};
 use crate::tools::Failure;
 
 /// The time limit for receiving a request body.
@@ -46,7 +46,7 @@ async fn answer(builtin: &'static Builtin, request: Request<Incoming>) -> Result
     match &builtin.work {
         Work::Quick(function) => function(&Call::from_http(&head, body)),
         Work::Waiting(function) => function(Call::from_http(&head, body)).await,
-        Work::Apart { bounds, .. } => apart::answer(builtin, bounds, &head, &body).await,
+        Work::Apart { bounds, .. } => isolated::answer(builtin, bounds, &head, &body).await,
     }
 }
 

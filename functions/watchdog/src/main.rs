@@ -26,7 +26,6 @@
     reason = "what `-version` and a refused start say"
 )]
 
-mod answer;
 mod cgi;
 mod children;
 mod config;
@@ -41,6 +40,7 @@ mod log_sink;
 mod metrics;
 mod mode;
 mod request;
+mod response;
 mod sandbox;
 mod scratch;
 mod server;

@@ -24,11 +24,11 @@ use tokio::sync::watch;
 use tokio::task::spawn_local;
 use tokio::time::{Sleep, sleep, timeout};
 
-use crate::answer::Answer;
 use crate::config::Config;
 use crate::deadline::{Deadline, Reason};
 use crate::log::log;
 use crate::request::Request;
+use crate::response::Answer;
 use crate::service::{ListenerKind, Service};
 
 /// The delay after a failed accept. Retrying immediately does not help when file descriptors run out.

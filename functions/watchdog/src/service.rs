@@ -10,7 +10,6 @@ use http1::{Name, Response};
 use hyper::http::uri::PathAndQuery;
 use hyper::{Method, StatusCode};
 
-use crate::answer::{Answer, Call, Content};
 use crate::config::Config;
 use crate::console::Console;
 use crate::deadline::{Deadline, Limit, Reason};
@@ -19,6 +18,7 @@ use crate::lock::Lock;
 use crate::metrics::Metrics;
 use crate::mode::{INTERNAL, Runner};
 use crate::request::{Head, Request};
+use crate::response::{Answer, Call, Content};
 use crate::upload::Upload;
 
 const ALLOW: Name = Name::new("allow");

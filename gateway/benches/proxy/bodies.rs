@@ -11,7 +11,7 @@ use anyhow::{Context as _, Result, ensure};
 
 use crate::{
     median, setting,
-    ways::{Way, Ways},
+    setups::{Way, Ways},
     wrk::measure,
 };
 

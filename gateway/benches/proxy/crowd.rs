@@ -8,7 +8,7 @@ use std::{
 use anyhow::{Context as _, Result, ensure};
 
 use crate::{
-    ways::{Way, Ways},
+    setups::{Way, Ways},
     wrk::measure,
 };
 

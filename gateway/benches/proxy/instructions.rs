@@ -19,7 +19,7 @@ use anyhow::{Context as _, Result, ensure};
 use crate::{
     nginx::{self, Tls},
     process::{self, Process},
-    ways::{HELLO, two_nodes},
+    setups::{HELLO, two_nodes},
 };
 
 /// The number of measured requests.

@@ -24,13 +24,13 @@ mod instructions;
 mod nginx;
 mod process;
 mod roles;
+mod setups;
 mod small;
-mod ways;
 mod wrk;
 
 use anyhow::Result;
 
-use ways::Ways;
+use setups::Ways;
 
 type Part = fn(&Ways) -> Result<()>;
 

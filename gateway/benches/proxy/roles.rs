@@ -23,7 +23,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use transport::{Client, Hosts, Identity, PeerId};
 
-use crate::{bodies::BIG, ways::TOKEN};
+use crate::{bodies::BIG, setups::TOKEN};
 
 #[path = "../../tests/common/listener.rs"]
 mod listener;

@@ -4,7 +4,7 @@ use anyhow::Result;
 
 use crate::{
     median, setting,
-    ways::Ways,
+    setups::Ways,
     wrk::{Figures, measure},
 };
 

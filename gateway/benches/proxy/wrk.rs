@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result, bail};
 
 use crate::{
     setting,
-    ways::{PROTECTED, TOKEN, Way},
+    setups::{PROTECTED, TOKEN, Way},
 };
 
 /// The results of one `wrk` run.

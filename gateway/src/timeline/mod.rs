@@ -24,9 +24,9 @@ use self::{
 };
 use crate::{
     Gateway,
-    answers::Answer,
     gateway::Inner,
     headers::{NODE, TIMELINE, TRACEPARENT},
+    responses::Answer,
 };
 
 pub use span::Step;

@@ -11,9 +11,9 @@ use anyhow::{Context, Result, bail};
 use serde_json::Value;
 
 use crate::{
-    making::Folder,
     names::{self, file_name},
-    release::together,
+    partial::Folder,
+    release::combined,
 };
 
 /// Suffix of a manifest.
@@ -104,7 +104,7 @@ impl OutputStaging {
             let name = file_name(&path);
             // Skip manifests that cannot be read or parsed.
             if name.ends_with(MANIFEST)
-                && name != together::NAME
+                && name != combined::NAME
                 && let Some(manifest) = fs::read(&path)
                     .ok()
                     .and_then(|text| serde_json::from_slice(&text).ok())

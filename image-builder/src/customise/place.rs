@@ -14,8 +14,9 @@ use tempfile::NamedTempFile;
 
 use super::{cutout, stale};
 use crate::{
-    holes, making,
+    holes,
     names::{self, beside, folder, for_shell},
+    partial,
 };
 
 /// Where the customised image is written.
@@ -87,7 +88,7 @@ impl WriteTarget {
     /// instead.
     pub(super) fn hold(self, out: &Path) -> Result<Option<File>> {
         match self {
-            Self::Itself | Self::Card => making::hold(out).map(Some),
+            Self::Itself | Self::Card => partial::hold(out).map(Some),
             Self::Copy { .. } => Ok(None),
         }
     }
@@ -132,7 +133,7 @@ impl WriteTarget {
                 Ok(notes)
             }
             Self::Copy { force } => {
-                let mut temporary = making::file(out)?;
+                let mut temporary = partial::file(out)?;
                 File::open(image)
                     .and_then(|mut image| holes::copy(&mut image, temporary.as_file_mut()))
                     .with_context(|| format!("cannot copy {} to {}", image.display(), out.display()))?;
@@ -216,7 +217,7 @@ pub(super) fn may_draw(card: &Path, image: &Path, force: bool) -> Result<()> {
 /// or else of the folder, because root customises SD cards on another user's behalf.
 pub(super) fn draw(card: &Path, drawing: &str) -> Result<NamedTempFile> {
     let words = || format!("cannot write {}", card.display());
-    let mut drawn = making::file(card)?;
+    let mut drawn = partial::file(card)?;
     drawn.write_all(drawing.as_bytes()).with_context(words)?;
     if let Ok(before) = fs::metadata(card).or_else(|_| fs::metadata(folder(card))) {
         // Only root can do this, and only root needs to.

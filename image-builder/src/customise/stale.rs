@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::{
     names::{beside, folder},
-    release::{self, together},
+    release::{self, combined},
 };
 
 /// Suffixes of files that depend on the bytes of an image.
@@ -46,11 +46,11 @@ pub(super) fn remove(image: &Path) -> Result<Vec<String>> {
 
 /// Removes the image from its folder's combined manifest.
 fn no_longer_offer(image: &Path) -> Result<()> {
-    let path = folder(image).join(together::NAME);
-    let Some(left) = read(&path).and_then(|all| together::without(all, image)) else {
+    let path = folder(image).join(combined::NAME);
+    let Some(left) = read(&path).and_then(|all| combined::without(all, image)) else {
         return Ok(());
     };
-    if together::is_empty(&left) {
+    if combined::is_empty(&left) {
         fs::remove_file(&path)
     } else {
         fs::write(&path, format!("{left:#}\n"))

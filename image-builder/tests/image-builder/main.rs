@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "a test may end at the first surprise")]
 
 mod bench;
+mod bootable;
 mod class;
 mod customise;
 mod debian;
@@ -10,7 +11,6 @@ mod emulator;
 mod environment;
 mod image;
 mod in_place;
+mod integrity;
 mod pi_gen;
 mod release;
-mod starts;
-mod whole;

@@ -2,11 +2,11 @@
 
 #![expect(clippy::unwrap_used, reason = "a failing test should show where it failed")]
 
-mod admittance;
+mod authentication;
 mod identity;
 mod join;
-mod reaching;
-mod strangers;
+mod membership;
+mod reachability;
 mod streams;
 
 use std::{

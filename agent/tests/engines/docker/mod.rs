@@ -21,7 +21,7 @@ use tokio::{
 };
 use world::{R1, R2, desired, start, stop, with_docker};
 
-use crate::written;
+use crate::source_code;
 
 /// Sends `body` to a function, and returns the response's status and body.
 pub(crate) async fn invoke(address: std::net::SocketAddr, body: &[u8]) -> (u16, Vec<u8>) {
@@ -382,14 +382,14 @@ fn built_in_images_are_created_once() {
 fn python_and_shell_functions_run_with_a_full_runtime() {
     with_docker(async |world| {
         let sources = tempfile::tempdir().unwrap();
-        written::write(sources.path(), "dice.openfaas-fn");
+        source_code::write(sources.path(), "dice.openfaas-fn");
         world.config.sources_dir = sources.path().to_owned();
         world.restart_agent().await;
         let mut dice = desired("dice", "bramble/python:latest", "");
         dice.source = Some(1);
         world.run(start(R1, dice)).await;
         let address = world.ready(R1).await;
-        assert_eq!(invoke(address, b"").await, (200, written::python_answer()));
+        assert_eq!(invoke(address, b"").await, (200, source_code::python_answer()));
         let mut dice = desired("dice", "bramble/shell:latest", "");
         dice.source = Some(1);
         world.run(start(R2, dice)).await;
@@ -402,17 +402,22 @@ fn python_and_shell_functions_run_with_a_full_runtime() {
 fn python_function_can_use_the_mounted_library_kit() {
     with_docker(async |world| {
         let sources = tempfile::tempdir().unwrap();
-        written::write_with(sources.path(), "kit.openfaas-fn", written::KIT);
+        source_code::write_with(sources.path(), "kit.openfaas-fn", source_code::KIT);
         world.config.sources_dir = sources.path().to_owned();
         world.config.mock_pins = true;
         world.restart_agent().await;
-        let mut kit = desired("kit", "bramble/python:latest", written::KIT_SETTINGS);
+        let mut kit = desired("kit", "bramble/python:latest", source_code::KIT_SETTINGS);
         kit.source = Some(1);
         world.run(start(R1, kit)).await;
         let address = world.ready(R1).await;
         for _ in 0..2 {
             let (_, body) = invoke(address, b"").await;
-            assert_eq!(body, written::KIT_ANSWER, "{}", String::from_utf8_lossy(&body));
+            assert_eq!(
+                body,
+                source_code::KIT_ANSWER,
+                "{}",
+                String::from_utf8_lossy(&body)
+            );
         }
         let binds = world.inspect(R1).await.host_config.unwrap().binds.unwrap();
         assert!(

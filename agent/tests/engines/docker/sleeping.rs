@@ -141,7 +141,7 @@ fn an_unloaded_replica_restarts_unchanged() {
 fn an_unloaded_replica_is_recreated_only_if_its_runtime_is_outdated() {
     with_docker(async |world| {
         let (sources, packages) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-        crate::written::write(sources.path(), "dice.openfaas-fn");
+        crate::source_code::write(sources.path(), "dice.openfaas-fn");
         world.config.sources_dir = sources.path().to_owned();
         world.restart_agent().await;
         let mut dice = desired("dice", "bramble/python:latest", "");

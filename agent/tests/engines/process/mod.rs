@@ -1,6 +1,6 @@
 //! Tests the process engine, which runs built-in functions as child processes without Docker.
 
-mod ending;
+mod exits;
 
 use std::{
     ffi::OsString,
@@ -30,7 +30,7 @@ use tokio::{
     net::TcpStream,
 };
 
-use crate::written;
+use crate::source_code;
 
 const R1: ReplicaId = ReplicaId(1);
 
@@ -66,7 +66,7 @@ impl World {
     async fn with(sandbox: Vec<OsString>) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let sources = directory.path().join("sources");
-        written::write(&sources, "test.openfaas-fn");
+        source_code::write(&sources, "test.openfaas-fn");
         let engine = ProcessEngine::new(ProcessConfig {
             builtin_dir: builtin_dir(),
             secrets_dir: std::env::temp_dir().join("bramble-test-secrets"),
@@ -131,7 +131,7 @@ impl World {
     /// Asserts that a Python function and a shell function both work.
     async fn runs_what_is_written(&self) {
         let python = self.start(ReplicaId(8), "bramble/python", "").await;
-        assert_eq!(invoke(python, b"").await, (200, written::python_answer()));
+        assert_eq!(invoke(python, b"").await, (200, source_code::python_answer()));
         let shell = self.start(ReplicaId(9), "bramble/shell", "").await;
         assert_eq!(invoke(shell, b"a\nb\n").await, (200, b"a\nb\n".to_vec()));
     }
@@ -358,11 +358,16 @@ async fn python_and_shell_functions_run_with_a_full_runtime() {
 async fn a_python_function_can_use_the_kit_within_the_default_memory_limit() {
     let world = World::new().await;
     let sources = world.directory.path().join("sources");
-    written::write_with(&sources, "test.openfaas-fn", written::KIT);
-    let address = world.start(R1, "bramble/python", written::KIT_SETTINGS).await;
+    source_code::write_with(&sources, "test.openfaas-fn", source_code::KIT);
+    let address = world.start(R1, "bramble/python", source_code::KIT_SETTINGS).await;
     for _ in 0..2 {
         let (_, body) = invoke(address, b"").await;
-        assert_eq!(body, written::KIT_ANSWER, "{}", String::from_utf8_lossy(&body));
+        assert_eq!(
+            body,
+            source_code::KIT_ANSWER,
+            "{}",
+            String::from_utf8_lossy(&body)
+        );
     }
 }
 

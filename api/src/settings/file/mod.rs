@@ -10,7 +10,7 @@
 
 pub mod editors;
 pub mod parts;
-pub mod pieces;
+pub mod sections;
 
 use std::{collections::BTreeMap, fmt, net::SocketAddr};
 
@@ -18,7 +18,7 @@ use toml::{Spanned, de::DeValue};
 
 use self::{
     parts::Begins,
-    pieces::{Piece, read_string},
+    sections::{Piece, read_string},
 };
 use crate::{
     Message, message,
@@ -236,7 +236,7 @@ pub fn read(text: &str) -> (Settings, Vec<SettingsProblem>) {
     // The byte order mark that Notepad writes.
     let text = text.trim_start_matches('\u{feff}');
     let mut reader = Reader::default();
-    for piece in pieces::pieces(text, |begins| begins != Begins::Nothing) {
+    for piece in sections::pieces(text, |begins| begins != Begins::Nothing) {
         reader.complaints.extend(piece.problem.clone());
         for (key, value) in &piece.table {
             let line = piece.line(key.span().start);
@@ -247,7 +247,7 @@ pub fn read(text: &str) -> (Settings, Vec<SettingsProblem>) {
                 continue;
             }
             let taken = match reader.lines.get(key) {
-                Some(first) => Err(pieces::set_twice(key, *first)),
+                Some(first) => Err(sections::set_twice(key, *first)),
                 None => reader.take(&piece, key, value),
             };
             // `[bramble]` is a header, which must not hide the key.

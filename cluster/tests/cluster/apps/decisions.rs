@@ -26,7 +26,7 @@ use cluster::{
     updates::UpdateChange,
 };
 
-use super::{Leader, card, facts, obedient::assert_says, outline, pi};
+use super::{Leader, card, facts, harness::assert_says, outline, pi};
 
 /// An image of 100 MiB for 64-bit Pis.
 fn images() -> Images {

@@ -1,8 +1,8 @@
 //! Tests individual decisions about apps. The simulated histories are in `agent/src/apps/simulation`.
 
 mod decisions;
+mod harness;
 mod names;
-mod obedient;
 mod updates;
 
 use std::time::Duration;

@@ -26,7 +26,7 @@ use cluster::{
     state::versions::controllers_without,
 };
 
-use super::{Leader, card, facts, obedient::assert_says, outline, pi};
+use super::{Leader, card, facts, harness::assert_says, outline, pi};
 
 /// Returns a version of the app `shop`. Versions whose names start with `bad` never become healthy.
 fn edition(version: &str) -> Edition {

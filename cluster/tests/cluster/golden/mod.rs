@@ -12,7 +12,7 @@ mod data_files;
 mod drafts;
 mod events;
 mod exclusions;
-mod helpers;
+mod mqtt_grants;
 mod packages;
 mod people;
 mod problems;

@@ -3,15 +3,15 @@
 //! `propose` returns once *this* controller has applied the command. A follower forwards the command to the leader and waits for
 //! its own copy. Clones refer to the same controller.
 
-mod answering;
-mod attendant;
 mod config;
 mod eraser;
 mod error;
-mod lookout;
+mod leader_monitor;
 mod members;
 mod proposing;
 mod receiving;
+mod server;
+mod supervisor;
 mod survey;
 
 use std::{
@@ -31,10 +31,10 @@ use api::NodeId;
 use openraft::{Raft, ReadPolicy, ServerState, async_runtime::WatchReceiver, error::RaftError};
 use tokio::sync::{Mutex, mpsc, watch};
 
-pub use attendant::Leadership;
 pub use config::{RaftConfig, Timings};
 pub use error::{CallError, InitializeError, OpenError, ProposeError};
 pub use members::MembersError;
+pub use supervisor::Leadership;
 pub use survey::Survey;
 
 use super::{
@@ -44,9 +44,9 @@ use super::{
     network::{Network, Peers, Transfers},
     types::{Machine, Member, Types},
 };
-use attendant::AttendantStatus;
-use lookout::Lookout;
+use leader_monitor::Lookout;
 use receiving::Incoming;
+use supervisor::AttendantStatus;
 
 /// How long a write may take on a healthy card that is reclaiming space internally.
 const STALL: Duration = Duration::from_secs(5);
@@ -215,8 +215,9 @@ impl<M: Machine> RaftHandle<M> {
             reason: fatal.to_string(),
         })?;
         elections.follow(&raft);
-        let (news, attendant) = attendant::start(raft.clone(), log.clone(), Arc::clone(&elections), log_news);
-        let lookout = Lookout {
+        let (news, supervisor) =
+            supervisor::start(raft.clone(), log.clone(), Arc::clone(&elections), log_news);
+        let leader_monitor = Lookout {
             id,
             raft: raft.clone(),
             elections: Arc::clone(&elections),
@@ -239,8 +240,8 @@ impl<M: Machine> RaftHandle<M> {
             peers,
             timings,
             elections,
-            attendant,
-            lookout: tokio::spawn(lookout.run()),
+            attendant: supervisor,
+            lookout: tokio::spawn(leader_monitor.run()),
             eraser,
             lock,
         };

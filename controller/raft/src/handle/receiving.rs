@@ -9,7 +9,7 @@ use openraft::alias::{SnapshotOf, VoteOf};
 
 use super::{
     CallError, RaftHandle,
-    answering::{read, stopped},
+    server::{read, stopped},
 };
 use crate::{
     log::StoreError,

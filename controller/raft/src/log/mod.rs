@@ -13,7 +13,7 @@
 pub mod disk;
 mod error;
 pub(crate) mod frame;
-mod memory;
+mod metadata;
 mod record;
 mod recover;
 pub mod sim;
@@ -23,7 +23,7 @@ mod writer;
 
 pub use disk::{Disk, DiskFile, RealDisk};
 pub use error::StoreError;
-pub use memory::Memory;
+pub use metadata::Memory;
 pub use record::{Batch, Begin, Record};
 pub(crate) use recover::memory_of;
 pub use recover::{Recovered, TornWrite};

@@ -13,7 +13,7 @@ use super::{
     disk::Disk,
     error::StoreError,
     frame::{self, Found},
-    memory::Memory,
+    metadata::Memory,
     record::{Batch, Begin, Record},
     wal::{Segment, segment_name, segment_number, write_zeros},
 };

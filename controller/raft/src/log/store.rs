@@ -23,7 +23,7 @@ use parking_lot::{Mutex, MutexGuard};
 use super::{
     disk::Disk,
     error::StoreError,
-    memory::Memory,
+    metadata::Memory,
     record::Record,
     recover::{Recovered, TornWrite},
     wal::Wal,

@@ -24,7 +24,7 @@ use super::{
     disk::{Disk, DiskFile},
     error::StoreError,
     frame,
-    memory::Memory,
+    metadata::Memory,
     record::{Batch, Record},
     recover::{self, Recovered},
 };

@@ -21,11 +21,11 @@ use openraft::{
 use tokio::time::timeout;
 
 use super::{
+    chunks::{PieceSender, Transfers},
     messages::{
         AppendAnswer, AppendRequest, Content, PieceAnswer, PieceHeader, SnapshotAnswer, SnapshotRequest,
         TransferAnswer, TransferRequest, VoteAnswer, VoteRequest, call,
     },
-    pieces::{PieceSender, Transfers},
 };
 use crate::{
     election::Elections,

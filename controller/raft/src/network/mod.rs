@@ -4,10 +4,11 @@
 //! [`RaftHandle::handle`](super::RaftHandle::handle) is the server side. Connections and certificates are managed by
 //! `transport`.
 
+mod chunks;
 mod client;
 mod messages;
-mod pieces;
 
+pub(crate) use chunks::Transfers;
 pub use client::{AskError, BoxFuture, Peers};
 pub(crate) use client::{Network, Peer};
 pub use messages::MAX_CALL_BYTES;
@@ -15,4 +16,3 @@ pub use messages::{
     AppendAnswer, AppendRequest, Content, PieceAnswer, PieceHeader, ProposeAnswer, ProposeRequest,
     SnapshotAnswer, SnapshotRequest, TransferAnswer, TransferRequest, VoteAnswer, VoteRequest, call,
 };
-pub(crate) use pieces::Transfers;

@@ -8,7 +8,7 @@
 mod client;
 mod credentials;
 mod key;
-mod remembered;
+mod passwords;
 mod sessions;
 
 use std::{sync::Arc, time::Duration};
@@ -33,13 +33,13 @@ use crate::{
     leader::Bramble,
 };
 use credentials::Credentials;
-use remembered::PasswordCheck;
+use passwords::PasswordCheck;
 use sessions::Sessions;
 
 pub(crate) use client::name as client_name;
 pub(crate) use credentials::is_same_origin;
 pub use credentials::{cookies, is_browser};
-pub use remembered::PasswordError;
+pub use passwords::PasswordError;
 pub use sessions::SessionToken;
 
 /// How often a streaming response rechecks its credentials.

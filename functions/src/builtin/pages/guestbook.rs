@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 
-use super::{escaped, fill, kept, replica};
+use super::{escaped, fill, replica, shared_value};
 use crate::builtin::call::{Answer, Call, Refusal, Reply};
 
 const PAGE: &str = include_str!("guestbook.html");
@@ -52,7 +52,7 @@ pub(crate) async fn answer(call: Call) -> Reply {
                 ..Answer::text("Thank you!\n").with_header("location", "?")
             })
         }
-        "GET" | "HEAD" | "" => Ok(match kept::open(KEY, "[]").await? {
+        "GET" | "HEAD" | "" => Ok(match shared_value::open(KEY, "[]").await? {
             Some(kept) => page(&parse(&kept.value)?, true),
             None => page(&*OWN.lock().await, false),
         }),
@@ -66,7 +66,7 @@ pub(crate) async fn answer(call: Call) -> Reply {
 async fn sign(entry: Entry) -> Result<(), Refusal> {
     let mut own = OWN.lock().await;
     for _ in 0..ATTEMPTS {
-        let Some(kept) = kept::open(KEY, "[]").await? else {
+        let Some(kept) = shared_value::open(KEY, "[]").await? else {
             own.push_front(entry);
             own.truncate(MOST_ENTRIES);
             return Ok(());

@@ -4,8 +4,8 @@
 //! resource needs `Access-Control-Allow-Origin`, and browser storage is unavailable.
 
 pub(super) mod guestbook;
-mod kept;
 pub(super) mod load;
+mod shared_value;
 
 /// Returns the replica's host name, which is the container's if it runs in one.
 fn replica() -> String {

@@ -18,10 +18,10 @@ use hyper::{Method, StatusCode};
 
 use super::range::Range;
 use super::{failed_with, media};
-use crate::answer::Content;
 use crate::cgi;
 use crate::log::log;
 use crate::request::Head;
+use crate::response::Content;
 
 const ACCEPT_RANGES: Name = Name::new("accept-ranges");
 const CONTENT_RANGE: Name = Name::new("content-range");

@@ -23,9 +23,8 @@ use tokio::task::spawn_local;
 use tokio::time::{sleep, timeout};
 
 use super::pool::Pool;
-use super::reply::Reply;
+use super::upstream_body::Reply;
 use super::{INTERNAL, failure, set_duration, tunnel};
-use crate::answer::Content;
 use crate::children::{Children, Ended, Group};
 use crate::config::{Config, EXIT_WITH_STDIN, Fprocess, LogFormat, METRICS_PORT, PRIVATE_TMP};
 use crate::deadline::{Limit, Reason};
@@ -34,6 +33,7 @@ use crate::limit::Permit;
 use crate::log::{log, relay};
 use crate::log_sink::Stream;
 use crate::request::{Head, Request};
+use crate::response::Content;
 use crate::upload::{Upload, UploadError};
 use crate::upstream::Upstream;
 

@@ -10,11 +10,11 @@ mod http;
 mod media;
 mod pool;
 mod range;
-mod reply;
 mod serializing;
 mod source;
 mod streaming;
 mod tunnel;
+mod upstream_body;
 
 use std::fmt::Display;
 use std::io;
@@ -28,16 +28,16 @@ use hyper::StatusCode;
 
 pub(crate) use self::buffered::BufferedAnswer;
 pub(crate) use self::http::Forked;
-pub(crate) use self::reply::Reply;
 pub(crate) use self::source::jobs::verify_item;
 pub(crate) use self::streaming::Output;
-use crate::answer::Content;
+pub(crate) use self::upstream_body::Reply;
 use crate::children::Children;
 use crate::config::{Config, Mode};
 use crate::deadline::Deadline;
 use crate::duration::append_seconds;
 use crate::limit::Permit;
 use crate::request::Request;
+use crate::response::Content;
 
 /// Names the part of the platform that caused an error, so that callers know it is not the function's.
 pub(crate) const INTERNAL: Name = Name::new("x-openfaas-internal");

@@ -15,12 +15,12 @@ use tokio::sync::oneshot;
 use super::buffered::{BufferBudget, BufferError, BufferedAnswer};
 use super::fork::{Failure, Fork, Running};
 use super::{failure, set_duration};
-use crate::answer::Content;
 use crate::children::{Children, Ended, Group};
 use crate::config::{Config, Fprocess};
 use crate::duration::GoDuration;
 use crate::log::{HumanSize, log};
 use crate::request::Request;
+use crate::response::Content;
 
 /// The initial and maximum size of the output buffer. Most responses are small, and a pipe holds 64 KiB. Longer output
 /// goes to a [`BufferedResponse`].

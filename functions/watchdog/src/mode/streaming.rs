@@ -19,13 +19,13 @@ use tokio::time::timeout;
 
 use super::failure;
 use super::fork::{Failure, Fork, Running};
-use crate::answer::Content;
 use crate::children::Children;
 use crate::config::{Config, Fprocess};
 use crate::deadline::{Limit, Reason};
 use crate::duration::GoDuration;
 use crate::log::log;
 use crate::request::Request;
+use crate::response::Content;
 
 /// The maximum chunk size. A new buffer is allocated when less than an eighth of this is left.
 const PIECE: usize = 16 * 1024;

@@ -9,7 +9,7 @@ use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 use tokio::task::spawn_local;
 
-use super::reply::Reply;
+use super::upstream_body::Reply;
 use crate::limit::Permit;
 use crate::server::{MOST_HEADER_BYTES, MOST_HEADERS};
 use crate::upload::Upload;

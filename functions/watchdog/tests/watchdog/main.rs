@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::print_stderr, unreachable_pub, reason = "tests")]
 
-mod early;
+mod early_response;
 mod files;
 mod framing;
 mod http;
@@ -13,7 +13,7 @@ mod serializing;
 mod servers;
 mod settings;
 mod slow_reader;
-mod stale;
+mod stale_connections;
 mod streaming;
 mod support;
 mod unread_log;

@@ -7,7 +7,7 @@ use tests::{
     table::{KEY, Table},
 };
 
-use super::{beginnings::sign_in, visit::Visit};
+use super::{membership::sign_in, visit::Visit};
 
 /// Returns `selector` scoped to the node's board.
 fn on(node: &str, what: &str) -> String {

@@ -19,7 +19,7 @@ use tests::{
     table::{KEY, Table},
 };
 
-use super::beginnings::sign_in;
+use super::membership::sign_in;
 
 /// A browser with an empty download folder.
 struct Laptop {

@@ -1,7 +1,7 @@
 //! Tests nodes that join over real sockets, and unauthorised attempts.
 
 mod forger;
-mod office;
+mod test_host;
 
 use std::{
     net::SocketAddr,
@@ -13,8 +13,8 @@ use api::{NodeId, nodes::join::BrambleId};
 use forger::{Forger, hear, say};
 use http::{Request, StatusCode};
 use http_body_util::BodyExt as _;
-use office::{Door, KEY, OTHER_KEY, candidate, controller, introduction};
 use rustls_pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
+use test_host::{Door, KEY, OTHER_KEY, candidate, controller, introduction};
 use tokio::{
     io::AsyncWriteExt as _,
     net::TcpStream,

@@ -42,13 +42,13 @@ use self::pool::{Launcher, Pool};
 use self::time_limits::Client;
 use super::http::{START_PATIENCE, keep_end_to_end, time_limit};
 use super::{failed_with, set_duration};
-use crate::answer::Content;
 use crate::children::{Children, Ended};
 use crate::config::{Config, Fprocess};
 use crate::deadline::Deadline;
 use crate::log::log;
 use crate::log_sink::{self, Stream};
 use crate::request::{Head, Request};
+use crate::response::Content;
 use crate::scratch::{self, Scratch};
 
 /// The handler's file name in each language.
