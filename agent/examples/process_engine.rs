@@ -76,9 +76,9 @@ async fn run(builtin_dir: OsString, run_dir: OsString) -> Result<(), Box<dyn Err
             )
             .await?;
     }
-    for seen in engine.list().await?.into_values() {
-        if let State::Running { address } = seen.state {
-            println!("{} {address}", seen.run);
+    for observed in engine.list().await?.into_values() {
+        if let State::Running { address } = observed.state {
+            println!("{} {address}", observed.run);
         }
     }
     std::future::pending().await

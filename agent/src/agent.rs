@@ -10,8 +10,8 @@ use tokio_util::sync::CancellationToken;
 use transport::Client;
 
 use crate::{
-    apps::{Apps, Surroundings},
-    backup::{Lender, Sticks},
+    apps::{Apps, Dependencies},
+    backup::{Mounter, Sticks},
     config::{AgentConfig, EngineConfig},
     doctor::{self, Doctor},
     engine::{
@@ -21,7 +21,7 @@ use crate::{
         process::{ProcessConfig, ProcessEngine, sandbox},
     },
     files::{
-        Keeper,
+        RunFileSaver,
         packages::{self, Installer},
         sandboxes_beside,
         secrets::{self, Secrets},
@@ -36,7 +36,7 @@ use crate::{
         counts::Counts,
         heartbeat::Heartbeat,
         members::Members,
-        sync::Sync,
+        sync::SyncLoop,
     },
     machine::{
         clock::MachineClock,
@@ -114,7 +114,7 @@ pub struct Agent {
     callers: Callers,
     heartbeat: Heartbeat,
     updates: Option<Updates>,
-    stick_lender: Lender,
+    stick_mounter: Mounter,
     update_on_stick: watch::Sender<Vec<UpdateId>>,
     apps: Apps,
     /// The addresses on which apps' ports are published. `None` means all.
@@ -151,12 +151,12 @@ impl Agent {
             sync_outputs.holders.subscribe(),
         );
         let image_store = match &config.engine {
-            EngineConfig::Docker { place } => Some(DockerImageStore::new(place.clone())),
+            EngineConfig::Docker { address } => Some(DockerImageStore::new(address.clone())),
             EngineConfig::Process { .. } | EngineConfig::Fake(_) => None,
         };
         let config = Arc::new(config);
         Ok(Self {
-            stick_lender: Lender::new(&config.root),
+            stick_mounter: Mounter::new(&config.root),
             apps: Apps::new(config.clone(), members.clone(), client.clone(), bulk.clone()),
             app_addresses: Vec::new(),
             config,
@@ -271,7 +271,7 @@ impl Agent {
     pub fn sticks(&self) -> Sticks {
         Sticks::new(
             &self.config,
-            self.stick_lender.clone(),
+            self.stick_mounter.clone(),
             self.gateway.clone(),
             self.bulk.clone(),
             self.sync_outputs.light.clone(),
@@ -328,7 +328,7 @@ impl Agent {
     }
 
     /// Waits until the engine reports that no replicas are left.
-    pub fn is_empty(&self) -> impl Future<Output = ()> + use<> {
+    pub fn wait_until_empty(&self) -> impl Future<Output = ()> + use<> {
         let mut report = self.reconciler_outputs.report.subscribe();
         async move {
             let empty = |report: &Report| report.replicas.as_ref().is_some_and(BTreeMap::is_empty);
@@ -348,15 +348,15 @@ impl Agent {
     ///
     /// The future is boxed so that the agent is compiled once, not into every program that uses it.
     pub fn run(self, stop: CancellationToken) -> BoxFuture<'static, ()> {
-        Box::pin(self.run_on_its_engine(stop))
+        Box::pin(self.run_configured_engine(stop))
     }
 
-    async fn run_on_its_engine(self, stop: CancellationToken) {
+    async fn run_configured_engine(self, stop: CancellationToken) {
         let config = &self.config;
         match &config.engine {
-            EngineConfig::Docker { place } => {
+            EngineConfig::Docker { address } => {
                 let engine = DockerEngine::new(DockerConfig {
-                    place: place.clone(),
+                    address: address.clone(),
                     node: config.node,
                     bramble: config.bramble.clone(),
                     builtin_dir: config.builtin_dir.clone(),
@@ -370,7 +370,7 @@ impl Agent {
                     image_store: self
                         .image_store
                         .clone()
-                        .unwrap_or_else(|| DockerImageStore::new(place.clone())),
+                        .unwrap_or_else(|| DockerImageStore::new(address.clone())),
                     sources: self.image_sources.clone(),
                 });
                 let engine = Arc::new(engine);
@@ -386,7 +386,7 @@ impl Agent {
                     packages_dir: packages::home(&config.state_dir),
                     mock_pins: config.virtual_board.is_some(),
                     run_dir: config.state_dir.join("run"),
-                    sandbox: sandbox::within(&CpuGroup::of(config.node), sandbox),
+                    sandbox: sandbox::with_cpu_group(&CpuGroup::of(config.node), sandbox),
                 });
                 self.run_with(engine, stop).await;
             }
@@ -403,13 +403,13 @@ impl Agent {
     }
 
     async fn run_shared(self, engine: Arc<impl Engine>, stop: CancellationToken) {
-        let around = Surroundings {
+        let dependencies = Dependencies {
             listen: self.app_addresses.clone(),
             bridge: self.bridge_gateway(),
             callers: self.callers(),
             notice: self.leader_notice(),
         };
-        let apps = self.apps().run(around, stop.clone());
+        let apps = self.apps().run(dependencies, stop.clone());
         self.logs.read_from(engine.clone());
         self.callers.identify_with(engine.clone());
         let (sticks, doctor) = (self.sticks(), self.doctor());
@@ -424,10 +424,10 @@ impl Agent {
         );
         let source_code = SourceCode::new(sources::home(node), client.clone(), gateway.clone(), installer);
         let scheduler = engine.clone();
-        self.runs.host_with(runs::Host {
+        self.runs.set_host(runs::Host {
             gateway: gateway.clone(),
             client: client.clone(),
-            keeper: Keeper::new(self.bulk.clone(), gateway.clone()),
+            keeper: RunFileSaver::new(self.bulk.clone(), gateway.clone()),
             replicas: self.replicas.clone(),
             set_priority: Box::new(move |run, is_low| scheduler.set_low_priority(run, is_low)),
             stop: stop.clone(),
@@ -436,7 +436,7 @@ impl Agent {
         // Each sender moves into the one task that writes to it.
         let (usage_sender, usage) = watch::channel(BTreeMap::new());
         let mut monitor = HealthMonitor::new(self.config.clone(), usage.clone());
-        let (vitals_sender, vitals) = watch::channel(monitor.look());
+        let (vitals_sender, vitals) = watch::channel(monitor.check());
         _ = self.vitals.set(vitals.clone());
         let (status_sender, update) =
             watch::channel(self.updates.as_ref().map(Updates::status).unwrap_or_default());
@@ -508,7 +508,7 @@ impl Agent {
             update_on_stick: self.update_on_stick.subscribe(),
             triggered: trigger.subscribe(),
         };
-        let sync = Sync::new(
+        let sync = SyncLoop::new(
             self.config,
             self.members,
             inputs,

@@ -44,7 +44,7 @@ pub struct AgentConfig {
 impl AgentConfig {
     /// Returns whether this node has its own hardware. A virtual Pi has no SD card or power supply, and must not report
     /// the host's problems, unless it was given its own root directory.
-    pub(crate) fn is_its_own_machine(&self) -> bool {
+    pub(crate) fn has_own_hardware(&self) -> bool {
         self.virtual_board.is_none() || self.root != Path::new("/")
     }
 }
@@ -56,7 +56,7 @@ pub enum EngineConfig {
     Docker {
         /// Docker's address: a path, `unix://…` or `tcp://…`. Defaults to `DOCKER_HOST`, and then to the standard
         /// socket.
-        place: Option<String>,
+        address: Option<String>,
     },
     /// Replicas run as child processes.
     Process {

@@ -56,7 +56,7 @@ pub use discovery::{interfaces::OwnAddress, rejected_peers::RejectedPeers};
 pub use leader::channels::{LeaderNotice, NameStatus};
 pub use leader::counts::Counts;
 pub use leader::heartbeat::Heartbeat;
-pub use leader::members::{BeforeStart, Members, OwnController, SavedMembers};
+pub use leader::members::{Members, OwnController, SavedCluster, SavedMembers};
 pub use machine::clock::MachineClock;
 pub use machine::light::{NodeLight, Stage};
 pub use machine::screen_message::ScreenMessage;

@@ -17,7 +17,7 @@ use crate::{
 pub const BACKUP_PATH: &str = "/v1/backup";
 
 /// The file name extension of backups.
-pub const ENDING: &str = ".bramble";
+pub const EXTENSION: &str = ".bramble";
 
 /// The start of a backup that is an age file. The rest of the line is the salt and the cost of scrypt.
 pub const AGE_MAGIC: &str = "age-encryption.org/v1\n-> scrypt ";
@@ -65,10 +65,10 @@ impl Unavailable {
 
     /// Parses the value of [`UNAVAILABLE_HEADER`]. An unknown one means [`Self::Wait`].
     pub fn parse(value: &[u8]) -> Self {
-        let is_meant = |known: &Self| known.as_str().as_bytes() == value;
+        let is_match = |known: &Self| known.as_str().as_bytes() == value;
         [Self::Skip, Self::Retry]
             .into_iter()
-            .find(is_meant)
+            .find(is_match)
             .unwrap_or(Self::Wait)
     }
 }
@@ -116,16 +116,16 @@ impl Versioned for Header {
 
 impl Header {
     /// Parses the header from the first bytes of a file. Returns `None` if it is missing or from a newer version.
-    pub fn find(begin: &[u8]) -> Option<Self> {
-        let mut lines = begin.split_inclusive(|byte| *byte == b'\n');
+    pub fn find(head: &[u8]) -> Option<Self> {
+        let mut lines = head.split_inclusive(|byte| *byte == b'\n');
         lines.next().filter(|first| first.starts_with(MAGIC.as_bytes()))?;
         decode(lines.next().filter(|header| header.ends_with(b"\n"))?).ok()
     }
 
     /// Builds a header for the age file that starts with `head`. The nonce serves as the content fingerprint, so every
     /// file differs.
-    pub fn of_age(name: &str, begin: &[u8]) -> Option<Self> {
-        let rest = begin.strip_prefix(AGE_MAGIC.as_bytes())?;
+    pub fn from_age(name: &str, head: &[u8]) -> Option<Self> {
+        let rest = head.strip_prefix(AGE_MAGIC.as_bytes())?;
         let salt = STANDARD_NO_PAD
             .decode(rest.split(|byte| *byte == b' ').next()?)
             .ok()?;
@@ -140,7 +140,7 @@ impl Header {
     }
 
     /// Whether to save this backup on a stick that already holds `last`: at most once a day, and only after a change.
-    pub fn is_news_after(&self, last: Option<&Self>) -> bool {
+    pub fn should_save_after(&self, last: Option<&Self>) -> bool {
         last.is_none_or(|last| last.name != self.name && last.content != self.content)
     }
 }
@@ -186,7 +186,7 @@ mod tests {
         let head = [b"bramble backup 00000000\n".to_vec(), encode(&header)].concat();
         let file = [&head[..], b"\n\0\xff\n"].concat();
         assert_eq!(Header::find(&file), Some(header));
-        assert_eq!(Header::find(&head), None, "it may go on");
+        assert_eq!(Header::find(&head), None, "the header line is incomplete");
         for other in [&b""[..], b"bramble backup", b"PK\x03\x04\n{}\n"] {
             assert_eq!(Header::find(other), None);
         }
@@ -203,9 +203,9 @@ mod tests {
     #[test]
     fn a_backup_is_saved_once_a_day_and_only_if_something_has_changed() {
         let last = header("2026-11-20", "a");
-        assert!(header("2026-11-21", "b").is_news_after(None));
-        assert!(header("2026-11-21", "b").is_news_after(Some(&last)));
-        assert!(!header("2026-11-20", "b").is_news_after(Some(&last)));
-        assert!(!header("2026-11-21", "a").is_news_after(Some(&last)));
+        assert!(header("2026-11-21", "b").should_save_after(None));
+        assert!(header("2026-11-21", "b").should_save_after(Some(&last)));
+        assert!(!header("2026-11-20", "b").should_save_after(Some(&last)));
+        assert!(!header("2026-11-21", "a").should_save_after(Some(&last)));
     }
 }

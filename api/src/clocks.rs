@@ -12,7 +12,7 @@ use crate::{Timestamp, encoding::versioned::Versioned};
 pub const CLOCK_PATH: &str = "/v1/clock";
 
 /// How long a node waits for its system to set the clock.
-pub const SET_LIMIT: Duration = Duration::from_secs(20);
+pub const SET_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The years 2026 to 2049, in milliseconds since 1970. The appliance's `set-clock` script has the same limits.
 const PLAUSIBLE_MS: Range<u64> = 1_767_225_600_000..2_524_608_000_000;
@@ -108,13 +108,13 @@ impl Versioned for ClockOrder {
 
 /// A node's response to a [`ClockOrder`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ClockAnswer {
+pub struct ClockResponse {
     /// The result.
     #[serde(default)]
     pub outcome: ClockOutcome,
 }
 
-impl Versioned for ClockAnswer {
+impl Versioned for ClockResponse {
     const NAME: &'static str = "response to a clock order";
     const VERSION: u32 = 1;
 }

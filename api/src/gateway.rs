@@ -15,7 +15,7 @@ use crate::{Message, ToMessage, access::namespaces::Network, message};
 pub const PUBLIC: &str = "bramble.public";
 
 /// The maximum timeout: one day.
-pub const LONGEST: Duration = Duration::from_secs(24 * 3600);
+pub const MAX_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 
 /// Ports that a node uses itself.
 const OWN_PORTS: [u16; 5] = [80, 443, 7443, 8080, 8082];
@@ -107,10 +107,10 @@ impl GatewaySettings {
     /// # Errors
     /// Returns the first invalid setting.
     pub fn check(&self) -> Result<(), GatewaySettingsError> {
-        let longest = LONGEST.as_secs();
+        let max = MAX_TIMEOUT.as_secs();
         if self
             .upstream_timeout_s
-            .is_some_and(|limit| limit == 0 || u64::from(limit) > longest)
+            .is_some_and(|limit| limit == 0 || u64::from(limit) > max)
         {
             return Err(GatewaySettingsError::Timeout);
         }
@@ -146,7 +146,7 @@ impl GatewaySettings {
         for address in forwarded_for.rsplit(',').map(str::trim) {
             let with_port = || Some(address.parse::<SocketAddr>().ok()?.ip());
             match address.parse().ok().or_else(with_port) {
-                Some(before) if self.trusts(visitor) => visitor = before,
+                Some(previous) if self.trusts(visitor) => visitor = previous,
                 _ => break,
             }
         }
@@ -154,7 +154,7 @@ impl GatewaySettings {
     }
 
     /// Strips the base path from `path`, so `/bramble/ui/` becomes `/ui/`. Returns `None` for paths outside it.
-    pub fn below_base_path<'a>(&self, path: &'a str) -> Option<&'a str> {
+    pub fn strip_base_path<'a>(&self, path: &'a str) -> Option<&'a str> {
         let rest = path.strip_prefix(self.base_path.as_deref()?)?;
         match rest {
             "" => Some("/"),
@@ -257,14 +257,18 @@ mod tests {
     #[test]
     fn forwarded_for_is_honoured_only_from_trusted_proxies() {
         let settings = settings(r#"{"trusted_proxies":["10.0.0.1","10.0.0.2"]}"#);
-        let visitor = |client: &str, said: &str| settings.visitor(client.parse().unwrap(), said).to_string();
+        let visitor = |client: &str, forwarded_for: &str| {
+            settings
+                .visitor(client.parse().unwrap(), forwarded_for)
+                .to_string()
+        };
         assert_eq!(visitor("10.0.0.1", "203.0.113.7"), "203.0.113.7");
         assert_eq!(visitor("10.0.0.1", "203.0.113.7:4711"), "203.0.113.7");
         assert_eq!(visitor("10.0.0.1", "203.0.113.7, 10.0.0.2"), "203.0.113.7");
         assert_eq!(
             visitor("10.0.0.1", "1.1.1.1, 203.0.113.7"),
             "203.0.113.7",
-            "what the visitor claims is before"
+            "addresses supplied by the client are ignored"
         );
         assert_eq!(visitor("10.0.0.1", "nonsense"), "10.0.0.1");
         assert_eq!(visitor("192.168.1.5", "203.0.113.7"), "192.168.1.5");
@@ -273,11 +277,11 @@ mod tests {
     #[test]
     fn base_path_is_stripped_only_at_a_segment_boundary() {
         let settings = settings(r#"{"base_path":"/bramble"}"#);
-        assert_eq!(settings.below_base_path("/bramble/ui/?a=b"), Some("/ui/?a=b"));
-        assert_eq!(settings.below_base_path("/bramble"), Some("/"));
+        assert_eq!(settings.strip_base_path("/bramble/ui/?a=b"), Some("/ui/?a=b"));
+        assert_eq!(settings.strip_base_path("/bramble"), Some("/"));
         for other in ["/brambles", "/ui/", "/x/bramble/ui/"] {
-            assert_eq!(settings.below_base_path(other), None, "{other}");
+            assert_eq!(settings.strip_base_path(other), None, "{other}");
         }
-        assert_eq!(GatewaySettings::default().below_base_path("/ui/"), None);
+        assert_eq!(GatewaySettings::default().strip_base_path("/ui/"), None);
     }
 }

@@ -135,11 +135,11 @@ impl FromStr for Generation {
     type Err = IdError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let refuse = || IdError::Generation(text.to_owned());
-        let (epoch, number) = text.split_once('.').ok_or_else(refuse)?;
+        let invalid = || IdError::Generation(text.to_owned());
+        let (epoch, number) = text.split_once('.').ok_or_else(invalid)?;
         Ok(Self {
-            epoch: epoch.parse().map_err(|_| refuse())?,
-            number: number.parse().map_err(|_| refuse())?,
+            epoch: epoch.parse().map_err(|_| invalid())?,
+            number: number.parse().map_err(|_| invalid())?,
         })
     }
 }
@@ -148,9 +148,9 @@ travels_as_string!(Generation);
 
 /// Whether `text` is a valid function or namespace name. Like Kubernetes, OpenFaaS clients require a DNS label.
 pub fn is_dns_label(text: &str) -> bool {
-    let inner = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-';
+    let is_allowed = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-';
     (1..=63).contains(&text.len())
-        && text.bytes().all(inner)
+        && text.bytes().all(is_allowed)
         && !text.starts_with('-')
         && !text.ends_with('-')
 }

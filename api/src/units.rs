@@ -98,9 +98,9 @@ impl ToMessage for QuantityError {
 }
 
 /// Parses a Kubernetes quantity: a number with a decimal suffix (`n u m k M G T P E`), a binary suffix
-/// (`Ki Mi Gi Ti Pi Ei`) or an exponent (`1e3`). Returns it multiplied by `parts` and rounded up, or `None` if it is
+/// (`Ki Mi Gi Ti Pi Ei`) or an exponent (`1e3`). Returns it multiplied by `scale` and rounded up, or `None` if it is
 /// invalid, negative or too large.
-fn quantity(text: &str, parts: u128) -> Option<u128> {
+fn quantity(text: &str, scale: u128) -> Option<u128> {
     let text = text.trim();
     let end = text
         .find(|c: char| !c.is_ascii_digit() && c != '.')
@@ -128,7 +128,7 @@ fn quantity(text: &str, parts: u128) -> Option<u128> {
     };
     // Fails if there are no digits or there is a second decimal point.
     let digits: u128 = format!("{whole}{fraction}").parse().ok()?;
-    let amount = digits.checked_mul(parts)?.checked_mul(1 << binary)?;
+    let amount = digits.checked_mul(scale)?.checked_mul(1 << binary)?;
     let decimal = decimal.checked_sub(i32::try_from(fraction.len()).ok()?)?;
     let power = 10_u128.checked_pow(decimal.unsigned_abs())?;
     if decimal < 0 {
@@ -246,10 +246,10 @@ impl Timestamp {
     }
 
     /// Returns this time plus `duration`.
-    pub fn after(self, by: Duration) -> Self {
+    pub fn after(self, duration: Duration) -> Self {
         Self(
             self.0
-                .saturating_add(u64::try_from(by.as_millis()).unwrap_or(u64::MAX)),
+                .saturating_add(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)),
         )
     }
 

@@ -29,12 +29,12 @@ pub struct Version([u32; 3]);
 
 impl Version {
     /// Returns the version of this program.
-    pub fn own() -> Self {
-        Self::of(env!("CARGO_PKG_VERSION"))
+    pub fn current() -> Self {
+        Self::parse_or_zero(env!("CARGO_PKG_VERSION"))
     }
 
     /// Parses a version that a node reported. Returns 0.0.0 if it is invalid.
-    pub fn of(text: &str) -> Self {
+    pub fn parse_or_zero(text: &str) -> Self {
         text.parse().unwrap_or_default()
     }
 }
@@ -42,9 +42,9 @@ impl Version {
 /// A string that is not a valid version.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", self.message())]
-pub struct NoVersion(String);
+pub struct InvalidVersion(String);
 
-impl ToMessage for NoVersion {
+impl ToMessage for InvalidVersion {
     fn message(&self) -> Message {
         message!(
             "updates.version-invalid",
@@ -55,23 +55,23 @@ impl ToMessage for NoVersion {
 }
 
 impl FromStr for Version {
-    type Err = NoVersion;
+    type Err = InvalidVersion;
 
-    fn from_str(text: &str) -> Result<Self, NoVersion> {
+    fn from_str(text: &str) -> Result<Self, InvalidVersion> {
         let numbers: Result<Vec<u32>, _> = text.split('.').map(str::parse).collect();
         let version = numbers
             .ok()
             .and_then(|numbers| Some(Self(numbers.try_into().ok()?)));
         // Versions are used as folder names, so only the canonical spelling is accepted.
         let version = version.filter(|version| version.to_string() == text);
-        version.ok_or_else(|| NoVersion(text.to_owned()))
+        version.ok_or_else(|| InvalidVersion(text.to_owned()))
     }
 }
 
 impl TryFrom<String> for Version {
-    type Error = NoVersion;
+    type Error = InvalidVersion;
 
-    fn try_from(text: String) -> Result<Self, NoVersion> {
+    fn try_from(text: String) -> Result<Self, InvalidVersion> {
         text.parse()
     }
 }
@@ -112,7 +112,7 @@ impl Architecture {
     pub fn from_name(name: &str) -> Option<Self> {
         [Self::Arm64, Self::Armhf]
             .into_iter()
-            .find(|it| it.name() == name)
+            .find(|architecture| architecture.name() == name)
     }
 }
 
@@ -143,9 +143,9 @@ impl From<Version> for UpdateId {
 }
 
 impl FromStr for UpdateId {
-    type Err = NoVersion;
+    type Err = InvalidVersion;
 
-    fn from_str(text: &str) -> Result<Self, NoVersion> {
+    fn from_str(text: &str) -> Result<Self, InvalidVersion> {
         let system = text.strip_suffix("-system").and_then(|rest| {
             let (version, architecture) = rest.split_once('-')?;
             Some((version, Some(Architecture::from_name(architecture)?)))
@@ -260,7 +260,9 @@ mod tests {
         ] {
             assert!(text.parse::<Version>().is_err(), "{text}");
         }
-        assert!(Version::of("unknown") < version("0.0.1") && Version::own() >= version("0.5.0"));
+        assert!(
+            Version::parse_or_zero("unknown") < version("0.0.1") && Version::current() >= version("0.5.0")
+        );
     }
 
     #[test]

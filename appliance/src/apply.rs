@@ -44,19 +44,19 @@ pub const ACCESS_POINT_ADDRESS: &str = "10.86.0.1";
 
 /// The default /16 range for containers. It avoids Docker's default, which schools also use, and the ranges of home
 /// routers.
-const CONTAINERS: [u8; 2] = [10, 203];
+const DEFAULT_CONTAINER_BLOCK: [u8; 2] = [10, 203];
 
 /// The /16 range of [`ACCESS_POINT_ADDRESS`]. Containers on an access point must not use it.
 const ACCESS_POINT_BLOCK: [u8; 2] = [10, 86];
 
 /// Maximum size of a settings file. Callers of [`apply`] read one byte more, so that an oversized file is detected.
-pub const MOST_BYTES: usize = 64 * 1024;
+pub const MAX_FILE_BYTES: usize = 64 * 1024;
 
 /// Maximum number of Wi-Fi networks. Deriving more keys would slow down the boot of a small Pi.
-const MOST_NETWORKS: usize = 16;
+const MAX_NETWORKS: usize = 16;
 
 /// Maximum number of problems to list, so that they fit on a screen.
-const MOST_COMPLAINTS: usize = 8;
+const MAX_COMPLAINTS: usize = 8;
 
 /// The notice about curly quotes. The parser accepts them, so the portal does not show this notice.
 const CURLY_QUOTES: &str =
@@ -67,7 +67,7 @@ pub const HOSTS: &str = "run/bramble/hosts";
 
 /// The card's files and the system details that are read at each boot.
 #[derive(Clone, Debug, Default)]
-pub struct Found {
+pub struct CardInput {
     /// The contents of the card's files, by lower-case name.
     pub files: BTreeMap<String, Vec<u8>>,
     /// The errors of unreadable files, by lower-case name.
@@ -86,20 +86,20 @@ pub struct SettingsFile {
     /// The file's contents, or an empty string if there is no file.
     pub text: String,
     /// Warnings about text that was lost or guessed. Each is a sentence that includes the fix.
-    pub doubts: Vec<String>,
+    pub warnings: Vec<String>,
     /// Notices about harmless irregularities, one sentence each.
-    pub oddities: Vec<String>,
+    pub notices: Vec<String>,
 }
 
 /// The merged settings from all files on a card.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Said {
+pub struct ParsedCard {
     /// The node's settings.
     pub node: file::Settings,
     /// The system's settings, without invalid ones.
     pub card: Card,
     /// The lines that the node reads, as they were written.
-    pub for_node: String,
+    pub node_text: String,
     /// The problems found on the card. Each is a sentence that includes the fix.
     pub complaints: Vec<String>,
 }
@@ -157,9 +157,9 @@ pub fn is_settings_file(name: &str) -> bool {
 }
 
 /// Returns whether a file with this lower-case name belongs in [`CardInput::files`].
-pub fn reads(name: &str) -> bool {
+pub fn is_input_file(name: &str) -> bool {
     is_settings_file(name)
-        || copies::why_ignored(name).is_some()
+        || copies::ignore_reason(name).is_some()
         || imager::NAMES.contains(&name)
         || cmdline::NAMES.contains(&name)
         || Certificate::is_file_name(name)
@@ -167,31 +167,31 @@ pub fn reads(name: &str) -> bool {
 
 /// Parses `bramble.toml`, and fills in missing settings from Imager's files. Any file may be missing, truncated or
 /// invalid.
-pub fn read(found: &Found) -> Said {
+pub fn read(input: &CardInput) -> ParsedCard {
     let SettingsFile {
         text,
-        doubts,
-        oddities,
-    } = settings_file(found);
-    let mut complaints = [doubts, oddities].concat();
-    let (for_node, for_card) = file::parts::split(&text);
-    let (node, wrong) = file::read(&for_node);
-    complaints.extend(wrong.iter().map(ToString::to_string));
-    let (mut card, wrong) = card::read(&for_card);
-    complaints.extend(wrong.iter().map(ToString::to_string));
+        warnings,
+        notices,
+    } = settings_file(input);
+    let mut complaints = [warnings, notices].concat();
+    let (node_text, card_text) = file::parts::split(&text);
+    let (node, errors) = file::read(&node_text);
+    complaints.extend(errors.iter().map(ToString::to_string));
+    let (mut card, errors) = card::read(&card_text);
+    complaints.extend(errors.iter().map(ToString::to_string));
     for name in imager::NAMES {
-        if let Some(text) = text_of(found, name, &mut complaints) {
+        if let Some(text) = text_of(input, name, &mut complaints) {
             complaints.extend(imager::fill(&mut card, name, &text));
         }
     }
-    complaints.extend(cmdline::ignored(found));
-    load_certificates(&mut card, found, &mut complaints);
-    if card.wifi.len() > MOST_NETWORKS {
+    complaints.extend(cmdline::ignored(input));
+    load_certificates(&mut card, input, &mut complaints);
+    if card.wifi.len() > MAX_NETWORKS {
         complaints.push(format!(
-            "wifi: {} networks are listed, but only the first {MOST_NETWORKS} are used: remove some",
+            "wifi: {} networks are listed, but only the first {MAX_NETWORKS} are used: remove some",
             card.wifi.len()
         ));
-        card.wifi.truncate(MOST_NETWORKS);
+        card.wifi.truncate(MAX_NETWORKS);
     }
     if card.access_point.is_some() && !card.wifi.is_empty() {
         complaints.push(
@@ -210,21 +210,21 @@ pub fn read(found: &Found) -> Said {
     }
     card.time_zone = card
         .time_zone
-        .and_then(|asked| time_zone(asked, &found.time_zones, &mut complaints));
+        .and_then(|requested| time_zone(requested, &input.time_zones, &mut complaints));
     shorten(&mut complaints);
-    Said {
+    ParsedCard {
         node,
         card,
-        for_node,
+        node_text,
         complaints,
     }
 }
 
 /// Replaces the names of certificate files with their content. A Wi-Fi network whose server cannot be verified is not
 /// joined.
-fn load_certificates(card: &mut Card, found: &Found, complaints: &mut Vec<String>) {
+fn load_certificates(card: &mut Card, input: &CardInput, complaints: &mut Vec<String>) {
     let mut load = |setting: &str, certificate: &mut Certificate| {
-        let loaded = certificate.load(&found.files);
+        let loaded = certificate.load(&input.files);
         loaded
             .map_err(|problem| complaints.push(format!("{setting}: {problem}")))
             .is_ok()
@@ -239,27 +239,27 @@ fn load_certificates(card: &mut Card, found: &Found, complaints: &mut Vec<String
 }
 
 /// Parses the card's files and generates the configuration. Any file may be missing, truncated or invalid.
-pub fn apply(found: &Found) -> Applied {
-    let Said {
+pub fn apply(input: &CardInput) -> Applied {
+    let ParsedCard {
         node,
         card,
-        for_node,
+        node_text,
         complaints,
-    } = read(found);
+    } = read(input);
     let zone = card.time_zone.as_deref().unwrap_or("Etc/UTC");
     let portal = node
         .portal
         .or(node.bramble)
         .unwrap_or_else(|| "bramble".to_owned());
-    let hostname = node.node_name.unwrap_or_else(|| host_name(&found.serial));
+    let hostname = node.node_name.unwrap_or_else(|| host_name(&input.serial));
 
-    let containers = card.container_addresses.unwrap_or(CONTAINERS);
-    let names = [hostname.as_str(), &found.node_name, &host_name(&found.serial)];
-    let assignments = network::assignments(&card, &found.serial, &names);
+    let containers = card.container_addresses.unwrap_or(DEFAULT_CONTAINER_BLOCK);
+    let names = [hostname.as_str(), &input.node_name, &host_name(&input.serial)];
+    let assignments = network::assignments(&card, &input.serial, &names);
 
     let mut files = BTreeMap::new();
     let mut put = |path: &str, mode: u32, content: String| _ = files.insert(path.to_owned(), (mode, content));
-    put("run/bramble/bramble.toml", 0o600, for_node);
+    put("run/bramble/bramble.toml", 0o600, node_text);
     put(
         HOSTS,
         0o644,
@@ -269,9 +269,9 @@ pub fn apply(found: &Found) -> Applied {
     put(
         "run/bramble/daemon.json",
         0o600,
-        docker(containers, &network::docker_proxies(&card.network)),
+        docker_config(containers, &network::docker_proxies(&card.network)),
     );
-    for (path, content) in network::files(&card.network, &assignments, found)
+    for (path, content) in network::files(&card.network, &assignments, input)
         .into_iter()
         .chain(wifi::authorities(&card))
     {
@@ -334,54 +334,55 @@ pub fn apply(found: &Found) -> Applied {
 }
 
 /// Reads `bramble.toml`, even if an editor changed its encoding or name.
-pub fn settings_file(found: &Found) -> SettingsFile {
-    let mut read = SettingsFile::default();
-    let there = |name| found.files.contains_key(name) || found.unreadable.contains_key(name);
+pub fn settings_file(input: &CardInput) -> SettingsFile {
+    let mut settings = SettingsFile::default();
+    let exists = |name| input.files.contains_key(name) || input.unreadable.contains_key(name);
     // An empty temporary file is ignored, because its write was interrupted before any data was stored.
-    let is_unfinished = found.files.get(UNFINISHED).is_some_and(|bytes| !bytes.is_empty());
-    let own = if is_unfinished && !there(file::FILE_NAME) {
+    let is_unfinished = input.files.get(UNFINISHED).is_some_and(|bytes| !bytes.is_empty());
+    let primary = if is_unfinished && !exists(file::FILE_NAME) {
         UNFINISHED
     } else {
         file::FILE_NAME
     };
-    let name = copies::choose(found, own, &mut read);
-    let Some(bytes) = bytes_of(found, name, &mut read.doubts) else {
-        return read;
+    let name = copies::choose(input, primary, &mut settings);
+    let Some(bytes) = bytes_of(input, name, &mut settings.warnings) else {
+        return settings;
     };
     if name != file::FILE_NAME {
-        read.oddities.push(format!(
+        settings.notices.push(format!(
             "{name}: the file should be called bramble.toml; it is used anyway"
         ));
     }
     let decoded = editors::decode(bytes);
-    read.doubts
+    settings
+        .warnings
         .extend(decoded.problem.map(|problem| format!("{name}: {problem}")));
     if decoded.had_curly_quotes {
-        read.oddities.push(CURLY_QUOTES.to_owned());
+        settings.notices.push(CURLY_QUOTES.to_owned());
     }
-    read.text = decoded.text;
-    read
+    settings.text = decoded.text;
+    settings
 }
 
 /// Returns the decoded text of the file `name`, if it is usable.
-fn text_of(found: &Found, name: &str, complaints: &mut Vec<String>) -> Option<String> {
-    let (text, wrong) = text::decode(bytes_of(found, name, complaints)?);
-    complaints.extend(wrong.map(|words| format!("{name}: {words}")));
+fn text_of(input: &CardInput, name: &str, complaints: &mut Vec<String>) -> Option<String> {
+    let (text, problem) = text::decode(bytes_of(input, name, complaints)?);
+    complaints.extend(problem.map(|message| format!("{name}: {message}")));
     Some(text)
 }
 
-fn bytes_of<'a>(found: &'a Found, name: &str, complaints: &mut Vec<String>) -> Option<&'a [u8]> {
-    if let Some(why) = found.unreadable.get(name) {
+fn bytes_of<'a>(input: &'a CardInput, name: &str, complaints: &mut Vec<String>) -> Option<&'a [u8]> {
+    if let Some(reason) = input.unreadable.get(name) {
         complaints.push(format!(
-            "{name} cannot be read ({why}), so its settings are ignored: copy the file to the card again, \
+            "{name} cannot be read ({reason}), so its settings are ignored: copy the file to the card again, \
              or flash the card again"
         ));
     }
-    let bytes = found.files.get(name)?;
-    if bytes.len() > MOST_BYTES {
+    let bytes = input.files.get(name)?;
+    if bytes.len() > MAX_FILE_BYTES {
         complaints.push(format!(
             "{name} is larger than {} KiB and is ignored: remove everything except the settings",
-            MOST_BYTES / 1024
+            MAX_FILE_BYTES / 1024
         ));
         return None;
     }
@@ -389,25 +390,31 @@ fn bytes_of<'a>(found: &'a Found, name: &str, complaints: &mut Vec<String>) -> O
 }
 
 /// Looks up `requested` in the installed time zones, ignoring case, and reports an unknown zone.
-fn time_zone(asked: String, there: &BTreeSet<String>, complaints: &mut Vec<String>) -> Option<String> {
-    if there.is_empty() || there.contains(&asked) {
-        return Some(asked);
+fn time_zone(
+    requested: String,
+    installed: &BTreeSet<String>,
+    complaints: &mut Vec<String>,
+) -> Option<String> {
+    if installed.is_empty() || installed.contains(&requested) {
+        return Some(requested);
     }
-    let meant = there.iter().find(|zone| zone.eq_ignore_ascii_case(&asked));
-    if meant.is_none() {
+    let matched = installed
+        .iter()
+        .find(|zone| zone.eq_ignore_ascii_case(&requested));
+    if matched.is_none() {
         complaints.push(format!(
-            "time_zone = \"{asked}\" is unknown: use a name such as Europe/London; until then, the log uses \
+            "time_zone = \"{requested}\" is unknown: use a name such as Europe/London; until then, the log uses \
              UTC"
         ));
     }
-    meant.cloned()
+    matched.cloned()
 }
 
 /// Keeps the first few problems and replaces the rest with a count, because a long list is unreadable.
 fn shorten(complaints: &mut Vec<String>) {
-    let more = complaints.len().saturating_sub(MOST_COMPLAINTS);
+    let more = complaints.len().saturating_sub(MAX_COMPLAINTS);
     if more > 0 {
-        complaints.truncate(MOST_COMPLAINTS);
+        complaints.truncate(MAX_COMPLAINTS);
         complaints.push(format!(
             "and {more} more, which will be shown once these are fixed"
         ));
@@ -415,15 +422,15 @@ fn shorten(complaints: &mut Vec<String>) {
 }
 
 fn host_name(serial: &str) -> String {
-    let end: String = serial.chars().filter(char::is_ascii_alphanumeric).collect();
-    let end = end
-        .get(end.len().saturating_sub(4)..)
+    let suffix: String = serial.chars().filter(char::is_ascii_alphanumeric).collect();
+    let suffix = suffix
+        .get(suffix.len().saturating_sub(4)..)
         .unwrap_or_default()
         .to_ascii_lowercase();
-    if end.is_empty() {
+    if suffix.is_empty() {
         "pi".to_owned()
     } else {
-        format!("pi-{end}")
+        format!("pi-{suffix}")
     }
 }
 
@@ -437,7 +444,7 @@ fn hosts(hostname: &str, portal: &str, access_point: bool) -> String {
 }
 
 /// Returns Docker's `daemon.json`: this card's addresses and proxy, followed by the options that the tests also use.
-fn docker(block: [u8; 2], proxies: &str) -> String {
+fn docker_config(block: [u8; 2], proxies: &str) -> String {
     let [first, second] = block;
     let shared = include_str!("../docker.json").trim_start_matches("{\n");
     format!(

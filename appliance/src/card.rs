@@ -16,9 +16,9 @@ mod tests;
 pub(crate) mod values;
 mod wifi;
 
-#[cfg(test)]
-pub(crate) use certificate::A_CERTIFICATE;
 pub use certificate::Certificate;
+#[cfg(test)]
+pub(crate) use certificate::TEST_CERTIFICATE;
 pub(crate) use network::is_mac;
 pub use network::{FixedAddress, Network};
 pub use reader::read;

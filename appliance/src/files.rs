@@ -114,11 +114,11 @@ mod tests {
 
     use super::*;
 
-    fn below(dir: &Path, root: &Path, found: &mut BTreeSet<String>) {
+    fn collect_files(dir: &Path, root: &Path, found: &mut BTreeSet<String>) {
         for entry in fs::read_dir(dir).unwrap() {
             let path = entry.unwrap().path();
             if path.is_dir() {
-                below(&path, root, found)
+                collect_files(&path, root, found)
             } else {
                 _ = found.insert(path.strip_prefix(root).unwrap().display().to_string());
             }
@@ -129,7 +129,7 @@ mod tests {
     fn the_file_list_matches_the_files_directory() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("files");
         let mut found = BTreeSet::new();
-        below(&root, &root, &mut found);
+        collect_files(&root, &root, &mut found);
         let listed: BTreeSet<String> = FILES.iter().map(|file| file.path.to_owned()).collect();
         assert_eq!(listed, found);
     }
@@ -173,15 +173,15 @@ mod tests {
             .iter()
             .find(|file| file.path.ends_with("/bramble.service"))
             .unwrap();
-        let (off, again) = (PowerAction::Shutdown.exit_code(), PowerAction::Reboot.exit_code());
+        let (shutdown, reboot) = (PowerAction::Shutdown.exit_code(), PowerAction::Reboot.exit_code());
         for line in [
-            format!("SuccessExitStatus={off} {again}"),
-            format!("RestartPreventExitStatus={off} {again}"),
+            format!("SuccessExitStatus={shutdown} {reboot}"),
+            format!("RestartPreventExitStatus={shutdown} {reboot}"),
             format!(
-                "ExecStopPost=+/bin/sh -c 'case $EXIT_STATUS in {off}) systemctl --no-block poweroff;; {again}) systemctl --no-block reboot;; esac'"
+                "ExecStopPost=+/bin/sh -c 'case $EXIT_STATUS in {shutdown}) systemctl --no-block poweroff;; {reboot}) systemctl --no-block reboot;; esac'"
             ),
         ] {
-            assert!(unit.content.lines().any(|its| its == line), "{line}");
+            assert!(unit.content.lines().any(|actual| actual == line), "{line}");
         }
     }
 

@@ -32,15 +32,15 @@ pub(crate) const NAMES: [&str; 5] = [
 
 /// The settings found in a file.
 #[derive(Default)]
-struct Found {
+struct ImagerSettings {
     card: Card,
     /// The errors in the file. [`fill`] adds the file name and the fix.
-    wrong: Vec<String>,
+    errors: Vec<String>,
 }
 
 /// Fills in the unset fields of `card` from the file `name`, and returns that file's problems.
 pub(crate) fn fill(card: &mut Card, name: &str, text: &str) -> Vec<String> {
-    let Found { card: found, wrong } = match name {
+    let ImagerSettings { card: found, errors } = match name {
         "user-data" => cloud::user_data(text),
         "network-config" => cloud::network_config(text),
         "firstrun.sh" => firstrun::read(text),
@@ -54,48 +54,48 @@ pub(crate) fn fill(card: &mut Card, name: &str, text: &str) -> Vec<String> {
     if card.ssh_keys.is_empty() {
         card.ssh_keys = found.ssh_keys;
     }
-    wrong
+    errors
         .into_iter()
-        .map(|words| {
+        .map(|message| {
             format!(
-                "{name}, written by Raspberry Pi Imager: {words}; flash the card again, or use bramble.toml"
+                "{name}, written by Raspberry Pi Imager: {message}; flash the card again, or use bramble.toml"
             )
         })
         .collect()
 }
 
-impl Found {
+impl ImagerSettings {
     /// Returns empty settings with one error, for a file that cannot be parsed at all.
-    fn unreadable(words: String) -> Self {
+    fn unreadable(message: String) -> Self {
         Self {
-            wrong: vec![words],
+            errors: vec![message],
             ..Self::default()
         }
     }
 
     /// Returns the value of `result`, or records its error.
-    fn good<T>(&mut self, read: Result<T, String>) -> Option<T> {
-        read.map_err(|words| self.wrong.push(words)).ok()
+    fn ok_or_record<T>(&mut self, result: Result<T, String>) -> Option<T> {
+        result.map_err(|message| self.errors.push(message)).ok()
     }
 
     fn country(&mut self, text: Option<&str>) {
         if let Some(text) = text.filter(|text| !text.is_empty()) {
-            let country = self.good(values::country(text));
+            let country = self.ok_or_record(values::country(text));
             self.card.country = self.card.country.take().or(country);
         }
     }
 
     fn time_zone(&mut self, text: Option<&str>) {
         if let Some(text) = text.filter(|text| !text.is_empty()) {
-            let zone = self.good(values::time_zone(text));
+            let zone = self.ok_or_record(values::time_zone(text));
             self.card.time_zone = self.card.time_zone.take().or(zone);
         }
     }
 
     fn wifi(&mut self, ssid: &[u8], password: Result<Option<String>, String>, hidden: bool) {
-        let read = password.and_then(|password| Wifi::new(ssid.to_vec(), password, hidden));
-        let named = read.map_err(|words| format!("Wi-Fi {}: {words}", String::from_utf8_lossy(ssid)));
-        let wifi = self.good(named);
+        let result = password.and_then(|password| Wifi::new(ssid.to_vec(), password, hidden));
+        let named = result.map_err(|message| format!("Wi-Fi {}: {message}", String::from_utf8_lossy(ssid)));
+        let wifi = self.ok_or_record(named);
         self.card.wifi.extend(wifi);
     }
 
@@ -103,7 +103,7 @@ impl Found {
     fn ssh_keys(&mut self, keys: &Tree) {
         for key in keys.items() {
             let text = match key {
-                Tree::Nothing => continue,
+                Tree::Null => continue,
                 Tree::Text(text) => text.clone(),
                 // Imager writes keys without quotes, so YAML parses `… me@laptop: home` as a mapping.
                 Tree::Table(entries) if entries.len() == 1 => entries
@@ -111,21 +111,21 @@ impl Found {
                     .map(|(name, value)| format!("{name}: {}", value.text().unwrap_or_default()))
                     .collect(),
                 _ => {
-                    self.wrong.push(values::NO_KEY.to_owned());
+                    self.errors.push(values::NOT_A_PUBLIC_KEY.to_owned());
                     continue;
                 }
             };
-            let (good, wrong) = values::ssh_keys(&text);
-            self.card.ssh_keys.extend(good);
-            self.wrong.extend(wrong);
+            let (valid, errors) = values::ssh_keys(&text);
+            self.card.ssh_keys.extend(valid);
+            self.errors.extend(errors);
         }
     }
 }
 
 /// Returns a network's password, or `None` if it is absent or empty, as Imager writes it for open networks.
-fn password(written: &Tree) -> Result<Option<String>, String> {
-    match written {
-        Tree::Nothing => Ok(None),
+fn password(value: &Tree) -> Result<Option<String>, String> {
+    match value {
+        Tree::Null => Ok(None),
         Tree::Text(text) if text.is_empty() => Ok(None),
         Tree::Text(text) => Ok(Some(text.clone())),
         _ => Err("its password is not text".to_owned()),

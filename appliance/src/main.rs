@@ -23,7 +23,7 @@ use std::{
 
 use api::text::replace;
 use appliance::{
-    apply::{self, Applied, Found},
+    apply::{self, Applied, CardInput},
     grow,
 };
 
@@ -37,12 +37,12 @@ const NODE_NAME: &str = "/var/lib/bramble/name";
 const TIME_ZONES: &str = "/usr/share/zoneinfo";
 
 fn main() -> ExitCode {
-    let done = match std::env::args().nth(1).as_deref() {
+    let result = match std::env::args().nth(1).as_deref() {
         Some("apply") => apply_card(),
-        Some("grow") => fill_card(),
+        Some("grow") => grow_data_partition(),
         Some("watch") => watch::watch(),
         Some("wifi-address") => set_wifi_address(&std::env::args().nth(2).unwrap_or_default()),
-        Some("note") => note(),
+        Some("note") => copy_status_to_card(),
         Some("system-boot") => system::boot(),
         Some("system-trial") => system::watch_trial(),
         Some("system-request") => system::serve(),
@@ -53,7 +53,7 @@ fn main() -> ExitCode {
             return ExitCode::from(2);
         }
     };
-    match done {
+    match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("{error}");
@@ -62,24 +62,26 @@ fn main() -> ExitCode {
     }
 }
 
-fn found(card: &Path) -> Found {
-    let mut found = Found {
+fn found(card: &Path) -> CardInput {
+    let mut found = CardInput {
         serial: serial(),
         node_name: fs::read_to_string(NODE_NAME)
             .unwrap_or_default()
             .trim()
             .to_owned(),
         time_zones: time_zones(),
-        ..Found::default()
+        ..CardInput::default()
     };
     for entry in fs::read_dir(card).into_iter().flatten().flatten() {
         let name = entry.file_name().to_string_lossy().to_ascii_lowercase();
-        if !apply::reads(&name) {
+        if !apply::is_input_file(&name) {
             continue;
         }
         let mut bytes = Vec::new();
-        let read = fs::File::open(entry.path())
-            .and_then(|file| file.take(apply::MOST_BYTES as u64 + 1).read_to_end(&mut bytes));
+        let read = fs::File::open(entry.path()).and_then(|file| {
+            file.take(apply::MAX_FILE_BYTES as u64 + 1)
+                .read_to_end(&mut bytes)
+        });
         match read {
             Ok(_) => _ = found.files.insert(name, bytes),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
@@ -156,7 +158,7 @@ fn make_parent(path: &Path) -> io::Result<()> {
     path.parent().map_or(Ok(()), fs::create_dir_all)
 }
 
-fn fill_card() -> io::Result<()> {
+fn grow_data_partition() -> io::Result<()> {
     let device = fs::metadata("/var")?.dev();
     // Split the device number as glibc's `major` and `minor` do.
     let (major, minor) = (
@@ -183,7 +185,7 @@ fn fill_card() -> io::Result<()> {
         .open(format!("/dev/{disk}"))?;
     let mut first = [0; 512];
     file.read_exact_at(&mut first, 0)?;
-    if let Some(table) = grow::grown(&first, sectors) {
+    if let Some(table) = grow::grow_table(&first, sectors) {
         file.write_all_at(&table, 0)?;
         file.sync_all()?;
     }
@@ -212,7 +214,7 @@ fn run(program: &str, arguments: &[&str]) -> io::Result<()> {
     }
 }
 
-fn note() -> io::Result<()> {
+fn copy_status_to_card() -> io::Result<()> {
     let text = fs::read_to_string(NOTE)?;
     let file = Path::new(CARD).join("bramble-status.txt");
     // Skip an unchanged file to reduce wear on the card.
@@ -220,16 +222,19 @@ fn note() -> io::Result<()> {
         return Ok(());
     }
     let _lock = update::system::lock_boot_partition(Path::new(CARD))?;
-    on_card(
-        || write_whole(&file, &text),
+    with_writable_card(
+        || write_atomically(&file, &text),
         // Use the current mount options, because `nofail` in fstab would hide a failure.
-        |how| run("mount", &["--options-source", "mtab", "-o", how, CARD]),
+        |options| run("mount", &["--options-source", "mtab", "-o", options, CARD]),
     )
 }
 
 /// Runs `write`, remounting a read-only card as writable only for that time. If the card stayed writable, every power
 /// cut would leave it marked as dirty, and computers would offer to repair it.
-fn on_card(write: impl Fn() -> io::Result<()>, mount: impl Fn(&str) -> io::Result<()>) -> io::Result<()> {
+fn with_writable_card(
+    write: impl Fn() -> io::Result<()>,
+    mount: impl Fn(&str) -> io::Result<()>,
+) -> io::Result<()> {
     match write() {
         Err(error) if error.kind() == io::ErrorKind::ReadOnlyFilesystem => {
             mount("remount,rw")?;
@@ -241,7 +246,7 @@ fn on_card(write: impl Fn() -> io::Result<()>, mount: impl Fn(&str) -> io::Resul
 }
 
 /// Replaces a file atomically, creating its directory if necessary.
-fn write_whole(path: &Path, text: &str) -> io::Result<()> {
+fn write_atomically(path: &Path, text: &str) -> io::Result<()> {
     make_parent(path)?;
     replace(path, 0o644, |file| file.write_all(text.as_bytes()))
 }
@@ -265,29 +270,29 @@ mod tests {
 
     /// Simulates a write to a card with the given mount mode. Returns the sequence of mount options and whether the
     /// write succeeded.
-    fn done_to_a_card(mounted: &str, fails: bool) -> (Vec<String>, bool) {
-        let done = RefCell::new(vec![mounted.to_owned()]);
-        let write = || match (done.borrow().last().unwrap().ends_with("ro"), fails) {
+    fn simulate_write(mounted: &str, fails: bool) -> (Vec<String>, bool) {
+        let mounts = RefCell::new(vec![mounted.to_owned()]);
+        let write = || match (mounts.borrow().last().unwrap().ends_with("ro"), fails) {
             (true, _) => Err(io::ErrorKind::ReadOnlyFilesystem.into()),
             (false, true) => Err(io::ErrorKind::StorageFull.into()),
             (false, false) => Ok(()),
         };
-        let mount = |how: &str| {
-            done.borrow_mut().push(how.to_owned());
+        let mount = |options: &str| {
+            mounts.borrow_mut().push(options.to_owned());
             Ok(())
         };
-        let written = on_card(write, mount).is_ok();
-        (done.into_inner(), written)
+        let written = with_writable_card(write, mount).is_ok();
+        (mounts.into_inner(), written)
     }
 
     #[test]
     fn the_card_is_remounted_read_only_even_if_the_write_fails() {
         for fails in [false, true] {
-            let (done, written) = done_to_a_card("ro", fails);
-            assert_eq!(done, ["ro", "remount,rw", "remount,ro"]);
+            let (mounts, written) = simulate_write("ro", fails);
+            assert_eq!(mounts, ["ro", "remount,rw", "remount,ro"]);
             assert_eq!(written, !fails);
         }
         // Raspberry Pi OS mounts the card as writable, so no remount is needed.
-        assert_eq!(done_to_a_card("rw", false), (vec!["rw".to_owned()], true));
+        assert_eq!(simulate_write("rw", false), (vec!["rw".to_owned()], true));
     }
 }

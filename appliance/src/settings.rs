@@ -50,7 +50,7 @@ pub(crate) fn link(path: &Path, target: &str) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use appliance::apply::{Found, apply};
+    use appliance::apply::{CardInput, apply};
 
     use super::*;
 
@@ -58,9 +58,9 @@ mod tests {
     fn every_problem_except_curly_quotes_is_passed_to_the_node() {
         let root = tempfile::tempdir().unwrap();
         let settings = "light = “disco”\n[card]\ncountry = \"England\"\n".into();
-        let found = Found {
+        let found = CardInput {
             files: [("bramble.toml".to_owned(), settings)].into(),
-            ..Found::default()
+            ..CardInput::default()
         };
         write(root.path(), &apply(&found)).unwrap();
         let problems = fs::read_to_string(root.path().join(PROBLEMS)).unwrap();
@@ -73,14 +73,14 @@ mod tests {
     fn a_removed_setting_leaves_no_file_behind() {
         let root = tempfile::tempdir().unwrap();
         let settings = b"[card]\ntime_servers = \"ntp.example.org\"\n".to_vec();
-        let found = Found {
+        let found = CardInput {
             files: [("bramble.toml".to_owned(), settings)].into(),
-            ..Found::default()
+            ..CardInput::default()
         };
         let file = root.path().join("run/systemd/timesyncd.conf.d/60-card.conf");
         write(root.path(), &apply(&found)).unwrap();
         assert!(file.exists());
-        write(root.path(), &apply(&Found::default())).unwrap();
+        write(root.path(), &apply(&CardInput::default())).unwrap();
         assert!(!file.exists() && root.path().join("run/bramble/daemon.json").exists());
     }
 }

@@ -24,18 +24,18 @@ pub enum Portal {
     #[default]
     Starting,
     /// The portal is responding.
-    Answers,
+    Ready,
     /// The portal has stopped responding.
-    Silent,
+    Unresponsive,
 }
 
 /// The card's Wi-Fi settings, and whether Wi-Fi works.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Wifi {
     /// Names of the networks to join.
-    pub joins: Vec<String>,
+    pub networks: Vec<String>,
     /// Name of the network that this Pi creates.
-    pub makes: Option<String>,
+    pub access_point: Option<String>,
     /// Whether this Pi has working Wi-Fi.
     pub works: bool,
     /// The reasons why no network was joined, from [`join::explain`].
@@ -76,11 +76,11 @@ pub struct Status {
     /// The first two octets of the container address range.
     pub containers: [u8; 2],
     /// The portal's state.
-    pub answers: Portal,
+    pub portal_state: Portal,
     /// A message from the node, shown only on the screen.
-    pub sign: String,
+    pub screen_message: String,
     /// Errors in the card's settings and how to fix them, one sentence each.
-    pub complaints: Vec<String>,
+    pub card_problems: Vec<String>,
 }
 
 impl Status {
@@ -97,18 +97,18 @@ impl Status {
     /// Returns the status text, in lines of at most 80 characters unless an address is too long.
     pub fn text(&self) -> String {
         let mut text = format!("Bramble on {} ({})\n\n", self.board, self.hostname);
-        text += &match (self.addresses.first(), self.answers) {
-            (None, _) if self.wifi.joins.is_empty() => {
+        text += &match (self.addresses.first(), self.portal_state) {
+            (None, _) if self.wifi.networks.is_empty() => {
                 "No network: plug in a cable, or add Wi-Fi to bramble.toml on the card.\n".to_owned()
             }
             (None, _) => "No network: plug in a cable, or check the Wi-Fi.\n".to_owned(),
             (Some(_), Portal::Starting) => {
                 "The node is starting. This takes a few minutes on a new card.\n".to_owned()
             }
-            (Some(_), Portal::Answers) => {
+            (Some(_), Portal::Ready) => {
                 "The portal is ready. Open one of these addresses in a browser:\n".to_owned()
             }
-            (Some(_), Portal::Silent) => {
+            (Some(_), Portal::Unresponsive) => {
                 "The portal is not responding. It will be back when most Pis are on and online.\n".to_owned()
             }
         };
@@ -126,30 +126,30 @@ impl Status {
         if let Some(address) = self
             .addresses
             .iter()
-            .find(|address| address.shares(self.containers))
+            .find(|address| address.overlaps(self.containers))
         {
             let [first, second] = self.containers;
-            let is_free = |block: &[u8; 2]| !self.addresses.iter().any(|address| address.shares(*block));
-            let [one, other] = BLOCKS.into_iter().find(is_free).unwrap_or(BLOCKS[0]);
+            let is_free = |block: &[u8; 2]| !self.addresses.iter().any(|address| address.overlaps(*block));
+            let [free_first, free_second] = BLOCKS.into_iter().find(is_free).unwrap_or(BLOCKS[0]);
             _ = writeln!(
                 text,
                 "\nThe network {}/{} overlaps the container range {first}.{second}.0.0/16,\n\
                  so functions cannot reach all of it. Set another range below [card]:\n  \
-                 container_addresses = \"{one}.{other}.0.0/16\"",
+                 container_addresses = \"{free_first}.{free_second}.0.0/16\"",
                 address.ip, address.prefix
             );
         }
-        if !self.complaints.is_empty() {
+        if !self.card_problems.is_empty() {
             text += "\nPlease fix these problems on the card:\n";
-            for complaint in &self.complaints {
+            for complaint in &self.card_problems {
                 _ = writeln!(text, "  - {complaint}");
             }
         }
-        plain(&text)
+        sanitise(&text)
     }
 
     fn wifi_notes(&self) -> Vec<String> {
-        let note = match (&self.wifi.makes, self.wifi.works) {
+        let note = match (&self.wifi.access_point, self.wifi.works) {
             (Some(name), true) => format!(
                 "This Pi's Wi-Fi network {name} supports about {ACCESS_POINT_LIMIT} devices, including other Pis. \
                  For a whole class, use a Wi-Fi router."
@@ -157,7 +157,7 @@ impl Status {
             (Some(name), false) => format!(
                 "This Pi should create the Wi-Fi network {name}, but has no working Wi-Fi. Put the card in another Pi."
             ),
-            (None, false) if !self.wifi.joins.is_empty() => {
+            (None, false) if !self.wifi.networks.is_empty() => {
                 "This Pi has no working Wi-Fi, so it needs a cable.".to_owned()
             }
             (None, _) => return self.wifi.problems.clone(),
@@ -176,8 +176,8 @@ impl Status {
             };
             _ = writeln!(text, "Connected devices: {clients}{warning}");
         }
-        if !self.sign.is_empty() {
-            _ = writeln!(text, "\n{}", plain(&self.sign));
+        if !self.screen_message.is_empty() {
+            _ = writeln!(text, "\n{}", sanitise(&self.screen_message));
         }
         // agetty interprets backslashes. The earlier text is cleared.
         text = format!("{CLEAR}{}", text.replace('\\', "\\\\"));
@@ -186,9 +186,9 @@ impl Status {
         {
             // Invert the colours, because the screen has a dark background.
             let (light, dark) = (unicode::Dense1x2::Dark, unicode::Dense1x2::Light);
-            let mut drawn = code.render::<unicode::Dense1x2>();
-            let drawn = drawn.light_color(light).dark_color(dark).quiet_zone(true).build();
-            _ = write!(text, "\n{drawn}\n");
+            let mut image = code.render::<unicode::Dense1x2>();
+            let image = image.light_color(light).dark_color(dark).quiet_zone(true).build();
+            _ = write!(text, "\n{image}\n");
         }
         text + "\n"
     }
@@ -196,10 +196,10 @@ impl Status {
 
 impl Address {
     /// Returns whether this address's network overlaps the given /16.
-    fn shares(&self, [first, second]: [u8; 2]) -> bool {
+    fn overlaps(&self, [first, second]: [u8; 2]) -> bool {
         let IpAddr::V4(ip) = self.ip else { return false };
-        let of_both = u32::from(self.prefix.min(16));
-        let mask = u32::MAX.checked_shl(32 - of_both).unwrap_or(0);
+        let common_prefix = u32::from(self.prefix.min(16));
+        let mask = u32::MAX.checked_shl(32 - common_prefix).unwrap_or(0);
         (u32::from(ip) ^ u32::from_be_bytes([first, second, 0, 0])) & mask == 0
     }
 }
@@ -217,8 +217,8 @@ fn wrap(text: &str) -> String {
 }
 
 /// Replaces control characters, because parts of `text` come from users and are shown on a terminal.
-fn plain(text: &str) -> String {
-    text.replace(|letter: char| letter.is_control() && letter != '\n', "?")
+fn sanitise(text: &str) -> String {
+    text.replace(|c: char| c.is_control() && c != '\n', "?")
 }
 
 fn url(address: IpAddr) -> String {
@@ -250,9 +250,9 @@ mod tests {
             wifi: Wifi::default(),
             fixed: None,
             containers: [10, 203],
-            answers: Portal::Answers,
-            sign: "First visit: choose the admin password with the code k7q2-m9fd.".to_owned(),
-            complaints: vec!["bramble.toml, line 2: country = \"England\" must be two letters".to_owned()],
+            portal_state: Portal::Ready,
+            screen_message: "First visit: choose the admin password with the code k7q2-m9fd.".to_owned(),
+            card_problems: vec!["bramble.toml, line 2: country = \"England\" must be two letters".to_owned()],
         }
     }
 
@@ -276,28 +276,28 @@ mod tests {
 
     #[test]
     fn offline_status_explains_how_to_connect() {
-        let alone = Status {
+        let offline = Status {
             addresses: Vec::new(),
             ..status()
         };
-        assert!(alone.text().contains("plug in a cable"));
-        assert!(!alone.screen().contains('█'));
+        assert!(offline.text().contains("plug in a cable"));
+        assert!(!offline.screen().contains('█'));
     }
 
     #[test]
     fn missing_wifi_hardware_is_reported() {
-        let mut alone = Status {
+        let mut offline = Status {
             addresses: Vec::new(),
             ..status()
         };
-        alone.wifi.joins = vec!["School".to_owned()];
+        offline.wifi.networks = vec!["School".to_owned()];
         assert!(
-            alone
+            offline
                 .text()
                 .contains("This Pi has no working Wi-Fi, so it needs a cable.")
         );
         let mut teacher = status();
-        teacher.wifi.makes = Some("Class 4b".to_owned());
+        teacher.wifi.access_point = Some("Class 4b".to_owned());
         assert!(
             teacher
                 .text()
@@ -310,11 +310,11 @@ mod tests {
     #[test]
     fn a_failed_join_is_reported_while_a_cable_is_connected() {
         let mut both = status();
-        both.wifi.joins = vec!["School".to_owned()];
+        both.wifi.networks = vec!["School".to_owned()];
         both.wifi.works = true;
         both.wifi.problems = vec!["Wi-Fi School: wrong password. ".repeat(9)];
-        for answers in [Portal::Starting, Portal::Answers, Portal::Silent] {
-            both.answers = answers;
+        for portal_state in [Portal::Starting, Portal::Ready, Portal::Unresponsive] {
+            both.portal_state = portal_state;
             assert!(both.text().contains("Wi-Fi School: wrong password."));
             assert!(both.text().lines().all(|line| line.len() <= 80));
         }
@@ -326,7 +326,7 @@ mod tests {
     fn the_access_point_states_its_limit_and_counts_devices_only_on_the_screen() {
         let with = |clients| {
             let mut status = status();
-            (status.wifi.makes, status.wifi.works) = (Some("Class 4b".to_owned()), true);
+            (status.wifi.access_point, status.wifi.works) = (Some("Class 4b".to_owned()), true);
             status.wifi.clients = Some(clients);
             status
         };
@@ -342,7 +342,7 @@ mod tests {
 
     #[test]
     fn container_range_overlap_is_reported_with_a_free_range() {
-        let told = |ip, prefix| {
+        let text_for = |ip, prefix| {
             let addresses = vec![cable(ip, prefix)];
             Status {
                 addresses,
@@ -356,7 +356,7 @@ mod tests {
             // Schools have large networks.
             ([10, 1, 2, 3], 8, "172.29.0.0/16"),
         ] {
-            let text = told(ip, prefix);
+            let text = text_for(ip, prefix);
             assert!(text.contains("overlaps the container range 10.203.0.0/16"));
             assert!(
                 text.contains(&format!("container_addresses = \"{free}\"")),
@@ -368,26 +368,32 @@ mod tests {
             ([10, 202, 1, 20], 16),
             ([10, 1, 2, 3], 9),
         ] {
-            assert!(!told(ip, prefix).contains("container"), "{ip:?}/{prefix}");
+            assert!(!text_for(ip, prefix).contains("container"), "{ip:?}/{prefix}");
         }
     }
 
     #[test]
     fn control_characters_in_user_text_are_replaced() {
         let mut status = status();
-        status.complaints = vec!["time_zone = \"\u{1b}[2J\u{9b}2J\"".to_owned()];
-        status.sign = "a\u{1b}c".to_owned();
+        status.card_problems = vec!["time_zone = \"\u{1b}[2J\u{9b}2J\"".to_owned()];
+        status.screen_message = "a\u{1b}c".to_owned();
         assert!(status.text().contains("time_zone = \"?[2J?2J\""));
         let screen = status.screen();
         let shown = screen.strip_prefix(CLEAR).unwrap();
-        assert!(shown.chars().all(|letter| letter == '\n' || !letter.is_control()));
+        assert!(shown.chars().all(|c| c == '\n' || !c.is_control()));
     }
 
     #[test]
     fn unresponsive_portal_is_not_reported_as_starting() {
-        let text = |answers| Status { answers, ..status() }.text();
+        let text = |portal_state| {
+            Status {
+                portal_state,
+                ..status()
+            }
+            .text()
+        };
         assert!(text(Portal::Starting).contains("The node is starting."));
-        assert!(text(Portal::Silent).contains("is not responding."));
+        assert!(text(Portal::Unresponsive).contains("is not responding."));
     }
 
     #[test]

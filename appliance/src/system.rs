@@ -17,13 +17,13 @@ use crate::{CARD, make_parent, run, settings::link};
 const BUILT_IN_KEY: &str = "/usr/lib/bramble/update.pub";
 
 /// The time that a new system has to become healthy. The kernel option `bramble.trial=SECONDS` overrides it.
-const TRIAL_LIMIT: Duration = Duration::from_secs(15 * 60);
+const TRIAL_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 
 /// The interval at which a trial is checked.
-const POLL: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The time limit for recording a failed trial. The card may be the reason for the failure.
-const RECORD_LIMIT: Duration = Duration::from_secs(30);
+const RECORD_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Installs the update verification key under `root`. Uses `update.pub` from the `card` if it exists, and the built-in
 /// key otherwise.
@@ -32,7 +32,7 @@ pub(crate) fn provide_key(card: &Path, root: &Path) -> io::Result<()> {
     match fs::read(card.join("update.pub")) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => link(&key, BUILT_IN_KEY),
         // An unreadable key must not make the Pi trust a different one.
-        own => make_parent(&key).and_then(|()| fs::write(&key, own?)),
+        card_key => make_parent(&key).and_then(|()| fs::write(&key, card_key?)),
     }
 }
 
@@ -71,16 +71,16 @@ pub(crate) fn watch_trial() -> io::Result<()> {
     let (installer, started) = (installer()?, Instant::now());
     let cmdline = fs::read_to_string("/proc/cmdline")?;
     let limit = kernel_option(&cmdline, "bramble.trial").and_then(|seconds| seconds.parse().ok());
-    let limit = limit.map_or(TRIAL_LIMIT, Duration::from_secs);
+    let limit = limit.map_or(TRIAL_TIMEOUT, Duration::from_secs);
     while installer.is_on_trial() {
         if started.elapsed() >= limit {
             eprintln!("this system did not become healthy in time; rebooting into the previous one");
             let (done, recorded) = mpsc::channel();
             thread::spawn(move || _ = done.send(installer.time_out()));
-            _ = recorded.recv_timeout(RECORD_LIMIT);
+            _ = recorded.recv_timeout(RECORD_TIMEOUT);
             std::process::exit(PowerAction::Reboot.exit_code().into());
         }
-        thread::sleep(POLL);
+        thread::sleep(POLL_INTERVAL);
     }
     Ok(())
 }

@@ -9,7 +9,7 @@ use toml::de::DeValue;
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Tree {
     /// A missing value, or a value of an unsupported type.
-    Nothing,
+    Null,
     /// A boolean.
     Flag(bool),
     /// A string or an integer.
@@ -24,8 +24,8 @@ impl Tree {
     /// Returns the table entry called `name`.
     pub(crate) fn get(&self, name: &str) -> &Self {
         match self {
-            Self::Table(entries) => entries.get(name).unwrap_or(&Self::Nothing),
-            _ => &Self::Nothing,
+            Self::Table(entries) => entries.get(name).unwrap_or(&Self::Null),
+            _ => &Self::Null,
         }
     }
 
@@ -38,7 +38,7 @@ impl Tree {
     }
 
     /// Returns whether the value is `true`, `yes` or `on`.
-    pub(crate) fn is_yes(&self) -> bool {
+    pub(crate) fn is_true(&self) -> bool {
         match self {
             Self::Flag(flag) => *flag,
             Self::Text(text) => matches!(text.to_ascii_lowercase().as_str(), "true" | "yes" | "on"),
@@ -49,9 +49,9 @@ impl Tree {
     /// Returns the items of a list. A single value is treated as a list of one.
     pub(crate) fn items(&self) -> &[Self] {
         match self {
-            Self::Nothing => &[],
+            Self::Null => &[],
             Self::List(items) => items,
-            one => std::slice::from_ref(one),
+            value => std::slice::from_ref(value),
         }
     }
 
@@ -81,20 +81,20 @@ impl From<&DeValue<'_>> for Tree {
                     .map(|(name, value)| (name.get_ref().clone().into_owned(), value.get_ref().into()))
                     .collect(),
             ),
-            DeValue::Float(_) | DeValue::Datetime(_) => Self::Nothing,
+            DeValue::Float(_) | DeValue::Datetime(_) => Self::Null,
         }
     }
 }
 
 impl<'de> Deserialize<'de> for Tree {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        from.deserialize_any(Anything)
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(TreeVisitor)
     }
 }
 
-struct Anything;
+struct TreeVisitor;
 
-impl<'de> Visitor<'de> for Anything {
+impl<'de> Visitor<'de> for TreeVisitor {
     type Value = Tree;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -114,7 +114,7 @@ impl<'de> Visitor<'de> for Anything {
     }
 
     fn visit_f64<E>(self, _: f64) -> Result<Tree, E> {
-        Ok(Tree::Nothing)
+        Ok(Tree::Null)
     }
 
     fn visit_str<E>(self, text: &str) -> Result<Tree, E> {
@@ -122,15 +122,15 @@ impl<'de> Visitor<'de> for Anything {
     }
 
     fn visit_unit<E>(self) -> Result<Tree, E> {
-        Ok(Tree::Nothing)
+        Ok(Tree::Null)
     }
 
     fn visit_none<E>(self) -> Result<Tree, E> {
-        Ok(Tree::Nothing)
+        Ok(Tree::Null)
     }
 
-    fn visit_some<D: Deserializer<'de>>(self, from: D) -> Result<Tree, D::Error> {
-        Tree::deserialize(from)
+    fn visit_some<D: Deserializer<'de>>(self, deserializer: D) -> Result<Tree, D::Error> {
+        Tree::deserialize(deserializer)
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Tree, A::Error> {

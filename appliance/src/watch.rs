@@ -17,31 +17,31 @@ use appliance::{
 };
 use if_addrs::IfAddr;
 
-use crate::{NOTE, applied, make_parent, run, write_whole};
+use crate::{NOTE, applied, make_parent, run, write_atomically};
 
 /// The file with the node's message for the screen. The node's systemd unit uses the same path.
-const SIGN: &str = "/run/bramble/sign";
+const SIGN_FILE: &str = "/run/bramble/sign";
 /// The file in which the node reports the bramble's current name.
-const NAME: &str = "/run/bramble/sign.name";
+const NAME_FILE: &str = "/run/bramble/sign.name";
 /// The interval between checks of the addresses and the node. It is short, because someone may be waiting at the
 /// screen.
-const LOOK: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a state must last before it is written to the card. This skips transient states, such as a change of
 /// leader.
-const LASTING: Duration = Duration::from_secs(30);
+const WRITE_DELAY: Duration = Duration::from_secs(30);
 
 pub(crate) fn watch() -> io::Result<()> {
     let applied = applied();
     let mut shown = None;
-    let mut since = Instant::now();
-    let mut noted = None;
-    let mut answered = false;
+    let mut changed_at = Instant::now();
+    let mut written = None;
+    let mut has_responded = false;
     let mut network = network::Observer::new();
     loop {
         let addresses = addresses();
         let (wifi, fixed) = network.check(&applied, &addresses);
-        let answers = answers();
-        answered |= answers;
+        let is_responding = portal_responds();
+        has_responded |= is_responding;
         let status = Status {
             board: fs::read_to_string("/proc/device-tree/model")
                 .map_or_else(|_| "a Pi".to_owned(), |text| text.trim_matches('\0').to_owned()),
@@ -55,36 +55,39 @@ pub(crate) fn watch() -> io::Result<()> {
             wifi,
             fixed,
             containers: applied.containers,
-            answers: match (answers, answered) {
-                (true, _) => Portal::Answers,
-                (false, true) => Portal::Silent,
+            portal_state: match (is_responding, has_responded) {
+                (true, _) => Portal::Ready,
+                (false, true) => Portal::Unresponsive,
                 (false, false) => Portal::Starting,
             },
-            sign: fs::read_to_string(SIGN).unwrap_or_default().trim().to_owned(),
-            complaints: applied
+            screen_message: fs::read_to_string(SIGN_FILE)
+                .unwrap_or_default()
+                .trim()
+                .to_owned(),
+            card_problems: applied
                 .complaints
                 .iter()
                 .cloned()
                 .chain(missing_interfaces(&applied))
                 .collect(),
         };
-        let status = status.with_name(&fs::read_to_string(NAME).unwrap_or_default());
+        let status = status.with_name(&fs::read_to_string(NAME_FILE).unwrap_or_default());
         update_hosts(&applied.hosts(&status.portal));
         let text = status.text();
         if shown.as_ref().map(Status::text).as_ref() != Some(&text) {
-            since = Instant::now();
+            changed_at = Instant::now();
         }
         if shown.as_ref() != Some(&status) {
             show_on_screen(&status);
             shown = Some(status);
         }
-        if noted.as_ref() != Some(&text) && (noted.is_none() || since.elapsed() >= LASTING) {
-            if let Err(error) = write_whole(Path::new(NOTE), &text) {
+        if written.as_ref() != Some(&text) && (written.is_none() || changed_at.elapsed() >= WRITE_DELAY) {
+            if let Err(error) = write_atomically(Path::new(NOTE), &text) {
                 eprintln!("cannot write {NOTE}: {error}");
             }
-            noted = Some(text);
+            written = Some(text);
         }
-        network.wait(LOOK);
+        network.wait(POLL_INTERVAL);
     }
 }
 
@@ -104,7 +107,7 @@ fn missing_interfaces(applied: &Applied) -> Option<String> {
 fn update_hosts(hosts: &str) {
     let path = Path::new("/").join(HOSTS);
     if fs::read_to_string(&path).is_ok_and(|current| current != hosts)
-        && let Err(error) = write_whole(&path, hosts)
+        && let Err(error) = write_atomically(&path, hosts)
     {
         eprintln!("cannot write {}: {error}", path.display());
     }
@@ -125,7 +128,7 @@ fn addresses() -> Vec<Address> {
     let mut found: Vec<Address> = if_addrs::get_if_addrs()
         .unwrap_or_default()
         .into_iter()
-        .filter(|interface| !interface.is_loopback() && is_real(&interface.name))
+        .filter(|interface| !interface.is_loopback() && is_physical(&interface.name))
         .map(|interface| Address {
             ip: interface.ip(),
             prefix: match &interface.addr {
@@ -149,19 +152,19 @@ fn addresses() -> Vec<Address> {
 }
 
 /// Returns whether the interface is Ethernet or Wi-Fi, rather than a virtual Docker interface.
-fn is_real(name: &str) -> bool {
+fn is_physical(name: &str) -> bool {
     Path::new("/sys/class/net").join(name).join("device").exists()
 }
 
-fn answers() -> bool {
-    let ask = || -> io::Result<bool> {
-        let patience = Duration::from_secs(2);
-        let mut stream = TcpStream::connect_timeout(&SocketAddr::from(([127, 0, 0, 1], 8080)), patience)?;
-        stream.set_read_timeout(Some(patience))?;
+fn portal_responds() -> bool {
+    let probe = || -> io::Result<bool> {
+        let timeout = Duration::from_secs(2);
+        let mut stream = TcpStream::connect_timeout(&SocketAddr::from(([127, 0, 0, 1], 8080)), timeout)?;
+        stream.set_read_timeout(Some(timeout))?;
         stream.write_all(b"GET /healthz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")?;
         let mut head = [0; 12];
         stream.read_exact(&mut head)?;
         Ok(head.starts_with(b"HTTP/1.1 200"))
     };
-    ask().unwrap_or(false)
+    probe().unwrap_or(false)
 }

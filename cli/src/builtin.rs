@@ -18,35 +18,40 @@ use api::functions::store::Catalogue;
 type File = (&'static str, &'static [u8]);
 
 /// The embedded files: both if this program was installed with cargo, otherwise none.
-const WITHIN: &[File] = include!(concat!(env!("OUT_DIR"), "/within.rs"));
+const EMBEDDED: &[File] = include!(concat!(env!("OUT_DIR"), "/within.rs"));
 
 /// Returns the folder that contains the files: `BRAMBLE_BUILTIN_DIR` if set, otherwise the folder near
 /// `program` where a build or an installation put them, otherwise the user's cache, to which the embedded
 /// files are extracted.
 pub(crate) fn dir(program: &Path) -> Result<PathBuf> {
-    if let Some(told) = env::var_os("BRAMBLE_BUILTIN_DIR") {
-        return Ok(told.into());
+    if let Some(configured) = env::var_os("BRAMBLE_BUILTIN_DIR") {
+        return Ok(configured.into());
     }
-    let beside = program
+    let program_dir = program
         .parent()
         .context("this program's path has no parent folder")?;
     // `cargo build` puts the files next to this program. A `builtin` folder there takes precedence.
-    let is_beside = |name| beside.join(name).exists();
-    if is_beside("functions") && is_beside("fwatchdog") && !is_beside("builtin") {
-        return Ok(beside.to_owned());
+    let has_sibling = |name| program_dir.join(name).exists();
+    if has_sibling("functions") && has_sibling("fwatchdog") && !has_sibling("builtin") {
+        return Ok(program_dir.to_owned());
     }
-    let places = [
-        beside.join("builtin"),
-        beside.join("../builtin"),
+    let candidates = [
+        program_dir.join("builtin"),
+        program_dir.join("../builtin"),
         PathBuf::from("/usr/lib/bramble"),
     ];
-    if let Some(place) = places.iter().find(|place| place.join("functions").exists()) {
-        return Ok(place.clone());
+    if let Some(candidate) = candidates
+        .iter()
+        .find(|candidate| candidate.join("functions").exists())
+    {
+        return Ok(candidate.clone());
     }
-    if WITHIN.is_empty() {
+    if EMBEDDED.is_empty() {
         bail!(
             "the built-in functions were not found in {}; run `cargo build` to build them",
-            places.map(|place| place.display().to_string()).join(", ")
+            candidates
+                .map(|candidate| candidate.display().to_string())
+                .join(", ")
         );
     }
     let cache = env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
@@ -55,7 +60,7 @@ pub(crate) fn dir(program: &Path) -> Result<PathBuf> {
     let folder = cache
         .context("no directory for the built-in functions: set HOME or XDG_CACHE_HOME")?
         .join("bramble/builtin");
-    unpack(WITHIN, &folder)
+    unpack(EMBEDDED, &folder)
         .with_context(|| format!("failed to write the built-in functions to {}", folder.display()))?;
     Ok(folder)
 }
@@ -63,11 +68,11 @@ pub(crate) fn dir(program: &Path) -> Result<PathBuf> {
 /// Returns the descriptions of the built-in functions in `dir`.
 pub(crate) fn catalogue(dir: &Path) -> Result<Catalogue> {
     let program = dir.join("functions");
-    let told = Command::new(&program)
+    let output = Command::new(&program)
         .args(["list", "--json"])
         .output()
         .with_context(|| format!("failed to run {}", program.display()))?;
-    serde_json::from_slice(&told.stdout)
+    serde_json::from_slice(&output.stdout)
         .with_context(|| format!("{} did not return a valid list of functions", program.display()))
 }
 
@@ -76,7 +81,7 @@ fn unpack(files: &[File], folder: &Path) -> io::Result<()> {
     fs::create_dir_all(folder)?;
     for (name, content) in files {
         let path = folder.join(name);
-        if fs::read(&path).is_ok_and(|there| there == *content) {
+        if fs::read(&path).is_ok_and(|existing| existing == *content) {
             continue;
         }
         // The program may be running, so write a temporary file and rename it.
@@ -111,7 +116,7 @@ mod tests {
             assert_eq!(
                 fs::read_dir(&cache).unwrap().count(),
                 1,
-                "nothing is left beside it"
+                "no temporary file is left"
             );
         }
     }

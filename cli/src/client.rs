@@ -26,12 +26,12 @@ use serde::{Serialize, de::DeserializeOwned};
 pub(crate) use tls::Trust;
 
 /// Maximum size of a response that is read into memory.
-const MAX_ANSWER_BYTES: usize = 64 << 20;
+const MAX_RESPONSE_BYTES: usize = 64 << 20;
 
 /// Response timeout. An invocation may wait a minute for its replica.
-const PATIENCE: Duration = Duration::from_secs(70);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(70);
 
-const CONNECT_LIMIT: Duration = Duration::from_secs(8);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// The interval between TCP probes. Without them, a request with no timeout would wait forever for a Pi that lost power.
 const KEEPALIVE: Duration = Duration::from_secs(5);
@@ -47,7 +47,7 @@ pub(crate) type RequestBody = UnsyncBoxBody<Bytes, io::Error>;
 pub(crate) enum ClientError {
     /// The URL is invalid.
     #[error("{url} is not a valid URL")]
-    Address {
+    InvalidUrl {
         url: String,
         #[source]
         source: http::Error,
@@ -62,22 +62,22 @@ pub(crate) enum ClientError {
     },
     /// The request timed out.
     #[error("{base} did not respond within {} s", .within.as_secs())]
-    Silent {
+    Timeout {
         /// The bramble's base URL.
         base: String,
         /// The timeout.
         within: Duration,
     },
     /// The bramble responded with an error.
-    #[error("{words} ({status})")]
+    #[error("{message} ({status})")]
     Refused {
         status: StatusCode,
         /// The reason given by the bramble.
-        words: String,
+        message: String,
     },
     /// The response has an unexpected format.
     #[error("{url} sent an unexpected response")]
-    Strange {
+    UnexpectedResponse {
         /// The requested URL.
         url: String,
         #[source]
@@ -107,7 +107,7 @@ impl std::fmt::Debug for ApiClient {
 
 /// A response whose body has been read into memory.
 #[derive(Clone, Debug)]
-pub(crate) struct Answer {
+pub(crate) struct ApiResponse {
     /// The HTTP status.
     pub(crate) status: StatusCode,
     /// The headers.
@@ -118,7 +118,7 @@ pub(crate) struct Answer {
     pub(crate) node: Option<String>,
 }
 
-impl Answer {
+impl ApiResponse {
     /// Returns the body as text.
     pub(crate) fn text(&self) -> String {
         String::from_utf8_lossy(&self.body).into_owned()
@@ -129,7 +129,7 @@ impl Answer {
     /// # Errors
     /// [`ClientError::UnexpectedResponse`] if it has another format.
     pub(crate) fn json<T: DeserializeOwned>(&self, url: &str) -> Result<T, ClientError> {
-        serde_json::from_slice(&self.body).map_err(|source| ClientError::Strange {
+        serde_json::from_slice(&self.body).map_err(|source| ClientError::UnexpectedResponse {
             url: url.to_owned(),
             source,
         })
@@ -143,8 +143,8 @@ impl Answer {
     /// Returns the error message: the response text, or the message in its JSON. HTML pages, which older
     /// nodes and reverse proxies may send, are not shown.
     pub(crate) fn error_text(&self) -> String {
-        let kind = self.headers.get(header::CONTENT_TYPE);
-        if kind.is_some_and(|kind| kind.as_bytes().starts_with(b"text/html")) {
+        let content_type = self.headers.get(header::CONTENT_TYPE);
+        if content_type.is_some_and(|content_type| content_type.as_bytes().starts_with(b"text/html")) {
             return "the response is a web page; open it in a browser".to_owned();
         }
         if let Ok(error) = serde_json::from_slice::<api::v1::Error>(&self.body) {
@@ -155,7 +155,7 @@ impl Answer {
 }
 
 /// Returns the name of the node that handled an invocation.
-pub(crate) fn answering_node(headers: &HeaderMap) -> Option<String> {
+pub(crate) fn responding_node(headers: &HeaderMap) -> Option<String> {
     headers
         .get("x-bramble-node")
         .and_then(|value| value.to_str().ok())
@@ -163,7 +163,7 @@ pub(crate) fn answering_node(headers: &HeaderMap) -> Option<String> {
 }
 
 /// Creates a body from bytes in memory.
-pub(crate) fn whole(bytes: impl Into<Bytes>) -> RequestBody {
+pub(crate) fn full_body(bytes: impl Into<Bytes>) -> RequestBody {
     Full::new(bytes.into())
         .map_err(|never| match never {})
         .boxed_unsync()
@@ -186,7 +186,7 @@ impl ApiClient {
     pub(crate) fn with_token(base: &str, token: Option<&str>, trust: Trust) -> Result<Self, ClientError> {
         let mut tcp = HttpConnector::new();
         tcp.enforce_http(false);
-        tcp.set_connect_timeout(Some(CONNECT_LIMIT));
+        tcp.set_connect_timeout(Some(CONNECT_TIMEOUT));
         tcp.set_nodelay(true);
         tcp.set_keepalive(Some(KEEPALIVE));
         tcp.set_keepalive_interval(Some(KEEPALIVE));
@@ -227,31 +227,32 @@ impl ApiClient {
         path: &str,
         headers: HeaderMap,
         body: RequestBody,
-        patience: Option<Duration>,
+        timeout: Option<Duration>,
     ) -> Result<Response<Incoming>, ClientError> {
         let url = format!("{}{path}", self.base);
         let request = Request::builder().method(method).uri(&url).body(body);
-        let mut request = request.map_err(|source| ClientError::Address { url, source })?;
+        let mut request = request.map_err(|source| ClientError::InvalidUrl { url, source })?;
         *request.headers_mut() = headers;
-        let had = request.headers_mut();
-        had.entry(header::USER_AGENT).or_insert(USER_AGENT);
+        let request_headers = request.headers_mut();
+        request_headers.entry(header::USER_AGENT).or_insert(USER_AGENT);
         if let Some(authorization) = &self.authorization {
-            had.entry(header::AUTHORIZATION)
+            request_headers
+                .entry(header::AUTHORIZATION)
                 .or_insert_with(|| authorization.clone());
         }
         let exchange = self.client.request(request);
-        let answered = match patience {
+        let result = match timeout {
             None => exchange.await,
             Some(within) => {
                 tokio::time::timeout(within, exchange)
                     .await
-                    .map_err(|_| ClientError::Silent {
+                    .map_err(|_| ClientError::Timeout {
                         base: self.base.clone(),
                         within,
                     })?
             }
         };
-        answered.map_err(|source| self.unreachable(source))
+        result.map_err(|source| self.unreachable(source))
     }
 
     fn unreachable(&self, source: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> ClientError {
@@ -265,12 +266,12 @@ impl ApiClient {
     ///
     /// # Errors
     /// [`ClientError::Unreachable`] if it is interrupted or larger than 64 MiB.
-    pub(crate) async fn read(&self, response: Response<Incoming>) -> Result<Answer, ClientError> {
+    pub(crate) async fn read(&self, response: Response<Incoming>) -> Result<ApiResponse, ClientError> {
         let (parts, body) = response.into_parts();
-        let body = Limited::new(body, MAX_ANSWER_BYTES).collect().await;
-        Ok(Answer {
+        let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await;
+        Ok(ApiResponse {
             status: parts.status,
-            node: answering_node(&parts.headers),
+            node: responding_node(&parts.headers),
             headers: parts.headers,
             body: body.map_err(|source| self.unreachable(source))?.to_bytes(),
         })
@@ -285,8 +286,8 @@ impl ApiClient {
         method: Method,
         path: &str,
         body: impl Into<Bytes>,
-    ) -> Result<Answer, ClientError> {
-        self.send_with(method, path, HeaderMap::new(), body, PATIENCE)
+    ) -> Result<ApiResponse, ClientError> {
+        self.send_with(method, path, HeaderMap::new(), body, RESPONSE_TIMEOUT)
             .await
     }
 
@@ -301,14 +302,14 @@ impl ApiClient {
         headers: HeaderMap,
         body: impl Into<Bytes>,
         within: Duration,
-    ) -> Result<Answer, ClientError> {
+    ) -> Result<ApiResponse, ClientError> {
         let exchange = async {
-            let response = self.open(method, path, headers, whole(body), None).await?;
+            let response = self.open(method, path, headers, full_body(body), None).await?;
             self.read(response).await
         };
         tokio::time::timeout(within, exchange)
             .await
-            .map_err(|_| ClientError::Silent {
+            .map_err(|_| ClientError::Timeout {
                 base: self.base.clone(),
                 within,
             })?
@@ -323,39 +324,40 @@ impl ApiClient {
         method: Method,
         path: &str,
         value: &impl Serialize,
-    ) -> Result<Answer, ClientError> {
-        self.send_json_slowly(method, path, value, Duration::ZERO).await
+    ) -> Result<ApiResponse, ClientError> {
+        self.send_json_with_extra_time(method, path, value, Duration::ZERO)
+            .await
     }
 
     /// Like [`Self::send_json`], but waits `extra` longer for the response.
     ///
     /// # Errors
     /// The same as for [`Self::send_json`].
-    pub(crate) async fn send_json_slowly(
+    pub(crate) async fn send_json_with_extra_time(
         &self,
         method: Method,
         path: &str,
         value: &impl Serialize,
         extra: Duration,
-    ) -> Result<Answer, ClientError> {
-        let body = serde_json::to_vec(value).map_err(|source| ClientError::Strange {
+    ) -> Result<ApiResponse, ClientError> {
+        let body = serde_json::to_vec(value).map_err(|source| ClientError::UnexpectedResponse {
             url: path.to_owned(),
             source,
         })?;
         let json = HeaderValue::from_static("application/json");
         let headers = HeaderMap::from_iter([(header::CONTENT_TYPE, json)]);
-        let answer = self
-            .send_with(method, path, headers, body, PATIENCE + extra)
+        let response = self
+            .send_with(method, path, headers, body, RESPONSE_TIMEOUT + extra)
             .await?;
-        success(answer)
+        error_for_status(response)
     }
 
     /// Fetches `path`.
     ///
     /// # Errors
     /// [`ClientError`], with the bramble's message if the status is not a success.
-    pub(crate) async fn get_answer(&self, path: &str) -> Result<Answer, ClientError> {
-        success(self.send(Method::GET, path, Bytes::new()).await?)
+    pub(crate) async fn get_response(&self, path: &str) -> Result<ApiResponse, ClientError> {
+        error_for_status(self.send(Method::GET, path, Bytes::new()).await?)
     }
 
     /// Reads JSON from `path`.
@@ -363,17 +365,19 @@ impl ApiClient {
     /// # Errors
     /// [`ClientError`].
     pub(crate) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, ClientError> {
-        self.get_answer(path).await?.json(&format!("{}{path}", self.base))
+        self.get_response(path)
+            .await?
+            .json(&format!("{}{path}", self.base))
     }
 }
 
-fn success(answer: Answer) -> Result<Answer, ClientError> {
-    if answer.status.is_success() {
-        return Ok(answer);
+fn error_for_status(response: ApiResponse) -> Result<ApiResponse, ClientError> {
+    if response.status.is_success() {
+        return Ok(response);
     }
     Err(ClientError::Refused {
-        status: answer.status,
-        words: answer.error_text(),
+        status: response.status,
+        message: response.error_text(),
     })
 }
 
@@ -385,28 +389,28 @@ mod tests {
 
     #[test]
     fn stale_header_gives_the_age_of_the_data() {
-        let answer = |headers| Answer {
+        let response = |headers| ApiResponse {
             status: StatusCode::OK,
             headers,
             body: Bytes::new(),
             node: None,
         };
         let old = HeaderMap::from_iter([(HeaderName::from_static(STALE), HeaderValue::from_static("12"))]);
-        assert_eq!(answer(old).stale(), Some(12));
-        assert_eq!(answer(HeaderMap::new()).stale(), None);
+        assert_eq!(response(old).stale(), Some(12));
+        assert_eq!(response(HeaderMap::new()).stale(), None);
     }
 
     #[test]
     fn error_text_extracts_the_message_and_omits_html() {
-        let text = |kind: &'static str, body: &'static str| {
-            let kind = HeaderValue::from_static(kind);
-            let answer = Answer {
+        let text = |content_type: &'static str, body: &'static str| {
+            let content_type = HeaderValue::from_static(content_type);
+            let response = ApiResponse {
                 status: StatusCode::SERVICE_UNAVAILABLE,
-                headers: HeaderMap::from_iter([(header::CONTENT_TYPE, kind)]),
+                headers: HeaderMap::from_iter([(header::CONTENT_TYPE, content_type)]),
                 body: Bytes::from_static(body.as_bytes()),
                 node: None,
             };
-            answer.error_text()
+            response.error_text()
         };
         assert_eq!(text("text/plain", "nobody leads yet\n"), "nobody leads yet");
         assert_eq!(

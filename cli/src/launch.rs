@@ -13,16 +13,16 @@ use std::{
     process::Command,
 };
 
-use agent::updates::{KeptVersions, Program, UpdateKey};
+use agent::updates::{Program, UpdateKey, VersionStore};
 use anyhow::{Context, Result};
 use api::{message, updates::Version};
 use serde::{Deserialize, Serialize};
 
 /// The environment variable through which the original program passes [`Launched`] to the chosen one.
-const LAUNCHED: &str = "BRAMBLE_LAUNCHED";
+const LAUNCHED_VAR: &str = "BRAMBLE_LAUNCHED";
 
 /// Name of the public key for updates, beside the program that came with the card or the package.
-const KEY: &str = "update.pub";
+const KEY_FILE: &str = "update.pub";
 
 /// The information passed to the chosen program. Later versions read it too, so fields may only be added.
 #[derive(Debug, Serialize, Deserialize)]
@@ -35,57 +35,57 @@ struct Launched {
 }
 
 fn launched() -> Option<Launched> {
-    serde_json::from_str(&env::var(LAUNCHED).ok()?).ok()
+    serde_json::from_str(&env::var(LAUNCHED_VAR).ok()?).ok()
 }
 
 /// Returns this program's description if it should run the node in `state`, and otherwise replaces the
 /// process with the chosen version. `key` overrides the path of the public key for updates.
 pub(crate) fn newest(state: &Path, root: &Path, key: Option<PathBuf>) -> Result<Program> {
-    let key = |first: &Path| UpdateKey::read(&key.unwrap_or_else(|| first.with_file_name(KEY)));
+    let key = |first: &Path| UpdateKey::read(&key.unwrap_or_else(|| first.with_file_name(KEY_FILE)));
     if let Some(launched) = launched() {
         return Ok(Program {
             version: launched.version,
-            before: launched.before,
+            fallback: launched.before,
             key: key(&launched.first),
         });
     }
     let first = env::current_exe().context("failed to find this program")?;
-    let (version, key) = (Version::own(), key(&first));
-    let kept = KeptVersions::new(state, key.clone()).on_machine(root);
-    while let Some(chosen) = kept.choose(version) {
+    let (version, key) = (Version::current(), key(&first));
+    let stored = VersionStore::new(state, key.clone()).on_machine(root);
+    while let Some(chosen) = stored.choose(version) {
         let launched = Launched {
             version: chosen.version,
-            before: chosen.before,
+            before: chosen.fallback,
             first: first.clone(),
         };
         let launched = serde_json::to_string(&launched).context("failed to describe the program")?;
-        let failed = become_program(&chosen.program, |command| command.env(LAUNCHED, launched));
+        let failed = exec(&chosen.program, |command| command.env(LAUNCHED_VAR, launched));
         let problem = message!(
             "updates.trial-not-started",
             "could not be started: {error}",
             error = failed
         );
-        if kept.give_up(chosen.version, problem).is_err() {
+        if stored.abandon(chosen.version, problem).is_err() {
             break;
         }
     }
     Ok(Program {
         version,
-        before: None,
+        fallback: None,
         key,
     })
 }
 
 /// Restarts this process with the original program from the card or the package. Returns only on failure.
-pub(crate) fn again() -> io::Error {
+pub(crate) fn restart() -> io::Error {
     match launched().map_or_else(env::current_exe, |launched| Ok(launched.first)) {
-        Ok(first) => become_program(&first, |command| command.env_remove(LAUNCHED)),
+        Ok(first) => exec(&first, |command| command.env_remove(LAUNCHED_VAR)),
         Err(error) => error,
     }
 }
 
 /// Replaces this process with `program`, keeping the arguments. Returns only on failure.
-fn become_program(program: &Path, change: impl FnOnce(&mut Command) -> &mut Command) -> io::Error {
+fn exec(program: &Path, configure: impl FnOnce(&mut Command) -> &mut Command) -> io::Error {
     let mut command = Command::new(program);
-    change(command.args(env::args_os().skip(1))).exec()
+    configure(command.args(env::args_os().skip(1))).exec()
 }

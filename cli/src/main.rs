@@ -44,7 +44,7 @@ fn main() -> ExitCode {
         return agent::apps::file_tool::main();
     }
     if first == SANDBOX {
-        say_error(&agent::engine::process::sandbox::exec(arguments).into());
+        print_error(&agent::engine::process::sandbox::exec(arguments).into());
         return ExitCode::FAILURE;
     }
     let outcome = match Cli::parse().command {
@@ -53,13 +53,13 @@ fn main() -> ExitCode {
         Command::Operate(command) => return operate(command),
     };
     outcome.unwrap_or_else(|error| {
-        say_error(&error);
+        print_error(&error);
         ExitCode::FAILURE
     })
 }
 
 #[expect(clippy::print_stderr, reason = "errors belong on standard error")]
-fn say_error(error: &anyhow::Error) {
+fn print_error(error: &anyhow::Error) {
     eprintln!("bramble: {error:#}");
 }
 
@@ -74,7 +74,7 @@ fn operate(command: commands::Command) -> ExitCode {
             exit
         }
         Err(error) => {
-            say_error(&error.into());
+            print_error(&error.into());
             ExitCode::FAILURE
         }
     }

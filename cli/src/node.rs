@@ -10,7 +10,7 @@ use api::{
 };
 use clap::Args;
 use hardware::light::LightConfig;
-use node::{End, Network, NodeConfig, VirtualBoard, card};
+use node::{ExitReason, Network, NodeConfig, VirtualBoard, card};
 use tokio::{io::AsyncReadExt, runtime::Runtime, signal::unix::SignalKind};
 use tokio_util::sync::CancellationToken;
 
@@ -116,14 +116,14 @@ pub(crate) fn run(args: NodeArgs) -> Result<ExitCode> {
     let (settings, problems) = card::read(args.settings.clone());
     let outcome = runtime.block_on(async {
         let stop = CancellationToken::new();
-        tokio::spawn(cancel_when_asked_to_end(args.until_stdin_ends, stop.clone()));
+        tokio::spawn(cancel_on_shutdown(args.until_stdin_ends, stop.clone()));
         node::run(config(args, program, settings, problems)?, stop).await
     });
     runtime.shutdown_timeout(Duration::from_secs(1));
     match outcome? {
-        End::Asked => Ok(ExitCode::SUCCESS),
-        End::Power(action) => Ok(action.exit_code().into()),
-        End::ForAnotherVersion => Err(launch::again()).context("failed to start another version"),
+        ExitReason::Requested => Ok(ExitCode::SUCCESS),
+        ExitReason::Power(action) => Ok(action.exit_code().into()),
+        ExitReason::VersionChange => Err(launch::restart()).context("failed to start another version"),
     }
 }
 
@@ -143,14 +143,14 @@ fn config(
     settings: Settings,
     settings_problems: Vec<String>,
 ) -> Result<NodeConfig> {
-    let this = env::current_exe().context("failed to find this program")?;
-    let builtin_dir = builtin::dir(&this)?;
+    let executable = env::current_exe().context("failed to find this program")?;
+    let builtin_dir = builtin::dir(&executable)?;
     let engine = match settings.engine.unwrap_or(EngineKind::Docker) {
         EngineKind::Docker => EngineConfig::Docker {
-            place: settings.docker.clone(),
+            address: settings.docker.clone(),
         },
         EngineKind::Process => EngineConfig::Process {
-            sandbox: vec![this.into(), crate::SANDBOX.into()],
+            sandbox: vec![executable.into(), crate::SANDBOX.into()],
         },
         EngineKind::Fake => bail!("the fake engine is for simulations; use docker or process"),
     };
@@ -195,7 +195,7 @@ fn start_logging() {
 }
 
 /// Cancels `stop` on a termination signal or, with `until_stdin_ends`, at the end of standard input.
-async fn cancel_when_asked_to_end(until_stdin_ends: bool, stop: CancellationToken) {
+async fn cancel_on_shutdown(until_stdin_ends: bool, stop: CancellationToken) {
     let signal = |kind| tokio::signal::unix::signal(kind).expect("signal handlers can be installed");
     let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt()), signal(SignalKind::terminate()));
     let stdin_ends = async {
@@ -203,8 +203,8 @@ async fn cancel_when_asked_to_end(until_stdin_ends: bool, stop: CancellationToke
             std::future::pending::<()>().await;
         }
         let mut stdin = tokio::io::stdin();
-        let mut nothing = [0; 64];
-        while stdin.read(&mut nothing).await.is_ok_and(|read| read > 0) {}
+        let mut buffer = [0; 64];
+        while stdin.read(&mut buffer).await.is_ok_and(|read| read > 0) {}
     };
     tokio::select! {
         _ = interrupt.recv() => {}

@@ -20,7 +20,7 @@ use std::{
 use api::{
     FunctionSpec, Memory, NodeFacts, NodeId, Timestamp,
     encoding::versioned::{decode, encode},
-    leader::sync::{FunctionCounters, Phase, ReplicaReport, SyncAnswer, SyncRequest},
+    leader::sync::{FunctionCounters, Phase, ReplicaReport, SyncRequest, SyncResponse},
 };
 use cluster::{
     Action, Command, FunctionAction, LeaderMemory, Moment, NodeAction, State,
@@ -88,17 +88,17 @@ fn report(state: &State, node: u32, now: Duration) -> SyncRequest {
 }
 
 impl Leader {
-    fn decide(&mut self, how: impl FnOnce(&State, &mut LeaderMemory, Moment) -> Vec<Action>) {
-        let began = Instant::now();
-        for action in how(&self.state, &mut self.memory, Moment::new(self.now)) {
+    fn decide(&mut self, step: impl FnOnce(&State, &mut LeaderMemory, Moment) -> Vec<Action>) {
+        let started = Instant::now();
+        for action in step(&self.state, &mut self.memory, Moment::new(self.now)) {
             self.state
                 .apply(Command::by_bramble(Timestamp::from_millis(0), action));
         }
-        self.busy += began.elapsed();
+        self.busy += started.elapsed();
     }
 
     /// Simulates one second: `nodes` nodes report once and get their orders, and the leader plans four times.
-    fn second(&mut self, nodes: u32) {
+    fn run_second(&mut self, nodes: u32) {
         for node in 0..nodes {
             let report = encode(&report(&self.state, node, self.now));
             self.decide(|state, memory, now| {
@@ -110,7 +110,7 @@ impl Leader {
                         minute_of_day: 0,
                     };
                     memory.complete(&mut orders, state, id(node), now);
-                    black_box(encode(&SyncAnswer::Orders(orders)));
+                    black_box(encode(&SyncResponse::Orders(orders)));
                 }
                 actions
             });
@@ -122,10 +122,10 @@ impl Leader {
     }
 
     /// Runs until all replicas are serving on the first `nodes` nodes.
-    fn settle(&mut self, what: &str, nodes: u32) {
+    fn settle(&mut self, label: &str, nodes: u32) {
         self.busy = Duration::ZERO;
         let seconds = (1..600).find(|_| {
-            self.second(nodes);
+            self.run_second(nodes);
             let replicas = self.state.replicas().values();
             replicas
                 .filter(|replica| replica.node < id(nodes) && self.state.is_serving(replica))
@@ -134,7 +134,7 @@ impl Leader {
         });
         let seconds = seconds.expect("all replicas are serving again");
         println!(
-            "{what:<24} {seconds:>3} rounds of reports, {:.2} s of computing",
+            "{label:<24} {seconds:>3} rounds of reports, {:.2} s of computing",
             self.busy.as_secs_f64()
         );
         for (node, requested) in capacity::requested(&self.state) {
@@ -172,7 +172,7 @@ fn main() {
             may_rename: false,
         })]
     });
-    leader.second(NODES);
+    leader.run_second(NODES);
     leader.decide(|_, _, _| (0..FUNCTIONS).map(deployment).collect());
 
     println!("{NODES} nodes, {} replicas", FUNCTIONS * REPLICAS_EACH);

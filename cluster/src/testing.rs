@@ -275,7 +275,7 @@ impl World {
 
     pub(crate) fn image_missing(self, function: &str, problem: &str) -> Self {
         let at = Timestamp::from_millis(self.clock);
-        self.image_pinned(function, ImageFacts::nowhere(problem.to_owned(), at))
+        self.image_pinned(function, ImageFacts::not_found(problem.to_owned(), at))
     }
 
     pub(crate) fn image_pinned(self, function: &str, facts: ImageFacts) -> Self {
@@ -346,8 +346,9 @@ impl World {
     /// Plans and applies once, for `function` alone.
     pub(crate) fn planned_only(mut self, function: &str) -> Self {
         for action in self.plan().actions {
-            let its = |relies_on: &Preconditions| relies_on.functions.contains_key(&name(function));
-            if matches!(&action, Action::Placement(PlacementAction::Assign { relies_on, .. }) if its(relies_on))
+            let is_for_function =
+                |relies_on: &Preconditions| relies_on.functions.contains_key(&name(function));
+            if matches!(&action, Action::Placement(PlacementAction::Assign { relies_on, .. }) if is_for_function(relies_on))
             {
                 self = self.does(action);
             }
@@ -362,11 +363,11 @@ impl World {
             if self.state.node(node).unwrap().phase == NodePhase::Down {
                 continue;
             }
-            let its = || self.state.replicas_on(node);
+            let replicas = || self.state.replicas_on(node);
             let change = PhaseChange::new(phase, "", 0);
-            let starting = its().filter(|(_, replica)| replica.phase == Phase::Starting);
+            let starting = replicas().filter(|(_, replica)| replica.phase == Phase::Starting);
             let changes = starting.map(|(id, _)| (id, change.clone())).collect();
-            let gone = its()
+            let gone = replicas()
                 .filter(|(_, replica)| replica.is_draining())
                 .map(|(id, _)| id)
                 .collect();
@@ -418,10 +419,10 @@ impl World {
 
     /// Returns the versions of the serving replicas of `function`, oldest replica first.
     pub(crate) fn serving_versions(&self, function: &str) -> Vec<u64> {
-        let its = name(function);
+        let function_name = name(function);
         let serving = self
             .state
-            .replicas_of(&its)
+            .replicas_of(&function_name)
             .filter(|(_, replica)| self.state.is_serving(replica));
         serving.map(|(_, replica)| replica.version).collect()
     }
@@ -429,10 +430,10 @@ impl World {
 
 /// Returns the report of a healthy agent on Pi `number`.
 pub(crate) fn report(state: &State, number: u128) -> SyncRequest {
-    let its = state
+    let active = state
         .replicas_on(pi(number))
         .filter(|(_, replica)| !replica.is_draining());
-    let replicas = its.map(|(id, replica)| {
+    let replicas = active.map(|(id, replica)| {
         let report = ReplicaReport {
             function: replica.function.clone(),
             phase: replica.phase,
@@ -512,6 +513,6 @@ pub(crate) fn changed(id: u64, node: u128, phase: Phase) -> Action {
 pub(crate) fn refused(world: &mut World, action: impl Into<Action>) -> Refusal {
     match world.apply(action) {
         Outcome::Refused(refusal) => refusal,
-        Outcome::Applied(_) => panic!("it was applied"),
+        Outcome::Applied(_) => panic!("expected the action to be refused"),
     }
 }

@@ -107,7 +107,7 @@ fn document(reader: &mut Reader, name: Option<&str>) -> Option<Node> {
         key: ".env".to_owned(),
         ..Node::default()
     };
-    reader.ask_for(&env_file, ".env");
+    reader.request_path(&env_file, ".env");
     if project.bytes() > MAX_PROJECT_BYTES {
         let reason = message!(
             "compose.too-large",

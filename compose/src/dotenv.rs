@@ -7,8 +7,9 @@ use crate::{reader::Reader, yaml::Node};
 impl Reader<'_> {
     /// Returns the variables in a file, which `at` refers to.
     pub(crate) fn variables_in(&mut self, at: &Node, file: &[u8]) -> Vec<(String, String)> {
-        self.dotenv(at, &text::letters(file).0).unwrap_or_else(|line| {
-            self.refuse(
+        self.dotenv(at, &text::decode_verbatim(file).0)
+            .unwrap_or_else(|line| {
+                self.refuse(
                 at,
                 message!(
                     "compose.invalid-env-file",
@@ -16,13 +17,13 @@ impl Reader<'_> {
                     line
                 ),
             );
-            Vec::new()
-        })
+                Vec::new()
+            })
     }
 
     /// Returns the variables in `text`, or the number of the first invalid line.
     fn dotenv(&mut self, at: &Node, text: &str) -> Result<Vec<(String, String)>, u32> {
-        let (mut variables, mut own) = (Vec::new(), Vec::new());
+        let (mut variables, mut defined_here) = (Vec::new(), Vec::new());
         let text = text.replace("\r\n", "\n").replace('\r', "\n");
         for (name, template) in assignments(text.trim_start_matches('\u{feff}'))? {
             let value = match template {
@@ -31,15 +32,15 @@ impl Reader<'_> {
             };
             let Some(value) = value else { continue };
             // Later lines can refer to this one, but the project's variables take precedence.
-            if !self.values.contains_key(name) || own.binary_search(&name).is_ok() {
-                if let Err(place) = own.binary_search(&name) {
-                    own.insert(place, name);
+            if !self.values.contains_key(name) || defined_here.binary_search(&name).is_ok() {
+                if let Err(index) = defined_here.binary_search(&name) {
+                    defined_here.insert(index, name);
                 }
                 self.values.insert(name.to_owned(), value.clone());
             }
             variables.push((name.to_owned(), value));
         }
-        for name in own {
+        for name in defined_here {
             self.values.remove(name);
         }
         Ok(variables)

@@ -41,22 +41,22 @@ pub(crate) fn other_file() -> api::Message {
     )
 }
 
-fn merge(key: &str, mut base: Node, mut over: Node) -> Node {
+fn merge(key: &str, mut base: Node, mut overlay: Node) -> Node {
     if matches!(key, "env_file" | "dns" | "dns_search" | "tmpfs") {
-        for node in [&mut base, &mut over]
+        for node in [&mut base, &mut overlay]
             .into_iter()
             .filter(|node| node.as_str().is_some())
         {
             node.value = Value::List(vec![node.clone()]);
         }
     }
-    if base.is_map() != over.is_map() {
+    if base.is_map() != overlay.is_map() {
         to_map(key, &mut base);
-        to_map(key, &mut over);
+        to_map(key, &mut overlay);
     }
-    over.value = match (base.value, over.value) {
-        (Value::Map(mut base), Value::Map(over)) => {
-            for (key, node) in over {
+    overlay.value = match (base.value, overlay.value) {
+        (Value::Map(mut base), Value::Map(overlay)) => {
+            for (key, node) in overlay {
                 let node = match base.remove(&key) {
                     Some(inherited) => merge(&key, inherited, node),
                     None => node,
@@ -65,13 +65,15 @@ fn merge(key: &str, mut base: Node, mut over: Node) -> Node {
             }
             Value::Map(base)
         }
-        (Value::List(mut base), Value::List(over)) if !matches!(key, "command" | "entrypoint" | "test") => {
-            base.extend(over);
+        (Value::List(mut base), Value::List(overlay))
+            if !matches!(key, "command" | "entrypoint" | "test") =>
+        {
+            base.extend(overlay);
             Value::List(base)
         }
-        (_, over) => over,
+        (_, overlay) => overlay,
     };
-    over
+    overlay
 }
 
 /// Converts the short form of a setting to its mapping.

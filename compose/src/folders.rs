@@ -175,7 +175,7 @@ impl Volumes {
             return (path == "/etc/localtime").then_some(MountSource::LocalTime);
         }
         if paths::is_inside(path) || path == "." {
-            reader.ask_for(at, path)?;
+            reader.request_path(at, path)?;
         }
         let sent = &reader.project.files;
         let inside = || {

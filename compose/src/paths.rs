@@ -68,22 +68,22 @@ pub(crate) fn is_system(path: &str) -> bool {
 /// Whether a normalised path is a program's own folder under `/etc`, such as `/etc/ntfy`. A volume can replace that, but not
 /// something that describes the host.
 pub(crate) fn is_own_settings(path: &str) -> bool {
-    const HOSTS_OWN: &str = "TZ alternatives apparmor apt bramble ca-certificates cni containerd containers cron crontab dbus-1 debian_version default docker environment fonts fstab group gshadow hostname hosts init iptables issue kubernetes ld libvirt locale localtime lsb-release machine-id modprobe modules mtab netplan network NetworkManager nsswitch os-release pam passwd pki profile rancher resolv security selinux shadow ssh ssl subgid subuid sudoers sysconfig sysctl systemd timezone udev X11";
+    const HOST_ENTRIES: &str = "TZ alternatives apparmor apt bramble ca-certificates cni containerd containers cron crontab dbus-1 debian_version default docker environment fonts fstab group gshadow hostname hosts init iptables issue kubernetes ld libvirt locale localtime lsb-release machine-id modprobe modules mtab netplan network NetworkManager nsswitch os-release pam passwd pki profile rancher resolv security selinux shadow ssh ssl subgid subuid sudoers sysconfig sysctl systemd timezone udev X11";
     let name = below("/etc", path).and_then(|rest| rest.split(['/', '.']).next());
-    name.is_some_and(|name| !name.is_empty() && !HOSTS_OWN.split(' ').any(|own| own == name))
+    name.is_some_and(|name| !name.is_empty() && !HOST_ENTRIES.split(' ').any(|entry| entry == name))
         && !looks_like_file(path)
 }
 
 /// Whether the last part of a path is evidently the name of a file.
 pub(crate) fn looks_like_file(path: &str) -> bool {
-    const ENDINGS: &str = "cfg cnf conf config crt css db env hcl htm html htpasswd ini js json key log lua p12 pem pfx php properties pub py rb sh sql sqlite sqlite3 template toml txt xml yaml yml";
+    const EXTENSIONS: &str = "cfg cnf conf config crt css db env hcl htm html htpasswd ini js json key log lua p12 pem pfx php properties pub py rb sh sql sqlite sqlite3 template toml txt xml yaml yml";
     const NAMES: &str = "Caddyfile authorized_keys id_dsa id_ecdsa id_ed25519 id_rsa known_hosts";
     let name = path.rsplit('/').next().unwrap_or(path);
-    let has_ending = |(stem, ending): (&str, &str)| {
-        (!stem.is_empty() || matches!(ending, "env" | "htpasswd"))
-            && ENDINGS.split(' ').any(|known| known == ending)
+    let has_extension = |(stem, extension): (&str, &str)| {
+        (!stem.is_empty() || matches!(extension, "env" | "htpasswd"))
+            && EXTENSIONS.split(' ').any(|known| known == extension)
     };
-    NAMES.split(' ').any(|known| known == name) || name.rsplit_once('.').is_some_and(has_ending)
+    NAMES.split(' ').any(|known| known == name) || name.rsplit_once('.').is_some_and(has_extension)
 }
 
 /// Whether `name` is a valid service, volume or host name, which also makes it a safe file name.

@@ -144,7 +144,7 @@ impl<'a> Reader<'a> {
             self.outside(at, required);
             return None;
         }
-        self.ask_for(at, &path)?;
+        self.request_path(at, &path)?;
         let file = self.project.files.get(&path);
         if file.is_none() && required {
             self.missing_file(at, path);
@@ -154,7 +154,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Records that the client must send the file or folder at a relative path.
-    pub(crate) fn ask_for(&mut self, at: &Node, path: &str) -> Option<()> {
+    pub(crate) fn request_path(&mut self, at: &Node, path: &str) -> Option<()> {
         self.stays_inside(at, path)?;
         self.check.paths.insert(path.to_owned());
         Some(())

@@ -106,7 +106,7 @@ fn entry(name: &'static str, title: &'static str, compose: &str, description: Me
         compose: compose.to_owned(),
         ..Project::default()
     };
-    measured(Entry {
+    with_requirements(Entry {
         name,
         title,
         description,
@@ -118,7 +118,7 @@ fn entry(name: &'static str, title: &'static str, compose: &str, description: Me
 }
 
 /// Fills in `images` and `memory` from the entry's Compose file.
-fn measured(entry: Entry) -> Entry {
+fn with_requirements(entry: Entry) -> Entry {
     let mut reader = crate::reader::Reader::new(&entry.project);
     let services = crate::app::read(&mut reader, Some(entry.name))
         .unwrap_or_default()

@@ -85,7 +85,7 @@ impl Node {
 type Problem = (u32, Message);
 
 /// A list or mapping whose end has not been read yet.
-struct Open {
+struct OpenCollection {
     line: u32,
     anchor: usize,
     items: Vec<Node>,
@@ -93,7 +93,7 @@ struct Open {
 
 pub(crate) fn parse(text: &str) -> Result<Node, Problem> {
     let number = |line: usize| u32::try_from(line).unwrap_or(u32::MAX);
-    let (mut open, mut anchors) = (Vec::<Open>::new(), BTreeMap::<usize, Node>::new());
+    let (mut open, mut anchors) = (Vec::<OpenCollection>::new(), BTreeMap::<usize, Node>::new());
     let (mut root, mut bytes) = (None, 0);
     for event in Parser::new_from_str(text.trim_start_matches('\u{feff}')) {
         let (event, span) = event.map_err(|error| {
@@ -140,7 +140,7 @@ pub(crate) fn parse(text: &str) -> Result<Node, Problem> {
                 if open.len() == MAX_DEPTH {
                     return Err((line, too_large()));
                 }
-                open.push(Open {
+                open.push(OpenCollection {
                     line,
                     anchor,
                     items: Vec::new(),
@@ -148,7 +148,7 @@ pub(crate) fn parse(text: &str) -> Result<Node, Problem> {
                 continue;
             }
             Event::SequenceEnd | Event::MappingEnd => {
-                let Some(Open { line, anchor, items }) = open.pop() else {
+                let Some(OpenCollection { line, anchor, items }) = open.pop() else {
                     continue;
                 };
                 let is_list = matches!(event, Event::SequenceEnd);

@@ -51,7 +51,7 @@ impl Controller {
                 dir: config.dir.clone(),
                 timings: Timings::default(),
             };
-            let raft = Raft::open_waiting(storage, peers).await?;
+            let raft = Raft::open_passive(storage, peers).await?;
             if config.founding.is_some() {
                 raft.initialize([config.id]).await?;
             }
@@ -120,7 +120,7 @@ impl Controller {
     }
 
     /// Waits until the certificate authority is stored in the replicated state.
-    pub async fn keeps_authority(&self) {
+    pub async fn wait_for_authority(&self) {
         let mut state = self.bramble().raft.watch();
         // This fails only when the controller stops.
         _ = state.wait_for(|state| state.authority().is_some()).await;
@@ -137,14 +137,14 @@ impl Controller {
     }
 
     /// Returns whether this node's card has not responded for several seconds.
-    pub fn card_stalls(&self) -> bool {
-        self.bramble().raft.card_stalls()
+    pub fn is_card_stalled(&self) -> bool {
+        self.bramble().raft.is_card_stalled()
     }
 
     /// Explains why changes are impossible, if the bramble has lost its quorum.
     pub fn standstill(&self) -> Option<Message> {
-        let noticed = self.bramble().standstill.noticed();
-        noticed.map(|noticed| noticed.standstill.message())
+        let detected = self.bramble().standstill.current();
+        detected.map(|detected| detected.standstill.message())
     }
 }
 
@@ -188,8 +188,8 @@ impl Controller {
     }
 
     /// Removes a node that has disconnected from the waiting list.
-    pub fn waits_no_longer(&self, node: NodeId) {
-        self.features.nodes.waiting.forget(node);
+    pub fn remove_waiting_node(&self, node: NodeId) {
+        self.features.nodes.waiting.remove(node);
     }
 
     /// Records a rejected peer in the activity list. Only the leader does so, and at a limited rate.
@@ -199,7 +199,7 @@ impl Controller {
 
     /// Replaces the list of nearby brambles that need a user's decision. These have the same join key, and users have modified both
     /// them and this bramble.
-    pub fn meets(&self, others: Vec<v1::Meeting>) {
+    pub fn set_nearby_brambles(&self, others: Vec<v1::Meeting>) {
         self.features.nodes.meetings.replace(others);
     }
 
@@ -218,8 +218,8 @@ impl Controller {
     }
 
     /// Waits until a user asks this node to recover the bramble.
-    pub async fn asked_to_recover(&self) -> Recovery {
-        self.features.nodes.recoverer.asked_to_recover().await
+    pub async fn wait_for_recovery_request(&self) -> Recovery {
+        self.features.nodes.recoverer.wait_for_request().await
     }
 
     /// Returns whether the bramble was recovered without this controller, which makes its log useless.

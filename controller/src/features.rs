@@ -148,7 +148,7 @@ impl Features {
     pub(crate) fn router(&self, portal: Router) -> Router {
         let routes = self.routes();
         let standstill = from_fn_with_state(
-            (self.bramble.clone(), LeaderlessPaths::of(&routes)),
+            (self.bramble.clone(), LeaderlessPaths::from_routes(&routes)),
             refuse_changes,
         );
         let router = http::router(routes, &self.access.auth, portal);

@@ -11,7 +11,7 @@ use http::{HeaderValue, StatusCode, header::RETRY_AFTER};
 
 use crate::{
     http::{ApiError, NodeRequest, NodeRoute},
-    kv::{KV_ANSWER, may_ask, option},
+    kv::{KV_RESPONSE_HEADER, check_caller, query_param},
     leader::Bramble,
     queue::Queue,
 };
@@ -33,24 +33,24 @@ async fn serve((bramble, queue): (Bramble, Queue), request: NodeRequest) -> Resp
     }
     response
         .headers_mut()
-        .insert(KV_ANSWER, HeaderValue::from_static("1"));
+        .insert(KV_RESPONSE_HEADER, HeaderValue::from_static("1"));
     response
 }
 
 async fn respond(bramble: &Bramble, queue: &Queue, request: NodeRequest) -> Result<Response, ApiError> {
-    if !bramble.is_followed() {
+    if !bramble.is_leader_with_quorum() {
         return Ok(StatusCode::MISDIRECTED_REQUEST.into_response());
     }
     let (helper, caller) = request.rest.split_once('/').unwrap_or_default();
     let Ok(caller) = caller.parse::<FunctionName>() else {
         return Ok(StatusCode::NOT_FOUND.into_response());
     };
-    if let Err(error) = may_ask(&bramble.state(), request.from, &caller) {
+    if let Err(error) = check_caller(&bramble.state(), request.from, &caller) {
         return Ok(error.into_response());
     }
     match helper {
         "call" => {
-            let name = option(request.http.uri(), "name");
+            let name = query_param(request.http.uri(), "name");
             let callee = callee::find(&bramble.state(), &name, caller.namespace());
             Ok(callee.map_err(ApiError::not_found)?.path().into_response())
         }
@@ -65,7 +65,7 @@ async fn publish(
     namespace: &str,
     request: NodeRequest,
 ) -> Result<Response, ApiError> {
-    let topic = option(request.http.uri(), "topic");
+    let topic = query_param(request.http.uri(), "topic");
     publish::check(&bramble.state(), namespace, &topic)?;
     let depth = next_depth(request.http.headers().get(DEPTH).map(HeaderValue::as_bytes));
     let depth = depth.map_err(|error| ApiError::with_status(StatusCode::LOOP_DETECTED, error))?;
@@ -84,7 +84,7 @@ impl From<Refused> for ApiError {
         let status = match refused {
             Refused::Topic(_) => StatusCode::BAD_REQUEST,
             Refused::Forbidden(_) => StatusCode::FORBIDDEN,
-            Refused::TooOften { .. } => StatusCode::TOO_MANY_REQUESTS,
+            Refused::RateLimited { .. } => StatusCode::TOO_MANY_REQUESTS,
         };
         Self::with_status(status, refused.message())
     }

@@ -64,7 +64,7 @@ pub use crate::{
     error::ControllerError,
     helpers::HELPERS_PREFIX,
     http::{SESSION_COOKIE, SignedIn, add_session_key},
-    kv::{KV_ANSWER, KV_PREFIX},
+    kv::{KV_PREFIX, KV_RESPONSE_HEADER},
     leader::{RAFT_PREFIX, VaultError},
     nodes::{RECOVER_PATH, founding::Founding},
     protection::CALLING_FUNCTION,

@@ -42,51 +42,51 @@ fn main() -> ExitCode {
         .unwrap_or_default();
     let arguments: Vec<OsString> = arguments.collect();
     match tools::find(own_name) {
-        Some(_) => as_stages(own_name.into(), arguments),
-        None => as_functions(arguments),
+        Some(_) => run_pipeline(own_name.into(), arguments),
+        None => run_subcommand(arguments),
     }
 }
 
 /// Runs the subcommand named by the first argument.
-fn as_functions(arguments: Vec<OsString>) -> ExitCode {
+fn run_subcommand(arguments: Vec<OsString>) -> ExitCode {
     let mut rest = arguments.into_iter();
     let Some(first) = rest.next() else {
-        return end("functions", Err(usage()));
+        return exit_code("functions", Err(usage()));
     };
     let rest: Vec<OsString> = rest.collect();
     match first.to_str() {
-        Some("run") => end("functions", builtin::run(rest)),
-        Some("serve") => end("functions", builtin::serve(rest)),
-        Some("apart") => end("functions", builtin::run_apart(rest)),
-        Some("runtime") => end("functions", runtime::run(rest)),
-        Some("list") => end("functions", catalogue::list(rest)),
-        Some("tool") => as_tool(rest),
-        Some("--help" | "-h" | "help") => end("functions", catalogue::help()),
-        Some("--version" | "-V") => end("functions", version()),
-        _ => as_stages(first, rest),
+        Some("run") => exit_code("functions", builtin::run(rest)),
+        Some("serve") => exit_code("functions", builtin::serve(rest)),
+        Some("apart") => exit_code("functions", builtin::run_isolated(rest)),
+        Some("runtime") => exit_code("functions", runtime::run(rest)),
+        Some("list") => exit_code("functions", catalogue::list(rest)),
+        Some("tool") => run_tool(rest),
+        Some("--help" | "-h" | "help") => exit_code("functions", catalogue::help()),
+        Some("--version" | "-V") => exit_code("functions", version()),
+        _ => run_pipeline(first, rest),
     }
 }
 
 /// Runs a tool whose arguments may contain a pipeline.
-fn as_stages(name: OsString, arguments: Vec<OsString>) -> ExitCode {
+fn run_pipeline(name: OsString, arguments: Vec<OsString>) -> ExitCode {
     // The arguments of `sh` are a script, and the shell handles `|` itself.
     if name != "sh" && arguments.iter().any(|argument| argument == "|") {
         let words = std::iter::once(name).chain(arguments).collect();
-        return end("functions", pipeline::from_arguments(words));
+        return exit_code("functions", pipeline::from_arguments(words));
     }
-    as_tool(std::iter::once(name).chain(arguments).collect())
+    run_tool(std::iter::once(name).chain(arguments).collect())
 }
 
 /// Runs a single tool.
-fn as_tool(words: Vec<OsString>) -> ExitCode {
+fn run_tool(words: Vec<OsString>) -> ExitCode {
     let mut words = words.into_iter();
     let name = words.next().unwrap_or_default();
     match name.to_str().and_then(tools::find) {
-        Some(Tool { name, run, .. }) => end(
+        Some(Tool { name, run, .. }) => exit_code(
             name,
             Streams::standard().and_then(|streams| run(words.collect(), streams)),
         ),
-        None => end(
+        None => exit_code(
             "functions",
             Err(Failure::NotFound(name.to_string_lossy().into_owned())),
         ),
@@ -94,7 +94,7 @@ fn as_tool(words: Vec<OsString>) -> ExitCode {
 }
 
 /// Turns the result into an exit status, and prints an error to standard error.
-fn end(name: &str, outcome: Result<u8, Failure>) -> ExitCode {
+fn exit_code(name: &str, outcome: Result<u8, Failure>) -> ExitCode {
     match outcome {
         Ok(status) => ExitCode::from(status),
         Err(failure) => {

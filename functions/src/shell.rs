@@ -70,7 +70,7 @@ fn command_line(words: Vec<String>) -> String {
 /// Parses a line into pipelines. `variable` looks up `$NAME`, and unset variables expand to nothing.
 fn parse(line: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<Vec<Pipeline>, Failure> {
     let mut parser = Parser {
-        done: Vec::new(),
+        pipelines: Vec::new(),
         when: When::Always,
         stages: Vec::new(),
         words: Vec::new(),
@@ -102,18 +102,18 @@ fn parse(line: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<Vec<Pi
                 after
             }
             '\'' => {
-                let end = after.find('\'').ok_or_else(|| unfinished("'"))?;
+                let end = after.find('\'').ok_or_else(|| unterminated("'"))?;
                 parser.word().push_str(&after[..end]);
                 &after[end + 1..]
             }
             '"' => double_quoted(after, parser.word(), variable)?,
             '\\' => {
-                let escaped = after.chars().next().ok_or_else(|| unfinished("\\"))?;
+                let escaped = after.chars().next().ok_or_else(|| unterminated("\\"))?;
                 parser.word().push(escaped);
                 &after[escaped.len_utf8()..]
             }
             '$' => {
-                let (value, after) = expanded(after, variable)?;
+                let (value, after) = expand_variable(after, variable)?;
                 parser.add_split(&value);
                 after
             }
@@ -129,11 +129,11 @@ fn parse(line: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<Vec<Pi
         };
     }
     parser.end_pipeline(When::Always)?;
-    Ok(parser.done)
+    Ok(parser.pipelines)
 }
 
 struct Parser {
-    done: Vec<Pipeline>,
+    pipelines: Vec<Pipeline>,
     /// The condition of the pipeline that is being read.
     when: When,
     stages: Vec<Vec<String>>,
@@ -162,11 +162,11 @@ impl Parser {
     fn end_pipeline(&mut self, next: When) -> Result<(), Failure> {
         self.end_word();
         // `;` and newlines may follow each other; a pipe, `&&` and `||` need a command on both sides.
-        let nothing = self.words.is_empty() && self.stages.is_empty();
-        if !(nothing && self.when == When::Always && next == When::Always) {
+        let is_empty = self.words.is_empty() && self.stages.is_empty();
+        if !(is_empty && self.when == When::Always && next == When::Always) {
             self.end_stage()?;
             let stages = std::mem::take(&mut self.stages);
-            self.done.push(Pipeline {
+            self.pipelines.push(Pipeline {
                 when: self.when,
                 stages,
             });
@@ -177,13 +177,13 @@ impl Parser {
 
     /// Adds the value of an unquoted variable, splitting it at whitespace.
     fn add_split(&mut self, value: &str) {
-        let mut pieces = value.split_whitespace().peekable();
+        let mut fields = value.split_whitespace().peekable();
         if value.starts_with(char::is_whitespace) {
             self.end_word();
         }
-        while let Some(piece) = pieces.next() {
-            self.word().push_str(piece);
-            if pieces.peek().is_some() || value.ends_with(char::is_whitespace) {
+        while let Some(field) = fields.next() {
+            self.word().push_str(field);
+            if fields.peek().is_some() || value.ends_with(char::is_whitespace) {
                 self.end_word();
             }
         }
@@ -206,7 +206,7 @@ fn double_quoted<'a>(
                 &after[1..]
             }
             '$' => {
-                let (value, after) = expanded(after, variable)?;
+                let (value, after) = expand_variable(after, variable)?;
                 word.push_str(&value);
                 after
             }
@@ -217,11 +217,11 @@ fn double_quoted<'a>(
             }
         };
     }
-    Err(unfinished("\""))
+    Err(unterminated("\""))
 }
 
 /// Expands the variable at the start of `text`, and returns its value and the remaining text.
-fn expanded<'a>(
+fn expand_variable<'a>(
     text: &'a str,
     variable: &dyn Fn(&str) -> Option<String>,
 ) -> Result<(String, &'a str), Failure> {
@@ -230,7 +230,7 @@ fn expanded<'a>(
     }
     let is_name = |letter: char| letter.is_ascii_alphanumeric() || letter == '_';
     if let Some(inside) = text.strip_prefix('{') {
-        let end = inside.find('}').ok_or_else(|| unfinished("${"))?;
+        let end = inside.find('}').ok_or_else(|| unterminated("${"))?;
         let name = &inside[..end];
         if name.is_empty() || !name.chars().all(is_name) {
             return Err(Failure::Usage(format!("${{{name}}} is not supported")));
@@ -244,8 +244,8 @@ fn expanded<'a>(
     }
 }
 
-fn unfinished(what: &str) -> Failure {
-    Failure::Usage(format!("unterminated {what}"))
+fn unterminated(token: &str) -> Failure {
+    Failure::Usage(format!("unterminated {token}"))
 }
 
 #[cfg(test)]
@@ -323,8 +323,8 @@ mod tests {
 
     #[test]
     fn quoted_arguments_that_the_watchdog_split_are_rejoined() {
-        let torn = ["'cat", "|", "rev'"].map(str::to_owned).to_vec();
-        assert_eq!(command_line(torn), "cat | rev");
+        let split = ["'cat", "|", "rev'"].map(str::to_owned).to_vec();
+        assert_eq!(command_line(split), "cat | rev");
         assert_eq!(
             command_line(vec!["echo $0".to_owned(), "name".to_owned()]),
             "echo $0"

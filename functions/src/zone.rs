@@ -18,7 +18,7 @@ pub(crate) fn named(name: &str) -> Option<TimeZone> {
 }
 
 /// Returns the zone for a value of `TZ`: a name, or a rule such as `CET-1CEST,M3.5.0,M10.5.0/3`.
-pub(crate) fn of_variable(value: &str) -> Option<TimeZone> {
+pub(crate) fn from_tz_variable(value: &str) -> Option<TimeZone> {
     named(value.trim_start_matches(':')).or_else(|| TimeZone::posix(value).ok())
 }
 
@@ -29,7 +29,7 @@ pub(crate) fn of_variable(value: &str) -> Option<TimeZone> {
 pub(crate) fn local() -> Result<TimeZone, String> {
     match env::var("TZ").unwrap_or_default().as_str() {
         "" => Ok(TimeZone::UTC),
-        value => of_variable(value).ok_or_else(|| {
+        value => from_tz_variable(value).ok_or_else(|| {
             format!(
                 "unknown time zone \"{value}\" in TZ, using UTC instead: use a name such as Europe/Berlin"
             )

@@ -14,10 +14,10 @@ use programs::Programs;
 #[test]
 fn an_oversized_body_is_refused_with_a_message() {
     let programs = Programs::find();
-    let answer = programs.start_named("figlet").post("", &[b'x'; 2000]);
-    assert_eq!(answer.status, 413);
+    let response = programs.start_named("figlet").post("", &[b'x'; 2000]);
+    assert_eq!(response.status, 413);
     assert_eq!(
-        answer.text(),
+        response.text(),
         "The request is too large: this function accepts up to 1 KiB.\n"
     );
 }
@@ -26,13 +26,13 @@ fn an_oversized_body_is_refused_with_a_message() {
 fn invalid_input_is_a_client_error_with_a_message() {
     let programs = Programs::find();
     let resize = programs.start_named("resize");
-    let answer = resize.post("", b"GIF89a");
+    let response = resize.post("", b"GIF89a");
     assert_eq!(
-        (answer.status, answer.headers["content-type"].as_str()),
+        (response.status, response.headers["content-type"].as_str()),
         (400, "text/plain; charset=utf-8")
     );
     assert_eq!(
-        answer.text(),
+        response.text(),
         "This function cannot read that format: send a PNG or JPEG picture.\n"
     );
     assert_eq!(resize.get("").status, 400);
@@ -42,8 +42,8 @@ fn invalid_input_is_a_client_error_with_a_message() {
 fn jq_stops_a_runaway_filter_and_keeps_serving() {
     let programs = Programs::find();
     let jq = programs.start_named("jq");
-    let answer = jq.post("?filter=%5Brange(1e15)%5D%7Clength", b"1");
-    assert!([422, 504].contains(&answer.status), "{}", answer.text());
+    let response = jq.post("?filter=%5Brange(1e15)%5D%7Clength", b"1");
+    assert!([422, 504].contains(&response.status), "{}", response.text());
     assert_eq!(jq.post("?filter=.", b"[1]").status, 200);
 }
 
@@ -64,20 +64,20 @@ fn memory_is_released_after_processing_a_20_megapixel_image() {
     let file = file.into_inner();
     assert!((4_000_000..16_000_000).contains(&file.len()), "{}", file.len());
 
-    for (function, address, size) in [
+    for (function, query, size) in [
         ("resize", "?width=500", (500, 400)),
         ("grayscale", "", (5000, 4000)),
     ] {
         let running = programs.start_named(function);
-        let answer = running.post(address, &file);
+        let response = running.post(query, &file);
         assert_eq!(
-            answer.status,
+            response.status,
             200,
             "{function}: {}",
-            String::from_utf8_lossy(&answer.body)
+            String::from_utf8_lossy(&response.body)
         );
-        let made = image::load_from_memory(&answer.body).unwrap();
-        assert_eq!((made.width(), made.height()), size);
+        let output = image::load_from_memory(&response.body).unwrap();
+        assert_eq!((output.width(), output.height()), size);
         // The worker process has exited and released its memory.
         assert!(running.memory_kib() < 32 * 1024, "{} KiB", running.memory_kib());
     }
@@ -88,30 +88,33 @@ fn guestbook_stores_and_escapes_entries() {
     let programs = Programs::find();
     let book = programs.start_named("guestbook");
     let form = [("Content-Type", "application/x-www-form-urlencoded")];
-    let answer = book.ask("POST", "", &form, b"name=Ada&message=%3Ci%3EHello%3C/i%3E");
-    assert_eq!((answer.status, answer.headers["location"].as_str()), (303, "?"));
+    let response = book.request("POST", "", &form, b"name=Ada&message=%3Ci%3EHello%3C/i%3E");
+    assert_eq!(
+        (response.status, response.headers["location"].as_str()),
+        (303, "?")
+    );
 
     let page = book.get("").text();
     assert!(
         page.contains("&lt;i&gt;Hello&lt;/i&gt;") && page.contains("Ada, "),
         "{page}"
     );
-    assert_eq!(book.ask("DELETE", "", &[], b"").status, 405);
+    assert_eq!(book.request("DELETE", "", &[], b"").status, 405);
 }
 
 #[test]
 fn load_page_work_endpoint_allows_any_origin() {
     let programs = Programs::find();
-    let answer = programs.start_named("load-page").get("/?work=100");
-    assert_eq!(answer.headers["access-control-allow-origin"], "*");
-    assert!(answer.text().contains("\"primes\":25"), "{}", answer.text());
+    let response = programs.start_named("load-page").get("/?work=100");
+    assert_eq!(response.headers["access-control-allow-origin"], "*");
+    assert!(response.text().contains("\"primes\":25"), "{}", response.text());
 }
 
 #[test]
 fn client_still_receives_413_for_a_very_large_body() {
     let programs = Programs::find();
     for function in ["figlet", "resize"] {
-        let answer = programs.start_named(function).post("", &vec![b'x'; 40 << 20]);
-        assert_eq!(answer.status, 413, "{function}: {}", answer.text());
+        let response = programs.start_named(function).post("", &vec![b'x'; 40 << 20]);
+        assert_eq!(response.status, 413, "{function}: {}", response.text());
     }
 }

@@ -25,28 +25,28 @@ use tokio::{
 
 use crate::{
     gateway::Inner,
-    responses::{self, Answer},
+    responses::{self, BoxedResponse},
     table::Entry,
-    waiting::ANSWER_LIMIT,
+    waiting::RESPONSE_TIMEOUT,
 };
 
 /// How long a call waits for the leader to report its revision: enough for an election, or for an overloaded Pi.
-const CONFIRMATION_LIMIT: Duration = Duration::from_secs(5);
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long a call waits in total if the leader has newer routes.
-const NEWER_ROUTES_LIMIT: Duration = Duration::from_secs(15);
+const NEWER_ROUTES_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// How long a call waits for the first routes of a node that has just started.
-const FIRST_ROUTES: Duration = Duration::from_secs(3);
+const FIRST_ROUTES_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How long a call waits if the routes list no controller to query.
-const ROUTES_TRAVEL: Duration = Duration::from_millis(400);
+const PROPAGATION_DELAY: Duration = Duration::from_millis(400);
 
 /// The last known leader's head start over the other controllers, and the delay between retries.
-const PAUSE: Duration = Duration::from_millis(250);
+const RETRY_DELAY: Duration = Duration::from_millis(250);
 
 /// The size limit for the leader's response to a revision query.
-const MAX_LATEST_BYTES: usize = 1024;
+const MAX_REVISION_BYTES: usize = 1024;
 
 /// The revision of the leader's routes. Each request costs the leader a round of heartbeats, so a node
 /// sends one at a time, and the response serves all calls that arrived before it was sent.
@@ -63,37 +63,37 @@ impl Inner {
     ///
     /// # Errors
     /// Returns the response for the client if this node cannot confirm that its routes are current.
-    pub(crate) async fn arrives(
+    pub(crate) async fn wait_for_function(
         &self,
         name: &str,
-        wanted: fn(&Entry) -> bool,
-    ) -> Result<Option<Arc<Entry>>, Answer> {
-        let began = Instant::now();
+        predicate: fn(&Entry) -> bool,
+    ) -> Result<Option<Arc<Entry>>, BoxedResponse> {
+        let started = Instant::now();
         let mut changes = self.changed.subscribe();
-        let mut asking = pin!(self.latest_revision());
+        let mut query = pin!(self.latest_revision());
         let mut latest = None;
         loop {
             let table = self.table.load_full();
             let routes = &table.routes;
-            let found = table.find(name).filter(|entry| wanted(entry)).cloned();
+            let found = table.find(name).filter(|entry| predicate(entry)).cloned();
             if found.is_some() || latest.is_some_and(|latest| latest <= routes.revision) {
                 return Ok(found);
             }
-            let (limit, failure): (_, Option<fn() -> Answer>) = if latest.is_some() {
-                (NEWER_ROUTES_LIMIT, Some(responses::routes_unconfirmed))
+            let (limit, failure): (_, Option<fn() -> BoxedResponse>) = if latest.is_some() {
+                (NEWER_ROUTES_TIMEOUT, Some(responses::routes_unconfirmed))
             } else if routes.nodes.is_empty() {
                 // No routes have arrived yet, because they always include at least this node.
-                (FIRST_ROUTES, Some(responses::nothing_known_yet))
+                (FIRST_ROUTES_TIMEOUT, Some(responses::routes_not_loaded))
             } else if routes.leader.is_none() && routes.controllers.is_empty() {
-                (ROUTES_TRAVEL, None)
+                (PROPAGATION_DELAY, None)
             } else {
-                (CONFIRMATION_LIMIT, Some(responses::routes_unconfirmed))
+                (CONFIRMATION_TIMEOUT, Some(responses::routes_unconfirmed))
             };
             tokio::select! {
                 biased;
                 Ok(()) = changes.changed() => {}
-                revision = &mut asking, if latest.is_none() => latest = Some(revision),
-                () = sleep_until(began + limit) => return failure.map_or(Ok(None), |answer| Err(answer())),
+                revision = &mut query, if latest.is_none() => latest = Some(revision),
+                () = sleep_until(started + limit) => return failure.map_or(Ok(None), |response| Err(response())),
             }
         }
     }
@@ -111,29 +111,33 @@ impl Inner {
             }
             let request = requests.fetch_add(1, SeqCst) + 1;
             let routes = self.table.load().routes.clone();
-            match self.ask_controllers(&routes).await {
+            match self.query_controllers(&routes).await {
                 Some(revision) => *last = Some((request, revision)),
-                None => sleep(PAUSE).await,
+                None => sleep(RETRY_DELAY).await,
             }
         }
     }
 
     /// Queries all controllers for the latest revision. Only the leader returns one, but the leader in `routes` may be
     /// out of date.
-    async fn ask_controllers(&self, routes: &Routes) -> Option<Generation> {
-        let mut asked = FuturesUnordered::new();
+    async fn query_controllers(&self, routes: &Routes) -> Option<Generation> {
+        let mut queries = FuturesUnordered::new();
         let others = routes.controllers.iter().filter(|id| Some(**id) != routes.leader);
         for &id in routes.leader.iter().chain(others) {
-            asked.push(async move {
+            queries.push(async move {
                 if Some(id) != routes.leader {
-                    sleep(PAUSE).await;
+                    sleep(RETRY_DELAY).await;
                 }
-                let response = timeout(ANSWER_LIMIT, self.ask_node(id, ROUTES_PATH, MAX_LATEST_BYTES)).await;
+                let response = timeout(
+                    RESPONSE_TIMEOUT,
+                    self.query_node(id, ROUTES_PATH, MAX_REVISION_BYTES),
+                )
+                .await;
                 decode::<LatestRoutes>(response.ok()??.body()).ok()
             });
         }
-        while let Some(answer) = asked.next().await {
-            if let Some(latest) = answer {
+        while let Some(result) = queries.next().await {
+            if let Some(latest) = result {
                 return Some(latest.revision);
             }
         }

@@ -27,19 +27,19 @@ const WINDOW: Duration = Duration::from_secs(15);
 
 /// The number of waiting functions that counts as overload. Below this, all of them are reported to the leader
 /// immediately.
-const OVERLOAD: usize = 64;
+const OVERLOAD_THRESHOLD: usize = 64;
 
 /// The number of functions that the leader is asked to start at once during overload. Namespaces share it, and each
 /// gets at least one, so a newcomer never waits behind another namespace's backlog.
-const AT_ONCE: usize = 8;
+const MAX_CONCURRENT_STARTS: usize = 8;
 
 /// A namespace's permits for requesting replicas from the leader.
 #[derive(Debug)]
-struct Turns(Arc<Semaphore>);
+struct StartPermits(Arc<Semaphore>);
 
-impl Default for Turns {
+impl Default for StartPermits {
     fn default() -> Self {
-        Self(Arc::new(Semaphore::new(OVERLOAD)))
+        Self(Arc::new(Semaphore::new(OVERLOAD_THRESHOLD)))
     }
 }
 
@@ -48,7 +48,7 @@ impl Default for Turns {
 struct Waiting {
     calls: usize,
     /// Increases in order of arrival.
-    number: u64,
+    sequence: u64,
 }
 
 /// The functions of one namespace that are waiting to start.
@@ -58,11 +58,11 @@ struct Backlog {
     arrivals: u64,
     /// The number of functions that have started since the backlog began.
     started: u64,
-    turns: Turns,
+    permits: StartPermits,
     /// When functions started, oldest first.
     starts: VecDeque<Instant>,
     /// When the backlog reached its `floor`, unless it has since dropped to half of that.
-    long_since: Option<Instant>,
+    congested_since: Option<Instant>,
     /// This namespace's share of [`FLOOR`] as of the last call.
     floor: usize,
 }
@@ -74,7 +74,7 @@ impl Backlog {
         self.starts
             .drain(..self.starts.partition_point(|at| now - *at > WINDOW));
         if self.waiting.len() >= self.floor && !self.waiting.contains_key(function) {
-            let is_measured = now - *self.long_since.get_or_insert(now) >= WINDOW;
+            let is_measured = now - *self.congested_since.get_or_insert(now) >= WINDOW;
             // A quarter of the limit is held in reserve, because the start rate varies.
             let expected_starts =
                 self.starts.len() as u128 * (limit * 3 / 4).as_millis() / WINDOW.as_millis();
@@ -85,7 +85,7 @@ impl Backlog {
         self.arrivals += 1;
         let new = Waiting {
             calls: 0,
-            number: self.arrivals,
+            sequence: self.arrivals,
         };
         self.waiting.entry(function.to_owned()).or_insert(new).calls += 1;
         true
@@ -93,8 +93,8 @@ impl Backlog {
 
     /// Returns the number of functions that have waited longer than `function`.
     fn ahead_of(&self, function: &str) -> usize {
-        let own = self.waiting[function].number;
-        self.waiting.values().filter(|other| other.number < own).count()
+        let own = self.waiting[function].sequence;
+        self.waiting.values().filter(|other| other.sequence < own).count()
     }
 
     /// Removes a call. `started` is when its function started, if it did.
@@ -110,7 +110,7 @@ impl Backlog {
         self.starts.extend(started);
         self.started += u64::from(started.is_some());
         if self.waiting.len() <= self.floor / 2 {
-            self.long_since = None;
+            self.congested_since = None;
         }
     }
 }
@@ -126,9 +126,9 @@ impl Backlogs {
 
     /// Adds a call that can wait for `limit`, or returns `None` if it should be refused.
     pub(crate) fn join<'a>(&'a self, function: &'a FunctionName, limit: Duration) -> Option<Waiter<'a>> {
-        let mut all = self.lock();
-        let namespaces = all.len();
-        let backlog = all.entry(function.namespace().to_owned()).or_default();
+        let mut backlogs = self.lock();
+        let namespaces = backlogs.len();
+        let backlog = backlogs.entry(function.namespace().to_owned()).or_default();
         backlog
             .join(function.name(), limit, namespaces, Instant::now())
             .then(|| Waiter {
@@ -151,18 +151,18 @@ pub(crate) struct Waiter<'a> {
 impl Waiter<'_> {
     /// Waits for the call's turn to ask the leader for a replica.
     pub(crate) async fn turn(&self) -> OwnedSemaphorePermit {
-        let (turns, at_once) = {
-            let all = self.backlogs.lock();
-            let waiting: usize = all.values().map(|backlog| backlog.waiting.len()).sum();
-            let at_once = if waiting > OVERLOAD {
-                AT_ONCE.div_ceil(all.len())
+        let (semaphore, concurrency) = {
+            let backlogs = self.backlogs.lock();
+            let waiting: usize = backlogs.values().map(|backlog| backlog.waiting.len()).sum();
+            let concurrency = if waiting > OVERLOAD_THRESHOLD {
+                MAX_CONCURRENT_STARTS.div_ceil(backlogs.len())
             } else {
-                OVERLOAD
+                OVERLOAD_THRESHOLD
             };
-            (all[self.function.namespace()].turns.0.clone(), at_once)
+            (backlogs[self.function.namespace()].permits.0.clone(), concurrency)
         };
-        let permits = u32::try_from(OVERLOAD / at_once).expect("the constant is small");
-        turns
+        let permits = u32::try_from(OVERLOAD_THRESHOLD / concurrency).expect("the constant is small");
+        semaphore
             .acquire_many_owned(permits)
             .await
             .expect("the semaphore is never closed")
@@ -198,11 +198,11 @@ impl Waiter<'_> {
 
 impl Drop for Waiter<'_> {
     fn drop(&mut self) {
-        let mut all = self.backlogs.lock();
-        if let Some(backlog) = all.get_mut(self.function.namespace()) {
+        let mut backlogs = self.backlogs.lock();
+        if let Some(backlog) = backlogs.get_mut(self.function.namespace()) {
             backlog.leave(self.function.name(), self.has_started.then(Instant::now));
             if backlog.waiting.is_empty() {
-                all.remove(self.function.namespace());
+                backlogs.remove(self.function.namespace());
             }
         }
     }
@@ -217,10 +217,10 @@ mod tests {
     /// Simulates five minutes, given the number of new functions and starts in each second. Returns the number of
     /// refusals and the longest wait.
     fn simulate(calls: fn(u64) -> usize, starts: fn(u64) -> usize) -> (usize, Duration) {
-        let (mut backlog, mut queue, began) = (Backlog::default(), VecDeque::new(), Instant::now());
+        let (mut backlog, mut queue, started) = (Backlog::default(), VecDeque::new(), Instant::now());
         let (mut refusals, mut longest) = (0, Duration::ZERO);
         for second in 0..300 {
-            let now = began + Duration::from_secs(second);
+            let now = started + Duration::from_secs(second);
             for function in (0..calls(second)).map(|call| format!("{second}-{call}")) {
                 if backlog.join(&function, LIMIT, 1, now) {
                     queue.push_back((function, now))

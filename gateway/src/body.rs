@@ -22,18 +22,18 @@ use crate::{
 pub struct Body {
     kind: Kind,
     call: Option<Call>,
-    here: Option<LocalCall>,
+    local_call: Option<LocalCall>,
 }
 
 #[derive(Default)]
 enum Kind {
     #[default]
     Empty,
-    Words(Bytes),
+    Full(Bytes),
     Pooled(PooledBody),
     // These variants are boxed so that the common ones are cheap to move.
     Incoming(Box<Incoming>),
-    Hop(Box<transport::Answer>),
+    Hop(Box<transport::ResponseBody>),
     Other(UnsyncBoxBody<Bytes, BoxError>),
 }
 
@@ -41,7 +41,7 @@ impl std::fmt::Debug for Kind {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
             Self::Empty => "Empty",
-            Self::Words(_) => "Words",
+            Self::Full(_) => "Words",
             Self::Pooled(_) => "Pooled",
             Self::Incoming(_) => "Incoming",
             Self::Hop(_) => "Hop",
@@ -62,53 +62,53 @@ impl Body {
         B: HttpBody<Data = Bytes> + Send + 'static,
         B::Error: Into<BoxError>,
     {
-        Self::of(Kind::Other(body.map_err(Into::into).boxed_unsync()))
+        Self::new(Kind::Other(body.map_err(Into::into).boxed_unsync()))
     }
 
-    fn of(kind: Kind) -> Self {
+    fn new(kind: Kind) -> Self {
         Self {
             kind,
             call: None,
-            here: None,
+            local_call: None,
         }
     }
 
     /// Finishes `call` when this body is dropped.
-    pub(crate) fn ends_call(&mut self, call: Call) {
+    pub(crate) fn attach_call(&mut self, call: Call) {
         self.call = Some(call);
     }
 
     /// Finishes the call at the local replica when this body is dropped.
-    pub(crate) fn ends_here(&mut self, here: LocalCall) {
-        self.here = Some(here);
+    pub(crate) fn attach_local_call(&mut self, call: LocalCall) {
+        self.local_call = Some(call);
     }
 }
 
 impl From<Bytes> for Body {
     fn from(bytes: Bytes) -> Self {
-        Self::of(if bytes.is_empty() {
+        Self::new(if bytes.is_empty() {
             Kind::Empty
         } else {
-            Kind::Words(bytes)
+            Kind::Full(bytes)
         })
     }
 }
 
 impl From<Incoming> for Body {
     fn from(body: Incoming) -> Self {
-        Self::of(Kind::Incoming(Box::new(body)))
+        Self::new(Kind::Incoming(Box::new(body)))
     }
 }
 
-impl From<transport::Answer> for Body {
-    fn from(body: transport::Answer) -> Self {
-        Self::of(Kind::Hop(Box::new(body)))
+impl From<transport::ResponseBody> for Body {
+    fn from(body: transport::ResponseBody) -> Self {
+        Self::new(Kind::Hop(Box::new(body)))
     }
 }
 
 impl From<PooledBody> for Body {
     fn from(body: PooledBody) -> Self {
-        Self::of(Kind::Pooled(body))
+        Self::new(Kind::Pooled(body))
     }
 }
 
@@ -122,7 +122,7 @@ impl HttpBody for Body {
     ) -> Poll<Option<Result<Frame<Bytes>, BoxError>>> {
         match &mut self.kind {
             Kind::Empty => Poll::Ready(None),
-            Kind::Words(bytes) => {
+            Kind::Full(bytes) => {
                 let bytes = std::mem::take(bytes);
                 self.kind = Kind::Empty;
                 Poll::Ready(Some(Ok(Frame::data(bytes))))
@@ -137,7 +137,7 @@ impl HttpBody for Body {
     fn is_end_stream(&self) -> bool {
         match &self.kind {
             Kind::Empty => true,
-            Kind::Words(_) => false,
+            Kind::Full(_) => false,
             Kind::Pooled(body) => body.is_end_stream(),
             Kind::Incoming(body) => body.is_end_stream(),
             Kind::Hop(body) => body.is_end_stream(),
@@ -148,7 +148,7 @@ impl HttpBody for Body {
     fn size_hint(&self) -> SizeHint {
         match &self.kind {
             Kind::Empty => SizeHint::with_exact(0),
-            Kind::Words(bytes) => SizeHint::with_exact(bytes.len() as u64),
+            Kind::Full(bytes) => SizeHint::with_exact(bytes.len() as u64),
             Kind::Pooled(body) => body.size_hint(),
             Kind::Incoming(body) => body.size_hint(),
             Kind::Hop(body) => body.size_hint(),

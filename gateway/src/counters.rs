@@ -24,12 +24,12 @@ use tokio::{sync::Notify, time::timeout};
 use crate::{
     holding::Gate,
     last_error::LastError,
-    limiter::{Line, Turn},
+    limiter::{Limiter, Turn},
     waiting::Problem,
 };
 
 /// The status recorded when a client disconnects before the response, as in nginx.
-pub(crate) const CLIENT_LEFT: u16 = 499;
+pub(crate) const CLIENT_DISCONNECTED: u16 = 499;
 
 /// One function's counts since the gateway started, and the state that its waiting calls share.
 #[derive(Debug, Default)]
@@ -39,13 +39,13 @@ pub(crate) struct FunctionCounts {
     waiting: AtomicU32,
     was_demanded: AtomicBool,
     /// The counts for status 200, which is by far the most common.
-    ok: Ended,
+    ok: StatusCounts,
     /// The counts for other statuses. A write lock is needed only when a status first occurs.
-    others: RwLock<BTreeMap<u16, Ended>>,
+    others: RwLock<BTreeMap<u16, StatusCounts>>,
     /// The queue for calls while all replicas are at their limit.
-    pub(crate) line: Arc<Line>,
+    pub(crate) limiter: Arc<Limiter>,
     /// Notified when the function's route changes.
-    pub(crate) routed: Arc<Notify>,
+    pub(crate) route_changed: Arc<Notify>,
     /// The leader's last explanation of why the function cannot run.
     pub(crate) problem: Problem,
     /// The reason for the most recent failure.
@@ -54,18 +54,18 @@ pub(crate) struct FunctionCounts {
 
 /// The calls that finished with one status.
 #[derive(Debug, Default)]
-struct Ended {
+struct StatusCounts {
     count: AtomicU64,
     micros: AtomicU64,
     buckets: [AtomicU64; BUCKETS.len()],
 }
 
-impl Ended {
-    fn record(&self, took: Duration) {
+impl StatusCounts {
+    fn record(&self, duration: Duration) {
         self.count.fetch_add(1, Relaxed);
-        let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
+        let micros = u64::try_from(duration.as_micros()).unwrap_or(u64::MAX);
         self.micros.fetch_add(micros, Relaxed);
-        if let Some(bucket) = bucket(took) {
+        if let Some(bucket) = bucket(duration) {
             self.buckets[bucket].fetch_add(1, Relaxed);
         }
     }
@@ -84,23 +84,23 @@ impl Ended {
 }
 
 impl FunctionCounts {
-    fn finish(&self, status: u16, took: Duration) {
+    fn finish(&self, status: u16, duration: Duration) {
         if status == 200 {
-            return self.ok.record(took);
+            return self.ok.record(duration);
         }
-        if let Some(ended) = self.others.read().get(&status) {
-            return ended.record(took);
+        if let Some(counts) = self.others.read().get(&status) {
+            return counts.record(duration);
         }
         let mut others = self.others.write();
-        others.entry(status).or_default().record(took);
+        others.entry(status).or_default().record(duration);
     }
 
     /// Returns a histogram of call durations for each status.
     pub(crate) fn durations(&self) -> BTreeMap<u16, Durations> {
         let others = self.others.read();
-        let others = others.iter().map(|(status, ended)| (*status, ended));
+        let others = others.iter().map(|(status, counts)| (*status, counts));
         let all = others.chain([(200, &self.ok)]);
-        all.map(|(status, ended)| (status, ended.durations()))
+        all.map(|(status, counts)| (status, counts.durations()))
             .filter(|(_, durations)| durations.count > 0)
             .collect()
     }
@@ -108,7 +108,7 @@ impl FunctionCounts {
     /// Returns the number of calls that finished with a status below 400.
     pub(crate) fn succeeded(&self) -> u64 {
         let others = self.others.read();
-        let others = others.range(..400).map(|(_, ended)| ended.count());
+        let others = others.range(..400).map(|(_, counts)| counts.count());
         self.ok.count() + others.sum::<u64>()
     }
 
@@ -133,13 +133,13 @@ impl FunctionCounts {
         let others = self.others.read();
         let mut finished: BTreeMap<u16, u64> = others
             .iter()
-            .map(|(status, ended)| (*status, ended.count()))
+            .map(|(status, counts)| (*status, counts.count()))
             .collect();
         let ok = self.ok.count();
         if ok > 0 {
             finished.insert(200, ok);
         }
-        let durations = by_duration(others.values().chain([&self.ok]));
+        let durations = duration_histogram(others.values().chain([&self.ok]));
         FunctionCounters {
             function: function.clone(),
             created,
@@ -155,13 +155,16 @@ impl FunctionCounts {
 }
 
 /// Returns the histogram of call durations in the reported format.
-fn by_duration<'a>(all: impl Iterator<Item = &'a Ended>) -> Vec<u64> {
+fn duration_histogram<'a>(statuses: impl Iterator<Item = &'a StatusCounts>) -> Vec<u64> {
     let mut counts = vec![0; BUCKETS.len() + 1];
-    for durations in all.map(Ended::durations) {
+    for durations in statuses.map(StatusCounts::durations) {
         let in_buckets = durations.buckets.iter().sum();
         let longer = durations.count.saturating_sub(in_buckets);
-        let each = durations.buckets.into_iter().chain([longer]);
-        counts.iter_mut().zip(each).for_each(|(sum, count)| *sum += count);
+        let buckets = durations.buckets.into_iter().chain([longer]);
+        counts
+            .iter_mut()
+            .zip(buckets)
+            .for_each(|(sum, count)| *sum += count);
     }
     let used = counts
         .iter()
@@ -175,49 +178,49 @@ fn by_duration<'a>(all: impl Iterator<Item = &'a Ended>) -> Vec<u64> {
 #[derive(Debug, Default)]
 pub(crate) struct ReplicaLoad {
     /// The number of calls in flight from this gateway.
-    own: AtomicU32,
+    own_in_flight: AtomicU32,
     /// The number of calls in flight from any gateway. Always 0 for a remote replica.
-    here: AtomicU32,
+    local_in_flight: AtomicU32,
     /// The number of calls that have started on this node.
-    begun: AtomicU64,
+    started: AtomicU64,
     /// Holds calls while the replica sleeps. Always open for remote replicas.
     pub(crate) gate: Gate,
     /// Notified when the replica's local address changes.
-    pub(crate) moved: Arc<Notify>,
+    pub(crate) address_changed: Arc<Notify>,
     /// The time until which the replica is avoided, in milliseconds since the gateway started.
     avoid_until_ms: AtomicU64,
     /// The maximum number of concurrent calls; 0 means no limit.
     limit: AtomicU32,
     /// The queue for calls on this node while the replica is at its limit.
-    line: Arc<Line>,
+    limiter: Arc<Limiter>,
 }
 
 /// How long to prefer other replicas after one was busy or refused a connection. This gives the leader time to react.
-const AVOIDED_MS: u64 = 5_000;
+const AVOID_MS: u64 = 5_000;
 
 impl ReplicaLoad {
     /// Sets the maximum number of concurrent calls.
-    pub(crate) fn limit_to(&self, most: u32) {
-        self.limit.store(most, Relaxed);
-        self.line.resize(most as usize);
+    pub(crate) fn set_limit(&self, limit: u32) {
+        self.limit.store(limit, Relaxed);
+        self.limiter.resize(limit as usize);
     }
 
     /// The maximum number of concurrent calls, if there is a limit.
     pub(crate) fn limit(&self) -> Option<u32> {
         match self.limit.load(Relaxed) {
             0 => None,
-            most => Some(most),
+            limit => Some(limit),
         }
     }
 
     /// Returns whether this gateway's calls alone have reached the replica's limit.
     pub(crate) fn is_full(&self) -> bool {
-        self.limit().is_some_and(|most| self.own() >= most)
+        self.limit().is_some_and(|limit| self.own_in_flight() >= limit)
     }
 
     /// Records that the replica refused a connection or was busy at `now_ms`.
     pub(crate) fn avoid(&self, now_ms: u64) {
-        self.avoid_until_ms.store(now_ms + AVOIDED_MS, Relaxed);
+        self.avoid_until_ms.store(now_ms + AVOID_MS, Relaxed);
     }
 
     /// Returns whether the replica was recently busy or refused a connection.
@@ -226,23 +229,25 @@ impl ReplicaLoad {
     }
 
     /// Returns the calls in flight that this gateway knows about.
-    pub(crate) fn known(&self) -> u32 {
-        self.own.load(Relaxed).max(self.here.load(Relaxed))
+    pub(crate) fn known_in_flight(&self) -> u32 {
+        self.own_in_flight
+            .load(Relaxed)
+            .max(self.local_in_flight.load(Relaxed))
     }
 
     /// Returns the number of calls in flight from this gateway.
-    pub(crate) fn own(&self) -> u32 {
-        self.own.load(Relaxed)
+    pub(crate) fn own_in_flight(&self) -> u32 {
+        self.own_in_flight.load(Relaxed)
     }
 
     /// Returns the number of calls in flight from any gateway, if the replica is local.
-    pub(crate) fn here(&self) -> u32 {
-        self.here.load(SeqCst)
+    pub(crate) fn local_in_flight(&self) -> u32 {
+        self.local_in_flight.load(SeqCst)
     }
 
     /// Returns the number of calls that have started on this node.
-    pub(crate) fn begun(&self) -> u64 {
-        self.begun.load(Relaxed)
+    pub(crate) fn started(&self) -> u64 {
+        self.started.load(Relaxed)
     }
 }
 
@@ -254,16 +259,16 @@ pub(crate) struct LocalCall {
 }
 
 impl LocalCall {
-    pub(crate) fn begin(load: Arc<ReplicaLoad>) -> Self {
-        load.begun.fetch_add(1, Relaxed);
-        load.here.fetch_add(1, SeqCst);
+    pub(crate) fn start(load: Arc<ReplicaLoad>) -> Self {
+        load.started.fetch_add(1, Relaxed);
+        load.local_in_flight.fetch_add(1, SeqCst);
         Self { load, turn: None }
     }
 
     /// Waits for a free slot at a replica with a concurrency limit. Returns `false` after `max_wait`.
-    pub(crate) async fn wait_for_turn(&mut self, patience: Duration) -> bool {
+    pub(crate) async fn wait_for_turn(&mut self, max_wait: Duration) -> bool {
         if self.turn.is_none() {
-            self.turn = timeout(patience, self.load.line.clone().turn()).await.ok();
+            self.turn = timeout(max_wait, self.load.limiter.clone().turn()).await.ok();
         }
         self.turn.is_some()
     }
@@ -271,7 +276,7 @@ impl LocalCall {
 
 impl Drop for LocalCall {
     fn drop(&mut self) {
-        self.load.here.fetch_sub(1, Relaxed);
+        self.load.local_in_flight.fetch_sub(1, Relaxed);
     }
 }
 
@@ -302,11 +307,11 @@ pub(crate) struct Call {
     turn: Option<Turn>,
     waiting: bool,
     status: u16,
-    began: Instant,
+    started: Instant,
 }
 
 impl Call {
-    pub(crate) fn begin(counts: Arc<FunctionCounts>) -> Self {
+    pub(crate) fn start(counts: Arc<FunctionCounts>) -> Self {
         counts.started.fetch_add(1, Relaxed);
         counts.in_flight.fetch_add(1, Relaxed);
         Self {
@@ -314,13 +319,13 @@ impl Call {
             replica: None,
             turn: None,
             waiting: false,
-            status: CLIENT_LEFT,
-            began: Instant::now(),
+            status: CLIENT_DISCONNECTED,
+            started: Instant::now(),
         }
     }
 
     /// Marks the call as waiting for a replica. Returns `true` if no call was waiting before.
-    pub(crate) fn wait(&mut self) -> bool {
+    pub(crate) fn start_waiting(&mut self) -> bool {
         if self.waiting {
             return false;
         }
@@ -330,14 +335,14 @@ impl Call {
     }
 
     /// Returns the number of active and waiting calls to the same function on this node, including this call.
-    pub(crate) fn together(&self) -> u32 {
+    pub(crate) fn concurrent_calls(&self) -> u32 {
         let waiting = self.counts.waiting.load(Relaxed);
         self.counts.in_flight.load(Relaxed).saturating_add(waiting)
     }
 
     /// Waits for a free slot at a function with a concurrency limit. Returns `false` after `max_wait`.
-    pub(crate) async fn wait_for_turn(&mut self, patience: Duration) -> bool {
-        let turn = timeout(patience, self.counts.line.clone().turn()).await;
+    pub(crate) async fn wait_for_turn(&mut self, max_wait: Duration) -> bool {
+        let turn = timeout(max_wait, self.counts.limiter.clone().turn()).await;
         self.turn = turn.ok();
         self.turn.is_some()
     }
@@ -356,10 +361,10 @@ impl Call {
     }
 
     /// Assigns the call to `replica`, and releases any previous replica.
-    pub(crate) fn go_to(&mut self, replica: &Arc<ReplicaLoad>) {
-        replica.own.fetch_add(1, Relaxed);
-        if let Some(before) = self.replica.replace(replica.clone()) {
-            before.own.fetch_sub(1, Relaxed);
+    pub(crate) fn assign_to(&mut self, replica: &Arc<ReplicaLoad>) {
+        replica.own_in_flight.fetch_add(1, Relaxed);
+        if let Some(previous) = self.replica.replace(replica.clone()) {
+            previous.own_in_flight.fetch_sub(1, Relaxed);
         }
     }
 
@@ -369,7 +374,7 @@ impl Call {
     }
 
     /// Records the status. The call finishes when the last byte of the response is sent.
-    pub(crate) fn answered(&mut self, status: StatusCode) {
+    pub(crate) fn set_status(&mut self, status: StatusCode) {
         self.status = status.as_u16();
     }
 }
@@ -378,10 +383,10 @@ impl Drop for Call {
     fn drop(&mut self) {
         self.stop_waiting();
         if let Some(replica) = &self.replica {
-            replica.own.fetch_sub(1, Relaxed);
+            replica.own_in_flight.fetch_sub(1, Relaxed);
         }
         self.counts.in_flight.fetch_sub(1, Relaxed);
-        self.counts.finish(self.status, self.began.elapsed());
+        self.counts.finish(self.status, self.started.elapsed());
     }
 }
 
@@ -396,16 +401,16 @@ mod tests {
     #[test]
     fn every_call_is_finished_in_flight_or_waiting() {
         let counts = Arc::new(FunctionCounts::default());
-        let mut answered = Call::begin(counts.clone());
-        answered.answered(StatusCode::OK);
-        drop(answered);
-        let mut failed = Call::begin(counts.clone());
-        failed.answered(StatusCode::BAD_GATEWAY);
+        let mut succeeded = Call::start(counts.clone());
+        succeeded.set_status(StatusCode::OK);
+        drop(succeeded);
+        let mut failed = Call::start(counts.clone());
+        failed.set_status(StatusCode::BAD_GATEWAY);
         drop(failed);
-        drop(Call::begin(counts.clone()));
-        let mut waiting = Call::begin(counts.clone());
-        assert!(waiting.wait());
-        let _running = Call::begin(counts.clone());
+        drop(Call::start(counts.clone()));
+        let mut waiting = Call::start(counts.clone());
+        assert!(waiting.start_waiting());
+        let _running = Call::start(counts.clone());
 
         let report = report(&counts);
         assert_eq!(report.started, 5);
@@ -428,23 +433,23 @@ mod tests {
     #[test]
     fn only_the_first_waiting_call_triggers_a_wake_up() {
         let counts = Arc::new(FunctionCounts::default());
-        let (mut first, mut second) = (Call::begin(counts.clone()), Call::begin(counts.clone()));
-        assert!(first.wait());
-        assert!(!second.wait());
+        let (mut first, mut second) = (Call::start(counts.clone()), Call::start(counts.clone()));
+        assert!(first.start_waiting());
+        assert!(!second.start_waiting());
         first.stop_waiting();
         second.stop_waiting();
         assert_eq!((report(&counts).waiting, report(&counts).in_flight), (0, 2));
-        assert!(first.wait());
+        assert!(first.start_waiting());
     }
 
     #[test]
     fn reassigning_a_call_releases_the_previous_replica() {
         let (first, second) = (Arc::<ReplicaLoad>::default(), Arc::<ReplicaLoad>::default());
-        let mut call = Call::begin(Arc::default());
-        call.go_to(&first);
-        call.go_to(&second);
-        assert_eq!((first.own(), second.own()), (0, 1));
+        let mut call = Call::start(Arc::default());
+        call.assign_to(&first);
+        call.assign_to(&second);
+        assert_eq!((first.own_in_flight(), second.own_in_flight()), (0, 1));
         drop(call);
-        assert_eq!(second.own(), 0);
+        assert_eq!(second.own_in_flight(), 0);
     }
 }

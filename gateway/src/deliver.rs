@@ -17,17 +17,17 @@ use crate::{
     local::{HEAD_LIMIT, Local, LocalError},
     path,
     request::{AttemptError, Outgoing},
-    responses::{self, Answer},
+    responses::{self, BoxedResponse},
     table::Target,
     timeline::Step,
 };
 
 /// How long a call waits at a full replica before trying another. This can happen because a gateway cannot see the
 /// calls that other gateways send.
-const TURN_LIMIT: Duration = Duration::from_millis(250);
+const QUEUE_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// How long a call waits at a full replica if it cannot be resent.
-const LONG_TURN_LIMIT: Duration = Duration::from_secs(50);
+const LONG_QUEUE_TIMEOUT: Duration = Duration::from_secs(50);
 
 /// The delay after a watchdog reports that its function is still processing an abandoned call.
 const BUSY_PAUSE: Duration = Duration::from_millis(50);
@@ -41,82 +41,87 @@ impl Inner {
         function: &(dyn Display + Sync),
         path: &str,
         outgoing: &Outgoing,
-    ) -> Result<Answer, AttemptError> {
-        let mut here = LocalCall::begin(target.load.clone());
-        let sent = loop {
+    ) -> Result<BoxedResponse, AttemptError> {
+        let mut local_call = LocalCall::start(target.load.clone());
+        let result = loop {
             let awake;
             let local = match local.take().filter(|_| !target.load.gate.is_closed()) {
                 Some(local) => local,
                 None => {
                     outgoing.enter(Step::Wake);
-                    awake = match Box::pin(self.awake_in_time(target, function, outgoing.source.is_short()))
-                        .await
-                    {
-                        Ok(found) => found.ok_or(AttemptError::Refused)?,
-                        Err(refusal) => return Ok(refusal),
-                    };
+                    awake =
+                        match Box::pin(self.wake_with_timeout(target, function, outgoing.source.is_short()))
+                            .await
+                        {
+                            Ok(found) => found.ok_or(AttemptError::Refused)?,
+                            Err(refusal) => return Ok(refusal),
+                        };
                     &awake
                 }
             };
             if target.load.limit().is_some() {
                 outgoing.enter(Step::Queue);
                 let is_short = outgoing.source.is_short();
-                let patience = if is_short { TURN_LIMIT } else { LONG_TURN_LIMIT };
-                if !Box::pin(here.wait_for_turn(patience)).await {
+                let max_wait = if is_short {
+                    QUEUE_TIMEOUT
+                } else {
+                    LONG_QUEUE_TIMEOUT
+                };
+                if !Box::pin(local_call.wait_for_turn(max_wait)).await {
                     return Err(AttemptError::Busy);
                 }
             }
             outgoing.enter(Step::Function);
-            let sent = if outgoing.upgrade.is_some() {
+            let result = if outgoing.upgrade.is_some() {
                 Box::pin(upgrade(local, outgoing, path)).await
             } else {
                 local.send(outgoing, path).await
             };
-            if !matches!(sent, Err(LocalError::Retired)) {
-                break sent;
+            if !matches!(result, Err(LocalError::Retired)) {
+                break result;
             }
         };
-        let sent = sent.inspect_err(|error| {
+        let result = result.inspect_err(|error| {
             debug!(
                 error = error as &dyn std::error::Error,
                 "a replica did not respond"
             );
         });
-        let mut answer = match sent {
-            Ok(answer) => answer,
+        let mut response = match result {
+            Ok(response) => response,
             Err(LocalError::Encoded) => {
-                let mut answer = responses::unsupported_coding();
-                self.name_node(&mut answer.headers);
-                return Ok(answer);
+                let mut response = responses::unsupported_coding();
+                self.add_node_header(&mut response.headers);
+                return Ok(response);
             }
             Err(LocalError::Refused { .. } | LocalError::Retired) => return Err(AttemptError::Refused),
             Err(LocalError::Broken(_)) => return Err(AttemptError::Broken),
         };
-        if target.load.limit().is_some() && headers::is_busy(&answer) && outgoing.source.is_short() {
+        if target.load.limit().is_some() && headers::is_busy(&response) && outgoing.source.is_short() {
             Box::pin(sleep(BUSY_PAUSE)).await;
             return Err(AttemptError::Busy);
         }
-        answer.body.ends_here(here);
-        self.mark(&mut answer);
-        Ok(answer)
+        response.body.attach_local_call(local_call);
+        self.rewrite_response_headers(&mut response);
+        Ok(response)
     }
 
     /// Removes hop-by-hop and gateway-only headers from a function's response, and adds this node's name.
-    fn mark(&self, answer: &mut Answer) {
-        let is_tunnel = answer.status == StatusCode::SWITCHING_PROTOCOLS;
-        let headers = &mut answer.headers;
-        let protocol = is_tunnel.then(|| headers::upgrade_of(headers)).flatten();
+    fn rewrite_response_headers(&self, response: &mut BoxedResponse) {
+        let is_tunnel = response.status == StatusCode::SWITCHING_PROTOCOLS;
+        let headers = &mut response.headers;
+        let protocol = is_tunnel.then(|| headers::upgrade_protocol(headers)).flatten();
         headers.remove_hop_by_hop();
         if let Some(protocol) = protocol {
-            headers::put_upgrade(headers, &protocol);
+            headers::set_upgrade(headers, &protocol);
         }
         headers.remove(&[REFUSED, I18N, TIMELINE]);
-        self.name_node(headers);
+        self.add_node_header(headers);
     }
 }
 
 /// Sends an upgrade request on a dedicated connection.
-async fn upgrade(local: &Local, outgoing: &Outgoing, path: &str) -> Result<Answer, LocalError> {
+async fn upgrade(local: &Local, outgoing: &Outgoing, path: &str) -> Result<BoxedResponse, LocalError> {
     let broken = |error: hyper::Error| LocalError::Broken(error.into());
     let request = outgoing.to_replica(path::to_replica(path), &local.host);
     let request = request.ok_or_else(|| LocalError::Broken("the body cannot be sent again".into()))?;
@@ -128,9 +133,9 @@ async fn upgrade(local: &Local, outgoing: &Outgoing, path: &str) -> Result<Answe
         .map_err(broken)?;
     // The task finishes when the connection closes or is upgraded.
     tokio::spawn(connection.with_upgrades());
-    let answer = sender.send_request(request).await.map_err(broken)?;
-    let mut answer: Answer = Box::new(answer.map(Body::from).into());
-    take_transfer_encoding(&mut answer.headers, &outgoing.method, answer.status)
+    let response = sender.send_request(request).await.map_err(broken)?;
+    let mut response: BoxedResponse = Box::new(response.map(Body::from).into());
+    take_transfer_encoding(&mut response.headers, &outgoing.method, response.status)
         .map_err(|_| LocalError::Encoded)?;
-    Ok(answer)
+    Ok(response)
 }

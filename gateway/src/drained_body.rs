@@ -18,21 +18,21 @@ use hyper::body::Incoming;
 use tokio::{runtime::Handle, time::timeout};
 
 /// The time and size limits for reading an unwanted body.
-const LINGER: Duration = Duration::from_secs(30);
+const LINGER_TIMEOUT: Duration = Duration::from_secs(30);
 const LINGER_BYTES: usize = 256 << 20;
 
 /// A request body that is read to its end even if it is not needed.
 #[derive(Debug)]
 pub struct DrainedBody {
     incoming: Option<Incoming>,
-    until_read: Option<Box<dyn Any + Send + Sync>>,
+    guard: Option<Box<dyn Any + Send + Sync>>,
 }
 
 impl From<Incoming> for DrainedBody {
     fn from(body: Incoming) -> Self {
         Self {
             incoming: Some(body),
-            until_read: None,
+            guard: None,
         }
     }
 }
@@ -40,7 +40,7 @@ impl From<Incoming> for DrainedBody {
 impl DrainedBody {
     /// Holds `guard` until the body has been read completely or is dropped.
     pub fn with_guard(mut self, guard: impl Send + Sync + 'static) -> Self {
-        self.until_read = Some(Box::new(guard));
+        self.guard = Some(Box::new(guard));
         self
     }
 }
@@ -50,13 +50,13 @@ impl Drop for DrainedBody {
         if let Some(rest) = self.incoming.take().filter(|rest| !rest.is_end_stream())
             && let Ok(runtime) = Handle::try_current()
         {
-            runtime.spawn(timeout(LINGER, forget(rest)));
+            runtime.spawn(timeout(LINGER_TIMEOUT, discard(rest)));
         }
     }
 }
 
 /// Discards the rest of the body, within the limits.
-async fn forget(mut rest: Incoming) {
+async fn discard(mut rest: Incoming) {
     let mut bytes = 0;
     while let Some(Ok(frame)) = rest.frame().await {
         bytes += frame.data_ref().map_or(0, Bytes::len);
@@ -78,8 +78,8 @@ impl Body for DrainedBody {
             return Poll::Ready(None);
         };
         let frame = Pin::new(&mut *body).poll_frame(context);
-        if self.until_read.is_some() && (matches!(frame, Poll::Ready(None)) || self.is_end_stream()) {
-            self.until_read = None;
+        if self.guard.is_some() && (matches!(frame, Poll::Ready(None)) || self.is_end_stream()) {
+            self.guard = None;
         }
         frame
     }

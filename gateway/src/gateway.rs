@@ -29,7 +29,7 @@ use crate::{
     headers::NODE,
     jobs::{JobCallers, JobLimit},
     protection::MAX_LOOKUPS,
-    table::{Maker, Table},
+    table::{Table, TableBuilder},
     timeline::OpenTraces,
 };
 
@@ -74,7 +74,7 @@ pub(crate) struct Inner {
     pub(crate) config: GatewayConfig,
     pub(crate) client: Client,
     pub(crate) table: ArcSwap<Table>,
-    maker: Mutex<Maker>,
+    table_builder: Mutex<TableBuilder>,
     /// Signalled whenever a new route table is published.
     pub(crate) changed: watch::Sender<()>,
     pub(crate) latest_revision: LatestRevision,
@@ -93,7 +93,7 @@ pub(crate) struct Inner {
     pub(crate) traces: OpenTraces,
     /// Limits the number of concurrent credential checks that are sent to controllers.
     pub(crate) lookups: Semaphore,
-    pub(crate) began: Instant,
+    pub(crate) started: Instant,
     pub(crate) node_name: ArcSwap<HeaderValue>,
     pub(crate) served_by: HeaderValue,
     pub(crate) user_agent: HeaderValue,
@@ -112,7 +112,7 @@ impl Gateway {
             config,
             client,
             table: ArcSwap::default(),
-            maker: Mutex::default(),
+            table_builder: Mutex::default(),
             changed: watch::Sender::new(()),
             latest_revision: LatestRevision::default(),
             wake: Notify::new(),
@@ -124,7 +124,7 @@ impl Gateway {
             job_limit: JobLimit::default(),
             traces: OpenTraces::default(),
             lookups: Semaphore::new(MAX_LOOKUPS),
-            began: Instant::now(),
+            started: Instant::now(),
         }))
     }
 
@@ -144,9 +144,9 @@ impl Gateway {
 
     /// Stores the leader's routes, unless they are older than the current routes.
     pub fn set_routes(&self, routes: Routes) {
-        self.change(|maker| {
+        self.change(|builder| {
             let revision = routes.revision;
-            if !maker.set_routes(routes) {
+            if !builder.set_routes(routes) {
                 warn!(%revision, "ignored routes that are older than the current ones");
             }
         });
@@ -154,7 +154,7 @@ impl Gateway {
 
     /// Updates the routes. Returns `false` and keeps them as they are if `changes` are based on another revision.
     pub fn change_routes(&self, changes: RouteChanges) -> bool {
-        self.change(|maker| maker.change_routes(changes))
+        self.change(|builder| builder.change_routes(changes))
     }
 
     /// Sets the HTTP addresses of local replicas. An unloaded replica has `None`, and calls to it wait for an address.
@@ -162,21 +162,21 @@ impl Gateway {
     /// Once this returns, no call gets a connection to a replica's old address. Calls that already have one continue,
     /// so take a [`Self::hold`] first or close their connections before giving the address to another function.
     pub fn set_local(&self, addresses: &BTreeMap<ReplicaId, Option<SocketAddr>>) {
-        self.change(|maker| maker.set_local(addresses));
+        self.change(|builder| builder.set_local(addresses));
     }
 
-    fn change<T>(&self, change: impl FnOnce(&mut Maker) -> T) -> T {
-        let mut maker = self.maker();
-        let result = change(&mut maker);
-        self.0.table.store(maker.table(self.0.config.node));
-        maker.table_published();
-        drop(maker);
+    fn change<T>(&self, change: impl FnOnce(&mut TableBuilder) -> T) -> T {
+        let mut builder = self.table_builder();
+        let result = change(&mut builder);
+        self.0.table.store(builder.table(self.0.config.node));
+        builder.table_published();
+        drop(builder);
         self.0.changed.send_replace(());
         result
     }
 
-    pub(crate) fn maker(&self) -> MutexGuard<'_, Maker> {
-        self.0.maker.lock()
+    pub(crate) fn table_builder(&self) -> MutexGuard<'_, TableBuilder> {
+        self.0.table_builder.lock()
     }
 
     /// Returns the current routes.
@@ -193,27 +193,32 @@ impl Gateway {
     /// is counted by the gateway that the client called, with `started = finished + in_flight + waiting`. If the client
     /// disconnects before the response, the status is 499.
     pub fn counters(&self) -> Vec<FunctionCounters> {
-        self.counters_of(|_| true)
+        self.filtered_counters(|_| true)
     }
 
     /// Like [`Self::counters`], but only for functions with waiting calls, and up to [`BRIEF_COUNTERS`] other busy ones.
     pub fn busy_counters(&self) -> Vec<FunctionCounters> {
-        let mut places = 0..BRIEF_COUNTERS;
-        self.counters_of(|counts| counts.is_demanded() || counts.is_busy() && places.next().is_some())
+        let mut slots = 0..BRIEF_COUNTERS;
+        self.filtered_counters(|counts| counts.is_demanded() || counts.is_busy() && slots.next().is_some())
     }
 
-    fn counters_of(&self, mut wanted: impl FnMut(&FunctionCounts) -> bool) -> Vec<FunctionCounters> {
+    fn filtered_counters(&self, mut predicate: impl FnMut(&FunctionCounts) -> bool) -> Vec<FunctionCounters> {
         let table = self.0.table.load_full();
-        let maker = self.maker();
-        maker
+        let builder = self.table_builder();
+        builder
             .counts()
-            .filter(|(.., counts)| wanted(counts))
+            .filter(|(.., counts)| predicate(counts))
             .map(|(function, created, counts)| {
                 let mut report = counts.report(function, created);
                 let route = table.routes.functions.get(function);
                 let replicas = route.into_iter().flat_map(|route| route.ready.keys());
                 report.replicas = replicas
-                    .map(|replica| (*replica, maker.load(*replica).map_or(0, |load| load.own())))
+                    .map(|replica| {
+                        (
+                            *replica,
+                            builder.load(*replica).map_or(0, |load| load.own_in_flight()),
+                        )
+                    })
                     .filter(|(_, own)| *own > 0)
                     .collect();
                 report
@@ -224,12 +229,12 @@ impl Gateway {
     /// Returns the number of calls in flight on the local `replica`, from all gateways. A draining replica can stop
     /// when this is zero.
     pub fn local_in_flight(&self, replica: ReplicaId) -> u32 {
-        self.local_load(replica).map_or(0, |load| load.here())
+        self.local_load(replica).map_or(0, |load| load.local_in_flight())
     }
 
     pub(crate) fn local_load(&self, replica: ReplicaId) -> Option<Arc<ReplicaLoad>> {
-        let maker = self.maker();
-        maker.load(replica).cloned()
+        let builder = self.table_builder();
+        builder.load(replica).cloned()
     }
 
     /// Completes when a call has started waiting for a replica since this method last completed. The agent then
@@ -245,12 +250,12 @@ fn header(text: String) -> HeaderValue {
 
 impl Inner {
     /// Adds this node's name to the headers of a response.
-    pub(crate) fn name_node(&self, answer: &mut Headers) {
-        answer.insert(NODE, self.node_name.load().as_bytes());
+    pub(crate) fn add_node_header(&self, headers: &mut Headers) {
+        headers.insert(NODE, self.node_name.load().as_bytes());
     }
 
     /// Returns the milliseconds since the gateway started.
     pub(crate) fn now_ms(&self) -> u64 {
-        u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX)
+        u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 }

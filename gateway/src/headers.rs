@@ -11,7 +11,7 @@ use http1::{
     name::{CONNECTION, CONTENT_TYPE, HOST, UPGRADE, USER_AGENT},
 };
 
-use crate::responses::Answer;
+use crate::responses::BoxedResponse;
 
 /// Identifies the call in all logs and traces.
 pub(crate) const CALL_ID: Name = Name::new("x-call-id");
@@ -69,48 +69,48 @@ pub fn remove_hop_by_hop(map: &mut HeaderMap) {
 /// Returns whether the request comes from OpenFaaS's cron connector. Such calls would duplicate the leader's own
 /// schedule.
 pub fn is_cron_connector(headers: &HeaderMap) -> bool {
-    names_cron_connector(&headers.into())
+    is_from_cron_connector(&headers.into())
 }
 
 /// Like [`is_cron_connector`]. A request with a call id does not match, because it comes from a function that forwarded
 /// its own request headers.
-pub(crate) fn names_cron_connector(headers: &Headers) -> bool {
-    headers.all(CONNECTOR).any(|name| name == b"cron-connector") && !headers.contains(CALL_ID)
+pub(crate) fn is_from_cron_connector(headers: &Headers) -> bool {
+    headers.get_all(CONNECTOR).any(|name| name == b"cron-connector") && !headers.contains(CALL_ID)
 }
 
 /// Returns the protocol of a valid upgrade request or response. `h2c` is ignored, so such clients continue with
 /// HTTP/1.1.
-pub(crate) fn upgrade_of(headers: &Headers) -> Option<Vec<u8>> {
-    let wanted = headers.get(UPGRADE)?;
-    let h2c = wanted
+pub(crate) fn upgrade_protocol(headers: &Headers) -> Option<Vec<u8>> {
+    let protocol = headers.get(UPGRADE)?;
+    let h2c = protocol
         .get(..3)
         .is_some_and(|start| start.eq_ignore_ascii_case(b"h2c"));
-    (headers.has_word(CONNECTION, "upgrade") && !h2c).then(|| wanted.to_vec())
+    (headers.has_token(CONNECTION, "upgrade") && !h2c).then(|| protocol.to_vec())
 }
 
 /// Restores the upgrade headers after hop-by-hop headers were removed.
-pub(crate) fn put_upgrade(headers: &mut Headers, protocol: &[u8]) {
+pub(crate) fn set_upgrade(headers: &mut Headers, protocol: &[u8]) {
     headers.insert(CONNECTION, "upgrade");
     headers.insert(UPGRADE, protocol);
 }
 
 /// Returns whether a watchdog rejected the call without processing it, because of `max_inflight`.
-pub(crate) fn is_busy(answer: &Answer) -> bool {
-    answer.status == StatusCode::TOO_MANY_REQUESTS && answer.headers.get(INTERNAL) == Some(LIMITER)
+pub(crate) fn is_busy(response: &BoxedResponse) -> bool {
+    response.status == StatusCode::TOO_MANY_REQUESTS && response.headers.get(INTERNAL) == Some(LIMITER)
 }
 
 /// Marks a 429 response as a watchdog would, so that gateways of every release try another replica if there is one.
-pub(crate) fn mark_busy(answer: &mut Answer) {
-    answer.headers.insert(INTERNAL, LIMITER);
+pub(crate) fn mark_busy(response: &mut BoxedResponse) {
+    response.headers.insert(INTERNAL, LIMITER);
 }
 
 /// Returns whether a watchdog rejected an item because it lacks the job's version of the code.
-pub(crate) fn lacks_version(answer: &Answer) -> bool {
-    answer.status == StatusCode::GONE && answer.headers.get(INTERNAL) == Some(LIMITER)
+pub(crate) fn lacks_version(response: &BoxedResponse) -> bool {
+    response.status == StatusCode::GONE && response.headers.get(INTERNAL) == Some(LIMITER)
 }
 
 /// Deducts `waited` from the time that a nested call has left.
-pub(crate) fn deduct(headers: &mut Headers, waited: Duration) {
+pub(crate) fn deduct_time_left(headers: &mut Headers, waited: Duration) {
     let left = headers
         .get(TIME_LEFT)
         .and_then(|left| str::from_utf8(left).ok()?.parse::<u128>().ok());
@@ -120,21 +120,21 @@ pub(crate) fn deduct(headers: &mut Headers, waited: Duration) {
 }
 
 /// Copies the request's content type to a response that has none, as OpenFaaS does.
-pub(crate) fn give_type(request: &Headers, answer: &mut Headers) {
-    if !answer.contains(CONTENT_TYPE) {
-        answer.append(CONTENT_TYPE, request.get(CONTENT_TYPE).unwrap_or(b"text/plain"));
+pub(crate) fn set_default_content_type(request: &Headers, response: &mut Headers) {
+    if !response.contains(CONTENT_TYPE) {
+        response.append(CONTENT_TYPE, request.get(CONTENT_TYPE).unwrap_or(b"text/plain"));
     }
 }
 
 /// Adds the standard response headers for a prepared `request`. `served_by` identifies this program.
-pub(crate) fn sign(request: &Headers, answer: &mut Headers, served_by: &HeaderValue) {
-    answer.remove(&[CALL_ID, START_TIME, SERVED_BY]);
-    answer.append(CALL_ID, request.get(CALL_ID).unwrap_or_default());
-    answer.append(
+pub(crate) fn add_response_headers(request: &Headers, response: &mut Headers, served_by: &HeaderValue) {
+    response.remove(&[CALL_ID, START_TIME, SERVED_BY]);
+    response.append(CALL_ID, request.get(CALL_ID).unwrap_or_default());
+    response.append(
         START_TIME,
-        request.all(START_TIME).next_back().unwrap_or_default(),
+        request.get_all(START_TIME).next_back().unwrap_or_default(),
     );
-    answer.append(SERVED_BY, served_by);
+    response.append(SERVED_BY, served_by);
 }
 
 /// Removes the forwarding headers, which only trusted proxies may set.
@@ -198,7 +198,7 @@ pub(crate) fn prepare(
     is_proxy: bool,
     now: Duration,
     call_id: u128,
-    agent: &HeaderValue,
+    user_agent: &HeaderValue,
 ) {
     headers.remove_hop_by_hop();
     crate::sandbox::hide_session(headers);
@@ -216,7 +216,7 @@ pub(crate) fn prepare(
         headers.append(FORWARDED_PROTO, "https");
     }
     if !headers.contains(USER_AGENT) {
-        headers.append(USER_AGENT, agent);
+        headers.append(USER_AGENT, user_agent);
     }
     if !headers.contains(CALL_ID) {
         let id = uuid::Builder::from_random_bytes(call_id.to_ne_bytes()).into_uuid();
@@ -256,7 +256,7 @@ mod tests {
     fn prepared_from(map: &mut HeaderMap, is_proxy: bool) -> HeaderMap {
         let caller = Caller::new("10.0.0.9:4711".parse().unwrap(), false);
         let agent = HeaderValue::from_static("bramble-gateway/1");
-        let (mut request, mut answer) = (Headers::from(&*map), Headers::default());
+        let (mut request, mut response) = (Headers::from(&*map), Headers::default());
         prepare(
             &mut request,
             &caller,
@@ -265,9 +265,9 @@ mod tests {
             5,
             &agent,
         );
-        sign(&request, &mut answer, &agent);
+        add_response_headers(&request, &mut response, &agent);
         *map = request.into();
-        answer.into()
+        response.into()
     }
 
     #[test]
@@ -277,7 +277,7 @@ mod tests {
             ("authorization", "Basic eA=="),
             ("accept", "*/*"),
         ]);
-        let answer = prepared(&mut headers);
+        let response = prepared(&mut headers);
         assert_eq!(headers["x-forwarded-host"], "bramble.local:8080");
         assert_eq!(headers["x-forwarded-for"], "10.0.0.9:4711");
         assert_eq!(headers["x-start-time"], "1700000000000000001");
@@ -286,7 +286,7 @@ mod tests {
         assert!(!headers.contains_key("host"));
         let id: uuid::Uuid = headers["x-call-id"].to_str().unwrap().parse().unwrap();
         assert_eq!(id.get_version_num(), 4);
-        assert_eq!(headers["x-call-id"], answer["x-call-id"]);
+        assert_eq!(headers["x-call-id"], response["x-call-id"]);
     }
 
     #[test]
@@ -296,10 +296,10 @@ mod tests {
             ("x-call-id", "my own"),
             ("x-start-time", "7"),
         ]);
-        let answer = prepared(&mut headers);
+        let response = prepared(&mut headers);
         assert_eq!(headers["user-agent"], "mine");
-        assert_eq!(answer["x-call-id"], "my own");
-        assert_eq!(answer["x-start-time"], "1700000000000000001");
+        assert_eq!(response["x-call-id"], "my own");
+        assert_eq!(response["x-start-time"], "1700000000000000001");
         assert_eq!(
             headers.get_all("x-start-time").iter().collect::<Vec<_>>(),
             ["7", "1700000000000000001"]
@@ -308,18 +308,18 @@ mod tests {
 
     #[test]
     fn forwarded_headers_are_accepted_only_from_a_trusted_proxy() {
-        let said = [
+        let sent = [
             ("host", "a"),
             ("x-forwarded-host", "b"),
             ("x-forwarded-for", "1.2.3.4"),
             ("x-forwarded-proto", "https"),
         ];
-        let mut headers = map(&said);
+        let mut headers = map(&sent);
         prepared_from(&mut headers, true);
         assert_eq!(headers["x-forwarded-host"], "b");
         assert_eq!(headers["x-forwarded-for"], "1.2.3.4");
         assert_eq!(headers["x-forwarded-proto"], "https");
-        let mut headers = map(&said);
+        let mut headers = map(&sent);
         prepared_from(&mut headers, false);
         assert_eq!(headers["x-forwarded-host"], "a");
         assert_eq!(headers["x-forwarded-for"], "10.0.0.9:4711");
@@ -334,20 +334,20 @@ mod tests {
         ];
         assert!(is_cron_connector(&map(&names)));
         assert!(!is_cron_connector(&map(&names[..1])));
-        let handed_on = [names[1], ("x-call-id", "1")];
-        assert!(!is_cron_connector(&map(&handed_on)));
+        let forwarded = [names[1], ("x-call-id", "1")];
+        assert!(!is_cron_connector(&map(&forwarded)));
     }
 
     #[test]
     fn an_upgrade_requires_the_connection_header() {
-        let wants = |headers| upgrade_of(&Headers::from(&map(headers))).is_some();
-        assert!(wants(&[
+        let is_upgrade = |headers| upgrade_protocol(&Headers::from(&map(headers))).is_some();
+        assert!(is_upgrade(&[
             ("connection", "keep-alive, Upgrade"),
             ("upgrade", "websocket")
         ]));
-        assert!(!wants(&[("upgrade", "websocket")]));
-        assert!(!wants(&[("connection", "upgrade")]));
-        assert!(!wants(&[
+        assert!(!is_upgrade(&[("upgrade", "websocket")]));
+        assert!(!is_upgrade(&[("connection", "upgrade")]));
+        assert!(!is_upgrade(&[
             ("connection", "Upgrade, HTTP2-Settings"),
             ("upgrade", "h2c")
         ]));
@@ -355,16 +355,16 @@ mod tests {
 
     #[test]
     fn content_type_defaults_to_the_request_type_or_plain_text() {
-        let sign = |request: &[(&'static str, &str)], answer: &[(&'static str, &str)]| {
-            let mut answer = Headers::from(&map(answer));
-            give_type(&Headers::from(&map(request)), &mut answer);
-            String::from_utf8_lossy(answer.get(CONTENT_TYPE).unwrap()).into_owned()
+        let content_type = |request: &[(&'static str, &str)], response: &[(&'static str, &str)]| {
+            let mut response = Headers::from(&map(response));
+            set_default_content_type(&Headers::from(&map(request)), &mut response);
+            String::from_utf8_lossy(response.get(CONTENT_TYPE).unwrap()).into_owned()
         };
         assert_eq!(
-            sign(&[("content-type", "a/b")], &[("content-type", "c/d")]),
+            content_type(&[("content-type", "a/b")], &[("content-type", "c/d")]),
             "c/d"
         );
-        assert_eq!(sign(&[("content-type", "a/b")], &[]), "a/b");
-        assert_eq!(sign(&[], &[]), "text/plain");
+        assert_eq!(content_type(&[("content-type", "a/b")], &[]), "a/b");
+        assert_eq!(content_type(&[], &[]), "text/plain");
     }
 }

@@ -23,7 +23,7 @@ use crate::{
     gateway::Inner,
     headers,
     local::Local,
-    responses::{self, Answer},
+    responses::{self, BoxedResponse},
     table::{ReplicaLocation, Target},
 };
 
@@ -77,7 +77,7 @@ impl Hold {
     /// Waits until a call arrives or the replica is woken explicitly.
     pub async fn called(&self) {
         self.load.gate.called.notified().await;
-        if self.load.here() > 0 {
+        if self.load.local_in_flight() > 0 {
             self.wakes.fetch_add(1, Relaxed);
         }
     }
@@ -97,7 +97,7 @@ impl Gateway {
         // A call increments the counter before checking the gate, so it is either counted here or blocked there.
         let wakes = Arc::clone(&self.0.wakes);
         let hold = Hold { load, wakes };
-        (hold.load.here() == 0).then_some(hold)
+        (hold.load.local_in_flight() == 0).then_some(hold)
     }
 
     /// Wakes the local `replica` as if a call had arrived.
@@ -114,7 +114,7 @@ impl Gateway {
 
     /// Returns the number of calls to the local `replica` that have started.
     pub fn local_calls(&self, replica: ReplicaId) -> u64 {
-        self.local_load(replica).map_or(0, |load| load.begun())
+        self.local_load(replica).map_or(0, |load| load.started())
     }
 
     /// Waits until a call needs a local replica that is stopped.
@@ -125,19 +125,19 @@ impl Gateway {
 
 impl Inner {
     /// Waits until `target`, which is on this node, is awake. Returns `None` if it is gone.
-    pub(crate) async fn awake(&self, target: &Target) -> Option<Arc<Local>> {
+    pub(crate) async fn wait_until_awake(&self, target: &Target) -> Option<Arc<Local>> {
         target.load.gate.pass().await;
         loop {
-            let moved = target.load.moved.notified();
+            let address_changed = target.load.address_changed.notified();
             // Looks the replica up again, because a restart changes its address.
-            let found = self.table.load().here(target.replica)?.place.clone();
-            if let ReplicaLocation::Here(Some(local)) = found
+            let found = self.table.load().local_replica(target.replica)?.location.clone();
+            if let ReplicaLocation::Local(Some(local)) = found
                 && !local.is_retired()
             {
                 return Some(local);
             }
             self.start.notify_one();
-            moved.await;
+            address_changed.await;
         }
     }
 
@@ -145,16 +145,16 @@ impl Inner {
     ///
     /// # Errors
     /// Returns the response for the client if the replica does not wake in time, or is not expected to.
-    pub(crate) async fn awake_in_time(
+    pub(crate) async fn wake_with_timeout(
         &self,
         target: &Target,
         function: &(dyn Display + Sync),
         can_be_resent: bool,
-    ) -> Result<Option<Arc<Local>>, Answer> {
+    ) -> Result<Option<Arc<Local>>, BoxedResponse> {
         let Ok(function) = function.to_string().parse::<FunctionName>() else {
             return Ok(None);
         };
-        let (patience, is_unloaded) = {
+        let (max_wait, is_unloaded) = {
             let table = self.table.load();
             let limit = table
                 .routes
@@ -164,30 +164,30 @@ impl Inner {
             let route = table.routes.functions.get(&function);
             let has_others = route.is_some_and(|route| route.ready.len() > 1);
             // Leave time to try another replica, or to respond before the client's gateway reports a function timeout.
-            let patience = if can_be_resent && has_others {
+            let max_wait = if can_be_resent && has_others {
                 limit / 2
             } else {
                 limit * 9 / 10
             };
-            let place = table.here(target.replica).map(|target| &target.place);
-            (patience, matches!(place, Some(ReplicaLocation::Here(None))))
+            let location = table.local_replica(target.replica).map(|target| &target.location);
+            (max_wait, matches!(location, Some(ReplicaLocation::Local(None))))
         };
         // A frozen replica does not wait for other functions to start.
-        let waiter = is_unloaded.then(|| self.waking.join(&function, patience));
+        let waiter = is_unloaded.then(|| self.waking.join(&function, max_wait));
         let mut refusal = match waiter {
             Some(None) => responses::too_many_starts(&function),
             waiter => {
                 let waiter = waiter.flatten();
                 tokio::select! {
                     biased;
-                    woken = timeout(patience, self.awake(target)) => match woken {
+                    woken = timeout(max_wait, self.wait_until_awake(target)) => match woken {
                         Ok(local) => {
                             if let Some(waiter) = waiter.filter(|_| local.is_some()) {
                                 waiter.finish();
                             }
                             return Ok(local);
                         }
-                        Err(_) => responses::not_woken(function.name(), patience),
+                        Err(_) => responses::wake_timed_out(function.name(), max_wait),
                     },
                     true = async {
                         match &waiter {
@@ -199,7 +199,7 @@ impl Inner {
             }
         };
         headers::mark_busy(&mut refusal);
-        self.name_node(&mut refusal.headers);
+        self.add_node_header(&mut refusal.headers);
         Err(refusal)
     }
 }
@@ -225,8 +225,8 @@ mod tests {
         };
         load.gate.called.notify_one();
         hold.called().await;
-        assert_eq!(wakes.load(Relaxed), 0, "it was woken, but by no call");
-        let call = LocalCall::begin(load.clone());
+        assert_eq!(wakes.load(Relaxed), 0, "an explicit wake should not be counted");
+        let call = LocalCall::start(load.clone());
         assert!(!passes(&load).await);
         hold.called().await;
         assert_eq!(wakes.load(Relaxed), 1);
@@ -243,14 +243,14 @@ mod tests {
         load.gate.close();
         let hold = Hold { load, wakes };
         let called = timeout(Duration::from_millis(20), hold.called()).await;
-        assert!(called.is_err(), "the calls of before do not count");
+        assert!(called.is_err(), "earlier calls should not wake the replica");
     }
 
     #[test]
     fn a_replica_counts_its_calls() {
         let load = Arc::<ReplicaLoad>::default();
-        let _first = LocalCall::begin(load.clone());
-        drop(LocalCall::begin(load.clone()));
-        assert_eq!((load.here(), load.begun()), (1, 2));
+        let _first = LocalCall::start(load.clone());
+        drop(LocalCall::start(load.clone()));
+        assert_eq!((load.local_in_flight(), load.started()), (1, 2));
     }
 }

@@ -20,7 +20,7 @@ use crate::{
     path, protection,
     remote::Remote,
     request::{AttemptError, Outgoing},
-    responses::{self, Answer},
+    responses::{self, BoxedResponse},
     table::{Entry, ReplicaLocation, Target},
     timeline::{Step, Trace},
     tunnel,
@@ -47,21 +47,21 @@ impl Gateway {
 
 impl Inner {
     /// Implements [`Gateway::invoke_hop`] for requests from either HTTP parser.
-    pub(crate) async fn invoke_hop(&self, peer: NodeId, mut outgoing: Outgoing) -> Answer {
+    pub(crate) async fn invoke_hop(&self, peer: NodeId, mut outgoing: Outgoing) -> BoxedResponse {
         outgoing.headers.remove_hop_by_hop();
-        self.job_limit.announce(&mut outgoing.headers);
+        self.job_limit.set_header(&mut outgoing.headers);
         if outgoing.headers.contains(TIMELINE) {
-            outgoing.trace = Trace::of_hop(self, &mut outgoing.headers);
+            outgoing.trace = Trace::for_hop(self, &mut outgoing.headers);
         }
-        let mut answer = self.serve_hop(peer, &mut outgoing).await;
+        let mut response = self.serve_hop(peer, &mut outgoing).await;
         if let Some(trace) = &outgoing.trace {
-            trace.report_to_node(&mut answer);
+            trace.report_to_node(&mut response);
         }
-        answer
+        response
     }
 
-    async fn serve_hop(&self, peer: NodeId, outgoing: &mut Outgoing) -> Answer {
-        let Some((replica, called)) = path::hop(outgoing.target.as_str()) else {
+    async fn serve_hop(&self, peer: NodeId, outgoing: &mut Outgoing) -> BoxedResponse {
+        let Some((replica, called)) = path::parse_hop(outgoing.target.as_str()) else {
             return responses::no_such_path();
         };
         if !outgoing.target.as_str().starts_with(path::CHECKED_HOP_PREFIX) {
@@ -78,30 +78,30 @@ impl Inner {
         let mut refused = None;
         // Try twice, because the first replica may have just died.
         for _ in 0..2 {
-            let Some(target) = self.own_replica(replica, called.function, refused) else {
+            let Some(target) = self.local_replica(replica, called.function, refused) else {
                 break;
             };
-            let ReplicaLocation::Here(local) = &target.place else {
+            let ReplicaLocation::Local(local) = &target.location else {
                 break;
             };
             match self
                 .deliver(&target, local.as_ref(), &called.function, called.rest, outgoing)
                 .await
             {
-                Ok(answer) if answer.status == StatusCode::SWITCHING_PROTOCOLS => {
-                    let dug = tunnel::open(outgoing.upgrade.take(), answer, ());
-                    return dug.unwrap_or_else(|| self.broken_off(called.function));
+                Ok(response) if response.status == StatusCode::SWITCHING_PROTOCOLS => {
+                    let upgraded = tunnel::open(outgoing.upgrade.take(), response, ());
+                    return upgraded.unwrap_or_else(|| self.broken_response(called.function));
                 }
-                Ok(answer) => {
+                Ok(response) => {
                     outgoing.source.settle();
-                    return answer;
+                    return response;
                 }
                 Err(AttemptError::Busy) => return responses::refused(REPLICA_BUSY),
                 Err(AttemptError::Refused) => {
                     target.load.avoid(self.now_ms());
                     refused = Some(target.replica);
                 }
-                Err(AttemptError::Broken) => return self.broken_off(called.function),
+                Err(AttemptError::Broken) => return self.broken_response(called.function),
             }
         }
         debug!(%peer, %replica, "refused a hop: the replica is gone");
@@ -109,27 +109,35 @@ impl Inner {
     }
 
     /// Returns the requested replica if it is local, or else another local replica of the same function.
-    fn own_replica(&self, wanted: ReplicaId, function: &str, refused: Option<ReplicaId>) -> Option<Target> {
+    fn local_replica(
+        &self,
+        requested: ReplicaId,
+        function: &str,
+        refused: Option<ReplicaId>,
+    ) -> Option<Target> {
         let table = self.table.load();
-        if Some(wanted) != refused
-            && let Some(target) = table.here(wanted)
+        if Some(requested) != refused
+            && let Some(target) = table.local_replica(requested)
         {
             return Some(target.clone());
         }
         let targets = &table.find(function)?.targets;
-        let here: Vec<Target> = targets
+        let local_targets: Vec<Target> = targets
             .iter()
-            .filter(|target| matches!(target.place, ReplicaLocation::Here(_)))
+            .filter(|target| matches!(target.location, ReplicaLocation::Local(_)))
             .cloned()
             .collect();
-        choose(&here, refused, self.now_ms(), |below| fastrand::usize(..below)).cloned()
+        choose(&local_targets, refused, self.now_ms(), |below| {
+            fastrand::usize(..below)
+        })
+        .cloned()
     }
 
     /// Returns the error response for a broken connection to a local replica.
-    fn broken_off(&self, function: &str) -> Answer {
-        let mut answer = responses::broken(function.split('.').next().unwrap_or(function));
-        self.name_node(&mut answer.headers);
-        answer
+    fn broken_response(&self, function: &str) -> BoxedResponse {
+        let mut response = responses::connection_closed(function.split('.').next().unwrap_or(function));
+        self.add_node_header(&mut response.headers);
+        response
     }
 
     /// Forwards a client's request to `target`, which is on `remote`.
@@ -140,35 +148,40 @@ impl Inner {
         entry: &Entry,
         rest: &str,
         outgoing: &Outgoing,
-    ) -> Result<Answer, AttemptError> {
+    ) -> Result<BoxedResponse, AttemptError> {
         outgoing.enter(Step::Remote);
         let path = path::to_hop(target.replica, &entry.function, rest, entry.policy.is_some());
-        let mut answer = match remote.send(&self.client, outgoing, &path).await {
+        let mut response = match remote.send(&self.client, outgoing, &path).await {
             Some(sent) => sent?,
             // Boxed, so that other calls do not pay for the size of this future.
             None => Box::pin(self.request(remote.peer, path, outgoing)).await?,
         };
         // A response without a node name is not from a gateway, which means that the peer no longer accepts this node.
-        match answer.headers.get(REFUSED) {
-            Some(why) if why == REPLICA_BUSY.as_bytes() => return Err(AttemptError::Busy),
-            None if answer.headers.contains(NODE) => {}
+        match response.headers.get(REFUSED) {
+            Some(reason) if reason == REPLICA_BUSY.as_bytes() => return Err(AttemptError::Busy),
+            None if response.headers.contains(NODE) => {}
             _ => return Err(AttemptError::Refused),
         }
-        if answer.status != StatusCode::SWITCHING_PROTOCOLS {
-            answer.headers.remove_hop_by_hop();
+        if response.status != StatusCode::SWITCHING_PROTOCOLS {
+            response.headers.remove_hop_by_hop();
         }
         if let Some(trace) = &outgoing.trace {
-            trace.take_remote(&mut answer.headers);
+            trace.take_remote(&mut response.headers);
         }
-        Ok(answer)
+        Ok(response)
     }
 
     /// Sends a hop over HTTP/2, or on a dedicated connection if it is an upgrade.
-    async fn request(&self, peer: Peer, path: String, outgoing: &Outgoing) -> Result<Answer, AttemptError> {
+    async fn request(
+        &self,
+        peer: Peer,
+        path: String,
+        outgoing: &Outgoing,
+    ) -> Result<BoxedResponse, AttemptError> {
         let Ok(uri) = Uri::try_from(path) else {
-            let mut answer = responses::path_too_long();
-            self.name_node(&mut answer.headers);
-            return Ok(answer);
+            let mut response = responses::path_too_long();
+            self.add_node_header(&mut response.headers);
+            return Ok(response);
         };
         let request = outgoing.to_gateway(uri).ok_or(AttemptError::Broken)?;
         let sent = if outgoing.upgrade.is_some() {
@@ -176,14 +189,14 @@ impl Inner {
         } else {
             self.client.request(peer, request).await
         };
-        let answer = sent.map_err(|error| {
+        let response = sent.map_err(|error| {
             debug!(error = &error as &dyn std::error::Error, "a hop failed");
-            if error.nothing_was_begun() {
+            if error.is_safe_to_retry() {
                 AttemptError::Refused
             } else {
                 AttemptError::Broken
             }
         })?;
-        Ok(Box::new(answer.map(Body::from).into()))
+        Ok(Box::new(response.map(Body::from).into()))
     }
 }

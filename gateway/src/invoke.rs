@@ -24,7 +24,7 @@ use crate::{
     protection::{self, Admitted, Origin, Recognise},
     request::{AttemptError, Outgoing},
     request_body::Source,
-    responses::{self, Answer},
+    responses::{self, BoxedResponse},
     retry::{Attempt, Failure, Next, Retry, Verdict, Wait},
     sandbox,
     table::{Entry, ReplicaLocation, Table},
@@ -35,11 +35,11 @@ use crate::{
 
 /// How long a call waits for new replicas after all of them have refused it. The leader marks a node as down after 4.5
 /// s, and a replica starts within a few seconds.
-const REFUSED_LIMIT: Duration = Duration::from_secs(10);
+const REFUSED_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The delay before retrying a replica that refused, even without new routes. It may have restarted before the leader
 /// noticed.
-const REFUSED_PAUSE: Duration = Duration::from_millis(500);
+const REFUSED_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 impl Gateway {
     /// Forwards a client's request for `/function/{name}[.{namespace}][/path]` to a replica, and returns the response.
@@ -73,7 +73,7 @@ impl Gateway {
     /// Returns whether the function that `path` invokes is served on the public port.
     pub fn is_public(&self, path: &str) -> bool {
         let table = self.0.table.load();
-        let called = path::public(path).and_then(|called| table.find(called.function));
+        let called = path::parse_public(path).and_then(|called| table.find(called.function));
         called.is_some_and(|entry| entry.is_public)
     }
 
@@ -83,28 +83,32 @@ impl Gateway {
     /// # Errors
     /// Returns the response for the client if this node cannot confirm that its routes are current.
     pub async fn confirm_public(&self, path: &str) -> Result<bool, Box<Response<Body>>> {
-        let Some(called) = path::public(path) else {
+        let Some(called) = path::parse_public(path) else {
             return Ok(false);
         };
-        match self.0.arrives(called.function, |entry| entry.is_public).await {
+        match self
+            .0
+            .wait_for_function(called.function, |entry| entry.is_public)
+            .await
+        {
             Ok(entry) => Ok(entry.is_some()),
-            Err(answer) => Err(Box::new((*answer).into())),
+            Err(response) => Err(Box::new((*response).into())),
         }
     }
 
     /// Prepares the headers of a request for [`Gateway::invoke_queued`], and returns the headers for the response that
     /// confirms the queuing. The forwarding headers must already have been checked.
     pub fn sign_queued(&self, headers: &mut HeaderMap, client: SocketAddr) -> HeaderMap {
-        let (mut request, mut answer) = (Headers::from(&*headers), Headers::default());
+        let (mut request, mut response) = (Headers::from(&*headers), Headers::default());
         self.0.prepare(&mut request, &Caller::new(client, false), true);
-        headers::sign(&request, &mut answer, &self.0.served_by);
+        headers::add_response_headers(&request, &mut response, &self.0.served_by);
         *headers = request.into();
-        answer.into()
+        response.into()
     }
 
     /// Forwards a queued request for `/function/{name}[.{namespace}][/path]` to a replica. The response must start
     /// within `min_timeout`, or within the function's own limit if that is longer.
-    pub async fn invoke_queued(&self, request: Request<Bytes>, least: Duration) -> Response<Body> {
+    pub async fn invoke_queued(&self, request: Request<Bytes>, min_timeout: Duration) -> Response<Body> {
         let (parts, body) = request.into_parts();
         let mut outgoing = Outgoing::new(&parts, Source::Whole(body));
         // A queued call outlives the call that queued it.
@@ -115,8 +119,10 @@ impl Gateway {
                 .get::<Admitted>()
                 .map(|admitted| admitted.0.as_str()),
         );
-        let answer = self.0.dispatch(self.0.table.load(), &mut outgoing, origin, least);
-        (*answer.await).into()
+        let response = self
+            .0
+            .dispatch(self.0.table.load(), &mut outgoing, origin, min_timeout);
+        (*response.await).into()
     }
 }
 
@@ -127,23 +133,23 @@ impl Inner {
         mut outgoing: Outgoing,
         caller: &Caller,
         recognise: Recognise<'_>,
-    ) -> Answer {
+    ) -> BoxedResponse {
         let service_worker = sandbox::wants_service_worker(&outgoing.headers);
         // The connector sends no body, so most requests skip the header check.
         let cron_connector = outgoing.method == Method::POST
             && matches!(outgoing.source, Source::Empty)
-            && headers::names_cron_connector(&outgoing.headers);
+            && headers::is_from_cron_connector(&outgoing.headers);
         let table = self.table.load();
         let is_proxy = table.routes.gateway.trusts(caller.ip);
         self.prepare(&mut outgoing.headers, caller, is_proxy);
         if outgoing.headers.contains(headers::TRACEPARENT) && !caller.is_outside {
-            outgoing.trace = Trace::of_call(self, &mut outgoing.headers);
+            outgoing.trace = Trace::for_call(self, &mut outgoing.headers);
         }
         let error_key = private_errors::take_key(&mut outgoing.headers);
-        let mut answer = if service_worker {
+        let mut response = if service_worker {
             responses::no_service_worker()
         } else if cron_connector {
-            responses::runs_by_itself()
+            responses::cron_connector_notice()
         } else {
             self.dispatch(
                 table,
@@ -153,22 +159,22 @@ impl Inner {
             )
             .await
         };
-        if private_errors::reveals_error(answer.status, &answer.headers) {
-            answer = Box::pin(self.hide_error(answer, outgoing.target.as_str(), caller, error_key)).await;
+        if private_errors::reveals_error(response.status, &response.headers) {
+            response = Box::pin(self.hide_error(response, outgoing.target.as_str(), caller, error_key)).await;
         }
         // A content type on a 304 would replace the cached response's content type.
         if !matches!(
-            answer.status,
+            response.status,
             StatusCode::SWITCHING_PROTOCOLS | StatusCode::NOT_MODIFIED
         ) {
-            headers::give_type(&outgoing.headers, &mut answer.headers);
+            headers::set_default_content_type(&outgoing.headers, &mut response.headers);
         }
-        sandbox::confine(&mut answer.headers);
-        headers::sign(&outgoing.headers, &mut answer.headers, &self.served_by);
+        sandbox::confine(&mut response.headers);
+        headers::add_response_headers(&outgoing.headers, &mut response.headers, &self.served_by);
         if let Some(trace) = outgoing.trace.take() {
-            trace.report_to_client(&mut answer);
+            trace.report_to_client(&mut response);
         }
-        answer
+        response
     }
 
     /// Calls [`headers::prepare`] with the current time and a random call id.
@@ -184,73 +190,74 @@ impl Inner {
         table: Guard<Arc<Table>>,
         outgoing: &mut Outgoing,
         origin: Origin<'_>,
-        least: Duration,
-    ) -> Answer {
-        self.job_limit.announce(&mut outgoing.headers);
-        let Some(called) = path::public(outgoing.target.as_str()) else {
+        min_timeout: Duration,
+    ) -> BoxedResponse {
+        self.job_limit.set_header(&mut outgoing.headers);
+        let Some(called) = path::parse_public(outgoing.target.as_str()) else {
             return responses::no_such_path();
         };
         let known = table.find(called.function).cloned();
         drop(table);
         let mut entry = match known {
             Some(entry) => entry,
-            None => match Box::pin(self.arrives(called.function, |_| true)).await {
+            None => match Box::pin(self.wait_for_function(called.function, |_| true)).await {
                 Ok(Some(entry)) => entry,
                 Ok(None) => return responses::unknown_function(called.function),
-                Err(answer) => return answer,
+                Err(response) => return response,
             },
         };
         if let Some(trace) = &outgoing.trace {
-            trace.found(&entry.function);
+            trace.set_function(&entry.function);
         }
         if entry.policy.is_none() {
             outgoing.headers.remove(&protection::RESERVED);
         } else if !self.admits_token(&entry, origin, &mut outgoing.headers) {
             entry = match Box::pin(self.admit(entry, origin, &mut outgoing.headers)).await {
                 Ok(entry) => entry,
-                Err(answer) => return answer,
+                Err(response) => return response,
             };
         }
         if !is_allowed(&outgoing.method) {
             return responses::method_not_allowed();
         }
-        let mut call = Call::begin(entry.counts.clone());
-        let most = self.config.max_calls;
-        let mut answer = if call.together() > most {
-            responses::too_many(entry.function.name(), most)
+        let mut call = Call::start(entry.counts.clone());
+        let max_calls = self.config.max_calls;
+        let mut response = if call.concurrent_calls() > max_calls {
+            responses::too_many_calls(entry.function.name(), max_calls)
         } else {
             let rest_at = outgoing.target.as_str().len() - called.rest.len();
-            self.carry(&mut call, entry, rest_at, outgoing, least).await
+            self.send_with_retries(&mut call, entry, rest_at, outgoing, min_timeout)
+                .await
         };
-        call.answered(answer.status);
-        if answer.status == StatusCode::SWITCHING_PROTOCOLS {
+        call.set_status(response.status);
+        if response.status == StatusCode::SWITCHING_PROTOCOLS {
             let upgrade = outgoing.upgrade.take();
-            return tunnel::open(upgrade, answer, call).unwrap_or_else(|| {
-                let called = path::public(outgoing.target.as_str());
-                responses::broken(called.map_or("", |called| called.function))
+            return tunnel::open(upgrade, response, call).unwrap_or_else(|| {
+                let called = path::parse_public(outgoing.target.as_str());
+                responses::connection_closed(called.map_or("", |called| called.function))
             });
         }
-        last_error::capture(&mut answer, call.counts());
-        answer.body.ends_call(call);
-        answer
+        last_error::capture(&mut response, call.counts());
+        response.body.attach_call(call);
+        response
     }
 
     /// Returns how long a call waits for its turn. This equals the wait for a replica, regardless of the function's own
     /// time limit.
-    fn turn_limit(&self, entry: &Entry, least: Duration) -> Duration {
-        entry.wait_limit(self.config.wait_limit).max(least)
+    fn turn_timeout(&self, entry: &Entry, min_timeout: Duration) -> Duration {
+        entry.wait_limit(self.config.wait_limit).max(min_timeout)
     }
 
     /// Sends the call to replicas until one accepts it or [`Retry`] gives up. The function's own part of the target starts
     /// at `rest_at`.
-    async fn carry(
+    async fn send_with_retries(
         &self,
         call: &mut Call,
         mut entry: Arc<Entry>,
         rest_at: usize,
         outgoing: &mut Outgoing,
-        least: Duration,
-    ) -> Answer {
+        min_timeout: Duration,
+    ) -> BoxedResponse {
         let mut retry = Retry::default();
         let mut changes = None;
         loop {
@@ -264,10 +271,11 @@ impl Inner {
                 Next::Attempt(target) => target,
                 Next::Wait(wait) => {
                     // Boxed, so that calls that never wait do not pay for the size of this future.
-                    let waiting = Box::pin(self.wait_for(wait, call, &entry, outgoing, &mut changes, least));
+                    let waiting =
+                        Box::pin(self.wait_for(wait, call, &entry, outgoing, &mut changes, min_timeout));
                     entry = match waiting.await {
                         Ok(entry) => entry,
-                        Err(answer) => return answer,
+                        Err(response) => return response,
                     };
                     retry.routes_loaded(entry.targets.len());
                     continue;
@@ -275,24 +283,25 @@ impl Inner {
             };
             let (outgoing, rest) = (&*outgoing, &outgoing.target.as_str()[rest_at..]);
             call.stop_waiting();
-            call.go_to(&target.load);
-            let answer = pin!(async {
-                match &target.place {
-                    ReplicaLocation::Here(local) => {
+            call.assign_to(&target.load);
+            let response = pin!(async {
+                match &target.location {
+                    ReplicaLocation::Local(local) => {
                         self.deliver(target, local.as_ref(), &entry.function, rest, outgoing)
                             .await
                     }
-                    ReplicaLocation::There(remote) => {
+                    ReplicaLocation::Remote(remote) => {
                         self.forward_to_node(remote, target, &entry, rest, outgoing).await
                     }
                 }
             });
-            let limit = entry.invoke_limit(self.config.invoke_limit).max(least);
-            let is_moving = || outgoing.source.moved() || self.job_callers.contain(&entry.function);
-            let Some(outcome) = in_time(is_moving, answer, limit).await else {
+            let limit = entry.invoke_limit(self.config.invoke_limit).max(min_timeout);
+            let is_progressing =
+                || outgoing.source.take_progress() || self.job_callers.contains(&entry.function);
+            let Some(outcome) = timeout_unless_progressing(is_progressing, response, limit).await else {
                 return responses::timed_out(entry.function.name(), limit);
             };
-            if let Some(failure) = self.failure(&outcome, &entry, least) {
+            if let Some(failure) = self.classify_failure(&outcome, &entry, min_timeout) {
                 let attempt = Attempt {
                     replica: target.replica,
                     replicas: entry.targets.len(),
@@ -312,31 +321,31 @@ impl Inner {
             }
             let name = entry.function.name();
             return match outcome {
-                Ok(answer) => {
+                Ok(response) => {
                     outgoing.source.settle();
-                    answer
+                    response
                 }
-                Err(AttemptError::Busy) => responses::all_busy(name, self.turn_limit(&entry, least)),
-                Err(AttemptError::Broken) => responses::broken(name),
+                Err(AttemptError::Busy) => responses::all_busy(name, self.turn_timeout(&entry, min_timeout)),
+                Err(AttemptError::Broken) => responses::connection_closed(name),
                 Err(AttemptError::Refused) => responses::unreachable(name),
             };
         }
     }
 
     /// Classifies the outcome of an attempt. Returns `None` if the replica handled the call.
-    fn failure(
+    fn classify_failure(
         &self,
-        outcome: &Result<Answer, AttemptError>,
+        outcome: &Result<BoxedResponse, AttemptError>,
         entry: &Entry,
-        least: Duration,
+        min_timeout: Duration,
     ) -> Option<Failure> {
         match outcome {
-            Ok(answer) => headers::is_busy(answer).then_some(Failure::Throttled),
+            Ok(response) => headers::is_busy(response).then_some(Failure::Throttled),
             Err(AttemptError::Refused) => Some(Failure::Refused),
             Err(AttemptError::Broken) => Some(Failure::Broken),
             Err(AttemptError::Busy) => Some(Failure::Busy {
                 now: Instant::now(),
-                limit: self.turn_limit(entry, least),
+                limit: self.turn_timeout(entry, min_timeout),
             }),
         }
     }
@@ -352,44 +361,44 @@ impl Inner {
         entry: &Entry,
         outgoing: &mut Outgoing,
         changes: &mut Option<Box<RouteChanges>>,
-        least: Duration,
-    ) -> Result<Arc<Entry>, Answer> {
-        let began = Instant::now();
+        min_timeout: Duration,
+    ) -> Result<Arc<Entry>, BoxedResponse> {
+        let started = Instant::now();
         match wait {
             Wait::Nothing => {}
             Wait::Turn => {
                 outgoing.enter(Step::Queue);
                 call.stop_waiting();
-                let limit = self.turn_limit(entry, least);
+                let limit = self.turn_timeout(entry, min_timeout);
                 tokio::select! {
                     has_turn = call.wait_for_turn(limit) => if !has_turn {
                         return Err(responses::all_busy(entry.function.name(), limit));
                     },
-                    () = outgoing.source.client_left() => return Err(responses::client_left()),
+                    () = outgoing.source.client_left() => return Err(responses::client_disconnected()),
                 }
             }
             Wait::Subscribe { was_refused } => {
                 let limit = if was_refused {
-                    REFUSED_LIMIT
+                    REFUSED_TIMEOUT
                 } else {
                     entry.wait_limit(self.config.wait_limit)
                 };
-                *changes = Some(Box::new(RouteChanges::listen(&self.changed, limit)));
+                *changes = Some(Box::new(RouteChanges::subscribe(&self.changed, limit)));
             }
             Wait::Replica | Wait::AfterRefusal => {
                 outgoing.enter(Step::Wait);
                 let changes = changes.as_mut().expect("a call subscribes before it waits");
                 if wait == Wait::Replica {
-                    Box::pin(self.wait_for_replica(call, changes.until, entry)).await?;
+                    Box::pin(self.wait_for_replica(call, changes.deadline, entry)).await?;
                 } else {
                     self.request_replica(call);
-                    if !changes.changed_or_elapsed(REFUSED_PAUSE).await {
+                    if !changes.changed_or_elapsed(REFUSED_RETRY_DELAY).await {
                         return Err(responses::unreachable(entry.function.name()));
                     }
                 }
             }
         }
-        headers::deduct(&mut outgoing.headers, began.elapsed());
+        headers::deduct_time_left(&mut outgoing.headers, started.elapsed());
         let name = entry.function.to_string();
         let current = self.table.load().find(&name).cloned();
         let current = current.ok_or_else(|| responses::unknown_function(&name))?;
@@ -401,15 +410,15 @@ impl Inner {
 }
 
 /// Waits for a response. The time limit restarts if the call is still making progress.
-async fn in_time<F: Future>(
-    is_moving: impl Fn() -> bool,
-    mut answer: Pin<&mut F>,
+async fn timeout_unless_progressing<F: Future>(
+    is_progressing: impl Fn() -> bool,
+    mut response: Pin<&mut F>,
     limit: Duration,
 ) -> Option<F::Output> {
     loop {
-        match timeout(limit, answer.as_mut()).await {
-            Ok(answer) => return Some(answer),
-            Err(_) if is_moving() => {}
+        match timeout(limit, response.as_mut()).await {
+            Ok(response) => return Some(response),
+            Err(_) if is_progressing() => {}
             Err(_) => return None,
         }
     }
@@ -438,10 +447,10 @@ mod tests {
     }
 
     #[test]
-    #[expect(unreachable_code, reason = "only the types are looked at")]
+    #[expect(unreachable_code, reason = "only the types are used")]
     fn invocation_futures_stay_small() {
         fn gateway() -> &'static Gateway {
-            unreachable!("only its type is looked at")
+            unreachable!("only the type is used")
         }
         // Each call in flight has one of these futures, and moves it several times. Box the rare cases.
         let sizes = [

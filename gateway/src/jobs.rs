@@ -28,16 +28,17 @@ use crate::{
 
 /// How long a call's timeout stays suspended after its job ends. This covers a change of leader and the rest of the
 /// handler.
-const AFTER_JOB: Duration = Duration::from_secs(15);
+const JOB_GRACE_PERIOD: Duration = Duration::from_secs(15);
 
 /// The functions that recently had a job running.
 #[derive(Debug, Default)]
 pub(crate) struct JobCallers(Mutex<BTreeMap<FunctionName, Instant>>);
 
 impl JobCallers {
-    pub(crate) fn contain(&self, function: &FunctionName) -> bool {
+    pub(crate) fn contains(&self, function: &FunctionName) -> bool {
         let seen = self.0.lock();
-        seen.get(function).is_some_and(|at| at.elapsed() < AFTER_JOB)
+        seen.get(function)
+            .is_some_and(|at| at.elapsed() < JOB_GRACE_PERIOD)
     }
 }
 
@@ -47,7 +48,7 @@ pub(crate) struct JobLimit(AtomicU32);
 
 impl JobLimit {
     /// Sets the limit header on a request, replacing any value from the client.
-    pub(crate) fn announce(&self, headers: &mut Headers) {
+    pub(crate) fn set_header(&self, headers: &mut Headers) {
         headers.remove(&[JOB_LIMIT]);
         if let seconds @ 1.. = self.0.load(Ordering::Relaxed) {
             headers.append(JOB_LIMIT, itoa::Buffer::new().format(seconds));
@@ -102,9 +103,9 @@ pub enum NoResponse {
 
 impl Gateway {
     /// Records the functions that are waiting for jobs. Calls to them do not time out here.
-    pub fn note_job_callers(&self, functions: BTreeSet<FunctionName>) {
+    pub fn record_job_callers(&self, functions: BTreeSet<FunctionName>) {
         let mut seen = self.0.job_callers.0.lock();
-        seen.retain(|_, at| at.elapsed() < AFTER_JOB);
+        seen.retain(|_, at| at.elapsed() < JOB_GRACE_PERIOD);
         seen.extend(functions.into_iter().map(|function| (function, Instant::now())));
     }
 
@@ -144,7 +145,7 @@ impl Gateway {
         inner.prepare(&mut outgoing.headers, &job.caller, false);
         if let Some(policy) = &entry.policy {
             match policy.check_admitted(job.admitted.as_deref()) {
-                Ok(caller) => protection::name_caller(policy, &mut outgoing.headers, caller),
+                Ok(caller) => protection::set_caller(policy, &mut outgoing.headers, caller),
                 Err(denial) => return read(protection::refuse(&entry.function, &denial), "").await,
             }
         }
@@ -162,32 +163,32 @@ impl Gateway {
             let left = deadline - Instant::now();
             outgoing.headers.append(TIME_LEFT, left.as_millis().to_string());
         }
-        inner.job_limit.announce(&mut outgoing.headers);
+        inner.job_limit.set_header(&mut outgoing.headers);
 
-        let mut call = Call::begin(entry.counts.clone());
-        call.go_to(&target.load);
+        let mut call = Call::start(entry.counts.clone());
+        call.assign_to(&target.load);
         let exchange = async {
-            let sent = match &target.place {
-                ReplicaLocation::Here(local) => {
+            let sent = match &target.location {
+                ReplicaLocation::Local(local) => {
                     inner
                         .deliver(target, local.as_ref(), &entry.function, "/", &outgoing)
                         .await
                 }
-                ReplicaLocation::There(remote) => {
+                ReplicaLocation::Remote(remote) => {
                     inner
                         .forward_to_node(remote, target, &entry, "/", &outgoing)
                         .await
                 }
             };
             match sent {
-                Ok(answer) if job.hides_errors && reveals_error(answer.status, &answer.headers) => {
+                Ok(response) if job.hides_errors && reveals_error(response.status, &response.headers) => {
                     Ok(ItemResponse {
                         content_type: "text/plain".to_owned(),
                         body: replacement(&entry.function).to_string().into(),
-                        ..read(answer, content_type).await?
+                        ..read(response, content_type).await?
                     })
                 }
-                Ok(answer) => read(answer, content_type).await,
+                Ok(response) => read(response, content_type).await,
                 Err(AttemptError::Refused | AttemptError::Busy) => Err(NoResponse::Refused),
                 Err(AttemptError::Broken) => Err(NoResponse::Lost),
             }
@@ -198,11 +199,11 @@ impl Gateway {
             match timeout(limit, exchange.as_mut()).await {
                 Ok(response) => break response?,
                 // The item may have started a job of its own.
-                Err(_) if job.task.is_none() && inner.job_callers.contain(&entry.function) => {}
+                Err(_) if job.task.is_none() && inner.job_callers.contains(&entry.function) => {}
                 Err(_) => break read(responses::timed_out(entry.function.name(), limit), "").await?,
             }
         };
-        call.answered(StatusCode::from_u16(response.status).unwrap_or(StatusCode::BAD_GATEWAY));
+        call.set_status(StatusCode::from_u16(response.status).unwrap_or(StatusCode::BAD_GATEWAY));
         Ok(response)
     }
 }
@@ -218,22 +219,22 @@ impl ItemResponse {
     }
 }
 
-async fn read(answer: responses::Answer, item_type: &str) -> Result<ItemResponse, NoResponse> {
-    if headers::is_busy(&answer) {
+async fn read(response: responses::BoxedResponse, item_type: &str) -> Result<ItemResponse, NoResponse> {
+    if headers::is_busy(&response) {
         return Err(NoResponse::Refused);
     }
-    if headers::lacks_version(&answer) {
+    if headers::lacks_version(&response) {
         return Err(NoResponse::OtherVersion);
     }
     // Only gateways can set this header, so the worker's node is reporting a broken connection.
-    if answer.status == StatusCode::BAD_GATEWAY && answer.headers.contains(I18N) {
+    if response.status == StatusCode::BAD_GATEWAY && response.headers.contains(I18N) {
         return Err(NoResponse::Lost);
     }
-    let content_type = answer.headers.get(CONTENT_TYPE).unwrap_or(item_type.as_bytes());
+    let content_type = response.headers.get(CONTENT_TYPE).unwrap_or(item_type.as_bytes());
     let content_type = String::from_utf8_lossy(content_type).into_owned();
-    match Limited::new(answer.body, MAX_ITEM_BYTES).collect().await {
+    match Limited::new(response.body, MAX_ITEM_BYTES).collect().await {
         Ok(body) => Ok(ItemResponse {
-            status: answer.status.as_u16(),
+            status: response.status.as_u16(),
             content_type,
             body: body.to_bytes(),
         }),

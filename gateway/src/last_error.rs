@@ -17,7 +17,7 @@ use http1::{Headers, Name};
 use parking_lot::Mutex;
 use transport::BoxError;
 
-use crate::{Body, Gateway, counters::FunctionCounts, headers::I18N, responses::Answer};
+use crate::{Body, Gateway, counters::FunctionCounts, headers::I18N, responses::BoxedResponse};
 
 /// The header that gives the file and line of an error in a function's source code.
 pub(crate) const FUNCTION_ERROR: Name = Name::new("x-function-error");
@@ -38,8 +38,8 @@ pub(crate) struct LastError(Mutex<Option<(CallError, u64)>>);
 impl LastError {
     pub(crate) fn record(&self, error: CallError, succeeded: u64) {
         let mut last = self.0.lock();
-        let run = last.as_ref().filter(|(_, before)| *before == succeeded);
-        let in_a_row = run.map_or(0, |(last, _)| last.in_a_row) + 1;
+        let streak = last.as_ref().filter(|(_, before)| *before == succeeded);
+        let in_a_row = streak.map_or(0, |(last, _)| last.in_a_row) + 1;
         *last = Some((CallError { in_a_row, ..error }, succeeded));
     }
 
@@ -58,24 +58,24 @@ struct Head {
     is_explained: bool,
     id: Option<MessageId>,
     /// The file and line in the source code.
-    place: Option<(String, String)>,
+    location: Option<(String, String)>,
 }
 
 impl Head {
-    fn of(status: StatusCode, headers: &Headers) -> Self {
+    fn new(status: StatusCode, headers: &Headers) -> Self {
         let id = headers.get(I18N).or_else(|| headers.get(FUNCTION_ERROR_I18N));
-        let place = headers.get(FUNCTION_ERROR);
+        let location = headers.get(FUNCTION_ERROR);
         // A function can send any id, and a deeply nested one would make this node's reports unreadable.
         let is_flat = |id: &MessageId| id.args.values().all(|value| matches!(value, Argument::Text(_)));
         Self {
             status,
-            is_explained: id.is_some() || place.is_some(),
+            is_explained: id.is_some() || location.is_some(),
             id: id
                 .filter(|id| id.len() <= MAX_ID_BYTES)
                 .and_then(MessageId::from_header)
                 .filter(is_flat),
-            place: place
-                .and_then(|place| str::from_utf8(place).ok()?.rsplit_once(':'))
+            location: location
+                .and_then(|location| str::from_utf8(location).ok()?.rsplit_once(':'))
                 .map(|(file, line)| (file.to_owned(), line.to_owned())),
         }
     }
@@ -99,7 +99,7 @@ impl Head {
     /// Converts `text` to a translatable message. A runtime prefixes the text with the file and line, but the message
     /// id covers only the rest.
     fn explanation(self, text: String) -> Message {
-        if let Some((file, line)) = self.place
+        if let Some((file, line)) = self.location
             && let Some(rest) = text.strip_prefix(&format!("{file}, line {line}: "))
         {
             let error = Message::from_parts(rest, self.id);
@@ -127,16 +127,16 @@ fn first_line(body: &[u8]) -> Option<String> {
 impl Gateway {
     /// Describes a response that counts as a failure, given the start of its body.
     pub fn describe_failure(status: StatusCode, headers: &HeaderMap, body: &[u8]) -> CallError {
-        Head::of(status, &headers.into()).error(body)
+        Head::new(status, &headers.into()).error(body)
     }
 }
 
 /// Records the start of `response` in `counts` if the call failed.
-pub(crate) fn capture(answer: &mut Answer, counts: &Arc<FunctionCounts>) {
-    if answer.status.is_server_error() {
-        answer.body = Body::other(CapturedBody {
-            body: std::mem::take(&mut answer.body),
-            head: Some(Head::of(answer.status, &answer.headers)),
+pub(crate) fn capture(response: &mut BoxedResponse, counts: &Arc<FunctionCounts>) {
+    if response.status.is_server_error() {
+        response.body = Body::other(CapturedBody {
+            body: std::mem::take(&mut response.body),
+            head: Some(Head::new(response.status, &response.headers)),
             counts: Arc::clone(counts),
         });
     }
@@ -200,20 +200,24 @@ mod tests {
     use super::*;
     use crate::{counters::Call, responses};
 
-    fn answer(status: u16, headers: &[(Name, &str)], body: impl Into<Bytes>) -> Answer {
+    fn build_response(status: u16, headers: &[(Name, &str)], body: impl Into<Bytes>) -> BoxedResponse {
         let status = StatusCode::from_u16(status).unwrap();
-        let mut answer = Box::new(http1::Response::new(status, Body::from(body.into())));
+        let mut response = Box::new(http1::Response::new(status, Body::from(body.into())));
         for (name, value) in headers {
-            answer.headers.append(*name, value);
+            response.headers.append(*name, value);
         }
-        answer
+        response
     }
 
-    async fn reported(counts: &Arc<FunctionCounts>, mut answer: Answer) -> Option<CallError> {
-        let length = answer.body.size_hint().exact();
-        capture(&mut answer, counts);
-        let body = answer.body.collect().await.unwrap().to_bytes();
-        assert_eq!(Some(body.len() as u64), length, "the client gets all of it");
+    async fn reported_error(counts: &Arc<FunctionCounts>, mut response: BoxedResponse) -> Option<CallError> {
+        let length = response.body.size_hint().exact();
+        capture(&mut response, counts);
+        let body = response.body.collect().await.unwrap().to_bytes();
+        assert_eq!(
+            Some(body.len() as u64),
+            length,
+            "the client receives the whole body"
+        );
         counts.last_error.report(counts.succeeded())
     }
 
@@ -229,14 +233,14 @@ mod tests {
             ),
         ];
         for in_a_row in [1, 2] {
-            let failed = answer(500, &headers, format!("{sentence}\nmore\n"));
-            let error = reported(&counts, failed).await.unwrap();
+            let failed = build_response(500, &headers, format!("{sentence}\nmore\n"));
+            let error = reported_error(&counts, failed).await.unwrap();
             assert_eq!((error.text.as_str(), error.in_a_row), (sentence, in_a_row));
             let id = error.text.id().unwrap();
             assert!(matches!(&id.args["error"], Argument::Message(inner) if inner.id == "python.name"));
         }
-        let mut call = Call::begin(Arc::clone(&counts));
-        call.answered(StatusCode::NO_CONTENT);
+        let mut call = Call::start(Arc::clone(&counts));
+        call.set_status(StatusCode::NO_CONTENT);
         drop(call);
         assert_eq!(counts.last_error.report(counts.succeeded()), None);
     }
@@ -244,7 +248,10 @@ mod tests {
     #[tokio::test]
     async fn response_body_is_recorded_separately_from_the_error_text() {
         let counts = Arc::<FunctionCounts>::default();
-        assert_eq!(reported(&counts, answer(404, &[], "no")).await, None);
+        assert_eq!(
+            reported_error(&counts, build_response(404, &[], "no")).await,
+            None
+        );
         let long = "aä".repeat(1000);
         for (body, expected) in [
             (
@@ -255,7 +262,9 @@ mod tests {
             (b"\x89PNG", None),
             (b"", None),
         ] {
-            let error = reported(&counts, answer(503, &[], body.to_vec())).await.unwrap();
+            let error = reported_error(&counts, build_response(503, &[], body.to_vec()))
+                .await
+                .unwrap();
             assert_eq!(error.text, "the function responded with status 503");
             assert_eq!(error.response, expected);
         }
@@ -265,11 +274,13 @@ mod tests {
     async fn gateway_message_ids_are_preserved_and_nested_ids_are_dropped() {
         let counts = Arc::<FunctionCounts>::default();
         let timed_out = responses::timed_out("env", Duration::from_secs(5));
-        let error = reported(&counts, timed_out).await.unwrap();
+        let error = reported_error(&counts, timed_out).await.unwrap();
         assert_eq!(error.text.id().unwrap().id, "gateway.timed-out");
 
         let nested = [(FUNCTION_ERROR_I18N, r#"{"id":"list","args":{"items":[[["a"]]]}}"#)];
-        let error = reported(&counts, answer(500, &nested, "oops")).await.unwrap();
+        let error = reported_error(&counts, build_response(500, &nested, "oops"))
+            .await
+            .unwrap();
         assert_eq!((error.text.as_str(), error.text.id()), ("oops", None));
     }
 }

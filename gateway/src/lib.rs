@@ -65,11 +65,11 @@ pub use headers::{
 };
 pub use holding::Hold;
 pub use jobs::{ItemResponse, JobCalls, NoResponse};
-pub use ordinary::{Admission, IDLE_PATIENCE};
+pub use ordinary::{Admission, IDLE_TIMEOUT};
 pub use path::HOP_PREFIX;
 pub use protection::{Admitted, Recognise, denial_response};
 pub use request_body::{RequestBody, Source as RequestSource};
-pub use responses::{RUNS_BY_ITSELF, line_response, message_response, refuse_bad_host, text_response};
+pub use responses::{CRON_CONNECTOR_NOTICE, line_response, message_response, refuse_bad_host, text_response};
 pub use runs::RunCall;
 pub use sandbox::sandbox_data;
 pub use threads::Threads;

@@ -9,11 +9,11 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 /// The highest limit, which exceeds the number of concurrent calls that any gateway allows.
-const LONGEST: usize = 1 << 20;
+const MAX_LIMIT: usize = 1 << 20;
 
 /// A resizable concurrency limit that admits waiting calls in order of arrival.
 #[derive(Debug)]
-pub(crate) struct Line {
+pub(crate) struct Limiter {
     turns: Semaphore,
     size: Mutex<Size>,
 }
@@ -21,12 +21,12 @@ pub(crate) struct Line {
 #[derive(Debug, Default)]
 struct Size {
     /// The limit on concurrent calls.
-    most: usize,
+    limit: usize,
     /// The number of running calls above the limit, after it was lowered.
     excess: usize,
 }
 
-impl Default for Line {
+impl Default for Limiter {
     /// Creates a limiter with a limit of zero.
     fn default() -> Self {
         Self {
@@ -36,19 +36,19 @@ impl Default for Line {
     }
 }
 
-impl Line {
+impl Limiter {
     /// Sets the limit on concurrent calls. Calls in flight may finish.
-    pub(crate) fn resize(&self, most: usize) {
-        let most = most.min(LONGEST);
+    pub(crate) fn resize(&self, limit: usize) {
+        let limit = limit.min(MAX_LIMIT);
         let mut size = self.size.lock();
-        let before = std::mem::replace(&mut size.most, most);
-        if most >= before {
-            let grown = most - before;
-            let settled = grown.min(size.excess);
-            size.excess -= settled;
-            self.turns.add_permits(grown - settled);
+        let previous = std::mem::replace(&mut size.limit, limit);
+        if limit >= previous {
+            let grown = limit - previous;
+            let absorbed = grown.min(size.excess);
+            size.excess -= absorbed;
+            self.turns.add_permits(grown - absorbed);
         } else {
-            let shrunk = before - most;
+            let shrunk = previous - limit;
             size.excess += shrunk - self.turns.forget_permits(shrunk);
         }
     }
@@ -63,7 +63,7 @@ impl Line {
 
 /// A permit for one call to run. Dropping it admits the next call.
 #[derive(Debug)]
-pub(crate) struct Turn(Arc<Line>);
+pub(crate) struct Turn(Arc<Limiter>);
 
 impl Drop for Turn {
     fn drop(&mut self) {
@@ -81,8 +81,8 @@ mod tests {
 
     use super::*;
 
-    fn call(line: &Arc<Line>) -> JoinHandle<Turn> {
-        tokio::spawn(line.clone().turn())
+    fn spawn_call(limiter: &Arc<Limiter>) -> JoinHandle<Turn> {
+        tokio::spawn(limiter.clone().turn())
     }
 
     /// Lets all tasks run, then returns the indices of the calls that are no longer waiting.
@@ -92,21 +92,21 @@ mod tests {
         }
         let calls = calls.iter().enumerate();
         let ready = calls.filter(|(_, call)| call.is_finished());
-        ready.map(|(number, _)| number).collect()
+        ready.map(|(index, _)| index).collect()
     }
 
     #[tokio::test]
     async fn calls_run_in_order_and_cancelled_calls_are_skipped() {
-        let line = Arc::<Line>::default();
-        line.resize(1);
-        let mut calls: Vec<_> = (0..4).map(|_| call(&line)).collect();
+        let limiter = Arc::<Limiter>::default();
+        limiter.resize(1);
+        let mut calls: Vec<_> = (0..4).map(|_| spawn_call(&limiter)).collect();
         assert_eq!(with_turn(&calls).await, [0]);
         calls[1].abort();
         drop(calls.remove(0).await);
         assert_eq!(
             with_turn(&calls).await,
             [0, 1],
-            "the one that left, and the next one"
+            "the cancelled call and its successor"
         );
         drop(calls.remove(1).await);
         assert_eq!(with_turn(&calls).await, [0, 1]);
@@ -114,16 +114,16 @@ mod tests {
 
     #[tokio::test]
     async fn lowering_the_limit_lets_running_calls_finish() {
-        let line = Arc::<Line>::default();
-        line.resize(3);
-        let mut calls: Vec<_> = (0..5).map(|_| call(&line)).collect();
+        let limiter = Arc::<Limiter>::default();
+        limiter.resize(3);
+        let mut calls: Vec<_> = (0..5).map(|_| spawn_call(&limiter)).collect();
         assert_eq!(with_turn(&calls).await, [0, 1, 2]);
-        line.resize(1);
+        limiter.resize(1);
         drop((calls.remove(0).await, calls.remove(0).await));
         assert_eq!(with_turn(&calls).await, [0], "only as many as the limit allows");
         drop(calls.remove(0).await);
         assert_eq!(with_turn(&calls).await, [0]);
-        line.resize(2);
+        limiter.resize(2);
         assert_eq!(with_turn(&calls).await, [0, 1]);
     }
 }

@@ -6,19 +6,19 @@ use http1::client::{Error, HeadLimit, Trust};
 use tokio::{net::TcpStream, time::timeout};
 use transport::BoxError;
 
-use crate::{pool::Pool, request::Outgoing, responses::Answer};
+use crate::{pool::Pool, request::Outgoing, responses::BoxedResponse};
 
 /// Idle time after which a connection is closed. It is well below the watchdogs' 30 s timeout.
-const IDLE_LIMIT: Duration = Duration::from_secs(10);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The maximum idle time of a connection that is reused for a non-idempotent call.
 ///
 /// Some servers close connections after 2 s (gunicorn) or 5 s (Node.js). If that races with a request, the gateway
 /// cannot know whether the request was processed.
-const TRUSTED: Duration = Duration::from_secs(1);
+const MAX_SAFE_IDLE: Duration = Duration::from_secs(1);
 
 /// Time limit for connecting to a replica on this node.
-const CONNECT_LIMIT: Duration = Duration::from_secs(2);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The size limit for the head of a replica's response.
 pub(crate) const HEAD_LIMIT: HeadLimit = HeadLimit {
@@ -63,7 +63,7 @@ impl Local {
         Self {
             address,
             host: address.to_string(),
-            idle: Pool::new(IDLE_LIMIT, HEAD_LIMIT, Trust::default()),
+            idle: Pool::new(IDLE_TIMEOUT, HEAD_LIMIT, Trust::default()),
         }
     }
 
@@ -89,10 +89,14 @@ impl Local {
     }
 
     /// Sends a request for `path` to the replica. If a pooled connection fails, retries on a new one when that is safe.
-    pub(crate) async fn send(&self, outgoing: &Outgoing, path: &str) -> Result<Answer, LocalError> {
+    pub(crate) async fn send(&self, outgoing: &Outgoing, path: &str) -> Result<BoxedResponse, LocalError> {
         let head = outgoing.head(path, self.host.as_bytes());
         let is_idempotent = head.method.is_idempotent();
-        let mut idle = self.idle.take(if is_idempotent { IDLE_LIMIT } else { TRUSTED });
+        let mut idle = self.idle.take(if is_idempotent {
+            IDLE_TIMEOUT
+        } else {
+            MAX_SAFE_IDLE
+        });
         loop {
             let is_reused = idle.is_some();
             let link = match idle.take() {
@@ -102,10 +106,10 @@ impl Local {
             let body = outgoing.source.reader();
             let body = body.ok_or_else(|| LocalError::Broken("the body cannot be sent again".into()))?;
             match self.idle.exchange(link, &head, body).await {
-                Ok(answer) => return Ok(answer),
-                Err(Error::Untouched) if is_reused => {}
-                Err(Error::Closed | Error::Unanswered | Error::Invalid(_)) if is_reused && is_idempotent => {}
-                Err(Error::Encoded) => return Err(LocalError::Encoded),
+                Ok(response) => return Ok(response),
+                Err(Error::NotSent) if is_reused => {}
+                Err(Error::Closed | Error::NoResponse | Error::Invalid(_)) if is_reused && is_idempotent => {}
+                Err(Error::UnsupportedEncoding) => return Err(LocalError::Encoded),
                 Err(error) => return Err(LocalError::Broken(error.into())),
             }
         }
@@ -114,7 +118,7 @@ impl Local {
 
 async fn connect(address: SocketAddr) -> Result<TcpStream, LocalError> {
     let refused = |source| LocalError::Refused { address, source };
-    let stream = timeout(CONNECT_LIMIT, TcpStream::connect(address))
+    let stream = timeout(CONNECT_TIMEOUT, TcpStream::connect(address))
         .await
         .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
         .map_err(refused)?;

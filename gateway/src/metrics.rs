@@ -9,15 +9,15 @@ use crate::Gateway;
 impl Gateway {
     /// Adds the metrics for invocations by this node's clients.
     pub fn write_metrics(&self, out: &mut Metrics) {
-        let maker = self.maker();
-        let all: Vec<_> = maker
+        let builder = self.table_builder();
+        let functions: Vec<_> = builder
             .counts()
             .map(|(function, created, counts)| {
-                let ended: Vec<_> = counts.durations().into_iter().collect();
-                (function.to_string(), counts.report(function, created), ended)
+                let by_status: Vec<_> = counts.durations().into_iter().collect();
+                (function.to_string(), counts.report(function, created), by_status)
             })
             .collect();
-        drop(maker);
+        drop(builder);
 
         let name = "gateway_function_invocation_started";
         out.begin(
@@ -25,27 +25,27 @@ impl Gateway {
             "counter",
             "The total number of function HTTP requests started.",
         );
-        for (function, counters, _) in &all {
+        for (function, counters, _) in &functions {
             out.sample(name, &[("function_name", function)], counters.started);
         }
         let name = "gateway_function_invocation_inflight";
         out.begin(name, "gauge", "The number of function HTTP requests under way.");
-        for (function, counters, _) in &all {
-            let under_way = u64::from(counters.in_flight) + u64::from(counters.waiting);
-            out.sample(name, &[("function_name", function)], under_way);
+        for (function, counters, _) in &functions {
+            let in_flight = u64::from(counters.in_flight) + u64::from(counters.waiting);
+            out.sample(name, &[("function_name", function)], in_flight);
         }
         let name = "gateway_function_invocation_total";
         out.begin(name, "counter", "Function metrics");
-        for (function, _, ended) in &all {
-            for (code, durations) in ended {
+        for (function, _, by_status) in &functions {
+            for (code, durations) in by_status {
                 let labels = [("function_name", function.as_str()), ("code", &code.to_string())];
                 out.sample(name, &labels, durations.count);
             }
         }
         let name = "gateway_functions_seconds";
         out.begin(name, "histogram", "Function time taken");
-        for (function, _, ended) in &all {
-            for (code, durations) in ended {
+        for (function, _, by_status) in &functions {
+            for (code, durations) in by_status {
                 let labels = [("function_name", function.as_str()), ("code", &code.to_string())];
                 out.durations(name, &labels, durations);
             }

@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// The timeout for a client's handshake and for the head of each request.
-pub const IDLE_PATIENCE: Duration = Duration::from_secs(30);
+pub const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A client connection, rewound to the start of a request that hyper must serve.
 type Unserved = Escaping<Rewound<Box<dyn Stream>>>;
@@ -29,10 +29,10 @@ type Unserved = Escaping<Rewound<Box<dyn Stream>>>;
 /// A listener's policy for one client connection.
 pub trait Admission: Sync {
     /// Returns whether a request for `path`, which starts with `/function/`, goes directly to the function.
-    fn takes(&self, path: &str) -> bool;
+    fn accepts(&self, path: &str) -> bool;
 
     /// Returns whether functions are served under this value of the `Host` header.
-    fn takes_host(&self, _host: &[u8]) -> bool {
+    fn accepts_host(&self, _host: &[u8]) -> bool {
         true
     }
 
@@ -42,10 +42,10 @@ pub trait Admission: Sync {
     }
 
     /// Returns whether the connection should close after the next response.
-    fn is_leaving(&self) -> bool;
+    fn is_closing(&self) -> bool;
 
     /// Waits until the connection must close, and returns the time left for an invocation in flight.
-    fn ends(&self) -> BoxFuture<'_, Duration>;
+    fn wait_for_shutdown(&self) -> BoxFuture<'_, Duration>;
 }
 
 impl Gateway {
@@ -60,13 +60,13 @@ impl Gateway {
     ) -> BoxFuture<'a, Option<Unserved>> {
         Box::pin(async move {
             let recognise = || admission.function();
-            let service = ForClient {
+            let service = ClientService {
                 gateway: &self.0,
                 caller,
                 admission,
                 recognise: &recognise,
             };
-            server::serve(stream, service, Some(IDLE_PATIENCE), admission.ends())
+            server::serve(stream, service, Some(IDLE_TIMEOUT), admission.wait_for_shutdown())
                 .await
                 .map(Escaping::new)
         })
@@ -83,74 +83,74 @@ impl Gateway {
 }
 
 async fn serve_hops(gateway: Arc<Inner>, mut stream: Box<dyn Stream>, peer: SerialPeer) {
-    stream.move_here();
-    let service = ForNode {
+    stream.move_to_current_runtime();
+    let service = NodeService {
         gateway: &gateway,
         peer: &peer,
     };
-    if let Some(mut other) = server::serve(stream, service, Some(IDLE_PATIENCE), peer.shutdown()).await {
+    if let Some(mut unserved) = server::serve(stream, service, Some(IDLE_TIMEOUT), peer.shutdown()).await {
         // The peer resends this request over HTTP/2.
-        _ = timeout(IDLE_PATIENCE, other.shutdown()).await;
+        _ = timeout(IDLE_TIMEOUT, unserved.shutdown()).await;
     }
 }
 
-struct ForClient<'a> {
+struct ClientService<'a> {
     gateway: &'a Inner,
     caller: &'a Caller,
     admission: &'a dyn Admission,
     recognise: Recognise<'a>,
 }
 
-impl Service for ForClient<'_> {
+impl Service for ClientService<'_> {
     type Body = Body;
 
-    fn takes(&self, path: &str) -> bool {
-        path.starts_with(PUBLIC_PREFIX) && self.admission.takes(path)
+    fn accepts_path(&self, path: &str) -> bool {
+        path.starts_with(PUBLIC_PREFIX) && self.admission.accepts(path)
     }
 
-    fn takes_headers(&self, headers: &Headers) -> bool {
+    fn accepts_headers(&self, headers: &Headers) -> bool {
         headers
             .get(HOST)
-            .is_none_or(|host| self.admission.takes_host(host))
+            .is_none_or(|host| self.admission.accepts_host(host))
     }
 
-    fn answer(&self, request: Request) -> impl Future<Output = Response<Body>> {
-        if let Err(problem) = server::check_host(Version::HTTP_11, request.headers.all(HOST)) {
+    fn respond(&self, request: Request) -> impl Future<Output = Response<Body>> {
+        if let Err(problem) = server::check_host(Version::HTTP_11, request.headers.get_all(HOST)) {
             return ready(*responses::bad_host(problem)).left_future();
         }
-        let answer = self
+        let response = self
             .gateway
             .invoke(Outgoing::from(request), self.caller, self.recognise);
-        answer.map(|answer| *answer).right_future()
+        response.map(|response| *response).right_future()
     }
 
-    fn is_leaving(&self) -> bool {
-        self.admission.is_leaving()
+    fn should_close(&self) -> bool {
+        self.admission.is_closing()
     }
 }
 
-struct ForNode<'a> {
+struct NodeService<'a> {
     gateway: &'a Inner,
     peer: &'a SerialPeer,
 }
 
-impl Service for ForNode<'_> {
+impl Service for NodeService<'_> {
     type Body = Body;
 
-    fn takes(&self, path: &str) -> bool {
+    fn accepts_path(&self, path: &str) -> bool {
         // Check the routes rather than the controller's state, which Raft sometimes locks. Peers that are missing from
         // the routes fall back to HTTP/2 and are checked there.
         let is_member = self.gateway.table.load().routes.nodes.contains_key(&self.peer.id);
         is_member && path.starts_with(HOP_PREFIX)
     }
 
-    fn answer(&self, request: Request) -> impl Future<Output = Response<Body>> {
+    fn respond(&self, request: Request) -> impl Future<Output = Response<Body>> {
         self.gateway
             .invoke_hop(self.peer.id, Outgoing::from(request))
-            .map(|answer| *answer)
+            .map(|response| *response)
     }
 
-    fn is_leaving(&self) -> bool {
+    fn should_close(&self) -> bool {
         false
     }
 }

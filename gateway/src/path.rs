@@ -18,7 +18,7 @@ pub(crate) const CHECKED_HOP_PREFIX: &str = "/v1/invoke/checked/";
 
 /// The parts of an invocation's path.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Called<'a> {
+pub(crate) struct InvocationPath<'a> {
     /// The function as the client wrote it: `name` or `name.namespace`.
     pub(crate) function: &'a str,
     /// The remaining path and query. It is empty or starts with `/` or `?`.
@@ -26,17 +26,17 @@ pub(crate) struct Called<'a> {
 }
 
 /// Parses the path (and query) of a client's invocation. `None` if no function can have that name.
-pub(crate) fn public(path: &str) -> Option<Called<'_>> {
-    called(path.strip_prefix(PUBLIC_PREFIX)?)
+pub(crate) fn parse_public(path: &str) -> Option<InvocationPath<'_>> {
+    split_function(path.strip_prefix(PUBLIC_PREFIX)?)
 }
 
 /// Parses the path (and query) of another gateway's invocation.
-pub(crate) fn hop(path: &str) -> Option<(ReplicaId, Called<'_>)> {
+pub(crate) fn parse_hop(path: &str) -> Option<(ReplicaId, InvocationPath<'_>)> {
     let (replica, rest) = path
         .strip_prefix(CHECKED_HOP_PREFIX)
         .or_else(|| path.strip_prefix(HOP_PREFIX))?
         .split_once('/')?;
-    Some((replica.parse().ok()?, called(rest)?))
+    Some((replica.parse().ok()?, split_function(rest)?))
 }
 
 /// Returns the path for a hop to `replica` of `function`.
@@ -71,11 +71,11 @@ pub(crate) fn to_replica(rest: &str) -> PathAndQuery {
     parsed.expect("the end of an address that was read is a path")
 }
 
-fn called(text: &str) -> Option<Called<'_>> {
-    let fits = |b: u8| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'_' | b'.');
-    let (function, rest) = text.split_at(text.bytes().position(|b| !fits(b)).unwrap_or(text.len()));
+fn split_function(text: &str) -> Option<InvocationPath<'_>> {
+    let is_name_byte = |b: u8| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'_' | b'.');
+    let (function, rest) = text.split_at(text.bytes().position(|b| !is_name_byte(b)).unwrap_or(text.len()));
     let is_whole = matches!(rest.as_bytes().first(), None | Some(b'/' | b'?'));
-    (!function.is_empty() && is_whole).then_some(Called { function, rest })
+    (!function.is_empty() && is_whole).then_some(InvocationPath { function, rest })
 }
 
 #[cfg(test)]
@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     fn parts(path: &str) -> Option<(&str, String)> {
-        public(path).map(|called| (called.function, to_replica(called.rest).to_string()))
+        parse_public(path).map(|called| (called.function, to_replica(called.rest).to_string()))
     }
 
     #[test]
@@ -116,7 +116,7 @@ mod tests {
             "/function/a~b",
             "/x/env",
         ] {
-            assert_eq!(public(path), None, "{path}");
+            assert_eq!(parse_public(path), None, "{path}");
         }
     }
 
@@ -125,13 +125,13 @@ mod tests {
         let function: FunctionName = "env".parse().unwrap();
         for rest in ["", "/", "/a%2Fb?x=1", "?x=1"] {
             let path = to_hop(ReplicaId(7), &function, rest, false);
-            let (replica, called) = hop(&path).unwrap();
+            let (replica, called) = parse_hop(&path).unwrap();
             assert_eq!(
                 (replica, called.function, called.rest),
                 (ReplicaId(7), "env.openfaas-fn", rest)
             );
         }
-        assert_eq!(hop("/v1/invoke/7/env"), None);
-        assert_eq!(hop("/v1/invoke/r7"), None);
+        assert_eq!(parse_hop("/v1/invoke/7/env"), None);
+        assert_eq!(parse_hop("/v1/invoke/r7"), None);
     }
 }

@@ -24,26 +24,26 @@ use tokio::{
 };
 use transport::{BoxError, Stream};
 
-use crate::{request_body::RequestBody, responses::Answer};
+use crate::{request_body::RequestBody, responses::BoxedResponse};
 
 /// The number of idle connections that are retained for the full idle timeout. Each costs about 5 kB on this node and
 /// 12 kB in a replica.
-const IDLE_FEW: usize = 64;
+const BASE_IDLE_CONNECTIONS: usize = 64;
 
 /// The idle time for which additional connections are retained. Calls tend to arrive in waves, and each wave would
 /// otherwise have to reopen them.
-const IDLE_MANY: Duration = Duration::from_secs(2);
+const SURPLUS_IDLE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Maximum number of idle connections.
-const IDLE_MOST: usize = 1024;
+const MAX_IDLE_CONNECTIONS: usize = 1024;
 
 /// Idle time after which another runtime may take a connection. Moving a connection costs more than a call.
-const FORSAKEN: Duration = Duration::from_millis(100);
+const STEAL_AFTER: Duration = Duration::from_millis(100);
 
 #[derive(Debug)]
 pub(crate) struct Pool {
     /// Idle time after which a connection is closed.
-    limit: Duration,
+    idle_timeout: Duration,
     head_limit: HeadLimit,
     trust: Arc<Trust>,
     /// Idle connections, with the most recently used at the back.
@@ -51,7 +51,7 @@ pub(crate) struct Pool {
     sweeping: AtomicBool,
     is_closed: AtomicBool,
     /// The strong count is the number of connections, idle or busy, plus one.
-    all: Arc<()>,
+    connection_count: Arc<()>,
 }
 
 /// A pooled connection. It is always boxed, because it is moved often.
@@ -60,7 +60,7 @@ pub(crate) struct Link {
     connection: Connection<Box<dyn Stream>, RequestBody>,
     /// The runtime that the socket is registered with.
     runtime: runtime::Id,
-    _counted: Arc<()>,
+    _count_guard: Arc<()>,
 }
 
 #[derive(Debug)]
@@ -72,14 +72,14 @@ struct Idle {
 impl Link {
     /// Moves the connection to the current runtime. Returns `false` if the socket is closed or has unread data, which
     /// the previous runtime may have been too busy to notice.
-    fn move_to(&mut self, here: runtime::Id) -> bool {
+    fn move_to(&mut self, current_runtime: runtime::Id) -> bool {
         let stream = self.connection.get_mut();
         let socket = stream.socket().as_fd().try_clone_to_owned();
-        let arrived = socket.and_then(|socket| TcpStream::from(socket).peek(&mut [0]));
-        let is_quiet = arrived.is_err_and(|error| error.kind() == ErrorKind::WouldBlock);
+        let peeked = socket.and_then(|socket| TcpStream::from(socket).peek(&mut [0]));
+        let is_quiet = peeked.is_err_and(|error| error.kind() == ErrorKind::WouldBlock);
         if is_quiet {
-            stream.move_here();
-            self.runtime = here;
+            stream.move_to_current_runtime();
+            self.runtime = current_runtime;
         }
         is_quiet
     }
@@ -87,15 +87,15 @@ impl Link {
 
 impl Pool {
     /// Creates a pool that closes idle connections after `idle_timeout`.
-    pub(crate) fn new(limit: Duration, head_limit: HeadLimit, trust: Trust) -> Arc<Self> {
+    pub(crate) fn new(idle_timeout: Duration, head_limit: HeadLimit, trust: Trust) -> Arc<Self> {
         Arc::new(Self {
-            limit,
+            idle_timeout,
             head_limit,
             trust: Arc::new(trust),
             idle: Mutex::default(),
             sweeping: AtomicBool::new(false),
             is_closed: AtomicBool::new(false),
-            all: Arc::default(),
+            connection_count: Arc::default(),
         })
     }
 
@@ -104,29 +104,29 @@ impl Pool {
         Box::new(Link {
             connection: Connection::with_trust(stream, self.head_limit, self.trust.clone()),
             runtime: Handle::current().id(),
-            _counted: self.all.clone(),
+            _count_guard: self.connection_count.clone(),
         })
     }
 
     /// Takes a connection that has been idle for at most `max_idle`. Prefers this runtime's most recently used
     /// connection, so that the others can expire.
-    pub(crate) fn take(&self, limit: Duration) -> Option<Box<Link>> {
-        let (now, here) = (Instant::now(), Handle::current().id());
-        let forsaken = now.checked_sub(FORSAKEN);
+    pub(crate) fn take(&self, max_idle: Duration) -> Option<Box<Link>> {
+        let (now, current_runtime) = (Instant::now(), Handle::current().id());
+        let steal_cutoff = now.checked_sub(STEAL_AFTER);
         loop {
             let mut idle = self.idle.lock();
             // A server that has one connection may be unable to serve a second one.
-            let is_only = Arc::strong_count(&self.all) == 2;
-            let may_move = |one: &Idle| is_only || Some(one.since) <= forsaken;
-            let place = idle
+            let is_only = Arc::strong_count(&self.connection_count) == 2;
+            let may_move = |entry: &Idle| is_only || Some(entry.since) <= steal_cutoff;
+            let index = idle
                 .iter()
-                .rposition(|one| one.link.runtime == here || may_move(one));
+                .rposition(|entry| entry.link.runtime == current_runtime || may_move(entry));
             // Earlier connections have been idle even longer, but may still suit another call.
-            let place = place.filter(|place| now - idle[*place].since <= limit)?;
-            let mut link = idle.remove(place)?.link;
+            let index = index.filter(|index| now - idle[*index].since <= max_idle)?;
+            let mut link = idle.remove(index)?.link;
             drop(idle);
             if link.connection.is_reusable(|stream| stream.socket())
-                && (link.runtime == here || link.move_to(here))
+                && (link.runtime == current_runtime || link.move_to(current_runtime))
             {
                 return Some(link);
             }
@@ -139,13 +139,13 @@ impl Pool {
         mut link: Box<Link>,
         head: &RequestHead<'_>,
         body: RequestBody,
-    ) -> Result<Answer, Error> {
-        let answer = link.connection.exchange(head, body).await?;
+    ) -> Result<BoxedResponse, Error> {
+        let response = link.connection.exchange(head, body).await?;
         let body = PooledBody {
             link: Some(link),
-            home: self.clone(),
+            pool: self.clone(),
         };
-        Ok(Box::new(answer.map(|()| body.into())))
+        Ok(Box::new(response.map(|()| body.into())))
     }
 
     /// Closes the idle connections now, and the others when their calls finish.
@@ -165,7 +165,7 @@ impl Pool {
         if self.is_closed() {
             return;
         }
-        if idle.len() >= IDLE_MOST {
+        if idle.len() >= MAX_IDLE_CONNECTIONS {
             // Drops the oldest. Rejecting the new one would fill the pool with stale connections, and force every call
             // to open a new one.
             idle.pop_front();
@@ -181,15 +181,19 @@ impl Pool {
 /// Closes expired connections, until there are none left.
 async fn sweep(pool: Weak<Pool>) {
     loop {
-        sleep(IDLE_MANY).await;
+        sleep(SURPLUS_IDLE_TIMEOUT).await;
         let Some(pool) = pool.upgrade() else { return };
         let mut idle = pool.idle.lock();
-        let many = idle.len().saturating_sub(IDLE_FEW);
-        let mut number = 0;
+        let surplus = idle.len().saturating_sub(BASE_IDLE_CONNECTIONS);
+        let mut position = 0;
         idle.retain_mut(|Idle { link, since }| {
-            number += 1;
-            let limit = if number <= many { IDLE_MANY } else { pool.limit };
-            link.connection.is_quiet() && since.elapsed() < limit
+            position += 1;
+            let limit = if position <= surplus {
+                SURPLUS_IDLE_TIMEOUT
+            } else {
+                pool.idle_timeout
+            };
+            link.connection.is_healthy() && since.elapsed() < limit
         });
         if idle.is_empty() {
             // Also free the capacity left over from the last peak.
@@ -205,7 +209,7 @@ async fn sweep(pool: Weak<Pool>) {
 pub(crate) struct PooledBody {
     /// `None` only during `drop`.
     link: Option<Box<Link>>,
-    home: Arc<Pool>,
+    pool: Arc<Pool>,
 }
 
 impl PooledBody {
@@ -225,8 +229,8 @@ impl Body for PooledBody {
         let Some(link) = &mut self.link else {
             return Poll::Ready(None);
         };
-        let piece = ready!(link.connection.poll_data(context))?;
-        Poll::Ready(piece.map(Frame::data).map(Ok))
+        let chunk = ready!(link.connection.poll_data(context))?;
+        Poll::Ready(chunk.map(Frame::data).map(Ok))
     }
 
     fn is_end_stream(&self) -> bool {
@@ -244,7 +248,7 @@ impl Drop for PooledBody {
         if let Some(mut link) = self.link.take()
             && link.connection.finish()
         {
-            self.home.put(link);
+            self.pool.put(link);
         }
     }
 }
@@ -258,10 +262,10 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn surplus_idle_connections_are_closed_before_the_rest() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let limit = 5 * IDLE_MANY;
+        let limit = 5 * SURPLUS_IDLE_TIMEOUT;
         let pool = Pool::new(limit, crate::local::HEAD_LIMIT, Trust::default());
         let mut accepted = Vec::new();
-        for _ in 0..2 * IDLE_FEW {
+        for _ in 0..2 * BASE_IDLE_CONNECTIONS {
             let stream = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
             stream.set_nonblocking(true).unwrap();
             accepted.push(listener.accept().unwrap());
@@ -269,10 +273,10 @@ mod tests {
         }
         let idle = || pool.idle.lock().len();
 
-        sleep(IDLE_MANY / 2).await;
-        assert_eq!(idle(), 2 * IDLE_FEW);
-        sleep(IDLE_MANY).await;
-        assert_eq!(idle(), IDLE_FEW);
+        sleep(SURPLUS_IDLE_TIMEOUT / 2).await;
+        assert_eq!(idle(), 2 * BASE_IDLE_CONNECTIONS);
+        sleep(SURPLUS_IDLE_TIMEOUT).await;
+        assert_eq!(idle(), BASE_IDLE_CONNECTIONS);
         sleep(limit).await;
         assert_eq!(idle(), 0);
     }

@@ -17,8 +17,8 @@ use crate::{
     headers::{I18N, NODE},
     last_error::{FUNCTION_ERROR, FUNCTION_ERROR_I18N},
     path,
-    responses::{self, Answer},
-    waiting::ANSWER_LIMIT,
+    responses::{self, BoxedResponse},
+    waiting::RESPONSE_TIMEOUT,
 };
 
 /// The request header with an error key. Functions never receive it.
@@ -69,30 +69,30 @@ impl Inner {
     /// Replaces the failed response to a call of `target`, unless its function is not private or `caller` owns it.
     pub(crate) async fn hide_error(
         &self,
-        answer: Answer,
+        response: BoxedResponse,
         target: &str,
         caller: &Caller,
         key: Option<Box<str>>,
-    ) -> Answer {
+    ) -> BoxedResponse {
         let Some(function) = self.private_function(target) else {
-            return answer;
+            return response;
         };
-        let is_own = caller.namespace.as_deref() == Some(function.namespace());
-        if is_own || self.accepts_key(&function, key.as_deref()).await {
-            return answer;
+        let is_owner = caller.namespace.as_deref() == Some(function.namespace());
+        if is_owner || self.accepts_key(&function, key.as_deref()).await {
+            return response;
         }
-        let mut hidden = responses::platform_error(answer.status, &replacement(&function));
-        if let Some(node) = answer.headers.get(NODE) {
+        let mut hidden = responses::platform_error(response.status, &replacement(&function));
+        if let Some(node) = response.headers.get(NODE) {
             hidden.headers.append(NODE, node);
         }
         let (bytes, time) = READ_LIMIT;
-        _ = timeout(time, Limited::new(answer.body, bytes).collect()).await;
+        _ = timeout(time, Limited::new(response.body, bytes).collect()).await;
         hidden
     }
 
     fn private_function(&self, target: &str) -> Option<FunctionName> {
         let table = self.table.load();
-        let function = &table.find(path::public(target)?.function)?.function;
+        let function = &table.find(path::parse_public(target)?.function)?.function;
         let route = table.routes.functions.get(function)?;
         route.private.then(|| function.clone())
     }
@@ -103,7 +103,7 @@ impl Inner {
             return false;
         };
         let path = format!("{ERROR_KEY_PREFIX}{function}/{key}");
-        let response = timeout(ANSWER_LIMIT, self.ask_node(leader, &path, 0)).await;
+        let response = timeout(RESPONSE_TIMEOUT, self.query_node(leader, &path, 0)).await;
         matches!(response, Ok(Some(_)))
     }
 }
@@ -112,7 +112,7 @@ impl Inner {
 mod tests {
     use super::*;
 
-    fn with(name: Name, value: &str) -> Headers {
+    fn headers_with(name: Name, value: &str) -> Headers {
         let mut headers = Headers::default();
         headers.append(name, value);
         headers
@@ -120,19 +120,22 @@ mod tests {
 
     #[test]
     fn only_a_functions_own_errors_are_hidden() {
-        let (plain, explained) = (Headers::default(), with(FUNCTION_ERROR, "handler.py:3"));
+        let (plain, explained) = (Headers::default(), headers_with(FUNCTION_ERROR, "handler.py:3"));
         assert!(reveals_error(StatusCode::INTERNAL_SERVER_ERROR, &plain));
         assert!(reveals_error(StatusCode::BAD_REQUEST, &explained));
         assert!(!reveals_error(StatusCode::NOT_FOUND, &plain));
         assert!(!reveals_error(StatusCode::OK, &explained));
-        assert!(!reveals_error(StatusCode::SERVICE_UNAVAILABLE, &with(I18N, "{}")));
+        assert!(!reveals_error(
+            StatusCode::SERVICE_UNAVAILABLE,
+            &headers_with(I18N, "{}")
+        ));
     }
 
     #[test]
     fn every_key_is_removed_and_malformed_ones_are_ignored() {
         let long = "a".repeat(MAX_KEY_BYTES + 1);
         for (key, is_valid) in [("aB3+/x", true), ("a?b", false), ("../x", false), (&long, false)] {
-            let mut request = with(ERROR_KEY, key);
+            let mut request = headers_with(ERROR_KEY, key);
             assert_eq!(take_key(&mut request).is_some(), is_valid, "{key}");
             assert!(!request.contains(ERROR_KEY));
         }

@@ -27,7 +27,7 @@ use crate::{
     Body, Caller,
     gateway::Inner,
     headers::{FORWARDED_FOR, FORWARDED_HOST},
-    responses::{self, Answer},
+    responses::{self, BoxedResponse},
     table::Entry,
 };
 
@@ -51,7 +51,7 @@ pub(crate) const MAX_LOOKUPS: usize = 8;
 
 /// How long a lookup waits for its turn, and then for each controller. Verifying a password takes half a second on a
 /// Pi.
-const LOOKUP_LIMIT: Duration = Duration::from_secs(5);
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The maximum size of a password or call key that is sent to a controller.
 const MAX_CREDENTIAL_BYTES: usize = 8 << 10;
@@ -60,7 +60,7 @@ const MAX_CREDENTIAL_BYTES: usize = 8 << 10;
 const MAX_IDENTITY_BYTES: usize = 64 << 10;
 
 /// How long to wait for newer routes before refusing a call, so that a new token or grant works immediately.
-const CATCH_UP_LIMIT: Duration = Duration::from_secs(1);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long to wait for this node to notice a replica that has just started, and the pause between attempts.
 const RECOGNITION: (Duration, Duration) = (Duration::from_secs(2), Duration::from_millis(50));
@@ -85,16 +85,16 @@ pub fn denial_response(function: &FunctionName, denial: &Denial) -> Response<Bod
     (*refuse(function, denial)).into()
 }
 
-pub(crate) fn refuse(function: &FunctionName, denial: &Denial) -> Answer {
+pub(crate) fn refuse(function: &FunctionName, denial: &Denial) -> BoxedResponse {
     let status = StatusCode::from_u16(denial.status()).unwrap_or(StatusCode::FORBIDDEN);
-    let mut answer = responses::platform_error(status, &denial.explain(function));
+    let mut response = responses::platform_error(status, &denial.explain(function));
     if status == StatusCode::UNAUTHORIZED {
         // Never Basic, because a browser would remember the password and send it for any page that asks.
-        answer
+        response
             .headers
             .append(WWW_AUTHENTICATE, "Bearer realm=\"bramble\"");
     }
-    answer
+    response
 }
 
 /// Returns the `Authorization` header if it is meant for the gateway. A function that only limits networks may use the
@@ -106,7 +106,7 @@ fn authorization<'a>(policy: &Policy, headers: &'a Headers) -> Option<&'a [u8]> 
 }
 
 /// Replaces a request's credentials with the name of its caller.
-pub(crate) fn name_caller(policy: &Policy, headers: &mut Headers, caller: &str) {
+pub(crate) fn set_caller(policy: &Policy, headers: &mut Headers, caller: &str) {
     if authorization(policy, headers).is_some() {
         headers.remove(&[AUTHORIZATION]);
     }
@@ -122,7 +122,10 @@ fn address(routes: &Routes, caller: &Caller, headers: &Headers) -> Option<IpAddr
     if !routes.gateway.trusts(caller.ip) {
         return Some(caller.ip);
     }
-    let forwarded: Vec<_> = headers.all(FORWARDED_FOR).map(String::from_utf8_lossy).collect();
+    let forwarded: Vec<_> = headers
+        .get_all(FORWARDED_FOR)
+        .map(String::from_utf8_lossy)
+        .collect();
     Some(routes.gateway.visitor(caller.ip, &forwarded.join(",")))
 }
 
@@ -137,10 +140,10 @@ async fn calling_function(headers: &Headers, recognise: Recognise<'_>) -> Option
         .get(FORWARDED_HOST)
         .is_some_and(|host| host == b"gateway:8080" || host.starts_with(b"gateway.openfaas"));
     let (limit, pause) = RECOGNITION;
-    let began = Instant::now();
+    let started = Instant::now();
     loop {
         let found = recognise();
-        if found.is_some() || !is_inside || began.elapsed() >= limit {
+        if found.is_some() || !is_inside || started.elapsed() >= limit {
             return found.as_ref().map(Identity::function);
         }
         sleep(pause).await;
@@ -162,7 +165,7 @@ impl Inner {
         entry: Arc<Entry>,
         origin: Origin<'_>,
         headers: &mut Headers,
-    ) -> Result<Arc<Entry>, Answer> {
+    ) -> Result<Arc<Entry>, BoxedResponse> {
         let Some(policy) = &entry.policy else {
             return Ok(entry);
         };
@@ -170,7 +173,7 @@ impl Inner {
         let (caller, recognise) = match origin {
             Origin::Client(caller, recognise) => (caller, recognise),
             Origin::Queue(admitted) => {
-                name_caller(policy, headers, policy.check_admitted(admitted).map_err(deny)?);
+                set_caller(policy, headers, policy.check_admitted(admitted).map_err(deny)?);
                 return Ok(entry);
             }
         };
@@ -182,7 +185,7 @@ impl Inner {
             Ok(()) => Ok(entry),
             Err(denial @ (Denial::InvalidCredentials | Denial::NotGranted(_))) => {
                 let name = entry.function.to_string();
-                _ = timeout(CATCH_UP_LIMIT, self.arrives(&name, |_| false)).await;
+                _ = timeout(CATCH_UP_TIMEOUT, self.wait_for_function(&name, |_| false)).await;
                 let current = self.table.load().find(&name).cloned();
                 let current = current.ok_or_else(|| deny(denial))?;
                 self.check(&current, caller, identity.as_ref(), headers)
@@ -219,7 +222,7 @@ impl Inner {
             _ => identity,
         };
         let name = policy.check(&entry.function, identity, address(&table.routes, caller, headers))?;
-        name_caller(policy, headers, name);
+        set_caller(policy, headers, name);
         Ok(())
     }
 
@@ -262,7 +265,7 @@ impl Inner {
         if credential.1.len() > MAX_CREDENTIAL_BYTES {
             return Err(Denial::InvalidCredentials);
         }
-        let _turn = timeout(LOOKUP_LIMIT, self.lookups.acquire())
+        let _turn = timeout(LOOKUP_TIMEOUT, self.lookups.acquire())
             .await
             .map_err(|_| Denial::NoController)?;
         let others = routes.controllers.iter().filter(|id| Some(**id) != routes.leader);
@@ -270,7 +273,7 @@ impl Inner {
         for id in controllers {
             if let Some(&address) = routes.nodes.get(&id)
                 && let Ok(Some(result)) = timeout(
-                    LOOKUP_LIMIT,
+                    LOOKUP_TIMEOUT,
                     self.look_up(Peer { id, address }, function, credential),
                 )
                 .await

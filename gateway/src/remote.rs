@@ -1,4 +1,4 @@
-//! Manages the serial connections to another node (`transport::serial`).
+//! Manages the serial connections to another node (`transport::open_serial`).
 //!
 //! Calls never wait for one. If none is idle, they use HTTP/2, and after enough such calls another serial connection is
 //! opened in the background.
@@ -15,20 +15,20 @@ use crate::{
     local,
     pool::Pool,
     request::{AttemptError, Outgoing},
-    responses::Answer,
+    responses::BoxedResponse,
 };
 
 /// The number of calls within [`IDLE_TIMEOUT`] for which a serial connection saves as much as its handshake costs.
-const WORTH_A_HANDSHAKE: u32 = 32;
+const BREAK_EVEN_CALLS: u32 = 32;
 
 /// The maximum number of concurrent handshakes.
-const OPENING: u32 = 4;
+const MAX_HANDSHAKES: u32 = 4;
 
 /// Idle time after which a connection is closed. It is below the other node's 30 s timeout.
-const IDLE_LIMIT: Duration = Duration::from_secs(25);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// The delay after a failed connection attempt. The node may run an older version or be at its connection limit.
-const PAUSE: Duration = Duration::from_secs(30);
+const BACKOFF: Duration = Duration::from_secs(30);
 
 /// The size limit for a response head, which allows for the headers that the replica's node adds.
 const HEAD_LIMIT: HeadLimit = HeadLimit {
@@ -55,23 +55,23 @@ struct Demand {
 
 impl Demand {
     /// Records that a call found no idle connection, and returns whether to open one now.
-    fn missed(&mut self, now: Instant) -> bool {
-        if self.opening >= OPENING || self.paused_until.is_some_and(|end| now < end) {
+    fn record_miss(&mut self, now: Instant) -> bool {
+        if self.opening >= MAX_HANDSHAKES || self.paused_until.is_some_and(|end| now < end) {
             return false;
         }
-        let lately = self.missed.filter(|(_, since)| now - *since <= IDLE_LIMIT);
-        let (calls, since) = lately.map_or((1, now), |(calls, since)| (calls + 1, since));
-        let is_worth_it = calls >= WORTH_A_HANDSHAKE;
-        self.missed = (!is_worth_it).then_some((calls, since));
-        self.opening += u32::from(is_worth_it);
-        is_worth_it
+        let recent = self.missed.filter(|(_, since)| now - *since <= IDLE_TIMEOUT);
+        let (calls, since) = recent.map_or((1, now), |(calls, since)| (calls + 1, since));
+        let should_open = calls >= BREAK_EVEN_CALLS;
+        self.missed = (!should_open).then_some((calls, since));
+        self.opening += u32::from(should_open);
+        should_open
     }
 
     /// Records the result of an attempt to open a connection.
-    fn tried(&mut self, is_open: bool, now: Instant) {
+    fn record_attempt(&mut self, is_open: bool, now: Instant) {
         self.opening -= 1;
         if !is_open {
-            self.paused_until = Some(now + PAUSE);
+            self.paused_until = Some(now + BACKOFF);
         }
     }
 }
@@ -80,7 +80,7 @@ impl Remote {
     pub(crate) fn new(peer: Peer) -> Self {
         Self {
             peer,
-            idle: Pool::new(IDLE_LIMIT, HEAD_LIMIT, Trust::node()),
+            idle: Pool::new(IDLE_TIMEOUT, HEAD_LIMIT, Trust::node()),
             demand: Mutex::default(),
         }
     }
@@ -91,20 +91,20 @@ impl Remote {
         client: &Client,
         outgoing: &Outgoing,
         path: &str,
-    ) -> Option<Result<Answer, AttemptError>> {
+    ) -> Option<Result<BoxedResponse, AttemptError>> {
         let head = outgoing.head(path, b"node");
         if outgoing.upgrade.is_some() || !head.is_ordinary(outgoing.source.whole_length()?) {
             return None;
         }
-        let Some(link) = self.idle.take(IDLE_LIMIT) else {
-            if self.demand.lock().missed(Instant::now()) {
+        let Some(link) = self.idle.take(IDLE_TIMEOUT) else {
+            if self.demand.lock().record_miss(Instant::now()) {
                 self.open(client);
             }
             return None;
         };
         match self.idle.exchange(link, &head, outgoing.source.reader()?).await {
-            Ok(answer) => Some(Ok(answer)),
-            Err(Error::Untouched | Error::Closed) => None,
+            Ok(response) => Some(Ok(response)),
+            Err(Error::NotSent | Error::Closed) => None,
             Err(error) => {
                 debug!(%error, "a hop failed");
                 Some(Err(AttemptError::Broken))
@@ -116,10 +116,12 @@ impl Remote {
     fn open(self: &Arc<Self>, client: &Client) {
         let (this, client) = (self.clone(), client.clone());
         tokio::spawn(async move {
-            let opened = client.serial(this.peer).await;
-            this.demand.lock().tried(opened.is_some(), Instant::now());
+            let opened = client.open_serial(this.peer).await;
+            this.demand
+                .lock()
+                .record_attempt(opened.is_some(), Instant::now());
             if let Some(mut stream) = opened {
-                stream.move_here();
+                stream.move_to_current_runtime();
                 this.idle.put(this.idle.link(stream));
             }
         });
@@ -131,26 +133,26 @@ mod tests {
     use super::*;
 
     /// Returns how many of 500 calls, made at the given interval from `start`, open a connection.
-    fn opened(demand: &mut Demand, start: Instant, every_ms: u64) -> usize {
-        let times = (0..500).map(|call| start + Duration::from_millis(call * every_ms));
-        times.filter(|now| demand.missed(*now)).count()
+    fn count_opened(demand: &mut Demand, start: Instant, interval_ms: u64) -> usize {
+        let times = (0..500).map(|call| start + Duration::from_millis(call * interval_ms));
+        times.filter(|now| demand.record_miss(*now)).count()
     }
 
     #[test]
     fn only_frequent_calls_open_connections_and_only_a_few_at_a_time() {
         let (mut demand, start) = (Demand::default(), Instant::now());
-        assert_eq!(opened(&mut demand, start, 1000), 0);
-        assert_eq!(opened(&mut demand, start + 20 * PAUSE, 10), 4);
-        demand.tried(true, start + 21 * PAUSE);
-        assert_eq!(opened(&mut demand, start + 21 * PAUSE, 10), 1);
+        assert_eq!(count_opened(&mut demand, start, 1000), 0);
+        assert_eq!(count_opened(&mut demand, start + 20 * BACKOFF, 10), 4);
+        demand.record_attempt(true, start + 21 * BACKOFF);
+        assert_eq!(count_opened(&mut demand, start + 21 * BACKOFF, 10), 1);
     }
 
     #[test]
     fn a_node_that_refused_a_connection_is_avoided_for_a_while() {
         let (mut demand, start) = (Demand::default(), Instant::now());
-        opened(&mut demand, start, 0);
-        demand.tried(false, start);
-        assert_eq!(opened(&mut demand, start, 10), 0);
-        assert_eq!(opened(&mut demand, start + PAUSE, 10), 1);
+        count_opened(&mut demand, start, 0);
+        demand.record_attempt(false, start);
+        assert_eq!(count_opened(&mut demand, start, 10), 0);
+        assert_eq!(count_opened(&mut demand, start + BACKOFF, 10), 1);
     }
 }

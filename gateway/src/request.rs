@@ -5,7 +5,7 @@ use http1::{Headers, client::RequestHead, name::ESCAPES, server};
 use hyper::{body::Incoming, upgrade::OnUpgrade};
 
 use crate::{
-    headers::{never_index, put_upgrade},
+    headers::{never_index, set_upgrade},
     request_body::{RequestBody, Source},
     timeline::{Step, Trace},
     tunnel,
@@ -64,7 +64,7 @@ impl From<Request<Incoming>> for Outgoing {
     fn from(request: Request<Incoming>) -> Self {
         let (mut parts, body) = request.into_parts();
         let mut outgoing = Self::new(&parts, Source::new(body));
-        outgoing.upgrade = tunnel::wanted(&mut parts, &outgoing.headers).map(Box::new);
+        outgoing.upgrade = tunnel::requested_upgrade(&mut parts, &outgoing.headers).map(Box::new);
         outgoing
     }
 }
@@ -126,7 +126,7 @@ impl Outgoing {
         *request.uri_mut() = uri;
         let mut headers = self.headers.clone();
         if let Some(upgrade) = &self.upgrade {
-            put_upgrade(&mut headers, &upgrade.protocol);
+            set_upgrade(&mut headers, &upgrade.protocol);
         }
         *request.headers_mut() = headers.into();
         never_index(request.headers_mut());

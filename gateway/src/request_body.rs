@@ -22,7 +22,7 @@ use crate::drained_body::DrainedBody;
 
 /// The maximum number of bytes retained per body. It covers what a client sends at once, and 64 concurrent calls use at
 /// most 4 MiB.
-const REMEMBERED: usize = 64 << 10;
+const MAX_RETAINED_BYTES: usize = 64 << 10;
 
 /// A request body that provides a new reader for each attempt.
 #[derive(Debug)]
@@ -38,20 +38,20 @@ pub enum Source {
 /// The state of a streamed body.
 pub struct State {
     incoming: DrainedBody,
-    remembered: VecDeque<Bytes>,
-    remembered_bytes: usize,
+    retained: VecDeque<Bytes>,
+    retained_bytes: usize,
     /// Whether there will be no further attempt, so that chunks are no longer retained.
     settled: bool,
     /// The number of the newest reader, which is the only valid one.
     reader: u32,
     /// Whether something was read since the last check.
-    moved: bool,
+    progressed: bool,
 }
 
 impl fmt::Debug for State {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("State")
-            .field("remembered_bytes", &self.remembered_bytes)
+            .field("retained_bytes", &self.retained_bytes)
             .field("settled", &self.settled)
             .finish_non_exhaustive()
     }
@@ -66,11 +66,11 @@ impl Source {
         }
         Self::Streamed(Arc::new(Mutex::new(State {
             incoming,
-            remembered: VecDeque::new(),
-            remembered_bytes: 0,
+            retained: VecDeque::new(),
+            retained_bytes: 0,
             settled: false,
             reader: 0,
-            moved: false,
+            progressed: false,
         })))
     }
 
@@ -118,8 +118,8 @@ impl Source {
             Self::Streamed(state) => {
                 let state = state.lock();
                 let rest = state.incoming.size_hint().upper();
-                let length = rest.map(|rest| rest.saturating_add(state.remembered_bytes as u64));
-                !state.settled && length.is_some_and(|length| length <= REMEMBERED as u64)
+                let length = rest.map(|rest| rest.saturating_add(state.retained_bytes as u64));
+                !state.settled && length.is_some_and(|length| length <= MAX_RETAINED_BYTES as u64)
             }
         }
     }
@@ -134,10 +134,10 @@ impl Source {
     }
 
     /// Returns whether a chunk has been sent since this method was last called.
-    pub(crate) fn moved(&self) -> bool {
+    pub(crate) fn take_progress(&self) -> bool {
         match self {
             Self::Empty | Self::Whole(_) => false,
-            Self::Streamed(state) => std::mem::take(&mut state.lock().moved),
+            Self::Streamed(state) => std::mem::take(&mut state.lock().progressed),
         }
     }
 }
@@ -175,12 +175,12 @@ impl State {
     /// Buffers the body, and returns `Ready` if the client disconnects before sending all of it. After that point,
     /// hyper drops the call on a disconnect.
     fn read_ahead(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        while !self.settled && self.remembered_bytes < REMEMBERED {
+        while !self.settled && self.retained_bytes < MAX_RETAINED_BYTES {
             match ready!(Pin::new(&mut self.incoming).poll_frame(context)) {
                 Some(Ok(frame)) => {
-                    let piece = frame.into_data().unwrap_or_default();
-                    self.remembered_bytes += piece.len();
-                    self.remembered.push_back(piece);
+                    let chunk = frame.into_data().unwrap_or_default();
+                    self.retained_bytes += chunk.len();
+                    self.retained.push_back(chunk);
                 }
                 Some(Err(_)) => return Poll::Ready(()),
                 None => break,
@@ -198,31 +198,31 @@ impl State {
         if self.settled {
             // The chunks that this reader has sent are no longer needed.
             for _ in 0..std::mem::take(position) {
-                self.remembered.pop_front();
+                self.retained.pop_front();
             }
-            if let Some(piece) = self.remembered.pop_front() {
-                return Poll::Ready(Some(Ok(Frame::data(piece))));
+            if let Some(chunk) = self.retained.pop_front() {
+                return Poll::Ready(Some(Ok(Frame::data(chunk))));
             }
-        } else if let Some(piece) = self.remembered.get(*position) {
+        } else if let Some(chunk) = self.retained.get(*position) {
             *position += 1;
-            return Poll::Ready(Some(Ok(Frame::data(piece.clone()))));
+            return Poll::Ready(Some(Ok(Frame::data(chunk.clone()))));
         }
         let next = Pin::new(&mut self.incoming)
             .poll_frame(context)
             .map_err(BoxError::from);
         if let Poll::Ready(Some(Ok(frame))) = &next {
-            self.moved = true;
+            self.progressed = true;
             let length = frame.data_ref().map_or(0, Bytes::len);
-            self.remembered_bytes += length;
+            self.retained_bytes += length;
             match frame.data_ref() {
-                Some(piece) if !self.settled && self.remembered_bytes <= REMEMBERED => {
-                    self.remembered.push_back(piece.clone());
+                Some(chunk) if !self.settled && self.retained_bytes <= MAX_RETAINED_BYTES => {
+                    self.retained.push_back(chunk.clone());
                     *position += 1;
                 }
                 _ => {
                     self.settled = true;
                     *position = 0;
-                    self.remembered = VecDeque::new();
+                    self.retained = VecDeque::new();
                 }
             }
         }
@@ -259,7 +259,7 @@ impl Body for RequestBody {
             return matches!(self.0, Kind::Empty);
         };
         let state = reader.state.lock();
-        reader.position >= state.remembered.len() && state.incoming.is_end_stream()
+        reader.position >= state.retained.len() && state.incoming.is_end_stream()
     }
 
     fn size_hint(&self) -> SizeHint {
@@ -269,17 +269,12 @@ impl Body for RequestBody {
             Kind::Streamed(reader) => reader,
         };
         let state = reader.state.lock();
-        let ahead: usize = state
-            .remembered
-            .iter()
-            .skip(reader.position)
-            .map(Bytes::len)
-            .sum();
+        let buffered: usize = state.retained.iter().skip(reader.position).map(Bytes::len).sum();
         let rest = state.incoming.size_hint();
         let mut hint = SizeHint::new();
-        hint.set_lower(rest.lower() + ahead as u64);
+        hint.set_lower(rest.lower() + buffered as u64);
         if let Some(upper) = rest.upper() {
-            hint.set_upper(upper + ahead as u64);
+            hint.set_upper(upper + buffered as u64);
         }
         hint
     }

@@ -13,18 +13,18 @@ use http1::{
 
 use crate::{
     Body,
-    counters::CLIENT_LEFT,
+    counters::CLIENT_DISCONNECTED,
     headers::{I18N, INTERNAL, REFUSED},
 };
 
 /// The response to a call. It is boxed because it is returned through a dozen functions.
-pub(crate) type Answer = Box<http1::Response<Body>>;
+pub(crate) type BoxedResponse = Box<http1::Response<Body>>;
 
 const ALLOW: Name = Name::new("allow");
 const RETRY_AFTER: Name = Name::new("retry-after");
 
 /// The message for OpenFaaS's cron connector, whose calls are not forwarded.
-pub const RUNS_BY_ITSELF: &str =
+pub const CRON_CONNECTOR_NOTICE: &str =
     "not invoked: Bramble runs scheduled functions itself and does not need the cron connector\n";
 
 /// Returns a plain-text response.
@@ -42,45 +42,45 @@ pub fn line_response(status: StatusCode, message: &Message) -> Response<Body> {
     (*with_id(plain(status, format!("{message}\n").into()), message)).into()
 }
 
-fn with_id(mut answer: Answer, message: &Message) -> Answer {
+fn with_id(mut response: BoxedResponse, message: &Message) -> BoxedResponse {
     if let Some(id) = message.id().and_then(MessageId::to_header) {
-        answer.headers.append(I18N, id.as_str());
+        response.headers.append(I18N, id.as_str());
     }
-    answer
+    response
 }
 
-pub(crate) fn platform_error(status: StatusCode, message: &Message) -> Answer {
+pub(crate) fn platform_error(status: StatusCode, message: &Message) -> BoxedResponse {
     with_id(platform_response(status, format!("{message}\n")), message)
 }
 
-fn plain(status: StatusCode, text: Bytes) -> Answer {
-    let mut answer = Box::new(http1::Response::new(status, Body::from(text)));
-    answer.headers.append(CONTENT_TYPE, "text/plain; charset=utf-8");
-    answer
+fn plain(status: StatusCode, text: Bytes) -> BoxedResponse {
+    let mut response = Box::new(http1::Response::new(status, Body::from(text)));
+    response.headers.append(CONTENT_TYPE, "text/plain; charset=utf-8");
+    response
 }
 
 /// Returns a plain-text response with a header that shows that it comes from the gateway, not the function.
-fn platform_response(status: StatusCode, text: impl Into<Bytes>) -> Answer {
-    let mut answer = plain(status, text.into());
-    answer.headers.append(INTERNAL, "gateway");
-    answer
+fn platform_response(status: StatusCode, text: impl Into<Bytes>) -> BoxedResponse {
+    let mut response = plain(status, text.into());
+    response.headers.append(INTERNAL, "gateway");
+    response
 }
 
 /// Returns 499 for a client that disconnected. The status is counted, but the response is never read.
-pub(crate) fn client_left() -> Answer {
+pub(crate) fn client_disconnected() -> BoxedResponse {
     plain(
-        StatusCode::from_u16(CLIENT_LEFT).expect("three digits"),
+        StatusCode::from_u16(CLIENT_DISCONNECTED).expect("three digits"),
         Bytes::new(),
     )
 }
 
 /// Returns 404 for a path that contains no valid function name.
-pub(crate) fn no_such_path() -> Answer {
+pub(crate) fn no_such_path() -> BoxedResponse {
     platform_response(StatusCode::NOT_FOUND, "404 page not found\n")
 }
 
 /// Returns 404 for an unknown function. OpenFaaS clients recognise the start of the message, and expect the full name.
-pub(crate) fn unknown_function(function: &str) -> Answer {
+pub(crate) fn unknown_function(function: &str) -> BoxedResponse {
     let function = function
         .parse()
         .map_or_else(|_| function.to_owned(), |name: FunctionName| name.to_string());
@@ -93,7 +93,7 @@ pub(crate) fn unknown_function(function: &str) -> Answer {
 }
 
 /// Returns 503 when this node has not received any routes yet.
-pub(crate) fn nothing_known_yet() -> Answer {
+pub(crate) fn routes_not_loaded() -> BoxedResponse {
     platform_error(
         StatusCode::SERVICE_UNAVAILABLE,
         &message!(
@@ -105,8 +105,8 @@ pub(crate) fn nothing_known_yet() -> Answer {
 }
 
 /// Returns 503 when the function is missing from routes that may be out of date.
-pub(crate) fn routes_unconfirmed() -> Answer {
-    let mut answer = platform_error(
+pub(crate) fn routes_unconfirmed() -> BoxedResponse {
+    let mut response = platform_error(
         StatusCode::SERVICE_UNAVAILABLE,
         &message!(
             "gateway.routes-unconfirmed",
@@ -114,15 +114,15 @@ pub(crate) fn routes_unconfirmed() -> Answer {
              the name, or try again in a moment"
         ),
     );
-    answer.headers.append(RETRY_AFTER, "2");
-    answer
+    response.headers.append(RETRY_AFTER, "2");
+    response
 }
 
 /// Returns 400 for a missing, repeated or malformed `Host` header.
-pub(crate) fn bad_host(problem: &'static str) -> Answer {
-    let mut answer = platform_response(StatusCode::BAD_REQUEST, problem);
-    answer.headers.append(CONNECTION, "close");
-    answer
+pub(crate) fn bad_host(problem: &'static str) -> BoxedResponse {
+    let mut response = platform_response(StatusCode::BAD_REQUEST, problem);
+    response.headers.append(CONNECTION, "close");
+    response
 }
 
 /// Returns the response to a request whose `Host` header is missing, repeated or malformed.
@@ -133,22 +133,22 @@ pub fn refuse_bad_host<B>(request: &Request<B>) -> Option<Response<Body>> {
 }
 
 /// Returns 405 for a method that functions do not support.
-pub(crate) fn method_not_allowed() -> Answer {
-    let mut answer = platform_error(
+pub(crate) fn method_not_allowed() -> BoxedResponse {
+    let mut response = platform_error(
         StatusCode::METHOD_NOT_ALLOWED,
         &message!(
             "gateway.method-not-allowed",
             "functions do not accept this method"
         ),
     );
-    answer
+    response
         .headers
         .append(ALLOW, "GET, POST, PUT, PATCH, DELETE, OPTIONS, HEAD");
-    answer
+    response
 }
 
 /// Returns 414 when adding the hop prefix would make the path too long.
-pub(crate) fn path_too_long() -> Answer {
+pub(crate) fn path_too_long() -> BoxedResponse {
     platform_error(
         StatusCode::URI_TOO_LONG,
         &message!(
@@ -159,7 +159,7 @@ pub(crate) fn path_too_long() -> Answer {
 }
 
 /// Returns 403 for an attempt to register a function as a service worker.
-pub(crate) fn no_service_worker() -> Answer {
+pub(crate) fn no_service_worker() -> BoxedResponse {
     platform_error(
         StatusCode::FORBIDDEN,
         &message!(
@@ -170,12 +170,12 @@ pub(crate) fn no_service_worker() -> Answer {
 }
 
 /// Returns the response for OpenFaaS's cron connector (see [`crate::is_cron_connector`]).
-pub(crate) fn runs_by_itself() -> Answer {
-    platform_response(StatusCode::OK, RUNS_BY_ITSELF)
+pub(crate) fn cron_connector_notice() -> BoxedResponse {
+    platform_response(StatusCode::OK, CRON_CONNECTOR_NOTICE)
 }
 
 /// Returns 503 when no replica became ready in time.
-pub(crate) fn no_replica(function: &str, limit: Duration) -> Answer {
+pub(crate) fn no_replica(function: &str, limit: Duration) -> BoxedResponse {
     let seconds = limit.as_secs_f32();
     let text = message!(
         "gateway.no-replica",
@@ -188,7 +188,7 @@ pub(crate) fn no_replica(function: &str, limit: Duration) -> Answer {
 
 /// Returns 429 when the function is unlikely to start in time. Unlike 503, this does not count as a failure of the
 /// function.
-pub(crate) fn too_many_starts(function: &FunctionName) -> Answer {
+pub(crate) fn too_many_starts(function: &FunctionName) -> BoxedResponse {
     let text = message!(
         "gateway.overloaded-namespace",
         "{function} cannot start in time because too many functions in {namespace} are waiting to start; try again \
@@ -200,7 +200,7 @@ pub(crate) fn too_many_starts(function: &FunctionName) -> Answer {
 }
 
 /// Returns 429 when a sleeping replica did not wake in time.
-pub(crate) fn not_woken(function: &str, limit: Duration) -> Answer {
+pub(crate) fn wake_timed_out(function: &str, limit: Duration) -> BoxedResponse {
     let text = message!(
         "gateway.overloaded-node",
         "{function} did not wake within {seconds} s because its node is overloaded; try again later, or add a Pi",
@@ -210,42 +210,42 @@ pub(crate) fn not_woken(function: &str, limit: Duration) -> Answer {
     not_started(StatusCode::TOO_MANY_REQUESTS, &text)
 }
 
-fn not_started(status: StatusCode, text: &Message) -> Answer {
-    let mut answer = platform_error(status, text);
-    answer.headers.append(RETRY_AFTER, "10");
-    answer
+fn not_started(status: StatusCode, text: &Message) -> BoxedResponse {
+    let mut response = platform_error(status, text);
+    response.headers.append(RETRY_AFTER, "10");
+    response
 }
 
 /// Returns 503 when no replica is expected to become ready soon.
-pub(crate) fn cannot_run(function: &str, reason: &Message) -> Answer {
+pub(crate) fn cannot_run(function: &str, reason: &Message) -> BoxedResponse {
     let text = message!(
         "gateway.cannot-run",
         "{function} cannot run. {reason}",
         function,
         reason
     );
-    let mut answer = platform_error(StatusCode::SERVICE_UNAVAILABLE, &text);
-    answer.headers.append(RETRY_AFTER, "30");
-    answer
+    let mut response = platform_error(StatusCode::SERVICE_UNAVAILABLE, &text);
+    response.headers.append(RETRY_AFTER, "30");
+    response
 }
 
 /// Returns 429 when the function has reached this node's limit on concurrent calls.
-pub(crate) fn too_many(function: &str, most: u32) -> Answer {
-    come_back(&message!(
+pub(crate) fn too_many_calls(function: &str, limit: u32) -> BoxedResponse {
+    retry_later(&message!(
         "gateway.too-many-calls",
         [
             "one invocation of {function} is already in progress; try again in a moment",
             "{count} invocations of {function} are already in progress; try again in a moment"
         ],
         function,
-        count = most
+        count = limit
     ))
 }
 
 /// Returns 429 when all replicas stayed busy until the timeout.
-pub(crate) fn all_busy(function: &str, limit: Duration) -> Answer {
+pub(crate) fn all_busy(function: &str, limit: Duration) -> BoxedResponse {
     let seconds = limit.as_secs_f32();
-    come_back(&message!(
+    retry_later(&message!(
         "gateway.all-busy",
         "every replica of {function} was busy for {seconds} s; try again later",
         function,
@@ -253,14 +253,14 @@ pub(crate) fn all_busy(function: &str, limit: Duration) -> Answer {
     ))
 }
 
-fn come_back(text: &Message) -> Answer {
-    let mut answer = platform_error(StatusCode::TOO_MANY_REQUESTS, text);
-    answer.headers.append(RETRY_AFTER, "2");
-    answer
+fn retry_later(text: &Message) -> BoxedResponse {
+    let mut response = platform_error(StatusCode::TOO_MANY_REQUESTS, text);
+    response.headers.append(RETRY_AFTER, "2");
+    response
 }
 
 /// Returns 500 when no replica could be reached. The message matches OpenFaaS.
-pub(crate) fn unreachable(function: &str) -> Answer {
+pub(crate) fn unreachable(function: &str) -> BoxedResponse {
     platform_error(
         StatusCode::INTERNAL_SERVER_ERROR,
         &message!(
@@ -272,7 +272,7 @@ pub(crate) fn unreachable(function: &str) -> Answer {
 }
 
 /// Returns 502 when the replica closed the connection before responding. The call may have had side effects.
-pub(crate) fn broken(function: &str) -> Answer {
+pub(crate) fn connection_closed(function: &str) -> BoxedResponse {
     let text = message!(
         "gateway.connection-closed",
         "{function} closed the connection before responding; check its logs",
@@ -282,7 +282,7 @@ pub(crate) fn broken(function: &str) -> Answer {
 }
 
 /// Returns 502 when the function used a transfer coding that the gateway cannot forward.
-pub(crate) fn unsupported_coding() -> Answer {
+pub(crate) fn unsupported_coding() -> BoxedResponse {
     platform_error(
         StatusCode::BAD_GATEWAY,
         &message!(
@@ -294,7 +294,7 @@ pub(crate) fn unsupported_coding() -> Answer {
 }
 
 /// Returns 504 when the function did not respond in time.
-pub(crate) fn timed_out(function: &str, limit: Duration) -> Answer {
+pub(crate) fn timed_out(function: &str, limit: Duration) -> BoxedResponse {
     let seconds = limit.as_secs_f32();
     let text = message!(
         "gateway.timed-out",
@@ -307,8 +307,8 @@ pub(crate) fn timed_out(function: &str, limit: Duration) -> Answer {
 }
 
 /// Returns a 503 that signals to another gateway that the request was not processed and can be retried elsewhere.
-pub(crate) fn refused(why: &'static str) -> Answer {
-    let mut answer = platform_response(StatusCode::SERVICE_UNAVAILABLE, Bytes::new());
-    answer.headers.append(REFUSED, why);
-    answer
+pub(crate) fn refused(reason: &'static str) -> BoxedResponse {
+    let mut response = platform_response(StatusCode::SERVICE_UNAVAILABLE, Bytes::new());
+    response.headers.append(REFUSED, reason);
+    response
 }

@@ -13,7 +13,7 @@ use api::ReplicaId;
 use tokio::time::Instant;
 
 /// The number of refusals after which a call waits for new routes.
-const ATTEMPTS: u32 = 2;
+const MAX_REFUSALS: u32 = 2;
 
 /// The retry state of one call.
 #[derive(Debug, Default)]
@@ -101,7 +101,7 @@ impl Retry {
         if !has_turn {
             return Next::Wait(Wait::Turn);
         }
-        if self.refusals < ATTEMPTS
+        if self.refusals < MAX_REFUSALS
             && let Some(replica) = choose(self.skip)
         {
             return Next::Attempt(replica);
@@ -112,7 +112,7 @@ impl Retry {
         }
         // After the wait, the call gets at least one more attempt, at any replica.
         self.skip = None;
-        self.refusals = self.refusals.min(ATTEMPTS - 1);
+        self.refusals = self.refusals.min(MAX_REFUSALS - 1);
         Next::Wait(if was_refused {
             Wait::AfterRefusal
         } else {

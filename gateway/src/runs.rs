@@ -22,19 +22,19 @@ const PROTOCOL: &str = "bramble-run";
 #[derive(Debug)]
 pub struct RunCall {
     call: Call,
-    _here: LocalCall,
+    _local_call: LocalCall,
 }
 
 impl RunCall {
     /// Records the run's result. A `failure` has the headers and body that a failed call would have had.
     pub fn finish(mut self, failure: Option<(HeaderMap, String)>) {
         let Some((headers, body)) = failure else {
-            return self.call.answered(StatusCode::OK);
+            return self.call.set_status(StatusCode::OK);
         };
         let (status, counts) = (StatusCode::INTERNAL_SERVER_ERROR, self.call.counts());
         let error = Gateway::describe_failure(status, &headers, body.as_bytes());
         counts.last_error.record(error, counts.succeeded());
-        self.call.answered(status);
+        self.call.set_status(status);
     }
 }
 
@@ -54,13 +54,15 @@ impl Gateway {
         function: &FunctionName,
         replica: ReplicaId,
         version: u64,
-        patience: Duration,
+        wake_timeout: Duration,
     ) -> Option<(TokioIo<Upgraded>, RunCall)> {
         let counts = self.0.table.load().find(&function.to_string())?.counts.clone();
-        let target = self.0.table.load().here(replica)?.clone();
-        let here = LocalCall::begin(target.load.clone());
+        let target = self.0.table.load().local_replica(replica)?.clone();
+        let local_call = LocalCall::start(target.load.clone());
         let (stream, local) = loop {
-            let local = timeout(patience, self.0.awake(&target)).await.ok()??;
+            let local = timeout(wake_timeout, self.0.wait_until_awake(&target))
+                .await
+                .ok()??;
             match local.connect().await {
                 Err(LocalError::Retired) => {}
                 connected => break (connected.ok()?, local),
@@ -77,8 +79,14 @@ impl Gateway {
             .body(Body::empty());
         let response = sender.send_request(request.ok()?).await.ok()?;
         let upgraded = hyper::upgrade::on(response).await.ok()?;
-        let mut call = Call::begin(counts);
-        call.go_to(&target.load);
-        Some((TokioIo::new(upgraded), RunCall { call, _here: here }))
+        let mut call = Call::start(counts);
+        call.assign_to(&target.load);
+        Some((
+            TokioIo::new(upgraded),
+            RunCall {
+                call,
+                _local_call: local_call,
+            },
+        ))
     }
 }

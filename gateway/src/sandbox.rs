@@ -24,16 +24,16 @@ const SANDBOX: &str = "sandbox allow-downloads allow-forms allow-modals allow-or
      allow-popups-to-escape-sandbox allow-presentation allow-scripts";
 
 /// Prefix of the names of Bramble's own cookies.
-const RESERVED: &str = "bramble";
+const RESERVED_PREFIX: &str = "bramble";
 
 /// The portal's session cookie, which is never passed to a function.
-const SESSION: &str = "bramble_session";
+const SESSION_COOKIE: &str = "bramble_session";
 
 /// Cookie name prefixes that browsers use to bind a cookie to its origin.
 const COOKIE_PREFIXES: [&str; 2] = ["__host-", "__secure-"];
 
 /// Headers that affect the whole origin.
-const FOR_THE_ORIGIN: [Name; 7] = [
+const ORIGIN_WIDE_HEADERS: [Name; 7] = [
     Name::new("accept-ch"),
     Name::new("alt-svc"),
     Name::new("clear-site-data"),
@@ -51,17 +51,17 @@ pub(crate) fn wants_service_worker(request: &Headers) -> bool {
 }
 
 /// Restricts what a browser may do with a function's response.
-pub(crate) fn confine(answer: &mut Headers) {
-    answer.append(CONTENT_SECURITY_POLICY, SANDBOX);
-    answer.remove(&FOR_THE_ORIGIN);
-    answer.remove_if(SET_COOKIE, sets_reserved);
+pub(crate) fn confine(response: &mut Headers) {
+    response.append(CONTENT_SECURITY_POLICY, SANDBOX);
+    response.remove(&ORIGIN_WIDE_HEADERS);
+    response.remove_if(SET_COOKIE, sets_reserved);
 }
 
 /// Sandboxes a response from Bramble that may contain a function's data, unless it already has a policy.
-pub fn sandbox_data(answer: &mut HeaderMap) {
-    let policy = answer.entry(header::CONTENT_SECURITY_POLICY);
+pub fn sandbox_data(response: &mut HeaderMap) {
+    let policy = response.entry(header::CONTENT_SECURITY_POLICY);
     policy.or_insert(HeaderValue::from_static("sandbox allow-downloads"));
-    answer.insert(
+    response.insert(
         header::X_CONTENT_TYPE_OPTIONS,
         HeaderValue::from_static("nosniff"),
     );
@@ -77,12 +77,12 @@ fn sets_reserved(cookie: &[u8]) -> bool {
         .position(|byte| !matches!(byte, b'=' | b' ' | b'\t'));
     let mut name = &cookie[start.unwrap_or(cookie.len())..];
     for prefix in COOKIE_PREFIXES {
-        name = strip(name, prefix).unwrap_or(name);
+        name = strip_prefix_ignore_case(name, prefix).unwrap_or(name);
     }
-    strip(name, RESERVED).is_some()
+    strip_prefix_ignore_case(name, RESERVED_PREFIX).is_some()
 }
 
-fn strip<'a>(text: &'a [u8], prefix: &str) -> Option<&'a [u8]> {
+fn strip_prefix_ignore_case<'a>(text: &'a [u8], prefix: &str) -> Option<&'a [u8]> {
     let (head, rest) = text.split_at_checked(prefix.len())?;
     head.eq_ignore_ascii_case(prefix.as_bytes()).then_some(rest)
 }
@@ -95,37 +95,37 @@ fn is_session(cookie: &[u8]) -> bool {
         .unwrap_or(cookie.len());
     let mut name = cookie[..end].trim_ascii();
     for prefix in COOKIE_PREFIXES {
-        name = strip(name, prefix).unwrap_or(name);
+        name = strip_prefix_ignore_case(name, prefix).unwrap_or(name);
     }
-    name.eq_ignore_ascii_case(SESSION.as_bytes())
+    name.eq_ignore_ascii_case(SESSION_COOKIE.as_bytes())
 }
 
 /// Removes the portal's session from a request's cookies, and leaves the others unchanged. HTTP/2 clients may send
 /// several Cookie headers; functions, which use HTTP/1.1, get one.
 pub(crate) fn hide_session(request: &mut Headers) {
-    let mut cookies = request.all(COOKIE);
+    let mut cookies = request.get_all(COOKIE);
     let Some(first) = cookies.next() else { return };
-    let several = cookies.next().is_some();
+    let has_several = cookies.next().is_some();
     drop(cookies);
-    let cookie_list = |header: &[u8]| header.split(|byte| *byte == b';').any(is_session);
-    if !several && !cookie_list(first) {
+    let contains_session = |header: &[u8]| header.split(|byte| *byte == b';').any(is_session);
+    if !has_several && !contains_session(first) {
         return;
     }
-    let mut kept: Vec<u8> = Vec::new();
-    for header in request.all(COOKIE) {
+    let mut remaining: Vec<u8> = Vec::new();
+    for header in request.get_all(COOKIE) {
         for cookie in header.split(|byte| *byte == b';') {
             let cookie = cookie.trim_ascii();
             if !cookie.is_empty() && !is_session(cookie) {
-                if !kept.is_empty() {
-                    kept.extend(b"; ");
+                if !remaining.is_empty() {
+                    remaining.extend(b"; ");
                 }
-                kept.extend(cookie);
+                remaining.extend(cookie);
             }
         }
     }
     request.remove(&[COOKIE]);
-    if !kept.is_empty() {
-        request.append(COOKIE, kept);
+    if !remaining.is_empty() {
+        request.append(COOKIE, remaining);
     }
 }
 
@@ -133,7 +133,7 @@ pub(crate) fn hide_session(request: &mut Headers) {
 mod tests {
     use super::*;
 
-    fn answer(headers: &[(&'static str, &str)]) -> HeaderMap {
+    fn confined(headers: &[(&'static str, &str)]) -> HeaderMap {
         let mut map = HeaderMap::new();
         for (name, value) in headers {
             map.append(*name, value.parse().unwrap());
@@ -151,7 +151,7 @@ mod tests {
 
     #[test]
     fn sandbox_is_added_to_the_functions_own_policy() {
-        let map = answer(&[
+        let map = confined(&[
             ("content-type", "text/html"),
             ("content-security-policy", "default-src 'self'"),
         ]);
@@ -161,7 +161,7 @@ mod tests {
 
     #[test]
     fn only_reserved_cookies_are_removed_from_responses() {
-        let kept = answer(&[
+        let headers = confined(&[
             ("set-cookie", "bramble_session=evil; Path=/"),
             ("set-cookie", "mine=1"),
             ("set-cookie", "=bramble_session=evil"),
@@ -170,14 +170,14 @@ mod tests {
             ("set-cookie", "not_bramble=2; HttpOnly"),
         ]);
         assert_eq!(
-            kept.get_all("set-cookie").iter().collect::<Vec<_>>(),
+            headers.get_all("set-cookie").iter().collect::<Vec<_>>(),
             ["mine=1", "not_bramble=2; HttpOnly"]
         );
     }
 
     #[test]
     fn origin_wide_headers_are_removed() {
-        let map = answer(&[
+        let map = confined(&[
             ("clear-site-data", "\"cookies\""),
             ("service-worker-allowed", "/"),
             ("strict-transport-security", "max-age=1"),
@@ -193,21 +193,21 @@ mod tests {
 
     #[test]
     fn only_the_session_cookie_is_hidden_from_functions() {
-        let hidden = |cookies: &[&str]| {
+        let visible = |cookies: &[&str]| {
             let mut map = Headers::default();
             for cookie in cookies {
                 map.append(COOKIE, cookie);
             }
             hide_session(&mut map);
-            map.all(COOKIE)
+            map.get_all(COOKIE)
                 .map(|value| String::from_utf8_lossy(value).into_owned())
                 .collect::<Vec<_>>()
         };
-        assert_eq!(hidden(&["a=1; bramble_session=secret; b=2"]), ["a=1; b=2"]);
-        assert_eq!(hidden(&["bramble_session=secret"]), Vec::<String>::new());
-        assert_eq!(hidden(&["__Host-bramble_session=secret;c"]), ["c"]);
-        assert_eq!(hidden(&["a=1;b=bramble_session"]), ["a=1;b=bramble_session"]);
-        assert_eq!(hidden(&["a=1", "b=2"]), ["a=1; b=2"]);
-        assert_eq!(hidden(&[]), Vec::<String>::new());
+        assert_eq!(visible(&["a=1; bramble_session=secret; b=2"]), ["a=1; b=2"]);
+        assert_eq!(visible(&["bramble_session=secret"]), Vec::<String>::new());
+        assert_eq!(visible(&["__Host-bramble_session=secret;c"]), ["c"]);
+        assert_eq!(visible(&["a=1;b=bramble_session"]), ["a=1;b=bramble_session"]);
+        assert_eq!(visible(&["a=1", "b=2"]), ["a=1; b=2"]);
+        assert_eq!(visible(&[]), Vec::<String>::new());
     }
 }

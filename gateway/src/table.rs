@@ -22,7 +22,7 @@ use transport::Peer;
 use crate::{
     counters::{FunctionCounts, ReplicaLoad},
     double_buffer::{DoubleBuffer, Patch},
-    limiter::Line,
+    limiter::Limiter,
     local::Local,
     remote::Remote,
 };
@@ -46,17 +46,17 @@ pub(crate) struct Entry {
 }
 
 /// The extra time after a function's own limit, during which its watchdog can report what happened.
-const LAST_WORDS: Duration = Duration::from_secs(5);
+const WATCHDOG_GRACE_PERIOD: Duration = Duration::from_secs(5);
 
 impl Entry {
     /// Returns how long a call waits for a replica, or `fallback` if the bramble has no setting.
-    pub(crate) fn wait_limit(&self, usual: Duration) -> Duration {
-        self.timeout.unwrap_or(usual)
+    pub(crate) fn wait_limit(&self, fallback: Duration) -> Duration {
+        self.timeout.unwrap_or(fallback)
     }
 
     /// Returns the time limit for the start of a response, using `fallback` if the bramble has no setting.
-    pub(crate) fn invoke_limit(&self, usual: Duration) -> Duration {
-        self.timeout.unwrap_or(usual).max(self.own_limit)
+    pub(crate) fn invoke_limit(&self, fallback: Duration) -> Duration {
+        self.timeout.unwrap_or(fallback).max(self.own_limit)
     }
 }
 
@@ -65,16 +65,16 @@ impl Entry {
 pub(crate) struct Target {
     pub(crate) replica: ReplicaId,
     pub(crate) load: Arc<ReplicaLoad>,
-    pub(crate) place: ReplicaLocation,
+    pub(crate) location: ReplicaLocation,
 }
 
 /// The location of a replica.
 #[derive(Clone, Debug)]
 pub(crate) enum ReplicaLocation {
     /// On this node; `None` while the replica is unloaded.
-    Here(Option<Arc<Local>>),
+    Local(Option<Arc<Local>>),
     /// On another node.
-    There(Arc<Remote>),
+    Remote(Arc<Remote>),
 }
 
 /// Entries keyed by `name.namespace`, and also by `name` in the default namespace, so that lookups do not allocate.
@@ -106,7 +106,7 @@ impl Patch for Routes {
 pub(crate) struct Table {
     by_name: Arc<Entries>,
     /// This node's own replicas, including those that the leader does not route to.
-    here: HashMap<ReplicaId, Target>,
+    local: HashMap<ReplicaId, Target>,
     pub(crate) routes: Arc<Routes>,
 }
 
@@ -121,16 +121,16 @@ impl Table {
     }
 
     /// Returns the local replica with this id.
-    pub(crate) fn here(&self, replica: ReplicaId) -> Option<&Target> {
-        self.here.get(&replica)
+    pub(crate) fn local_replica(&self, replica: ReplicaId) -> Option<&Target> {
+        self.local.get(&replica)
     }
 }
 
 /// Builds tables, and holds the state that outlives them.
 #[derive(Debug, Default)]
-pub(crate) struct Maker {
+pub(crate) struct TableBuilder {
     routes: DoubleBuffer<Routes>,
-    here: HashMap<ReplicaId, Option<Arc<Local>>>,
+    local: HashMap<ReplicaId, Option<Arc<Local>>>,
     /// The nodes that have replicas.
     remotes: HashMap<Peer, Arc<Remote>>,
     counts: BTreeMap<FunctionName, (Option<Timestamp>, Arc<FunctionCounts>)>,
@@ -144,7 +144,7 @@ pub(crate) struct Maker {
     affected: Vec<Arc<Notify>>,
 }
 
-impl Maker {
+impl TableBuilder {
     /// Replaces the routes. Returns `false` if they are older than the current ones.
     pub(crate) fn set_routes(&mut self, routes: Routes) -> bool {
         let newer = routes.revision >= self.routes.current().revision;
@@ -163,19 +163,19 @@ impl Maker {
 
     /// Applies `changes`. Returns `false` if they are not based on the current routes.
     pub(crate) fn change_routes(&mut self, changes: RouteChanges) -> bool {
-        let fits = changes.since == self.routes.current().revision;
-        if fits {
+        let applies = changes.since == self.routes.current().revision;
+        if applies {
             self.stale.extend(changes.functions.keys().cloned());
             self.routes.patch(changes);
         }
-        fits
+        applies
     }
 
     /// Sets the addresses of local replicas, with `None` for stopped ones. Connections to unchanged addresses are
     /// retained, and the other addresses are retired.
     pub(crate) fn set_local(&mut self, addresses: &BTreeMap<ReplicaId, Option<SocketAddr>>) {
         let mut changed = BTreeSet::new();
-        self.here.retain(|id, local| {
+        self.local.retain(|id, local| {
             let is_same = addresses.get(id) == Some(&local.as_ref().map(|local| local.address));
             if !is_same {
                 changed.insert(*id);
@@ -186,13 +186,14 @@ impl Maker {
             is_same
         });
         for (id, address) in addresses {
-            self.here.entry(*id).or_insert_with(|| {
+            self.local.entry(*id).or_insert_with(|| {
                 changed.insert(*id);
                 address.map(|address| Arc::new(Local::new(address)))
             });
         }
         let loads = changed.iter().filter_map(|id| self.loads.get(id));
-        self.affected.extend(loads.map(|load| load.moved.clone()));
+        self.affected
+            .extend(loads.map(|load| load.address_changed.clone()));
         let routes = self.routes.current().functions.iter();
         let affected = routes.filter(|(_, route)| route.ready.keys().any(|id| changed.contains(id)));
         self.stale.extend(affected.map(|(function, _)| function.clone()));
@@ -204,22 +205,22 @@ impl Maker {
         let mut table = Table {
             routes: routes.clone(),
             by_name: self.entries.current().clone(),
-            here: HashMap::with_capacity(self.here.len()),
+            local: HashMap::with_capacity(self.local.len()),
         };
-        for (replica, local) in &self.here {
+        for (replica, local) in &self.local {
             let target = Target {
                 replica: *replica,
                 load: self.loads.entry(*replica).or_default().clone(),
-                place: ReplicaLocation::Here(local.clone()),
+                location: ReplicaLocation::Local(local.clone()),
             };
-            table.here.insert(*replica, target);
+            table.local.insert(*replica, target);
         }
         let mut changes = Vec::new();
         for function in std::mem::take(&mut self.stale) {
             self.affected.extend(
                 self.counts
                     .get(&function)
-                    .map(|(_, counts)| counts.routed.clone()),
+                    .map(|(_, counts)| counts.route_changed.clone()),
             );
             let full = function.to_string();
             let short = (function.namespace() == DEFAULT_NAMESPACE).then(|| function.name());
@@ -255,13 +256,13 @@ impl Maker {
         function: &FunctionName,
         route: &FunctionRoute,
     ) -> Arc<Entry> {
-        let targets = route.ready.iter().filter_map(|(replica, at)| {
-            if *at == node {
-                return table.here.get(replica).cloned();
+        let targets = route.ready.iter().filter_map(|(replica, replica_node)| {
+            if *replica_node == node {
+                return table.local.get(replica).cloned();
             }
             let peer = Peer {
-                id: *at,
-                address: *table.routes.nodes.get(at)?,
+                id: *replica_node,
+                address: *table.routes.nodes.get(replica_node)?,
             };
             let remote = self
                 .remotes
@@ -270,26 +271,30 @@ impl Maker {
             Some(Target {
                 replica: *replica,
                 load: self.loads.entry(*replica).or_default().clone(),
-                place: ReplicaLocation::There(remote.clone()),
+                location: ReplicaLocation::Remote(remote.clone()),
             })
         });
         let targets: Vec<Target> = targets.collect();
-        let own = |replica: &ReplicaId| self.loads.get(replica).map_or(0, |load| load.own() as usize);
+        let in_flight = |replica: &ReplicaId| {
+            self.loads
+                .get(replica)
+                .map_or(0, |load| load.own_in_flight() as usize)
+        };
         let called = self.called.entry(function.clone()).or_default();
-        called.retain(|replica| own(replica) > 0);
+        called.retain(|replica| in_flight(replica) > 0);
         // Calls to replicas that have left the route must not count against the remaining replicas' limit.
         let leaving = called
             .iter()
             .filter(|replica| !route.ready.contains_key(*replica));
-        let leaving = leaving.map(own).sum();
+        let leaving = leaving.map(in_flight).sum();
         if leaving > 0 {
             // Recompute this extra allowance for the next table.
             self.stale.insert(function.clone());
         }
         called.extend(targets.iter().map(|target| target.replica));
         let (created, counts) = self.counts.entry(function.clone()).or_default();
-        if let Some(now) = route.created
-            && created.replace(now).is_some_and(|before| before != now)
+        if let Some(current) = route.created
+            && created.replace(current).is_some_and(|before| before != current)
         {
             // The function was recreated under the same name.
             *counts = Arc::default();
@@ -300,9 +305,9 @@ impl Maker {
             is_public: route.public,
             policy: route.policy.clone(),
             timeout: table.routes.gateway.upstream_timeout(),
-            own_limit: own_limit.map_or(Duration::ZERO, |limit| limit + LAST_WORDS),
+            own_limit: own_limit.map_or(Duration::ZERO, |limit| limit + WATCHDOG_GRACE_PERIOD),
             counts: counts.clone(),
-            is_limited: limit(&targets, &route.limits, &counts.line, leaving),
+            is_limited: limit(&targets, &route.limits, &counts.limiter, leaving),
             targets,
         })
     }
@@ -326,21 +331,21 @@ impl Maker {
 ///
 /// `leaving` is the number of calls still running on replicas that have left the route. The function's limit stays
 /// unchanged while it has no replicas.
-fn limit(targets: &[Target], limits: &BTreeMap<ReplicaId, u32>, line: &Line, leaving: usize) -> bool {
-    let mut together = Some(0_usize);
+fn limit(targets: &[Target], limits: &BTreeMap<ReplicaId, u32>, limiter: &Limiter, leaving: usize) -> bool {
+    let mut total = Some(0_usize);
     for target in targets {
         let limit = limits.get(&target.replica);
         if let Some(limit) = limit {
-            target.load.limit_to(*limit);
+            target.load.set_limit(*limit);
         }
-        together = together
+        total = total
             .zip(limit)
             .map(|(sum, limit)| sum.saturating_add(*limit as usize));
     }
     if !targets.is_empty() {
-        line.resize(together.map_or(usize::MAX, |sum| sum.saturating_add(leaving)));
+        limiter.resize(total.map_or(usize::MAX, |sum| sum.saturating_add(leaving)));
     }
-    !targets.is_empty() && together.is_some()
+    !targets.is_empty() && total.is_some()
 }
 
 #[cfg(test)]
@@ -350,14 +355,14 @@ mod tests {
     use super::*;
     use crate::counters::Call;
 
-    const HERE: NodeId = NodeId::from_number(1);
-    const THERE: NodeId = NodeId::from_number(2);
+    const LOCAL_NODE: NodeId = NodeId::from_number(1);
+    const REMOTE_NODE: NodeId = NodeId::from_number(2);
 
     fn routes(number: u64, ready: &[(u64, NodeId)]) -> Routes {
         let ready = ready.iter().map(|(id, node)| (ReplicaId(*id), *node)).collect();
         Routes {
             revision: Generation { epoch: 1, number },
-            nodes: BTreeMap::from([(THERE, "10.0.0.2:7443".parse().unwrap())]),
+            nodes: BTreeMap::from([(REMOTE_NODE, "10.0.0.2:7443".parse().unwrap())]),
             functions: BTreeMap::from([(
                 "env".parse().unwrap(),
                 FunctionRoute {
@@ -381,17 +386,17 @@ mod tests {
 
     #[test]
     fn older_routes_are_refused() {
-        let mut maker = Maker::default();
-        assert!(maker.set_routes(routes(5, &[(1, THERE)])));
-        assert!(!maker.set_routes(routes(4, &[])));
-        assert_eq!(replicas(&maker.table(HERE)), [1]);
+        let mut builder = TableBuilder::default();
+        assert!(builder.set_routes(routes(5, &[(1, REMOTE_NODE)])));
+        assert!(!builder.set_routes(routes(4, &[])));
+        assert_eq!(replicas(&builder.table(LOCAL_NODE)), [1]);
     }
 
     #[test]
     fn a_function_is_found_by_each_form_of_its_name() {
-        let mut maker = Maker::default();
-        maker.set_routes(routes(1, &[]));
-        let table = maker.table(HERE);
+        let mut builder = TableBuilder::default();
+        builder.set_routes(routes(1, &[]));
+        let table = builder.table(LOCAL_NODE);
         for name in ["env", "env.openfaas-fn", "env."] {
             assert!(table.find(name).is_some(), "{name}");
         }
@@ -402,14 +407,14 @@ mod tests {
 
     #[test]
     fn local_replica_is_routable_once_its_address_is_known() {
-        let mut maker = Maker::default();
-        maker.set_routes(routes(1, &[(1, HERE), (2, THERE)]));
-        assert_eq!(replicas(&maker.table(HERE)), [2]);
-        maker.set_local(&BTreeMap::from([(
+        let mut builder = TableBuilder::default();
+        builder.set_routes(routes(1, &[(1, LOCAL_NODE), (2, REMOTE_NODE)]));
+        assert_eq!(replicas(&builder.table(LOCAL_NODE)), [2]);
+        builder.set_local(&BTreeMap::from([(
             ReplicaId(1),
             Some("10.1.0.1:8080".parse().unwrap()),
         )]));
-        assert_eq!(replicas(&maker.table(HERE)), [1, 2]);
+        assert_eq!(replicas(&builder.table(LOCAL_NODE)), [1, 2]);
     }
 
     #[test]
@@ -420,13 +425,13 @@ mod tests {
             for route in routes.functions.values_mut() {
                 route.limit_s = own;
             }
-            let mut maker = Maker::default();
-            maker.set_routes(routes);
-            let (table, usual) = (maker.table(HERE), Duration::from_secs(60));
+            let mut builder = TableBuilder::default();
+            builder.set_routes(routes);
+            let (table, fallback) = (builder.table(LOCAL_NODE), Duration::from_secs(60));
             let entry = table.find("env").unwrap();
             (
-                entry.wait_limit(usual).as_secs(),
-                entry.invoke_limit(usual).as_secs(),
+                entry.wait_limit(fallback).as_secs(),
+                entry.invoke_limit(fallback).as_secs(),
             )
         };
         assert_eq!(limit(None, None), (60, 60));
@@ -438,44 +443,44 @@ mod tests {
 
     #[test]
     fn a_replica_on_an_unknown_node_is_left_out() {
-        let mut maker = Maker::default();
-        maker.set_routes(routes(1, &[(1, NodeId::from_number(3))]));
-        assert_eq!(replicas(&maker.table(HERE)), [0u64; 0]);
+        let mut builder = TableBuilder::default();
+        builder.set_routes(routes(1, &[(1, NodeId::from_number(3))]));
+        assert_eq!(replicas(&builder.table(LOCAL_NODE)), [0u64; 0]);
     }
 
     #[test]
     fn counts_survive_table_rebuilds_until_the_function_is_removed() {
         let created_at = |number, ms| {
-            let mut routes = routes(number, &[(2, THERE)]);
+            let mut routes = routes(number, &[(2, REMOTE_NODE)]);
             for route in routes.functions.values_mut() {
                 route.created = Some(Timestamp::from_millis(ms));
             }
             routes
         };
-        let mut maker = Maker::default();
-        maker.set_routes(created_at(1, 10));
-        let call = |table: &Table| Call::begin(table.find("env").unwrap().counts.clone());
-        drop(call(&maker.table(HERE)));
-        maker.set_routes(created_at(2, 10));
-        let late = call(&maker.table(HERE));
-        let started = |maker: &Maker| -> Vec<u64> {
-            let counts = maker.counts();
+        let mut builder = TableBuilder::default();
+        builder.set_routes(created_at(1, 10));
+        let call = |table: &Table| Call::start(table.find("env").unwrap().counts.clone());
+        drop(call(&builder.table(LOCAL_NODE)));
+        builder.set_routes(created_at(2, 10));
+        let late = call(&builder.table(LOCAL_NODE));
+        let started = |builder: &TableBuilder| -> Vec<u64> {
+            let counts = builder.counts();
             counts
                 .map(|(function, created, counts)| counts.report(function, created).started)
                 .collect()
         };
-        assert_eq!(started(&maker), [2]);
+        assert_eq!(started(&builder), [2]);
         // Removed and deployed again, with or without a table in between.
-        maker.set_routes(created_at(3, 20));
-        drop(call(&maker.table(HERE)));
+        builder.set_routes(created_at(3, 20));
+        drop(call(&builder.table(LOCAL_NODE)));
         drop(late);
-        assert_eq!(started(&maker), [1]);
-        maker.set_routes(Routes {
+        assert_eq!(started(&builder), [1]);
+        builder.set_routes(Routes {
             functions: BTreeMap::new(),
             ..routes(4, &[])
         });
-        maker.table(HERE);
-        assert_eq!(started(&maker), [0u64; 0]);
+        builder.table(LOCAL_NODE);
+        assert_eq!(started(&builder), [0u64; 0]);
     }
 
     #[test]
@@ -483,21 +488,22 @@ mod tests {
         let names = ["env", "env.other", "cows.openfaas-fn"];
         let describe = |table: Arc<Table>| {
             names.map(|name| {
-                let place = |target: &Target| match &target.place {
-                    ReplicaLocation::Here(local) => Some(local.as_ref().map(|local| local.address)),
-                    ReplicaLocation::There(_) => None,
+                let location = |target: &Target| match &target.location {
+                    ReplicaLocation::Local(local) => Some(local.as_ref().map(|local| local.address)),
+                    ReplicaLocation::Remote(_) => None,
                 };
                 let targets = table.find(name)?.targets.iter();
                 Some(
                     targets
-                        .map(|target| (target.replica, place(target)))
+                        .map(|target| (target.replica, location(target)))
                         .collect::<Vec<_>>(),
                 )
             })
         };
         let mut random = fastrand::Rng::with_seed(1);
-        let (mut maker, mut all, mut local) = (Maker::default(), routes(0, &[]), BTreeMap::new());
-        maker.set_routes(all.clone());
+        let (mut builder, mut full_routes, mut local) =
+            (TableBuilder::default(), routes(0, &[]), BTreeMap::new());
+        builder.set_routes(full_routes.clone());
         for number in 1..2000 {
             let replica = ReplicaId(random.u64(..4));
             if random.bool() {
@@ -507,32 +513,32 @@ mod tests {
                 } else {
                     local.remove(&replica);
                 };
-                maker.set_local(&local);
+                builder.set_local(&local);
             } else {
                 let route = FunctionRoute {
-                    ready: [(replica, [HERE, THERE][random.usize(..2)])].into(),
+                    ready: [(replica, [LOCAL_NODE, REMOTE_NODE][random.usize(..2)])].into(),
                     ..FunctionRoute::default()
                 };
                 let name = names[random.usize(..3)].parse().unwrap();
                 let changes = RouteChanges {
-                    since: all.revision,
+                    since: full_routes.revision,
                     revision: Generation { epoch: 1, number },
                     functions: [(name, random.bool().then_some(route))].into(),
                 };
-                all.apply(changes.clone());
+                full_routes.apply(changes.clone());
                 assert!(if random.bool() {
-                    maker.change_routes(changes.clone())
+                    builder.change_routes(changes.clone())
                 } else {
-                    maker.set_routes(all.clone())
+                    builder.set_routes(full_routes.clone())
                 });
-                assert!(!maker.change_routes(changes), "they are based on older routes");
+                assert!(!builder.change_routes(changes), "the changes are stale");
             }
-            let mut fresh = Maker::default();
-            fresh.set_routes(all.clone());
+            let mut fresh = TableBuilder::default();
+            fresh.set_routes(full_routes.clone());
             fresh.set_local(&local);
             assert_eq!(
-                describe(maker.table(HERE)),
-                describe(fresh.table(HERE)),
+                describe(builder.table(LOCAL_NODE)),
+                describe(fresh.table(LOCAL_NODE)),
                 "step {number}"
             );
         }

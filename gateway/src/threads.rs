@@ -47,12 +47,12 @@ impl Threads {
     /// runtime.
     pub fn spawn(&self, connection: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> {
         // Each connection holds a reference to its thread.
-        let fewest = self.0.iter().min_by_key(|thread| Arc::strong_count(thread));
-        let thread = fewest.expect("there is at least one");
-        let (held, connection) = (thread.clone(), Box::pin(connection));
+        let least_loaded = self.0.iter().min_by_key(|thread| Arc::strong_count(thread));
+        let thread = least_loaded.expect("there is at least one");
+        let (guard, connection) = (thread.clone(), Box::pin(connection));
         thread.spawn(async move {
             connection.await;
-            drop(held);
+            drop(guard);
         })
     }
 }
@@ -67,12 +67,12 @@ mod tests {
     async fn connections_go_to_the_first_least_loaded_thread() {
         let threads = Threads::start().unwrap();
         let connect = async || {
-            let (tell, told) = oneshot::channel();
+            let (sender, receiver) = oneshot::channel();
             let task = threads.spawn(async {
-                _ = tell.send(Handle::current().id());
+                _ = sender.send(Handle::current().id());
                 pending().await
             });
-            (told.await.unwrap() == threads.first().id(), task)
+            (receiver.await.unwrap() == threads.first().id(), task)
         };
         let (first, second, third) = (connect().await, connect().await, connect().await);
         assert_eq!([first.0, second.0, third.0], [true, false, true]);

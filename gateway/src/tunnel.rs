@@ -6,15 +6,15 @@ use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 use tokio::io::copy_bidirectional;
 
-use crate::{headers::upgrade_of, request::Upgrade, responses::Answer};
+use crate::{headers::upgrade_protocol, request::Upgrade, responses::BoxedResponse};
 
 /// Returns the client's protocol upgrade, if the request asks for a valid one.
-pub(crate) fn wanted(request: &mut Parts, headers: &Headers) -> Option<Upgrade> {
+pub(crate) fn requested_upgrade(request: &mut Parts, headers: &Headers) -> Option<Upgrade> {
     if request.version != Version::HTTP_11 {
         return None;
     }
     Some(Upgrade {
-        protocol: upgrade_of(headers)?,
+        protocol: upgrade_protocol(headers)?,
         client: request.extensions.remove()?,
     })
 }
@@ -23,13 +23,13 @@ pub(crate) fn wanted(request: &mut Parts, headers: &Headers) -> Option<Upgrade> 
 /// the tunnel closes. Returns `None` if the client did not request an upgrade.
 pub(crate) fn open<G: Send + 'static>(
     upgrade: Option<Box<Upgrade>>,
-    mut answer: Answer,
+    mut response: BoxedResponse,
     call: G,
-) -> Option<Answer> {
-    debug_assert_eq!(answer.status, StatusCode::SWITCHING_PROTOCOLS);
+) -> Option<BoxedResponse> {
+    debug_assert_eq!(response.status, StatusCode::SWITCHING_PROTOCOLS);
     let client = upgrade?.client;
-    let replica = answer.extensions.remove::<OnUpgrade>()?;
-    let body = std::mem::take(&mut answer.body);
+    let replica = response.extensions.remove::<OnUpgrade>()?;
+    let body = std::mem::take(&mut response.body);
     tokio::spawn(async move {
         // The replica has already confirmed; the client's side is ready once it has received the response.
         if let (Ok(client), Ok(replica)) = (client.await, replica.await) {
@@ -38,5 +38,5 @@ pub(crate) fn open<G: Send + 'static>(
         }
         drop((call, body));
     });
-    Some(answer)
+    Some(response)
 }

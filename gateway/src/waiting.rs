@@ -15,7 +15,7 @@ use transport::Peer;
 use crate::{
     counters::Call,
     gateway::Inner,
-    responses::{self, Answer},
+    responses::{self, BoxedResponse},
     table::Entry,
 };
 
@@ -23,14 +23,14 @@ use crate::{
 const SLOW_START: Duration = Duration::from_secs(2);
 
 /// The delay before asking the leader. Most replicas are ready sooner.
-const ASK_AFTER: Duration = Duration::from_millis(250);
+const FIRST_QUERY_DELAY: Duration = Duration::from_millis(250);
 
 /// The initial and maximum delay before asking the leader again. The first response may arrive before the leader has
 /// tried to place a replica.
-const ASK_AGAIN: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(5));
+const QUERY_BACKOFF: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(5));
 
 /// The time limit for the leader's response.
-pub(crate) const ANSWER_LIMIT: Duration = Duration::from_secs(2);
+pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The maximum length of the explanation of why a function cannot run.
 const MAX_PROBLEM_BYTES: usize = 64 << 10;
@@ -43,23 +43,23 @@ pub(crate) struct Problem(Mutex<Option<(Instant, Option<Message>)>>);
 /// Notifies a waiting call when the routes change.
 pub(crate) struct RouteChanges {
     changes: watch::Receiver<()>,
-    pub(crate) until: Instant,
+    pub(crate) deadline: Instant,
 }
 
 impl RouteChanges {
-    pub(crate) fn listen(changes: &watch::Sender<()>, limit: Duration) -> Self {
+    pub(crate) fn subscribe(changes: &watch::Sender<()>, limit: Duration) -> Self {
         Self {
             changes: changes.subscribe(),
-            until: Instant::now() + limit,
+            deadline: Instant::now() + limit,
         }
     }
 
     /// Waits for the next change, for at most `pause`. Returns `false` once the deadline has passed.
     pub(crate) async fn changed_or_elapsed(&mut self, pause: Duration) -> bool {
-        let first = self.until.min(Instant::now() + pause);
-        match timeout_at(first, self.changes.changed()).await {
+        let wake_at = self.deadline.min(Instant::now() + pause);
+        match timeout_at(wake_at, self.changes.changed()).await {
             Ok(change) => change.is_ok(),
-            Err(_) => Instant::now() < self.until,
+            Err(_) => Instant::now() < self.deadline,
         }
     }
 }
@@ -68,7 +68,7 @@ impl Inner {
     /// Counts `call` as waiting, so that the leader starts its function. Returns `false` if another call is already
     /// waiting.
     pub(crate) fn request_replica(&self, call: &mut Call) -> bool {
-        let is_first = call.wait();
+        let is_first = call.start_waiting();
         if is_first {
             self.wake.notify_one();
         }
@@ -82,9 +82,9 @@ impl Inner {
     pub(crate) async fn wait_for_replica(
         &self,
         call: &mut Call,
-        until: Instant,
+        deadline: Instant,
         entry: &Entry,
-    ) -> Result<(), Answer> {
+    ) -> Result<(), BoxedResponse> {
         let (function, limit) = (&entry.function, entry.wait_limit(self.config.wait_limit));
         let waiter = self
             .starting
@@ -111,7 +111,7 @@ impl Inner {
         };
         tokio::select! {
             biased;
-            routed = timeout_at(until, self.routed(entry)) => {
+            routed = timeout_at(deadline, self.routed(entry)) => {
                 routed.map_err(|_| responses::no_replica(&function.to_string(), limit))?;
             }
             problem = problem => return Err(responses::cannot_run(function.name(), &problem)),
@@ -124,9 +124,9 @@ impl Inner {
     async fn routed(&self, entry: &Entry) {
         let name = entry.function.to_string();
         let is_unchanged =
-            |now: &Arc<Entry>| now.targets.is_empty() && Arc::ptr_eq(&now.counts, &entry.counts);
+            |current: &Arc<Entry>| current.targets.is_empty() && Arc::ptr_eq(&current.counts, &entry.counts);
         loop {
-            let routed = entry.counts.routed.notified();
+            let routed = entry.counts.route_changed.notified();
             if !self.table.load().find(&name).is_some_and(is_unchanged) {
                 return;
             }
@@ -136,40 +136,45 @@ impl Inner {
 
     /// Waits until the leader reports why the function cannot run.
     async fn problem(&self, entry: &Entry) -> Message {
-        let (mut pause, mut next_pause) = (ASK_AFTER, ASK_AGAIN.0);
+        let (mut pause, mut next_pause) = (FIRST_QUERY_DELAY, QUERY_BACKOFF.0);
         loop {
             let since = Instant::now();
             sleep(pause).await;
-            let mut said = entry.counts.problem.0.lock().await;
-            if said.as_ref().is_none_or(|(asked, _)| *asked <= since) {
-                let asked = Instant::now();
+            let mut cached = entry.counts.problem.0.lock().await;
+            if cached.as_ref().is_none_or(|(fetched_at, _)| *fetched_at <= since) {
+                let fetched_at = Instant::now();
                 let path = format!("{PROBLEM_PREFIX}{}", entry.function);
-                let answer = timeout(ANSWER_LIMIT, self.ask_leader(&path)).await;
-                *said = Some((asked, answer.ok().flatten()));
+                let response = timeout(RESPONSE_TIMEOUT, self.query_leader(&path)).await;
+                *cached = Some((fetched_at, response.ok().flatten()));
             }
-            if let Some((_, Some(problem))) = &*said {
+            if let Some((_, Some(problem))) = &*cached {
                 return problem.clone();
             }
-            (pause, next_pause) = (next_pause, (next_pause * 2).min(ASK_AGAIN.1));
+            (pause, next_pause) = (next_pause, (next_pause * 2).min(QUERY_BACKOFF.1));
         }
     }
 
     /// Sends `GET path` to the leader, and returns the message in the response if the status is 200.
-    async fn ask_leader(&self, path: &str) -> Option<Message> {
+    async fn query_leader(&self, path: &str) -> Option<Message> {
         let leader = self.table.load().routes.leader?;
-        let response = self.ask_node(leader, path, MAX_PROBLEM_BYTES).await?;
+        let response = self.query_node(leader, path, MAX_PROBLEM_BYTES).await?;
         let id = response.headers().get(api::message::HEADER);
         let id = id.and_then(|id| MessageId::from_header(id.as_bytes()));
         Some(Message::from_parts(String::from_utf8_lossy(response.body()), id))
     }
 
     /// Sends `GET path` to a node, and returns the response if the status is 200.
-    pub(crate) async fn ask_node(&self, id: NodeId, path: &str, max_bytes: usize) -> Option<Response<Bytes>> {
+    pub(crate) async fn query_node(
+        &self,
+        id: NodeId,
+        path: &str,
+        max_bytes: usize,
+    ) -> Option<Response<Bytes>> {
         let address = *self.table.load().routes.nodes.get(&id)?;
         let peer = Peer { id, address };
         let request = Request::get(path).body(transport::Body::from(Bytes::new()));
-        let answer = self.client.request(peer, request.ok()?).await.ok()?;
-        let (head, body) = answer.into_parts();
+        let response = self.client.request(peer, request.ok()?).await.ok()?;
+        let (head, body) = response.into_parts();
         let body = Limited::new(body, max_bytes).collect().await.ok()?;
         (head.status == StatusCode::OK).then(|| Response::from_parts(head, body.to_bytes()))
     }

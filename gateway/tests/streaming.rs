@@ -9,11 +9,11 @@ mod common;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use common::{Bramble, Fed, Replica, send};
+use common::{Bramble, ChannelBody, Replica, send};
 use http::{Request, StatusCode};
 use http_body_util::BodyExt as _;
 
-const PIECE: usize = 64 << 10;
+const CHUNK_BYTES: usize = 64 << 10;
 const GIGABYTE: usize = 1 << 30;
 
 /// Returns this process's resident memory, in bytes.
@@ -24,54 +24,58 @@ fn resident() -> u64 {
 }
 
 /// Streams `total` bytes through the echo function and verifies them. Returns the peak memory growth, in bytes.
-async fn there_and_back(bramble: &Bramble, node: usize, pieces: &Arc<Vec<Bytes>>, total: usize) -> u64 {
+async fn round_trip(bramble: &Bramble, node: usize, chunks: &Arc<Vec<Bytes>>, total: usize) -> u64 {
     let before = resident();
-    let (feed, body) = Fed::new();
+    let (sender, body) = ChannelBody::new();
     let source = tokio::spawn({
-        let pieces = pieces.clone();
+        let chunks = chunks.clone();
         async move {
-            for number in 0..total / PIECE {
-                feed.send(pieces[number % 256].clone()).await.unwrap();
+            for number in 0..total / CHUNK_BYTES {
+                sender.send(chunks[number % 256].clone()).await.unwrap();
             }
         }
     });
     let request = Request::post("/function/env/echo").body(body).unwrap();
-    let answer = send(bramble.nodes[node].public, request).await;
-    assert_eq!(answer.status(), StatusCode::OK);
-    let mut body = answer.into_body();
-    let (mut at, mut most, mut looks) = (0, 0, 0);
+    let response = send(bramble.nodes[node].public, request).await;
+    assert_eq!(response.status(), StatusCode::OK);
+    let mut body = response.into_body();
+    let (mut offset, mut peak_growth, mut frames) = (0, 0, 0);
     while let Some(frame) = body.frame().await {
         let mut data = frame.unwrap().into_data().unwrap();
         while !data.is_empty() {
-            let expected = &pieces[(at / PIECE) % 256][at % PIECE..];
+            let expected = &chunks[(offset / CHUNK_BYTES) % 256][offset % CHUNK_BYTES..];
             let length = expected.len().min(data.len());
             assert!(
                 data.split_to(length) == expected[..length],
-                "damaged at byte {at}"
+                "damaged at byte {offset}"
             );
-            at += length;
+            offset += length;
         }
-        looks += 1;
-        if looks % 512 == 0 {
-            most = most.max(resident().saturating_sub(before));
+        frames += 1;
+        if frames % 512 == 0 {
+            peak_growth = peak_growth.max(resident().saturating_sub(before));
         }
     }
     source.await.unwrap();
-    assert_eq!(at, total);
-    most
+    assert_eq!(offset, total);
+    peak_growth
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn echoing_a_gigabyte_uses_less_than_8_mib() {
-    let mut bramble = Bramble::of(2).await;
+    let mut bramble = Bramble::start(2).await;
     let replica = Replica::start("r1").await;
     bramble.place("env", 1, 1, replica.address);
-    let pieces = Arc::new((0..=255).map(|byte| Bytes::from(vec![byte; PIECE])).collect());
+    let chunks = Arc::new(
+        (0..=255)
+            .map(|byte| Bytes::from(vec![byte; CHUNK_BYTES]))
+            .collect(),
+    );
     for node in [1, 0] {
         // Open the persistent connections before measuring.
         assert_eq!(bramble.get(node, "/function/env/name").await.text(), "r1");
-        let grown = there_and_back(&bramble, node, &pieces, GIGABYTE).await;
-        println!("asked at node {node} it grew by {} KiB", grown >> 10);
-        assert!(grown < 8 << 20, "asked at node {node} it grew by {grown} bytes");
+        let grown = round_trip(&bramble, node, &chunks, GIGABYTE).await;
+        println!("node {node}: memory grew by {} KiB", grown >> 10);
+        assert!(grown < 8 << 20, "node {node}: memory grew by {grown} bytes");
     }
 }

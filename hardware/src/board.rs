@@ -17,7 +17,7 @@ use crate::{
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Board {
     /// The display name, such as `Raspberry Pi 3 Model B Plus`. Other machines are `PC` or `unknown board`.
-    pub words: String,
+    pub display_name: String,
     /// The short form used in node names, such as `pi-3b-plus` or `pc`.
     pub short: String,
     /// The revision code, if available.
@@ -52,21 +52,28 @@ pub fn read(root: &Path) -> Board {
         .and_then(|r| r.model)
         .or_else(|| model_of_compatible(&compatible));
     let is_pi = revision.is_some() || compatible.contains("raspberrypi,");
-    let (words, short) = match (model, &model_text) {
+    let (display_name, short) = match (model, &model_text) {
         // Prefer the firmware's more specific name, because the 500 and the 500+ share a type code.
         (Some(model), Some(text)) if text.starts_with(model.words) => (text.clone(), model.short.to_owned()),
-        (Some(Model { words, short, .. }), _) => ((*words).to_owned(), (*short).to_owned()),
-        (None, Some(text)) => (text.clone(), short_of(text)),
+        (
+            Some(Model {
+                words: display_name,
+                short,
+                ..
+            }),
+            _,
+        ) => ((*display_name).to_owned(), (*short).to_owned()),
+        (None, Some(text)) => (text.clone(), derive_short_name(text)),
         (None, None) if is_pi => ("Raspberry Pi".to_owned(), "pi".to_owned()),
-        (None, None) => no_pi(root),
+        (None, None) => non_pi_names(root),
     };
     Board {
-        words,
+        display_name,
         short,
         revision,
         memory_mib: revision
             .and_then(|r| r.memory_mib)
-            .or_else(|| fitted_mib(root).filter(|_| is_pi)),
+            .or_else(|| installed_mib(root).filter(|_| is_pi)),
         serial,
         processor: revision
             .map(|r| r.processor)
@@ -95,7 +102,7 @@ impl Board {
     /// The kernel may support fewer platforms than the processor. A 32-bit kernel cannot run 64-bit programs, and
     /// 32-bit programs need 4 KiB pages.
     pub fn platforms(&self, system: &System) -> Vec<String> {
-        let cores: &[&str] = match system.machine.as_str() {
+        let supported: &[&str] = match system.machine.as_str() {
             "x86_64" => &["linux/amd64"],
             "i386" | "i486" | "i586" | "i686" => &["linux/386"],
             "riscv64" => &["linux/riscv64"],
@@ -111,7 +118,7 @@ impl Board {
             other => return vec![format!("linux/{other}")],
         };
         let is_arm_32 = |platform: &str| platform.starts_with("linux/arm/");
-        cores
+        supported
             .iter()
             .filter(|platform| !is_arm_32(platform) || system.page_bytes == 4096)
             .map(|&platform| platform.to_owned())
@@ -139,7 +146,7 @@ fn without_version(text: &str) -> String {
 }
 
 /// Derives a short name for an unknown model. For example, `Orange Pi Zero3` becomes `orange-pi-zero3`.
-fn short_of(text: &str) -> String {
+fn derive_short_name(text: &str) -> String {
     let text = text.replace("Raspberry Pi", "pi").to_lowercase();
     let words: Vec<&str> = text
         .split(|c: char| !c.is_ascii_alphanumeric())
@@ -155,8 +162,8 @@ fn short_of(text: &str) -> String {
     }
 }
 
-fn no_pi(root: &Path) -> (String, String) {
-    let named = files::text(&root.join("sys/class/dmi/id/product_name")).filter(|name| {
+fn non_pi_names(root: &Path) -> (String, String) {
+    let product_name = files::text(&root.join("sys/class/dmi/id/product_name")).filter(|name| {
         !matches!(
             name.as_str(),
             "To Be Filled By O.E.M." | "System Product Name" | "None"
@@ -164,7 +171,7 @@ fn no_pi(root: &Path) -> (String, String) {
     });
     let has_dmi = root.join("sys/class/dmi/id").exists();
     let is_x86 = fs::read_to_string(root.join("proc/cpuinfo")).is_ok_and(|text| text.contains("vendor_id"));
-    match named {
+    match product_name {
         Some(name) => (format!("PC ({name})"), "pc".to_owned()),
         None if has_dmi || is_x86 => ("PC".to_owned(), "pc".to_owned()),
         None => ("unknown board".to_owned(), "board".to_owned()),
@@ -172,11 +179,11 @@ fn no_pi(root: &Path) -> (String, String) {
 }
 
 /// Estimates the installed memory by rounding the kernel's total up to the next size that Pis come in.
-fn fitted_mib(root: &Path) -> Option<u32> {
-    let seen_mib = meminfo_bytes(root, "MemTotal")? / (1024 * 1024);
+fn installed_mib(root: &Path) -> Option<u32> {
+    let reported_mib = meminfo_bytes(root, "MemTotal")? / (1024 * 1024);
     [256, 512, 1024, 2048, 3072, 4096, 8192, 16_384]
         .into_iter()
-        .find(|size| u64::from(*size) >= seen_mib)
+        .find(|size| u64::from(*size) >= reported_mib)
 }
 
 #[cfg(test)]
@@ -212,7 +219,7 @@ pub(crate) mod tests {
         )]);
         let board = read(root.path());
         assert_eq!(
-            (board.words.as_str(), board.short.as_str()),
+            (board.display_name.as_str(), board.short.as_str()),
             ("Raspberry Pi 3 Model B Plus", "pi-3b-plus")
         );
         assert_eq!(board.memory_mib, Some(1024));
@@ -236,7 +243,7 @@ pub(crate) mod tests {
         ]);
         let board = read(root.path());
         assert_eq!(
-            (board.words.as_str(), board.short.as_str()),
+            (board.display_name.as_str(), board.short.as_str()),
             ("Raspberry Pi 4 Model B", "pi-4b")
         );
         assert_eq!((board.memory_mib, board.revision), (Some(4096), None));
@@ -260,7 +267,7 @@ pub(crate) mod tests {
             ]);
             let board = read(root.path());
             assert_eq!(
-                (board.words.as_str(), board.short.as_str()),
+                (board.display_name.as_str(), board.short.as_str()),
                 ("Raspberry Pi 2 Model B", "pi-2b")
             );
         }
@@ -300,18 +307,18 @@ pub(crate) mod tests {
 
     #[test]
     fn unknown_memory_size_is_rounded_up_from_meminfo() {
-        let fitted = |code: &str, seen_kib: u32| {
+        let installed = |code: &str, reported_kib: u32| {
             let root = tree(&[
                 ("proc/cpuinfo", &format!("Revision : {code}\n")),
-                ("proc/meminfo", &format!("MemTotal: {seen_kib} kB\n")),
+                ("proc/meminfo", &format!("MemTotal: {reported_kib} kB\n")),
             ]);
             read(root.path()).memory_mib
         };
-        assert_eq!(fitted("f03111", 3_884_332), Some(4096));
-        assert_eq!(fitted("f04170", 8_252_416), Some(8192));
-        assert_eq!(fitted("0015", 240_000), Some(256));
-        assert_eq!(fitted("0015", 496_000), Some(512));
-        assert_eq!(fitted("902120", 430_000), Some(512));
+        assert_eq!(installed("f03111", 3_884_332), Some(4096));
+        assert_eq!(installed("f04170", 8_252_416), Some(8192));
+        assert_eq!(installed("0015", 240_000), Some(256));
+        assert_eq!(installed("0015", 496_000), Some(512));
+        assert_eq!(installed("902120", 430_000), Some(512));
     }
 
     #[test]
@@ -322,7 +329,7 @@ pub(crate) mod tests {
         )]);
         let board = read(root.path());
         assert_eq!(
-            (board.words.as_str(), board.short.as_str()),
+            (board.display_name.as_str(), board.short.as_str()),
             ("Raspberry Pi 500+", "pi-500")
         );
         assert_eq!(board.memory_mib, Some(16_384));
@@ -373,7 +380,7 @@ pub(crate) mod tests {
         ]);
         let board = read(root.path());
         assert_eq!(
-            (board.words.as_str(), board.short.as_str()),
+            (board.display_name.as_str(), board.short.as_str()),
             ("Raspberry Pi 7 Model B", "pi-7-model-b")
         );
         assert_eq!(board.memory_mib, Some(8192));
@@ -393,7 +400,7 @@ pub(crate) mod tests {
         ]);
         let board = read(root.path());
         assert_eq!(
-            (board.words.as_str(), board.short.as_str()),
+            (board.display_name.as_str(), board.short.as_str()),
             ("Hardkernel ODROID-C2", "hardkernel-odroid-c2")
         );
         assert_eq!(
@@ -408,14 +415,14 @@ pub(crate) mod tests {
         let named = tree(&[("sys/class/dmi/id/product_name", "ThinkPad X220\n")]);
         let board = read(named.path());
         assert_eq!(
-            (board.words.as_str(), board.short.as_str()),
+            (board.display_name.as_str(), board.short.as_str()),
             ("PC (ThinkPad X220)", "pc")
         );
         assert_eq!(board.platforms(&system("x86_64", 4096)), ["linux/amd64"]);
 
         let board = read(tree(&[]).path());
         assert_eq!(
-            (board.words.as_str(), board.short.as_str()),
+            (board.display_name.as_str(), board.short.as_str()),
             ("unknown board", "board")
         );
         assert_eq!((board.memory_mib, board.serial), (None, None));

@@ -20,7 +20,7 @@ pub(crate) fn number<T: FromStr>(file: &Path) -> Option<T> {
 }
 
 /// Parses a load figure, rejecting negative and implausibly large values.
-pub(crate) fn sensible(word: &str) -> Option<f64> {
+pub(crate) fn parse_load(word: &str) -> Option<f64> {
     word.parse().ok().filter(|number| (0.0..1e6).contains(number))
 }
 

@@ -14,7 +14,7 @@ pub struct History {
     /// Undervoltage events.
     pub low_power: Event,
     /// CPU throttling caused by low voltage or heat.
-    pub slowed: Event,
+    pub throttling: Event,
 }
 
 /// A transient condition that is still reported after it has cleared.
@@ -25,7 +25,7 @@ pub struct Event {
     /// Whether the condition occurred before the first reading.
     before: bool,
     /// The firmware's sticky bit at the last reading, or `None` before the first reading.
-    remembered: Option<bool>,
+    sticky_bit: Option<bool>,
 }
 
 impl History {
@@ -34,7 +34,7 @@ impl History {
         let low_power = Event {
             last: sensors.under_voltage_ago_s.map(|_| Duration::ZERO),
             before: sensors.under_voltage_before,
-            remembered: None,
+            sticky_bit: None,
         };
         let history = Self {
             low_power,
@@ -47,22 +47,22 @@ impl History {
     }
 
     /// Records a reading. `now` is a monotonic time, and must have the same origin in every call.
-    pub fn note(&mut self, power: Power, now: Duration) {
-        let firmware = |says: fn(Throttled) -> bool| power.throttled.is_some_and(says);
+    pub fn record(&mut self, power: Power, now: Duration) {
+        let firmware = |flag: fn(Throttled) -> bool| power.throttled.is_some_and(flag);
         self.low_power
-            .note(power.is_low(), firmware(Throttled::was_under_voltage), now);
-        self.slowed
-            .note(firmware(Throttled::slowed), firmware(Throttled::was_slowed), now);
+            .record(power.is_low(), firmware(Throttled::was_under_voltage), now);
+        self.throttling
+            .record(firmware(Throttled::slowed), firmware(Throttled::was_slowed), now);
     }
 }
 
 impl Event {
-    fn note(&mut self, is_now: bool, is_remembered: bool, now: Duration) {
-        match self.remembered.replace(is_remembered) {
-            _ if is_now => self.last = Some(now),
+    fn record(&mut self, is_active: bool, has_occurred: bool, now: Duration) {
+        match self.sticky_bit.replace(has_occurred) {
+            _ if is_active => self.last = Some(now),
             // The condition occurred and cleared between two readings.
-            Some(false) if is_remembered => self.last = Some(now),
-            None if is_remembered => self.before = true,
+            Some(false) if has_occurred => self.last = Some(now),
+            None if has_occurred => self.before = true,
             _ => {}
         }
     }
@@ -93,20 +93,20 @@ mod tests {
     #[test]
     fn voltage_dip_is_recorded_with_its_time() {
         let mut history = History::default();
-        history.note(reading(Some(false), None), MINUTE);
+        history.record(reading(Some(false), None), MINUTE);
         assert_eq!(history.low_power.ago(MINUTE), None);
-        history.note(reading(Some(true), None), 2 * MINUTE);
-        history.note(reading(Some(false), None), 3 * MINUTE);
+        history.record(reading(Some(true), None), 2 * MINUTE);
+        history.record(reading(Some(false), None), 3 * MINUTE);
         assert_eq!(history.low_power.ago(16 * MINUTE), Some(14 * MINUTE));
     }
 
     #[test]
     fn voltage_dip_between_readings_is_detected_by_the_sticky_bit() {
         let mut history = History::default();
-        history.note(reading(None, Some(0)), MINUTE);
-        history.note(reading(None, Some(0x10000)), 2 * MINUTE);
+        history.record(reading(None, Some(0)), MINUTE);
+        history.record(reading(None, Some(0x10000)), 2 * MINUTE);
         // The bit stays set until the next boot, and must not count as a new dip.
-        history.note(reading(None, Some(0x10000)), 9 * MINUTE);
+        history.record(reading(None, Some(0x10000)), 9 * MINUTE);
         assert_eq!(history.low_power.ago(9 * MINUTE), Some(7 * MINUTE));
         assert!(!history.low_power.only_before());
     }
@@ -114,9 +114,9 @@ mod tests {
     #[test]
     fn voltage_dip_before_the_first_reading_has_no_timestamp() {
         let mut history = History::default();
-        history.note(reading(None, Some(0x50000)), MINUTE);
-        history.note(reading(None, Some(0x50000)), 2 * MINUTE);
+        history.record(reading(None, Some(0x50000)), MINUTE);
+        history.record(reading(None, Some(0x50000)), 2 * MINUTE);
         assert_eq!(history.low_power.ago(2 * MINUTE), None);
-        assert!(history.low_power.only_before() && history.slowed.only_before());
+        assert!(history.low_power.only_before() && history.throttling.only_before());
     }
 }

@@ -28,7 +28,7 @@ pub use revision::Revision;
 pub use sensors::{Readings, UsbDisk, sticks, usb_disks};
 pub use speed::{CardSpeed, measure as measure_card};
 pub use system::System;
-pub use warnings::{Code, Known, Warning, warnings};
+pub use warnings::{Code, Warning, WarningContext, warnings};
 
 #[cfg(test)]
 mod pi_5_tests;

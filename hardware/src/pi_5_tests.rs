@@ -6,9 +6,11 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use crate::{Board, Code, History, Known, Readings, System, Warning, board, board::tests::tree, warnings};
+use crate::{
+    Board, Code, History, Readings, System, Warning, WarningContext, board, board::tests::tree, warnings,
+};
 
-fn pi_5(temperature: &str, more: &[(&str, &str)]) -> (Board, Readings, Vec<Warning>) {
+fn pi_5(temperature: &str, extra_files: &[(&str, &str)]) -> (Board, Readings, Vec<Warning>) {
     let files = [
         (
             "proc/device-tree/compatible",
@@ -20,7 +22,7 @@ fn pi_5(temperature: &str, more: &[(&str, &str)]) -> (Board, Readings, Vec<Warni
         ("sys/class/thermal/thermal_zone0/type", "cpu-thermal\n"),
         ("sys/class/thermal/thermal_zone0/temp", temperature),
     ];
-    let root = tree(&[&files[..], more].concat());
+    let root = tree(&[&files[..], extra_files].concat());
     let root = root.path();
     let revision = 0x00d0_4171_u32.to_be_bytes();
     fs::write(root.join("proc/device-tree/system/linux,revision"), revision).unwrap();
@@ -29,7 +31,7 @@ fn pi_5(temperature: &str, more: &[(&str, &str)]) -> (Board, Readings, Vec<Warni
         board::read(root),
         Readings::read(root, Path::new("/nonexistent"), today),
     );
-    let known = Known {
+    let known = WarningContext {
         board: &board,
         system: &System::read(root),
         history: &History::default(),
@@ -63,17 +65,17 @@ fn heat_warning_reflects_firmware_throttling() {
 
 #[test]
 fn a_hot_pi_5_explains_its_fan_only_if_there_is_no_driver() {
-    for (more, is_explained) in [
+    for (extra_file, is_explained) in [
         (("sys/class/hwmon/hwmon0/name", "rpi_volt\n"), true),
         (("sys/class/hwmon/hwmon0/name", "pwmfan\n"), false),
         (("proc/device-tree/cooling_fan/status", "disabled\0"), false),
     ] {
-        let (_, _, found) = pi_5("86000\n", &[more]);
+        let (_, _, found) = pi_5("86000\n", &[extra_file]);
         assert_eq!(found[0].code, Code::TooHot);
         assert_eq!(
-            found[0].cure.contains("cannot drive the Pi 5's fan"),
+            found[0].fix.contains("cannot drive the Pi 5's fan"),
             is_explained,
-            "{more:?}"
+            "{extra_file:?}"
         );
     }
 }

@@ -153,10 +153,10 @@ pub(crate) fn model_of_compatible(compatible: &str) -> Option<&'static Model> {
 }
 
 /// An old-style code with its type, version, memory in MiB (zero if it varies) and manufacturer.
-type Old = (u32, u8, (u8, u8), u32, Maker);
+type OldStyleCode = (u32, u8, (u8, u8), u32, Maker);
 
 /// The codes of early boards, which have no bit fields.
-const OLD: &[Old] = &[
+const OLD_STYLE_CODES: &[OldStyleCode] = &[
     (0x02, 0x01, (1, 0), 256, Maker::Egoman),
     (0x03, 0x01, (1, 0), 256, Maker::Egoman),
     (0x04, 0x01, (2, 0), 256, Maker::SonyUk),
@@ -188,8 +188,10 @@ impl Revision {
     pub fn decode(code: u32) -> Option<Self> {
         if code & NEW_STYLE == 0 {
             // Leading digits mark a void warranty, and do not belong to the code.
-            let (_, type_code, version, mib, maker) =
-                OLD.iter().find(|(old, ..)| *old == code & 0xffff).copied()?;
+            let (_, type_code, version, mib, maker) = OLD_STYLE_CODES
+                .iter()
+                .find(|(old, ..)| *old == code & 0xffff)
+                .copied()?;
             return Some(Self {
                 code,
                 model: model(type_code),

@@ -21,11 +21,11 @@ pub struct CardSpeed {
     pub p99: Duration,
 }
 
-const WRITES: u32 = 200;
+const MAX_WRITES: u32 = 200;
 /// The minimum number of writes, however slow the card is.
-const AT_LEAST: u32 = 20;
+const MIN_WRITES: u32 = 20;
 /// The time after which measuring stops, provided that [`MIN_WRITES`] have finished.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIME_BUDGET: Duration = Duration::from_secs(10);
 /// A block the size of a small log entry on disk.
 const BLOCK: [u8; 4096] = [0x42; 4096];
 const FILE: &str = ".card-speed";
@@ -40,35 +40,35 @@ const FILE: &str = ".card-speed";
 pub fn measure(directory: &Path, clock: impl FnMut() -> Duration) -> io::Result<CardSpeed> {
     let path = directory.join(FILE);
     let mut file = File::create(&path)?;
-    let timed = timed(clock, || {
+    let result = time_writes(clock, || {
         file.write_all(&BLOCK)?;
         file.sync_data()
     });
     drop(file);
     fs::remove_file(&path)?;
-    timed
+    result
 }
 
-fn timed(
+fn time_writes(
     mut clock: impl FnMut() -> Duration,
     mut write: impl FnMut() -> io::Result<()>,
 ) -> io::Result<CardSpeed> {
-    let began = clock();
+    let started = clock();
     let mut times = Vec::new();
-    for done in 0..WRITES {
+    for done in 0..MAX_WRITES {
         let before = clock();
-        if done >= AT_LEAST && before.saturating_sub(began) > PATIENCE {
+        if done >= MIN_WRITES && before.saturating_sub(started) > TIME_BUDGET {
             break;
         }
         write()?;
         times.push(clock().saturating_sub(before));
     }
     times.sort_unstable();
-    let at = |percent: usize| times[(times.len() * percent).div_ceil(100) - 1];
+    let percentile = |percent: usize| times[(times.len() * percent).div_ceil(100) - 1];
     Ok(CardSpeed {
-        writes: u32::try_from(times.len()).unwrap_or(WRITES),
-        p50: at(50),
-        p99: at(99),
+        writes: u32::try_from(times.len()).unwrap_or(MAX_WRITES),
+        p50: percentile(50),
+        p99: percentile(99),
     })
 }
 
@@ -80,7 +80,7 @@ mod tests {
     /// Measures a card whose n-th write takes `time(n)`, in ms.
     fn card(time: impl Fn(u64) -> u64) -> CardSpeed {
         let (now, count) = (Cell::new(Duration::ZERO), Cell::new(0));
-        timed(
+        time_writes(
             || now.get(),
             || {
                 now.set(now.get() + Duration::from_millis(time(count.get())));
@@ -104,15 +104,15 @@ mod tests {
     #[test]
     fn measurement_stops_early_on_a_slow_card() {
         assert_eq!(card(|_| 200).writes, 51);
-        assert_eq!(card(|_| 5000).writes, AT_LEAST);
+        assert_eq!(card(|_| 5000).writes, MIN_WRITES);
     }
 
     #[test]
     fn a_real_directory_is_measured_and_left_clean() {
         let directory = tempfile::tempdir().unwrap();
-        let began = Instant::now();
-        let speed = measure(directory.path(), || began.elapsed()).unwrap();
-        assert!(speed.writes >= AT_LEAST && speed.p50 <= speed.p99 && speed.p99 > Duration::ZERO);
+        let started = Instant::now();
+        let speed = measure(directory.path(), || started.elapsed()).unwrap();
+        assert!(speed.writes >= MIN_WRITES && speed.p50 <= speed.p99 && speed.p99 > Duration::ZERO);
         assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 0);
     }
 

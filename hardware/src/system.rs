@@ -100,8 +100,8 @@ mod tests {
         ]);
         let system = System::read(root.path());
         assert_eq!((system.machine.as_str(), system.page_bytes), ("aarch64", 16_384));
-        let this = System::read(Path::new("/"));
-        assert_eq!(this.page_bytes as usize, rustix::param::page_size());
+        let host = System::read(Path::new("/"));
+        assert_eq!(host.page_bytes as usize, rustix::param::page_size());
     }
 
     #[test]

@@ -98,7 +98,7 @@ impl Arch {
     }
 
     /// Returns the device trees of the boards that run the main kernel.
-    pub fn trees(self) -> &'static [&'static str] {
+    pub fn device_trees(self) -> &'static [&'static str] {
         match self {
             Self::Arm64 => &[
                 "bcm2711-rpi-4-b.dtb",
@@ -114,7 +114,7 @@ impl Arch {
     }
 
     /// Returns the architecture of a kernel on a card without slots, from the name of Debian's file.
-    pub fn of_kernel(name: &str) -> Option<Self> {
+    pub fn from_kernel_name(name: &str) -> Option<Self> {
         let name = name.strip_prefix("vmlinuz-")?;
         Self::value_variants()
             .iter()

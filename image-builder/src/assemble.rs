@@ -20,17 +20,17 @@ use crate::{
 };
 
 /// The default mode of folders.
-const FOLDER: u32 = 0o755;
+const FOLDER_MODE: u32 = 0o755;
 
 /// The estimated overhead per file, in bytes, for an inode and half an unused block.
-const PER_FILE: u64 = 256 + 2048;
+const FILE_OVERHEAD: u64 = 256 + 2048;
 
 /// The estimated size of a folder, in bytes. Its reported size is not used, because that depends on the host's file
 /// system.
-const PER_FOLDER: u64 = 4096;
+const FOLDER_OVERHEAD: u64 = 4096;
 
 /// The advice added to errors about a broken base system.
-pub const MADE_ANEW: &str = "if this is a cached Debian system, rebuild it with --fresh";
+pub const REBUILD_HINT: &str = "if this is a cached Debian system, rebuild it with --fresh";
 
 /// Options for assembling an image.
 #[derive(Clone, Copy, Debug)]
@@ -66,7 +66,7 @@ pub fn assemble(
     let version = env!("CARGO_PKG_VERSION");
     let root = work.join("root");
     // Set modes explicitly, so that the image is reproducible regardless of the umask.
-    folder(&root, FOLDER)?;
+    create_folder(&root, FOLDER_MODE)?;
     for layer in layers {
         let mut tar = tools::command("tar");
         tar.args([
@@ -86,9 +86,9 @@ pub fn assemble(
         .arg("--directory")
         .arg(&root);
         tools::run(&mut tar)
-            .with_context(|| format!("{} cannot be unpacked; {MADE_ANEW}", layer.display()))?;
+            .with_context(|| format!("{} cannot be unpacked; {REBUILD_HINT}", layer.display()))?;
     }
-    lay_over(overlay, &root)?;
+    apply_overlay(overlay, &root)?;
     let read = |path| fs::read_to_string(root.join(path)).unwrap_or_default();
     let mut contents = Contents {
         packages: read("var/lib/dpkg/status"),
@@ -100,18 +100,18 @@ pub fn assemble(
     if root.join("var").exists() {
         fs::rename(root.join("var"), &var)?;
     } else {
-        folder(&var, FOLDER)?;
+        create_folder(&var, FOLDER_MODE)?;
     }
-    folder(&root.join("var"), FOLDER)?;
+    create_folder(&root.join("var"), FOLDER_MODE)?;
     let boot = work.join("firmware");
     fs::rename(root.join("boot/firmware"), &boot)
-        .with_context(|| format!("the system has no boot/firmware; {MADE_ANEW}"))?;
-    folder(&root.join("boot/firmware"), FOLDER)?;
+        .with_context(|| format!("the system has no boot/firmware; {REBUILD_HINT}"))?;
+    create_folder(&root.join("boot/firmware"), FOLDER_MODE)?;
 
     contents.packages += &boot::fill(options.arch, version, &root, &boot)?;
 
     // /var grows to fill the card on first boot. mke2fs requires it to be more than twice the size of its journal.
-    let var_size = room(&var, 10)? + (2 * ext4::JOURNAL_MIB + 16) * MIB;
+    let var_size = required_space(&var, 10)? + (2 * ext4::JOURNAL_MIB + 16) * MIB;
     let parts = layout::plan(u64::from(options.slot_mib) * MIB, var_size);
     let mut image = File::options()
         .write(true)
@@ -135,13 +135,13 @@ pub fn assemble(
 }
 
 /// Writes the overlay's entries under `root`.
-fn lay_over(overlay: &Tree, root: &Path) -> Result<()> {
+fn apply_overlay(overlay: &Tree, root: &Path) -> Result<()> {
     for (path, entry) in &overlay.0 {
         let path = root.join(path);
         if let Some(parent) = path.parent() {
-            folders(parent)?;
+            create_folders(parent)?;
         }
-        let made = match entry {
+        let result = match entry {
             Entry::File(mode, content) => {
                 // Remove any existing symlink first, to avoid writing through it.
                 _ = fs::remove_file(&path);
@@ -152,45 +152,45 @@ fn lay_over(overlay: &Tree, root: &Path) -> Result<()> {
                 _ = fs::remove_file(&path);
                 symlink(target, &path)
             }
-            Entry::Dir(mode) => folder(&path, *mode),
+            Entry::Dir(mode) => create_folder(&path, *mode),
         };
-        made.with_context(|| format!("cannot write {}", path.display()))?;
+        result.with_context(|| format!("cannot write {}", path.display()))?;
     }
     Ok(())
 }
 
 /// Creates a folder and any missing parents, with the default mode.
-fn folders(path: &Path) -> io::Result<()> {
+fn create_folders(path: &Path) -> io::Result<()> {
     if path.is_dir() {
         return Ok(());
     }
-    path.parent().map_or(Ok(()), folders)?;
-    folder(path, FOLDER)
+    path.parent().map_or(Ok(()), create_folders)?;
+    create_folder(path, FOLDER_MODE)
 }
 
 /// Creates a folder if it is missing, and sets its mode.
-fn folder(path: &Path, mode: u32) -> io::Result<()> {
+fn create_folder(path: &Path, mode: u32) -> io::Result<()> {
     fs::create_dir_all(path)?;
     fs::set_permissions(path, PermissionsExt::from_mode(mode))
 }
 
 /// Estimates the bytes needed for the files under `folder`, plus a margin.
-fn room(folder: &Path, more: u64) -> Result<u64> {
+fn required_space(folder: &Path, margin_percent: u64) -> Result<u64> {
     fn add(folder: &Path, sum: &mut u64) -> Result<()> {
         for entry in fs::read_dir(folder)? {
             let entry = entry?;
-            let facts = entry.metadata()?;
-            *sum += PER_FILE;
-            if facts.is_dir() {
-                *sum += PER_FOLDER;
+            let metadata = entry.metadata()?;
+            *sum += FILE_OVERHEAD;
+            if metadata.is_dir() {
+                *sum += FOLDER_OVERHEAD;
                 add(&entry.path(), sum)?;
             } else {
-                *sum += facts.size();
+                *sum += metadata.size();
             }
         }
         Ok(())
     }
     let mut sum = 0;
     add(folder, &mut sum)?;
-    Ok(sum / 100 * (100 + more))
+    Ok(sum / 100 * (100 + margin_percent))
 }

@@ -251,7 +251,7 @@ impl Layer {
     ///
     /// # Errors
     /// When it cannot. The error explains how to enable the emulator.
-    pub fn runs_here(&self) -> Result<()> {
+    pub fn check_runnable(&self) -> Result<()> {
         let arch = self.arch.name();
         tools::run(tools::command("arch-test").arg(arch)).map(drop).with_context(|| {
             format!(
@@ -265,7 +265,7 @@ impl Layer {
     ///
     /// # Errors
     /// When another program is building it, or mmdebstrap fails.
-    pub fn make(&self, cache: &Path, mut report: impl FnMut(&str)) -> Result<()> {
+    pub fn build(&self, cache: &Path, mut report: impl FnMut(&str)) -> Result<()> {
         fs::create_dir_all(cache).with_context(|| format!("cannot create {}", cache.display()))?;
         // The path is absolute because the kernel's hook changes its directory.
         let file = self.file(&cache.canonicalize()?);
@@ -291,9 +291,9 @@ impl Layer {
              tomorrow, or use --without-updates to build Debian as released",
         )?;
         // The layer contains no secrets, and users other than root may build with it too.
-        let made = part.as_file();
-        made.set_permissions(PermissionsExt::from_mode(0o644))?;
-        made.sync_all()?;
+        let output = part.as_file();
+        output.set_permissions(PermissionsExt::from_mode(0o644))?;
+        output.sync_all()?;
         part.persist(&file)?;
         Ok(())
     }

@@ -16,7 +16,7 @@ use anyhow::{Context, Result, bail};
 
 use self::{
     output_staging::{OutputStaging, write},
-    steps::{Steps, say},
+    steps::{Steps, print_line},
 };
 use crate::{
     arch::Arch,
@@ -25,13 +25,13 @@ use crate::{
     inspect,
     names::file_name,
     overlay::{self, Programs},
-    release::{self, Facts, bill, block_map, combined},
+    release::{self, ImageInfo, bill, block_map, combined},
     tools,
 };
 
 /// The settings of a build.
 #[derive(Clone, Debug)]
-pub struct Wanted {
+pub struct BuildOptions {
     /// The target architecture.
     pub arch: Arch,
     /// The path of the image; compressed when it ends in `.xz`.
@@ -61,49 +61,49 @@ const ICON: &str = ".icon.svg";
 ///
 /// # Errors
 /// If a prerequisite is missing or a step fails. The error explains the fix.
-pub fn build(wanted: &Wanted) -> Result<()> {
-    let layers = Layer::all(wanted.arch, wanted.updates);
+pub fn build(config: &BuildOptions) -> Result<()> {
+    let layers = Layer::all(config.arch, config.updates);
     let is_missing =
-        |layer: &&Layer| wanted.base.is_none() && (wanted.fresh || !layer.file(&wanted.cache).exists());
+        |layer: &&Layer| config.base.is_none() && (config.fresh || !layer.file(&config.cache).exists());
     let missing: Vec<&Layer> = layers.iter().filter(is_missing).collect();
     let mut needed = tools::ASSEMBLE.to_vec();
     needed.extend(missing.first().map(|layer| layer.tools()).unwrap_or_default());
     tools::check(&needed)?;
-    output_staging::is_a_name_for_an_image(&wanted.out, wanted.base.as_deref())?;
-    release::url(wanted.url.as_deref(), &wanted.out)?;
+    output_staging::check_output_path(&config.out, config.base.as_deref())?;
+    release::url(config.url.as_deref(), &config.out)?;
     if fs::metadata("/proc/self")?.uid() != 0 {
         bail!(
             "files on a card must be owned by root: run this with sudo, or with fakeroot if you use --base"
         );
     }
-    let programs = programs(&wanted.dist.join(wanted.arch.dist()))?;
+    let programs = programs(&config.dist.join(config.arch.dist()))?;
     if let Some(layer) = missing.first() {
-        layer.runs_here()?;
+        layer.check_runnable()?;
     }
     // Outputs are staged in a folder beside the image and moved into place at the end, so a failed build leaves no
     // files and keeps those of the previous build. This also cleans up after an interrupted build.
-    let made = OutputStaging::new(&wanted.out)?;
-    let mut steps = Steps::new(if made.packed { 5 } else { 4 });
+    let staging = OutputStaging::new(&config.out)?;
+    let mut steps = Steps::new(if staging.compressed { 5 } else { 4 });
 
     steps.next("Debian system (up to half an hour, unless it is cached)");
     for layer in missing {
-        layer.make(&wanted.cache, |line| steps.within(line))?;
+        layer.build(&config.cache, |line| steps.report_substep(line))?;
     }
-    let tars = match &wanted.base {
+    let tars = match &config.base {
         Some(base) => vec![base.clone()],
-        None => layers.iter().map(|layer| layer.file(&wanted.cache)).collect(),
+        None => layers.iter().map(|layer| layer.file(&config.cache)).collect(),
     };
 
     steps.next("card partitions");
     let version = env!("CARGO_PKG_VERSION");
-    let tree = overlay::overlay(wanted.arch, &programs, version);
-    let image = made.folder.path().join(&made.image);
-    let work = made.folder.path().join("work");
+    let tree = overlay::overlay(config.arch, &programs, version);
+    let image = staging.folder.path().join(&staging.image);
+    let work = staging.folder.path().join("work");
     fs::create_dir(&work)?;
     let options = assemble::Options {
-        arch: wanted.arch,
-        slot_mib: wanted.slot_mib,
-        quick: wanted.quick,
+        arch: config.arch,
+        slot_mib: config.slot_mib,
+        quick: config.quick,
     };
     let contents = assemble::assemble(&tars, &tree, options, &work, &image)?;
     fs::remove_dir_all(&work)?;
@@ -113,64 +113,64 @@ pub fn build(wanted: &Wanted) -> Result<()> {
     if !faults.is_empty() {
         bail!(
             "the image failed its checks; {}:\n  {}",
-            assemble::MADE_ANEW,
+            assemble::REBUILD_HINT,
             faults.join("\n  ")
         );
     }
 
     steps.next("checksums, bill of materials, block map");
-    made.write(".bmap", &block_map::block_map(&image)?)?;
+    staging.write(".bmap", &block_map::block_map(&image)?)?;
     let sum = release::sum(&image)?;
-    made.write(".sha256", &sum_line(&sum.1, &made.image))?;
-    made.write(ICON, release::ICON)?;
-    let mut facts = Facts {
-        arch: wanted.arch,
+    staging.write(".sha256", &sum_line(&sum.1, &staging.image))?;
+    staging.write(ICON, release::ICON)?;
+    let mut info = ImageInfo {
+        arch: config.arch,
         version: version.to_owned(),
-        url: release::url(wanted.url.as_deref(), &wanted.out)?,
+        url: release::url(config.url.as_deref(), &config.out)?,
         date: crate::base::release_date()?,
-        icon: release::url(wanted.url.as_deref(), &made.target(ICON))?,
+        icon: release::url(config.url.as_deref(), &staging.target(ICON))?,
         image: sum.clone(),
         download: sum,
     };
-    made.write(
+    staging.write(
         ".spdx.json",
-        &pretty(&bill::bill(&facts, &contents.packages, &contents.os_release)?)?,
+        &pretty(&bill::bill(&info, &contents.packages, &contents.os_release)?)?,
     )?;
 
-    if made.packed {
-        let what = "compression (a few minutes)";
-        steps.next(what);
-        let mut told = 0;
-        let packed = made.folder.path().join(file_name(&wanted.out));
-        tools::pack(&image, &packed, |hundredths| {
+    if staging.compressed {
+        let label = "compression (a few minutes)";
+        steps.next(label);
+        let mut reported = 0;
+        let packed = staging.folder.path().join(file_name(&config.out));
+        tools::pack(&image, &packed, |percent| {
             // Never report 100%, because reading finishes before writing does.
-            if (told + 10..100).contains(&hundredths) {
-                told = hundredths / 10 * 10;
-                steps.tell(&format!("{what}: {told} %"), told);
+            if (reported + 10..100).contains(&percent) {
+                reported = percent / 10 * 10;
+                steps.report(&format!("{label}: {reported} %"), reported);
             }
         })?;
-        facts.download = release::sum(&packed)?;
-        let sum = packed.with_file_name(file_name(&wanted.out) + ".sha256");
-        write(&sum, &sum_line(&facts.download.1, &file_name(&wanted.out)))?;
+        info.download = release::sum(&packed)?;
+        let sum = packed.with_file_name(file_name(&config.out) + ".sha256");
+        write(&sum, &sum_line(&info.download.1, &file_name(&config.out)))?;
     }
     // Imager opens both. The first suffix is its own, and `.json` is for servers that only serve known file types.
-    let manifest = release::manifest(&facts);
-    for end in [output_staging::MANIFEST, ".json"] {
-        made.write(end, &pretty(&manifest)?)?;
+    let manifest = release::manifest(&info);
+    for suffix in [output_staging::MANIFEST, ".json"] {
+        staging.write(suffix, &pretty(&manifest)?)?;
     }
-    let all = combined::merge(&made.manifests(manifest)?);
-    write(&made.folder.path().join(combined::NAME), &pretty(&all)?)?;
-    made.finish()?;
+    let all = combined::merge(&staging.manifests(manifest)?);
+    write(&staging.folder.path().join(combined::NAME), &pretty(&all)?)?;
+    staging.finish()?;
     steps.done();
-    say(&format!(
+    print_line(&format!(
         "{}: {} MB, {} MB on the card, for {}",
-        wanted.out.display(),
-        facts.download.0 / 1_000_000,
-        facts.image.0 / 1_000_000,
-        wanted.arch.boards()
+        config.out.display(),
+        info.download.0 / 1_000_000,
+        info.image.0 / 1_000_000,
+        config.arch.boards()
     ));
     if programs.update_key.is_none() {
-        say(
+        print_line(
             "Warning: this image has no update key, so its cards will reject all updates. `make image` adds one.",
         );
     }

@@ -23,15 +23,15 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail};
-use appliance::apply::{self, Found};
+use appliance::apply::{self, CardInput};
 
-pub use changes::{AdminSignIn, Changes, hash_of_password};
+pub use changes::{AdminSignIn, Changes, hash_password_file};
 pub use network::NetworkChanges;
 pub use settings::Settings;
 
 use crate::{
     inspect::Image,
-    names::{for_shell, in_quotes},
+    names::{for_shell, shell_quote},
     overlay,
 };
 use place::WriteTarget;
@@ -44,7 +44,7 @@ const ZONES: &str = "/usr/share/zoneinfo";
 
 /// The image to customise, and the source of its settings.
 #[derive(Clone, Debug)]
-pub struct Wanted {
+pub struct CustomiseOptions {
     /// An uncompressed image, or an SD card.
     pub image: PathBuf,
     /// The output path. If it is the same file as `image`, that file is changed in place.
@@ -52,14 +52,14 @@ pub struct Wanted {
     /// A customised image whose settings are copied, instead of those on `image`.
     pub like: Option<PathBuf>,
     /// Whether to discard the settings on `image`.
-    pub anew: bool,
+    pub discard_settings: bool,
     /// Whether `out` may replace an existing file.
     pub force: bool,
 }
 
 /// The result of customising an image.
 #[derive(Clone, Debug)]
-pub struct Done {
+pub struct Customised {
     /// The settings that are on the image now.
     pub settings: Settings,
     /// The path of the printable card.
@@ -68,9 +68,9 @@ pub struct Done {
     pub notes: Vec<String>,
 }
 
-impl Done {
+impl Customised {
     /// Returns a multi-line summary for the user.
-    pub fn told(&self, out: &Path) -> String {
+    pub fn summary(&self, out: &Path) -> String {
         let Self {
             settings,
             card,
@@ -87,20 +87,20 @@ impl Done {
         for note in notes {
             text += &format!("{note}\n");
         }
-        let another = format!(
+        let command = format!(
             "bramble-image customise IMAGE --out OTHER --like {}",
             for_shell(out)
         );
         text += &match &settings.card.access_point {
-            Some(made) => {
-                let name = in_quotes(&String::from_utf8_lossy(&made.ssid));
+            Some(access_point) => {
+                let name = shell_quote(&String::from_utf8_lossy(&access_point.ssid));
                 format!(
                     "This image creates a Wi-Fi network, so use it on one card only, in a Pi with Wi-Fi. \
-                     For all other cards, run:\n  {another} --wifi {name}\n\
+                     For all other cards, run:\n  {command} --wifi {name}\n\
                      Use --no-wifi instead of --wifi for Pis with a network cable.\n"
                 )
             }
-            None => format!("To create another image for the same bramble: {another}\n"),
+            None => format!("To create another image for the same bramble: {command}\n"),
         };
         text
     }
@@ -115,18 +115,18 @@ impl Done {
 /// # Errors
 /// If the changes or the image are invalid, or the card is mounted, nothing is written. If the disk or the boot
 /// partition is full, no partial image is left and the settings are unchanged.
-pub fn customise(wanted: &Wanted, changes: &Changes) -> Result<Done> {
-    let place = WriteTarget::of(&wanted.image, &wanted.out, wanted.force)?;
-    let _held = place.hold(&wanted.out)?;
-    Image::open(&wanted.image, false)?.fat()?;
+pub fn customise(options: &CustomiseOptions, changes: &Changes) -> Result<Customised> {
+    let target = WriteTarget::resolve(&options.image, &options.out, options.force)?;
+    let _lock = target.lock(&options.out)?;
+    Image::open(&options.image, false)?.fat()?;
     let mut notes = Vec::new();
-    let there = match &wanted.like {
+    let existing = match &options.like {
         Some(like) => {
-            let mut there = read(like, false)?.0;
-            if there.node.join_key.is_none() {
+            let mut existing = read(like, false)?.0;
+            if existing.node.join_key.is_none() {
                 bail!("{} has no join key to copy: customise it first", like.display());
             }
-            if let Some(address) = there.card.network.address
+            if let Some(address) = existing.card.network.address
                 && changes.network.address.is_empty()
             {
                 bail!(
@@ -134,33 +134,33 @@ pub fn customise(wanted: &Wanted, changes: &Changes) -> Result<Done> {
                     like.display()
                 );
             }
-            embed_certificates(&mut there, like)?;
-            there
+            embed_certificates(&mut existing, like)?;
+            existing
         }
-        None if wanted.anew => Settings::default(),
+        None if options.discard_settings => Settings::default(),
         None => {
-            let (there, loses_comments) = read(&wanted.image, true)?;
+            let (existing, loses_comments) = read(&options.image, true)?;
             if loses_comments {
                 notes.push(
                     "The settings in bramble.toml were kept, but its comments were removed.".to_owned(),
                 );
             }
-            there
+            existing
         }
     };
-    let (text, settings) = changes.to(there, Path::new(ZONES))?;
-    let update_key = update_key(wanted, changes)?;
+    let (text, settings) = changes.apply_to(existing, Path::new(ZONES))?;
+    let update_key = update_key(options, changes)?;
     let drawing = cutout::draw(&settings)?;
-    let card = place.card(&wanted.out, settings.name());
-    place::may_draw(&card, &wanted.image, wanted.force)?;
+    let card = target.card_path(&options.out, settings.name());
+    place::check_card_path(&card, &options.image, options.force)?;
     notes.extend(changes.notes(&settings));
     // Write the printable card first, so that a failure leaves the image unchanged.
-    let drawn = place::draw(&card, &drawing)?;
-    notes.extend(place.write(&wanted.image, &wanted.out, |path| {
-        put(path, &text, update_key.as_deref())
+    let staged_card = place::stage_card(&card, &drawing)?;
+    notes.extend(target.write(&options.image, &options.out, |path| {
+        write_settings(path, &text, update_key.as_deref())
     })?);
-    place::show(drawn, &card)?;
-    Ok(Done {
+    place::persist_card(staged_card, &card)?;
+    Ok(Customised {
         settings,
         card,
         notes,
@@ -168,10 +168,11 @@ pub fn customise(wanted: &Wanted, changes: &Changes) -> Result<Done> {
 }
 
 /// Returns the update key to write: the requested one, or else the one on the image given with `--like`.
-fn update_key(wanted: &Wanted, changes: &Changes) -> Result<Option<Vec<u8>>> {
-    match (&changes.update_key, &wanted.like) {
+fn update_key(options: &CustomiseOptions, changes: &Changes) -> Result<Option<Vec<u8>>> {
+    match (&changes.update_key, &options.like) {
         (Some(key), _)
-            if update::UpdateKey::parse(key).is_none() || key.windows(7).any(|it| it == b"PRIVATE") =>
+            if update::UpdateKey::parse(key).is_none()
+                || key.windows(7).any(|window| window == b"PRIVATE") =>
         {
             bail!(
                 "--update-key needs a file with only an Ed25519 public key; create one with `openssl pkey -in PRIVATE-KEY -pubout`"
@@ -193,10 +194,10 @@ fn update_key(wanted: &Wanted, changes: &Changes) -> Result<Option<Vec<u8>>> {
 
 /// Returns the settings on an image, and whether rewriting them would lose a user's comments. With `suggest_discard`,
 /// errors suggest `--anew`.
-fn read(path: &Path, or_anew: bool) -> Result<(Settings, bool)> {
+fn read(path: &Path, suggest_discard: bool) -> Result<(Settings, bool)> {
     let image = Image::open(path, false)?;
     let fat = image.fat()?;
-    let mut found = Found::default();
+    let mut found = CardInput::default();
     let names = fat
         .files()
         .with_context(|| format!("cannot list the files on {}", path.display()))?;
@@ -211,19 +212,23 @@ fn read(path: &Path, or_anew: bool) -> Result<(Settings, bool)> {
         }
     }
     if found.files.is_empty() {
-        let cure = if or_anew { "; if it is one, use --anew" } else { "" };
-        bail!("{} is not a Bramble image{cure}", path.display());
+        let hint = if suggest_discard {
+            "; if it is one, use --anew"
+        } else {
+            ""
+        };
+        bail!("{} is not a Bramble image{hint}", path.display());
     }
-    let or = if or_anew {
+    let alternative = if suggest_discard {
         ", or discard the settings with --anew"
     } else {
         ""
     };
-    Settings::read(&found).map_err(|wrong| {
+    Settings::read(&found).map_err(|errors| {
         anyhow::anyhow!(
-            "{}: {}\nFix this in the file{or}; nothing was written.",
+            "{}: {}\nFix this in the file{alternative}; nothing was written.",
             path.display(),
-            wrong.join("\n")
+            errors.join("\n")
         )
     })
 }
@@ -234,11 +239,11 @@ fn embed_certificates(settings: &mut Settings, path: &Path) -> Result<()> {
     let image = Image::open(path, false)?;
     let files = crate::inspect::settings(&image.fat()?).files;
     let card = &mut settings.card;
-    let of_wifi = card
+    let wifi_certificates = card
         .wifi
         .iter_mut()
         .filter_map(|wifi| Some(&mut wifi.enterprise.as_mut()?.ca));
-    for certificate in of_wifi.chain(&mut card.network.proxy_ca) {
+    for certificate in wifi_certificates.chain(&mut card.network.proxy_ca) {
         certificate
             .load(&files)
             .map_err(|problem| anyhow::anyhow!("{}: {problem}", path.display()))?;
@@ -247,25 +252,26 @@ fn embed_certificates(settings: &mut Settings, path: &Path) -> Result<()> {
 }
 
 /// Replaces the settings on the image or card at `path`.
-fn put(path: &Path, text: &str, update_key: Option<&[u8]>) -> Result<()> {
+fn write_settings(path: &Path, text: &str, update_key: Option<&[u8]>) -> Result<()> {
     let opened = Image::open(path, true)?;
     let fat = opened.fat()?;
-    let full = "cannot write the settings to the first partition";
+    let error_context = "cannot write the settings to the first partition";
     // Finish any interrupted write first, or the next write would remove the only remaining copy.
-    fat.finish(api::settings::file::FILE_NAME).context(full)?;
+    fat.finish_interrupted_write(api::settings::file::FILE_NAME)
+        .context(error_context)?;
     let is_misnamed = fat.read(apply::MISNAMED).is_ok() && fat.read(api::settings::file::FILE_NAME).is_err();
     if let Some(key) = update_key {
-        fat.write(UPDATE_KEY, key).context(full)?;
+        fat.write(UPDATE_KEY, key).context(error_context)?;
     }
     // Write the settings last, so that an earlier failure leaves them unchanged.
     fat.write("bramble-example.toml", overlay::settings().as_bytes())
-        .context(full)?;
+        .context(error_context)?;
     fat.write(api::settings::file::FILE_NAME, text.as_bytes())
-        .context(full)?;
+        .context(error_context)?;
     // The misnamed file's settings have been carried over or deliberately discarded. If a correctly named file already
     // existed, the misnamed one belongs to the user and is kept.
     if is_misnamed {
-        fat.remove(apply::MISNAMED).context(full)?;
+        fat.remove(apply::MISNAMED).context(error_context)?;
     }
-    fat.close().context(full)
+    fat.close().context(error_context)
 }

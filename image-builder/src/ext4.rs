@@ -12,7 +12,7 @@ use anyhow::Result;
 use api::text::hex;
 use ring::digest::{self, SHA256};
 
-use crate::{base::EPOCH, layout::Part, tools};
+use crate::{base::EPOCH, layout::Partition, tools};
 
 /// The size of the journal.
 pub const JOURNAL_MIB: u64 = 64;
@@ -21,9 +21,9 @@ pub const JOURNAL_MIB: u64 = 64;
 ///
 /// # Errors
 /// If the files do not fit, or a tool fails.
-pub fn make(image: &Path, part: Part, folder: &Path, label: &str, number: u8) -> Result<()> {
+pub fn make(image: &Path, part: Partition, folder: &Path, label: &str, number: u8) -> Result<()> {
     let uuid = format!("5049434c-0000-4000-8000-00000000000{number}");
-    let at = format!("{}?offset={}", image.display(), part.start);
+    let device = format!("{}?offset={}", image.display(), part.start);
     let mut make = tools::command("mke2fs");
     make.args([
         "-q", "-F", "-t", "ext4", "-L", label, "-U", &uuid, "-m", "1", "-b", "4096", "-I", "256",
@@ -52,7 +52,7 @@ pub fn make(image: &Path, part: Part, folder: &Path, label: &str, number: u8) ->
 
     // Older mke2fs copies the creation time of each file, which cannot be set. So every inode is given the same time.
     let mut script = String::new();
-    for inode in used_inodes(&tools::run(tools::command("dumpe2fs").arg(&at))?) {
+    for inode in used_inodes(&tools::run(tools::command("dumpe2fs").arg(&device))?) {
         for time in ["atime", "ctime", "mtime", "crtime"] {
             script += &format!("sif <{inode}> {time} @{EPOCH}\n");
         }
@@ -67,7 +67,7 @@ pub fn make(image: &Path, part: Part, folder: &Path, label: &str, number: u8) ->
         .arg("-w")
         .arg("-f")
         .arg(&commands)
-        .arg(&at)
+        .arg(&device)
         .env("E2FSPROGS_FAKE_TIME", EPOCH.to_string());
     tools::run(&mut debugfs)?;
     Ok(())
@@ -77,58 +77,63 @@ pub fn make(image: &Path, part: Part, folder: &Path, label: &str, number: u8) ->
 ///
 /// # Errors
 /// If the file system cannot be read.
-pub fn free_ranges(image: &Path, part: Part) -> Result<Vec<Range<u64>>> {
-    let at = format!("{}?offset={}", image.display(), part.start);
-    Ok(free_bytes(&tools::run(tools::command("dumpe2fs").arg(at))?))
+pub fn free_ranges(image: &Path, part: Partition) -> Result<Vec<Range<u64>>> {
+    let device = format!("{}?offset={}", image.display(), part.start);
+    Ok(free_bytes(&tools::run(tools::command("dumpe2fs").arg(device))?))
 }
 
 /// Returns the SHA-256 of the used blocks. Free blocks are excluded, because flashing with a block map skips them.
 ///
 /// # Errors
 /// If the file system cannot be read.
-pub fn sum(image: &Path, part: Part) -> Result<String> {
+pub fn sum(image: &Path, part: Partition) -> Result<String> {
     let mut file = File::open(image)?;
     let mut hash = digest::Context::new(&SHA256);
-    let (mut at, mut block) = (0, Vec::new());
+    let (mut offset, mut block) = (0, Vec::new());
     let end = iter::once(part.length..part.length);
     for free in free_ranges(image, part)?.into_iter().chain(end) {
-        file.seek(SeekFrom::Start(part.start + at))?;
-        let mut used = (&file).take(free.start.saturating_sub(at));
+        file.seek(SeekFrom::Start(part.start + offset))?;
+        let mut used = (&file).take(free.start.saturating_sub(offset));
         while used.by_ref().take(1 << 20).read_to_end(&mut block)? > 0 {
             hash.update(&block);
             block.clear();
         }
-        at = free.end;
+        offset = free.end;
     }
     Ok(hex(hash.finish().as_ref()))
 }
 
 /// Returns whether the next mount will replay the journal, as after a power cut. Returns `false` if the file system
 /// cannot be read.
-pub fn has_a_journal_to_finish(image: &Path, part: Part) -> bool {
-    let at = format!("{}?offset={}", image.display(), part.start);
-    tools::run(tools::command("dumpe2fs").arg("-h").arg(at)).is_ok_and(|told| needs_recovery(&told))
+pub fn needs_journal_replay(image: &Path, part: Partition) -> bool {
+    let device = format!("{}?offset={}", image.display(), part.start);
+    tools::run(tools::command("dumpe2fs").arg("-h").arg(device)).is_ok_and(|output| needs_recovery(&output))
 }
 
-fn needs_recovery(told: &str) -> bool {
-    told.lines()
+fn needs_recovery(output: &str) -> bool {
+    output
+        .lines()
         .filter_map(|line| line.strip_prefix("Filesystem features:"))
-        .any(|features| features.split_whitespace().any(|it| it == "needs_recovery"))
+        .any(|features| {
+            features
+                .split_whitespace()
+                .any(|feature| feature == "needs_recovery")
+        })
 }
 
-fn free_bytes(told: &str) -> Vec<Range<u64>> {
+fn free_bytes(output: &str) -> Vec<Range<u64>> {
     // Without the block size nothing counts as free, which is always safe.
-    let block = header(told, "Block size:").unwrap_or(0);
-    groups(told, "Free blocks:")
+    let block = header(output, "Block size:").unwrap_or(0);
+    groups(output, "Free blocks:")
         .map(|(first, last)| first * block..(last + 1) * block)
         .filter(|range| !range.is_empty())
         .collect()
 }
 
 /// Returns the inodes in use, derived from the free inodes that dumpe2fs lists for each group.
-fn used_inodes(told: &str) -> Vec<u64> {
-    let count = header(told, "Inode count:").unwrap_or(0);
-    let free: Vec<(u64, u64)> = groups(told, "Free inodes:").collect();
+fn used_inodes(output: &str) -> Vec<u64> {
+    let count = header(output, "Inode count:").unwrap_or(0);
+    let free: Vec<(u64, u64)> = groups(output, "Free inodes:").collect();
     // Inode 2 is the root. Inodes 1 and 3 to 10 are reserved.
     (2..=count)
         .filter(|inode| *inode == 2 || *inode > 10)
@@ -137,15 +142,16 @@ fn used_inodes(told: &str) -> Vec<u64> {
 }
 
 /// Parses a number from the header of dumpe2fs's output.
-fn header(told: &str, name: &str) -> Option<u64> {
-    let line = told.lines().find_map(|line| line.strip_prefix(name))?;
+fn header(output: &str, name: &str) -> Option<u64> {
+    let line = output.lines().find_map(|line| line.strip_prefix(name))?;
     line.trim().parse().ok()
 }
 
 /// Parses the inclusive ranges that dumpe2fs lists for each group. Only indented lines count, because the header uses
 /// the same labels for totals.
-fn groups(told: &str, name: &str) -> impl Iterator<Item = (u64, u64)> {
-    told.lines()
+fn groups(output: &str, name: &str) -> impl Iterator<Item = (u64, u64)> {
+    output
+        .lines()
         .filter(|line| line.starts_with(' '))
         .filter_map(move |line| line.trim_start().strip_prefix(name))
         .flat_map(|ranges| ranges.split(',').map(str::trim))
@@ -159,14 +165,14 @@ fn groups(told: &str, name: &str) -> impl Iterator<Item = (u64, u64)> {
 mod tests {
     use super::*;
 
-    const TOLD: &str = "Inode count:              32\nFree blocks:              3\nFree inodes:              12\n\
+    const DUMPE2FS_OUTPUT: &str = "Inode count:              32\nFree blocks:              3\nFree inodes:              12\n\
         Block size:               4096\n\
         Group 0: (Blocks 0-9)\n  Free blocks: 5, 7-8\n  Free inodes: 13, 15-16\n\
         Group 1:\n  Free blocks: \n  Free inodes: 18-32\n";
 
     #[test]
     fn used_inodes_exclude_free_and_reserved_inodes() {
-        assert_eq!(used_inodes(TOLD), [2, 11, 12, 14, 17]);
+        assert_eq!(used_inodes(DUMPE2FS_OUTPUT), [2, 11, 12, 14, 17]);
     }
 
     #[test]
@@ -181,7 +187,10 @@ mod tests {
 
     #[test]
     fn free_ranges_are_parsed_from_block_groups() {
-        assert_eq!(free_bytes(TOLD), [5 * 4096..6 * 4096, 7 * 4096..9 * 4096]);
+        assert_eq!(
+            free_bytes(DUMPE2FS_OUTPUT),
+            [5 * 4096..6 * 4096, 7 * 4096..9 * 4096]
+        );
         assert_eq!(free_bytes("nothing that was expected"), []);
     }
 }

@@ -22,29 +22,29 @@ use fatfs::{Date, DateTime, Dir, FileSystem, FsOptions, Time, TimeProvider};
 
 use self::{
     folder::Entry,
-    shape::{Shape, Table, damaged},
+    shape::{Geometry, Table, damaged},
 };
 pub use self::{make::make, window::Window};
-use crate::{base::EPOCH_DATE, layout::Part};
+use crate::{base::EPOCH_DATE, layout::Partition};
 
 /// The maximum folder nesting depth.
-const MOST_DEEP: usize = 16;
+const MAX_DEPTH: usize = 16;
 /// The maximum size of a folder, which is 65,536 entries.
-const MOST_FOLDER: u64 = 2 << 20;
+const MAX_FOLDER_BYTES: u64 = 2 << 20;
 /// The size limit for reading a file.
-const MOST_FILE: u32 = 64 << 20;
+const MAX_FILE_BYTES: u32 = 64 << 20;
 
 /// An open FAT partition.
 #[derive(Debug)]
 pub struct Fat<'a> {
     file: &'a File,
-    part: Part,
+    part: Partition,
 }
 
 /// A snapshot of the partition's geometry and allocation table.
 struct Tables<'a> {
     window: Window<'a>,
-    shape: Shape,
+    shape: Geometry,
     table: Table,
 }
 
@@ -53,7 +53,7 @@ impl<'a> Fat<'a> {
     ///
     /// # Errors
     /// If `part` has no valid FAT32 file system.
-    pub fn open(file: &'a File, part: Part) -> io::Result<Self> {
+    pub fn open(file: &'a File, part: Partition) -> io::Result<Self> {
         let fat = Self { file, part };
         fat.tables()?.root()?;
         Ok(fat)
@@ -67,9 +67,9 @@ impl<'a> Fat<'a> {
     pub fn write(&self, name: &str, content: &[u8]) -> io::Result<()> {
         // The temporary name is longer than the final one, so the rename has room even in a full folder.
         let new = format!("{name}.new");
-        let old = self.find_to_change(name)?;
+        let old = self.find_for_write(name)?;
         // Also check any temporary file left by a power failure.
-        self.find_to_change(&new)?;
+        self.find_for_write(&new)?;
         self.change(|root| {
             let write = || {
                 let mut file = root.create_file(&new)?;
@@ -99,10 +99,10 @@ impl<'a> Fat<'a> {
     ///
     /// # Errors
     /// If the file system is damaged.
-    pub fn finish(&self, name: &str) -> io::Result<()> {
+    pub fn finish_interrupted_write(&self, name: &str) -> io::Result<()> {
         match (
-            self.find_to_change(name)?,
-            self.find_to_change(&format!("{name}.new"))?,
+            self.find_for_write(name)?,
+            self.find_for_write(&format!("{name}.new"))?,
         ) {
             // An empty file means that the write was interrupted before any data was stored.
             (None, Some(new)) if new.size > 0 => self.change(|root| root.rename(&new.name, root, name)),
@@ -115,13 +115,13 @@ impl<'a> Fat<'a> {
     /// # Errors
     /// If the file does not exist, or the file system is damaged.
     pub fn remove(&self, name: &str) -> io::Result<()> {
-        let there = self.find_to_change(name)?.ok_or(io::ErrorKind::NotFound)?;
-        self.change(|root| root.remove(&there.name))
+        let entry = self.find_for_write(name)?.ok_or(io::ErrorKind::NotFound)?;
+        self.change(|root| root.remove(&entry.name))
     }
 
     /// Finds a file in the root folder and checks that it is safe to modify, because fatfs does not validate what it
     /// reads.
-    fn find_to_change(&self, name: &str) -> io::Result<Option<Entry>> {
+    fn find_for_write(&self, name: &str) -> io::Result<Option<Entry>> {
         let mut tables = self.tables()?;
         if !tables.shape.is_table_active {
             return Err(damaged(
@@ -129,15 +129,15 @@ impl<'a> Fat<'a> {
             ));
         }
         let root = tables.folder_bytes(tables.shape.root)?;
-        if !folder::is_sound(&root) {
+        if !folder::is_valid(&root) {
             return Err(damaged("its root folder is invalid: flash the card again"));
         }
         tables.check_unshared(tables.shape.root, "its root folder")?;
         let found = tables.find(name)?;
         if let Some(entry) = &found {
             tables.content(entry)?;
-            if entry.first != 0 {
-                tables.check_unshared(entry.first, &entry.name)?;
+            if entry.first_cluster != 0 {
+                tables.check_unshared(entry.first_cluster, &entry.name)?;
             }
         }
         Ok(found)
@@ -147,22 +147,22 @@ impl<'a> Fat<'a> {
     fn change(&self, change: impl FnOnce(&Dir<'_, Window<'a>>) -> io::Result<()>) -> io::Result<()> {
         let options = FsOptions::new().time_provider(&FixedTime);
         let system = FileSystem::new(Window::new(self.file, self.part), options)?;
-        let done = change(&system.root_dir());
+        let result = change(&system.root_dir());
         system.unmount()?;
-        self.sum_up()?;
-        done
+        self.update_free_count()?;
+        result
     }
 
     /// Recomputes the free cluster count, because fatfs only adjusts the previous value, which may be missing.
-    fn sum_up(&self) -> io::Result<()> {
+    fn update_free_count(&self) -> io::Result<()> {
         let mut tables = self.tables()?;
         let mut sector = [0; 512];
-        tables.window.seek(SeekFrom::Start(tables.shape.summary))?;
+        tables.window.seek(SeekFrom::Start(tables.shape.fs_info_offset))?;
         tables.window.read_exact(&mut sector)?;
         // Only write to a sector that has the FSInfo signatures.
         if sector[..4] == *b"RRaA" && sector[484..488] == *b"rrAa" {
             sector[488..492].copy_from_slice(&tables.table.free().to_le_bytes());
-            tables.window.seek(SeekFrom::Start(tables.shape.summary))?;
+            tables.window.seek(SeekFrom::Start(tables.shape.fs_info_offset))?;
             tables.window.write_all(&sector)?;
         }
         Ok(())
@@ -201,7 +201,7 @@ impl<'a> Fat<'a> {
     /// If the file system cannot be read.
     pub fn free(&self) -> io::Result<u64> {
         let tables = self.tables()?;
-        Ok(u64::from(tables.table.free()) * tables.shape.cluster)
+        Ok(u64::from(tables.table.free()) * tables.shape.cluster_bytes)
     }
 
     /// Returns the partition's free byte ranges, whose contents do not matter.
@@ -224,9 +224,9 @@ impl<'a> Fat<'a> {
         let mut window = Window::new(self.file, self.part);
         let mut sector = [0; 512];
         window.read_exact(&mut sector)?;
-        let shape = Shape::read(&sector, self.part.length)?;
+        let shape = Geometry::read(&sector, self.part.length)?;
         let mut bytes = vec![0; shape.table_bytes()];
-        window.seek(SeekFrom::Start(shape.table))?;
+        window.seek(SeekFrom::Start(shape.table_offset))?;
         window.read_exact(&mut bytes)?;
         let table = Table::read(shape, &bytes);
         Ok(Tables { window, shape, table })
@@ -242,15 +242,15 @@ impl Tables<'_> {
     fn walk(&mut self) -> io::Result<Vec<(String, Entry)>> {
         let mut found = Vec::new();
         let mut seen = BTreeSet::from([self.shape.root]);
-        let mut left = vec![(self.shape.root, String::new(), 0)];
-        while let Some((first, prefix, depth)) = left.pop() {
+        let mut pending = vec![(self.shape.root, String::new(), 0)];
+        while let Some((first, prefix, depth)) = pending.pop() {
             for entry in self.folder(first)? {
                 let path = format!("{prefix}{}", entry.name);
                 if entry.is_folder {
-                    if depth == MOST_DEEP || !seen.insert(entry.first) {
+                    if depth == MAX_DEPTH || !seen.insert(entry.first_cluster) {
                         return Err(damaged(&format!("the folder {path} contains itself")));
                     }
-                    left.push((entry.first, format!("{path}/"), depth + 1));
+                    pending.push((entry.first_cluster, format!("{path}/"), depth + 1));
                 }
                 found.push((path, entry));
             }
@@ -262,7 +262,7 @@ impl Tables<'_> {
     /// that file.
     fn check_unshared(&mut self, first: u32, name: &str) -> io::Result<()> {
         let chain = BTreeSet::from_iter(self.table.chain(first)?);
-        let firsts = self.walk()?.into_iter().map(|(_, entry)| entry.first);
+        let firsts = self.walk()?.into_iter().map(|(_, entry)| entry.first_cluster);
         let links = firsts.chain([self.shape.root]).chain(self.table.links());
         if links.filter(|cluster| chain.contains(cluster)).count() > chain.len() {
             Err(damaged(&format!(
@@ -279,7 +279,7 @@ impl Tables<'_> {
 
     fn folder_bytes(&mut self, first: u32) -> io::Result<Vec<u8>> {
         let chain = self.table.chain(first)?;
-        if chain.len() as u64 * self.shape.cluster > MOST_FOLDER {
+        if chain.len() as u64 * self.shape.cluster_bytes > MAX_FOLDER_BYTES {
             return Err(damaged("a folder is too large"));
         }
         self.clusters(&chain)
@@ -291,15 +291,15 @@ impl Tables<'_> {
     }
 
     fn content(&mut self, entry: &Entry) -> io::Result<Vec<u8>> {
-        if entry.size > MOST_FILE {
+        if entry.size > MAX_FILE_BYTES {
             return Err(damaged(&format!("{} is too large", entry.name)));
         }
-        let chain = match entry.first {
+        let chain = match entry.first_cluster {
             0 => Vec::new(),
             first => self.table.chain(first)?,
         };
         let size = entry.size as usize;
-        let needed = u64::from(entry.size).div_ceil(self.shape.cluster);
+        let needed = u64::from(entry.size).div_ceil(self.shape.cluster_bytes);
         if chain.len() as u64 != needed {
             return Err(damaged(&format!("{} is truncated", entry.name)));
         }
@@ -311,9 +311,10 @@ impl Tables<'_> {
     fn clusters(&mut self, chain: &[u32]) -> io::Result<Vec<u8>> {
         let mut bytes = Vec::new();
         for cluster in chain {
-            self.window.seek(SeekFrom::Start(self.shape.place(*cluster)))?;
-            let wanted = self.shape.cluster;
-            if (&mut self.window).take(wanted).read_to_end(&mut bytes)? as u64 != wanted {
+            self.window
+                .seek(SeekFrom::Start(self.shape.cluster_offset(*cluster)))?;
+            let expected = self.shape.cluster_bytes;
+            if (&mut self.window).take(expected).read_to_end(&mut bytes)? as u64 != expected {
                 return Err(damaged("it is truncated"));
             }
         }

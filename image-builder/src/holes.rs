@@ -39,12 +39,12 @@ mod tests {
     fn copy_is_identical_and_sparse() {
         let mut bytes = vec![0; 3 << 20];
         bytes[1 << 20] = 7;
-        let mut made = tempfile::tempfile().unwrap();
-        copy(&mut bytes.as_slice(), &mut made).unwrap();
-        assert!(made.metadata().unwrap().blocks() * 512 < 1 << 20);
-        made.rewind().unwrap();
-        let mut back = Vec::new();
-        made.read_to_end(&mut back).unwrap();
-        assert_eq!(back, bytes);
+        let mut file = tempfile::tempfile().unwrap();
+        copy(&mut bytes.as_slice(), &mut file).unwrap();
+        assert!(file.metadata().unwrap().blocks() * 512 < 1 << 20);
+        file.rewind().unwrap();
+        let mut actual = Vec::new();
+        file.read_to_end(&mut actual).unwrap();
+        assert_eq!(actual, bytes);
     }
 }

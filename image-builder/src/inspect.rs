@@ -12,7 +12,7 @@ mod image;
 use std::path::Path;
 
 use anyhow::{Context, Result};
-use appliance::apply::{self, Found, Said};
+use appliance::apply::{self, CardInput, ParsedCard};
 
 pub use self::{check::check, image::Image};
 use crate::{
@@ -55,24 +55,24 @@ pub fn inspect(path: &Path) -> Result<String> {
     let used: u64 = files.iter().map(|(_, size)| size).sum();
     text += &format!("boot files    {} in {} MiB\n", files.len(), used / layout::MIB);
     // Read the settings as a Pi does, including Imager's files.
-    let Said {
+    let ParsedCard {
         node,
         card,
         complaints,
         ..
     } = apply::read(&settings(&fat));
-    let shown = |name: &str, value: Option<&str>| {
+    let row = |name: &str, value: Option<&str>| {
         let value = value.map_or_else(|| "(default)".to_owned(), printable);
         format!("{name:<14}{value}\n")
     };
-    let secret = |there: bool| Some(if there { "set" } else { "none" });
+    let secret = |is_set: bool| Some(if is_set { "set" } else { "none" });
     // Images built by other tools have no stamp.
     let stamp = stamp(&fat);
     if let Some(stamp) = &stamp {
-        text += &shown("version", Some(&stamp.version));
+        text += &row("version", Some(&stamp.version));
     }
     if let Some(arch) = arch(&fat) {
-        text += &shown("for", Some(arch.boards()));
+        text += &row("for", Some(arch.boards()));
     }
     if let Some(has_key) = stamp.and_then(|stamp| stamp.has_update_key) {
         let key = if has_key || fat.read("update.pub").is_ok() {
@@ -80,34 +80,34 @@ pub fn inspect(path: &Path) -> Result<String> {
         } else {
             "none: this card rejects all updates; add a key with customise --update-key"
         };
-        text += &shown("update key", Some(key));
+        text += &row("update key", Some(key));
     }
-    text += &shown("bramble", node.bramble.as_deref());
-    text += &shown("portal", node.portal.as_deref());
-    text += &shown("node name", node.node_name.as_deref());
+    text += &row("bramble", node.bramble.as_deref());
+    text += &row("portal", node.portal.as_deref());
+    text += &row("node name", node.node_name.as_deref());
     let lights: Vec<String> = node.lights.iter().map(ToString::to_string).collect();
-    text += &shown(
+    text += &row(
         "light",
         Some(lights.join(", "))
             .filter(|lights| !lights.is_empty())
             .as_deref(),
     );
-    text += &shown("join key", secret(node.join_key.is_some()));
-    text += &shown("first visit", secret(node.first_visit_code.is_some()));
-    text += &shown("password", secret(node.admin_password_hash.is_some()));
+    text += &row("join key", secret(node.join_key.is_some()));
+    text += &row("first visit", secret(node.first_visit_code.is_some()));
+    text += &row("password", secret(node.admin_password_hash.is_some()));
     let wifi: Vec<_> = card
         .wifi
         .iter()
         .map(|wifi| String::from_utf8_lossy(&wifi.ssid))
         .collect();
-    text += &shown(
+    text += &row(
         "Wi-Fi",
         Some(wifi.join(", ")).filter(|names| !names.is_empty()).as_deref(),
     );
-    if let Some(made) = &card.access_point {
-        text += &shown("access point", Some(&String::from_utf8_lossy(&made.ssid)));
+    if let Some(access_point) = &card.access_point {
+        text += &row("access point", Some(&String::from_utf8_lossy(&access_point.ssid)));
     }
-    text += &shown("country", card.country.as_deref());
+    text += &row("country", card.country.as_deref());
     let network = &card.network;
     let listed = network
         .addresses
@@ -117,7 +117,9 @@ pub fn inspect(path: &Path) -> Result<String> {
         ("time servers", network.time_servers.clone()),
         (
             "address",
-            listed.chain(network.address.map(|it| it.to_string())).collect(),
+            listed
+                .chain(network.address.map(|address| address.to_string()))
+                .collect(),
         ),
         (
             "gateway",
@@ -134,11 +136,11 @@ pub fn inspect(path: &Path) -> Result<String> {
         ),
     ] {
         if !values.is_empty() {
-            text += &shown(name, Some(&values.join(", ")));
+            text += &row(name, Some(&values.join(", ")));
         }
     }
-    text += &shown("time zone", card.time_zone.as_deref());
-    text += &shown(
+    text += &row("time zone", card.time_zone.as_deref());
+    text += &row(
         "ssh",
         Some(if card.ssh_keys.is_empty() {
             "off"
@@ -147,7 +149,7 @@ pub fn inspect(path: &Path) -> Result<String> {
         }),
     );
     for complaint in complaints {
-        text += &shown("to fix", Some(&complaint));
+        text += &row("to fix", Some(&complaint));
     }
     Ok(text)
 }
@@ -168,17 +170,17 @@ fn arch(fat: &Fat<'_>) -> Option<Arch> {
         fat.files()
             .ok()?
             .iter()
-            .find_map(|(name, _)| Arch::of_kernel(name))
+            .find_map(|(name, _)| Arch::from_kernel_name(name))
     };
     stamp(fat).and_then(|stamp| stamp.arch).or_else(by_kernel)
 }
 
 /// Collects the settings files in the root folder, as a Pi does.
-pub(crate) fn settings(fat: &Fat<'_>) -> Found {
-    let mut found = Found::default();
+pub(crate) fn settings(fat: &Fat<'_>) -> CardInput {
+    let mut found = CardInput::default();
     for (name, _) in fat.files().unwrap_or_default() {
         let name = name.to_ascii_lowercase();
-        if !apply::reads(&name) {
+        if !apply::is_input_file(&name) {
             continue;
         }
         match fat.read(&name) {

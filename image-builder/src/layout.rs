@@ -21,7 +21,7 @@ pub const LABEL_ID: u32 = 0x5049_434c;
 
 /// A partition of an image.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Part {
+pub struct Partition {
     /// The partition type, which is 0x0c for FAT32 and 0x83 for Linux.
     pub kind: u8,
     /// The offset in bytes.
@@ -30,7 +30,7 @@ pub struct Part {
     pub length: u64,
 }
 
-impl Part {
+impl Partition {
     /// Returns the offset just past the partition's last byte.
     pub fn end(self) -> u64 {
         self.start + self.length
@@ -38,10 +38,10 @@ impl Part {
 }
 
 /// Returns the partitions for system slots and a `/var` of these sizes in bytes.
-pub fn plan(slot: u64, var: u64) -> [Part; 4] {
+pub fn plan(slot: u64, var: u64) -> [Partition; 4] {
     let mut next = START;
     [(0x0c, FAT_BYTES), (0x83, slot), (0x83, slot), (0x83, var)].map(|(kind, length)| {
-        let part = Part {
+        let part = Partition {
             kind,
             start: next,
             length: length.next_multiple_of(MIB),
@@ -52,7 +52,7 @@ pub fn plan(slot: u64, var: u64) -> [Part; 4] {
 }
 
 /// Encodes these partitions as a master boot record.
-pub fn table(parts: &[Part]) -> [u8; 512] {
+pub fn table(parts: &[Partition]) -> [u8; 512] {
     let mut sector = [0; 512];
     sector[440..444].copy_from_slice(&LABEL_ID.to_le_bytes());
     for (part, entry) in parts.iter().zip(sector[446..510].chunks_exact_mut(16)) {
@@ -72,13 +72,13 @@ pub fn table(parts: &[Part]) -> [u8; 512] {
 }
 
 /// Returns the PARTUUID of partition `number`, counted from 1, in the master boot record `sector`.
-pub fn name(sector: &[u8; 512], number: usize) -> String {
+pub fn partuuid(sector: &[u8; 512], number: usize) -> String {
     let label = u32::from_le_bytes([sector[440], sector[441], sector[442], sector[443]]);
     format!("{label:08x}-{number:02}")
 }
 
 /// Parses a master boot record. Returns no partitions if its signature is missing.
-pub fn read(sector: &[u8; 512]) -> Vec<Part> {
+pub fn read(sector: &[u8; 512]) -> Vec<Partition> {
     if sector[510..] != [0x55, 0xaa] {
         return Vec::new();
     }
@@ -86,7 +86,7 @@ pub fn read(sector: &[u8; 512]) -> Vec<Part> {
     sector[446..510]
         .chunks_exact(16)
         .filter(|entry| entry[4] != 0)
-        .map(|entry| Part {
+        .map(|entry| Partition {
             kind: entry[4],
             start: number(&entry[8..12]) * SECTOR,
             length: number(&entry[12..16]) * SECTOR,
@@ -103,7 +103,7 @@ mod tests {
         let parts = plan(500 * MIB + 1, 90 * MIB);
         assert_eq!(read(&table(&parts)), parts);
         assert_eq!(parts[1].length, 501 * MIB);
-        assert_eq!(name(&table(&parts), 2), "5049434c-02");
+        assert_eq!(partuuid(&table(&parts), 2), "5049434c-02");
         assert_eq!(read(&[0; 512]), []);
     }
 

@@ -12,7 +12,7 @@ use anyhow::{Context, Result, bail};
 use clap::{Parser, Subcommand};
 use image_builder::{
     arch::Arch,
-    build::{self, Wanted},
+    build::{self, BuildOptions},
     customise::{self, AdminSignIn, Changes, NetworkChanges},
     inspect, layout,
 };
@@ -156,7 +156,7 @@ fn main() -> ExitCode {
     match run(Arguments::parse().command) {
         Ok(code) => code,
         Err(error) => {
-            tell(&format!("bramble-image: {error:#}\n"));
+            print_stderr(&format!("bramble-image: {error:#}\n"));
             ExitCode::FAILURE
         }
     }
@@ -175,7 +175,7 @@ fn run(command: Command) -> Result<ExitCode> {
             url,
             slot_size,
             quick,
-        } => build::build(&Wanted {
+        } => build::build(&BuildOptions {
             arch,
             out: out.unwrap_or_else(|| format!("bramble-{}.img.xz", arch.name()).into()),
             dist,
@@ -187,7 +187,7 @@ fn run(command: Command) -> Result<ExitCode> {
             slot_mib: slot_size,
             quick,
         })?,
-        Command::Customise(wanted) => customise(*wanted)?,
+        Command::Customise(options) => customise(*options)?,
         Command::Inspect { image } => show(&inspect::inspect(&image)?)?,
         Command::Check { image } => {
             let faults = inspect::check(&image)?;
@@ -212,12 +212,12 @@ fn show(text: &str) -> Result<()> {
 }
 
 /// Prints to standard error, ignoring failures.
-fn tell(text: &str) {
+fn print_stderr(text: &str) {
     _ = io::stderr().write_all(text.as_bytes());
 }
 
 /// Reads a secret from the environment. An empty variable counts as unset.
-fn left(variable: &str) -> Result<Option<String>> {
+fn env_secret(variable: &str) -> Result<Option<String>> {
     match env::var(variable) {
         Ok(secret) => Ok(Some(secret).filter(|secret| !secret.is_empty())),
         Err(VarError::NotPresent) => Ok(None),
@@ -231,51 +231,51 @@ fn left(variable: &str) -> Result<Option<String>> {
 /// because it may be left over from an earlier run.
 fn password(given: Option<String>, network: Option<&String>, variable: &str) -> Result<Option<String>> {
     match (given, network) {
-        (None, Some(_)) => left(variable),
+        (None, Some(_)) => env_secret(variable),
         (given, _) => Ok(given),
     }
 }
 
-fn customise(wanted: Customise) -> Result<()> {
+fn customise(options: Customise) -> Result<()> {
     let read = |file: &PathBuf| fs::read(file).with_context(|| format!("cannot read {}", file.display()));
-    let way_in = match (&wanted.admin_password_file, wanted.first_visit_code) {
-        (Some(file), _) => Some(AdminSignIn::Password(customise::hash_of_password(file)?)),
+    let sign_in = match (&options.admin_password_file, options.first_visit_code) {
+        (Some(file), _) => Some(AdminSignIn::Password(customise::hash_password_file(file)?)),
         (None, code) => code.map(AdminSignIn::Code),
     };
     let changes = Changes {
-        bramble: wanted.bramble,
-        join_key: wanted.join_key,
-        left_join_key: left("BRAMBLE_JOIN_KEY")?,
-        way_in,
-        portal: wanted.portal,
-        lights: wanted.light,
+        bramble: options.bramble,
+        join_key: options.join_key,
+        env_join_key: env_secret("BRAMBLE_JOIN_KEY")?,
+        sign_in,
+        portal: options.portal,
+        lights: options.light,
         wifi_password: password(
-            wanted.wifi_password,
-            wanted.wifi.as_ref(),
+            options.wifi_password,
+            options.wifi.as_ref(),
             "BRAMBLE_WIFI_PASSWORD",
         )?,
-        wifi: wanted.wifi,
+        wifi: options.wifi,
         access_point_password: password(
-            wanted.access_point_password,
-            wanted.access_point.as_ref(),
+            options.access_point_password,
+            options.access_point.as_ref(),
             "BRAMBLE_ACCESS_POINT_PASSWORD",
         )?,
-        access_point: wanted.access_point,
-        no_wifi: wanted.no_wifi,
-        country: wanted.country,
-        time_zone: wanted.time_zone,
-        update_key: wanted.update_key.as_ref().map(read).transpose()?,
-        ssh_keys: wanted.ssh_keys.as_ref().map(read).transpose()?,
-        network: wanted.network,
+        access_point: options.access_point,
+        no_wifi: options.no_wifi,
+        country: options.country,
+        time_zone: options.time_zone,
+        update_key: options.update_key.as_ref().map(read).transpose()?,
+        ssh_keys: options.ssh_keys.as_ref().map(read).transpose()?,
+        network: options.network,
     };
-    let wanted = customise::Wanted {
-        image: wanted.image,
-        out: wanted.out,
-        like: wanted.like,
-        anew: wanted.anew,
-        force: wanted.force,
+    let options = customise::CustomiseOptions {
+        image: options.image,
+        out: options.out,
+        like: options.like,
+        discard_settings: options.anew,
+        force: options.force,
     };
-    let done = customise::customise(&wanted, &changes)?;
-    tell(&done.told(&wanted.out));
+    let customised = customise::customise(&options, &changes)?;
+    print_stderr(&customised.summary(&options.out));
     Ok(())
 }

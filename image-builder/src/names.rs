@@ -5,54 +5,62 @@ use std::path::{Path, PathBuf};
 use anyhow::{Result, bail};
 
 /// A compression format.
-struct Packing {
-    end: &'static str,
+struct Compression {
+    extension: &'static str,
     /// The bytes that such files start with, if there are any.
-    begins: Option<&'static [u8]>,
+    magic: Option<&'static [u8]>,
     /// The command that unpacks this format.
     unpack: &'static str,
 }
 
 /// All compression formats that a name may indicate.
-const PACKINGS: &[Packing] = &[
-    packing(
+const COMPRESSIONS: &[Compression] = &[
+    compression(
         "xz",
         Some(&[0xfd, b'7', b'z', b'X', b'Z', 0]),
         "xz --decompress --keep",
     ),
-    packing("gz", Some(&[0x1f, 0x8b]), "gunzip --keep"),
-    packing("zst", Some(&[0x28, 0xb5, 0x2f, 0xfd]), "unzstd"),
-    packing("zip", Some(b"PK\x03\x04"), "unzip"),
-    packing("bz2", Some(b"BZh"), "bunzip2 --keep"),
-    packing("7z", Some(b"7z\xbc\xaf\x27\x1c"), "7z x"),
-    packing("lz4", Some(&[0x04, 0x22, 0x4d, 0x18]), "unlz4"),
-    packing("lzma", None, "unlzma --keep"),
-    packing("tar", None, "tar --extract --file"),
+    compression("gz", Some(&[0x1f, 0x8b]), "gunzip --keep"),
+    compression("zst", Some(&[0x28, 0xb5, 0x2f, 0xfd]), "unzstd"),
+    compression("zip", Some(b"PK\x03\x04"), "unzip"),
+    compression("bz2", Some(b"BZh"), "bunzip2 --keep"),
+    compression("7z", Some(b"7z\xbc\xaf\x27\x1c"), "7z x"),
+    compression("lz4", Some(&[0x04, 0x22, 0x4d, 0x18]), "unlz4"),
+    compression("lzma", None, "unlzma --keep"),
+    compression("tar", None, "tar --extract --file"),
 ];
 
-const fn packing(end: &'static str, begins: Option<&'static [u8]>, unpack: &'static str) -> Packing {
-    Packing { end, begins, unpack }
+const fn compression(
+    extension: &'static str,
+    magic: Option<&'static [u8]>,
+    unpack: &'static str,
+) -> Compression {
+    Compression {
+        extension,
+        magic,
+        unpack,
+    }
 }
 
 /// Returns the command, without the file name, that unpacks a file starting with `bytes`, or `None` if it is not
 /// compressed.
-pub(crate) fn how_to_unpack(bytes: &[u8]) -> Option<&'static str> {
-    let mut packings = PACKINGS.iter();
-    let of_these = |packing: &&Packing| packing.begins.is_some_and(|begins| bytes.starts_with(begins));
-    packings.find(of_these).map(|packing| packing.unpack)
+pub(crate) fn unpack_command(bytes: &[u8]) -> Option<&'static str> {
+    let mut formats = COMPRESSIONS.iter();
+    let has_magic = |format: &&Compression| format.magic.is_some_and(|magic| bytes.starts_with(magic));
+    formats.find(has_magic).map(|format| format.unpack)
 }
 
 /// Returns the extension of `path` if it indicates a compression format.
-pub(crate) fn packed_by_its_name(path: &Path) -> Option<&'static str> {
-    let end = end(path);
-    PACKINGS
+pub(crate) fn compression_extension(path: &Path) -> Option<&'static str> {
+    let actual = extension(path);
+    COMPRESSIONS
         .iter()
-        .map(|packing| packing.end)
-        .find(|packed| *packed == end)
+        .map(|format| format.extension)
+        .find(|known| *known == actual)
 }
 
 /// Returns a path's extension in lower case.
-pub(crate) fn end(path: &Path) -> String {
+pub(crate) fn extension(path: &Path) -> String {
     let end = path.extension().unwrap_or_default();
     end.to_string_lossy().to_ascii_lowercase()
 }
@@ -72,15 +80,15 @@ pub(crate) fn folder(path: &Path) -> &Path {
 }
 
 /// Appends a dot and `suffix` to the file name.
-pub(crate) fn beside(path: &Path, end: &str) -> PathBuf {
+pub(crate) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(".");
-    name.push(end);
+    name.push(suffix);
     name.into()
 }
 
 /// Rejects paths that contain `?` or `@@`, which the file system tools interpret as the start of a partition offset.
-pub(crate) fn tools_can_take(path: &Path) -> Result<()> {
+pub(crate) fn check_tool_path(path: &Path) -> Result<()> {
     let name = path.to_string_lossy();
     if name.contains('?') || name.contains("@@") {
         bail!("{name} contains ? or @@, which the file system tools do not support: choose another name");
@@ -95,12 +103,12 @@ pub(crate) fn for_shell(path: &Path) -> String {
     if !name.is_empty() && name.chars().all(is_plain) {
         name.into_owned()
     } else {
-        in_quotes(&name)
+        shell_quote(&name)
     }
 }
 
 /// Quotes any text so that a shell reads it as one word.
-pub(crate) fn in_quotes(text: &str) -> String {
+pub(crate) fn shell_quote(text: &str) -> String {
     format!("'{}'", text.replace('\'', "'\\''"))
 }
 
@@ -110,12 +118,12 @@ mod tests {
 
     #[test]
     fn compression_is_detected_by_extension_and_magic_number() {
-        assert_eq!(packed_by_its_name(Path::new("a/class.img.XZ")), Some("xz"));
-        assert_eq!(packed_by_its_name(Path::new("class.4b")), None);
-        assert_eq!(packed_by_its_name(Path::new("class")), None);
-        assert_eq!(how_to_unpack(b"\x1f\x8b\x08"), Some("gunzip --keep"));
-        assert_eq!(how_to_unpack(&[0; 512]), None);
-        assert_eq!(how_to_unpack(&[]), None);
+        assert_eq!(compression_extension(Path::new("a/class.img.XZ")), Some("xz"));
+        assert_eq!(compression_extension(Path::new("class.4b")), None);
+        assert_eq!(compression_extension(Path::new("class")), None);
+        assert_eq!(unpack_command(b"\x1f\x8b\x08"), Some("gunzip --keep"));
+        assert_eq!(unpack_command(&[0; 512]), None);
+        assert_eq!(unpack_command(&[]), None);
     }
 
     #[test]
@@ -134,6 +142,6 @@ mod tests {
     fn parent_of_a_bare_file_name_is_the_current_folder() {
         assert_eq!(folder(Path::new("a.img")), Path::new("."));
         assert_eq!(folder(Path::new("b/a.img")), Path::new("b"));
-        assert_eq!(beside(Path::new("b/a.img"), "svg"), Path::new("b/a.img.svg"));
+        assert_eq!(with_suffix(Path::new("b/a.img"), "svg"), Path::new("b/a.img.svg"));
     }
 }

@@ -106,7 +106,7 @@ mod tests {
     use super::*;
     use crate::tree::Entry;
 
-    fn made(arch: Arch) -> Tree {
+    fn test_overlay(arch: Arch) -> Tree {
         overlay(arch, &Programs::default(), "1.2.3")
     }
 
@@ -119,7 +119,7 @@ mod tests {
 
     #[test]
     fn fstab_uses_device_links_instead_of_partition_ids() {
-        let fstab = text(&made(Arch::Arm64), "etc/fstab");
+        let fstab = text(&test_overlay(Arch::Arm64), "etc/fstab");
         let entries = fstab.lines().filter(|line| !line.starts_with('#'));
         let devices: Vec<_> = entries.filter_map(|line| line.split(' ').next()).collect();
         assert_eq!(devices, ["/dev/bramble/data", "/dev/bramble/boot"]);
@@ -127,7 +127,7 @@ mod tests {
 
     #[test]
     fn bramble_service_is_installed_and_enabled() {
-        let tree = made(Arch::Arm64);
+        let tree = test_overlay(Arch::Arm64);
         let link = &tree.0["etc/systemd/system/multi-user.target.wants/bramble.service"];
         assert_eq!(
             *link,
@@ -138,7 +138,7 @@ mod tests {
 
     #[test]
     fn image_has_no_machine_id_or_ssh_host_keys() {
-        let tree = made(Arch::Armhf);
+        let tree = test_overlay(Arch::Armhf);
         assert_eq!(text(&tree, "etc/machine-id"), "");
         assert!(!tree.0.keys().any(|path| path.contains("ssh_host")));
     }
@@ -152,21 +152,21 @@ mod tests {
 
     #[test]
     fn example_settings_are_valid_when_uncommented() {
-        let used: String = settings()
+        let uncommented: String = settings()
             .lines()
             .map(|line| line.strip_prefix("#: ").unwrap_or(line).to_owned() + "\n")
             .collect();
-        let (node, card) = api::settings::file::parts::split(&used);
+        let (node, card) = api::settings::file::parts::split(&uncommented);
         assert_eq!(api::settings::file::read(&node).1, []);
-        let (card, complaints) = appliance::card::read(&card);
-        assert_eq!(complaints, []);
+        let (card, problems) = appliance::card::read(&card);
+        assert_eq!(problems, []);
         assert!(card.access_point.is_some() && card.country.is_some() && card.time_zone.is_some());
         assert!(!card.wifi.is_empty() && !card.ssh_keys.is_empty() && card.container_addresses.is_some());
     }
 
     #[test]
     fn overlay_is_deterministic() {
-        assert_eq!(made(Arch::Arm64), made(Arch::Arm64));
-        assert_ne!(made(Arch::Arm64), made(Arch::Armhf));
+        assert_eq!(test_overlay(Arch::Arm64), test_overlay(Arch::Arm64));
+        assert_ne!(test_overlay(Arch::Arm64), test_overlay(Arch::Armhf));
     }
 }

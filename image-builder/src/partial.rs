@@ -23,28 +23,31 @@ use tempfile::{NamedTempFile, TempPath};
 use crate::names;
 
 /// Limits retries when other processes race for the same path.
-const TRIES: usize = 8;
+const MAX_ATTEMPTS: usize = 8;
 
 /// The delay between attempts to lock. The system briefly locks a card after it is inserted or written.
-const MOMENT: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Creates the empty file `.NAME.part` beside `path`. It is removed on drop unless it has been persisted.
 ///
 /// # Errors
 /// If another process is writing `path`, or its folder is not writable.
 pub(crate) fn file(path: &Path) -> Result<NamedTempFile> {
-    let at = hidden(path, "part");
-    let make = |at: &Path| {
+    let temp_path = hidden_path(path, "part");
+    let create = |temp_path: &Path| {
         let mut options = File::options();
         options
             .read(true)
             .write(true)
             .create_new(true)
             .mode(0o600)
-            .open(at)
+            .open(temp_path)
     };
-    let file = begin(path, &at, make, |at| fs::remove_file(at))?;
-    Ok(NamedTempFile::from_parts(file, TempPath::try_from_path(at)?))
+    let file = create_locked(path, &temp_path, create, |temp_path| fs::remove_file(temp_path))?;
+    Ok(NamedTempFile::from_parts(
+        file,
+        TempPath::try_from_path(temp_path)?,
+    ))
 }
 
 /// The temporary folder `.NAME.making`, for an output file and its companions. It is removed on drop.
@@ -61,14 +64,16 @@ impl Folder {
     /// # Errors
     /// If another process is writing `path`, or its folder is not writable.
     pub(crate) fn beside(path: &Path) -> Result<Self> {
-        let at = hidden(path, "making");
-        let make = |at: &Path| {
-            DirBuilder::new().mode(0o700).create(at)?;
-            File::open(at)
+        let temp_path = hidden_path(path, "making");
+        let create = |temp_path: &Path| {
+            DirBuilder::new().mode(0o700).create(temp_path)?;
+            File::open(temp_path)
         };
-        let lock = begin(path, &at, make, |at| fs::remove_dir_all(at))?;
+        let lock = create_locked(path, &temp_path, create, |temp_path| {
+            fs::remove_dir_all(temp_path)
+        })?;
         Ok(Self {
-            path: at,
+            path: temp_path,
             _lock: lock,
         })
     }
@@ -90,52 +95,52 @@ impl Drop for Folder {
 ///
 /// # Errors
 /// If another process has locked the file, or it cannot be opened.
-pub(crate) fn hold(path: &Path) -> Result<File> {
+pub(crate) fn lock_in_place(path: &Path) -> Result<File> {
     let file = File::open(path).with_context(|| format!("cannot open {}", path.display()))?;
-    for _ in 1..TRIES {
+    for _ in 1..MAX_ATTEMPTS {
         if lock(path, &file).is_ok() {
             return Ok(file);
         }
-        thread::sleep(MOMENT);
+        thread::sleep(RETRY_DELAY);
     }
     lock(path, &file)?;
     Ok(file)
 }
 
-fn hidden(path: &Path, end: &str) -> PathBuf {
-    names::folder(path).join(format!(".{}.{end}", names::file_name(path)))
+fn hidden_path(path: &Path, suffix: &str) -> PathBuf {
+    names::folder(path).join(format!(".{}.{suffix}", names::file_name(path)))
 }
 
 /// Creates and locks `temp_path`, the temporary file or folder for `path`. Removes an unlocked leftover first.
-fn begin(
+fn create_locked(
     path: &Path,
-    at: &Path,
-    make: impl Fn(&Path) -> io::Result<File>,
+    temp_path: &Path,
+    create: impl Fn(&Path) -> io::Result<File>,
     remove: impl Fn(&Path) -> io::Result<()>,
 ) -> Result<File> {
-    let words = || format!("cannot write to the folder of {}", path.display());
-    for _ in 0..TRIES {
-        match make(at) {
-            Ok(made) => {
-                if is_held(path, at, &made)? {
-                    return Ok(made);
+    let context = || format!("cannot write to the folder of {}", path.display());
+    for _ in 0..MAX_ATTEMPTS {
+        match create(temp_path) {
+            Ok(created) => {
+                if lock_and_verify(path, temp_path, &created)? {
+                    return Ok(created);
                 }
                 continue;
             }
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
             Err(error) if error.kind() == io::ErrorKind::NotFound && names::folder(path).is_dir() => continue,
-            Err(error) => return Err(error).with_context(words),
+            Err(error) => return Err(error).with_context(context),
         }
-        let left = match File::open(at) {
-            Ok(left) => left,
+        let leftover = match File::open(temp_path) {
+            Ok(leftover) => leftover,
             Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
-            Err(error) => return Err(error).with_context(words),
+            Err(error) => return Err(error).with_context(context),
         };
-        if is_held(path, at, &left)? {
-            remove(at).with_context(words)?;
+        if lock_and_verify(path, temp_path, &leftover)? {
+            remove(temp_path).with_context(context)?;
         }
     }
-    bail!("{} is in the way: remove it", at.display())
+    bail!("{} is in the way: remove it", temp_path.display())
 }
 
 /// Locks `file` without waiting. `path` is only used in the error message.
@@ -152,14 +157,12 @@ fn lock(path: &Path, file: &File) -> Result<()> {
 
 /// Locks `file`, and returns whether it is still at `temp_path`. Another process may have removed it before it was
 /// locked.
-fn is_held(path: &Path, at: &Path, file: &File) -> Result<bool> {
+fn lock_and_verify(path: &Path, temp_path: &Path, file: &File) -> Result<bool> {
     lock(path, file)?;
     let opened = file.metadata()?;
     // Do not follow symlinks, so that a link's target never matches.
-    Ok(
-        fs::symlink_metadata(at)
-            .is_ok_and(|there| (there.dev(), there.ino()) == (opened.dev(), opened.ino())),
-    )
+    Ok(fs::symlink_metadata(temp_path)
+        .is_ok_and(|current| (current.dev(), current.ino()) == (opened.dev(), opened.ino())))
 }
 
 #[cfg(test)]
@@ -178,8 +181,8 @@ mod tests {
         (bench, image)
     }
 
-    fn names(bench: &tempfile::TempDir) -> Vec<String> {
-        let entries = fs::read_dir(bench.path()).unwrap();
+    fn names(dir: &tempfile::TempDir) -> Vec<String> {
+        let entries = fs::read_dir(dir.path()).unwrap();
         entries
             .map(|entry| entry.unwrap().file_name().into_string().unwrap())
             .collect()
@@ -188,26 +191,26 @@ mod tests {
     #[test]
     fn leftovers_of_an_interrupted_run_are_removed() {
         let (bench, image) = bench();
-        let left = bench.path().join(".class.img.part");
-        fs::write(&left, "secrets").unwrap();
-        fs::set_permissions(&left, fs::Permissions::from_mode(0o644)).unwrap();
-        let mut others = File::open(&left).unwrap();
-        let made = file(&image).unwrap();
+        let leftover = bench.path().join(".class.img.part");
+        fs::write(&leftover, "secrets").unwrap();
+        fs::set_permissions(&leftover, fs::Permissions::from_mode(0o644)).unwrap();
+        let mut old_handle = File::open(&leftover).unwrap();
+        let temporary = file(&image).unwrap();
         assert_eq!(names(&bench), [".class.img.part"]);
-        let facts = made.as_file().metadata().unwrap();
-        assert_eq!((facts.len(), facts.mode() & 0o777), (0, 0o600));
+        let metadata = temporary.as_file().metadata().unwrap();
+        assert_eq!((metadata.len(), metadata.mode() & 0o777), (0, 0o600));
         // A process that still has the leftover open cannot read the new contents.
-        made.as_file().write_all(b"new secrets").unwrap();
-        assert_eq!(io::read_to_string(&mut others).unwrap(), "secrets");
-        drop(made);
+        temporary.as_file().write_all(b"new secrets").unwrap();
+        assert_eq!(io::read_to_string(&mut old_handle).unwrap(), "secrets");
+        drop(temporary);
         assert_eq!(names(&bench), [""; 0]);
 
-        let left = bench.path().join(".class.img.making");
-        fs::create_dir_all(left.join("work/root")).unwrap();
-        let made = Folder::beside(&image).unwrap();
-        assert_eq!(fs::read_dir(made.path()).unwrap().count(), 0);
-        assert_eq!(fs::metadata(made.path()).unwrap().mode() & 0o777, 0o700);
-        drop(made);
+        let leftover = bench.path().join(".class.img.making");
+        fs::create_dir_all(leftover.join("work/root")).unwrap();
+        let temporary = Folder::beside(&image).unwrap();
+        assert_eq!(fs::read_dir(temporary.path()).unwrap().count(), 0);
+        assert_eq!(fs::metadata(temporary.path()).unwrap().mode() & 0o777, 0o700);
+        drop(temporary);
         assert_eq!(names(&bench), [""; 0]);
     }
 
@@ -215,10 +218,10 @@ mod tests {
     fn concurrent_runs_do_not_remove_each_others_files() {
         let (bench, image) = bench();
         let first = file(&image).unwrap();
-        let said = file(&image).unwrap_err().to_string();
+        let error = file(&image).unwrap_err().to_string();
         assert!(
-            said.contains("class.img is being written by another program"),
-            "{said}"
+            error.contains("class.img is being written by another program"),
+            "{error}"
         );
         assert!(first.path().exists());
         first.persist(&image).unwrap();
@@ -226,10 +229,10 @@ mod tests {
 
         let first = Folder::beside(&image).unwrap();
         fs::write(first.path().join("class.img"), "half").unwrap();
-        let said = Folder::beside(&image).unwrap_err().to_string();
+        let error = Folder::beside(&image).unwrap_err().to_string();
         assert!(
-            said.contains("class.img is being written by another program"),
-            "{said}"
+            error.contains("class.img is being written by another program"),
+            "{error}"
         );
         assert_eq!(fs::read(first.path().join("class.img")).unwrap(), b"half");
         drop(first);
@@ -240,22 +243,22 @@ mod tests {
     #[test]
     fn symlink_at_the_temporary_path_is_rejected() {
         let (bench, image) = bench();
-        let elsewhere = bench.path().join("elsewhere");
-        fs::write(&elsewhere, "somebody's").unwrap();
-        symlink(&elsewhere, bench.path().join(".class.img.part")).unwrap();
-        let said = file(&image).unwrap_err().to_string();
-        assert!(said.contains(".class.img.part is in the way"), "{said}");
-        assert_eq!(fs::read(&elsewhere).unwrap(), b"somebody's");
+        let target = bench.path().join("elsewhere");
+        fs::write(&target, "somebody's").unwrap();
+        symlink(&target, bench.path().join(".class.img.part")).unwrap();
+        let error = file(&image).unwrap_err().to_string();
+        assert!(error.contains(".class.img.part is in the way"), "{error}");
+        assert_eq!(fs::read(&target).unwrap(), b"somebody's");
     }
 
     #[test]
     fn missing_parent_folder_is_reported() {
         let (bench, _) = bench();
         let image = bench.path().join("no/such/class.img");
-        let said = format!("{:#}", file(&image).unwrap_err());
+        let error = format!("{:#}", file(&image).unwrap_err());
         assert!(
-            said.contains("no/such/class.img") && said.contains("No such file"),
-            "{said}"
+            error.contains("no/such/class.img") && error.contains("No such file"),
+            "{error}"
         );
     }
 }

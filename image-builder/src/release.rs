@@ -59,7 +59,7 @@ pub fn url(base: Option<&str>, file: &Path) -> Result<String> {
     };
     if !["https://", "http://", "file:///"]
         .iter()
-        .any(|begin| base.starts_with(begin))
+        .any(|scheme| base.starts_with(scheme))
     {
         bail!("--url {base} must start with https://, http:// or file:/// and point to the image's folder");
     }
@@ -70,7 +70,7 @@ pub fn url(base: Option<&str>, file: &Path) -> Result<String> {
 }
 
 /// Returns whether `manifest` describes `file`.
-pub fn is_of(manifest: &Value, file: &Path) -> bool {
+pub fn describes(manifest: &Value, file: &Path) -> bool {
     offers(&manifest["os_list"][0], file)
 }
 
@@ -92,7 +92,7 @@ fn encoded_name(file: &Path) -> String {
 
 /// The metadata that Imager needs about an image and its compressed form.
 #[derive(Clone, Debug)]
-pub struct Facts {
+pub struct ImageInfo {
     /// The target architecture.
     pub arch: Arch,
     /// Version of the program.
@@ -111,33 +111,33 @@ pub struct Facts {
 
 /// Builds the `.rpi-imager-manifest`, which makes Imager offer the image for the right boards and show its settings
 /// page.
-pub fn manifest(facts: &Facts) -> Value {
-    let (tags, architecture) = facts.arch.imager();
+pub fn manifest(info: &ImageInfo) -> Value {
+    let (tags, architecture) = info.arch.imager();
     let device = |tag: &&str| {
         let board = match tag.as_bytes()[2] {
             b'5' => "Raspberry Pi 5",
             b'4' => "Raspberry Pi 4 and 400",
             b'3' => "Raspberry Pi 3 and Zero 2 W",
-            _ if facts.arch == Arch::Arm64 => "Raspberry Pi 2 B v1.2",
+            _ if info.arch == Arch::Arm64 => "Raspberry Pi 2 B v1.2",
             _ => "Raspberry Pi 2 B v1.1",
         };
         json!({
-            "name": board, "description": board, "tags": [tag], "icon": facts.icon, "matching_type": "exclusive",
+            "name": board, "description": board, "tags": [tag], "icon": info.icon, "matching_type": "exclusive",
             "architecture": architecture,
         })
     };
     json!({
         "imager": { "devices": tags.iter().map(device).collect::<Vec<_>>() },
         "os_list": [{
-            "name": format!("Bramble {} ({})", facts.version, facts.arch.name()),
-            "description": format!("Turns a handful of Pis into one serverless computer. For {}", facts.arch.boards()),
-            "icon": facts.icon,
-            "url": facts.url,
-            "extract_size": facts.image.0,
-            "extract_sha256": facts.image.1,
-            "image_download_size": facts.download.0,
-            "image_download_sha256": facts.download.1,
-            "release_date": facts.date.to_rfc3339().split('T').next(),
+            "name": format!("Bramble {} ({})", info.version, info.arch.name()),
+            "description": format!("Turns a handful of Pis into one serverless computer. For {}", info.arch.boards()),
+            "icon": info.icon,
+            "url": info.url,
+            "extract_size": info.image.0,
+            "extract_sha256": info.image.1,
+            "image_download_size": info.download.0,
+            "image_download_sha256": info.download.1,
+            "release_date": info.date.to_rfc3339().split('T').next(),
             "devices": tags,
             // The first boot reads user-data and network-config, although cloud-init is not installed.
             "init_format": "cloudinit",
@@ -150,8 +150,8 @@ pub fn manifest(facts: &Facts) -> Value {
 mod tests {
     use super::*;
 
-    fn facts(arch: Arch) -> Facts {
-        Facts {
+    fn image_info(arch: Arch) -> ImageInfo {
+        ImageInfo {
             arch,
             version: "0.1.0".to_owned(),
             url: "file:///bramble.img.xz".to_owned(),
@@ -165,7 +165,7 @@ mod tests {
     #[test]
     fn manifest_defines_every_device_that_it_references() {
         for arch in [Arch::Arm64, Arch::Armhf] {
-            let manifest = manifest(&facts(arch));
+            let manifest = manifest(&image_info(arch));
             let known: Vec<&Value> = manifest["imager"]["devices"]
                 .as_array()
                 .unwrap()
@@ -181,7 +181,7 @@ mod tests {
 
     #[test]
     fn the_arm64_image_is_offered_for_the_pi_5() {
-        let manifest = manifest(&facts(Arch::Arm64));
+        let manifest = manifest(&image_info(Arch::Arm64));
         let device = &manifest["imager"]["devices"][0];
         assert_eq!(device["name"], "Raspberry Pi 5");
         assert_eq!(device["tags"], json!(["pi5-64bit"]));
@@ -211,7 +211,7 @@ mod tests {
         let blank = url(Some("https://school.example/the pi"), file).unwrap_err();
         assert!(blank.to_string().contains("%20"), "{blank}");
         for arch in [Arch::Arm64, Arch::Armhf] {
-            let manifest = manifest(&facts(arch));
+            let manifest = manifest(&image_info(arch));
             assert_eq!(manifest["imager"]["devices"][0]["icon"], "file:///icon.svg");
             assert_eq!(manifest["os_list"][0]["icon"], "file:///icon.svg");
         }
@@ -221,13 +221,13 @@ mod tests {
     fn manifest_matches_its_image_for_any_base_url() {
         let image = Path::new("images/class 4b~ü.img");
         for base in [None, Some("https://school.example/pi/"), Some("file:///srv")] {
-            let mut facts = facts(Arch::Arm64);
-            facts.url = url(base, image).unwrap();
-            assert!(is_of(&manifest(&facts), image), "{}", facts.url);
+            let mut info = image_info(Arch::Arm64);
+            info.url = url(base, image).unwrap();
+            assert!(describes(&manifest(&info), image), "{}", info.url);
             for other in ["images/class 4b~ü.img.xz", "4b~ü.img", "images"] {
-                assert!(!is_of(&manifest(&facts), Path::new(other)), "{other}");
+                assert!(!describes(&manifest(&info), Path::new(other)), "{other}");
             }
         }
-        assert!(!is_of(&Value::Null, Path::new("/")));
+        assert!(!describes(&Value::Null, Path::new("/")));
     }
 }

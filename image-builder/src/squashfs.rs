@@ -14,7 +14,7 @@ use ring::digest::{self, SHA256};
 use crate::{
     base::EPOCH,
     fat::Window,
-    layout::{MIB, Part},
+    layout::{MIB, Partition},
     tools,
 };
 
@@ -22,7 +22,7 @@ use crate::{
 ///
 /// # Errors
 /// If the files do not fit, or a tool fails.
-pub fn make(image: &Path, part: Part, folder: &Path, quick: bool) -> Result<()> {
+pub fn make(image: &Path, part: Partition, folder: &Path, quick: bool) -> Result<()> {
     let packed = folder.with_extension("squashfs");
     let (level, time) = (if quick { "3" } else { "19" }, EPOCH.to_string());
     let mut make = tools::command("mksquashfs");
@@ -47,7 +47,7 @@ pub fn make(image: &Path, part: Part, folder: &Path, quick: bool) -> Result<()> 
 }
 
 /// Returns the size of the file system in `part`, or `None` if the partition holds none.
-pub fn size(image: &File, part: Part) -> Option<u64> {
+pub fn size(image: &File, part: Partition) -> Option<u64> {
     let mut superblock = [0; 48];
     image.read_exact_at(&mut superblock, part.start).ok()?;
     let size = u64::from_le_bytes(*superblock.last_chunk()?);
@@ -58,7 +58,7 @@ pub fn size(image: &File, part: Part) -> Option<u64> {
 ///
 /// # Errors
 /// When it cannot be read.
-pub fn sum(image: &File, part: Part) -> Result<String> {
+pub fn sum(image: &File, part: Partition) -> Result<String> {
     let mut used = Window::new(image, part).take(size(image, part).unwrap_or(0));
     let (mut hash, mut block) = (digest::Context::new(&SHA256), Vec::new());
     while used.by_ref().take(MIB).read_to_end(&mut block)? > 0 {
@@ -72,7 +72,7 @@ pub fn sum(image: &File, part: Part) -> Result<String> {
 ///
 /// # Errors
 /// When it is damaged.
-pub fn paths(image: &Path, part: Part) -> Result<Vec<String>> {
+pub fn paths(image: &Path, part: Partition) -> Result<Vec<String>> {
     let mut list = tools::command("unsquashfs");
     list.args(["-ls", "-dest", "root", "-offset", &part.start.to_string()]);
     let listed = tools::run(list.arg(image))?;

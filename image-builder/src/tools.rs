@@ -12,7 +12,7 @@ use std::{
 use anyhow::{Context, Result, bail};
 
 /// How many final lines of a failed program's output are included in the error.
-const LAST_WORDS: usize = 8;
+const ERROR_TAIL_LINES: usize = 8;
 
 /// A program, and the Debian package that contains it.
 pub type Tool = (&'static str, &'static str);
@@ -89,15 +89,15 @@ pub fn run(command: &mut Command) -> Result<String> {
 /// When it cannot be started or fails.
 pub fn output(command: &mut Command) -> Result<Vec<u8>> {
     let name = command.get_program().to_string_lossy().into_owned();
-    let done = command.output().with_context(|| format!("cannot start {name}"))?;
-    if !done.status.success() {
-        let said =
-            String::from_utf8_lossy(&done.stderr).into_owned() + &String::from_utf8_lossy(&done.stdout);
-        let last: Vec<&str> = said.trim().lines().rev().take(LAST_WORDS).collect();
+    let result = command.output().with_context(|| format!("cannot start {name}"))?;
+    if !result.status.success() {
+        let text =
+            String::from_utf8_lossy(&result.stderr).into_owned() + &String::from_utf8_lossy(&result.stdout);
+        let last: Vec<&str> = text.trim().lines().rev().take(ERROR_TAIL_LINES).collect();
         let last: Vec<&str> = last.into_iter().rev().collect();
-        bail!("{name} failed ({}):\n{}", done.status, last.join("\n"));
+        bail!("{name} failed ({}):\n{}", result.status, last.join("\n"));
     }
-    Ok(done.stdout)
+    Ok(result.stdout)
 }
 
 /// Compresses `file` with gzip, keeping its name.
@@ -113,7 +113,7 @@ pub fn gzip(file: &Path) -> Result<()> {
 ///
 /// # Errors
 /// If it cannot be started or fails. The error includes its last lines of output.
-pub fn follow(command: &mut Command, mut line: impl FnMut(&str)) -> Result<()> {
+pub fn follow(command: &mut Command, mut on_line: impl FnMut(&str)) -> Result<()> {
     let name = command.get_program().to_string_lossy().into_owned();
     let mut child = command
         .stdout(Stdio::null())
@@ -121,13 +121,13 @@ pub fn follow(command: &mut Command, mut line: impl FnMut(&str)) -> Result<()> {
         .spawn()
         .with_context(|| format!("cannot start {name}"))?;
     let mut last = VecDeque::new();
-    for said in BufReader::new(child.stderr.take().expect("it was asked for")).split(b'\n') {
-        let said = String::from_utf8_lossy(&said?).into_owned();
-        line(&said);
-        if last.len() == LAST_WORDS {
+    for text in BufReader::new(child.stderr.take().expect("it was asked for")).split(b'\n') {
+        let text = String::from_utf8_lossy(&text?).into_owned();
+        on_line(&text);
+        if last.len() == ERROR_TAIL_LINES {
             last.pop_front();
         }
-        last.push_back(said);
+        last.push_back(text);
     }
     let status = child.wait()?;
     if !status.success() {
@@ -140,7 +140,7 @@ pub fn follow(command: &mut Command, mut line: impl FnMut(&str)) -> Result<()> {
 ///
 /// # Errors
 /// If a file cannot be read or written, or xz fails.
-pub fn pack(file: &Path, packed: &Path, mut done: impl FnMut(u64)) -> Result<()> {
+pub fn pack(file: &Path, packed: &Path, mut on_progress: impl FnMut(u64)) -> Result<()> {
     let mut from = File::open(file).with_context(|| format!("cannot read {}", file.display()))?;
     let to = File::create(packed).with_context(|| format!("cannot write {}", packed.display()))?;
     let length = from.metadata()?.len().max(1);
@@ -151,19 +151,19 @@ pub fn pack(file: &Path, packed: &Path, mut done: impl FnMut(u64)) -> Result<()>
         .stdout(to)
         .spawn()
         .context("cannot start xz")?;
-    let mut into = xz.stdin.take().expect("it was asked for");
+    let mut stdin = xz.stdin.take().expect("it was asked for");
     let mut bytes = vec![0; 1 << 20];
     let mut read = 0;
     loop {
         let count = from.read(&mut bytes)?;
         // If xz exits early, its exit status gives the reason.
-        if count == 0 || into.write_all(&bytes[..count]).is_err() {
+        if count == 0 || stdin.write_all(&bytes[..count]).is_err() {
             break;
         }
         read += count as u64;
-        done(read * 100 / length);
+        on_progress(read * 100 / length);
     }
-    drop(into);
+    drop(stdin);
     let status = xz.wait()?;
     if !status.success() {
         bail!(
@@ -192,14 +192,14 @@ mod tests {
 
     #[test]
     fn stderr_is_streamed_and_its_tail_is_included_in_the_error() {
-        let mut heard = Vec::new();
+        let mut lines = Vec::new();
         let script = "for n in 1 2 3 4 5 6 7 8 9; do echo $n >&2; done; echo aside; exit 3";
         let error = follow(command("sh").args(["-c", script]), |line| {
-            heard.push(line.to_owned())
+            lines.push(line.to_owned())
         })
         .unwrap_err()
         .to_string();
-        assert_eq!(heard.len(), 9);
+        assert_eq!(lines.len(), 9);
         assert!(error.ends_with("\n2\n3\n4\n5\n6\n7\n8\n9"), "{error}");
         follow(&mut command("true"), |_| ()).unwrap();
     }
@@ -209,9 +209,9 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let (file, packed) = (folder.path().join("a"), folder.path().join("a.xz"));
         fs::write(&file, vec![7; 3 << 20]).unwrap();
-        let mut told = Vec::new();
-        pack(&file, &packed, |hundredths| told.push(hundredths)).unwrap();
-        assert_eq!(told, [33, 66, 100]);
+        let mut progress = Vec::new();
+        pack(&file, &packed, |percent| progress.push(percent)).unwrap();
+        assert_eq!(progress, [33, 66, 100]);
         let unpacked = command("xz").args(["-dc"]).arg(&packed).output().unwrap();
         assert_eq!(unpacked.stdout, fs::read(&file).unwrap());
     }

@@ -68,7 +68,7 @@ impl LocalNode {
         let home = NodeDirectory::unopened(&self.state);
         let id = NodeKey::load(&home.identity_dir()).ok().map(|key| key.id());
         let lights = (!is_node_running(&self.root)).then(|| {
-            let mut wanted = lights::wanted(&[], &self.settings.lights);
+            let mut wanted = lights::select(&[], &self.settings.lights);
             // This light would draw over the report.
             wanted.retain(|light| *light != LightConfig::Terminal);
             Lights::start(wanted, &self.root)
@@ -76,7 +76,7 @@ impl LocalNode {
         let subject = Subject {
             id,
             name: self.name(),
-            version: Version::own().to_string(),
+            version: Version::current().to_string(),
             root: self.root.clone(),
             state_dir: self.state.clone(),
             builtin_dir: self.builtin_dir.clone(),
@@ -99,18 +99,18 @@ impl LocalNode {
 
     /// Connects to the controllers that the node knew when it joined, and to the peers in its settings. They are
     /// identified by the end of their id or their position in the list, which keeps addresses out of the report.
-    async fn contact_peers(&self, home: &NodeDirectory, own: Option<NodeId>) -> Vec<PeerTest> {
+    async fn contact_peers(&self, home: &NodeDirectory, own_id: Option<NodeId>) -> Vec<PeerTest> {
         let membership = Membership::read(&home.membership_file());
         let controllers = membership
             .map(|membership| membership.controllers)
             .unwrap_or_default();
-        let controllers = controllers.iter().filter(|contact| Some(contact.id) != own);
+        let controllers = controllers.iter().filter(|contact| Some(contact.id) != own_id);
         let mut tests =
             join_all(controllers.map(|contact| connect_to(contact.id.tail(), contact.address))).await;
         if tests.is_empty() {
             let listed = self.settings.peers.iter().enumerate();
             let listed = listed
-                .map(|(index, peer)| connect_to(format!("peers[{index}]"), (peer.place.as_str(), peer.port)));
+                .map(|(index, peer)| connect_to(format!("peers[{index}]"), (peer.host.as_str(), peer.port)));
             tests = join_all(listed).await;
         }
         tests
@@ -135,7 +135,7 @@ impl LocalTest {
 
 async fn turn_off(lights: Option<Lights>) {
     if let Some(lights) = lights {
-        lights.go_dark().await;
+        lights.turn_off().await;
     }
 }
 

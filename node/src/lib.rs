@@ -44,9 +44,9 @@ mod membership;
 mod names;
 pub mod traces;
 
-pub use cluster::nodes::autopilot::fitting as fitting_controllers;
+pub use cluster::nodes::autopilot::controller_count_for as fitting_controllers;
 pub use config::{NodeConfig, VirtualBoard};
 pub use controller::Plugs;
-pub use lifecycle::{End, run};
+pub use lifecycle::{ExitReason, run};
 pub use traces::clear;
 pub use transport::Network;

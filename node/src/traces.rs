@@ -23,8 +23,8 @@ pub async fn clear(state: &Path, settings: &Settings) -> Result<()> {
 /// Removes the secrets and source code of the node's functions. On a real Pi, a power cut has the same effect.
 pub fn forget_secrets(node: NodeId) {
     let home = agent::files::secrets::home(node);
-    if let Some(of_node) = home.parent() {
+    if let Some(node_dir) = home.parent() {
         // The directory usually does not exist.
-        _ = std::fs::remove_dir_all(of_node);
+        _ = std::fs::remove_dir_all(node_dir);
     }
 }

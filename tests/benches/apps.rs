@@ -57,20 +57,20 @@ fn tar_through_tls(bramble: &Bramble, from: usize, key: &str) -> f64 {
     let (source, target) = (&bramble.lan.hosts[from], &bramble.lan.hosts[1 - from]);
     let (copy, folder) = (bramble.copies("web").remove(0).1, target.folder().join("tar"));
     fs::create_dir(&folder).unwrap();
-    let (copy, shown) = (copy.display(), folder.display());
+    let (copy, destination) = (copy.display(), folder.display());
     let receive = format!(
-        "socat -u -b 262144 OPENSSL-LISTEN:4433,reuseaddr,verify=0,cert={key} - | tar -C {shown} -x && sync -f {shown}"
+        "socat -u -b 262144 OPENSSL-LISTEN:4433,reuseaddr,verify=0,cert={key} - | tar -C {destination} -x && sync -f {destination}"
     );
     let send = format!(
         "tar -C {copy} -b 256 -c volumes | socat -u -b 262144 - OPENSSL:{}:4433,verify=0,retry=100,interval=0.01",
         target.address()
     );
-    let began = Instant::now();
+    let started = Instant::now();
     thread::scope(|scope| {
         scope.spawn(|| target.run(&receive));
         source.run(&send);
     });
-    let seconds = began.elapsed().as_secs_f64();
+    let seconds = started.elapsed().as_secs_f64();
     fs::remove_dir_all(&folder).unwrap();
     seconds
 }
@@ -79,37 +79,37 @@ fn tar_through_tls(bramble: &Bramble, from: usize, key: &str) -> f64 {
 /// KiB.
 fn move_app(bramble: &Bramble, to: usize) -> (f64, u64) {
     let memory = |host: usize| bramble.lan.hosts[host].memory_kib().1;
-    let (before, mut growth, began) = ([memory(0), memory(1)], 0, Instant::now());
+    let (before, mut growth, started) = ([memory(0), memory(1)], 0, Instant::now());
     bramble.begin_move("web", to);
     bramble.wait("the move", || {
-        growth = (0..2).fold(growth, |most, host| {
-            most.max(memory(host).saturating_sub(before[host]))
+        growth = (0..2).fold(growth, |peak, host| {
+            peak.max(memory(host).saturating_sub(before[host]))
         });
         (bramble.app("web")["status"] == "running").then_some(())
     });
-    let seconds = began.elapsed().as_secs_f64();
+    let seconds = started.elapsed().as_secs_f64();
     bramble.wait("the old copy to be deleted", || {
         matches!(bramble.copies("web")[..], [(host, _)] if host == to).then_some(())
     });
     (seconds, growth)
 }
 
-fn moves(bramble: &Bramble, key: &str) {
+fn bench_moves(bramble: &Bramble, key: &str) {
     let settle = || bramble.lan.hosts[0].run("sync");
-    let (mut tar, mut ours, mut growth) = (Vec::new(), Vec::new(), 0);
+    let (mut tar, mut move_seconds, mut growth) = (Vec::new(), Vec::new(), 0);
     for round in 0..ROUNDS {
         settle();
         tar.push(tar_through_tls(bramble, round % 2, key));
         settle();
         let (seconds, kib) = move_app(bramble, 1 - round % 2);
-        ours.push(seconds);
+        move_seconds.push(seconds);
         growth = growth.max(kib);
     }
-    let (tar, ours) = (median(tar), median(ours));
+    let (tar, move_seconds) = (median(tar), median(move_seconds));
     println!("\nMoving {VOLUME_MIB} MiB (median of {ROUNDS} rounds, in turn)");
     println!(
-        "tar through TLS: {tar:.2} s; a move, with its stop and start: {ours:.2} s; speed: {:.0} % of tar",
-        100.0 * tar / ours
+        "tar through TLS: {tar:.2} s; a move, with its stop and start: {move_seconds:.2} s; speed: {:.0} % of tar",
+        100.0 * tar / move_seconds
     );
     println!(
         "a node's memory grew by at most {:.1} MiB",
@@ -118,13 +118,13 @@ fn moves(bramble: &Bramble, key: &str) {
 }
 
 /// Copies the volume over HTTPS to the host that does not have the app, and back.
-fn copies(bramble: &Bramble, key: &str) {
+fn bench_copies(bramble: &Bramble, key: &str) {
     let home = bramble.wait_for_status("web", "running");
     let (client, server) = (&bramble.lan.hosts[1 - home], &bramble.lan.hosts[home]);
     let folder = client.folder().display();
-    let command = |words: &str| {
+    let command = |arguments: &str| {
         format!(
-            "OPENFAAS_CONFIG={folder}/logins /usr/bin/time -f %M -a -o {folder}/peaks {} {words} -g https://{} --tls-no-verify",
+            "OPENFAAS_CONFIG={folder}/logins /usr/bin/time -f %M -a -o {folder}/peaks {} {arguments} -g https://{} --tls-no-verify",
             program().display(),
             server.address()
         )
@@ -134,18 +134,18 @@ fn copies(bramble: &Bramble, key: &str) {
         command("login --password-stdin")
     ));
     let before = server.memory_kib().1;
-    let mut most = before;
+    let mut node_peak = before;
     let mut time = |line: String| {
         client.run("sync");
-        let began = Instant::now();
+        let started = Instant::now();
         thread::scope(|scope| {
             let copy = scope.spawn(|| client.run(&line));
             while !copy.is_finished() {
-                most = most.max(server.memory_kib().1);
+                node_peak = node_peak.max(server.memory_kib().1);
                 sleep(Duration::from_millis(20));
             }
         });
-        began.elapsed().as_secs_f64()
+        started.elapsed().as_secs_f64()
     };
     let (mut tar, mut down, mut up) = (Vec::new(), Vec::new(), Vec::new());
     for _ in 0..ROUNDS {
@@ -163,9 +163,9 @@ fn copies(bramble: &Bramble, key: &str) {
     }
     let tar = median(tar);
     println!("\nCopying {VOLUME_MIB} MiB (median of {ROUNDS} rounds, in turn); tar through TLS: {tar:.2} s");
-    for (way, seconds) in [("out of", median(down)), ("into", median(up))] {
+    for (direction, seconds) in [("out of", median(down)), ("into", median(up))] {
         println!(
-            "app cp {way} an app: {seconds:.2} s; speed: {:.0} % of tar",
+            "app cp {direction} an app: {seconds:.2} s; speed: {:.0} % of tar",
             100.0 * tar / seconds
         );
     }
@@ -173,7 +173,7 @@ fn copies(bramble: &Bramble, key: &str) {
     let peak = peaks.lines().map(|kib| kib.parse::<u64>().unwrap()).max();
     println!(
         "the node's memory grew by at most {:.1} MiB; the command used at most {:.1} MiB",
-        (most - before) as f64 / 1024.0,
+        (node_peak - before) as f64 / 1024.0,
         peak.unwrap() as f64 / 1024.0
     );
 }
@@ -181,7 +181,7 @@ fn copies(bramble: &Bramble, key: &str) {
 fn requests_per_second(bramble: &Bramble, url: &str, connections: u32) -> f64 {
     let mut wrk = Command::new("wrk");
     wrk.args(["-t1", "-d2s", &format!("-c{connections}"), url]);
-    let output = String::from_utf8(bramble.lan.elsewhere(|| wrk.output().unwrap()).stdout).unwrap();
+    let output = String::from_utf8(bramble.lan.on_laptop(|| wrk.output().unwrap()).stdout).unwrap();
     assert!(
         !output.contains("Non-2xx") && !output.contains("Socket errors"),
         "{output}"
@@ -222,7 +222,7 @@ fn start_nginx(bramble: &Bramble, key: &str) {
     sleep(Duration::from_millis(500));
 }
 
-fn ports(bramble: &Bramble, key: &str) {
+fn bench_ports(bramble: &Bramble, key: &str) {
     bramble.exec(
         "web",
         "echo hello >/data/small; head -c 1M /dev/urandom >/data/large",
@@ -233,7 +233,7 @@ fn ports(bramble: &Bramble, key: &str) {
         "{:<14} {:<8} {:>4} {:>10} {:>10} {:>9}",
         "through", "response", "conn", "nginx/s", "Bramble/s", "of nginx"
     );
-    for (host, way) in bramble.lan.hosts.iter().zip(["the app's Pi", "another Pi"]) {
+    for (host, route) in bramble.lan.hosts.iter().zip(["the app's Pi", "another Pi"]) {
         for (file, connections) in [("small", 1), ("small", 16), ("large", 4)] {
             let rate = |port: u16| {
                 requests_per_second(
@@ -242,11 +242,12 @@ fn ports(bramble: &Bramble, key: &str) {
                     connections,
                 )
             };
-            let (nginx, ours): (Vec<_>, Vec<_>) = (0..ROUNDS).map(|_| (rate(3001), rate(3000))).unzip();
-            let (nginx, ours) = (median(nginx), median(ours));
+            let (nginx, bramble_rate): (Vec<_>, Vec<_>) =
+                (0..ROUNDS).map(|_| (rate(3001), rate(3000))).unzip();
+            let (nginx, bramble_rate) = (median(nginx), median(bramble_rate));
             println!(
-                "{way:<14} {file:<8} {connections:>4} {nginx:>10.0} {ours:>10.0} {:>7.0} %",
-                100.0 * ours / nginx
+                "{route:<14} {file:<8} {connections:>4} {nginx:>10.0} {bramble_rate:>10.0} {:>7.0} %",
+                100.0 * bramble_rate / nginx
             );
         }
     }
@@ -273,12 +274,12 @@ fn main() {
     let chosen = Vec::from_iter(env::args().skip(1).filter(|word| !word.starts_with('-')));
     let is_chosen = |name: &str| chosen.is_empty() || chosen.iter().any(|word| word == name);
     if is_chosen("ports") {
-        ports(&bramble, &key);
+        bench_ports(&bramble, &key);
     }
     if is_chosen("moves") {
-        moves(&bramble, &key);
+        bench_moves(&bramble, &key);
     }
     if is_chosen("copies") {
-        copies(&bramble, &key);
+        bench_copies(&bramble, &key);
     }
 }

@@ -21,7 +21,7 @@ use std::{
 use serde_json::json;
 use tests::{
     demo::{Demo, engine},
-    following::Following,
+    following::StreamingResponse,
     process_usage::{resident, ticks},
 };
 
@@ -36,10 +36,10 @@ const CLIENTS: usize = 4 * REPLICAS;
 const REPLICAS: usize = 4;
 
 /// The number of functions that are put to sleep and then called.
-const SLEEPERS: usize = 40;
+const SLEEPING_FUNCTIONS: usize = 40;
 
 /// Covers the 30 s of idle time after which replicas are frozen, plus the time to freeze them all.
-const FALL_ASLEEP: Duration = Duration::from_secs(45);
+const FREEZE_DELAY: Duration = Duration::from_secs(45);
 
 /// The results of one wrk run, and the resource usage of the processes between wrk and the function.
 #[derive(Clone)]
@@ -155,14 +155,18 @@ fn deploy_echo(demo: &Demo) -> (String, [String; 2], Vec<i32>) {
     demo.deploy(json!({"service": "echo", "image": "bramble/echo:latest", "labels": labels}));
     let placement = demo.function("echo")["placements"][0].clone();
     let upstream = placement["address"].as_str().unwrap().to_owned();
-    let home = placement["node"].as_str().unwrap().to_owned();
-    let away = demo.node_names().into_iter().find(|name| *name != home).unwrap();
+    let replica_node = placement["node"].as_str().unwrap().to_owned();
+    let other_node = demo
+        .node_names()
+        .into_iter()
+        .find(|name| *name != replica_node)
+        .unwrap();
     let url = |node: &str| {
         let address = fs::read_to_string(demo.node_file(node, "http")).unwrap();
         format!("{}/function/echo", address.trim())
     };
     let nodes: Vec<i32> = demo.node_names().iter().map(|name| demo.pid(name)).collect();
-    (upstream, [url(&home), url(&away)], nodes)
+    (upstream, [url(&replica_node), url(&other_node)], nodes)
 }
 
 /// Compares the gateway with nginx, and with the program in `BRAMBLE_RELEASED` if that is set.
@@ -170,7 +174,7 @@ fn invocation_path() {
     let demo = Demo::builder().nodes(2).start();
     let (upstream, [local, hop], nodes) = deploy_echo(&demo);
     let nginx = Nginx::start(&upstream);
-    let mut ways = vec![
+    let mut targets = vec![
         ("the function directly", format!("http://{upstream}/"), Vec::new()),
         ("nginx, 2 workers", nginx.url.clone(), nginx.pids.clone()),
         ("gateway, local replica", local, nodes.clone()),
@@ -179,7 +183,7 @@ fn invocation_path() {
     let released = std::env::var_os("BRAMBLE_RELEASED")
         .map(|program| Demo::builder().nodes(2).program(program.as_ref()).start());
     if let Some((_, [local, hop], nodes)) = released.as_ref().map(deploy_echo) {
-        ways.extend([
+        targets.extend([
             ("released, local replica", local, nodes.clone()),
             ("released, mutual-TLS hop", hop, nodes),
         ]);
@@ -193,28 +197,28 @@ fn invocation_path() {
         "way", "conn", "requests/s", "p50", "p99", "CPU/request", "of nginx"
     );
     for connections in CONNECTIONS {
-        let mut runs: Vec<Vec<Run>> = vec![Vec::new(); ways.len()];
+        let mut runs: Vec<Vec<Run>> = vec![Vec::new(); targets.len()];
         for _ in 0..ROUNDS {
-            for (way, runs) in ways.iter().zip(&mut runs) {
-                runs.push(wrk(&way.1, connections, &way.2));
+            for (target, runs) in targets.iter().zip(&mut runs) {
+                runs.push(wrk(&target.1, connections, &target.2));
             }
         }
-        for ((way, _, pids), own) in ways.iter().zip(&runs) {
-            let run = median(own.clone());
+        for ((target, _, pids), measured) in targets.iter().zip(&runs) {
+            let run = median(measured.clone());
             let cpu = if pids.is_empty() {
                 "–".to_owned()
             } else {
                 format!("{:.0} µs", run.cpu_us)
             };
             // Compare within each round, because the machine's speed can vary between rounds.
-            let rounds = own.iter().zip(&runs[1]);
+            let rounds = measured.iter().zip(&runs[1]);
             let mut ratios: Vec<_> = rounds
-                .map(|(own, nginx)| own.per_second / nginx.per_second)
+                .map(|(measured, nginx)| measured.per_second / nginx.per_second)
                 .collect();
             ratios.sort_by(f64::total_cmp);
             let ratio = 100.0 * ratios[ROUNDS / 2];
             println!(
-                "{way:<26} {connections:>4} {:>10.0} {:>9} {:>9} {cpu:>13} {ratio:>7.0} %",
+                "{target:<26} {connections:>4} {:>10.0} {:>9} {:>9} {cpu:>13} {ratio:>7.0} %",
                 run.per_second, run.p50, run.p99
             );
         }
@@ -231,14 +235,14 @@ fn invocation_path() {
 fn print_memory(demo: &Demo) {
     let leader = demo.leader();
     for name in demo.node_names() {
-        let what = if name == leader {
+        let role = if name == leader {
             "with controller"
         } else {
             "without"
         };
         let pid = demo.pid(&name);
-        let (all, own) = (resident(pid, "VmRSS"), resident(pid, "RssAnon"));
-        println!("{name:<18} {what:<16} {all:>6.1} MiB resident, of which {own:>5.1} MiB its own");
+        let (total, anonymous) = (resident(pid, "VmRSS"), resident(pid, "RssAnon"));
+        println!("{name:<18} {role:<16} {total:>6.1} MiB resident, of which {anonymous:>5.1} MiB its own");
     }
 }
 
@@ -263,13 +267,13 @@ fn open_pages() {
     for (count, path) in [(0, ""), (100, "/api/v1/show"), (100, "/api/v1/events")] {
         let pages: Vec<_> = (0..count).map(|_| session.follow(path)).collect();
         thread::sleep(Duration::from_secs(2));
-        let received = || pages.iter().map(Following::received).sum::<usize>();
-        let (began, ticks_before, bytes_before) = (Instant::now(), ticks(pid), received());
+        let received = || pages.iter().map(StreamingResponse::received).sum::<usize>();
+        let (started, ticks_before, bytes_before) = (Instant::now(), ticks(pid), received());
         for number in 0..100 {
             client.get(&format!("/function/env{}", number % 20));
             thread::sleep(Duration::from_millis(200));
         }
-        let seconds = began.elapsed().as_secs_f64();
+        let seconds = started.elapsed().as_secs_f64();
         println!(
             "{count:>3} {path:<15} {:>5.1} % of a core {:>6.1} MiB its own {:>7.1} kB/s",
             (ticks(pid) - ticks_before) as f64 / seconds,
@@ -283,7 +287,9 @@ fn open_pages() {
 fn waking() {
     let demo = Demo::start();
     let client = demo.client();
-    let names: Vec<String> = (0..SLEEPERS).map(|number| format!("echo-{number}")).collect();
+    let names: Vec<String> = (0..SLEEPING_FUNCTIONS)
+        .map(|number| format!("echo-{number}"))
+        .collect();
     for name in &names {
         demo.deploy(json!({
             "service": name, "image": "bramble/echo:latest",
@@ -291,22 +297,22 @@ fn waking() {
         }));
     }
     // The bramble reports a sleeping replica as ready, so the only option is to wait.
-    thread::sleep(FALL_ASLEEP);
-    let answers = || {
-        let answer = |name: &String| {
-            let began = Instant::now();
+    thread::sleep(FREEZE_DELAY);
+    let measure_all = || {
+        let time_call = |name: &String| {
+            let started = Instant::now();
             assert_eq!(client.post(&format!("/function/{name}"), "x").status, 200);
-            began.elapsed().as_secs_f64() * 1000.0
+            started.elapsed().as_secs_f64() * 1000.0
         };
-        let mut times: Vec<f64> = names.iter().map(answer).collect();
+        let mut times: Vec<f64> = names.iter().map(time_call).collect();
         times.sort_by(f64::total_cmp);
-        (times[SLEEPERS / 2], times[SLEEPERS - 1])
+        (times[SLEEPING_FUNCTIONS / 2], times[SLEEPING_FUNCTIONS - 1])
     };
     println!(
-        "\nFirst answer of a frozen function ({} engine, {SLEEPERS} functions)",
+        "\nFirst answer of a frozen function ({} engine, {SLEEPING_FUNCTIONS} functions)",
         engine()
     );
-    let (first, second) = (answers(), answers());
+    let (first, second) = (measure_all(), measure_all());
     println!(
         "frozen    median {:>6.1} ms, longest {:>6.1} ms",
         first.0, first.1
@@ -327,7 +333,7 @@ fn queued_calls() {
     assert_eq!(client.post_json("/system/functions", &deployment).status, 202);
     demo.wait_for_ready("echo", REPLICAS);
     let per_second = |path: &str, status: u16| {
-        let began = Instant::now();
+        let started = Instant::now();
         thread::scope(|scope| {
             for _ in 0..CLIENTS {
                 scope.spawn(|| {
@@ -340,7 +346,7 @@ fn queued_calls() {
         demo.wait("an empty queue", || {
             (client.get("/api/v1/calls").json() == json!([])).then_some(())
         });
-        CALLS as f64 / began.elapsed().as_secs_f64()
+        CALLS as f64 / started.elapsed().as_secs_f64()
     };
     let (direct, queued) = (
         per_second("/function/echo", 200),
@@ -362,20 +368,20 @@ fn main() {
             "{program} is missing: apt-get install wrk nginx-light"
         );
     }
-    let parts: [(&str, fn()); 5] = [
+    let sections: [(&str, fn()); 5] = [
         ("pages", open_pages),
         ("memory", memory_at_rest),
         ("waking", waking),
         ("queue", queued_calls),
         ("path", invocation_path),
     ];
-    let named: Vec<String> = std::env::args().skip(1).collect();
-    let all = !parts
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let all = !sections
         .iter()
-        .any(|(name, _)| named.iter().any(|word| word == name));
-    for (name, part) in parts {
-        if all || named.iter().any(|word| word == name) {
-            part();
+        .any(|(name, _)| arguments.iter().any(|argument| argument == name));
+    for (name, section) in sections {
+        if all || arguments.iter().any(|argument| argument == name) {
+            section();
         }
     }
 }

@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use tests::{
     classroom::{change, python},
     console::Console,
-    demo::{Client, Demo, PATIENCE, engine},
+    demo::{Client, Demo, STEP_TIMEOUT, engine},
     process_usage::{resident, written},
 };
 
@@ -28,7 +28,7 @@ const VERSIONS: usize = 20;
 const PROGRAM_BYTES: usize = 2048;
 
 /// How often a pupil's editor sends its draft, and after how many drafts the pupil runs and checks the program.
-const TYPING: Duration = Duration::from_secs(5);
+const DRAFT_INTERVAL: Duration = Duration::from_secs(5);
 const DRAFTS_PER_RUN: usize = 12;
 
 struct Pupil {
@@ -120,10 +120,10 @@ impl Pupil {
             function["labels"] = json!({"com.openfaas.scale.min": "0"});
             change(&self.client, "POST", "/system/functions", &function);
             (1..VERSIONS).for_each(|version| self.save(&name, &program(seed, version)));
-            let kept = self
+            let response = self
                 .client
                 .send("PUT", &self.path(&name, "files/kept.txt"), program(!seed, 0));
-            assert!(kept.status.is_success(), "{}", kept.text());
+            assert!(response.status.is_success(), "{}", response.text());
             if number >= FUNCTIONS - 2 {
                 self.send_draft(&name, &program(seed, VERSIONS));
             }
@@ -134,13 +134,13 @@ impl Pupil {
     fn attend_lesson(&self, end: Instant) -> Vec<Duration> {
         let (seed, mut saves) = (fastrand::u64(..), Vec::new());
         for version in (fastrand::usize(..DRAFTS_PER_RUN)..).take_while(|_| Instant::now() < end) {
-            sleep(TYPING);
+            sleep(DRAFT_INTERVAL);
             let code = program(seed, version);
             self.send_draft("f0", &code);
             if version % DRAFTS_PER_RUN == 0 {
-                let began = Instant::now();
+                let started = Instant::now();
                 self.save("f0", &code);
-                saves.push(began.elapsed());
+                saves.push(started.elapsed());
                 let mut console = Console::start(&self.client, &format!("{}/f0", self.namespace));
                 console.type_in(&format!("{version}\n"));
                 assert_eq!(console.finish()["code"], 0, "{}", console.output);
@@ -168,7 +168,7 @@ fn main() {
     );
     let demo = Demo::start();
     let leader = demo.leader();
-    let visitor = demo.node_visitor(&leader).patient(2 * PATIENCE);
+    let visitor = demo.node_visitor(&leader).with_timeout(2 * STEP_TIMEOUT);
     let admin = visitor.clone().signed_in("admin", &demo.password);
     let pids: Vec<i32> = demo.node_names().iter().map(|node| demo.pid(node)).collect();
     let memory = |field: &str| pids.iter().map(|pid| resident(*pid, field)).fold(0.0, f64::max);
@@ -180,11 +180,11 @@ fn main() {
     demo.deploy(task());
 
     let fill = |number| {
-        let (began, class) = (Instant::now(), open_class(&admin, &visitor, number));
+        let (started, class) = (Instant::now(), open_class(&admin, &visitor, number));
         for_each_pupil(&class, Pupil::work_for_a_term);
         println!(
             "class {number}: stored in {:.0?}, {:.0} MiB",
-            began.elapsed(),
+            started.elapsed(),
             memory("VmRSS")
         );
         class

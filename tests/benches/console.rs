@@ -21,8 +21,8 @@ use tests::{
     demo::{Client, Demo, engine},
 };
 
-const ASK: &str = "input('Name? ')";
-const SPAN: Duration = Duration::from_secs(20);
+const PROMPT_PROGRAM: &str = "input('Name? ')";
+const MEASUREMENT_TIME: Duration = Duration::from_secs(20);
 
 /// Returns the median and the maximum, in milliseconds.
 fn summary(times: impl Iterator<Item = Duration>) -> (f64, f64) {
@@ -32,24 +32,24 @@ fn summary(times: impl Iterator<Item = Duration>) -> (f64, f64) {
 }
 
 fn plain_start() -> Duration {
-    let (began, mut command) = (Instant::now(), Command::new("/usr/bin/python3"));
+    let (started, mut command) = (Instant::now(), Command::new("/usr/bin/python3"));
     let mut child = command
-        .args(["-c", ASK])
+        .args(["-c", PROMPT_PROGRAM])
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn()
         .unwrap();
     child.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
-    let elapsed = began.elapsed();
+    let elapsed = started.elapsed();
     child.kill().unwrap();
     child.wait().unwrap();
     elapsed
 }
 
 fn console_start(client: &Client) -> Duration {
-    let (began, mut console) = (Instant::now(), Console::start(client, "openfaas-fn/ask"));
+    let (started, mut console) = (Instant::now(), Console::start(client, "openfaas-fn/ask"));
     console.expect("Name?");
-    let elapsed = began.elapsed();
+    let elapsed = started.elapsed();
     console.stop();
     elapsed
 }
@@ -70,14 +70,18 @@ fn cpu_time_of_runs() -> Duration {
     Duration::from_nanos(total)
 }
 
-fn calls(client: &Client) -> (f64, f64) {
-    let began = Instant::now();
-    summary((0..).take_while(|_| began.elapsed() < SPAN).map(|_| {
-        sleep(Duration::from_millis(20));
-        let began = Instant::now();
-        assert_eq!(client.get("/function/hello").text(), "hello\n");
-        began.elapsed()
-    }))
+fn measure_calls(client: &Client) -> (f64, f64) {
+    let started = Instant::now();
+    summary(
+        (0..)
+            .take_while(|_| started.elapsed() < MEASUREMENT_TIME)
+            .map(|_| {
+                sleep(Duration::from_millis(20));
+                let started = Instant::now();
+                assert_eq!(client.get("/function/hello").text(), "hello\n");
+                started.elapsed()
+            }),
+    )
 }
 
 fn endless_loop(demo: &Demo, number: usize) -> Console {
@@ -103,25 +107,25 @@ fn main() {
     let demo = Demo::start();
     let client = demo.node_client(&demo.leader());
     demo.deploy(python("hello", "openfaas-fn", "print('hello')"));
-    demo.deploy(python("ask", "openfaas-fn", ASK));
+    demo.deploy(python("ask", "openfaas-fn", PROMPT_PROGRAM));
     println!("Console runs ({} engine, four nodes)", engine());
 
     let mut waiting = Console::start(&client, "openfaas-fn/ask");
     waiting.expect("Name?");
     sleep(Duration::from_secs(1));
     let before = cpu_time_of_runs();
-    let (quiet, _) = calls(&client);
+    let (quiet, _) = measure_calls(&client);
     println!(
-        "CPU time of a run that waits for {SPAN:?}: {:?}",
+        "CPU time of a run that waits for {MEASUREMENT_TIME:?}: {:?}",
         cpu_time_of_runs() - before
     );
     waiting.stop();
 
-    let (plain, ours): (Vec<_>, Vec<_>) = (0..51).map(|_| (plain_start(), console_start(&client))).unzip();
-    let [plain, ours] = [plain, ours].map(|times| summary(times.into_iter()).0);
+    let (plain, bramble): (Vec<_>, Vec<_>) = (0..51).map(|_| (plain_start(), console_start(&client))).unzip();
+    let [plain, bramble] = [plain, bramble].map(|times| summary(times.into_iter()).0);
     println!(
-        "first output, median: {ours:.1} ms, against {plain:.1} ms for python3 ({:.1} times)",
-        ours / plain
+        "first output, median: {bramble:.1} ms, against {plain:.1} ms for python3 ({:.1} times)",
+        bramble / plain
     );
 
     let mut loops: Vec<_> = (0..30).map(|number| endless_loop(&demo, number)).collect();
@@ -129,7 +133,7 @@ fn main() {
         console.type_in("\n");
         console.expect("looping");
     }
-    let (median, slowest) = calls(&client);
+    let (median, slowest) = measure_calls(&client);
     println!(
         "a call beside 30 endless loops: median {median:.1} ms ({:.1} times that without), slowest {slowest:.0} ms",
         median / quiet

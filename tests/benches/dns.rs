@@ -26,7 +26,7 @@ const CLIENTS: u32 = 8;
 const LOOKUPS: u32 = 100_000 / ROUNDS / CLIENTS;
 
 /// A lookup counts as lost after this time, and is not repeated.
-const LIMIT: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 
 const NGINX_PORT: u16 = 5300;
 
@@ -47,7 +47,7 @@ fn look_up(server: (Ipv4Addr, u16)) -> bool {
         .push(Question::new(name, QTYPE::TYPE(TYPE::A), CLASS::IN.into(), false));
     let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).unwrap();
     socket.connect(server).unwrap();
-    socket.set_read_timeout(Some(LIMIT)).unwrap();
+    socket.set_read_timeout(Some(TIMEOUT)).unwrap();
     socket.send(&query.build_bytes_vec().unwrap()).unwrap();
     let mut bytes = [0; 512];
     socket.recv(&mut bytes).is_ok_and(|length| {
@@ -58,14 +58,17 @@ fn look_up(server: (Ipv4Addr, u16)) -> bool {
 
 /// Returns the lookups per second of one round, and the number that were lost.
 fn round(bramble: &Bramble, server: (Ipv4Addr, u16)) -> (f64, usize) {
-    bramble.lan.elsewhere(|| {
-        let began = Instant::now();
+    bramble.lan.on_laptop(|| {
+        let started = Instant::now();
         let lost: usize = thread::scope(|scope| {
             let client = || (0..LOOKUPS).filter(|_| !look_up(server)).count();
             let clients: Vec<_> = (0..CLIENTS).map(|_| scope.spawn(client)).collect();
             clients.into_iter().map(|client| client.join().unwrap()).sum()
         });
-        (f64::from(CLIENTS * LOOKUPS) / began.elapsed().as_secs_f64(), lost)
+        (
+            f64::from(CLIENTS * LOOKUPS) / started.elapsed().as_secs_f64(),
+            lost,
+        )
     })
 }
 
@@ -116,17 +119,17 @@ fn main() {
         "{:<14} {:>10} {:>6} {:>10} {:>6} {:>9}",
         "through", "nginx/s", "lost", "Bramble/s", "lost", "of nginx"
     );
-    for (host, way) in bramble.lan.hosts.iter().zip(["the app's Pi", "another Pi"]) {
+    for (host, route) in bramble.lan.hosts.iter().zip(["the app's Pi", "another Pi"]) {
         let servers = [NGINX_PORT, 53].map(|port| (host.address(), port));
-        bramble.wait("the first answers", || {
-            bramble.lan.elsewhere(|| servers.into_iter().all(look_up))
+        bramble.wait("the first responses", || {
+            bramble.lan.on_laptop(|| servers.into_iter().all(look_up))
         });
         let rounds = (0..ROUNDS).map(|_| (round(&bramble, servers[0]), round(&bramble, servers[1])));
-        let (nginx, ours): (Vec<_>, Vec<_>) = rounds.unzip();
-        let ((nginx, nginx_lost), (ours, lost)) = (summarise(nginx), summarise(ours));
+        let (nginx, published): (Vec<_>, Vec<_>) = rounds.unzip();
+        let ((nginx, nginx_lost), (published, lost)) = (summarise(nginx), summarise(published));
         println!(
-            "{way:<14} {nginx:>10.0} {nginx_lost:>6} {ours:>10.0} {lost:>6} {:>7.0} %",
-            100.0 * ours / nginx
+            "{route:<14} {nginx:>10.0} {nginx_lost:>6} {published:>10.0} {lost:>6} {:>7.0} %",
+            100.0 * published / nginx
         );
     }
 }

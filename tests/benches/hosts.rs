@@ -14,7 +14,7 @@ use std::{
 use tests::hosts::Lan;
 
 const CARD: &str = "engine = \"process\"\njoin_key = \"otter paper violet engine\"\n";
-const LIMIT: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(300);
 const ROUNDS: usize = 3;
 
 /// The default time for which an idle bramble is measured.
@@ -23,81 +23,85 @@ const IDLE: Duration = Duration::from_secs(60);
 /// The default number of times that the leader is killed.
 const KILLS: usize = 100;
 
-fn told(name: &str) -> Option<u64> {
+fn env_number(name: &str) -> Option<u64> {
     std::env::var(name).ok().and_then(|text| text.parse().ok())
 }
 
 /// Repeatedly kills the leader of four hosts with three controllers, and prints the time until a new write is
 /// acknowledged.
-fn failovers() {
-    let Some((mut lan, _)) = founded(4) else { return };
-    let kills = told("BRAMBLE_KILLS").map_or(KILLS, |kills| usize::try_from(kills).unwrap_or(KILLS));
-    let mut took = Vec::new();
+fn measure_failovers() {
+    let Some((mut lan, _)) = form_bramble(4) else {
+        return;
+    };
+    let kills = env_number("BRAMBLE_KILLS").map_or(KILLS, |kills| usize::try_from(kills).unwrap_or(KILLS));
+    let mut durations = Vec::new();
     for kill in 0..kills {
-        let leader = lan.wait_for_controllers(3, LIMIT);
+        let leader = lan.wait_for_controllers(3, TIMEOUT);
         // The node that has just returned must catch up first.
         sleep(Duration::from_secs(3));
         let other = (leader + 1) % lan.hosts.len();
         lan.hosts[leader].unplug();
         let killed = Instant::now();
         // The short timeout abandons requests that were forwarded to the dead leader.
-        let changes = lan.hosts[other].client().patient(Duration::from_millis(250));
+        let client = lan.hosts[other].client().with_timeout(Duration::from_millis(250));
         for attempt in 0.. {
             let secret = format!(r#"{{"name": "kill-{kill}-{attempt}", "value": "x"}}"#);
-            let answer = changes.try_send("POST", "/system/secrets", secret);
-            if answer.is_some_and(|answer| answer.status.is_success()) {
+            let response = client.try_send("POST", "/system/secrets", secret);
+            if response.is_some_and(|response| response.status.is_success()) {
                 break;
             }
             sleep(Duration::from_millis(10));
         }
-        took.push(killed.elapsed());
+        durations.push(killed.elapsed());
         lan.hosts[leader].power_on();
-        lan.wait_for_one_bramble(LIMIT);
+        lan.wait_for_one_bramble(TIMEOUT);
     }
-    took.sort_unstable();
-    let Some(worst) = took.last() else { return };
-    let part = |percent: usize| took[(took.len() * percent).div_ceil(100).saturating_sub(1)];
+    durations.sort_unstable();
+    let Some(worst) = durations.last() else { return };
+    let percentile = |percent: usize| durations[(durations.len() * percent).div_ceil(100).saturating_sub(1)];
     println!(
-        "{kills} times the leader's program was killed: the next change was kept after {:.2?} at the median, {:.2?} at 90 %, {worst:.2?} at the worst; least {:.2?}",
-        part(50),
-        part(90),
-        took[0]
+        "Time to the next write after killing the leader {kills} times: median {:.2?}, 90th percentile {:.2?}, maximum {worst:.2?}, minimum {:.2?}",
+        percentile(50),
+        percentile(90),
+        durations[0]
     );
 }
 
 /// Powers on `count` hosts at once. Returns their network and the time they took to form a bramble.
-fn founded(count: usize) -> Option<(Lan, Duration)> {
-    let mut lan = Lan::lay()?;
+fn form_bramble(count: usize) -> Option<(Lan, Duration)> {
+    let mut lan = Lan::create()?;
     lan.add(count, CARD);
-    let began = Instant::now();
+    let started = Instant::now();
     lan.power_on();
-    lan.wait_for_one_bramble(LIMIT);
-    Some((lan, began.elapsed()))
+    lan.wait_for_one_bramble(TIMEOUT);
+    Some((lan, started.elapsed()))
 }
 
 fn main() {
     if std::env::var_os("BRAMBLE_FAILOVERS_ONLY").is_none() {
-        foundings();
+        measure_formation();
     }
-    failovers();
+    measure_failovers();
 }
 
-fn foundings() {
+fn measure_formation() {
     for (count, controllers) in [(4, 3), (12, 5)] {
-        let mut took = Vec::new();
+        let mut durations = Vec::new();
         for round in 0..ROUNDS {
-            let Some((lan, time)) = founded(count) else { return };
-            took.push(time);
+            let Some((lan, time)) = form_bramble(count) else {
+                return;
+            };
+            durations.push(time);
             if round + 1 < ROUNDS {
                 continue;
             }
-            took.sort_unstable();
-            println!("{count} cards: one bramble after {took:.1?}");
-            lan.wait_for_controllers(controllers, LIMIT);
+            durations.sort_unstable();
+            println!("{count} cards: one bramble after {durations:.1?}");
+            lan.wait_for_controllers(controllers, TIMEOUT);
             sleep(Duration::from_secs(10));
             print!("{}", lan.memory());
             if count == 4 {
-                let idle = told("BRAMBLE_IDLE_SECONDS").map_or(IDLE, Duration::from_secs);
+                let idle = env_number("BRAMBLE_IDLE_SECONDS").map_or(IDLE, Duration::from_secs);
                 let written = lan.written_while_idle(idle);
                 println!("written to each card in {idle:?} without work: {written:?} bytes");
             }

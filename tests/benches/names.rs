@@ -12,10 +12,10 @@ use tests::hosts::{
     recovery::{ALL, CLIENTS},
 };
 
-const LIMIT: Duration = Duration::from_secs(600);
+const TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Long enough for queries to back off, and for the bramble to no longer count as newly formed.
-const SETTLING: Duration = Duration::from_secs(180);
+const SETTLE_TIME: Duration = Duration::from_secs(180);
 
 /// A multiple of the 96 seconds after which nodes refresh each other's records.
 const IDLE: Duration = Duration::from_secs(192);
@@ -35,7 +35,7 @@ fn recovery() {
 }
 
 fn idle_packets(nodes: usize, program: Option<OsString>) -> Option<u64> {
-    let mut lan = Lan::lay()?;
+    let mut lan = Lan::create()?;
     lan.add(
         nodes,
         "engine = \"process\"\njoin_key = \"otter paper violet engine\"\n",
@@ -46,9 +46,9 @@ fn idle_packets(nodes: usize, program: Option<OsString>) -> Option<u64> {
             .for_each(|host| host.program = program.clone().into());
     }
     lan.hosts[0].power_on_alone();
-    lan.wait_for_one_bramble(LIMIT);
+    lan.wait_for_one_bramble(TIMEOUT);
     lan.hosts[1..].iter_mut().for_each(Host::power_on);
-    lan.wait("every node to be up", LIMIT, |lan| {
+    lan.wait("every node to be up", TIMEOUT, |lan| {
         lan.hosts[0]
             .nodes()
             .iter()
@@ -56,7 +56,7 @@ fn idle_packets(nodes: usize, program: Option<OsString>) -> Option<u64> {
             .count()
             == nodes
     });
-    thread::sleep(SETTLING);
+    thread::sleep(SETTLE_TIME);
     Some(lan.multicast_while_idle(IDLE))
 }
 

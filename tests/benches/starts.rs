@@ -23,13 +23,13 @@ const HANDLER: &str =
 
 /// Prints the overhead of a separate Docker network like a node's, where Docker sets up a name server for each
 /// container.
-fn own_network() {
+fn separate_network() {
     let network = docker(&["network", "create", &format!("bench-{}", std::process::id())]);
-    let (own, bare) = (0..ROUNDS)
+    let (separate, bare) = (0..ROUNDS)
         .map(|_| (docker_run(&network), bare_docker_run()))
         .unzip();
     docker(&["network", "rm", &network]);
-    print_row("docker run on a separate network", median(own), median(bare));
+    print_row("docker run on a separate network", median(separate), median(bare));
 }
 
 fn print_row(name: &str, time: f64, bare: f64) {
@@ -239,7 +239,7 @@ fn main() {
         &json!({"service": "timed", "namespace": "lab", "image": "bramble/echo:latest"}),
     );
     bench.settle();
-    own_network();
+    separate_network();
     let names: Vec<_> = (0..30).map(|number| format!("timed-{number}.lab")).collect();
     bench.burst("Thirty at once, empty pool", &names, false, drop);
     bench.lesson();

@@ -29,11 +29,11 @@ const CALLS: usize = 200;
 const BUILDS: usize = 7;
 
 /// How long a replica is left idle before its memory is measured.
-const AT_REST: Duration = Duration::from_secs(15);
+const IDLE_TIME: Duration = Duration::from_secs(15);
 
 /// Runs `index.py` for each call, like OpenFaaS's `python3` template. The code contains no spaces, because the watchdog
 /// splits commands on them.
-const FOR_EACH_CALL: &str = "python3 -c exec(open('/home/app/function/'+open('/home/app/function/current').read()+'/index.py').read())";
+const PER_CALL_COMMAND: &str = "python3 -c exec(open('/home/app/function/'+open('/home/app/function/current').read()+'/index.py').read())";
 
 const INDEX: &str = r#"
 import sys
@@ -56,20 +56,20 @@ fn files(word: &str) -> Value {
 
 /// Saves new code, and returns the time until its first response.
 fn save(client: &Client, word: &str) -> Duration {
-    let began = Instant::now();
+    let started = Instant::now();
     let path = "/api/v1/functions/openfaas-fn/hello/source";
     let saved = client.send("PUT", path, json!({"files": files(word)}).to_string());
     let version = saved.json()["version"].to_string();
     let caller = client.clone().with("x-function-version", &version);
     assert_eq!(caller.get("/function/hello").text(), word);
-    began.elapsed()
+    started.elapsed()
 }
 
 fn call(client: &Client, function: &str) -> Duration {
-    let began = Instant::now();
-    let answer = client.get(&format!("/function/{function}"));
-    assert_eq!(answer.text(), "hello", "{function}");
-    began.elapsed()
+    let started = Instant::now();
+    let response = client.get(&format!("/function/{function}"));
+    assert_eq!(response.text(), "hello", "{function}");
+    started.elapsed()
 }
 
 fn python() {
@@ -78,10 +78,10 @@ fn python() {
     let source = json!({"runtime": "python", "files": files("hello")});
     demo.deploy(json!({"service": "hello", "source": source}));
     demo.deploy(json!({
-        "service": "each", "source": source, "envProcess": FOR_EACH_CALL, "envVars": {"mode": "serializing"},
+        "service": "each", "source": source, "envProcess": PER_CALL_COMMAND, "envVars": {"mode": "serializing"},
     }));
     call(&client, "hello");
-    sleep(AT_REST);
+    sleep(IDLE_TIME);
     let status = client.get("/system/function/hello?usage=1").json();
     let memory = status["usage"]["totalMemoryBytes"].as_f64().unwrap_or(f64::NAN);
 
@@ -95,15 +95,15 @@ fn python() {
         .collect();
     saves.push(save(&client, "hello"));
     println!("saved until it answers, median        {:>6.1} ms", median(saves));
-    let [kept, each] =
+    let [reused, per_call] =
         ["hello", "each"].map(|name| median((0..CALLS).map(|_| call(&client, name)).collect()));
-    println!("a call, median                        {kept:>6.1} ms");
-    println!("a call with a process of its own      {each:>6.1} ms");
-    println!("of its own / kept                     {:>6.1}", each / kept);
+    println!("a call, median                        {reused:>6.1} ms");
+    println!("a call with a process of its own      {per_call:>6.1} ms");
+    println!("of its own / kept                     {:>6.1}", per_call / reused);
 }
 
-fn dockerfile(round: usize, by: &str) -> String {
-    format!("FROM bramble/sh\nENV built={by}-{round}\nCOPY Dockerfile /\n")
+fn dockerfile(round: usize, builder: &str) -> String {
+    format!("FROM bramble/sh\nENV built={builder}-{round}\nCOPY Dockerfile /\n")
 }
 
 /// Returns the request that `faas-cli` sends for this Dockerfile.
@@ -125,24 +125,24 @@ fn request(dockerfile: &str) -> Vec<u8> {
 fn builds() {
     let demo = Demo::builder().nodes(1).start();
     let folder = tempfile::tempdir().unwrap();
-    let (mut ours, mut theirs) = (Vec::new(), Vec::new());
+    let (mut bramble_time, mut docker_time) = (Vec::new(), Vec::new());
     for round in 0..=BUILDS {
         let archive = request(&dockerfile(round, "bramble"));
-        let began = Instant::now();
-        let answer = demo.client().post("/build", archive);
-        assert_eq!(answer.status, 200, "{}", answer.text());
-        ours.push(began.elapsed());
+        let started = Instant::now();
+        let response = demo.client().post("/build", archive);
+        assert_eq!(response.status, 200, "{}", response.text());
+        bramble_time.push(started.elapsed());
         fs::write(folder.path().join("Dockerfile"), dockerfile(round, "docker")).unwrap();
-        let began = Instant::now();
+        let started = Instant::now();
         docker(&["build", "--tag", "bench-theirs", folder.path().to_str().unwrap()]);
-        theirs.push(began.elapsed());
+        docker_time.push(started.elapsed());
     }
     // Skip the first round, which built the base image.
-    let [ours, theirs] = [ours, theirs].map(|times| median(times[1..].to_vec()));
+    let [bramble_time, docker_time] = [bramble_time, docker_time].map(|times| median(times[1..].to_vec()));
     println!("\nA build of two steps (median of {BUILDS})");
-    println!("bramble                {ours:>6.0} ms");
-    println!("docker build           {theirs:>6.0} ms");
-    println!("bramble / docker build {:>6.2}", ours / theirs);
+    println!("bramble                {bramble_time:>6.0} ms");
+    println!("docker build           {docker_time:>6.0} ms");
+    println!("bramble / docker build {:>6.2}", bramble_time / docker_time);
     docker(&["image", "rm", "bench-ours", "bench-theirs"]);
 }
 

@@ -18,12 +18,12 @@ use tests::{
 
 const TITLE: &str = "A call every 0.1 s that takes 1 s, on four nodes";
 const LOOP: Loop = Loop::Every(Duration::from_millis(100));
-const CALL_TAKES: Duration = Duration::from_secs(1);
+const CALL_DURATION: Duration = Duration::from_secs(1);
 
 /// The times, in seconds, at which the load starts and stops and the plot ends. By the end, only one replica is left.
-const BEGINS: u64 = 5;
-const ENDS: u64 = 40;
-const LAST: u64 = 90;
+const LOAD_START: u64 = 5;
+const LOAD_END: u64 = 40;
+const PLOT_END: u64 = 90;
 
 fn median(mut times: Vec<Duration>) -> Option<f64> {
     times.sort();
@@ -35,21 +35,21 @@ fn main() {
     demo.deploy(function(&json!({})));
     let [mut load, mut replicas, mut latency] = [(); 3].map(|()| Vec::new());
     let mut calls: Option<RunningLoop> = None;
-    let began = Instant::now();
-    for second in 0..=LAST {
-        sleep(Duration::from_secs(second).saturating_sub(began.elapsed()));
+    let started = Instant::now();
+    for second in 0..=PLOT_END {
+        sleep(Duration::from_secs(second).saturating_sub(started.elapsed()));
         match second {
-            BEGINS => calls = Some(LOOP.run(&demo, CALL_TAKES)),
-            ENDS => calls.iter().for_each(RunningLoop::stop),
+            LOAD_START => calls = Some(LOOP.run(&demo, CALL_DURATION)),
+            LOAD_END => calls.iter().for_each(RunningLoop::stop),
             _ => {}
         }
-        let now = began.elapsed().as_secs_f64();
-        let (in_flight, answered) = calls.as_ref().map_or((0, Vec::new()), |calls| {
+        let now = started.elapsed().as_secs_f64();
+        let (in_flight, durations) = calls.as_ref().map_or((0, Vec::new()), |calls| {
             let mut calls = calls.calls();
-            (calls.in_flight, take(&mut calls.answered))
+            (calls.in_flight, take(&mut calls.succeeded))
         });
         load.push((now, Some(f64::from(in_flight))));
-        latency.push((now, median(answered)));
+        latency.push((now, median(durations)));
         replicas.push((now, Some(ready(&demo).len() as f64)));
     }
     let failed = calls.map(|calls| calls.end().failed).unwrap_or_default();

@@ -17,7 +17,7 @@ use serde_json::json;
 use tests::{
     browser::{Browser, Screen},
     demo::{Demo, wait_for},
-    portal::{PAGES, furnish},
+    portal::{PAGES, populate},
     table::{PASSWORD, Table},
 };
 
@@ -60,7 +60,7 @@ fn main() {
         demo.scale(name, replicas);
         demo.wait_for_ready(name, replicas as usize);
     }
-    furnish(&demo);
+    populate(&demo);
     let done = AtomicBool::new(false);
     thread::scope(|scope| {
         scope.spawn(|| {
@@ -73,9 +73,9 @@ fn main() {
             }
         });
         // The calls must also stop after a panic, or the scope would never end.
-        let drawn = catch_unwind(AssertUnwindSafe(|| every_page(&demo, &browser, &pictures, &all)));
+        let result = catch_unwind(AssertUnwindSafe(|| every_page(&demo, &browser, &pictures, &all)));
         done.store(true, Ordering::Relaxed);
-        drawn.unwrap_or_else(|panic| resume_unwind(panic));
+        result.unwrap_or_else(|panic| resume_unwind(panic));
     });
     projector(&demo, &browser, &pictures);
     println!(
@@ -89,26 +89,28 @@ fn main() {
 fn first_visit(pictures: &Path) {
     let browser = Browser::start();
     browser.screen(Screen::LAPTOP);
-    let mut table = Table::set(1, "bramble = \"class-4b\"\n");
+    let mut table = Table::new(1, "bramble = \"class-4b\"\n");
     let pi = &mut table.pis[0];
     pi.power_on();
-    wait_for("the Pi to answer", || pi.client().try_send("GET", "/healthz", ""));
+    wait_for("the Pi to respond", || {
+        pi.client().try_send("GET", "/healthz", "")
+    });
     browser.open(&pi.portal());
     browser.picture(&pictures.join("first-minute.png"));
     browser.wait("the welcome form", "document.activeElement.name === 'code'");
     browser.picture(&pictures.join("welcome.png"));
 
     let keys = format!("{}\t{PASSWORD}\t{PASSWORD}\n", pi.code());
-    let began = Instant::now();
+    let started = Instant::now();
     browser.press(&keys);
     browser.click("#newcomer a[href$=store]");
     browser.click("[data-name=figlet] button.primary");
-    browser.wait("the answer", "!!document.querySelector('#answer pre')");
+    browser.wait("the response", "!!document.querySelector('#answer pre')");
     println!(
         "From the welcome form to the first answer: {} clicks, {} keys, {:.1} s",
         browser.clicks(),
         keys.len(),
-        began.elapsed().as_secs_f32()
+        started.elapsed().as_secs_f32()
     );
 }
 
@@ -120,7 +122,7 @@ fn every_page(demo: &Demo, browser: &Browser, pictures: &Path, all: &Path) {
         browser.cdp("Network.clearBrowserCache", json!({}));
         browser.requests();
         browser.open(&format!("{}{}", demo.portal, page.path));
-        browser.wait(page.path, page.whole);
+        browser.wait(page.path, page.ready_when);
         // Images and details load shortly after the page.
         thread::sleep(Duration::from_secs(1));
         browser.picture(&pictures.join(format!("pages/{}.png", page.name)));

@@ -11,13 +11,13 @@ use serde_json::{Value, json};
 use wait::{Check, Wait};
 
 use crate::{
-    demo::Answer,
+    demo::TestResponse,
     docker::DockerEngine,
     hosts::{Host, Lan},
 };
 
 /// The time limit for any wait. Several engines share a busy disk.
-const LIMIT: Duration = Duration::from_secs(240);
+const TIMEOUT: Duration = Duration::from_secs(240);
 
 /// Returns the folder with the images and the wheel from `scripts/test-images`.
 pub fn test_images() -> PathBuf {
@@ -48,7 +48,7 @@ impl Bramble {
 
     /// Calls `prepare` on each host before it is powered on.
     pub fn start_with(count: usize, prepare: impl Fn(&Host)) -> Option<Self> {
-        let mut lan = Lan::lay()?;
+        let mut lan = Lan::create()?;
         lan.add(count, "");
         Self::start_on(lan, prepare)
     }
@@ -61,53 +61,61 @@ impl Bramble {
             engine.wait();
             host.set_card(&format!(
                 "engine = \"docker\"\ndocker = \"{}\"\njoin_key = \"otter paper violet engine\"\n",
-                engine.place()
+                engine.address()
             ));
             prepare(host);
         }
         lan.hosts[0].power_on_alone();
-        lan.wait_for_one_bramble(LIMIT);
+        lan.wait_for_one_bramble(TIMEOUT);
         lan.hosts[1..].iter_mut().for_each(Host::power_on);
-        lan.wait_for_controllers(if lan.hosts.len() < 3 { 1 } else { 3 }, LIMIT);
+        lan.wait_for_controllers(if lan.hosts.len() < 3 { 1 } else { 3 }, TIMEOUT);
         Some(Self { lan })
     }
 
     /// Returns a host's Docker Engine.
     pub fn engine(&self, host: usize) -> &DockerEngine {
-        self.lan.hosts[host].docker.as_ref().expect("every host has one")
+        self.lan.hosts[host]
+            .docker
+            .as_ref()
+            .expect("every host has a Docker Engine")
     }
 
     /// Returns a host's node name.
     pub fn name(&self, host: usize) -> String {
-        self.lan.hosts[host].name().expect("it has started")
+        self.lan.hosts[host].name().expect("the node has started")
     }
 
     /// Retries a request on the running hosts until one responds without a server error.
-    pub fn send(&self, method: &str, path: &str, body: &Value) -> Answer {
+    pub fn send(&self, method: &str, path: &str, body: &Value) -> TestResponse {
         let body = if body.is_null() {
             String::new()
         } else {
             body.to_string()
         };
         self.wait(&format!("a response to {method} {path}"), || {
-            let on = self.lan.hosts.iter().filter(|host| host.is_on());
-            on.filter_map(|host| host.client().try_send(method, path, body.clone()))
-                .find(|answer| !answer.status.is_server_error())
+            let running = self.lan.hosts.iter().filter(|host| host.is_on());
+            running
+                .filter_map(|host| host.client().try_send(method, path, body.clone()))
+                .find(|response| !response.status.is_server_error())
         })
     }
 
     /// Sends a request that must succeed.
     pub fn change(&self, method: &str, path: &str, body: &Value) {
-        let answer = self.send(method, path, body);
-        assert!(answer.status.is_success(), "{method} {path}: {}", answer.text());
+        let response = self.send(method, path, body);
+        assert!(
+            response.status.is_success(),
+            "{method} {path}: {}",
+            response.text()
+        );
     }
 
     /// Pushes the image `debian-NAME:test` to the first host. The others must fetch it from there.
     pub fn push(&self, name: &str) {
         let archive = fs::read(test_images().join(format!("{name}.tar"))).expect("the script builds it");
-        let client = self.lan.hosts[0].client().patient(LIMIT);
-        let answer = client.post("/api/v1/images", archive);
-        assert!(answer.status.is_success(), "{}", answer.text());
+        let client = self.lan.hosts[0].client().with_timeout(TIMEOUT);
+        let response = client.post("/api/v1/images", archive);
+        assert!(response.status.is_success(), "{}", response.text());
     }
 
     /// Returns an app as the API shows it.
@@ -124,17 +132,17 @@ impl Bramble {
         let mut hosts = 0..self.lan.hosts.len();
         hosts
             .find(|host| app["node"] == self.name(*host))
-            .expect("it is on a host")
+            .expect("the app is on a known host")
     }
 
     /// Requests a move, retrying until the bramble accepts it.
     pub fn begin_move(&self, name: &str, to: usize) {
-        let (path, place) = (
+        let (path, body) = (
             format!("/api/v1/apps/{name}/move"),
             json!({"node": self.name(to)}),
         );
         self.wait(&format!("the move of {name} to begin"), || {
-            (self.send("POST", &path, &place).status == 202).then_some(())
+            (self.send("POST", &path, &body).status == 202).then_some(())
         });
     }
 
@@ -147,11 +155,11 @@ impl Bramble {
     /// Returns the hosts that run a container of an app, with that container's id.
     pub fn containers(&self, name: &str) -> Vec<(usize, String)> {
         let filter = format!("label=bramble.app={name}");
-        let of = |host| {
+        let on_host = |host| {
             let ids = self.engine(host).docker(&["ps", "-q", "--filter", &filter]);
             Vec::from_iter(ids.unwrap_or_default().lines().map(|id| (host, id.to_owned())))
         };
-        (0..self.lan.hosts.len()).flat_map(of).collect()
+        (0..self.lan.hosts.len()).flat_map(on_host).collect()
     }
 
     /// Runs a shell command in the container of an app with one service, and returns its output.
@@ -168,19 +176,19 @@ impl Bramble {
     pub fn copies(&self, name: &str) -> Vec<(usize, PathBuf)> {
         let children = |folder: PathBuf| fs::read_dir(folder).into_iter().flatten().flatten();
         let prefix = format!("{name}-");
-        let of = |(index, host): (usize, &Host)| {
+        let on_host = |(index, host): (usize, &Host)| {
             let copies =
                 children(host.folder().join("state/apps")).flat_map(|bramble| children(bramble.path()));
             let copies = copies.filter(|copy| copy.file_name().to_string_lossy().starts_with(&prefix));
             Vec::from_iter(copies.map(|copy| (index, copy.path())))
         };
-        self.lan.hosts.iter().enumerate().flat_map(of).collect()
+        self.lan.hosts.iter().enumerate().flat_map(on_host).collect()
     }
 
     /// Waits until `check` succeeds. A timeout shows the state of the apps.
     #[track_caller]
     pub fn wait<C: Check>(&self, what: &str, check: impl FnMut() -> C) -> C::Value {
-        Wait::up_to(LIMIT).until_or_explain(what, check, || {
+        Wait::up_to(TIMEOUT).until_or_explain(what, check, || {
             let mut hosts = self.lan.hosts.iter();
             let apps = hosts.find_map(|host| host.client().try_send("GET", "/api/v1/apps", ""));
             apps.map(|apps| apps.text()).unwrap_or_default()

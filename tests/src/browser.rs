@@ -120,7 +120,7 @@ impl WebDriverCompatibleCommand for Extension {
 
 /// One request that the browser made.
 #[derive(Clone, Debug)]
-pub struct Sent {
+pub struct SentRequest {
     /// The request's URL.
     pub url: String,
     /// The response's size on the wire, including headers, or 0 if it did not finish.
@@ -136,7 +136,7 @@ pub struct Browser {
     driver: Child,
     clicks: Cell<u32>,
     /// The time limit for any step of a page.
-    pub patience: Duration,
+    pub timeout: Duration,
     /// The library that Chromium preloads. Other browsers have none.
     steady_network: Option<TempPath>,
 }
@@ -149,7 +149,7 @@ const DRIVER_ATTEMPTS: u32 = 5;
 
 /// Starts chromedriver, and returns its process and port.
 fn start_driver(preload: &Path) -> Option<(Child, u16)> {
-    let cure = "On Debian, as root: apt-get install chromium-headless-shell chromium-driver";
+    let hint = "On Debian, as root: apt-get install chromium-headless-shell chromium-driver";
     let mut driver = Command::new("chromedriver")
         .arg("--port=0")
         .env("LD_PRELOAD", preload)
@@ -157,13 +157,13 @@ fn start_driver(preload: &Path) -> Option<(Child, u16)> {
         .stdout(Stdio::piped())
         .stderr(Stdio::null())
         .spawn()
-        .unwrap_or_else(|error| panic!("chromedriver does not start ({error}). {cure}"));
+        .unwrap_or_else(|error| panic!("chromedriver does not start ({error}). {hint}"));
     let mut lines = BufReader::new(driver.stdout.take().expect("piped above")).lines();
-    let told = lines.by_ref().map_while(Result::ok).find_map(|line| {
+    let reported_port = lines.by_ref().map_while(Result::ok).find_map(|line| {
         let (_, port) = line.split_once("successfully on port ")?;
         port.trim_end_matches('.').parse().ok()
     });
-    let Some(port) = told else {
+    let Some(port) = reported_port else {
         _ = driver.kill();
         _ = driver.wait();
         return None;
@@ -199,18 +199,21 @@ impl Browser {
         args.push(format!(
             "--host-resolver-rules=MAP {UNTRUSTED_HOST} 127.0.0.1, MAP bramble.local 127.0.0.1"
         ));
-        let wishes = json!({
+        let capabilities = json!({
             "goog:chromeOptions": {"binary": PROGRAM, "args": args},
             "goog:loggingPrefs": {"browser": "ALL", "performance": "ALL"},
         });
-        let browser = Self::connect(driver, port, &wishes, Some(steady_network));
+        let browser = Self::connect(driver, port, &capabilities, Some(steady_network));
         browser.cdp("Network.setCacheDisabled", json!({"cacheDisabled": false}));
         browser
     }
 
     /// Connects to a running driver, which starts its browser.
-    fn connect(mut driver: Child, port: u16, wishes: &Value, steady_network: Option<TempPath>) -> Self {
-        let wishes = wishes.as_object().expect("written so").clone();
+    fn connect(mut driver: Child, port: u16, capabilities: &Value, steady_network: Option<TempPath>) -> Self {
+        let capabilities = capabilities
+            .as_object()
+            .expect("capabilities are a JSON object")
+            .clone();
         let runtime = Builder::new_current_thread()
             .enable_all()
             .build()
@@ -218,7 +221,7 @@ impl Browser {
         let client = runtime
             .block_on(
                 ClientBuilder::new(HttpConnector::new())
-                    .capabilities(wishes)
+                    .capabilities(capabilities)
                     .connect(&format!("http://127.0.0.1:{port}")),
             )
             .unwrap_or_else(|error| {
@@ -230,7 +233,7 @@ impl Browser {
             runtime,
             driver,
             clicks: Cell::new(0),
-            patience: wait::LIMIT,
+            timeout: wait::LIMIT,
             steady_network,
         }
     }
@@ -264,7 +267,7 @@ impl Browser {
     }
 
     /// Sets the preferred language, such as `de`.
-    pub fn speak(&self, language: &str) {
+    pub fn set_language(&self, language: &str) {
         let agent = self.value("navigator.userAgent");
         self.cdp(
             "Emulation.setUserAgentOverride",
@@ -317,7 +320,7 @@ impl Browser {
         let url = self
             .runtime
             .block_on(self.client.current_url())
-            .expect("it is somewhere");
+            .expect("the browser has a URL");
         url.to_string()
     }
 
@@ -334,33 +337,33 @@ impl Browser {
     }
 
     /// Waits until a JavaScript expression is truthy, and returns its value.
-    pub fn wait(&self, for_what: &str, expression: &str) -> Value {
-        self.wait_up_to(self.patience, for_what, expression)
+    pub fn wait(&self, description: &str, expression: &str) -> Value {
+        self.wait_up_to(self.timeout, description, expression)
     }
 
     /// Like [`Self::wait`], with another time limit.
-    pub fn wait_up_to(&self, patience: Duration, for_what: &str, expression: &str) -> Value {
+    pub fn wait_up_to(&self, timeout: Duration, description: &str, expression: &str) -> Value {
         let script = format!("return ({expression}) || null;");
         // Scripts fail while the browser is between two pages.
         let check = || match self.runtime.block_on(self.client.execute(&script, Vec::new())) {
             Ok(value) if !value.is_null() => Ok(value),
             status => Err(status),
         };
-        Wait::up_to(patience).until_or_explain(for_what, check, || self.story())
+        Wait::up_to(timeout).until_or_explain(description, check, || self.diagnostics())
     }
 
     /// Waits until `check` succeeds. A timeout describes the page.
     fn until<C: Check>(&self, what: &str, check: impl FnMut() -> C) -> C::Value {
-        Wait::up_to(self.patience).until_or_explain(what, check, || self.story())
+        Wait::up_to(self.timeout).until_or_explain(what, check, || self.diagnostics())
     }
 
     /// Describes the browser's address, page content and console messages.
-    fn story(&self) -> String {
-        let shown = self.value("document.body.innerText");
+    fn diagnostics(&self) -> String {
+        let page_text = self.value("document.body.innerText");
         format!(
             "at {}\n{}\nconsole: {:#?}",
             self.address(),
-            shown.as_str().unwrap_or_default(),
+            page_text.as_str().unwrap_or_default(),
             // Only Chromium's driver has a log.
             self.steady_network
                 .as_ref()
@@ -481,10 +484,10 @@ impl Browser {
     }
 
     /// Selects an option by its label.
-    pub fn choose(&self, selector: &str, words: &str) {
+    pub fn choose(&self, selector: &str, label: &str) {
         let element = self.find(selector);
         self.runtime
-            .block_on(element.select_by_label(words))
+            .block_on(element.select_by_label(label))
             .unwrap_or_else(|error| panic!("{selector}: {error}"));
     }
 
@@ -496,7 +499,7 @@ impl Browser {
     }
 
     /// Returns the value of a field.
-    pub fn typed(&self, selector: &str) -> String {
+    pub fn field_value(&self, selector: &str) -> String {
         let value = self.run(
             "return document.querySelector(arguments[0]).value;",
             vec![json!(selector)],
@@ -508,7 +511,7 @@ impl Browser {
     pub fn reload(&self) {
         self.runtime
             .block_on(self.client.refresh())
-            .expect("a page loads again");
+            .expect("the page reloads");
     }
 
     /// Fails if the browser has logged an error or a policy violation since the last check. Entries that contain one of
@@ -523,21 +526,22 @@ impl Browser {
     /// Returns the browser's errors and warnings since the last call, including policy violations.
     pub fn console(&self) -> Vec<String> {
         let entries = self.extension("se/log", json!({"type": "browser"}));
-        let said = entries.as_array().into_iter().flatten();
-        said.map(|entry| format!("{} {}", entry["level"], entry["message"]))
+        let messages = entries.as_array().into_iter().flatten();
+        messages
+            .map(|entry| format!("{} {}", entry["level"], entry["message"]))
             .collect()
     }
 
     /// Returns the requests made since the last call.
-    pub fn requests(&self) -> Vec<Sent> {
-        let mut sent: Vec<(String, Sent)> = Vec::new();
+    pub fn requests(&self) -> Vec<SentRequest> {
+        let mut sent: Vec<(String, SentRequest)> = Vec::new();
         for message in self.events() {
             let params = &message["params"];
             let id = params["requestId"].as_str().unwrap_or_default();
             match message["method"].as_str() {
                 Some("Network.requestWillBeSent") => {
                     let url = params["request"]["url"].as_str().unwrap_or_default().to_owned();
-                    sent.push((id.to_owned(), Sent { url, bytes: 0 }));
+                    sent.push((id.to_owned(), SentRequest { url, bytes: 0 }));
                 }
                 Some("Network.loadingFinished") => {
                     if let Some((_, request)) = sent.iter_mut().rev().find(|(known, _)| known == id) {
@@ -557,14 +561,14 @@ impl Browser {
     }
 
     /// Returns the accessibility problems that axe finds, which affect users with low vision or without a mouse.
-    pub fn barriers(&self) -> Vec<String> {
+    pub fn accessibility_violations(&self) -> Vec<String> {
         if self.value("'axe' in window") == false {
             self.run(include_str!("../vendor/axe.min.js"), Vec::new());
         }
         // Frames are skipped because their content belongs to functions.
         let script = "return axe.run({ preload: false, iframes: false, resultTypes: ['violations'] }).then(({ violations }) =>
             violations.flatMap(({ id, nodes }) => nodes.map((node) => `${id}: ${node.html} ${node.failureSummary}`)));";
-        serde_json::from_value(self.run(script, Vec::new())).expect("it is a list of texts")
+        serde_json::from_value(self.run(script, Vec::new())).expect("the script returns a list of strings")
     }
 
     /// Saves a screenshot.
@@ -572,7 +576,7 @@ impl Browser {
         let picture = self
             .runtime
             .block_on(self.client.screenshot())
-            .expect("a page can be drawn");
+            .expect("the screenshot succeeds");
         std::fs::write(path, picture).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     }
 }

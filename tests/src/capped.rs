@@ -83,7 +83,7 @@ impl MemoryGroup {
     /// Returns the group's peak memory use, including cached files.
     pub fn peak(&self) -> Memory {
         let file = by_version("memory.max_usage_in_bytes", "memory.peak");
-        Memory::from_bytes(number(&self.folder.join(file), "").expect("the kernel records the peak"))
+        Memory::from_bytes(read_number(&self.folder.join(file), "").expect("the kernel records the peak"))
     }
 
     /// Returns the anonymous memory of the containers.
@@ -92,7 +92,7 @@ impl MemoryGroup {
         let bytes = children
             .filter(|child| child.file_name() != "node")
             .filter_map(|child| {
-                number(
+                read_number(
                     &child.path().join("memory.stat"),
                     by_version("total_rss ", "anon "),
                 )
@@ -111,11 +111,11 @@ impl Drop for MemoryGroup {
 /// Returns how many processes on this computer were killed for lack of memory. With cgroup v1, a group's own count
 /// would omit its containers.
 pub fn oom_kills() -> u64 {
-    number(Path::new("/proc/vmstat"), "oom_kill ").expect("the kernel counts them")
+    read_number(Path::new("/proc/vmstat"), "oom_kill ").expect("the kernel counts them")
 }
 
 /// Reads the number on the line of `file` that starts with `key`.
-fn number(file: &Path, key: &str) -> Option<u64> {
+fn read_number(file: &Path, key: &str) -> Option<u64> {
     let text = fs::read_to_string(file).ok()?;
     text.lines().find_map(|line| line.strip_prefix(key)?.parse().ok())
 }

@@ -9,7 +9,7 @@ use std::{
 use serde_json::{Value, json};
 use wait::Wait;
 
-use crate::demo::{Client, Demo, PATIENCE};
+use crate::demo::{Client, Demo, STEP_TIMEOUT};
 
 /// Runs the `docker` command, and returns its output.
 pub fn docker(arguments: &[&str]) -> String {
@@ -28,8 +28,12 @@ pub fn python(name: &str, namespace: &str, code: &str) -> Value {
 
 /// Sends a request that must succeed.
 pub fn change(client: &Client, method: &str, path: &str, body: &Value) {
-    let answer = client.send(method, path, body.to_string());
-    assert!(answer.status.is_success(), "{method} {path}: {}", answer.text());
+    let response = client.send(method, path, body.to_string());
+    assert!(
+        response.status.is_success(),
+        "{method} {path}: {}",
+        response.text()
+    );
 }
 
 /// Runs `work` for all `pupils` at once.
@@ -82,7 +86,7 @@ impl Demo {
     /// Waits until every node has a container, and none has started or stopped for three seconds.
     pub fn wait_for_stable_containers(&self) {
         let (mut known, mut since) = (Vec::new(), Instant::now());
-        let wait = Wait::up_to(3 * PATIENCE).every(Duration::from_secs(5));
+        let wait = Wait::up_to(3 * STEP_TIMEOUT).every(Duration::from_secs(5));
         wait.until("the containers to stop changing", || {
             let current = self.containers("");
             // A node without containers may still be building its first image.
@@ -97,7 +101,7 @@ impl Demo {
     pub fn wait_for_sandboxes(&self, count: usize) -> Vec<String> {
         // This is slow, because the runtime's image is built first and sandboxes start one at a time. Frequent polling
         // would slow it further.
-        let wait = Wait::up_to(3 * PATIENCE).every(Duration::from_secs(2));
+        let wait = Wait::up_to(3 * STEP_TIMEOUT).every(Duration::from_secs(2));
         wait.until(&format!("{count} sandboxes on each node"), || {
             let nodes = self.containers("sandbox-");
             if nodes.iter().all(|ids| ids.len() == count) {

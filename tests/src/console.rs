@@ -11,7 +11,7 @@ use transport::frames::Codec;
 use wait::Wait;
 
 use crate::{
-    demo::PATIENCE,
+    demo::STEP_TIMEOUT,
     http_client::{Client, runtime},
 };
 
@@ -36,7 +36,10 @@ impl Console {
     pub fn start(client: &Client, function: &str) -> Self {
         let path = format!("/api/v1/functions/{function}/runs");
         let request = json!({"terminal": {"rows": 24, "columns": 80}});
-        let response = client.clone().patient(2 * PATIENCE).post_json(&path, &request);
+        let response = client
+            .clone()
+            .with_timeout(2 * STEP_TIMEOUT)
+            .post_json(&path, &request);
         assert_eq!(response.status, 201, "{}", response.text());
         let field = |name: &str| response.json()[name].as_str().expect("a string").to_owned();
         Self {
@@ -61,7 +64,7 @@ impl Console {
         self.sequence += 1;
         let path = format!("{}/input?sequence={}", self.path, self.sequence);
         let frame = [&Kind::Input.header(text.len()), text.as_bytes()].concat();
-        Wait::up_to(PATIENCE).until("the input to be accepted", || {
+        Wait::up_to(STEP_TIMEOUT).until("the input to be accepted", || {
             self.client
                 .try_send("POST", &path, frame.clone())
                 .filter(|response| response.status == 204)
@@ -93,11 +96,11 @@ impl Console {
             while self.exit.is_none() && !is_done(self) {
                 if self.read().await.is_none() {
                     self.disconnect();
-                    tokio::time::sleep(PATIENCE / 500).await;
+                    tokio::time::sleep(STEP_TIMEOUT / 500).await;
                 }
             }
         };
-        runtime().block_on(async { _ = timeout(PATIENCE, read).await });
+        runtime().block_on(async { _ = timeout(STEP_TIMEOUT, read).await });
     }
 
     async fn read(&mut self) -> Option<()> {

@@ -5,8 +5,11 @@ use serde_json::Value;
 /// Returns the queries of all panels, with Grafana's variables substituted.
 pub fn queries() -> Vec<String> {
     let dashboard: Value = serde_json::from_str(include_str!("../../docs/operating/grafana-dashboard.json"))
-        .expect("it is JSON");
-    let panels = dashboard["panels"].as_array().expect("it has graphs").iter();
+        .expect("the dashboard is JSON");
+    let panels = dashboard["panels"]
+        .as_array()
+        .expect("the dashboard has panels")
+        .iter();
     let targets = panels.flat_map(|panel| panel["targets"].as_array().expect("each graph has queries"));
     targets
         .map(|target| {

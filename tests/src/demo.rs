@@ -18,10 +18,10 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use wait::{Check, Wait};
 
-pub use crate::http_client::{Answer, Client};
+pub use crate::http_client::{Client, TestResponse};
 
 /// The time limit for any step of a bramble.
-pub const PATIENCE: Duration = wait::LIMIT;
+pub const STEP_TIMEOUT: Duration = wait::LIMIT;
 
 /// Returns the engine for this test run: `process` if `BRAMBLE_TEST_WITHOUT_DOCKER` is set, and otherwise `docker`.
 pub fn engine() -> &'static str {
@@ -34,8 +34,9 @@ pub fn engine() -> &'static str {
 
 /// Returns `target/PROFILE`, which contains the built programs.
 fn target_dir() -> PathBuf {
-    let this = std::env::current_exe().expect("a test program knows itself");
-    this.ancestors()
+    let executable = std::env::current_exe().expect("the executable's path is available");
+    executable
+        .ancestors()
         .nth(2)
         .expect("test programs are in target/PROFILE/deps")
         .to_owned()
@@ -62,10 +63,10 @@ pub fn node_folders(data: &Path, nodes: u16) -> Vec<PathBuf> {
 }
 
 /// Writes simulated kernel files, such as those in `/proc` and `/sys`, for a virtual Pi.
-pub fn machine_says(node_folder: &Path, files: &[(&str, &str)]) {
+pub fn write_machine_files(node_folder: &Path, files: &[(&str, &str)]) {
     for (file, text) in files {
         let path = node_folder.join("machine").join(file);
-        let folder = path.parent().expect("the machine's folder at least");
+        let folder = path.parent().expect("the path has a parent");
         std::fs::create_dir_all(folder).expect("the folder can be made");
         std::fs::write(path, text).expect("the file can be written");
     }
@@ -182,7 +183,7 @@ impl DemoBuilder {
             command.env("BRAMBLE_ADMIN_PASSWORD", password);
         }
         let mut child = command.spawn().expect("the demo starts");
-        let (lines, news) = read_lines(child.stdout.take().expect("piped above"));
+        let (lines, receiver) = read_lines(child.stdout.take().expect("piped above"));
         let mut demo = Demo {
             child,
             portal: String::new(),
@@ -192,12 +193,12 @@ impl DemoBuilder {
             lines,
             _temporary: temporary,
         };
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + STEP_TIMEOUT;
         loop {
-            let left = deadline.saturating_duration_since(Instant::now());
-            let line = news
-                .recv_timeout(left)
-                .unwrap_or_else(|_| panic!("the demo is not ready: {}", demo.story()));
+            let remaining = deadline.saturating_duration_since(Instant::now());
+            let line = receiver
+                .recv_timeout(remaining)
+                .unwrap_or_else(|_| panic!("the demo is not ready: {}", demo.diagnostics()));
             match line.split_once(": ") {
                 Some(("Portal", portal)) => demo.portal = portal.to_owned(),
                 Some(("Password", password)) => demo.password = password.to_owned(),
@@ -215,16 +216,16 @@ fn read_lines(
     output: impl std::io::Read + Send + 'static,
 ) -> (Arc<Mutex<Vec<String>>>, mpsc::Receiver<String>) {
     let lines = Arc::new(Mutex::new(Vec::new()));
-    let (send, receive) = mpsc::channel();
-    let kept = Arc::clone(&lines);
+    let (sender, receiver) = mpsc::channel();
+    let stored = Arc::clone(&lines);
     thread::spawn(move || {
         for line in BufReader::new(output).lines().map_while(Result::ok) {
-            kept.lock().push(line.clone());
+            stored.lock().push(line.clone());
             // The receiver is dropped once the demo is ready.
-            _ = send.send(line);
+            _ = sender.send(line);
         }
     });
-    (lines, receive)
+    (lines, receiver)
 }
 
 impl Demo {
@@ -239,7 +240,7 @@ impl Demo {
     }
 
     /// Returns the demo's output and the tail of each node's log.
-    pub fn story(&self) -> String {
+    pub fn diagnostics(&self) -> String {
         let mut story = self.lines.lock().join("\n");
         for name in self.node_names() {
             let log = std::fs::read_to_string(self.node_file(&name, "log")).unwrap_or_default();
@@ -299,8 +300,8 @@ impl Demo {
 
     /// Returns all nodes from the API.
     pub fn nodes(&self) -> Vec<Value> {
-        let answer = self.client().get("/api/v1/nodes");
-        answer.json().as_array().cloned().unwrap_or_default()
+        let response = self.client().get("/api/v1/nodes");
+        response.json().as_array().cloned().unwrap_or_default()
     }
 
     /// Returns the leader's name.
@@ -322,18 +323,18 @@ impl Demo {
 
     /// Deploys from JSON and waits until one replica is ready.
     pub fn deploy(&self, deployment: Value) {
-        let answer = self.client().post_json("/system/functions", &deployment);
-        assert_eq!(answer.status, 202, "{}", answer.text());
+        let response = self.client().post_json("/system/functions", &deployment);
+        assert_eq!(response.status, 202, "{}", response.text());
         self.wait_for_ready(deployment["service"].as_str().expect("deployments have names"), 1);
     }
 
     /// Sets the number of replicas.
     pub fn scale(&self, name: &str, replicas: u32) {
         let body = serde_json::json!({"serviceName": name, "replicas": replicas});
-        let answer = self
+        let response = self
             .client()
             .post_json(&format!("/system/scale-function/{name}"), &body);
-        assert_eq!(answer.status, 202, "{}", answer.text());
+        assert_eq!(response.status, 202, "{}", response.text());
     }
 
     /// Waits until exactly this many replicas are ready and no others exist.
@@ -350,20 +351,20 @@ impl Demo {
     }
 
     /// Runs `bramble demo unplug NAME` or `plug`.
-    pub fn plug(&self, what: &str, node: &str) {
+    pub fn plug(&self, action: &str, node: &str) {
         let status = Command::new(program())
-            .args(["demo", what, node, "--data"])
+            .args(["demo", action, node, "--data"])
             .arg(&self.data)
             .stdout(Stdio::null())
             .status()
             .expect("bramble runs");
-        assert!(status.success(), "bramble demo {what} {node}: {status}");
+        assert!(status.success(), "bramble demo {action} {node}: {status}");
     }
 
     /// Waits until `check` succeeds. On a timeout, prints the demo's output.
     #[track_caller]
     pub fn wait<C: Check>(&self, what: &str, check: impl FnMut() -> C) -> C::Value {
-        Wait::up_to(PATIENCE).until_or_explain(what, check, || self.story())
+        Wait::up_to(STEP_TIMEOUT).until_or_explain(what, check, || self.diagnostics())
     }
 
     /// Stops the demo as Ctrl-C does, and returns its exit code.
@@ -384,7 +385,7 @@ impl Demo {
 impl Drop for Demo {
     fn drop(&mut self) {
         if thread::panicking() {
-            eprintln!("{}", self.story());
+            eprintln!("{}", self.diagnostics());
         }
         self.interrupt();
     }
@@ -393,7 +394,7 @@ impl Drop for Demo {
 /// Waits until `check` succeeds. It polls at short intervals, so that it also sees brief states.
 #[track_caller]
 pub fn wait_for<C: Check>(what: &str, check: impl FnMut() -> C) -> C::Value {
-    Wait::up_to(PATIENCE)
+    Wait::up_to(STEP_TIMEOUT)
         .every(Duration::from_millis(30))
         .until(what, check)
 }

@@ -20,16 +20,16 @@ const CARD_OPTIONS: &str = include_str!("../../appliance/docker.json");
 pub struct DockerEngine {
     command: Command,
     child: Child,
-    place: String,
+    address: String,
     folder: PathBuf,
 }
 
 impl DockerEngine {
     /// Runs `dockerd` with `extra_args` and its data in `folder`, whose path must be short enough for a socket. Call
     /// [`wait`](Self::wait) before using the engine.
-    pub fn start(mut dockerd: Command, folder: PathBuf, more: &[&str]) -> Self {
-        fs::create_dir_all(&folder).expect("the test's folder is its own");
-        let place = format!("unix://{}/docker.sock", folder.display());
+    pub fn start(mut dockerd: Command, folder: PathBuf, extra_args: &[&str]) -> Self {
+        fs::create_dir_all(&folder).expect("the test folder is writable");
+        let address = format!("unix://{}/docker.sock", folder.display());
         let log = File::create(folder.join("dockerd.log")).expect("made above");
         let config = folder.join("daemon.json");
         fs::write(&config, CARD_OPTIONS).expect("made above");
@@ -42,8 +42,8 @@ impl DockerEngine {
             .arg(folder.join("exec"))
             .arg("--pidfile")
             .arg(folder.join("pid"))
-            .args(["-H", &place])
-            .args(more)
+            .args(["-H", &address])
+            .args(extra_args)
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(log)
@@ -52,7 +52,7 @@ impl DockerEngine {
         Self {
             command: dockerd,
             child,
-            place,
+            address,
             folder,
         }
     }
@@ -77,13 +77,13 @@ impl DockerEngine {
         // Killing dockerd also kills containerd. With the stale pid file, the next dockerd would wait for that process
         // until it is reaped.
         _ = fs::remove_file(self.folder.join("exec/containerd/containerd.pid"));
-        self.child = self.command.spawn().expect("it has started before");
+        self.child = self.command.spawn().expect("dockerd restarts");
         self.wait();
     }
 
     /// Returns the engine's address in the format of `DOCKER_HOST`.
-    pub fn place(&self) -> &str {
-        &self.place
+    pub fn address(&self) -> &str {
+        &self.address
     }
 
     /// Runs a `docker` command against this engine, and returns its stdout.
@@ -92,7 +92,7 @@ impl DockerEngine {
     /// Returns stderr if the command fails.
     pub fn docker(&self, args: &[&str]) -> Result<String, String> {
         let output = Command::new("docker")
-            .args(["-H", &self.place])
+            .args(["-H", &self.address])
             .args(args)
             .env("DOCKER_CONFIG", &self.folder)
             .output()
@@ -107,12 +107,12 @@ impl DockerEngine {
 
     /// Sets the credentials with which `docker` signs in.
     pub fn set_config(&self, config: &str) {
-        fs::write(self.folder.join("config.json"), config).expect("the test's folder is its own");
+        fs::write(self.folder.join("config.json"), config).expect("the test folder is writable");
     }
 
     /// Waits until dockerd responds.
     pub fn wait(&self) {
-        wait_for("dockerd to answer", || self.docker(&["version"]).ok());
+        wait_for("dockerd to respond", || self.docker(&["version"]).ok());
     }
 }
 
@@ -132,9 +132,9 @@ impl Drop for DockerEngine {
         }
         self.stop(Signal::TERM);
         let mounts = fs::read_to_string("/proc/mounts").unwrap_or_default();
-        let its = self.folder.display().to_string();
+        let prefix = self.folder.display().to_string();
         for mount in mounts.lines().filter_map(|line| line.split(' ').nth(1)) {
-            if mount.starts_with(&its) {
+            if mount.starts_with(&prefix) {
                 _ = Command::new("umount").arg(mount).status();
             }
         }

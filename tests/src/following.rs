@@ -13,11 +13,11 @@ use hyper_util::client::legacy::{Client as Pool, connect::HttpConnector};
 use serde_json::Value;
 use tokio::task::JoinHandle;
 
-use crate::{demo::PATIENCE, http_client::runtime};
+use crate::{demo::STEP_TIMEOUT, http_client::runtime};
 
 /// A response that is read line by line in the background. Dropping it closes the connection.
 #[derive(Debug)]
-pub struct Following {
+pub struct StreamingResponse {
     /// The status.
     pub status: StatusCode,
     /// The headers.
@@ -25,30 +25,30 @@ pub struct Following {
     lines: mpsc::Receiver<String>,
     /// The lines read so far, for the failure message if a wait times out.
     read: RefCell<Vec<String>>,
-    reading: JoinHandle<()>,
+    reader: JoinHandle<()>,
 }
 
-impl Drop for Following {
+impl Drop for StreamingResponse {
     fn drop(&mut self) {
-        self.reading.abort();
+        self.reader.abort();
     }
 }
 
-impl Following {
-    pub(crate) fn begin(pool: &Pool<HttpConnector, Full<Bytes>>, request: Request<Full<Bytes>>) -> Self {
+impl StreamingResponse {
+    pub(crate) fn start(pool: &Pool<HttpConnector, Full<Bytes>>, request: Request<Full<Bytes>>) -> Self {
         let response = runtime()
             .block_on(pool.request(request))
             .expect("the server responds");
         let (parts, mut body) = response.into_parts();
-        let (send, lines) = mpsc::channel();
-        let reading = runtime().spawn(async move {
-            let mut rest = Vec::new();
+        let (sender, lines) = mpsc::channel();
+        let reader = runtime().spawn(async move {
+            let mut buffer = Vec::new();
             while let Some(Ok(frame)) = body.frame().await {
-                rest.extend_from_slice(frame.data_ref().map_or(&[][..], |data| data));
-                while let Some(end) = rest.iter().position(|byte| *byte == b'\n') {
-                    let line: Vec<u8> = rest.drain(..=end).collect();
+                buffer.extend_from_slice(frame.data_ref().map_or(&[][..], |data| data));
+                while let Some(end) = buffer.iter().position(|byte| *byte == b'\n') {
+                    let line: Vec<u8> = buffer.drain(..=end).collect();
                     let line = String::from_utf8_lossy(&line[..end]).into_owned();
-                    if send.send(line).is_err() {
+                    if sender.send(line).is_err() {
                         return;
                     }
                 }
@@ -59,28 +59,28 @@ impl Following {
             headers: parts.headers,
             lines,
             read: RefCell::default(),
-            reading,
+            reader,
         }
     }
 
     /// Returns the next line, or `None` at the end of the stream.
     pub fn line(&self) -> Option<String> {
-        match self.lines.recv_timeout(PATIENCE) {
+        match self.lines.recv_timeout(STEP_TIMEOUT) {
             Ok(line) => {
                 self.read.borrow_mut().push(line.clone());
                 Some(line)
             }
             Err(RecvTimeoutError::Disconnected) => None,
             Err(RecvTimeoutError::Timeout) => panic!(
-                "waited in vain for a line or the end. Until now:\n{}",
+                "timed out waiting for a line. Received so far:\n{}",
                 self.read.borrow().join("\n")
             ),
         }
     }
 
     /// Returns the next line that matches `predicate`, or `None` if the stream ends first.
-    pub fn find(&self, is_wanted: impl Fn(&str) -> bool) -> Option<String> {
-        std::iter::from_fn(|| self.line()).find(|line| is_wanted(line))
+    pub fn find(&self, predicate: impl Fn(&str) -> bool) -> Option<String> {
+        std::iter::from_fn(|| self.line()).find(|line| predicate(line))
     }
 
     /// Reads all remaining lines.

@@ -35,7 +35,7 @@ use wait::{Check, Wait};
 
 pub use blocked_start::BlockedStart;
 pub use host::Host;
-pub use laptop::Answer;
+pub use laptop::AddressRecord;
 pub use machine::HOSTNAME;
 pub use resolver::{Resolver, Software};
 
@@ -63,19 +63,19 @@ pub struct Lan {
 
 impl Lan {
     /// Creates a network without hosts. Prints a note and returns `None` if network namespaces are not available.
-    pub fn lay() -> Option<Self> {
-        match Self::try_lay() {
+    pub fn create() -> Option<Self> {
+        match Self::try_create() {
             Ok(lan) => Some(lan),
-            Err(why) => {
+            Err(reason) => {
                 // Avoid `eprintln!`, whose output is shown only for failing tests.
                 _ = std::io::stderr()
-                    .write_all(format!("\nnot run: hosts on a real network ({why})\n").as_bytes());
+                    .write_all(format!("\nnot run: hosts on a real network ({reason})\n").as_bytes());
                 None
             }
         }
     }
 
-    fn try_lay() -> Result<Self, String> {
+    fn try_create() -> Result<Self, String> {
         let switch = Machine::start()?;
         switch.run("ip link add lan type bridge mcast_snooping 0 && ip link set lan up");
         let address = Ipv4Addr::new(10, 77, 0, LAPTOP);
@@ -104,15 +104,15 @@ impl Lan {
     pub fn add(&mut self, count: usize, card: &str) {
         for _ in 0..count {
             let number = self.hosts.len();
-            let machine = Machine::start().expect("as the ones before");
+            let machine = Machine::start().expect("network namespaces are available");
             self.plug_in(&machine, "eth0", &format!("port{number}"));
             let address = self.fresh_address();
             let lease = Arc::new(Mutex::new(address));
-            let way = self.laptop.way_to(Destination::Host(Arc::clone(&lease)));
+            let proxy = self.laptop.proxy_to(Destination::Host(Arc::clone(&lease)));
             let folder = self.folder.path().join(format!("host{number}"));
-            let mut host = Host::new(machine, lease, way, folder);
+            let mut host = Host::new(machine, lease, proxy, folder);
             host.set_card(card);
-            host.lend(address);
+            host.set_address(address);
             self.hosts.push(host);
         }
     }
@@ -145,7 +145,7 @@ impl Lan {
         for (host, last) in self.hosts.iter_mut().zip(1_u8..) {
             self.switch
                 .run(&format!("ip link set port{} master private", last - 1));
-            host.lend(Ipv4Addr::new(10, 88, 0, last));
+            host.set_address(Ipv4Addr::new(10, 88, 0, last));
         }
     }
 
@@ -167,7 +167,7 @@ impl Lan {
     pub fn url_by_name(&self, resolver: &Arc<Resolver>) -> String {
         format!(
             "http://{}",
-            self.laptop.way_to(Destination::Name(Arc::downgrade(resolver)))
+            self.laptop.proxy_to(Destination::Name(Arc::downgrade(resolver)))
         )
     }
 
@@ -186,7 +186,7 @@ impl Lan {
 
     /// Returns an address that has not been used yet.
     pub fn fresh_address(&mut self) -> Ipv4Addr {
-        let last = self.leases.pop().expect("there are enough for a test");
+        let last = self.leases.pop().expect("an unused address is left");
         Ipv4Addr::new(10, 77, 0, last)
     }
 
@@ -218,12 +218,12 @@ impl Lan {
     }
 
     /// Looks up a name such as `bramble.local` by multicast DNS.
-    pub fn ask(&self, name: &str) -> BTreeSet<Answer> {
-        self.laptop.ask(name)
+    pub fn resolve(&self, name: &str) -> BTreeSet<AddressRecord> {
+        self.laptop.resolve(name)
     }
 
     /// Runs `work` on a thread in the laptop's network namespace.
-    pub fn elsewhere<T: Send>(&self, work: impl FnOnce() -> T + Send) -> T {
+    pub fn on_laptop<T: Send>(&self, work: impl FnOnce() -> T + Send) -> T {
         self.laptop.machine.inside(work)
     }
 
@@ -235,14 +235,16 @@ impl Lan {
 
     /// Waits until every running host reports the same leader, and lists all running hosts as up at their current
     /// addresses. Returns the nodes.
-    pub fn wait_for_one_bramble(&self, within: Duration) -> Vec<Value> {
-        let on = || self.hosts.iter().filter(|host| host.is_on());
-        let nodes = self.wait("one bramble of all hosts", within, |_| {
-            let mut seen: Vec<_> = on().map(|host| self.whole_bramble(host)).collect::<Option<_>>()?;
-            let leaders: BTreeSet<_> = seen.iter().map(|nodes| self.leader_among(nodes)).collect();
-            (leaders.len() == 1).then(|| seen.pop()).flatten()
+    pub fn wait_for_one_bramble(&self, timeout: Duration) -> Vec<Value> {
+        let running = || self.hosts.iter().filter(|host| host.is_on());
+        let nodes = self.wait("one bramble of all hosts", timeout, |_| {
+            let mut views: Vec<_> = running()
+                .map(|host| self.complete_node_list(host))
+                .collect::<Option<_>>()?;
+            let leaders: BTreeSet<_> = views.iter().map(|nodes| self.leader_among(nodes)).collect();
+            (leaders.len() == 1).then(|| views.pop()).flatten()
         });
-        let authorities: BTreeSet<_> = on().map(Host::authority).collect();
+        let authorities: BTreeSet<_> = running().map(Host::authority).collect();
         assert_eq!(authorities.len(), 1, "all are part of the same bramble");
         nodes
     }
@@ -262,7 +264,7 @@ impl Lan {
     pub fn memory(&self) -> String {
         let nodes = self.hosts.first().map(Host::nodes).unwrap_or_default();
         let line = |host: &Host| {
-            let (all, own) = host.memory_kib();
+            let (total, anonymous) = host.memory_kib();
             let node = nodes.iter().find(|node| address(node) == Some(host.address()));
             let role = match node {
                 Some(node) if node["leader"] == true => "leader",
@@ -272,8 +274,8 @@ impl Lan {
             let mib = |kib: u64| kib as f64 / 1024.0;
             format!(
                 "{role}: {:.1} MiB resident, {:.1} of them its own\n",
-                mib(all),
-                mib(own)
+                mib(total),
+                mib(anonymous)
             )
         };
         let mut lines: Vec<_> = self.hosts.iter().map(line).collect();
@@ -282,17 +284,17 @@ impl Lan {
     }
 
     /// Returns `host`'s node list, if exactly the running hosts are up and there is one leader.
-    fn whole_bramble(&self, host: &Host) -> Option<Vec<Value>> {
+    fn complete_node_list(&self, host: &Host) -> Option<Vec<Value>> {
         let nodes = host.nodes();
         let up: BTreeSet<_> = nodes
             .iter()
             .filter(|node| node["phase"] == "up")
             .map(address)
             .collect();
-        let on = self.hosts.iter().filter(|host| host.is_on());
-        let wanted: BTreeSet<_> = on.map(|host| Some(host.address())).collect();
+        let running = self.hosts.iter().filter(|host| host.is_on());
+        let expected: BTreeSet<_> = running.map(|host| Some(host.address())).collect();
         let leaders = nodes.iter().filter(|node| node["leader"] == true).count();
-        (up == wanted && leaders == 1).then_some(nodes)
+        (up == expected && leaders == 1).then_some(nodes)
     }
 
     /// Returns the index of the leader's host, given a node list from the API.
@@ -303,10 +305,10 @@ impl Lan {
     }
 
     /// Waits until all hosts form one bramble with this many controllers, all of them voters. Returns the leader's host.
-    pub fn wait_for_controllers(&self, count: usize, within: Duration) -> usize {
+    pub fn wait_for_controllers(&self, count: usize, timeout: Duration) -> usize {
         let what = format!("{count} controllers");
-        self.wait(&what, within, |lan| {
-            let nodes = lan.wait_for_one_bramble(within);
+        self.wait(&what, timeout, |lan| {
+            let nodes = lan.wait_for_one_bramble(timeout);
             let voters = nodes.iter().filter(|node| node["votes"] == true);
             (voters.count() == count)
                 .then(|| lan.leader_among(&nodes))

@@ -16,7 +16,7 @@ use tokio::{
     time::timeout,
 };
 
-use crate::following::Following;
+use crate::following::StreamingResponse;
 
 /// Returns the runtime that all clients in this process share.
 pub fn runtime() -> &'static Runtime {
@@ -35,13 +35,13 @@ pub fn runtime() -> &'static Runtime {
 pub struct Client {
     base: String,
     headers: Vec<(String, String)>,
-    patience: Option<Duration>,
+    timeout: Option<Duration>,
     pool: Pool<HttpConnector, Full<Bytes>>,
 }
 
 /// A complete response.
 #[derive(Debug)]
-pub struct Answer {
+pub struct TestResponse {
     /// The status.
     pub status: StatusCode,
     /// The headers.
@@ -50,7 +50,7 @@ pub struct Answer {
     pub body: Bytes,
 }
 
-impl Answer {
+impl TestResponse {
     /// Returns the body as text.
     pub fn text(&self) -> String {
         String::from_utf8_lossy(&self.body).into_owned()
@@ -77,7 +77,7 @@ impl Client {
         Self {
             base: base.trim_end_matches('/').to_owned(),
             headers: Vec::new(),
-            patience: None,
+            timeout: None,
             pool,
         }
     }
@@ -97,12 +97,12 @@ impl Client {
     /// Adds the cookie that the portal's sign-in page sets for these credentials.
     pub fn with_session(self, user: &str, password: &str) -> Self {
         let password = password.replace('%', "%25").replace('+', "%2B");
-        let answer = self
+        let response = self
             .clone()
             .with("content-type", "application/x-www-form-urlencoded")
             .post("/ui/sign-in", format!("user={user}&password={password}"));
-        assert_eq!(answer.status, 303, "{}", answer.text());
-        let cookie = answer.header("set-cookie").split(';').next();
+        assert_eq!(response.status, 303, "{}", response.text());
+        let cookie = response.header("set-cookie").split(';').next();
         self.with("cookie", cookie.expect("a cookie"))
     }
 
@@ -113,7 +113,7 @@ impl Client {
     }
 
     /// Appends `path` to the base URL.
-    pub fn below(mut self, path: &str) -> Self {
+    pub fn with_path_prefix(mut self, path: &str) -> Self {
         self.base.push_str(path);
         self
     }
@@ -127,8 +127,8 @@ impl Client {
     }
 
     /// Sets the timeout after which an incomplete response is treated as no response.
-    pub fn patient(mut self, patience: Duration) -> Self {
-        self.patience = Some(patience);
+    pub fn with_timeout(mut self, timeout: Duration) -> Self {
+        self.timeout = Some(timeout);
         self
     }
 
@@ -143,8 +143,8 @@ impl Client {
     }
 
     /// Sends a GET request and returns the lines of the streaming response as they arrive.
-    pub fn follow(&self, path: &str) -> Following {
-        Following::begin(&self.pool, self.request("GET", path, Bytes::new()))
+    pub fn follow(&self, path: &str) -> StreamingResponse {
+        StreamingResponse::start(&self.pool, self.request("GET", path, Bytes::new()))
     }
 
     /// Sends a GET request, and returns the streaming body if it succeeds.
@@ -163,12 +163,12 @@ impl Client {
         method: &str,
         path: &str,
         body: Bytes,
-    ) -> impl Future<Output = Option<Answer>> + Send + use<> {
-        let answer = self.pool.request(self.request(method, path, body));
+    ) -> impl Future<Output = Option<TestResponse>> + Send + use<> {
+        let response = self.pool.request(self.request(method, path, body));
         async {
-            let (parts, body) = answer.await.ok()?.into_parts();
+            let (parts, body) = response.await.ok()?.into_parts();
             let body = body.collect().await.ok()?.to_bytes();
-            Some(Answer {
+            Some(TestResponse {
                 status: parts.status,
                 headers: parts.headers,
                 body,
@@ -177,34 +177,34 @@ impl Client {
     }
 
     /// Sends a request. Returns `None` if there is no response.
-    pub fn try_send(&self, method: &str, path: &str, body: impl Into<Bytes>) -> Option<Answer> {
+    pub fn try_send(&self, method: &str, path: &str, body: impl Into<Bytes>) -> Option<TestResponse> {
         let exchange = self.exchange(method, path, body.into());
         runtime().block_on(async {
-            match self.patience {
-                Some(patience) => timeout(patience, exchange).await.ok()?,
+            match self.timeout {
+                Some(limit) => timeout(limit, exchange).await.ok()?,
                 None => exchange.await,
             }
         })
     }
 
     /// Sends a request, and panics if there is no response.
-    pub fn send(&self, method: &str, path: &str, body: impl Into<Bytes>) -> Answer {
+    pub fn send(&self, method: &str, path: &str, body: impl Into<Bytes>) -> TestResponse {
         self.try_send(method, path, body)
             .unwrap_or_else(|| panic!("no response to {method} {}{path}", self.base))
     }
 
     /// Sends a GET request.
-    pub fn get(&self, path: &str) -> Answer {
+    pub fn get(&self, path: &str) -> TestResponse {
         self.send("GET", path, Bytes::new())
     }
 
     /// Sends a POST request.
-    pub fn post(&self, path: &str, body: impl Into<Bytes>) -> Answer {
+    pub fn post(&self, path: &str, body: impl Into<Bytes>) -> TestResponse {
         self.send("POST", path, body)
     }
 
     /// Sends a POST request with a JSON body.
-    pub fn post_json(&self, path: &str, body: &Value) -> Answer {
+    pub fn post_json(&self, path: &str, body: &Value) -> TestResponse {
         self.post(path, body.to_string())
     }
 }

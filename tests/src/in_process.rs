@@ -27,28 +27,28 @@ use agent::engine::fake::{FakeEngine, SharedFakeEngine};
 use api::updates::Version;
 use bytes::Bytes;
 use fixtures::update::PUBLIC_KEY;
-use node::{End, Network};
+use node::{ExitReason, Network};
 use serde_json::{Value, json};
 use tokio::{net::TcpListener, runtime::Runtime, task::JoinHandle, time::sleep};
 use tokio_util::sync::CancellationToken;
 use tracing::Dispatch;
 
 use crate::{
-    http_client::{Answer, Client},
+    http_client::{Client, TestResponse},
     inbox::Inbox,
     reserved::Reserved,
     table::PASSWORD,
 };
 pub use program::node_config;
 use program::{Log, runtime};
-pub use replica::{Invocation, Received, answer_as_replica};
+pub use replica::{Invocation, Received, serve_as_replica};
 pub use slots::Firmware;
 
 /// The step by which the clocks advance. A node sees another node's action in the same step or the next.
 const STEP: Duration = Duration::from_millis(5);
 
 /// The time limit for any wait, in simulated time.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A group of in-process nodes, configured as each other's peers.
 #[derive(Debug)]
@@ -59,7 +59,7 @@ pub struct Nodes {
     /// The elapsed simulated time.
     now: Duration,
     /// How long replicas take for an invocation, in milliseconds.
-    takes: Arc<AtomicU64>,
+    latency_ms: Arc<AtomicU64>,
     received: Received,
     _folders: [tempfile::TempDir; 2],
 }
@@ -79,7 +79,7 @@ struct Node {
     /// Whether the program is paused, as if its card had stalled.
     frozen: bool,
     /// A program version that crashes at start-up on this node.
-    broken: Option<Version>,
+    broken_version: Option<Version>,
     /// The firmware, if the card has two system slots.
     firmware: Option<Firmware>,
     log: Log,
@@ -91,22 +91,22 @@ struct Node {
 struct Running {
     runtime: Runtime,
     stop: CancellationToken,
-    ended: JoinHandle<anyhow::Result<End>>,
+    ended: JoinHandle<anyhow::Result<ExitReason>>,
 }
 
 /// A request in flight.
 #[derive(Debug)]
-pub struct Sent(JoinHandle<Option<Answer>>);
+pub struct PendingRequest(JoinHandle<Option<TestResponse>>);
 
 /// Clients that invoke a function in a loop.
 #[derive(Debug, Default)]
 pub struct Clients {
     stop: CancellationToken,
-    answered: Arc<AtomicU64>,
+    succeeded: Arc<AtomicU64>,
     failed: Arc<AtomicU64>,
 }
 
-impl Sent {
+impl PendingRequest {
     /// Returns whether the request has completed or failed.
     pub fn is_finished(&self) -> bool {
         self.0.is_finished()
@@ -116,7 +116,7 @@ impl Sent {
 impl Clients {
     /// Stops the clients, and returns the numbers of successful and failed invocations.
     pub fn end(self) -> (u64, u64) {
-        (self.answered.load(Relaxed), self.failed.load(Relaxed))
+        (self.succeeded.load(Relaxed), self.failed.load(Relaxed))
     }
 }
 
@@ -128,20 +128,20 @@ impl Drop for Clients {
 
 impl Nodes {
     /// Creates `count` powered-off nodes, with `card` as their `bramble.toml`.
-    pub fn set(count: usize, card: &str) -> Self {
-        Self::set_apart(&[count], card)
+    pub fn new(count: usize, card: &str) -> Self {
+        Self::in_groups(&[count], card)
     }
 
     /// Creates groups of the given sizes. Each node has only its own group as peers.
-    pub fn set_apart(groups: &[usize], card: &str) -> Self {
+    pub fn in_groups(groups: &[usize], card: &str) -> Self {
         let outside = runtime();
         let listener = outside.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
         let replica = listener.local_addr().unwrap();
-        let takes = Arc::default();
+        let latency_ms = Arc::default();
         let received = Received::default();
-        outside.spawn(answer_as_replica(
+        outside.spawn(serve_as_replica(
             listener,
-            Arc::clone(&takes),
+            Arc::clone(&latency_ms),
             Arc::clone(&received),
         ));
         // Prefer a folder in memory, because every disk sync stalls all nodes.
@@ -164,10 +164,10 @@ impl Nodes {
                 .collect();
             for reserved in group {
                 let (number, log) = (nodes.len(), Log::default());
-                let (node, kept) = (number.to_string(), versions.path().join(number.to_string()));
+                let (node, program_folder) = (number.to_string(), versions.path().join(number.to_string()));
                 fs::create_dir(folder.path().join(&node)).unwrap();
-                fs::create_dir(&kept).unwrap();
-                symlink(kept, folder.path().join(node).join("program")).unwrap();
+                fs::create_dir(&program_folder).unwrap();
+                symlink(program_folder, folder.path().join(node).join("program")).unwrap();
                 nodes.push(Node {
                     folder: folder.path().join(number.to_string()),
                     http: reserved[0].address,
@@ -175,11 +175,11 @@ impl Nodes {
                     metrics: reserved[2].address,
                     card: format!("peers = {}\n{card}", json!(peers)),
                     serial: format!("10000000{number:08x}"),
-                    engine: SharedFakeEngine::new(FakeEngine::answering_at(replica)),
-                    network: Network::to_cut(),
+                    engine: SharedFakeEngine::new(FakeEngine::listening_at(replica)),
+                    network: Network::partitionable(),
                     running: None,
                     frozen: false,
-                    broken: None,
+                    broken_version: None,
                     firmware: None,
                     logger: log.logger(),
                     log,
@@ -191,7 +191,7 @@ impl Nodes {
             nodes,
             outside,
             now: Duration::ZERO,
-            takes,
+            latency_ms,
             received,
             _folders: [folder, versions],
         }
@@ -207,7 +207,7 @@ impl Nodes {
     }
 
     /// Advances simulated time.
-    pub fn pass(&mut self, time: Duration) {
+    pub fn advance(&mut self, time: Duration) {
         let until = self.now + time;
         while self.now < until {
             self.step();
@@ -218,9 +218,9 @@ impl Nodes {
     pub fn work(&mut self, seconds: u32, busy: Duration) {
         for _ in 0..seconds {
             for node in &self.nodes {
-                node.engine.lock().work(busy);
+                node.engine.lock().add_cpu_time(busy);
             }
-            self.pass(Duration::from_secs(1));
+            self.advance(Duration::from_secs(1));
         }
     }
 
@@ -237,14 +237,18 @@ impl Nodes {
     }
 
     /// Advances time until `check` returns a value.
-    pub fn wait<T>(&mut self, what: &str, mut there: impl FnMut(&mut Self) -> Option<T>) -> T {
-        let until = self.now + PATIENCE;
+    pub fn wait<T>(&mut self, what: &str, mut check: impl FnMut(&mut Self) -> Option<T>) -> T {
+        let until = self.now + TIMEOUT;
         loop {
-            if let Some(found) = there(self) {
+            if let Some(found) = check(self) {
                 return found;
             }
-            assert!(self.now < until, "waited in vain for {what}{}", self.last_lines());
-            self.pass(STEP * 10);
+            assert!(
+                self.now < until,
+                "timed out waiting for {what}{}",
+                self.last_lines()
+            );
+            self.advance(STEP * 10);
         }
     }
 
@@ -253,13 +257,13 @@ impl Nodes {
     }
 
     /// Sends a request and advances time until the response arrives. Returns `None` if there is none.
-    fn try_send(&mut self, client: &Client, method: &str, path: &str, body: &Value) -> Option<Answer> {
+    fn try_send(&mut self, client: &Client, method: &str, path: &str, body: &Value) -> Option<TestResponse> {
         let sent = self.send(client, method, path, body);
-        self.answer_to(sent)
+        self.wait_for_response(sent)
     }
 
     /// Starts a JSON request without advancing time.
-    pub fn send(&self, client: &Client, method: &str, path: &str, body: &Value) -> Sent {
+    pub fn send(&self, client: &Client, method: &str, path: &str, body: &Value) -> PendingRequest {
         let body = if body.is_null() {
             String::new()
         } else {
@@ -269,14 +273,20 @@ impl Nodes {
     }
 
     /// Starts a request with a raw body, without advancing time.
-    pub fn send_bytes(&self, client: &Client, method: &str, path: &str, body: impl Into<Bytes>) -> Sent {
+    pub fn send_bytes(
+        &self,
+        client: &Client,
+        method: &str,
+        path: &str,
+        body: impl Into<Bytes>,
+    ) -> PendingRequest {
         let _outside = self.outside.enter();
-        Sent(self.outside.spawn(client.exchange(method, path, body.into())))
+        PendingRequest(self.outside.spawn(client.exchange(method, path, body.into())))
     }
 
     /// Advances time until a request gets its response. Returns `None` if there is none.
-    pub fn answer_to(&mut self, Sent(exchange): Sent) -> Option<Answer> {
-        let until = self.now + PATIENCE;
+    pub fn wait_for_response(&mut self, PendingRequest(exchange): PendingRequest) -> Option<TestResponse> {
+        let until = self.now + TIMEOUT;
         while !exchange.is_finished() {
             if self.now >= until {
                 exchange.abort();
@@ -304,14 +314,14 @@ impl Nodes {
             .visitor(node)
             .with("content-type", "application/x-www-form-urlencoded");
         let sent = self.send_bytes(&visitor, "POST", "/ui/sign-in", form);
-        let answer = self.answer_to(sent).expect("the portal answers");
-        assert_eq!(answer.status, 303, "{}", answer.text());
-        self.with_session(node, &answer)
+        let response = self.wait_for_response(sent).expect("the portal responds");
+        assert_eq!(response.status, 303, "{}", response.text());
+        self.with_session(node, &response)
     }
 
     /// Returns a client for the session that a response started.
-    pub fn with_session(&self, node: usize, answer: &Answer) -> Client {
-        let cookie = answer.header("set-cookie").split(';').next();
+    pub fn with_session(&self, node: usize, response: &TestResponse) -> Client {
+        let cookie = response.header("set-cookie").split(';').next();
         self.visitor(node)
             .with("cookie", cookie.expect("a cookie"))
             .with("sec-fetch-site", "same-origin")
@@ -325,42 +335,47 @@ impl Nodes {
     /// Returns a node's Prometheus metrics.
     pub fn metrics(&mut self, node: usize) -> String {
         let prometheus = self.prometheus(node);
-        self.answer(&prometheus, "GET", "/metrics", &Value::Null).text()
+        self.request_as(&prometheus, "GET", "/metrics", &Value::Null)
+            .text()
     }
 
     /// Sends a request with `client`, and advances time until the response arrives.
-    pub fn answer(&mut self, client: &Client, method: &str, path: &str, body: &Value) -> Answer {
+    pub fn request_as(&mut self, client: &Client, method: &str, path: &str, body: &Value) -> TestResponse {
         self.try_send(client, method, path, body)
             .unwrap_or_else(|| panic!("no response to {method} {path}{}", self.last_lines()))
     }
 
     /// Sends a request to a node as admin, and returns the response.
-    pub fn ask(&mut self, node: usize, method: &str, path: &str, body: &Value) -> Answer {
+    pub fn request(&mut self, node: usize, method: &str, path: &str, body: &Value) -> TestResponse {
         let admin = self.visitor(node).signed_in("admin", PASSWORD);
-        self.answer(&admin, method, path, body)
+        self.request_as(&admin, method, path, body)
     }
 
     /// Uploads a file to a node as admin, and returns the response.
-    pub fn upload(&mut self, node: usize, path: &str, file: Vec<u8>) -> Answer {
+    pub fn upload(&mut self, node: usize, path: &str, file: Vec<u8>) -> TestResponse {
         let admin = self.visitor(node).signed_in("admin", PASSWORD);
         let sent = {
             let _outside = self.outside.enter();
-            Sent(self.outside.spawn(admin.exchange("POST", path, file.into())))
+            PendingRequest(self.outside.spawn(admin.exchange("POST", path, file.into())))
         };
-        self.answer_to(sent).expect("the node answers")
+        self.wait_for_response(sent).expect("the node responds")
     }
 
     /// Sends a request as admin, and asserts that it succeeds.
     pub fn change(&mut self, node: usize, method: &str, path: &str, body: &Value) {
-        let answer = self.ask(node, method, path, body);
-        assert!(answer.status.is_success(), "{method} {path}: {}", answer.text());
+        let response = self.request(node, method, path, body);
+        assert!(
+            response.status.is_success(),
+            "{method} {path}: {}",
+            response.text()
+        );
     }
 
     /// Calls a function through a node's gateway, and returns whether the status is 200.
     pub fn invoke(&mut self, node: usize, function: &str) -> bool {
         let visitor = self.visitor(node);
-        let answer = self.try_send(&visitor, "GET", &format!("/function/{function}"), &Value::Null);
-        answer.is_some_and(|answer| answer.status == 200)
+        let response = self.try_send(&visitor, "GET", &format!("/function/{function}"), &Value::Null);
+        response.is_some_and(|response| response.status == 200)
     }
 
     /// Returns the invocations that replicas have received.
@@ -369,9 +384,9 @@ impl Nodes {
     }
 
     /// Sets how long each subsequent invocation takes.
-    pub fn invocations_take(&self, time: Duration) {
+    pub fn set_invocation_time(&self, time: Duration) {
         let millis = u64::try_from(time.as_millis()).unwrap();
-        self.takes.store(millis, Relaxed);
+        self.latency_ms.store(millis, Relaxed);
     }
 
     /// Starts `count` clients that invoke a function through a node until the returned value is dropped. Each waits for
@@ -381,12 +396,12 @@ impl Nodes {
         let clients = Clients::default();
         for _ in 0..count {
             let (visitor, path) = (visitor.clone(), path.clone());
-            let (answered, failed) = (Arc::clone(&clients.answered), Arc::clone(&clients.failed));
+            let (succeeded, failed) = (Arc::clone(&clients.succeeded), Arc::clone(&clients.failed));
             let client = async move {
                 loop {
-                    let answer = visitor.exchange("GET", &path, Bytes::new()).await;
-                    let counter = if answer.is_some_and(|answer| answer.status == 200) {
-                        &answered
+                    let response = visitor.exchange("GET", &path, Bytes::new()).await;
+                    let counter = if response.is_some_and(|response| response.status == 200) {
+                        &succeeded
                     } else {
                         &failed
                     };
@@ -404,23 +419,23 @@ impl Nodes {
     /// Fetches a JSON array as admin. Returns an empty list if the request fails.
     pub fn list(&mut self, node: usize, path: &str) -> Vec<Value> {
         let admin = self.visitor(node).signed_in("admin", PASSWORD);
-        let answer = self.try_send(&admin, "GET", path, &Value::Null);
-        let list = answer.filter(|answer| answer.status == 200);
-        list.map_or_else(Vec::new, |answer| {
-            answer.json().as_array().cloned().unwrap_or_default()
+        let response = self.try_send(&admin, "GET", path, &Value::Null);
+        let list = response.filter(|response| response.status == 200);
+        list.map_or_else(Vec::new, |response| {
+            response.json().as_array().cloned().unwrap_or_default()
         })
     }
 
     /// Sets the admin password with the first-visit code.
     pub fn first_visit(&mut self, node: usize) {
-        let code = self.wait("the code of the first visit", |nodes| {
+        let code = self.wait("the first-visit code", |nodes| {
             let log = nodes.log(node);
             let (_, code) = log.rsplit_once("with the code ")?;
             Some(code.lines().next()?.trim().to_owned())
         });
         let visit = json!({"code": code, "password": PASSWORD});
-        let answer = self.ask(node, "POST", "/api/v1/first-visit", &visit);
-        assert_eq!(answer.status, 204, "{}", answer.text());
+        let response = self.request(node, "POST", "/api/v1/first-visit", &visit);
+        assert_eq!(response.status, 204, "{}", response.text());
     }
 
     /// Returns the nodes that `node` reports as up.
@@ -440,7 +455,10 @@ impl Nodes {
 
     /// Returns the index of the node that an entry of `/api/v1/nodes` describes.
     pub fn number(&self, entry: &Value) -> usize {
-        let is_it = |node: &Node| entry["address"] == node.node_port.to_string();
-        self.nodes.iter().position(is_it).expect("it is one of them")
+        let has_address = |node: &Node| entry["address"] == node.node_port.to_string();
+        self.nodes
+            .iter()
+            .position(has_address)
+            .expect("the entry describes a test node")
     }
 }

@@ -10,17 +10,17 @@ use porcupine_rs::{CheckResult, Model, Operation, check_operations_timeout};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use crate::http_client::{Answer, Client};
+use crate::http_client::{Client, TestResponse};
 
 const KEYS: usize = 4;
 
-const PATIENCE: Duration = Duration::from_secs(8);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Limits the search for a valid order, which can take very long if none exists.
-const SEARCH: Duration = Duration::from_secs(120);
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Written values are distinct multiples of this, so that a later value shows which one it derives from.
-const APART: i64 = 1000;
+const VALUE_SPACING: i64 = 1000;
 
 /// A request and its result.
 #[derive(Clone, Copy, Debug)]
@@ -70,7 +70,7 @@ struct Recorded {
 impl Requests {
     /// Reads and writes keys under the client's base URL until `stop` is cancelled, waiting up to `pause` between
     /// requests.
-    pub async fn make(self, client: Client, seed: u64, pause: Duration, stop: CancellationToken) {
+    pub async fn run_client(self, client: Client, seed: u64, pause: Duration, stop: CancellationToken) {
         let mut random = Rng::with_seed(seed);
         // After a failure, send only reads until one succeeds, because each unacknowledged write multiplies the orders
         // to search.
@@ -78,7 +78,10 @@ impl Requests {
         while !stop.is_cancelled() {
             let key = random.usize(..KEYS);
             is_served = match random.u8(..4) {
-                0 if is_served => self.write(&client, key, Request::Put(self.now() * APART)).await,
+                0 if is_served => {
+                    self.write(&client, key, Request::Put(self.now() * VALUE_SPACING))
+                        .await
+                }
                 1 if is_served => self.write(&client, key, Request::Add(None)).await,
                 _ => self.read(&client, key).await,
             };
@@ -93,35 +96,36 @@ impl Requests {
                 return false;
             }
         }
-        self.write(client, 0, Request::Put(self.now() * APART)).await
+        self.write(client, 0, Request::Put(self.now() * VALUE_SPACING))
+            .await
     }
 
     async fn read(&self, client: &Client, key: usize) -> bool {
-        let began = self.now();
-        let seen = match ask(client, "GET", &format!("/{key}"), String::new()).await {
-            Some(answer) if answer.status == 200 => number(&answer),
-            Some(answer) if answer.status == 404 && answer.text().contains("has no value") => 0,
+        let started = self.now();
+        let seen = match send(client, "GET", &format!("/{key}"), String::new()).await {
+            Some(response) if response.status == 200 => number(&response),
+            Some(response) if response.status == 404 && response.text().contains("has no value") => 0,
             _ => return false,
         };
-        self.record(key, began, self.now(), Request::Get(seen));
+        self.record(key, started, self.now(), Request::Get(seen));
         true
     }
 
     async fn write(&self, client: &Client, key: usize, request: Request) -> bool {
-        let began = self.now();
-        let answer = match request {
-            Request::Put(value) => ask(client, "PUT", &format!("/{key}"), value.to_string()).await,
-            _ => ask(client, "POST", &format!("/{key}?add=1"), String::new()).await,
+        let started = self.now();
+        let response = match request {
+            Request::Put(value) => send(client, "PUT", &format!("/{key}"), value.to_string()).await,
+            _ => send(client, "POST", &format!("/{key}?add=1"), String::new()).await,
         };
-        let (ended, request) = match answer {
-            Some(answer) if answer.status == 200 => (self.now(), Request::Add(Some(number(&answer)))),
-            Some(answer) if answer.status == 204 => (self.now(), request),
+        let (ended, request) = match response {
+            Some(response) if response.status == 200 => (self.now(), Request::Add(Some(number(&response)))),
+            Some(response) if response.status == 204 => (self.now(), request),
             // These responses guarantee that nothing was written.
-            Some(answer) if matches!(answer.status.as_u16(), 403 | 507) => return false,
-            Some(answer) if answer.text().contains("nothing was read or written") => return false,
+            Some(response) if matches!(response.status.as_u16(), 403 | 507) => return false,
+            Some(response) if response.text().contains("nothing was read or written") => return false,
             _ => (NEVER, request),
         };
-        self.record(key, began, ended, request);
+        self.record(key, started, ended, request);
         ended != NEVER
     }
 
@@ -140,10 +144,10 @@ impl Requests {
     pub fn check(&self) -> Result<(), String> {
         for (key, requests) in self.0.lock().keys.iter().enumerate() {
             let requests = without_unseen(requests);
-            let verdict = match check_operations_timeout(&requests, SEARCH) {
+            let verdict = match check_operations_timeout(&requests, SEARCH_TIMEOUT) {
                 CheckResult::Ok => continue,
                 CheckResult::Illegal => "are not linearizable",
-                CheckResult::Unknown => "have no order that is found in time",
+                CheckResult::Unknown => "could not be checked in time",
             };
             let lines: String = requests.iter().map(line).collect();
             return Err(format!("the requests for key {key} {verdict}:{lines}"));
@@ -168,28 +172,28 @@ impl Requests {
     }
 }
 
-async fn ask(client: &Client, method: &str, path: &str, body: String) -> Option<Answer> {
-    timeout(PATIENCE, client.exchange(method, path, Bytes::from(body)))
+async fn send(client: &Client, method: &str, path: &str, body: String) -> Option<TestResponse> {
+    timeout(REQUEST_TIMEOUT, client.exchange(method, path, Bytes::from(body)))
         .await
         .ok()?
 }
 
-fn number(answer: &Answer) -> i64 {
-    answer.text().parse().expect("only numbers are written")
+fn number(response: &TestResponse) -> i64 {
+    response.text().parse().expect("only numbers are written")
 }
 
 /// Omits writes that got no response and were never read, because they fit at the end of any order.
 fn without_unseen(requests: &[Operation<Register>]) -> Vec<Operation<Register>> {
     let seen = requests.iter().filter_map(|request| match request.op {
-        Request::Get(value) | Request::Add(Some(value)) => Some(value / APART),
+        Request::Get(value) | Request::Add(Some(value)) => Some(value / VALUE_SPACING),
         _ => None,
     });
     let seen: BTreeSet<i64> = seen.collect();
-    let counts = |request: &&Operation<Register>| match request.op {
-        Request::Put(value) if request.return_time == NEVER => seen.contains(&(value / APART)),
+    let is_relevant = |request: &&Operation<Register>| match request.op {
+        Request::Put(value) if request.return_time == NEVER => seen.contains(&(value / VALUE_SPACING)),
         _ => true,
     };
-    requests.iter().filter(counts).cloned().collect()
+    requests.iter().filter(is_relevant).cloned().collect()
 }
 
 fn line(request: &Operation<Register>) -> String {
@@ -205,8 +209,8 @@ mod tests {
 
     fn is_linearizable(history: &[(i64, i64, Request)]) -> bool {
         let requests = Requests::default();
-        for (began, ended, request) in history {
-            requests.record(0, *began, *ended, *request);
+        for (started, ended, request) in history {
+            requests.record(0, *started, *ended, *request);
         }
         requests.check().is_ok()
     }

@@ -41,7 +41,7 @@ pub fn ready(demo: &Demo) -> Vec<String> {
 #[derive(Clone, Copy, Debug)]
 pub enum Loop {
     /// `while true; do curl …; sleep PAUSE; done`: each call waits for the one before.
-    InTurn(Duration),
+    Sequential(Duration),
     /// `while true; do curl … & sleep PAUSE; done`: calls start at a fixed interval.
     Every(Duration),
     /// A single burst of this many concurrent calls.
@@ -53,7 +53,7 @@ pub enum Loop {
 pub struct RunningLoop {
     stop: CancellationToken,
     calls: Arc<Mutex<Calls>>,
-    end: JoinHandle<()>,
+    task: JoinHandle<()>,
 }
 
 /// The results of a loop's calls so far.
@@ -62,21 +62,21 @@ pub struct Calls {
     /// The number of calls in progress.
     pub in_flight: u32,
     /// The durations of the calls that returned 200.
-    pub answered: Vec<Duration>,
+    pub succeeded: Vec<Duration>,
     /// The outcomes of the other calls.
     pub failed: Vec<String>,
 }
 
 impl Loop {
     /// Starts the loop. Each call runs for `call_duration`.
-    pub fn run(self, demo: &Demo, takes: Duration) -> RunningLoop {
+    pub fn run(self, demo: &Demo, call_duration: Duration) -> RunningLoop {
         let client = Client::new(&demo.portal)
             // Use a new connection for each call, as curl does.
             .with("connection", "close")
-            .with("x-sleep", &format!("{}ms", takes.as_millis()));
+            .with("x-sleep", &format!("{}ms", call_duration.as_millis()));
         let (stop, calls) = (CancellationToken::new(), Arc::default());
-        let end = runtime().spawn(repeat(self, client, Arc::clone(&calls), stop.clone()));
-        RunningLoop { stop, calls, end }
+        let task = runtime().spawn(repeat(self, client, Arc::clone(&calls), stop.clone()));
+        RunningLoop { stop, calls, task }
     }
 }
 
@@ -94,16 +94,16 @@ impl RunningLoop {
     /// Stops the loop, waits for the calls in flight, and returns the results.
     pub fn end(mut self) -> Calls {
         self.stop();
-        runtime().block_on(&mut self.end).expect("a loop does not panic");
+        runtime().block_on(&mut self.task).expect("a loop does not panic");
         std::mem::take(&mut *self.calls())
     }
 }
 
-async fn repeat(how: Loop, client: Client, calls: Arc<Mutex<Calls>>, stop: CancellationToken) {
+async fn repeat(kind: Loop, client: Client, calls: Arc<Mutex<Calls>>, stop: CancellationToken) {
     let call = move || make_call(client.clone(), Arc::clone(&calls));
-    let mut under_way = JoinSet::new();
-    match how {
-        Loop::InTurn(pause) => {
+    let mut in_flight = JoinSet::new();
+    match kind {
+        Loop::Sequential(pause) => {
             while !stop.is_cancelled() {
                 call().await;
                 sleep(pause).await;
@@ -112,26 +112,28 @@ async fn repeat(how: Loop, client: Client, calls: Arc<Mutex<Calls>>, stop: Cance
         Loop::Every(pause) => {
             let mut ticks = interval(pause);
             while stop.run_until_cancelled(ticks.tick()).await.is_some() {
-                under_way.spawn(call());
+                in_flight.spawn(call());
             }
         }
-        Loop::AtOnce(count) => (0..count).for_each(|_| _ = under_way.spawn(call())),
+        Loop::AtOnce(count) => (0..count).for_each(|_| _ = in_flight.spawn(call())),
     }
-    under_way.join_all().await;
+    in_flight.join_all().await;
 }
 
 async fn make_call(client: Client, calls: Arc<Mutex<Calls>>) {
     let calls = || calls.lock();
     calls().in_flight += 1;
-    let began = Instant::now();
-    let answer = client
+    let started = Instant::now();
+    let response = client
         .exchange("GET", &format!("/function/{FUNCTION}"), Bytes::new())
         .await;
     let mut calls = calls();
     calls.in_flight -= 1;
-    match answer {
-        Some(answer) if answer.status == 200 => calls.answered.push(began.elapsed()),
-        Some(answer) => calls.failed.push(format!("{}: {}", answer.status, answer.text())),
-        None => calls.failed.push("no answer".to_owned()),
+    match response {
+        Some(response) if response.status == 200 => calls.succeeded.push(started.elapsed()),
+        Some(response) => calls
+            .failed
+            .push(format!("{}: {}", response.status, response.text())),
+        None => calls.failed.push("no response".to_owned()),
     }
 }

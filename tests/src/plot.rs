@@ -16,10 +16,10 @@ const WIDTH: f64 = 720.0;
 const LEFT: f64 = 56.0;
 const RIGHT: f64 = 700.0;
 
-const TITLE: f64 = 40.0;
-const LEGEND: f64 = 36.0;
-const CURVE: f64 = 84.0;
-const TIMES: f64 = 48.0;
+const TITLE_HEIGHT: f64 = 40.0;
+const LEGEND_HEIGHT: f64 = 36.0;
+const CURVE_HEIGHT: f64 = 84.0;
+const TIME_AXIS_HEIGHT: f64 = 48.0;
 
 /// A quantity over time.
 #[derive(Debug)]
@@ -32,7 +32,7 @@ pub struct Curve {
 
 /// Draws up to three curves.
 pub fn draw(title: &str, curves: &[Curve]) -> String {
-    let height = TITLE + (LEGEND + CURVE) * curves.len() as f64 + TIMES;
+    let height = TITLE_HEIGHT + (LEGEND_HEIGHT + CURVE_HEIGHT) * curves.len() as f64 + TIME_AXIS_HEIGHT;
     let seconds = curves.iter().flat_map(|curve| &curve.points);
     let times = ticks(seconds.map(|(second, _)| *second).fold(0.0, f64::max));
     let x = |second: f64| LEFT + (RIGHT - LEFT) * second / times[times.len() - 1];
@@ -45,13 +45,13 @@ pub fn draw(title: &str, curves: &[Curve]) -> String {
 "#
     );
     let mut line = |line: std::fmt::Arguments<'_>| _ = writeln!(svg, "{line}");
-    let mut bottom = TITLE;
+    let mut bottom = TITLE_HEIGHT;
     for (curve, colour) in curves.iter().zip(COLOURS) {
-        let top = bottom + LEGEND;
-        bottom = top + CURVE;
+        let top = bottom + LEGEND_HEIGHT;
+        bottom = top + CURVE_HEIGHT;
         let values = curve.points.iter().filter_map(|(_, value)| *value);
         let values = ticks(values.fold(0.0, f64::max));
-        let y = |value: f64| bottom - CURVE * value / values[values.len() - 1];
+        let y = |value: f64| bottom - CURVE_HEIGHT * value / values[values.len() - 1];
         let legend = top - 14.0;
         line(format_args!(
             r#"<path d="M{LEFT} {legend}h20" stroke="{colour}" stroke-width="3"/><text x="{}" y="{}">{}</text>"#,
@@ -102,11 +102,11 @@ pub fn draw(title: &str, curves: &[Curve]) -> String {
 }
 
 /// Returns two to seven round tick values, from zero to at least `max`.
-fn ticks(most: f64) -> Vec<f64> {
+fn ticks(max: f64) -> Vec<f64> {
     let mut steps = (0..).flat_map(|power| [1.0, 2.0, 5.0].map(|digit| digit * 10_f64.powi(power)));
-    let step = steps.find(|step| step * 6.0 >= most).unwrap_or(most);
+    let step = steps.find(|step| step * 6.0 >= max).unwrap_or(max);
     let mut ticks = vec![0.0, step];
-    while ticks[ticks.len() - 1] < most {
+    while ticks[ticks.len() - 1] < max {
         ticks.push(ticks.len() as f64 * step);
     }
     ticks

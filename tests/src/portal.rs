@@ -15,11 +15,15 @@ pub struct Page {
     /// The URL path.
     pub path: &'static str,
     /// A JavaScript expression that is true once the page has rendered, in any language.
-    pub whole: &'static str,
+    pub ready_when: &'static str,
 }
 
-const fn page(name: &'static str, path: &'static str, whole: &'static str) -> Page {
-    Page { name, path, whole }
+const fn page(name: &'static str, path: &'static str, ready_when: &'static str) -> Page {
+    Page {
+        name,
+        path,
+        ready_when,
+    }
 }
 
 /// The working functions that [`populate`] deploys, with their replica counts.
@@ -70,7 +74,7 @@ pub const PAGES: &[Page] = &[
 ];
 
 /// Deploys a running, a sleeping and an unplaceable function, and starts a lesson with a class.
-pub fn furnish(demo: &Demo) {
+pub fn populate(demo: &Demo) {
     for (name, replicas) in FUNCTIONS {
         demo.deploy(json!({"service": name, "image": format!("bramble/{name}:latest")}));
         demo.scale(name, replicas);

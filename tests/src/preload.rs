@@ -13,7 +13,7 @@ pub fn library(name: &str) -> TempPath {
         .args(["-shared", "-fPIC", "-Wall", "-Werror", "-o"])
         .args([&*library, &*source])
         .status()
-        .expect("where Rust links, there is a C compiler");
+        .expect("a C compiler is installed");
     assert!(built.success(), "{} does not compile", source.display());
     library
 }

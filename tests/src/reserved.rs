@@ -13,12 +13,12 @@ use tokio::net::TcpSocket;
 pub struct Reserved {
     /// The address for the program to listen on.
     pub address: SocketAddr,
-    _held: TcpSocket,
+    _socket: TcpSocket,
 }
 
 impl Reserved {
     /// Reserves a free port.
-    #[expect(clippy::new_without_default, reason = "each is another one")]
+    #[expect(clippy::new_without_default, reason = "each call reserves a different port")]
     pub fn new() -> Self {
         let reserve = || {
             let socket = TcpSocket::new_v4()?;
@@ -27,7 +27,7 @@ impl Reserved {
             socket.bind((Ipv4Addr::LOCALHOST, 0).into())?;
             Ok::<_, std::io::Error>(Self {
                 address: socket.local_addr()?,
-                _held: socket,
+                _socket: socket,
             })
         };
         reserve().expect("there are free ports on loopback")

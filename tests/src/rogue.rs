@@ -13,7 +13,7 @@ use tokio::net::TcpListener;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use transport::{
     Authority, Hosts, Identity,
-    join::{Admission, Attempt, Decision, HostSelf, JoinHost, JoinRequest, JoinSecret},
+    join::{Admission, Attempt, Decision, HostInfo, JoinHost, JoinRequest, JoinSecret},
     serve_with,
 };
 
@@ -21,7 +21,7 @@ use transport::{
 pub fn secret(key: &str) -> Arc<JoinSecret> {
     let on_card = key.lines().find_map(|line| line.strip_prefix("join_key = "));
     let key = on_card.map_or(key, |quoted| quoted.trim_matches('"'));
-    Arc::new(JoinSecret::stretch(key).expect("a key of a test is long enough"))
+    Arc::new(JoinSecret::stretch(key).expect("the test key is long enough"))
 }
 
 /// The leader of a rogue bramble, which would admit any node. It stops when this value is dropped.
@@ -36,7 +36,7 @@ pub struct Rogue {
 
 impl Rogue {
     /// Poses as the leader of a bramble with the join key `key`, ranked above the `real` one.
-    pub async fn listen(at: SocketAddr, real: BrambleId, key: &str) -> Self {
+    pub async fn listen(bind_address: SocketAddr, real: BrambleId, key: &str) -> Self {
         let id = |authority: &Authority| BrambleId::from_authority(authority.certificate());
         // If two brambles have both been used, nodes try the one with the lower id first.
         let authority = loop {
@@ -45,7 +45,7 @@ impl Rogue {
                 break authority;
             }
         };
-        let identity = Identity::issued_by(&authority).expect("it is its own authority");
+        let identity = Identity::issued_by(&authority).expect("the authority can issue a certificate");
         let identity = Arc::new(identity);
         let standing = Standing::Member {
             bramble: id(&authority),
@@ -55,16 +55,18 @@ impl Rogue {
             young: None,
         };
         let announcement = announcement(identity.id(), standing);
-        let me = HostSelf {
+        let host = HostInfo {
             announcement: announcement.clone(),
             authority: Some(authority.certificate().clone()),
             secret: Some(secret("another key of some length")),
         };
-        let join =
-            JoinHost::of_member(&identity, Arc::new(Gullible { me })).expect("a certificate can be made");
-        let listener = TcpListener::bind(at).await.expect("the address is free");
+        let join = JoinHost::for_member(&identity, Arc::new(RogueAdmission { host }))
+            .expect("a certificate can be made");
+        let listener = TcpListener::bind(bind_address)
+            .await
+            .expect("the address is free");
         let address = listener.local_addr().expect("bound above");
-        let nothing = hyper::service::service_fn(|_| async {
+        let empty_service = hyper::service::service_fn(|_| async {
             Ok::<_, std::convert::Infallible>(http::Response::new(String::new()))
         });
         let stop = CancellationToken::new();
@@ -72,7 +74,7 @@ impl Rogue {
             listener,
             identity,
             |_| true,
-            nothing,
+            empty_service,
             Hosts {
                 join: Some(join),
                 serial: None,
@@ -88,20 +90,20 @@ impl Rogue {
 }
 
 /// The rogue's admission handler, which panics if a node trusts it with a join request.
-struct Gullible {
-    me: HostSelf,
+struct RogueAdmission {
+    host: HostInfo,
 }
 
-impl Admission for Gullible {
-    fn host(&self) -> HostSelf {
-        self.me.clone()
+impl Admission for RogueAdmission {
+    fn host(&self) -> HostInfo {
+        self.host.clone()
     }
 
     fn decide<'a>(&'a self, _: &'a JoinRequest) -> BoxFuture<'a, Decision> {
         panic!("the rogue must not receive anything");
     }
 
-    fn refused(&self, _: &Attempt) {}
+    fn on_refused(&self, _: &Attempt) {}
 
-    fn waits_no_longer(&self, _: NodeId) {}
+    fn on_wait_ended(&self, _: NodeId) {}
 }

@@ -4,7 +4,7 @@
 pub fn run(sections: &[(&str, fn())]) {
     let wanted: Vec<String> = std::env::args()
         .skip(1)
-        .filter(|word| word != "--bench")
+        .filter(|argument| argument != "--bench")
         .collect();
     let names: Vec<_> = sections.iter().map(|(name, _)| *name).collect();
     assert!(

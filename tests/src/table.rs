@@ -37,7 +37,7 @@ pub struct Pi {
     /// The `bramble` program to run. Defaults to this build's.
     pub program: PathBuf,
     /// Additional command-line arguments.
-    pub words: Vec<String>,
+    pub extra_args: Vec<String>,
     /// Additional environment variables.
     pub environment: Vec<(String, String)>,
     child: Option<Child>,
@@ -55,7 +55,7 @@ pub struct Table {
 
 impl Table {
     /// Creates `count` Pis, all with the settings `card`.
-    pub fn set(count: usize, card: &str) -> Self {
+    pub fn new(count: usize, card: &str) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let pis = (0..count).map(|number| {
             let reserved = [Reserved::new(), Reserved::new()];
@@ -65,7 +65,7 @@ impl Table {
                 node_port: reserved[1].address,
                 serial: format!("10000000{number:08x}"),
                 program: program(),
-                words: Vec::new(),
+                extra_args: Vec::new(),
                 environment: Vec::new(),
                 child: None,
                 _reserved: reserved,
@@ -82,8 +82,8 @@ impl Table {
     }
 
     /// Like [`Self::new`], but with different serial numbers.
-    pub fn set_elsewhere(count: usize, card: &str) -> Self {
-        let mut table = Self::set(count, card);
+    pub fn with_other_serials(count: usize, card: &str) -> Self {
+        let mut table = Self::new(count, card);
         for (number, pi) in table.pis.iter_mut().enumerate() {
             pi.serial = format!("20000000{number:08x}");
         }
@@ -95,7 +95,7 @@ impl Table {
         let all = self.pis.iter().chain(&other.pis);
         let peers: Vec<_> = all.clone().map(|pi| pi.node_port.to_string()).collect();
         for pi in all {
-            pi.rewrite(|card| {
+            pi.edit_settings(|card| {
                 let lines = card.lines().map(|line| {
                     if line.starts_with("peers") {
                         format!("peers = {}", json!(peers))
@@ -115,12 +115,12 @@ impl Table {
 
     /// Waits until every Pi is a voting controller.
     pub fn wait_for_votes(&self) {
-        wait_for("all to vote", || {
+        wait_for("every Pi to be a voter", || {
             let nodes = self.pis[0].nodes();
-            let vote = nodes
+            let voters = nodes
                 .iter()
                 .filter(|node| node["votes"] == true && node["phase"] == "up");
-            (vote.count() == self.pis.len()).then_some(())
+            (voters.count() == self.pis.len()).then_some(())
         });
     }
 }
@@ -154,7 +154,7 @@ impl Pi {
             .args(["--virtual-board", &board.to_string()])
             .arg("--sign")
             .arg(self.folder.join("sign"))
-            .args(&self.words)
+            .args(&self.extra_args)
             .env_remove("BRAMBLE_ADMIN_PASSWORD")
             .envs(self.environment.iter().cloned())
             .stdin(Stdio::piped())
@@ -174,7 +174,7 @@ impl Pi {
     }
 
     /// Shuts the node down gracefully.
-    pub fn end(&mut self) {
+    pub fn shut_down(&mut self) {
         if let Some(mut child) = self.child.take() {
             // The node exits when its standard input is closed.
             drop(child.stdin.take());
@@ -184,7 +184,7 @@ impl Pi {
 
     /// Pauses the node as if its card had stalled, or resumes it.
     pub fn stall(&self, stalled: bool) {
-        let child = self.child.as_ref().expect("it is plugged in");
+        let child = self.child.as_ref().expect("the node is running");
         let pid = Pid::from_raw(i32::try_from(child.id()).unwrap()).unwrap();
         let signal = if stalled { Signal::STOP } else { Signal::CONT };
         kill_process(pid, signal).unwrap();
@@ -196,7 +196,7 @@ impl Pi {
     }
 
     /// Returns the message on the Pi's screen.
-    pub fn sign(&self) -> String {
+    pub fn screen(&self) -> String {
         fs::read_to_string(self.folder.join("sign")).unwrap_or_default()
     }
 
@@ -232,22 +232,22 @@ impl Pi {
     /// Performs the first visit and sets the password.
     pub fn first_visit(&self) {
         let visit = json!({"code": self.code(), "password": PASSWORD});
-        let answer = self.client().post_json("/api/v1/first-visit", &visit);
-        assert_eq!(answer.status, 204, "{}", answer.text());
+        let response = self.client().post_json("/api/v1/first-visit", &visit);
+        assert_eq!(response.status, 204, "{}", response.text());
     }
 
     /// Returns this Pi's node list, or an empty list if the request fails.
     pub fn nodes(&self) -> Vec<Value> {
-        let answer = self.admin().try_send("GET", "/api/v1/nodes", "");
-        let list = answer.filter(|answer| answer.status == 200);
-        list.map_or_else(Vec::new, |answer| answer.json().as_array().cloned().unwrap())
+        let response = self.admin().try_send("GET", "/api/v1/nodes", "");
+        let list = response.filter(|response| response.status == 200);
+        list.map_or_else(Vec::new, |response| response.json().as_array().cloned().unwrap())
     }
 
     /// Returns the nodes that are waiting for admission.
     pub fn waiting(&self) -> Vec<Value> {
-        let answer = self.admin().try_send("GET", "/api/v1/waiting", "");
-        let list = answer.filter(|answer| answer.status == 200);
-        list.map_or_else(Vec::new, |answer| answer.json().as_array().cloned().unwrap())
+        let response = self.admin().try_send("GET", "/api/v1/waiting", "");
+        let list = response.filter(|response| response.status == 200);
+        list.map_or_else(Vec::new, |response| response.json().as_array().cloned().unwrap())
     }
 }
 
@@ -271,7 +271,7 @@ impl Pi {
 
     /// Limits the size of each file that the node writes, in bytes. `None` removes the limit.
     pub fn fill_card(&self, bytes: Option<u64>) {
-        let child = self.child.as_ref().expect("it is plugged in");
+        let child = self.child.as_ref().expect("the node is running");
         let pid = Pid::from_raw(i32::try_from(child.id()).unwrap());
         let limit = Rlimit {
             current: bytes,
@@ -287,9 +287,9 @@ impl Pi {
 
     /// Returns whether the node has a Raft log whose newest segment contains `text`.
     pub fn has_logged(&self, text: &str) -> bool {
-        let is_in = |log: Vec<u8>| log.windows(text.len()).any(|bytes| bytes == text.as_bytes());
+        let contains_text = |log: Vec<u8>| log.windows(text.len()).any(|bytes| bytes == text.as_bytes());
         let raft = self.folder.join("state/raft");
-        raft.is_dir() && fs::read(last_log(&raft)).is_ok_and(is_in)
+        raft.is_dir() && fs::read(last_log(&raft)).is_ok_and(contains_text)
     }
 
     /// Zeroes the newest Raft log segment from the first occurrence of `text`, like a card that loses synced writes.
@@ -298,12 +298,12 @@ impl Pi {
         let mut log = fs::read(&last).unwrap();
         let text = text.as_bytes();
         let lost = log.windows(text.len()).position(|bytes| bytes == text);
-        log[lost.expect("it was written")..].fill(0);
+        log[lost.expect("the log contains the text")..].fill(0);
         fs::write(last, log).unwrap();
     }
 
     /// Edits the Pi's `bramble.toml`.
-    pub fn rewrite(&self, change: impl FnOnce(String) -> String) {
+    pub fn edit_settings(&self, change: impl FnOnce(String) -> String) {
         let file = self.folder.join("bramble.toml");
         let card = fs::read_to_string(&file).unwrap();
         fs::write(&file, change(card)).unwrap();

@@ -6,9 +6,9 @@ use crate::classroom::docker;
 
 /// Returns how long `work` takes.
 pub fn milliseconds(work: impl FnOnce()) -> f64 {
-    let began = Instant::now();
+    let started = Instant::now();
     work();
-    began.elapsed().as_secs_f64() * 1000.0
+    started.elapsed().as_secs_f64() * 1000.0
 }
 
 /// Returns the nearest-rank percentile of `values`.

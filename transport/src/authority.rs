@@ -23,17 +23,17 @@ pub enum AuthorityError {
     Read(#[source] rcgen::Error),
     /// The stored certificate and key are not a pair.
     #[error("the authority's certificate does not match its key")]
-    NotAPair,
+    KeyMismatch,
     /// The certificate request is corrupt, or not signed by the key that it names.
     #[error("failed to read a node's certificate request")]
     Request(#[source] rcgen::Error),
     /// The requested key is not the key that the sender authenticated with.
-    #[error("node {asked} requested a certificate for the key of {named}")]
-    AnotherKey {
+    #[error("node {sender} requested a certificate for the key of {key_owner}")]
+    WrongKey {
         /// The sender.
-        asked: NodeId,
+        sender: NodeId,
         /// The node that owns the requested key.
-        named: NodeId,
+        key_owner: NodeId,
     },
     /// Signing failed.
     #[error("failed to issue a certificate for node {node}")]
@@ -60,7 +60,7 @@ impl std::fmt::Debug for Authority {
 }
 
 /// Sets the widest validity period that other tools can parse. Nodes ignore these dates (see the `tls` module).
-fn dateless(params: &mut CertificateParams) {
+fn set_max_validity(params: &mut CertificateParams) {
     params.not_before = date_time_ymd(2000, 1, 1);
     params.not_after = date_time_ymd(9999, 12, 31);
 }
@@ -76,7 +76,7 @@ impl Authority {
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
         params.distinguished_name = name("bramble authority");
-        dateless(&mut params);
+        set_max_validity(&mut params);
         let certificate = params.self_signed(&key).map_err(AuthorityError::Create)?;
         Ok(Self {
             certificate: certificate.der().clone(),
@@ -96,7 +96,7 @@ impl Authority {
         let public_key = crate::verify::public_key_of(&certificate)
             .map_err(|_| AuthorityError::Read(rcgen::Error::CouldNotParseCertificate))?;
         if public_key.as_ref() != key.subject_public_key_info() {
-            return Err(AuthorityError::NotAPair);
+            return Err(AuthorityError::KeyMismatch);
         }
         let issuer = Issuer::from_ca_cert_der(&certificate, key).map_err(AuthorityError::Read)?;
         Ok(Self {
@@ -126,16 +126,16 @@ impl Authority {
         node: NodeId,
         public_key: &impl PublicKeyData,
     ) -> Result<CertificateDer<'static>, AuthorityError> {
-        let refuse = |source| AuthorityError::Issue { node, source };
-        let mut params = CertificateParams::new([san_of(node)]).map_err(refuse)?;
+        let issue_error = |source| AuthorityError::Issue { node, source };
+        let mut params = CertificateParams::new([san_of(node)]).map_err(issue_error)?;
         params.distinguished_name = name(&node.to_string());
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![
             ExtendedKeyUsagePurpose::ServerAuth,
             ExtendedKeyUsagePurpose::ClientAuth,
         ];
-        dateless(&mut params);
-        let certificate = params.signed_by(public_key, &self.issuer).map_err(refuse)?;
+        set_max_validity(&mut params);
+        let certificate = params.signed_by(public_key, &self.issuer).map_err(issue_error)?;
         Ok(certificate.der().clone())
     }
 
@@ -156,8 +156,8 @@ impl Authority {
 }
 
 /// Builds a distinguished name that contains only a common name.
-fn name(common: &str) -> DistinguishedName {
+fn name(common_name: &str) -> DistinguishedName {
     let mut name = DistinguishedName::new();
-    name.push(DnType::CommonName, common);
+    name.push(DnType::CommonName, common_name);
     name
 }

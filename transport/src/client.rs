@@ -19,9 +19,9 @@ use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
 use crate::{
-    Answer, Body, BoxError, Identity, Network, Stream,
-    guarded::{Guarded, hold},
-    liveness::Watched,
+    Body, BoxError, Identity, Network, ResponseBody, Stream,
+    guarded::{Guarded, duplicate_fd},
+    liveness::MonitoredSocket,
     peers::PeerPool,
     serial,
     verify::{san_of, server_name},
@@ -29,20 +29,20 @@ use crate::{
 
 /// The timeout for connecting to a peer, including the TLS handshake. A running node responds within milliseconds. The
 /// slowest handshake measured took half a second, on a busy Pi 2.
-const CONNECT_LIMIT: Duration = Duration::from_secs(2);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The delay before a peer's second address is tried. Further addresses follow at shorter intervals.
 const HEAD_START: Duration = Duration::from_millis(300);
-const NEXT_ADDRESS: Duration = Duration::from_millis(100);
+const NEXT_ADDRESS_DELAY: Duration = Duration::from_millis(100);
 
 /// The maximum number of discovered addresses that are tried for one peer.
-const MAX_SEEN: usize = 8;
+const MAX_DISCOVERED_ADDRESSES: usize = 8;
 
 /// The timeout for checking that a peer is alive.
-const THERE_LIMIT: Duration = Duration::from_millis(1500);
+const PROBE_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// A path that no node serves. Any response proves that the peer is alive.
-const NOWHERE: &str = "/v1/there";
+const PROBE_PATH: &str = "/v1/there";
 
 /// The number of HTTP/2 connections per peer for small calls. Each runs as one task at either end, so two connections
 /// can use two cores. The second opens only when the first is busy.
@@ -73,7 +73,7 @@ pub enum ConnectError {
     #[error("the node was removed from the bramble")]
     Blocked,
     /// The connection attempt timed out.
-    #[error("no response within {} s", CONNECT_LIMIT.as_secs())]
+    #[error("no response within {} s", CONNECT_TIMEOUT.as_secs())]
     TimedOut,
 }
 
@@ -90,7 +90,7 @@ pub enum ClientError {
         source: Arc<ConnectError>,
     },
     /// The peer refused the request without processing it.
-    NotTaken {
+    Refused {
         /// The peer.
         peer: Peer,
         /// The cause.
@@ -116,7 +116,7 @@ impl ToMessage for ClientError {
                 node = peer.id,
                 address = peer.address
             ),
-            Self::NotTaken { peer, .. } => message!(
+            Self::Refused { peer, .. } => message!(
                 "peers.request-refused",
                 "node {node} at {address} did not accept the request",
                 node = peer.id,
@@ -134,7 +134,7 @@ impl ToMessage for ClientError {
 
 impl ClientError {
     /// Whether the peer certainly did not process the request, so that it may be sent elsewhere.
-    pub fn nothing_was_begun(&self) -> bool {
+    pub fn is_safe_to_retry(&self) -> bool {
         !matches!(self, Self::Broken { .. })
     }
 }
@@ -148,7 +148,7 @@ pub struct Client {
     connections_per_peer: usize,
     runtime: Option<Handle>,
     /// Limits the number of serial connections.
-    serial: Arc<Semaphore>,
+    serial_permits: Arc<Semaphore>,
 }
 
 #[derive(Debug, Default)]
@@ -157,18 +157,18 @@ struct Pools {
     /// Blocked nodes. None of them has an open pool.
     blocked: BTreeSet<NodeId>,
     /// The addresses at which this node discovered each peer, best first.
-    seen: HashMap<NodeId, Vec<SocketAddr>>,
+    discovered: HashMap<NodeId, Vec<SocketAddr>>,
 }
 
 impl Pools {
-    fn seen(&self, node: NodeId) -> &[SocketAddr] {
-        self.seen.get(&node).map_or(&[], Vec::as_slice)
+    fn discovered(&self, node: NodeId) -> &[SocketAddr] {
+        self.discovered.get(&node).map_or(&[], Vec::as_slice)
     }
 
     /// Replaces the peer's address with the locally discovered address, if there is one. That is more reliable, because
     /// a node on two networks is reported with only one address.
-    fn placed(&self, peer: Peer) -> Peer {
-        let address = self.seen(peer.id).first().copied().unwrap_or(peer.address);
+    fn with_best_address(&self, peer: Peer) -> Peer {
+        let address = self.discovered(peer.id).first().copied().unwrap_or(peer.address);
         Peer { address, ..peer }
     }
 }
@@ -182,7 +182,7 @@ impl Client {
             pools: Arc::default(),
             connections_per_peer: CALL_CONNECTIONS,
             runtime: None,
-            serial: Arc::new(Semaphore::new(serial::MOST)),
+            serial_permits: Arc::new(Semaphore::new(serial::MAX_CONNECTIONS)),
         }
     }
 
@@ -197,7 +197,7 @@ impl Client {
 
     /// Sets the network to connect over.
     #[must_use]
-    pub fn over(self, network: &Network) -> Self {
+    pub fn with_network(self, network: &Network) -> Self {
         Self {
             network: network.clone(),
             ..self
@@ -206,7 +206,7 @@ impl Client {
 
     /// Runs handshakes and HTTP/2 connections on `runtime`, regardless of which runtime sends the requests.
     #[must_use]
-    pub fn driven_by(self, runtime: Handle) -> Self {
+    pub fn with_runtime(self, runtime: Handle) -> Self {
         Self {
             runtime: Some(runtime),
             ..self
@@ -228,7 +228,7 @@ impl Client {
         pools.blocked.clone_from(nodes);
         for node in nodes {
             if let Some(pool) = pools.open.remove(node) {
-                pool.cut.cancel();
+                pool.cancel.cancel();
             }
         }
     }
@@ -240,16 +240,16 @@ impl Client {
     }
 
     /// Sets the addresses at which `node` was discovered. The first takes priority over the address in a request.
-    pub fn seen_at(&self, node: NodeId, addresses: &[SocketAddr]) {
-        let addresses = &addresses[..addresses.len().min(MAX_SEEN)];
+    pub fn set_discovered_addresses(&self, node: NodeId, addresses: &[SocketAddr]) {
+        let addresses = &addresses[..addresses.len().min(MAX_DISCOVERED_ADDRESSES)];
         let mut pools = self.pools.write();
         if let Some(pool) = pools.open.get(&node) {
-            pool.set_seen(addresses);
+            pool.set_discovered(addresses);
         }
         if addresses.is_empty() {
-            pools.seen.remove(&node);
+            pools.discovered.remove(&node);
         } else {
-            pools.seen.insert(node, addresses.to_vec());
+            pools.discovered.insert(node, addresses.to_vec());
         }
     }
 
@@ -262,7 +262,7 @@ impl Client {
         &self,
         peer: Peer,
         mut request: Request<Body>,
-    ) -> Result<Response<Answer>, ClientError> {
+    ) -> Result<Response<ResponseBody>, ClientError> {
         let pool = self.pool(peer)?;
         let mut parts = std::mem::take(request.uri_mut()).into_parts();
         parts.scheme = Some(Scheme::HTTPS);
@@ -272,17 +272,17 @@ impl Client {
     }
 
     /// Returns whether `peer` responds to a probe within 1.5 seconds.
-    pub async fn is_there(&self, peer: Peer) -> bool {
-        let request = Request::get(NOWHERE).body(Body::empty());
-        let answer = self.request(peer, request.expect("a constant path"));
-        matches!(timeout(THERE_LIMIT, answer).await, Ok(Ok(_)))
+    pub async fn is_reachable(&self, peer: Peer) -> bool {
+        let request = Request::get(PROBE_PATH).body(Body::empty());
+        let response = self.request(peer, request.expect("a constant path"));
+        matches!(timeout(PROBE_TIMEOUT, response).await, Ok(Ok(_)))
     }
 
     /// Opens a serial connection to `peer`. Returns `None` if the peer does not accept serial connections, or if either
     /// node has reached its limit. Reads fail within seconds if the peer dies, and immediately if it is blocked.
-    pub async fn serial(&self, peer: Peer) -> Option<Box<dyn Stream>> {
-        let place = self.serial.clone().try_acquire_owned().ok()?;
-        let opened = self.pool(peer).ok()?.serial(&self.identity, place).await;
+    pub async fn open_serial(&self, peer: Peer) -> Option<Box<dyn Stream>> {
+        let permit = self.serial_permits.clone().try_acquire_owned().ok()?;
+        let opened = self.pool(peer).ok()?.open_serial(&self.identity, permit).await;
         opened
             .inspect_err(|error| debug!(error, "no serial connection"))
             .ok()
@@ -297,9 +297,9 @@ impl Client {
         &self,
         peer: Peer,
         mut request: Request<Body>,
-    ) -> Result<Response<Answer>, ClientError> {
+    ) -> Result<Response<ResponseBody>, ClientError> {
         let pool = self.pool(peer)?;
-        let (peer, cut) = (pool.peer, pool.cut.clone());
+        let (peer, cancel) = (pool.peer, pool.cancel.clone());
         let unreachable = |source| unreachable(peer, source);
         let connect = async {
             let mut stream = dial(
@@ -310,12 +310,12 @@ impl Client {
                 Alpn::Http1,
             )
             .await?;
-            let socket = hold(stream.socket()).map_err(ConnectError::Tcp)?;
+            let socket = duplicate_fd(stream.socket()).map_err(ConnectError::Tcp)?;
             let (stream, guard) = Guarded::new(stream, socket);
             tokio::spawn(async move {
                 tokio::select! {
-                    () = guard.gone() => {}
-                    () = cut.cancelled() => guard.cut(),
+                    () = guard.dropped() => {}
+                    () = cancel.cancelled() => guard.close(),
                 }
             });
             let (sender, connection) = http1::handshake(TokioIo::new(stream))
@@ -323,7 +323,7 @@ impl Client {
                 .map_err(|error| ConnectError::Http(error.into()))?;
             Ok((sender, connection))
         };
-        let (mut sender, connection) = timeout(CONNECT_LIMIT, connect)
+        let (mut sender, connection) = timeout(CONNECT_TIMEOUT, connect)
             .await
             .unwrap_or(Err(ConnectError::TimedOut))
             .map_err(unreachable)?;
@@ -333,9 +333,9 @@ impl Client {
             .try_into()
             .expect("a node's name is a header's value");
         request.headers_mut().insert(http::header::HOST, name);
-        let answer = sender.send_request(request).await;
-        answer
-            .map(|answer| answer.map(Answer::http1))
+        let response = sender.send_request(request).await;
+        response
+            .map(|response| response.map(ResponseBody::http1))
             .map_err(|source| ClientError::Broken {
                 peer,
                 source: Arc::new(source),
@@ -346,22 +346,22 @@ impl Client {
     fn pool(&self, peer: Peer) -> Result<Arc<PeerPool>, ClientError> {
         {
             let pools = self.pools.read();
-            let placed = pools.placed(peer);
-            if let Some(pool) = pools.open.get(&peer.id).filter(|pool| pool.peer == placed) {
-                pool.tell(peer.address);
+            let resolved = pools.with_best_address(peer);
+            if let Some(pool) = pools.open.get(&peer.id).filter(|pool| pool.peer == resolved) {
+                pool.set_reported(peer.address);
                 return Ok(pool.clone());
             }
         }
         let mut pools = self.pools.write();
-        let told = peer.address;
-        let peer = pools.placed(peer);
+        let reported = peer.address;
+        let peer = pools.with_best_address(peer);
         if pools.blocked.contains(&peer.id) {
             return Err(unreachable(peer, ConnectError::Blocked));
         }
-        let cut = match pools.open.get(&peer.id) {
+        let cancel = match pools.open.get(&peer.id) {
             Some(pool) if pool.peer == peer => return Ok(pool.clone()),
             // Share the token, so that blocking the peer also aborts requests to its old address.
-            Some(pool) => pool.cut.clone(),
+            Some(pool) => pool.cancel.clone(),
             None => CancellationToken::new(),
         };
         let pool = Arc::new(PeerPool::new(
@@ -369,10 +369,10 @@ impl Client {
             self.network.clone(),
             self.runtime.clone(),
             self.connections_per_peer,
-            cut,
+            cancel,
         ));
-        pool.tell(told);
-        pool.set_seen(pools.seen(peer.id));
+        pool.set_reported(reported);
+        pool.set_discovered(pools.discovered(peer.id));
         pools.open.insert(peer.id, pool.clone());
         Ok(pool)
     }
@@ -401,8 +401,8 @@ pub(crate) async fn dial(
     peer: Peer,
     alternatives: Vec<SocketAddr>,
     alpn: Alpn,
-) -> Result<TlsStream<Watched>, ConnectError> {
-    let any = async {
+) -> Result<TlsStream<MonitoredSocket>, ConnectError> {
+    let first_success = async {
         let attempt = |address| dial_at(identity, network, Peer { address, ..peer }, alpn);
         let mut attempts = FuturesUnordered::from_iter([attempt(peer.address)]);
         let mut delay = HEAD_START;
@@ -411,7 +411,7 @@ pub(crate) async fn dial(
                 return Ok(stream);
             }
             attempts.push(attempt(address));
-            delay = NEXT_ADDRESS;
+            delay = NEXT_ADDRESS_DELAY;
         }
         let mut last_error = ConnectError::TimedOut;
         while let Some(result) = attempts.next().await {
@@ -422,7 +422,7 @@ pub(crate) async fn dial(
         }
         Err(last_error)
     };
-    timeout(CONNECT_LIMIT, any)
+    timeout(CONNECT_TIMEOUT, first_success)
         .await
         .unwrap_or(Err(ConnectError::TimedOut))
 }
@@ -432,7 +432,7 @@ async fn dial_at(
     network: &Network,
     peer: Peer,
     alpn: Alpn,
-) -> Result<TlsStream<Watched>, ConnectError> {
+) -> Result<TlsStream<MonitoredSocket>, ConnectError> {
     let config = match alpn {
         Alpn::H2 => &identity.configs.client_h2,
         Alpn::Http1 => &identity.configs.client_http1,
@@ -443,7 +443,7 @@ async fn dial_at(
     TlsConnector::from(config.clone())
         .connect(
             server_name(peer.id),
-            Watched::new(socket, network.clone(), peer.address),
+            MonitoredSocket::new(socket, network.clone(), peer.address),
         )
         .await
         .map_err(ConnectError::Tls)

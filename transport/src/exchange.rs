@@ -17,14 +17,14 @@ use http_body::{Body as _, Frame, SizeHint};
 use crate::{Body, BoxError};
 
 /// A final chunk of up to this size is queued without waiting for flow control.
-const SMALL_BYTES: usize = 4096;
+const SMALL_CHUNK_BYTES: usize = 4096;
 
 /// Why an exchange has no response.
-pub(crate) enum Unanswered {
+pub(crate) enum ExchangeError {
     /// The connection was already closed. Holds the unsent request.
-    Untouched(Box<Request<Body>>, h2::Error),
+    Unsent(Box<Request<Body>>, h2::Error),
     /// The peer did not process the request.
-    NotTaken(h2::Error),
+    Refused(h2::Error),
     /// The request may have been processed.
     Broken(BoxError),
 }
@@ -33,9 +33,9 @@ pub(crate) enum Unanswered {
 pub(crate) async fn exchange(
     mut sender: SendRequest<Bytes>,
     mut request: Request<Body>,
-) -> Result<Response<Download>, Unanswered> {
+) -> Result<Response<Download>, ExchangeError> {
     if let Err(error) = poll_fn(|context| sender.poll_ready(context)).await {
-        return Err(Unanswered::Untouched(Box::new(request), error));
+        return Err(ExchangeError::Unsent(Box::new(request), error));
     }
     let body = std::mem::take(request.body_mut());
     if let Some(length) = body.size_hint().exact().filter(|length| *length > 0) {
@@ -45,33 +45,33 @@ pub(crate) async fn exchange(
             .or_insert_with(|| HeaderValue::from(length));
     }
     let is_end = body.is_end_stream();
-    let (mut answer, send) = sender
+    let (mut response, send) = sender
         .send_request(request.map(drop), is_end)
-        .map_err(Unanswered::NotTaken)?;
+        .map_err(ExchangeError::Refused)?;
     let mut upload = (!is_end).then(|| Upload {
         send,
         body,
-        piece: None,
+        pending_chunk: None,
     });
-    let answer = poll_fn(|context| {
+    let response = poll_fn(|context| {
         if let Some(Poll::Ready(done)) = upload.as_mut().map(|upload| upload.poll(context)) {
             upload = None;
             if let Err(error) = done {
-                return Poll::Ready(Err(Unanswered::Broken(error)));
+                return Poll::Ready(Err(ExchangeError::Broken(error)));
             }
         }
-        Pin::new(&mut answer).poll(context).map_err(|error| {
+        Pin::new(&mut response).poll(context).map_err(|error| {
             if was_refused(&error) {
-                Unanswered::NotTaken(error)
+                ExchangeError::Refused(error)
             } else {
-                Unanswered::Broken(error.into())
+                ExchangeError::Broken(error.into())
             }
         })
     });
-    let answer = answer.await?;
-    let length = answer.headers().get(CONTENT_LENGTH);
+    let response = response.await?;
+    let length = response.headers().get(CONTENT_LENGTH);
     let length = length.and_then(|length| length.to_str().ok()?.parse().ok());
-    Ok(answer.map(|receive| Download {
+    Ok(response.map(|receive| Download {
         receive,
         data_ended: false,
         remaining: length,
@@ -92,7 +92,7 @@ struct Upload {
     send: SendStream<Bytes>,
     body: Body,
     /// The chunk that is waiting for flow control, and whether it is the last.
-    piece: Option<(Bytes, bool)>,
+    pending_chunk: Option<(Bytes, bool)>,
 }
 
 impl Upload {
@@ -104,20 +104,20 @@ impl Upload {
             if self.send.poll_reset(context).is_ready() {
                 return Poll::Ready(Ok(()));
             }
-            if let Some((piece, is_last)) = self.piece.take() {
+            if let Some((chunk, is_last)) = self.pending_chunk.take() {
                 // A new stream has no capacity until its headers are sent, so waiting would cost a second packet.
-                let is_small_end = is_last && piece.len() <= SMALL_BYTES;
+                let is_small_end = is_last && chunk.len() <= SMALL_CHUNK_BYTES;
                 while !is_small_end && self.send.capacity() == 0 {
                     match self.send.poll_capacity(context) {
                         Poll::Ready(Some(Ok(_))) => {}
                         Poll::Ready(_) => return Poll::Ready(Ok(())),
                         Poll::Pending => {
-                            self.piece = Some((piece, is_last));
+                            self.pending_chunk = Some((chunk, is_last));
                             return Poll::Pending;
                         }
                     }
                 }
-                if self.send.send_data(piece, is_last).is_err() || is_last {
+                if self.send.send_data(chunk, is_last).is_err() || is_last {
                     return Poll::Ready(Ok(()));
                 }
                 continue;
@@ -133,11 +133,11 @@ impl Upload {
                     return Poll::Ready(Err(error));
                 }
                 Some(Ok(frame)) => match frame.into_data() {
-                    Ok(piece) if piece.is_empty() => {}
-                    Ok(piece) => {
+                    Ok(chunk) if chunk.is_empty() => {}
+                    Ok(chunk) => {
                         // Any free capacity is enough, because h2 buffers the rest of the chunk and requests more.
                         self.send.reserve_capacity(1);
-                        self.piece = Some((piece, self.body.is_end_stream()));
+                        self.pending_chunk = Some((chunk, self.body.is_end_stream()));
                     }
                     Err(frame) => {
                         if let Ok(trailers) = frame.into_trailers() {

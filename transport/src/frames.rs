@@ -11,7 +11,7 @@ use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, copy_bidirectional_wi
 use tokio_util::codec::{Decoder, FramedRead};
 
 /// The buffer size for each direction of a forwarded stream.
-const BUFFER: usize = 32 << 10;
+const BUFFER_BYTES: usize = 32 << 10;
 
 /// Returns the headers of a request for a stream, and of the response that accepts it.
 pub fn upgrade_headers() -> HeaderMap {
@@ -40,7 +40,7 @@ pub fn accept<B>(empty: B) -> Response<B> {
 pub async fn splice(client: OnUpgrade, process: OnUpgrade) {
     if let (Ok(client), Ok(process)) = (client.await, process.await) {
         let (mut client, mut process) = (TokioIo::new(client), TokioIo::new(process));
-        _ = copy_bidirectional_with_sizes(&mut client, &mut process, BUFFER, BUFFER).await;
+        _ = copy_bidirectional_with_sizes(&mut client, &mut process, BUFFER_BYTES, BUFFER_BYTES).await;
     }
 }
 
@@ -80,9 +80,9 @@ pub fn read<R: AsyncRead>(source: R) -> Frames<R> {
 /// If the connection fails.
 pub async fn write(sink: &mut (impl AsyncWrite + Unpin), kind: Kind, mut payload: &[u8]) -> io::Result<()> {
     loop {
-        let (piece, rest) = payload.split_at(payload.len().min(MAX_PAYLOAD));
-        let header = kind.header(piece.len());
-        sink.write_all_buf(&mut header.as_slice().chain(piece)).await?;
+        let (chunk, rest) = payload.split_at(payload.len().min(MAX_PAYLOAD));
+        let header = kind.header(chunk.len());
+        sink.write_all_buf(&mut header.as_slice().chain(chunk)).await?;
         if rest.is_empty() {
             return sink.flush().await;
         }

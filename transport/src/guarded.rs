@@ -16,45 +16,45 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 #[derive(Debug)]
 pub(crate) struct Guarded<S> {
     stream: S,
-    _gone: DropGuard,
+    _drop_guard: DropGuard,
 }
 
 /// A handle for closing a connection that another task owns.
 #[derive(Debug)]
 pub(crate) struct Guard {
     socket: Socket,
-    gone: CancellationToken,
+    dropped: CancellationToken,
 }
 
 /// Duplicates the file descriptor of a connection's socket, for [`Guarded::new`].
 ///
 /// # Errors
 /// If the system has no file descriptors left.
-pub(crate) fn hold(socket: &impl AsFd) -> io::Result<OwnedFd> {
+pub(crate) fn duplicate_fd(socket: &impl AsFd) -> io::Result<OwnedFd> {
     socket.as_fd().try_clone_to_owned()
 }
 
 impl<S> Guarded<S> {
     /// Wraps `stream`, which runs over `socket`, and returns it with its guard.
     pub(crate) fn new(stream: S, socket: OwnedFd) -> (Self, Guard) {
-        let gone = CancellationToken::new();
+        let dropped = CancellationToken::new();
         let guarded = Self {
             stream,
-            _gone: gone.clone().drop_guard(),
+            _drop_guard: dropped.clone().drop_guard(),
         };
         let socket = Socket::from(socket);
-        (guarded, Guard { socket, gone })
+        (guarded, Guard { socket, dropped })
     }
 }
 
 impl Guard {
     /// Returns once the connection is dropped.
-    pub(crate) async fn gone(&self) {
-        self.gone.cancelled().await;
+    pub(crate) async fn dropped(&self) {
+        self.dropped.cancelled().await;
     }
 
     /// Closes the connection, even if another task owns it.
-    pub(crate) fn cut(&self) {
+    pub(crate) fn close(&self) {
         // The socket may already be closed.
         _ = self.socket.shutdown(Shutdown::Both);
     }
@@ -82,9 +82,9 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Guarded<S> {
     fn poll_write_vectored(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
-        pieces: &[io::IoSlice<'_>],
+        chunks: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write_vectored(context, pieces)
+        Pin::new(&mut self.stream).poll_write_vectored(context, chunks)
     }
 
     fn is_write_vectored(&self) -> bool {

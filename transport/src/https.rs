@@ -11,4 +11,4 @@ mod uploaded;
 
 pub use authority::{can_certify, certify, fingerprint, new_authority};
 pub use server::server_config;
-pub use uploaded::{GivenError, check, describe};
+pub use uploaded::{UploadError, check, describe};

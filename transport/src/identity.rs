@@ -54,16 +54,16 @@ pub enum IdentityError {
         what: &'static str,
     },
     /// The certificate is for another key.
-    #[error("the certificate belongs to node {theirs}, but the key belongs to node {ours}")]
-    AnotherKey {
+    #[error("the certificate belongs to node {subject}, but the key belongs to node {key_owner}")]
+    KeyMismatch {
         /// The node that owns the key.
-        ours: NodeId,
+        key_owner: NodeId,
         /// The node in the certificate.
-        theirs: NodeId,
+        subject: NodeId,
     },
     /// The certificate's name, signature or purpose is not valid for a node.
     #[error("the certificate of node {node} is not valid in this bramble")]
-    NotValid {
+    InvalidCertificate {
         /// The node in the certificate.
         node: NodeId,
         /// The cause.
@@ -144,7 +144,7 @@ impl NodeKey {
         Ok(certificate.der().clone())
     }
 
-    pub(crate) fn private(&self) -> PrivateKeyDer<'static> {
+    pub(crate) fn private_key(&self) -> PrivateKeyDer<'static> {
         PrivateKeyDer::from(PrivatePkcs8KeyDer::from(self.key.serialize_der()))
     }
 
@@ -179,13 +179,16 @@ impl Identity {
         certificate: CertificateDer<'static>,
         authority: CertificateDer<'static>,
     ) -> Result<Self, IdentityError> {
-        let refuse = |source| IdentityError::NotValid { node: key.id, source };
-        let public_key = verify::public_key_of(&certificate).map_err(refuse)?;
-        let theirs = NodeId::from_public_key(&public_key);
-        if theirs != key.id {
-            return Err(IdentityError::AnotherKey { ours: key.id, theirs });
+        let invalid = |source| IdentityError::InvalidCertificate { node: key.id, source };
+        let public_key = verify::public_key_of(&certificate).map_err(invalid)?;
+        let subject = NodeId::from_public_key(&public_key);
+        if subject != key.id {
+            return Err(IdentityError::KeyMismatch {
+                key_owner: key.id,
+                subject,
+            });
         }
-        let configs = Configs::new(&key.private(), &certificate, &authority).map_err(refuse)?;
+        let configs = Configs::new(&key.private_key(), &certificate, &authority).map_err(invalid)?;
         Ok(Self {
             key,
             certificate,
@@ -240,8 +243,8 @@ impl Identity {
         self.key.id
     }
 
-    pub(crate) fn private(&self) -> PrivateKeyDer<'static> {
-        self.key.private()
+    pub(crate) fn private_key(&self) -> PrivateKeyDer<'static> {
+        self.key.private_key()
     }
 
     /// Derives a secret for `purpose` from this node's private key.
@@ -249,7 +252,7 @@ impl Identity {
     /// # Panics
     /// Never, because HMAC accepts keys of any length.
     pub fn derive(&self, purpose: &str) -> [u8; 32] {
-        let private = self.key.private();
+        let private = self.key.private_key();
         let mut mac = Hmac::<Sha256>::new_from_slice(private.secret_der()).expect("takes any key");
         mac.update(purpose.as_bytes());
         mac.finalize().into_bytes().into()

@@ -36,10 +36,12 @@ mod proof;
 mod protocol;
 mod tls;
 
-pub use attempt::{Admitted, Answer, JoinAttempt, JoinError, WaitingLine, look, prove, request_join};
+pub use attempt::{
+    Admitted, JoinAttempt, JoinError, JoinOutcome, PendingJoin, fetch_announcement, request_join, verify_host,
+};
 pub use fingerprint::Fingerprint;
-pub use host::{Admission, Attempt, Decision, Grant, HostSelf, JoinHost, serve_candidate};
-pub use key::{JoinKeyError, JoinSecret, as_it_looks};
+pub use host::{Admission, Attempt, Decision, Grant, HostInfo, JoinHost, serve_candidate};
+pub use key::{JoinKeyError, JoinSecret, normalise_join_key};
 pub use message::Refusal;
 pub use protocol::{Introduction, JoinRequest};
 pub(crate) use tls::JOIN;

@@ -46,7 +46,7 @@ pub use body::{Body, BoxError};
 pub use client::{Client, ClientError, ConnectError, Peer};
 pub use identity::{Identity, IdentityError, NodeKey};
 pub use network::Network;
-pub use response_body::Answer;
+pub use response_body::ResponseBody;
 pub use serial::{SerialHost, SerialPeer};
 pub use server::{Hosts, PeerId, PeerStatus, REMOVED, serve, serve_with};
 pub use stream::Stream;

@@ -29,141 +29,141 @@ use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 use crate::{Network, Stream, read_ahead::ReadAhead};
 
 /// How long a connection may be silent before it is pinged.
-const ASK_AFTER: Duration = Duration::from_secs(2);
+const PING_INTERVAL: Duration = Duration::from_secs(2);
 
 /// How long to wait for data after a ping. Together with [`PING_INTERVAL`], this detects a dead peer before the leader
 /// marks it as down.
-const GIVE_UP_AFTER: Duration = Duration::from_secs(2);
+const PING_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A socket that records when data arrives.
 #[derive(Debug)]
-pub(crate) struct Watched {
+pub(crate) struct MonitoredSocket {
     socket: ReadAhead,
     network: Network,
     peer: SocketAddr,
-    arrived: Arc<AtomicBool>,
+    activity: Arc<AtomicBool>,
     /// The link to an HTTP/2 connection, and the task that waits for its cancellation.
-    tie: Option<(Arc<Tie>, AbortOnDropHandle<()>)>,
+    link: Option<(Arc<Link>, AbortOnDropHandle<()>)>,
 }
 
 /// The state that an HTTP/2 connection shares with its linked serial connections.
 #[derive(Debug)]
-pub(crate) struct Anchor {
+pub(crate) struct Liveness {
     /// Set when data arrives on any of the connections.
-    pub(crate) arrived: Arc<AtomicBool>,
+    pub(crate) activity: Arc<AtomicBool>,
     /// Whether the HTTP/2 connection has closed. Its serial connections can then no longer send, but may still receive
     /// pending responses.
-    pub(crate) has_ended: AtomicBool,
+    pub(crate) is_closed: AtomicBool,
     /// Aborts the serial connections.
-    pub(crate) cut: CancellationToken,
+    pub(crate) cancel: CancellationToken,
 }
 
 /// Caches whether [`Liveness::cancel`] has fired, which is cheaper than checking the token on every read.
 #[derive(Debug)]
-struct Tie {
-    anchor: Arc<Anchor>,
+struct Link {
+    liveness: Arc<Liveness>,
     is_broken: AtomicBool,
     reader: AtomicWaker,
 }
 
-impl Watched {
+impl MonitoredSocket {
     pub(crate) fn new(socket: TcpStream, network: Network, peer: SocketAddr) -> Self {
         Self {
             socket: socket.into(),
             network,
             peer,
-            arrived: Arc::default(),
-            tie: None,
+            activity: Arc::default(),
+            link: None,
         }
     }
 
     /// Links this socket to an HTTP/2 connection. `guard` is dropped when the socket is dropped or aborted.
-    pub(crate) fn tie(&mut self, anchor: Arc<Anchor>, held: impl Send + 'static) {
-        self.arrived = anchor.arrived.clone();
-        let tie = Arc::new(Tie {
-            anchor,
+    pub(crate) fn link(&mut self, liveness: Arc<Liveness>, guard: impl Send + 'static) {
+        self.activity = liveness.activity.clone();
+        let tie = Arc::new(Link {
+            liveness,
             is_broken: AtomicBool::new(false),
             reader: AtomicWaker::new(),
         });
-        let its = tie.clone();
+        let task_link = tie.clone();
         let task = tokio::spawn(async move {
-            its.anchor.cut.cancelled().await;
-            its.is_broken.store(true, Ordering::Release);
-            its.reader.wake();
-            drop(held);
+            task_link.liveness.cancel.cancelled().await;
+            task_link.is_broken.store(true, Ordering::Release);
+            task_link.reader.wake();
+            drop(guard);
         });
-        self.tie = Some((tie, AbortOnDropHandle::new(task)));
+        self.link = Some((tie, AbortOnDropHandle::new(task)));
     }
 
     /// Checks whether data may be sent now.
     fn poll_open(&self) -> Poll<io::Result<()>> {
-        match &self.tie {
-            Some((tie, _)) if tie.anchor.has_ended.load(Ordering::Acquire) => {
+        match &self.link {
+            Some((link, _)) if link.liveness.is_closed.load(Ordering::Acquire) => {
                 Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()))
             }
-            _ if self.network.reaches(self.peer) => Poll::Ready(Ok(())),
+            _ if self.network.can_reach(self.peer) => Poll::Ready(Ok(())),
             _ => Poll::Pending,
         }
     }
 
     /// Returns the flag that is set when data arrives. The caller clears it.
-    pub(crate) fn arrived(&self) -> Arc<AtomicBool> {
-        self.arrived.clone()
+    pub(crate) fn activity(&self) -> Arc<AtomicBool> {
+        self.activity.clone()
     }
 }
 
-impl Stream for Watched {
+impl Stream for MonitoredSocket {
     fn socket(&mut self) -> &mut TcpStream {
         self.socket.socket()
     }
 }
 
 /// Returns once the peer has been silent for too long.
-pub(crate) async fn until_silent(arrived: &AtomicBool, mut pings: PingPong) {
+pub(crate) async fn until_silent(activity: &AtomicBool, mut pings: PingPong) {
     loop {
-        sleep(ASK_AFTER).await;
-        if arrived.swap(false, Ordering::Relaxed) {
+        sleep(PING_INTERVAL).await;
+        if activity.swap(false, Ordering::Relaxed) {
             continue;
         }
         if pings.send_ping(Ping::opaque()).is_err() {
             // The previous ping is still in flight, or the connection is already closing.
-            sleep(GIVE_UP_AFTER).await;
+            sleep(PING_TIMEOUT).await;
         } else {
-            let answer = poll_fn(|context| pings.poll_pong(context));
-            if matches!(timeout(GIVE_UP_AFTER, answer).await, Ok(Ok(_))) {
+            let pong = poll_fn(|context| pings.poll_pong(context));
+            if matches!(timeout(PING_TIMEOUT, pong).await, Ok(Ok(_))) {
                 continue;
             }
         }
-        if !arrived.swap(false, Ordering::Relaxed) {
+        if !activity.swap(false, Ordering::Relaxed) {
             return;
         }
     }
 }
 
-impl AsyncRead for Watched {
+impl AsyncRead for MonitoredSocket {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        if let Some((tie, _)) = &self.tie {
-            tie.reader.register(context.waker());
-            if tie.is_broken.load(Ordering::Acquire) {
+        if let Some((link, _)) = &self.link {
+            link.reader.register(context.waker());
+            if link.is_broken.load(Ordering::Acquire) {
                 return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
             }
         }
-        if !self.network.reaches(self.peer) {
+        if !self.network.can_reach(self.peer) {
             return Poll::Pending;
         }
         let read = Pin::new(&mut self.socket).poll_read(context, buffer);
         if read.is_ready() {
-            self.arrived.store(true, Ordering::Relaxed);
+            self.activity.store(true, Ordering::Relaxed);
         }
         read
     }
 }
 
-impl AsyncWrite for Watched {
+impl AsyncWrite for MonitoredSocket {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -176,10 +176,10 @@ impl AsyncWrite for Watched {
     fn poll_write_vectored(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
-        pieces: &[io::IoSlice<'_>],
+        chunks: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         ready!(self.poll_open())?;
-        Pin::new(&mut self.socket).poll_write_vectored(context, pieces)
+        Pin::new(&mut self.socket).poll_write_vectored(context, chunks)
     }
 
     fn is_write_vectored(&self) -> bool {

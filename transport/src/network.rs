@@ -13,24 +13,24 @@ pub struct Network(Option<Arc<RwLock<BTreeSet<SocketAddr>>>>);
 
 impl Network {
     /// Creates a network that tests can partition with [`cut_off`](Self::cut_off).
-    pub fn to_cut() -> Self {
+    pub fn partitionable() -> Self {
         Self(Some(Arc::default()))
     }
 
     /// Drops all traffic to and from `addresses`, and makes all other addresses reachable again.
     pub fn cut_off(&self, addresses: BTreeSet<SocketAddr>) {
-        if let Some(lost) = &self.0 {
-            *lost.write() = addresses;
+        if let Some(blocked) = &self.0 {
+            *blocked.write() = addresses;
         }
     }
 
-    pub(crate) fn reaches(&self, address: SocketAddr) -> bool {
-        let lost = self.0.as_ref();
-        lost.is_none_or(|lost| !lost.read().contains(&address))
+    pub(crate) fn can_reach(&self, address: SocketAddr) -> bool {
+        let blocked = self.0.as_ref();
+        blocked.is_none_or(|blocked| !blocked.read().contains(&address))
     }
 
     pub(crate) async fn connect(&self, address: SocketAddr) -> io::Result<TcpStream> {
-        if !self.reaches(address) {
+        if !self.can_reach(address) {
             pending::<()>().await;
         }
         reach::connect(address).await

@@ -26,19 +26,21 @@ use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 use tracing::debug;
 
 use crate::{
-    Answer, Body, BoxError, ClientError, ConnectError, Identity, Network, Peer, Stream,
+    Body, BoxError, ClientError, ConnectError, Identity, Network, Peer, ResponseBody, Stream,
     client::{Alpn, dial},
-    exchange::{Unanswered, exchange},
-    liveness::{Anchor, until_silent},
-    server::{CONNECTION_WINDOW, FRAME, MAX_HEADER_LIST_BYTES, SEND_BUFFER, SHUTDOWN_GRACE, STREAM_WINDOW},
+    exchange::{ExchangeError, exchange},
+    liveness::{Liveness, until_silent},
+    server::{
+        CONNECTION_WINDOW, MAX_FRAME_BYTES, MAX_HEADER_LIST_BYTES, SEND_BUFFER, SHUTDOWN_GRACE, STREAM_WINDOW,
+    },
     verify::san_of,
 };
 
 /// The number of pending requests on a connection at which another connection is opened.
-const BUSY: u32 = 8;
+const BUSY_THRESHOLD: u32 = 8;
 
 /// Idle connections are closed after this long, because each uses about 50 kB at both ends.
-const IDLE_LIMIT: Duration = Duration::from_secs(90);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The connections to one peer.
 #[derive(Debug)]
@@ -47,14 +49,14 @@ pub(crate) struct PeerPool {
     /// The URI authority for requests to this peer.
     pub(crate) authority: Authority,
     /// Permanently cancels all traffic to this peer.
-    pub(crate) cut: CancellationToken,
+    pub(crate) cancel: CancellationToken,
     pub(crate) network: Network,
     /// The runtime for handshakes and connection tasks, or `None` to use the caller's runtime.
     runtime: Option<Handle>,
     /// The address reported by other nodes, if it differs from `peer.address`.
-    told: Mutex<Option<SocketAddr>>,
+    reported: Mutex<Option<SocketAddr>>,
     /// The addresses at which this node has discovered the peer.
-    seen: Mutex<Vec<SocketAddr>>,
+    discovered: Mutex<Vec<SocketAddr>>,
     slots: Vec<Slot>,
 }
 
@@ -64,7 +66,7 @@ struct Slot {
     opening: AsyncMutex<()>,
     /// The number of completed connection attempts.
     attempts: AtomicU64,
-    failure: Mutex<Option<ClientError>>,
+    last_error: Mutex<Option<ClientError>>,
 }
 
 struct Connection {
@@ -74,7 +76,7 @@ struct Connection {
     /// Whether a request was made since the last check.
     used: AtomicBool,
     /// Shared with serial connections. Also records whether this connection has closed.
-    anchor: Arc<Anchor>,
+    liveness: Arc<Liveness>,
 }
 
 impl std::fmt::Debug for Connection {
@@ -86,17 +88,17 @@ impl std::fmt::Debug for Connection {
 }
 
 /// Counts a request as pending on its connection until dropped.
-struct Busy(Arc<Connection>);
+struct BusyGuard(Arc<Connection>);
 
-impl Busy {
-    fn on(connection: Arc<Connection>) -> Self {
+impl BusyGuard {
+    fn new(connection: Arc<Connection>) -> Self {
         connection.busy.fetch_add(1, Ordering::Relaxed);
         connection.used.store(true, Ordering::Relaxed);
         Self(connection)
     }
 }
 
-impl Drop for Busy {
+impl Drop for BusyGuard {
     fn drop(&mut self) {
         self.0.busy.fetch_sub(1, Ordering::Relaxed);
     }
@@ -108,39 +110,40 @@ impl PeerPool {
         network: Network,
         runtime: Option<Handle>,
         connections: usize,
-        cut: CancellationToken,
+        cancel: CancellationToken,
     ) -> Self {
         Self {
             peer,
             authority: san_of(peer.id).parse().expect("a node's name is an authority"),
-            cut,
+            cancel,
             network,
             runtime,
-            told: Mutex::default(),
-            seen: Mutex::default(),
+            reported: Mutex::default(),
+            discovered: Mutex::default(),
             slots: std::iter::repeat_with(Slot::default).take(connections).collect(),
         }
     }
 
     /// Stores the address reported by another node.
-    pub(crate) fn tell(&self, address: SocketAddr) {
+    pub(crate) fn set_reported(&self, address: SocketAddr) {
         if address != self.peer.address {
-            *self.told.lock() = Some(address);
+            *self.reported.lock() = Some(address);
         }
     }
 
-    pub(crate) fn set_seen(&self, addresses: &[SocketAddr]) {
-        *self.seen.lock() = addresses.to_vec();
+    pub(crate) fn set_discovered(&self, addresses: &[SocketAddr]) {
+        *self.discovered.lock() = addresses.to_vec();
     }
 
     /// Returns the other addresses where the peer may be. The reported one comes first, so that forged discoveries cannot
     /// delay it.
     pub(crate) fn alternatives(&self) -> Vec<SocketAddr> {
-        let told = *self.told.lock();
-        let seen = self.seen.lock();
-        let is_other = |address: &SocketAddr| *address != self.peer.address && Some(*address) != told;
-        told.into_iter()
-            .chain(seen.iter().copied().filter(is_other))
+        let reported = *self.reported.lock();
+        let discovered = self.discovered.lock();
+        let is_other = |address: &SocketAddr| *address != self.peer.address && Some(*address) != reported;
+        reported
+            .into_iter()
+            .chain(discovered.iter().copied().filter(is_other))
             .collect()
     }
 
@@ -149,39 +152,39 @@ impl PeerPool {
         self: &Arc<Self>,
         identity: &Arc<Identity>,
         mut request: Request<Body>,
-    ) -> Result<Response<Answer>, ClientError> {
+    ) -> Result<Response<ResponseBody>, ClientError> {
         let peer = self.peer;
-        let mut ended_before = false;
+        let mut retried = false;
         loop {
-            let connection = Busy::on(self.connection(identity).await?);
+            let connection = BusyGuard::new(self.connection(identity).await?);
             let source: BoxError = match exchange(connection.0.sender.clone(), request).await {
-                Ok(answer) => return Ok(answer.map(Answer::http2)),
-                Err(Unanswered::Untouched(untouched, _)) if !ended_before => {
-                    self.forget(&connection.0);
-                    ended_before = true;
-                    request = *untouched;
+                Ok(response) => return Ok(response.map(ResponseBody::http2)),
+                Err(ExchangeError::Unsent(unsent, _)) if !retried => {
+                    self.remove(&connection.0);
+                    retried = true;
+                    request = *unsent;
                     continue;
                 }
-                Err(Unanswered::Broken(source)) => {
+                Err(ExchangeError::Broken(source)) => {
                     let source = source.into();
                     return Err(ClientError::Broken { peer, source });
                 }
-                Err(Unanswered::Untouched(_, error) | Unanswered::NotTaken(error)) => error.into(),
+                Err(ExchangeError::Unsent(_, error) | ExchangeError::Refused(error)) => error.into(),
             };
             let source = source.into();
-            return Err(ClientError::NotTaken { peer, source });
+            return Err(ClientError::Refused { peer, source });
         }
     }
 
     /// Opens a serial connection that holds `permit` and is linked to one of the pool's HTTP/2 connections.
-    pub(crate) async fn serial(
+    pub(crate) async fn open_serial(
         self: &Arc<Self>,
         identity: &Arc<Identity>,
-        place: OwnedSemaphorePermit,
+        permit: OwnedSemaphorePermit,
     ) -> Result<Box<dyn Stream>, BoxError> {
         let connection = self.connection(identity).await?;
         let (this, identity) = (self.clone(), identity.clone());
-        let dialled = async move {
+        let connect = async move {
             dial(
                 &identity,
                 &this.network,
@@ -191,15 +194,15 @@ impl PeerPool {
             )
             .await
         };
-        let mut stream = self.on_its_runtime(dialled).await?;
+        let mut stream = self.run_on_runtime(connect).await?;
         stream
             .get_mut()
             .0
-            .tie(connection.anchor.clone(), (connection, place));
+            .link(connection.liveness.clone(), (connection, permit));
         Ok(Box::new(stream))
     }
 
-    async fn on_its_runtime<T: Send + 'static>(
+    async fn run_on_runtime<T: Send + 'static>(
         &self,
         connect: impl Future<Output = Result<T, ConnectError>> + Send + 'static,
     ) -> Result<T, ConnectError> {
@@ -233,7 +236,7 @@ impl PeerPool {
         }
         match (best, vacant) {
             (Some(best), None) => Ok(best),
-            (Some(best), Some(_)) if best.busy.load(Ordering::Relaxed) < BUSY => Ok(best),
+            (Some(best), Some(_)) if best.busy.load(Ordering::Relaxed) < BUSY_THRESHOLD => Ok(best),
             // Another request is opening the second connection, so use the first instead of waiting.
             (Some(best), Some(slot)) if slot.opening.try_lock().is_err() => Ok(best),
             // Boxed, because it is rare and would make every request's future four times as large.
@@ -255,18 +258,18 @@ impl PeerPool {
             return Ok(connection);
         }
         if slot.attempts.load(Ordering::Acquire) != attempts
-            && let Some(error) = slot.failure.lock().clone()
+            && let Some(error) = slot.last_error.lock().clone()
         {
             return Err(error);
         }
         let opened = self
-            .on_its_runtime(self.clone().connect(identity.clone()))
+            .run_on_runtime(self.clone().connect(identity.clone()))
             .await
             .map_err(|source| ClientError::Connect {
                 peer: self.peer,
                 source: Arc::new(source),
             });
-        *slot.failure.lock() = opened.as_ref().err().cloned();
+        *slot.last_error.lock() = opened.as_ref().err().cloned();
         slot.attempts.fetch_add(1, Ordering::Release);
         let connection = opened?;
         *slot.open.lock() = Some(connection.clone());
@@ -275,20 +278,20 @@ impl PeerPool {
 
     async fn connect(self: Arc<Self>, identity: Arc<Identity>) -> Result<Arc<Connection>, ConnectError> {
         let stream = tokio::select! {
-            () = self.cut.cancelled() => return Err(ConnectError::Blocked),
+            () = self.cancel.cancelled() => return Err(ConnectError::Blocked),
             stream = dial(&identity, &self.network, self.peer, self.alternatives(), Alpn::H2) => stream?,
         };
-        let anchor = Arc::new(Anchor {
-            arrived: stream.get_ref().0.arrived(),
-            has_ended: AtomicBool::new(false),
-            cut: self.cut.child_token(),
+        let liveness = Arc::new(Liveness {
+            activity: stream.get_ref().0.activity(),
+            is_closed: AtomicBool::new(false),
+            cancel: self.cancel.child_token(),
         });
         let (sender, mut driver) = h2::client::Builder::new()
             .enable_push(false)
             .initial_window_size(STREAM_WINDOW)
             .initial_connection_window_size(CONNECTION_WINDOW)
             .max_send_buffer_size(SEND_BUFFER)
-            .max_frame_size(FRAME)
+            .max_frame_size(MAX_FRAME_BYTES)
             .max_header_list_size(MAX_HEADER_LIST_BYTES)
             .handshake::<_, Bytes>(stream)
             .await
@@ -298,20 +301,20 @@ impl PeerPool {
             sender,
             busy: AtomicU32::new(0),
             used: AtomicBool::new(true),
-            anchor: anchor.clone(),
+            liveness: liveness.clone(),
         });
-        let (pool, weak, cut) = (
+        let (pool, weak, cancel) = (
             Arc::downgrade(&self),
             Arc::downgrade(&connection),
-            self.cut.clone(),
+            self.cancel.clone(),
         );
         let peer = self.peer.id;
         tokio::spawn(async move {
             let mut driver = Box::pin(driver);
-            let mut silent = Box::pin(until_silent(&anchor.arrived, pings));
-            let mut look = interval(IDLE_LIMIT);
-            look.set_missed_tick_behavior(MissedTickBehavior::Delay);
-            look.tick().await;
+            let mut silent = Box::pin(until_silent(&liveness.activity, pings));
+            let mut idle_check = interval(IDLE_TIMEOUT);
+            idle_check.set_missed_tick_behavior(MissedTickBehavior::Delay);
+            idle_check.tick().await;
             let may_be_stopping = loop {
                 tokio::select! {
                     ended = driver.as_mut() => {
@@ -320,7 +323,7 @@ impl PeerPool {
                         }
                         break true;
                     }
-                    () = cut.cancelled() => {
+                    () = cancel.cancelled() => {
                         debug!(%peer, "closed a connection to a blocked node");
                         break false;
                     }
@@ -330,27 +333,27 @@ impl PeerPool {
                     }
                     // After removal from the pool, the connection closes when its last request and serial connection
                     // finish.
-                    _ = look.tick() => {
+                    _ = idle_check.tick() => {
                         if weak.upgrade().is_none_or(|connection| connection.is_idle()) {
-                            forget_weak(&pool, &weak);
+                            remove_weak(&pool, &weak);
                         }
                     }
                 }
             };
-            anchor.has_ended.store(true, Ordering::Release);
-            forget_weak(&pool, &weak);
+            liveness.is_closed.store(true, Ordering::Release);
+            remove_weak(&pool, &weak);
             drop((driver, silent));
             if may_be_stopping {
                 // Give a peer that is shutting down time to finish the calls on its serial connections.
                 sleep(SHUTDOWN_GRACE).await;
             }
-            anchor.cut.cancel();
+            liveness.cancel.cancel();
         });
         Ok(connection)
     }
 
     /// Removes `connection` from the pool, so that the next request opens a new one.
-    fn forget(&self, connection: &Arc<Connection>) {
+    fn remove(&self, connection: &Arc<Connection>) {
         for slot in &self.slots {
             let mut open = slot.open.lock();
             if open.as_ref().is_some_and(|open| Arc::ptr_eq(open, connection)) {
@@ -360,9 +363,9 @@ impl PeerPool {
     }
 }
 
-fn forget_weak(pool: &Weak<PeerPool>, connection: &Weak<Connection>) {
+fn remove_weak(pool: &Weak<PeerPool>, connection: &Weak<Connection>) {
     if let (Some(pool), Some(connection)) = (pool.upgrade(), connection.upgrade()) {
-        pool.forget(&connection);
+        pool.remove(&connection);
     }
 }
 
@@ -370,7 +373,7 @@ impl Slot {
     fn open(&self) -> Option<Arc<Connection>> {
         let open = self.open.lock();
         open.as_ref()
-            .filter(|connection| !connection.anchor.has_ended.load(Ordering::Acquire))
+            .filter(|connection| !connection.liveness.is_closed.load(Ordering::Acquire))
             .cloned()
     }
 }

@@ -11,20 +11,20 @@ use futures_util::future::select_ok;
 use tokio::net::TcpStream;
 
 /// Maximum number of interfaces on which an address is tried.
-const MOST_INTERFACES: usize = 16;
+const MAX_INTERFACES: usize = 16;
 
 /// The kernel's list of interfaces.
-const INTERFACES: &str = "/sys/class/net";
+const INTERFACES_DIR: &str = "/sys/class/net";
 
 /// Connects to `address`. Using the first interface that connects is safe, because the peer is authenticated later.
 pub(crate) async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
     match address {
-        SocketAddr::V6(v6) if is_without_interface(&v6) => {
-            let each = on_each_interface(v6, &interfaces(Path::new(INTERFACES)));
-            if each.is_empty() {
+        SocketAddr::V6(v6) if is_unscoped_link_local(&v6) => {
+            let candidates = on_each_interface(v6, &interfaces(Path::new(INTERFACES_DIR)));
+            if candidates.is_empty() {
                 return TcpStream::connect(address).await;
             }
-            let attempts = each
+            let attempts = candidates
                 .into_iter()
                 .map(|address| Box::pin(TcpStream::connect(address)));
             select_ok(attempts).await.map(|(stream, _)| stream)
@@ -33,27 +33,27 @@ pub(crate) async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
     }
 }
 
-fn is_without_interface(address: &SocketAddrV6) -> bool {
+fn is_unscoped_link_local(address: &SocketAddrV6) -> bool {
     address.ip().is_unicast_link_local() && address.scope_id() == 0
 }
 
 fn on_each_interface(address: SocketAddrV6, indices: &[u32]) -> Vec<SocketAddr> {
-    let on = |index: &u32| SocketAddrV6::new(*address.ip(), address.port(), 0, *index);
-    indices.iter().map(on).map(SocketAddr::V6).collect()
+    let with_scope = |index: &u32| SocketAddrV6::new(*address.ip(), address.port(), 0, *index);
+    indices.iter().map(with_scope).map(SocketAddr::V6).collect()
 }
 
 /// Returns the indices of the interfaces that are up, excluding loopback.
 fn interfaces(root: &Path) -> Vec<u32> {
-    let listed = fs::read_dir(root).into_iter().flatten().flatten();
-    let up = listed.filter_map(|entry| {
-        let said = |file: &str| fs::read_to_string(entry.path().join(file)).ok();
-        let carries = said("operstate").is_some_and(|state| matches!(state.trim(), "up" | "unknown"));
-        let index = said("ifindex")?.trim().parse().ok()?;
-        (carries && entry.file_name() != "lo").then_some(index)
+    let entries = fs::read_dir(root).into_iter().flatten().flatten();
+    let up = entries.filter_map(|entry| {
+        let read = |file: &str| fs::read_to_string(entry.path().join(file)).ok();
+        let is_up = read("operstate").is_some_and(|state| matches!(state.trim(), "up" | "unknown"));
+        let index = read("ifindex")?.trim().parse().ok()?;
+        (is_up && entry.file_name() != "lo").then_some(index)
     });
     let mut up: Vec<u32> = up.collect();
     up.sort_unstable();
-    up.truncate(MOST_INTERFACES);
+    up.truncate(MAX_INTERFACES);
     up
 }
 
@@ -67,13 +67,13 @@ mod tests {
 
     #[test]
     fn only_unscoped_link_local_addresses_are_tried_on_every_interface() {
-        assert!(is_without_interface(&v6("[fe80::1]:7443")));
-        for whole in ["[fe80::1%3]:7443", "[2001:db8::1]:7443", "[::1]:7443"] {
-            assert!(!is_without_interface(&v6(whole)), "{whole}");
+        assert!(is_unscoped_link_local(&v6("[fe80::1]:7443")));
+        for address in ["[fe80::1%3]:7443", "[2001:db8::1]:7443", "[::1]:7443"] {
+            assert!(!is_unscoped_link_local(&v6(address)), "{address}");
         }
-        let each = on_each_interface(v6("[fe80::1]:7443"), &[2, 5]);
-        let shown: Vec<_> = each.iter().map(ToString::to_string).collect();
-        assert_eq!(shown, ["[fe80::1%2]:7443", "[fe80::1%5]:7443"]);
+        let candidates = on_each_interface(v6("[fe80::1]:7443"), &[2, 5]);
+        let actual: Vec<_> = candidates.iter().map(ToString::to_string).collect();
+        assert_eq!(actual, ["[fe80::1%2]:7443", "[fe80::1%5]:7443"]);
     }
 
     #[test]

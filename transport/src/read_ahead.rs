@@ -16,13 +16,13 @@ use tokio_util::io::poll_read_buf;
 use crate::Stream;
 
 /// The read size while more data is arriving than is requested.
-const AHEAD: usize = 64 << 10;
+const READ_AHEAD_BYTES: usize = 64 << 10;
 
 /// A socket that allocates a read buffer only while traffic is heavy.
 #[derive(Debug)]
 pub(crate) struct ReadAhead {
     socket: TcpStream,
-    ahead: BytesMut,
+    buffered: BytesMut,
     /// Whether the last read from the socket filled the caller's buffer.
     is_busy: bool,
 }
@@ -31,7 +31,7 @@ impl From<TcpStream> for ReadAhead {
     fn from(socket: TcpStream) -> Self {
         Self {
             socket,
-            ahead: BytesMut::new(),
+            buffered: BytesMut::new(),
             is_busy: false,
         }
     }
@@ -50,25 +50,25 @@ impl AsyncRead for ReadAhead {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let this = &mut *self;
-        if this.ahead.is_empty() {
+        if this.buffered.is_empty() {
             let socket = Pin::new(&mut this.socket);
             if !this.is_busy {
                 ready!(socket.poll_read(context, buffer))?;
                 this.is_busy = buffer.remaining() == 0;
                 return Poll::Ready(Ok(()));
             }
-            this.ahead.reserve(AHEAD);
-            let Poll::Ready(bytes) = poll_read_buf(socket, context, &mut this.ahead)? else {
-                this.ahead = BytesMut::new();
+            this.buffered.reserve(READ_AHEAD_BYTES);
+            let Poll::Ready(bytes) = poll_read_buf(socket, context, &mut this.buffered)? else {
+                this.buffered = BytesMut::new();
                 return Poll::Pending;
             };
             this.is_busy = bytes >= buffer.remaining();
         }
-        let bytes = this.ahead.len().min(buffer.remaining());
-        buffer.put_slice(&this.ahead[..bytes]);
-        this.ahead.advance(bytes);
+        let bytes = this.buffered.len().min(buffer.remaining());
+        buffer.put_slice(&this.buffered[..bytes]);
+        this.buffered.advance(bytes);
         if !this.is_busy {
-            this.ahead = BytesMut::new();
+            this.buffered = BytesMut::new();
         }
         Poll::Ready(Ok(()))
     }
@@ -86,13 +86,13 @@ impl AsyncWrite for ReadAhead {
     fn poll_write_vectored(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
-        pieces: &[io::IoSlice<'_>],
+        chunks: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let socket = Pin::new(&mut self.socket);
-        match pieces {
+        match chunks {
             // A plain write is faster than a vectored write of one buffer.
             [only] => socket.poll_write(context, only),
-            _ => socket.poll_write_vectored(context, pieces),
+            _ => socket.poll_write_vectored(context, chunks),
         }
     }
 
@@ -123,21 +123,21 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let mut sender = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let mut socket = ReadAhead::from(listener.accept().await.unwrap().0);
-        let mut most = 0;
+        let mut max_buffered = 0;
         for length in [10, 4096, 1_000_000, 4097, 10] {
             let sent: Vec<u8> = (0..=250).cycle().take(length).collect();
             let receive = async {
-                let (mut all, mut piece) = (Vec::<u8>::new(), [0; 4096]);
-                while all.len() < length {
-                    let bytes = socket.read(&mut piece).await.unwrap();
-                    all.extend(&piece[..bytes]);
-                    most = most.max(socket.ahead.len());
+                let (mut received, mut chunk) = (Vec::<u8>::new(), [0; 4096]);
+                while received.len() < length {
+                    let bytes = socket.read(&mut chunk).await.unwrap();
+                    received.extend(&chunk[..bytes]);
+                    max_buffered = max_buffered.max(socket.buffered.len());
                 }
-                all
+                received
             };
             assert!(tokio::join!(sender.write_all(&sent), receive).1 == sent);
         }
-        assert!(most > 4096);
-        assert_eq!(socket.ahead.capacity(), 0);
+        assert!(max_buffered > 4096);
+        assert_eq!(socket.buffered.capacity(), 0);
     }
 }

@@ -13,20 +13,22 @@ use hyper::body::Incoming;
 use crate::{BoxError, exchange::Download};
 
 /// The streaming body of another node's response. Dropping it cancels the rest.
-pub struct Answer(Kind);
+pub struct ResponseBody(Kind);
 
 enum Kind {
     Http2(Download),
     Http1(Incoming),
 }
 
-impl fmt::Debug for Answer {
+impl fmt::Debug for ResponseBody {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Answer").field("size", &self.size_hint()).finish()
+        f.debug_struct("ResponseBody")
+            .field("size", &self.size_hint())
+            .finish()
     }
 }
 
-impl Answer {
+impl ResponseBody {
     pub(crate) fn http2(download: Download) -> Self {
         Self(Kind::Http2(download))
     }
@@ -36,7 +38,7 @@ impl Answer {
     }
 }
 
-impl Body for Answer {
+impl Body for ResponseBody {
     type Data = Bytes;
     type Error = BoxError;
 

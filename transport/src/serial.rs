@@ -22,7 +22,7 @@ use crate::{Stream, server::SHUTDOWN_GRACE};
 pub(crate) const SERIAL: &[u8] = b"bramble-serial/1";
 
 /// The maximum number of serial connections in each direction. Each uses about 12 kB at either end.
-pub(crate) const MOST: usize = 256;
+pub(crate) const MAX_CONNECTIONS: usize = 256;
 
 /// Serves a serial connection until it ends, or the future is dropped.
 pub type SerialHost = Arc<dyn Fn(Box<dyn Stream>, SerialPeer) -> BoxFuture<'static, ()> + Send + Sync>;
@@ -54,41 +54,44 @@ pub(crate) struct Connected(CancellationToken);
 
 impl Connected {
     /// Closes the peer's serial connections.
-    pub(crate) fn end(&self) {
+    pub(crate) fn close(&self) {
         self.0.cancel();
     }
 }
 
 impl Drop for Connected {
     fn drop(&mut self) {
-        self.end();
+        self.close();
     }
 }
 
 impl ConnectedPeers {
     /// Registers an HTTP/2 connection from `peer` until the returned guard is dropped.
-    pub(crate) fn enter(&self, peer: NodeId) -> Arc<Connected> {
-        let mut all = self.0.lock();
-        all.retain(|_, known| known.upgrade().is_some_and(|known| !known.0.is_cancelled()));
-        let connected = all.get(&peer).and_then(Weak::upgrade).unwrap_or_default();
-        all.insert(peer, Arc::downgrade(&connected));
+    pub(crate) fn register(&self, peer: NodeId) -> Arc<Connected> {
+        let mut peers = self.0.lock();
+        peers.retain(|_, entry| entry.upgrade().is_some_and(|entry| !entry.0.is_cancelled()));
+        let connected = peers.get(&peer).and_then(Weak::upgrade).unwrap_or_default();
+        peers.insert(peer, Arc::downgrade(&connected));
         connected
     }
 
     /// Runs `host` on a serial connection for as long as the peer also has an HTTP/2 connection.
     pub(crate) async fn serve(&self, mut stream: Box<dyn Stream>, peer: SerialPeer, host: &SerialHost) {
-        let gone = {
-            let all = self.0.lock();
-            all.get(&peer.id).and_then(Weak::upgrade).map(|it| it.0.clone())
+        let disconnected = {
+            let peers = self.0.lock();
+            peers
+                .get(&peer.id)
+                .and_then(Weak::upgrade)
+                .map(|connected| connected.0.clone())
         };
-        let Some(gone) = gone else {
+        let Some(disconnected) = disconnected else {
             _ = stream.shutdown().await;
             return;
         };
         let shutdown = peer.shutdown.clone();
         let mut served = host(stream, peer);
         // Idle HTTP/2 connections close immediately on shutdown, but calls in progress must be allowed to finish.
-        if gone.run_until_cancelled(&mut served).await.is_none() && shutdown.is_cancelled() {
+        if disconnected.run_until_cancelled(&mut served).await.is_none() && shutdown.is_cancelled() {
             served.await;
         }
     }
@@ -116,13 +119,13 @@ mod tests {
             };
             Box::pin(peers.serve(Box::new(stream), peer, &host))
         };
-        let _stranger = peers.enter(NodeId::from_number(2));
+        let _other_peer = peers.register(NodeId::from_number(2));
         assert!(
             serve(connect().await.unwrap()).now_or_never().is_some(),
-            "its peer has no other"
+            "the peer has no HTTP/2 connection"
         );
 
-        let (first, second) = (peers.enter(id), peers.enter(id));
+        let (first, second) = (peers.register(id), peers.register(id));
         let mut served = serve(connect().await.unwrap());
         assert!((&mut served).now_or_never().is_none());
         drop(first);

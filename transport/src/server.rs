@@ -31,7 +31,7 @@ use tracing::debug;
 
 use crate::{
     BoxError, Identity, SerialHost, SerialPeer, Stream as _,
-    guarded::{Guarded, hold},
+    guarded::{Guarded, duplicate_fd},
     join::{JOIN, JoinHost},
     pending::Pending,
     read_ahead::ReadAhead,
@@ -41,19 +41,19 @@ use crate::{
 };
 
 /// The TLS handshake timeout. A Pi 2 that is starting 20 functions needs most of a second.
-pub(crate) const HANDSHAKE_LIMIT: Duration = Duration::from_secs(5);
+pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The timeout for the ClientHello. It is short so that silent connections cannot occupy the limited slots for new
 /// connections.
-pub(crate) const HELLO_LIMIT: Duration = Duration::from_secs(2);
+pub(crate) const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The maximum number of concurrent handshakes. The rest are queued. Each uses about 10 kB and several milliseconds of
 /// a Pi's CPU, and all nodes reconnect together after a power cut.
-const HANDSHAKES: usize = 128;
+const MAX_HANDSHAKES: usize = 128;
 
 /// How often an open connection checks that its peer is still a member, so that a removed node is disconnected within a
 /// second. Every request is also checked.
-const ADMISSION_CHECK: Duration = Duration::from_millis(250);
+const ADMISSION_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// How long requests in progress may continue after shutdown starts.
 pub(crate) const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
@@ -70,10 +70,10 @@ pub(crate) const CONNECTION_WINDOW: u32 = 16 << 20;
 
 /// The maximum number of concurrent requests on one connection. A gateway sends at most 1,000 per function
 /// (`GatewayConfig::max_calls`), so one busy function leaves room for the others.
-const STREAMS: u32 = 16 << 10;
+const MAX_STREAMS: u32 = 16 << 10;
 
 /// The maximum HTTP/2 frame size. Each frame costs one write at either end.
-pub(crate) const FRAME: u32 = 64 << 10;
+pub(crate) const MAX_FRAME_BYTES: u32 = 64 << 10;
 
 /// How many bytes a stream buffers before the sender must wait.
 pub(crate) const SEND_BUFFER: usize = 128 << 10;
@@ -163,7 +163,7 @@ pub async fn serve_with<S, B, A>(
 async fn listen<S, B>(
     listener: TcpListener,
     identity: Arc<Identity>,
-    admitted: Arc<Admitted>,
+    admitted: Arc<AdmissionCheck>,
     service: S,
     hosts: Hosts,
     shutdown: CancellationToken,
@@ -174,17 +174,17 @@ async fn listen<S, B>(
     B: http_body::Body<Data = Bytes> + Send + 'static,
     B::Error: Into<BoxError>,
 {
-    let (pending, handshakes) = (Pending::new(), Arc::new(Semaphore::new(HANDSHAKES)));
+    let (pending, handshakes) = (Pending::new(), Arc::new(Semaphore::new(MAX_HANDSHAKES)));
     let connections = TaskTracker::new();
     let peers = Arc::<ConnectedPeers>::default();
-    let most_serial = hosts.serial.as_ref().map_or(0, |_| serial::MOST);
-    let serial_places = Arc::new(Semaphore::new(most_serial));
+    let max_serial = hosts.serial.as_ref().map_or(0, |_| serial::MAX_CONNECTIONS);
+    let serial_permits = Arc::new(Semaphore::new(max_serial));
     loop {
         let accepted = async {
-            let room = pending.room().await;
-            (listener.accept().await, room)
+            let pending_permit = pending.acquire().await;
+            (listener.accept().await, pending_permit)
         };
-        let (accepted, room) = tokio::select! {
+        let (accepted, pending_permit) = tokio::select! {
             accepted = accepted => accepted,
             () = shutdown.cancelled() => break,
         };
@@ -197,29 +197,29 @@ async fn listen<S, B>(
                 continue;
             }
         };
-        let Some(place) = pending.place(room, from.ip()) else {
+        let Some(slot) = pending.register(pending_permit, from.ip()) else {
             debug!(%from, "too many idle connections");
             continue;
         };
         let handshakes = handshakes.clone();
         let (identity, admitted, service) = (identity.clone(), admitted.clone(), service.clone());
         let (join, shutdown) = (hosts.join.clone(), shutdown.clone());
-        let (serial, serial_places, peers) = (hosts.serial.clone(), serial_places.clone(), peers.clone());
+        let (serial, serial_permits, peers) = (hosts.serial.clone(), serial_permits.clone(), peers.clone());
         connections.spawn(async move {
-            let Ok(Ok(hello)) = timeout(HELLO_LIMIT, Hello::of(socket)).await else {
+            let Ok(Ok(hello)) = timeout(HELLO_TIMEOUT, Hello::read(socket)).await else {
                 debug!(%from, "the peer did not start a handshake");
                 return;
             };
-            drop(place);
-            let (begun, _place) = match (hello, &join) {
-                (Hello::Member(begun), _) => (begun, None),
-                (Hello::Serial(begun), _) => match serial_places.try_acquire_owned() {
-                    Ok(place) => (begun, Some(place)),
+            drop(slot);
+            let (start, _serial_slot) = match (hello, &join) {
+                (Hello::Member(start), _) => (start, None),
+                (Hello::Serial(start), _) => match serial_permits.try_acquire_owned() {
+                    Ok(slot) => (start, Some(slot)),
                     Err(_) => return,
                 },
-                (Hello::Join(begun), Some(join)) => {
+                (Hello::Join(start), Some(join)) => {
                     tokio::select! {
-                        () = join.converse(begun, from) => {}
+                        () = join.handle_connection(start, from) => {}
                         () = shutdown.cancelled() => {}
                     }
                     return;
@@ -227,12 +227,12 @@ async fn listen<S, B>(
                 (Hello::Join(_), None) => return,
             };
             let permit = handshakes.acquire_owned().await.expect("never closed");
-            let greeted = timeout(HANDSHAKE_LIMIT, greet(&identity, begun)).await;
+            let handshake = timeout(HANDSHAKE_TIMEOUT, complete_handshake(&identity, start)).await;
             drop(permit);
-            match greeted {
+            match handshake {
                 Ok(Ok((stream, peer))) => {
                     if let Some(join) = join.filter(|_| admitted(peer) != PeerStatus::Member) {
-                        join.turn_away_node(from, peer);
+                        join.reject_non_member(from, peer);
                     }
                     if stream.get_ref().1.alpn_protocol() != Some(SERIAL) {
                         let service = PeerService {
@@ -241,7 +241,7 @@ async fn listen<S, B>(
                             admitted,
                         };
                         // Boxed, so that this large future does not add to the memory of serial connections.
-                        Box::pin(converse(stream, service, &peers, shutdown)).await;
+                        Box::pin(serve_connection(stream, service, &peers, shutdown)).await;
                     } else if let Some(host) = serial.filter(|_| admitted(peer) == PeerStatus::Member) {
                         let peer = SerialPeer { id: peer, shutdown };
                         peers.serve(Box::new(stream), peer, &host).await;
@@ -249,8 +249,8 @@ async fn listen<S, B>(
                 }
                 Ok(Err(error)) => {
                     debug!(%error, "refused a connection");
-                    if let Some(join) = join.filter(|_| is_of_a_stranger(&error)) {
-                        join.turn_away(
+                    if let Some(join) = join.filter(|_| is_certificate_error(&error)) {
+                        join.reject_unverified(
                             from,
                             api::message!(
                                 "joining.foreign-certificate",
@@ -268,7 +268,7 @@ async fn listen<S, B>(
     _ = timeout(SHUTDOWN_GRACE, connections.wait()).await;
 }
 
-type Admitted = dyn Fn(NodeId) -> PeerStatus + Send + Sync;
+type AdmissionCheck = dyn Fn(NodeId) -> PeerStatus + Send + Sync;
 
 /// The first message of a handshake, which identifies the protocol.
 pub(crate) enum Hello {
@@ -281,29 +281,29 @@ pub(crate) enum Hello {
 }
 
 impl Hello {
-    pub(crate) async fn of(socket: TcpStream) -> io::Result<Self> {
+    pub(crate) async fn read(socket: TcpStream) -> io::Result<Self> {
         socket.set_nodelay(true)?;
-        let begun = LazyConfigAcceptor::new(Acceptor::default(), socket.into()).await?;
+        let start = LazyConfigAcceptor::new(Acceptor::default(), socket.into()).await?;
         let offers = |wanted: &[u8]| {
-            let protocols = begun.client_hello().alpn();
+            let protocols = start.client_hello().alpn();
             protocols.is_some_and(|mut protocols| protocols.any(|protocol| protocol == wanted))
         };
         Ok(if offers(JOIN) {
-            Self::Join(begun)
+            Self::Join(start)
         } else if offers(SERIAL) {
-            Self::Serial(begun)
+            Self::Serial(start)
         } else {
-            Self::Member(begun)
+            Self::Member(start)
         })
     }
 }
 
 /// Completes a member's handshake, and returns the stream and the authenticated node id.
-async fn greet(
+async fn complete_handshake(
     identity: &Identity,
-    begun: StartHandshake<ReadAhead>,
+    start: StartHandshake<ReadAhead>,
 ) -> io::Result<(TlsStream<ReadAhead>, NodeId)> {
-    let stream = begun.into_stream(identity.configs.server.clone()).await?;
+    let stream = start.into_stream(identity.configs.server.clone()).await?;
     let certificates = stream.get_ref().1.peer_certificates().unwrap_or_default();
     let certificate = certificates.first().ok_or(io::ErrorKind::PermissionDenied)?;
     let peer = node_of(certificate).map_err(io::Error::other)?;
@@ -311,16 +311,16 @@ async fn greet(
 }
 
 /// Returns whether a handshake failed because the peer's certificate is missing or invalid.
-fn is_of_a_stranger(error: &io::Error) -> bool {
-    let of = error.get_ref().and_then(|inner| inner.downcast_ref());
+fn is_certificate_error(error: &io::Error) -> bool {
+    let tls_error = error.get_ref().and_then(|inner| inner.downcast_ref());
     matches!(
-        of,
+        tls_error,
         Some(rustls::Error::InvalidCertificate(_) | rustls::Error::NoCertificatesPresented)
     )
 }
 
 /// Serves one connection until it closes, its peer is no longer admitted, or `shutdown` fires.
-async fn converse<S, B>(
+async fn serve_connection<S, B>(
     mut stream: TlsStream<ReadAhead>,
     service: PeerService<S>,
     peers: &ConnectedPeers,
@@ -344,45 +344,49 @@ async fn converse<S, B>(
         .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
         .max_send_buf_size(SEND_BUFFER)
-        .max_frame_size(FRAME)
+        .max_frame_size(MAX_FRAME_BYTES)
         .max_header_list_size(MAX_HEADER_LIST_BYTES)
-        .max_concurrent_streams(STREAMS)
+        .max_concurrent_streams(MAX_STREAMS)
         .keep_alive_interval(Duration::from_secs(10))
         .keep_alive_timeout(Duration::from_secs(5));
     let (peer, admitted) = (service.peer, service.admitted.clone());
     if stream.get_ref().1.alpn_protocol() == Some(H2) {
-        let connected = peers.enter(peer);
+        let connected = peers.register(peer);
         let builder = builder.http2_only();
         let connection = builder.serve_connection(TokioIo::new(stream), service);
-        attend(connection, peer, &*admitted, &shutdown).await;
+        drive_connection(connection, peer, &*admitted, &shutdown).await;
         if admitted(peer) != PeerStatus::Member {
-            connected.end();
+            connected.close();
         }
         return;
     }
-    let (stream, guard) = match hold(stream.socket()) {
+    let (stream, guard) = match duplicate_fd(stream.socket()) {
         Ok(socket) => Guarded::new(stream, socket),
         Err(error) => return debug!(%peer, %error, "failed to duplicate a connection's socket"),
     };
     let builder = builder.http1_only();
     let connection = builder.serve_connection_with_upgrades(TokioIo::new(stream), service);
-    attend(connection, peer, &*admitted, &shutdown).await;
+    drive_connection(connection, peer, &*admitted, &shutdown).await;
     // An upgraded connection now belongs to another task.
     tokio::select! {
-        () = guard.gone() => {}
-        () = until_not_admitted(peer, &*admitted) => guard.cut(),
+        () = guard.dropped() => {}
+        () = until_not_admitted(peer, &*admitted) => guard.close(),
         () = shutdown.cancelled() => {}
     }
 }
 
 /// Drives a connection until it closes or its peer is no longer admitted. Closes it gracefully when `shutdown` fires.
-async fn attend<C>(connection: C, peer: NodeId, admitted: &Admitted, shutdown: &CancellationToken)
-where
+async fn drive_connection<C>(
+    connection: C,
+    peer: NodeId,
+    admitted: &AdmissionCheck,
+    shutdown: &CancellationToken,
+) where
     C: GracefulConnection<Error: std::fmt::Display>,
 {
     let mut connection = pin!(connection);
     let mut not_admitted = pin!(until_not_admitted(peer, admitted));
-    let mut ending = false;
+    let mut shutting_down = false;
     loop {
         tokio::select! {
             ended = connection.as_mut() => {
@@ -392,8 +396,8 @@ where
                 return;
             }
             () = not_admitted.as_mut() => return debug!(%peer, "closed a connection from a node that is not admitted"),
-            () = shutdown.cancelled(), if !ending => {
-                ending = true;
+            () = shutdown.cancelled(), if !shutting_down => {
+                shutting_down = true;
                 connection.as_mut().graceful_shutdown();
             }
         }
@@ -401,9 +405,9 @@ where
 }
 
 /// Returns once the peer is no longer admitted, after a delay that lets a removed node receive [`REMOVED`].
-async fn until_not_admitted(peer: NodeId, admitted: &Admitted) {
-    sleep(ADMISSION_CHECK).await;
-    let mut check = tick::every(ADMISSION_CHECK);
+async fn until_not_admitted(peer: NodeId, admitted: &AdmissionCheck) {
+    sleep(ADMISSION_CHECK_INTERVAL).await;
+    let mut check = tick::every(ADMISSION_CHECK_INTERVAL);
     loop {
         check.tick().await;
         if admitted(peer) != PeerStatus::Member {
@@ -416,7 +420,7 @@ async fn until_not_admitted(peer: NodeId, admitted: &Admitted) {
 struct PeerService<S> {
     service: S,
     peer: NodeId,
-    admitted: Arc<Admitted>,
+    admitted: Arc<AdmissionCheck>,
 }
 
 impl<S, B> Service<Request<Incoming>> for PeerService<S>
@@ -425,7 +429,7 @@ where
 {
     type Response = Response<Either<B, Empty<Bytes>>>;
     type Error = S::Error;
-    type Future = future::Either<MapOk<S::Future, Taken<B>>, Ready<Result<Self::Response, S::Error>>>;
+    type Future = future::Either<MapOk<S::Future, WrapResponse<B>>, Ready<Result<Self::Response, S::Error>>>;
 
     fn call(&self, mut request: Request<Incoming>) -> Self::Future {
         let refused = match (self.admitted)(self.peer) {
@@ -439,10 +443,10 @@ where
             return future::Either::Right(future::ready(Ok(refusal)));
         }
         request.extensions_mut().insert(PeerId(self.peer));
-        let taken: Taken<B> = |answer| answer.map(Either::Left);
-        future::Either::Left(self.service.call(request).map_ok(taken))
+        let wrap: WrapResponse<B> = |response| response.map(Either::Left);
+        future::Either::Left(self.service.call(request).map_ok(wrap))
     }
 }
 
 /// Converts the service's response to a type that can also hold a rejection.
-type Taken<B> = fn(Response<B>) -> Response<Either<B, Empty<Bytes>>>;
+type WrapResponse<B> = fn(Response<B>) -> Response<Either<B, Empty<Bytes>>>;

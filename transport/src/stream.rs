@@ -15,7 +15,7 @@ pub trait Stream: AsyncRead + AsyncWrite + Debug + Send + Unpin {
 
     /// Registers the socket with the current runtime. While another runtime watches it, each event wakes two threads.
     /// If no spare file descriptor is available, the socket stays where it is.
-    fn move_here(&mut self) {
+    fn move_to_current_runtime(&mut self) {
         let socket = self.socket();
         let copy = socket.as_fd().try_clone_to_owned();
         if let Ok(moved) = copy.and_then(|copy| TcpStream::from_std(copy.into())) {
@@ -68,7 +68,7 @@ mod tests {
                 .unwrap();
             stream
         });
-        new.block_on(async { stream.move_here() });
+        new.block_on(async { stream.move_to_current_runtime() });
         drop(old);
         let mut text = String::new();
         new.block_on(stream.read_to_string(&mut text)).unwrap();

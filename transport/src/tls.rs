@@ -16,7 +16,7 @@ use rustls_pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 
 use crate::{
     serial::SERIAL,
-    verify::{JUDGED_AT, PeerVerifier, node_of, server_name},
+    verify::{PeerVerifier, VALIDATION_TIME, node_of, server_name},
 };
 
 /// The ALPN protocol names on the node-to-node port.
@@ -25,11 +25,11 @@ pub(crate) const HTTP_1_1: &[u8] = b"http/1.1";
 
 /// A clock that always returns the same time.
 #[derive(Debug)]
-pub(crate) struct NoClock;
+pub(crate) struct FixedClock;
 
-impl TimeProvider for NoClock {
+impl TimeProvider for FixedClock {
     fn current_time(&self) -> Option<UnixTime> {
-        Some(JUDGED_AT)
+        Some(VALIDATION_TIME)
     }
 }
 
@@ -46,7 +46,7 @@ static CPU_HAS_AES: LazyLock<bool> =
     LazyLock::new(|| has_aes(&std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default()));
 
 /// Returns whether this CPU is slow at AES. If so, its cipher preference should win whichever side connects.
-pub(crate) fn without_aes() -> bool {
+pub(crate) fn lacks_aes() -> bool {
     !*CPU_HAS_AES
 }
 
@@ -90,20 +90,20 @@ impl Configs {
         let verifier = Arc::new(PeerVerifier::new(authority, &provider)?);
         // Verify our own certificate now, so that a problem shows at startup instead of in a later handshake.
         let name = server_name(node_of(certificate)?);
-        verifier.verify_server_cert(certificate, &[], &name, &[], JUDGED_AT)?;
-        verifier.verify_client_cert(certificate, &[], JUDGED_AT)?;
+        verifier.verify_server_cert(certificate, &[], &name, &[], VALIDATION_TIME)?;
+        verifier.verify_client_cert(certificate, &[], VALIDATION_TIME)?;
         let versions = &[&rustls::version::TLS13];
 
-        let mut server = ServerConfig::builder_with_details(provider.clone(), Arc::new(NoClock))
+        let mut server = ServerConfig::builder_with_details(provider.clone(), Arc::new(FixedClock))
             .with_protocol_versions(versions)?
             .with_client_cert_verifier(verifier.clone())
             .with_single_cert(vec![certificate.clone()], key.clone_key())?;
         server.alpn_protocols = vec![H2.to_vec(), HTTP_1_1.to_vec(), SERIAL.to_vec()];
         server.send_tls13_tickets = 0;
         // The slower end limits the connection, so a server without AES enforces its own cipher order.
-        server.ignore_client_order = without_aes();
+        server.ignore_client_order = lacks_aes();
 
-        let mut client = ClientConfig::builder_with_details(provider, Arc::new(NoClock))
+        let mut client = ClientConfig::builder_with_details(provider, Arc::new(FixedClock))
             .with_protocol_versions(versions)?
             .dangerous()
             .with_custom_certificate_verifier(verifier)
@@ -161,6 +161,6 @@ mod tests {
 
     #[test]
     fn tls_clock_is_fixed() {
-        assert_eq!(NoClock.current_time(), NoClock.current_time());
+        assert_eq!(FixedClock.current_time(), FixedClock.current_time());
     }
 }

@@ -81,11 +81,11 @@ pub(crate) fn node_of(certificate: &CertificateDer<'_>) -> Result<NodeId, Error>
 
 /// Every certificate is validated as of 1 January 2026, because a Pi has no clock at boot and may be switched off for
 /// years. A membership check on each request takes the place of expiry.
-pub(crate) const JUDGED_AT: UnixTime =
+pub(crate) const VALIDATION_TIME: UnixTime =
     UnixTime::since_unix_epoch(std::time::Duration::from_secs(1_767_225_600));
 
 /// Returns whether `authority` issued `certificate` to `node`.
-pub(crate) fn vouches_for(
+pub(crate) fn has_issued(
     authority: &CertificateDer<'_>,
     certificate: &CertificateDer<'_>,
     node: NodeId,
@@ -93,7 +93,7 @@ pub(crate) fn vouches_for(
     let provider = crate::tls::provider();
     PeerVerifier::new(authority, &provider).is_ok_and(|verifier| {
         verifier
-            .verify_server_cert(certificate, &[], &server_name(node), &[], JUDGED_AT)
+            .verify_server_cert(certificate, &[], &server_name(node), &[], VALIDATION_TIME)
             .is_ok()
     })
 }
@@ -112,14 +112,14 @@ impl PeerVerifier {
         let mut roots = RootCertStore::empty();
         roots.add(authority.clone().into_owned())?;
         let roots = Arc::new(roots);
-        let broken = |error: rustls::server::VerifierBuilderError| Error::General(error.to_string());
+        let build_error = |error: rustls::server::VerifierBuilderError| Error::General(error.to_string());
         Ok(Self {
             as_client: WebPkiServerVerifier::builder_with_provider(roots.clone(), provider.clone())
                 .build()
-                .map_err(broken)?,
+                .map_err(build_error)?,
             as_server: WebPkiClientVerifier::builder_with_provider(roots, provider.clone())
                 .build()
-                .map_err(broken)?,
+                .map_err(build_error)?,
             provider: Arc::clone(provider),
         })
     }
@@ -139,7 +139,7 @@ impl ServerCertVerifier for PeerVerifier {
             intermediates,
             server_name,
             ocsp_response,
-            JUDGED_AT,
+            VALIDATION_TIME,
         )?;
         node_of(end_entity)?;
         Ok(verified)
@@ -161,7 +161,7 @@ impl ClientCertVerifier for PeerVerifier {
     ) -> Result<ClientCertVerified, Error> {
         let verified = self
             .as_server
-            .verify_client_cert(end_entity, intermediates, JUDGED_AT)?;
+            .verify_client_cert(end_entity, intermediates, VALIDATION_TIME)?;
         node_of(end_entity).map_err(|_| CertificateError::ApplicationVerificationFailure)?;
         Ok(verified)
     }

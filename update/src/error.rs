@@ -19,16 +19,16 @@ pub enum UpdateError {
     /// A file in the update is missing, or differs from the signed one.
     Damaged,
     /// The update contains no programs for this node's architecture.
-    OtherMachine(&'static str),
+    WrongArchitecture(&'static str),
     /// The new program fails to report its version.
     Unusable(String),
     /// The file exceeds the maximum size of an update.
-    TooLong {
+    TooLarge {
         /// The limit in megabytes.
         limit_mb: u64,
     },
     /// The card is too full.
-    NoRoom {
+    NoSpace {
         /// The megabytes needed for the file and its programs.
         needed_mb: u64,
         /// Free megabytes.
@@ -37,7 +37,7 @@ pub enum UpdateError {
     /// The USB stick was removed.
     Unplugged,
     /// The transfer failed.
-    Broken(Message),
+    TransferFailed(Message),
     /// A system update cannot be installed on this card.
     System(Message),
     /// Reading or writing the card failed.
@@ -70,7 +70,7 @@ impl ToMessage for UpdateError {
                 "updates.damaged",
                 "the update is incomplete or was altered; copy or download it again"
             ),
-            Self::OtherMachine(machine) => message!(
+            Self::WrongArchitecture(machine) => message!(
                 "updates.wrong-architecture",
                 "the update has no programs for this architecture ({machine}); build it with `make dist` \
                  without setting ARCH",
@@ -81,12 +81,12 @@ impl ToMessage for UpdateError {
                 "the new program does not run on this Pi: {error}",
                 error
             ),
-            Self::TooLong { limit_mb } => message!(
+            Self::TooLarge { limit_mb } => message!(
                 "updates.file-too-large",
                 "the file is larger than {size} MB, the limit for an update",
                 size = limit_mb
             ),
-            Self::NoRoom { needed_mb, free_mb } => message!(
+            Self::NoSpace { needed_mb, free_mb } => message!(
                 "updates.no-space",
                 "not enough space on the card: {needed_mb} MB are needed, but only {free_mb} MB are free; \
                  remove some images",
@@ -97,7 +97,7 @@ impl ToMessage for UpdateError {
                 "updates.stick-unplugged",
                 "the USB stick with the update was removed; plug it in again and wait a few seconds"
             ),
-            Self::Broken(reason) => message!(
+            Self::TransferFailed(reason) => message!(
                 "updates.transfer-failed",
                 "the file could not be transferred: {reason}",
                 reason

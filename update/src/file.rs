@@ -206,18 +206,18 @@ pub fn sha256(mut data: impl Read) -> Result<String, UpdateError> {
 
 /// Copies data to a file, if one is given. Returns its SHA-256 in hexadecimal.
 fn copy(from: &mut impl Read, mut to: Option<&mut File>) -> Result<String, UpdateError> {
-    let (mut sum, mut piece, mut unsynced) = (Context::new(&SHA256), Vec::new(), 0);
+    let (mut sum, mut chunk, mut unsynced) = (Context::new(&SHA256), Vec::new(), 0);
     loop {
         // Write whole blocks, so that the kernel need not read a block from the card before overwriting it.
-        piece.clear();
-        let read = from.by_ref().take(256 << 10).read_to_end(&mut piece);
+        chunk.clear();
+        let read = from.by_ref().take(256 << 10).read_to_end(&mut chunk);
         if read.map_err(|_| UpdateError::Damaged)? == 0 {
             return Ok(hex(sum.finish().as_ref()));
         }
-        sum.update(&piece);
+        sum.update(&chunk);
         if let Some(file) = &mut to {
-            file.write_all(&piece)?;
-            unsynced += piece.len();
+            file.write_all(&chunk)?;
+            unsynced += chunk.len();
             if unsynced >= SYNC_BYTES {
                 file.sync_data()?;
                 unsynced = 0;

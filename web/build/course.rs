@@ -2,7 +2,7 @@
 
 use std::{fmt::Write as _, path::Path};
 
-use crate::{below, files_below, read};
+use crate::{files_below, read, relative_path};
 
 /// Prefixes of linter directives, which are stripped from the embedded files.
 const DIRECTIVES: [&str; 2] = ["# mypy:", "# ruff:"];
@@ -11,8 +11,8 @@ const DIRECTIVES: [&str; 2] = ["# mypy:", "# ruff:"];
 pub(crate) fn to_rust(course: &Path) -> String {
     let mut rust = String::from("&[\n");
     for file in files_below(course) {
-        let place = below(course, &file);
-        let parts: Vec<&str> = place.splitn(3, '/').collect();
+        let relative = relative_path(course, &file);
+        let parts: Vec<&str> = relative.splitn(3, '/').collect();
         let [language, folder, path] = parts[..] else {
             continue;
         };

@@ -10,10 +10,10 @@ use std::{
 };
 
 use crate::{
-    below, files_below,
+    files_below,
     markdown::{self, Document, Target},
     pack::Pack,
-    read,
+    read, relative_path,
 };
 
 /// The manual's table of contents.
@@ -98,7 +98,7 @@ impl Manual<'_> {
         let folder = self.repository.join(TRANSLATIONS);
         let mut translations = String::new();
         for file in files_below(&folder) {
-            if let Some((language, page)) = below(&folder, &file).split_once('/')
+            if let Some((language, page)) = relative_path(&folder, &file).split_once('/')
                 && path.strip_prefix("docs/") == Some(page)
             {
                 translations += &self.version(label, path, language, &read(&file), "");
@@ -113,16 +113,18 @@ impl Manual<'_> {
         let Document { html, sections } = self.render(path, body);
         let address = address(path);
         for section in &sections {
-            let words = section.text.split_whitespace().collect::<Vec<_>>().join(" ");
+            let plain_text = section.text.split_whitespace().collect::<Vec<_>>().join(" ");
             let (anchor, heading) = (&section.anchor, &section.heading);
             writeln!(
                 self.search_index,
-                "{address}#{anchor}\t{title}\t{heading}\t{words}\t{language}"
+                "{address}#{anchor}\t{title}\t{heading}\t{plain_text}\t{language}"
             )
             .expect("writing to a String cannot fail");
         }
         let chapters = sections.iter().filter(|section| section.is_chapter);
-        let outline: Vec<_> = chapters.map(|it| (&it.anchor, &it.heading)).collect();
+        let outline: Vec<_> = chapters
+            .map(|section| (&section.anchor, &section.heading))
+            .collect();
         format!(
             "Guide {{ address: {address:?}, label: {label:?}, title: {title:?}, outline: &{outline:?}, html: {html:?}, \
              language: {language:?}, translations: &[{translations}] }},\n"

@@ -23,20 +23,20 @@ use pack::Pack;
 use texts::{Language, Texts};
 
 fn main() {
-    let here = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it"));
+    let crate_dir = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it"));
     let out = PathBuf::from(std::env::var_os("OUT_DIR").expect("cargo sets it"));
     // The `hardware` crate generates the drawings of the light signals, which the documentation uses too.
     let [root, languages, lights] =
-        ["static", "texts", "../docs/operating/lights"].map(|folder| here.join(folder));
+        ["static", "texts", "../docs/operating/lights"].map(|folder| crate_dir.join(folder));
     let texts = Texts::read(&languages);
     let mut pack = Pack::new(&out);
 
     for file in files_below(&root) {
-        let path = below(&root, &file);
+        let path = relative_path(&root, &file);
         let content = read(&file);
         match path.rsplit('.').next() {
             _ if path.starts_with("vendor/") => pack.add(&path, &content),
-            Some("js") => pack.add_versions(&path, texts.put_into(&without_comments(&content))),
+            Some("js") => pack.add_versions(&path, texts.inline_into(&without_comments(&content))),
             Some("css") => pack.add(&path, &without_comments(&content)),
             _ => pack.add(&path, &content),
         }
@@ -45,18 +45,21 @@ fn main() {
     let mut drawings = files_below(&lights);
     drawings.retain(|file| file.extension().is_some_and(|extension| extension == "svg"));
     for drawing in &drawings {
-        pack.add(&format!("lights/{}", below(&lights, drawing)), &read(drawing));
+        pack.add(
+            &format!("lights/{}", relative_path(&lights, drawing)),
+            &read(drawing),
+        );
     }
     let meanings = texts.versions(|language| light_meanings(&drawings, language));
     pack.add_versions("lights/words.js", meanings);
-    let help = help::build(&here.join(".."), &mut pack);
+    let help = help::build(&crate_dir.join(".."), &mut pack);
 
     fs::write(out.join("help.rs"), help.rust).expect("OUT_DIR can be written");
     fs::write(out.join("files.rs"), pack.into_rust()).expect("OUT_DIR can be written");
     fs::write(out.join("texts.rs"), texts.to_rust()).expect("OUT_DIR can be written");
-    let [english, translations] = ["../docs/teaching/plans", "plans"].map(|folder| here.join(folder));
+    let [english, translations] = ["../docs/teaching/plans", "plans"].map(|folder| crate_dir.join(folder));
     fs::write(out.join("plans.rs"), plans::to_rust(&english, &translations)).expect("OUT_DIR can be written");
-    let course = here.join("course");
+    let course = crate_dir.join("course");
     fs::write(out.join("course.rs"), course::to_rust(&course)).expect("OUT_DIR can be written");
     // Watch whole folders, but never a file that this script writes, which would trigger a rebuild every time.
     let folders = [root, languages, lights, english, translations, course];
@@ -69,7 +72,7 @@ fn main() {
 /// errors.
 fn without_comments(code: &str) -> String {
     let mut in_comment = false;
-    let mut rest = String::new();
+    let mut output = String::new();
     for line in code.lines() {
         let mut text = line.trim_start();
         in_comment |= text.starts_with("/*");
@@ -77,13 +80,13 @@ fn without_comments(code: &str) -> String {
             let after = text.split_once("*/").map(|(_, after)| after);
             in_comment = after.is_none();
             text = after.unwrap_or_default();
-            rest.push_str(text);
+            output.push_str(text);
         } else if !text.starts_with("//") {
-            rest.push_str(line);
+            output.push_str(line);
         }
-        rest.push('\n');
+        output.push('\n');
     }
-    rest
+    output
 }
 
 /// Returns a module with the meaning of each status light signal: the translation `lights.<name>`, or the title of its drawing.
@@ -92,13 +95,13 @@ fn light_meanings(drawings: &[PathBuf], language: &Language) -> String {
         String::from("// Meanings of the light signals, by drawing name.\n\nexport const WORDS = {\n");
     for drawing in drawings {
         let text = read(drawing);
-        let words = text
+        let meaning = text
             .split_once("<title>")
             .and_then(|(_, rest)| rest.split_once(" One LED:"))
-            .map(|(words, _)| words);
-        if let (Some(words), Some(name)) = (words, drawing.file_stem().and_then(|name| name.to_str())) {
-            let words = language.message(&format!("lights.{name}")).unwrap_or(words);
-            writeln!(module, "  {name:?}: {words:?},").expect("writing to a String cannot fail");
+            .map(|(meaning, _)| meaning);
+        if let (Some(meaning), Some(name)) = (meaning, drawing.file_stem().and_then(|name| name.to_str())) {
+            let meaning = language.message(&format!("lights.{name}")).unwrap_or(meaning);
+            writeln!(module, "  {name:?}: {meaning:?},").expect("writing to a String cannot fail");
         }
     }
     module.push_str("};\n");
@@ -121,7 +124,7 @@ fn files_below(folder: &Path) -> Vec<PathBuf> {
 }
 
 /// Returns the path of `file` relative to `folder`.
-fn below(folder: &Path, file: &Path) -> String {
+fn relative_path(folder: &Path, file: &Path) -> String {
     let path = file.strip_prefix(folder).expect("the file is below the folder");
     path.to_str().expect("file names are UTF-8").to_owned()
 }

@@ -39,7 +39,9 @@ pub(crate) fn links(markdown: &str) -> Vec<(String, String)> {
     let mut links = Vec::new();
     while let Some(event) = events.next() {
         if let Event::Start(Tag::Link { dest_url, .. }) = event {
-            let label = events.by_ref().take_while(|it| *it != Event::End(TagEnd::Link));
+            let label = events
+                .by_ref()
+                .take_while(|event| *event != Event::End(TagEnd::Link));
             let label = label.map(|event| plain_text(&event).to_owned());
             links.push((label.collect(), dest_url.into_string()));
         }

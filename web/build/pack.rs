@@ -57,9 +57,9 @@ impl Pack {
         fs::write(&plain, content).expect("OUT_DIR can be written");
         let gzip = match compress(content) {
             Some(compressed) => {
-                let packed = plain.with_extension("gz");
-                fs::write(&packed, compressed).expect("OUT_DIR can be written");
-                format!("Some(include_bytes!({packed:?}))")
+                let gzip_path = plain.with_extension("gz");
+                fs::write(&gzip_path, compressed).expect("OUT_DIR can be written");
+                format!("Some(include_bytes!({gzip_path:?}))")
             }
             None => "None".to_owned(),
         };

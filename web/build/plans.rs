@@ -3,9 +3,9 @@
 use std::{fmt::Write as _, path::Path};
 
 use crate::{
-    below, files_below,
+    files_below,
     markdown::{self, Target},
-    read,
+    read, relative_path,
 };
 
 /// The plans, in teaching order.
@@ -19,7 +19,8 @@ pub(crate) fn to_rust(english: &Path, translations: &Path) -> String {
         let translated = files_below(translations)
             .into_iter()
             .filter(|path| path.ends_with(&file));
-        let translated = translated.filter_map(|path| Some((below(translations, path.parent()?), path)));
+        let translated =
+            translated.filter_map(|path| Some((relative_path(translations, path.parent()?), path)));
         for (language, path) in translated.chain([("en".to_owned(), english.join(&file))]) {
             let text = with_answers(&path);
             let (title, body) = markdown::split_title(&text);

@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, fmt::Write as _, fs, path::Path};
 use regex_lite::{Captures, Regex};
 use toml::{Table, Value};
 
-use crate::{below, files_below, pack::Pack, read};
+use crate::{files_below, pack::Pack, read, relative_path};
 
 /// The content of one file in each language, as pairs of language code and content.
 pub(crate) type Versions = Vec<(String, String)>;
@@ -29,18 +29,18 @@ impl Texts {
     pub(crate) fn read(folder: &Path) -> Self {
         let languages = fs::read_dir(folder).expect("the folder is in the repository");
         let languages = languages.map(|entry| entry.expect("the folder can be read").path());
-        let read = |path: &Path| (below(folder, path), Language::read(path));
+        let read = |path: &Path| (relative_path(folder, path), Language::read(path));
         Self(languages.map(|path| read(&path)).collect())
     }
 
     /// Replaces the key in each `t("topic.key"` and `parts("topic.key"` of `script` with its text. Unknown keys are left for a test
     /// to report.
-    pub(crate) fn put_into(&self, script: &str) -> Versions {
+    pub(crate) fn inline_into(&self, script: &str) -> Versions {
         let call = Regex::new(r#"\b(t|parts)\("([a-z_]+\.[a-z0-9_]+)""#).expect("the pattern is valid");
         self.versions(|language| {
-            let with_text = |found: &Captures<'_>| match language.texts.get(&found[2]) {
-                Some(text) => format!("{}({}", &found[1], literal(text)),
-                None => found[0].to_owned(),
+            let with_text = |captures: &Captures<'_>| match language.texts.get(&captures[2]) {
+                Some(text) => format!("{}({}", &captures[1], literal(text)),
+                None => captures[0].to_owned(),
             };
             call.replace_all(script, with_text).into_owned()
         })
@@ -48,7 +48,11 @@ impl Texts {
 
     /// Adds the modules that `static/messages.js` and `static/legacy-events.js` load on demand.
     pub(crate) fn pack_translations(&self, pack: &mut Pack) {
-        for (code, language) in self.0.iter().filter(|(_, it)| !it.messages.is_empty()) {
+        for (code, language) in self
+            .0
+            .iter()
+            .filter(|(_, language)| !language.messages.is_empty())
+        {
             for (feature, messages) in &language.messages {
                 let module = format!("export default {};\n", pairs(messages));
                 pack.add_for(Some(code), &format!("messages/{feature}.js"), module);
@@ -99,7 +103,7 @@ impl Language {
         for file in files_below(folder) {
             let table = read(&file).parse::<Table>();
             let table = table.unwrap_or_else(|error| panic!("{}: {error}", file.display()));
-            let topic = below(folder, &file.with_extension(""));
+            let topic = relative_path(folder, &file.with_extension(""));
             if topic.starts_with("messages/") || topic.starts_with("runtime/") {
                 for (id, text) in table {
                     let messages = language.messages.entry(feature(&id).to_owned());

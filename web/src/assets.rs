@@ -20,7 +20,7 @@ mod packed {
 use packed::VERSION;
 
 /// Returns the base URL of the files in `language`.
-pub(crate) fn address(language: Language) -> String {
+pub(crate) fn base_url(language: Language) -> String {
     format!("/ui/static/{VERSION}-{}", language.code())
 }
 
@@ -60,36 +60,36 @@ pub(crate) async fn serve(Path((version, path)): Path<(String, String)>, request
     let Some(file) = File::find(&path, Language::named(code).unwrap_or_default()) else {
         return StatusCode::NOT_FOUND.into_response();
     };
-    let wanted = request.headers();
+    let request_headers = request.headers();
     // During a rolling update, a page of one version may request a file from a node of another. It gets this node's file, and
     // must not cache it under the wrong version.
-    let keep = if version == VERSION {
+    let cache_control = if version == VERSION {
         "public, max-age=31536000, immutable"
     } else {
         "no-cache"
     };
     let etag = format!("\"{VERSION}\"");
-    let mut answer = if wanted
+    let mut response = if request_headers
         .get(header::IF_NONE_MATCH)
-        .is_some_and(|known| known.as_bytes() == etag.as_bytes())
+        .is_some_and(|cached| cached.as_bytes() == etag.as_bytes())
     {
         StatusCode::NOT_MODIFIED.into_response()
-    } else if let Some(gzip) = file.gzip.filter(|_| accepts_gzip(wanted)) {
+    } else if let Some(gzip) = file.gzip.filter(|_| accepts_gzip(request_headers)) {
         ([(header::CONTENT_ENCODING, "gzip")], gzip).into_response()
     } else {
         file.content.into_response()
     };
-    let headers = answer.headers_mut();
+    let headers = response.headers_mut();
     headers.insert(
         header::CONTENT_TYPE,
         HeaderValue::from_static(file.content_type()),
     );
-    headers.insert(header::CACHE_CONTROL, HeaderValue::from_static(keep));
+    headers.insert(header::CACHE_CONTROL, HeaderValue::from_static(cache_control));
     headers.insert(header::VARY, HeaderValue::from_static("accept-encoding"));
     if let Ok(etag) = HeaderValue::from_str(&etag) {
         headers.insert(header::ETAG, etag);
     }
-    answer
+    response
 }
 
 #[cfg(test)]
@@ -105,16 +105,16 @@ mod tests {
     const MAX_EDITOR_BYTES: usize = 150_000;
 
     /// Records the compressed sizes of `path` and everything that it imports in `sizes`.
-    fn load(path: &str, language: Language, all: &mut BTreeMap<String, usize>) {
+    fn load(path: &str, language: Language, sizes: &mut BTreeMap<String, usize>) {
         let file = File::find(path, language).unwrap_or_else(|| panic!("there is no {path}"));
         let size = file.gzip.unwrap_or(file.content).len();
-        if all.insert(path.to_owned(), size).is_some() || path.starts_with("vendor/") {
+        if sizes.insert(path.to_owned(), size).is_some() || path.starts_with("vendor/") {
             return;
         }
         for line in std::str::from_utf8(file.content).unwrap().lines() {
             let is_import = line.starts_with("import ") || line.starts_with("} from ");
             if let Some(import) = line.split('"').nth(1).filter(|_| is_import) {
-                load(&resolve(path, import), language, all);
+                load(&resolve(path, import), language, sizes);
             }
         }
     }
@@ -157,13 +157,13 @@ mod tests {
         let pages = packed::FILES.iter();
         for page in pages.filter(|file| file.path.starts_with("pages/") && file.path.ends_with(".js")) {
             let language = page.language.and_then(Language::named).unwrap_or_default();
-            let mut all = BTreeMap::new();
-            load("portal.css", language, &mut all);
-            load(page.path, language, &mut all);
-            let editor = all.remove("vendor/codemirror.js").unwrap_or(0);
-            let sum: usize = all.values().sum();
+            let mut sizes = BTreeMap::new();
+            load("portal.css", language, &mut sizes);
+            load(page.path, language, &mut sizes);
+            let editor = sizes.remove("vendor/codemirror.js").unwrap_or(0);
+            let sum: usize = sizes.values().sum();
             println!("{} ({}): {sum} bytes", page.path, language.code());
-            assert!(sum < MAX_PAGE_BYTES, "{}: {all:#?}", page.path);
+            assert!(sum < MAX_PAGE_BYTES, "{}: {sizes:#?}", page.path);
             assert!(editor < MAX_EDITOR_BYTES, "{editor}");
         }
     }
@@ -180,7 +180,9 @@ mod tests {
         ];
         for file in packed::FILES.iter().filter(|file| file.path.ends_with(".js")) {
             let text = std::str::from_utf8(file.content).unwrap();
-            let has = |words: &[&str]| file.path != "api.js" && words.iter().any(|word| text.contains(word));
+            let has = |patterns: &[&str]| {
+                file.path != "api.js" && patterns.iter().any(|pattern| text.contains(pattern))
+            };
             assert!(!has(&["sessionKey", "new EventSource"]), "{}", file.path);
             assert!(
                 !has(&["fetch(", "new XMLHttpRequest"]) || public.contains(&file.path),
@@ -194,7 +196,7 @@ mod tests {
     fn scripts_use_no_html_injection_or_external_urls() {
         for file in packed::FILES.iter().filter(|file| file.path.ends_with(".js")) {
             let text = std::str::from_utf8(file.content).unwrap();
-            for bad in [
+            for forbidden in [
                 "innerHTML",
                 "outerHTML",
                 "insertAdjacentHTML",
@@ -203,8 +205,12 @@ mod tests {
                 "https://",
             ] {
                 // Translated messages quote URLs, but never request them.
-                let is_quoted = bad == "https://" && file.path.starts_with("messages/");
-                assert!(is_quoted || !text.contains(bad), "{} has {bad}", file.path);
+                let is_quoted = forbidden == "https://" && file.path.starts_with("messages/");
+                assert!(
+                    is_quoted || !text.contains(forbidden),
+                    "{} has {forbidden}",
+                    file.path
+                );
             }
         }
     }

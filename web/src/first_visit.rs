@@ -40,13 +40,18 @@ pub(crate) struct FirstVisitForm {
 }
 
 /// Returns a sample in the same format as `code`. It is empty for a custom code, whose format must not be revealed.
-fn example_of(code: &str) -> &'static str {
-    let has_its_form = |example: &&str| example.split('-').map(str::len).eq(code.split('-').map(str::len));
-    EXAMPLES.into_iter().find(has_its_form).unwrap_or_default()
+fn sample_code(code: &str) -> &'static str {
+    let has_same_format = |example: &&str| example.split('-').map(str::len).eq(code.split('-').map(str::len));
+    EXAMPLES.into_iter().find(has_same_format).unwrap_or_default()
 }
 
 /// Renders the form for choosing the admin password.
-pub(crate) fn ask(status: StatusCode, visit: &Visit, code: String, problem: Option<Message>) -> Response {
+pub(crate) fn render_form(
+    status: StatusCode,
+    visit: &Visit,
+    code: String,
+    problem: Option<Message>,
+) -> Response {
     let page = FirstVisitPage {
         frame: Frame {
             module: "first_visit",
@@ -54,7 +59,11 @@ pub(crate) fn ask(status: StatusCode, visit: &Visit, code: String, problem: Opti
         },
         problem,
         code,
-        example: visit.controller.state().first_visit_code().map_or("", example_of),
+        example: visit
+            .controller
+            .state()
+            .first_visit_code()
+            .map_or("", sample_code),
         at_password: status == StatusCode::BAD_REQUEST,
     };
     render(status, &page)
@@ -63,14 +72,14 @@ pub(crate) fn ask(status: StatusCode, visit: &Visit, code: String, problem: Opti
 /// Shows the form, or redirects to the start page if a password is already set.
 pub(crate) async fn page(visit: Visit) -> Response {
     if visit.controller.awaits_first_visit() {
-        ask(StatusCode::OK, &visit, String::new(), None)
+        render_form(StatusCode::OK, &visit, String::new(), None)
     } else {
         Redirect::to(START).into_response()
     }
 }
 
 /// Sets the admin password and signs the user in.
-pub(crate) async fn choose(
+pub(crate) async fn submit(
     mut visit: Visit,
     visitor: Option<Extension<Visitor>>,
     Form(form): Form<FirstVisitForm>,
@@ -80,7 +89,7 @@ pub(crate) async fn choose(
     }
     if form.password != form.again {
         let problem = visit.frame().t("welcome.differ").into();
-        return ask(StatusCode::BAD_REQUEST, &visit, form.code, Some(problem));
+        return render_form(StatusCode::BAD_REQUEST, &visit, form.code, Some(problem));
     }
     add_session_key(&mut visit.headers, &form.session_key);
     let from = visitor.map_or_else(Visitor::unknown, |Extension(visitor)| visitor);
@@ -93,7 +102,7 @@ pub(crate) async fn choose(
         Err((status @ StatusCode::FORBIDDEN, _)) => (status, visit.frame().t("welcome.wrong_code").into()),
         Err((status, error)) => (status, error.sentence()),
     };
-    ask(status, &visit, form.code, Some(problem))
+    render_form(status, &visit, form.code, Some(problem))
 }
 
 #[cfg(test)]
@@ -102,8 +111,8 @@ mod tests {
 
     #[test]
     fn sample_code_is_shown_only_for_generated_formats() {
-        assert_eq!(example_of("abcde-fghjk"), "k7q2m-9fdx3");
-        assert_eq!(example_of("0123-wxyz"), "k7q2-m9fd");
-        assert_eq!(example_of("tall-lamp-42"), "");
+        assert_eq!(sample_code("abcde-fghjk"), "k7q2m-9fdx3");
+        assert_eq!(sample_code("0123-wxyz"), "k7q2-m9fd");
+        assert_eq!(sample_code("tall-lamp-42"), "");
     }
 }

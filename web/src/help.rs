@@ -43,7 +43,9 @@ impl Guide {
     /// Returns the translation into `language`, or the English original.
     fn in_language(&self, language: &str) -> &Self {
         let mut translations = self.translations.iter();
-        translations.find(|it| it.language == language).unwrap_or(self)
+        translations
+            .find(|guide| guide.language == language)
+            .unwrap_or(self)
     }
 }
 
@@ -222,12 +224,12 @@ mod tests {
     #[test]
     fn heading_ids_do_not_clash_with_layout_ids() {
         let id = Regex::new(r#" id="[\w-]+""#).unwrap();
-        let around = [
+        let layouts = [
             include_str!("../templates/base.html"),
             include_str!("../templates/frame.html"),
             include_str!("../templates/help/page.html"),
         ];
-        for found in id.find_iter(&around.concat()) {
+        for found in id.find_iter(&layouts.concat()) {
             let clash = guides().find(|guide| guide.html.contains(found.as_str()));
             assert_eq!(clash.map(|guide| guide.address), None, "{}", found.as_str());
         }

@@ -71,10 +71,10 @@ pub fn router(controller: Controller) -> Router {
         .route("/ui/sign-in", get(session::sign_in_page).post(session::sign_in))
         .route(
             "/ui/first-visit",
-            get(first_visit::page).post(first_visit::choose),
+            get(first_visit::page).post(first_visit::submit),
         )
         .route("/ui/sign-out", post(session::sign_out))
-        .route("/ui/{*other}", get(pages::nothing_here))
+        .route("/ui/{*other}", get(pages::not_found))
         .layer(from_fn(policy::guard))
         .layer(from_fn(compression::compress_pages))
         .route("/ui/static/{version}/{*file}", get(assets::serve))
@@ -82,6 +82,6 @@ pub fn router(controller: Controller) -> Router {
         .route("/ui/examples.json", get(examples::list))
         .route("/ui/preview", get(preview::frame))
         .route("/ui/qr.svg", get(qr::picture))
-        .route(meanwhile::PATH, get(meanwhile::is_over))
+        .route(meanwhile::PATH, get(meanwhile::readiness))
         .with_state(controller)
 }

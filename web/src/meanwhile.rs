@@ -35,7 +35,7 @@ const MOST: usize = 48;
 
 /// The reason why no controller is available.
 #[derive(Clone, Debug)]
-pub enum Meanwhile {
+pub enum Unavailable {
     /// The node has not joined a bramble yet.
     Joining(Joining),
     /// The node is a member, but no controller responds.
@@ -158,23 +158,23 @@ pub fn is_for_page(request: &Parts) -> bool {
 /// Serves a static file.
 pub async fn file(request: Parts) -> Response {
     let router = Router::new().route("/ui/static/{version}/{*file}", get(assets::serve));
-    answer(router, request).await
+    dispatch(router, request).await
 }
 
 /// Serves the status page in place of any portal page except the help. `name` is the bramble's name from the SD card.
-pub async fn page(request: Parts, name: &str, meanwhile: Meanwhile) -> Response {
+pub async fn page(request: Parts, name: &str, reason: Unavailable) -> Response {
     let router = Router::new().fallback(show).layer(from_fn(policy::guard));
     let name = if name == DEFAULT_NAME { "Bramble" } else { name };
-    answer(router.with_state((name.to_owned(), meanwhile)), request).await
+    dispatch(router.with_state((name.to_owned(), reason)), request).await
 }
 
-async fn answer(router: Router, request: Parts) -> Response {
-    let answer = router.oneshot(Request::from_parts(request, Body::empty())).await;
-    answer.unwrap_or_else(|never| match never {})
+async fn dispatch(router: Router, request: Parts) -> Response {
+    let response = router.oneshot(Request::from_parts(request, Body::empty())).await;
+    response.unwrap_or_else(|never| match never {})
 }
 
 async fn show(
-    State((name, meanwhile)): State<(String, Meanwhile)>,
+    State((name, reason)): State<(String, Unavailable)>,
     Extension(Nonce(nonce)): Extension<Nonce>,
     method: Method,
     uri: Uri,
@@ -192,8 +192,8 @@ async fn show(
         _ => StatusCode::SERVICE_UNAVAILABLE,
     };
     let is_form = !method.is_safe();
-    let mut response = match meanwhile {
-        Meanwhile::Joining(joining) => render(
+    let mut response = match reason {
+        Unavailable::Joining(joining) => render(
             status,
             &JoiningPage {
                 frame,
@@ -201,7 +201,7 @@ async fn show(
                 joining,
             },
         ),
-        Meanwhile::Alone(alone) => render(
+        Unavailable::Alone(alone) => render(
             status,
             &AlonePage {
                 frame,
@@ -210,13 +210,13 @@ async fn show(
             },
         ),
     };
-    let soon = HeaderValue::from_static("3");
-    response.headers_mut().insert(header::RETRY_AFTER, soon);
+    let retry_after = HeaderValue::from_static("3");
+    response.headers_mut().insert(header::RETRY_AFTER, retry_after);
     response
 }
 
 /// Handles GET [`PATH`] on a controller: 204 if the portal is available, or 202 while a new bramble is being set up.
-pub(crate) async fn is_over(State(controller): State<Controller>) -> impl IntoResponse {
+pub(crate) async fn readiness(State(controller): State<Controller>) -> impl IntoResponse {
     let state = controller.state();
     let status = if state.users().is_empty() && state.first_visit_code().is_none() {
         StatusCode::ACCEPTED
@@ -230,9 +230,9 @@ pub(crate) async fn is_over(State(controller): State<Controller>) -> impl IntoRe
 mod tests {
     use super::*;
 
-    async fn text(language: &str, meanwhile: Meanwhile) -> String {
+    async fn text(language: &str, reason: Unavailable) -> String {
         let request = Request::get("/ui/").header(header::ACCEPT_LANGUAGE, language);
-        let page = page(request.body(()).unwrap().into_parts().0, "class-4b", meanwhile).await;
+        let page = page(request.body(()).unwrap().into_parts().0, "class-4b", reason).await;
         assert_eq!(page.status(), StatusCode::SERVICE_UNAVAILABLE);
         assert!(page.headers().contains_key(header::CONTENT_SECURITY_POLICY));
         let bytes = axum::body::to_bytes(page.into_body(), usize::MAX).await.unwrap();
@@ -248,7 +248,7 @@ mod tests {
         let waiting = Step::Waiting {
             fingerprint: "7avd-3z0g".to_owned(),
         };
-        for (step, language, words) in [
+        for (step, language, expected) in [
             (Step::Offline, "en", "has no network"),
             (looking(15), "en", "value=\"15\""),
             (looking(15), "de", "anderen Pis"),
@@ -265,8 +265,11 @@ mod tests {
                 pis: vec![pi],
                 saw_other_key: false,
             };
-            let page = text(language, Meanwhile::Joining(joining)).await;
-            assert!(page.contains(words) && page.contains("class-4b</h1>"), "{page}");
+            let page = text(language, Unavailable::Joining(joining)).await;
+            assert!(
+                page.contains(expected) && page.contains("class-4b</h1>"),
+                "{page}"
+            );
             assert!(page.contains("7f2a") && !page.contains("<b>Pi"), "{page}");
         }
     }

@@ -54,7 +54,7 @@ impl Frame {
 
     /// Returns the base URL of the static files.
     pub(crate) fn files(&self) -> String {
-        assets::address(self.language)
+        assets::base_url(self.language)
     }
 
     /// Returns the address of the guide for this page, or for pupils if the user is one.
@@ -95,13 +95,13 @@ struct NoLeaderPage {
 
 #[derive(Template)]
 #[template(path = "nothing_here.html")]
-struct NothingHerePage {
+struct NotFoundPage {
     frame: Frame,
 }
 
 /// Handles unknown paths below `/ui/`.
-pub(crate) async fn nothing_here(visit: Visit) -> Response {
-    render(StatusCode::NOT_FOUND, &NothingHerePage { frame: visit.frame() })
+pub(crate) async fn not_found(visit: Visit) -> Response {
+    render(StatusCode::NOT_FOUND, &NotFoundPage { frame: visit.frame() })
 }
 
 /// Interval at which the browser retries while there is no leader.
@@ -138,7 +138,7 @@ impl FromRequestParts<Controller> for Visit {
 }
 
 /// Pages that are also open to users who can only call functions.
-const FOR_EVERYBODY: [&str; 2] = ["people", "docs"];
+const PAGES_FOR_ALL_USERS: [&str; 2] = ["people", "docs"];
 
 impl Visit {
     /// Returns the frame for any visitor. Its script translates elements that have a `data-i18n` attribute.
@@ -160,8 +160,8 @@ impl Visit {
     fn frame_for(&self, user: String) -> Frame {
         let state = self.controller.state();
         // A pupil's account has the name of their namespace.
-        let own = state.namespace(&user);
-        let pupil = own.as_ref().and_then(|own| own.pupil.as_ref());
+        let namespace = state.namespace(&user);
+        let pupil = namespace.as_ref().and_then(|namespace| namespace.pupil.as_ref());
         Frame {
             display_name: pupil.map_or(&user, |pupil| &pupil.name).clone(),
             rights: Rights::of(&state, &user, self.namespace.as_deref()),
@@ -199,7 +199,7 @@ impl Visit {
                     module,
                     ..self.frame_for(signed_in.user)
                 };
-                if !frame.rights.may.contains("view_functions") && !FOR_EVERYBODY.contains(&module) {
+                if !frame.rights.may.contains("view_functions") && !PAGES_FOR_ALL_USERS.contains(&module) {
                     return Redirect::to("/ui/people").into_response();
                 }
                 render(StatusCode::OK, &make(frame))
@@ -207,13 +207,13 @@ impl Visit {
             Err(AuthError::NoLeader) => {
                 let page = NoLeaderPage { frame: self.frame() };
                 let mut response = render(StatusCode::SERVICE_UNAVAILABLE, &page);
-                let soon = HeaderValue::from_static(RETRY_SECONDS);
-                response.headers_mut().insert(header::REFRESH, soon);
+                let refresh = HeaderValue::from_static(RETRY_SECONDS);
+                response.headers_mut().insert(header::REFRESH, refresh);
                 response
             }
             Err(_) if self.controller.awaits_first_visit() => {
                 let problem = self.standstill();
-                first_visit::ask(StatusCode::OK, &self, String::new(), problem)
+                first_visit::render_form(StatusCode::OK, &self, String::new(), problem)
             }
             Err(_) => {
                 // Clients other than browsers rely on the status code to detect that they are not signed in.
@@ -222,7 +222,7 @@ impl Visit {
                 } else {
                     StatusCode::UNAUTHORIZED
                 };
-                session::ask(status, &self, &self.to, self.standstill())
+                session::render_form(status, &self, &self.to, self.standstill())
             }
         }
     }

@@ -4,7 +4,7 @@ use askama::Template;
 use axum::{extract::Path, response::Response};
 
 use crate::{
-    pages::{Frame, Visit, nothing_here},
+    pages::{Frame, Visit, not_found},
     texts::Language,
 };
 
@@ -24,10 +24,10 @@ static PLANS: &[Plan] = include!(concat!(env!("OUT_DIR"), "/plans.rs"));
 impl Language {
     /// Returns the plans in teaching order. Those without a translation are in English.
     pub(crate) fn plans(self) -> impl Iterator<Item = &'static Plan> {
-        let plans = PLANS.chunk_by(|one, other| one.name == other.name);
+        let plans = PLANS.chunk_by(|a, b| a.name == b.name);
         plans.filter_map(move |versions| {
-            let own = versions.iter().find(|plan| plan.language == self.code());
-            own.or(versions.last())
+            let translated = versions.iter().find(|plan| plan.language == self.code());
+            translated.or(versions.last())
         })
     }
 }
@@ -60,7 +60,7 @@ pub(crate) async fn page(Path(name): Path<String>, visit: Visit) -> Response {
                 .show("lessons", "plan", |frame| PlanPage { frame, plan })
                 .await
         }
-        None => nothing_here(visit).await,
+        None => not_found(visit).await,
     }
 }
 
@@ -93,7 +93,7 @@ mod tests {
     #[test]
     fn the_german_plans_have_the_same_structure_as_the_english_ones() {
         let block = Regex::new("<(h2|h3|p|li|tr|pre|a)[ >]").unwrap();
-        let blocks = |plan: &Plan| -> Vec<_> { block.find_iter(plan.html).map(|it| it.as_str()).collect() };
+        let blocks = |plan: &Plan| -> Vec<_> { block.find_iter(plan.html).map(|tag| tag.as_str()).collect() };
         for (english, german) in Language::default()
             .plans()
             .zip(Language::named("de").unwrap().plans())

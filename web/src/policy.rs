@@ -13,7 +13,7 @@ use http::{HeaderName, HeaderValue, header};
 pub(crate) struct Nonce(pub(crate) String);
 
 impl Nonce {
-    fn draw() -> Option<Self> {
+    fn generate() -> Option<Self> {
         let mut bytes = [0; 16];
         getrandom::fill(&mut bytes).ok()?;
         Some(Self(STANDARD_NO_PAD.encode(bytes)))
@@ -31,7 +31,7 @@ impl Nonce {
 
 /// Generates the nonce, passes it to the page, and adds the policy to the response.
 pub(crate) async fn guard(mut request: Request, next: Next) -> Response {
-    let nonce = Nonce::draw();
+    let nonce = Nonce::generate();
     let policy = match &nonce {
         Some(nonce) => nonce.policy(),
         // Without a nonce no script can run, and the page reports that it needs JavaScript.
@@ -74,8 +74,8 @@ mod tests {
 
     #[test]
     fn nonces_are_unique() {
-        let (one, other) = (Nonce::draw().unwrap(), Nonce::draw().unwrap());
-        assert_ne!(one.0, other.0);
-        assert!(one.0.len() >= 22);
+        let (first, second) = (Nonce::generate().unwrap(), Nonce::generate().unwrap());
+        assert_ne!(first.0, second.0);
+        assert!(first.0.len() >= 22);
     }
 }

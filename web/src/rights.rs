@@ -71,8 +71,8 @@ fn is_offered(state: &State, user: &str, permission: Permission, namespace: Opti
 /// Returns the default namespace, unless the user is limited to others.
 fn home(user: &User) -> &str {
     match &user.namespaces {
-        Some(own) if !own.contains(DEFAULT_NAMESPACE) => {
-            own.first().map_or(DEFAULT_NAMESPACE, String::as_str)
+        Some(allowed) if !allowed.contains(DEFAULT_NAMESPACE) => {
+            allowed.first().map_or(DEFAULT_NAMESPACE, String::as_str)
         }
         _ => DEFAULT_NAMESPACE,
     }
@@ -99,13 +99,14 @@ mod tests {
             namespace: Namespace::default(),
             expect: Expect::Absent,
         });
-        let own = |all: &[&str]| -> BTreeSet<String> { all.iter().map(|name| (*name).to_owned()).collect() };
+        let to_set =
+            |names: &[&str]| -> BTreeSet<String> { names.iter().map(|name| (*name).to_owned()).collect() };
         let zoe = Action::Access(AccessAction::SaveUser {
             name: "zoe".to_owned(),
             user: User {
                 password_hash: "hash".to_owned(),
                 role,
-                namespaces: namespaces.map(own),
+                namespaces: namespaces.map(to_set),
             },
             expect: Expect::Absent,
         });
@@ -128,10 +129,10 @@ mod tests {
 
     #[test]
     fn unrestricted_deployer_can_change_images() {
-        let everywhere = Rights::of(&state(Role::Deployer, None), "zoe", None);
-        assert_eq!(everywhere.home, DEFAULT_NAMESPACE);
-        assert!(everywhere.may.ends_with(CHANGE_IMAGES), "{}", everywhere.may);
-        let nobody = Rights::of(&state(Role::Viewer, None), "ann", None);
-        assert_eq!(nobody.may, "");
+        let unrestricted = Rights::of(&state(Role::Deployer, None), "zoe", None);
+        assert_eq!(unrestricted.home, DEFAULT_NAMESPACE);
+        assert!(unrestricted.may.ends_with(CHANGE_IMAGES), "{}", unrestricted.may);
+        let unknown_user = Rights::of(&state(Role::Viewer, None), "ann", None);
+        assert_eq!(unknown_user.may, "");
     }
 }

@@ -52,24 +52,24 @@ pub(crate) struct SignOutForm {
 
 /// The query string of the sign-in page.
 #[derive(Deserialize)]
-pub(crate) struct Wanted {
+pub(crate) struct SignInQuery {
     #[serde(default)]
     to: String,
 }
 
 /// Renders the sign-in page, which redirects to `to` on success.
-pub(crate) fn ask(status: StatusCode, visit: &Visit, to: &str, problem: Option<Message>) -> Response {
+pub(crate) fn render_form(status: StatusCode, visit: &Visit, to: &str, problem: Option<Message>) -> Response {
     let page = SignInPage {
         frame: visit.frame(),
         problem,
         user: "admin".to_owned(),
-        to: page_within(to).to_owned(),
+        to: safe_redirect_target(to).to_owned(),
     };
     render(status, &page)
 }
 
 /// Returns `to` if it is a portal page, and the start page otherwise. This prevents open redirects.
-fn page_within(to: &str) -> &str {
+fn safe_redirect_target(to: &str) -> &str {
     let plain = to.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'\\');
     if (to.starts_with(START) || to == "/docs") && plain && !to.contains("//") && !to.starts_with("/ui/sign-")
     {
@@ -80,11 +80,11 @@ fn page_within(to: &str) -> &str {
 }
 
 /// Shows the sign-in page, even to a signed-in user. Redirects to the first visit while there are no users.
-pub(crate) async fn sign_in_page(visit: Visit, Query(wanted): Query<Wanted>) -> Response {
+pub(crate) async fn sign_in_page(visit: Visit, Query(query): Query<SignInQuery>) -> Response {
     if visit.controller.awaits_first_visit() {
         return Redirect::to("/ui/first-visit").into_response();
     }
-    ask(StatusCode::OK, &visit, &wanted.to, visit.standstill())
+    render_form(StatusCode::OK, &visit, &query.to, visit.standstill())
 }
 
 /// Opens a session.
@@ -101,7 +101,7 @@ pub(crate) async fn open(visit: &Visit, user: String, password: String, to: &str
     let auth = visit.controller.auth();
     let frame = visit.frame();
     let (status, problem) = match auth.sign_in(user.clone(), password, &visit.headers).await {
-        Ok(token) => return with_cookie(&token.cookie(), Redirect::to(page_within(to))),
+        Ok(token) => return with_cookie(&token.cookie(), Redirect::to(safe_redirect_target(to))),
         Err(AuthError::Busy) => (StatusCode::TOO_MANY_REQUESTS, frame.t("door.busy")),
         Err(AuthError::NoLeader) => (StatusCode::SERVICE_UNAVAILABLE, frame.t("door.no_leader")),
         Err(_) => (StatusCode::UNAUTHORIZED, frame.t("door.wrong")),
@@ -110,7 +110,7 @@ pub(crate) async fn open(visit: &Visit, user: String, password: String, to: &str
         frame,
         problem: Some(problem.into()),
         user,
-        to: page_within(to).to_owned(),
+        to: safe_redirect_target(to).to_owned(),
     };
     render(status, &page)
 }
@@ -127,9 +127,10 @@ pub(crate) async fn sign_out(mut visit: Visit, form: Result<Form<SignOutForm>, F
     match visit.controller.auth().sign_out(&visit.headers).await {
         Ok(()) => with_cookie(&expired, Redirect::to(START)),
         // A browser that has lost its key must still be able to discard its cookie.
-        Err(AuthError::NoSessionKey) => {
-            with_cookie(&expired, ask(StatusCode::UNAUTHORIZED, &visit, START, None))
-        }
+        Err(AuthError::NoSessionKey) => with_cookie(
+            &expired,
+            render_form(StatusCode::UNAUTHORIZED, &visit, START, None),
+        ),
         Err(error) => {
             let mut frame = visit.frame();
             let problem = frame.standstill.take();
@@ -156,9 +157,9 @@ pub(crate) fn is_cross_origin(headers: &HeaderMap) -> bool {
 }
 
 pub(crate) fn refuse_cross_origin() -> Response {
-    let words =
+    let message =
         "This form was submitted from another page, not the portal. Open the portal and sign in there.\n";
-    (StatusCode::FORBIDDEN, words).into_response()
+    (StatusCode::FORBIDDEN, message).into_response()
 }
 
 fn with_cookie(cookie: &str, response: impl IntoResponse) -> Response {
@@ -181,7 +182,7 @@ mod tests {
             "/ui/functions/openfaas-fn/env#logs",
             "/docs",
         ] {
-            assert_eq!(page_within(good), good);
+            assert_eq!(safe_redirect_target(good), good);
         }
         for bad in [
             "",
@@ -194,7 +195,7 @@ mod tests {
             "/ui/\r\nset-cookie: a=b",
             "/ui/sign-out",
         ] {
-            assert_eq!(page_within(bad), START, "{bad}");
+            assert_eq!(safe_redirect_target(bad), START, "{bad}");
         }
     }
 

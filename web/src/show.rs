@@ -41,7 +41,7 @@ pub(crate) async fn page(
     Query(Link { code }): Query<Link>,
 ) -> Response {
     let has_plugs = plugs.is_some() && code.is_none();
-    let Some(typed) = &code else {
+    let Some(supplied) = &code else {
         let page = |frame| ShowPage {
             frame,
             code,
@@ -51,7 +51,7 @@ pub(crate) async fn page(
     };
     let from = visitor.map_or_else(Visitor::unknown, |Extension(visitor)| visitor);
     let frame = visit.frame();
-    match visit.controller.check_show_code(from, typed) {
+    match visit.controller.check_show_code(from, supplied) {
         Ok(()) => {
             let frame = Frame {
                 module: "show",

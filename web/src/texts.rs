@@ -28,13 +28,15 @@ impl Default for Language {
 impl Language {
     /// Returns the language with this code, such as `de`.
     pub(crate) fn named(code: &str) -> Option<Self> {
-        let mut all = CATALOGUES.iter();
-        all.find(|known| known.code.eq_ignore_ascii_case(code)).map(Self)
+        let mut catalogues = CATALOGUES.iter();
+        catalogues
+            .find(|catalogue| catalogue.code.eq_ignore_ascii_case(code))
+            .map(Self)
     }
 
     /// Returns the supported language that the request prefers.
     pub(crate) fn of(headers: &HeaderMap) -> Self {
-        let weighed = |preference: &str| {
+        let parse_preference = |preference: &str| {
             let mut parts = preference.split(';').map(str::trim);
             let language = Self::named(parts.next()?.split('-').next()?)?;
             let weight = parts.find_map(|part| part.strip_prefix("q="));
@@ -47,8 +49,8 @@ impl Language {
             .flat_map(|value| value.split(','));
         // If weights are equal, the first language listed wins.
         let best = preferences
-            .filter_map(weighed)
-            .min_by(|(_, one), (_, other)| other.total_cmp(one));
+            .filter_map(parse_preference)
+            .min_by(|(_, a), (_, b)| b.total_cmp(a));
         best.map_or_else(Self::default, |(language, _)| language)
     }
 
@@ -72,8 +74,8 @@ impl Language {
     }
 
     fn find(self, key: &str) -> Option<&'static str> {
-        let place = self.0.texts.binary_search_by_key(&key, |(key, _)| key);
-        place.ok().map(|place| self.0.texts[place].1)
+        let index = self.0.texts.binary_search_by_key(&key, |(key, _)| key);
+        index.ok().map(|index| self.0.texts[index].1)
     }
 
     /// Returns every supported language.

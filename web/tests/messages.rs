@@ -30,7 +30,7 @@ fn files(folder: &Path, extension: &str) -> Vec<PathBuf> {
         }
         if entry.file_type().unwrap().is_dir() {
             found.extend(files(&path, extension));
-        } else if path.extension().is_some_and(|own| own == extension) {
+        } else if path.extension().is_some_and(|actual| actual == extension) {
             found.push(path);
         }
     }
@@ -135,7 +135,7 @@ fn every_message_is_translated_with_the_same_placeholders() {
     let languages = fs::read_dir(root().join("web/texts")).unwrap();
     for language in languages
         .map(|entry| entry.unwrap().path())
-        .filter(|it| !it.ends_with("en"))
+        .filter(|path| !path.ends_with("en"))
     {
         let mut translations = translations(&language);
         let mut report =

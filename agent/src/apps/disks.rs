@@ -22,14 +22,14 @@ use tokio::time::{sleep, timeout};
 const FOLDER: &str = "run/bramble-disks";
 
 /// The temporary mount point of a USB stick during a backup or an update.
-const LENT: &str = "/run/bramble-stick/disk";
+const STICK_MOUNT_POINT: &str = "/run/bramble-stick/disk";
 
 /// The interval between checks of whether the system has handled a request.
-const POLL: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The time limits for formatting a disk, and for mounting it afterwards.
-const FORMAT_LIMIT: Duration = Duration::from_secs(600);
-const MOUNT_LIMIT: Duration = Duration::from_secs(60);
+const FORMAT_TIMEOUT: Duration = Duration::from_secs(600);
+const MOUNT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The USB disks of a node.
 #[derive(Clone, Debug)]
@@ -86,7 +86,7 @@ impl Disks {
         }
         self.request(&format!("{}-{}", disk.name, disk.sequence)).await?;
         let is_ready = |new: UsbDisk| new.name == disk.name && self.mount_point(&new).is_some();
-        if wait(MOUNT_LIMIT, || self.available().any(is_ready)).await {
+        if wait_until(MOUNT_TIMEOUT, || self.available().any(is_ready)).await {
             Ok(())
         } else {
             Err(message!(
@@ -99,11 +99,11 @@ impl Disks {
     /// Asks the system to format a medium, and waits for the result.
     async fn request(&self, medium: &str) -> Result<(), Message> {
         let folder = self.root.join(FOLDER);
-        let asked = folder.join("asked").join(medium);
-        let error = match fs::write(&asked, "") {
+        let request_file = folder.join("asked").join(medium);
+        let error = match fs::write(&request_file, "") {
             Err(error) => error.to_string(),
-            Ok(()) if !wait(FORMAT_LIMIT, || !asked.exists()).await => {
-                _ = fs::remove_file(&asked);
+            Ok(()) if !wait_until(FORMAT_TIMEOUT, || !request_file.exists()).await => {
+                _ = fs::remove_file(&request_file);
                 return Err(message!(
                     "disks.format-timed-out",
                     "formatting the disk took too long; check its cable and power supply, and try again"
@@ -130,7 +130,11 @@ impl Disks {
             Vec::new()
         };
         disks.into_iter().filter(|disk| {
-            self.mount_point(disk).is_some() || disk.mount_points.iter().all(|point| point == Path::new(LENT))
+            self.mount_point(disk).is_some()
+                || disk
+                    .mount_points
+                    .iter()
+                    .all(|point| point == Path::new(STICK_MOUNT_POINT))
         })
     }
 
@@ -155,10 +159,10 @@ impl Disks {
     }
 }
 
-async fn wait(limit: Duration, until: impl Fn() -> bool) -> bool {
+async fn wait_until(limit: Duration, condition: impl Fn() -> bool) -> bool {
     let poll = async {
-        while !until() {
-            sleep(POLL).await;
+        while !condition() {
+            sleep(POLL_INTERVAL).await;
         }
     };
     timeout(limit, poll).await.is_ok()
@@ -221,18 +225,18 @@ mod tests {
         }
 
         fn format_and_mount(&self) {
-            let facts = format!("E:ID_FS_TYPE=ext4\nE:ID_FS_LABEL=bramble-apps\nE:ID_FS_UUID={UUID}\n");
-            self.write("run/udev/data/b8:0", &facts);
+            let properties = format!("E:ID_FS_TYPE=ext4\nE:ID_FS_LABEL=bramble-apps\nE:ID_FS_UUID={UUID}\n");
+            self.write("run/udev/data/b8:0", &properties);
             self.mount("8:0", &format!("/{FOLDER}/mounted/{UUID}"));
         }
 
         /// Formats the disk while `system` handles the request.
         async fn format(&self, system: impl FnOnce()) -> Result<(), Message> {
-            let asked = self.path("run/bramble-disks/asked/sda-12");
+            let request_file = self.path("run/bramble-disks/asked/sda-12");
             let system = async {
-                assert!(wait(MOUNT_LIMIT, || asked.exists()).await);
+                assert!(wait_until(MOUNT_TIMEOUT, || request_file.exists()).await);
                 system();
-                fs::remove_file(&asked).unwrap();
+                fs::remove_file(&request_file).unwrap();
             };
             tokio::join!(self.1.format(BLANK), system).0
         }
@@ -273,7 +277,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_disk_that_is_in_use_or_was_replaced_is_never_formatted() {
         let machine = Machine::new();
-        machine.mount("8:2", LENT);
+        machine.mount("8:2", STICK_MOUNT_POINT);
         assert!(machine.refusal(BLANK).await.contains("backup"));
         machine.mount("8:2", "/");
         assert_eq!(machine.1.list(), [], "the boot disk");

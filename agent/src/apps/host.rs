@@ -14,7 +14,7 @@ use std::{
 
 use api::{
     Generation, NodeId,
-    apps::sync::{Answer, Order, Orders, Report},
+    apps::sync::{AppSyncResponse, Order, Orders, Report},
 };
 use bytes::Bytes;
 use futures_util::{future::BoxFuture, stream::BoxStream};
@@ -84,11 +84,11 @@ pub(super) trait Host: Network + Debug + Sized + Send + Sync + 'static {
         storage: &'a Storage<Self>,
         folder: &'a Path,
         excluded: &'a [String],
-        pieces: &'a mpsc::Sender<Bytes>,
+        chunks: &'a mpsc::Sender<Bytes>,
     ) -> Io<'a>;
 
     /// Extracts an archive into `folder`, without syncing it.
-    fn unpack<'a>(storage: &'a Storage<Self>, folder: &'a Path, pieces: mpsc::Receiver<Bytes>) -> Io<'a>;
+    fn unpack<'a>(storage: &'a Storage<Self>, folder: &'a Path, chunks: mpsc::Receiver<Bytes>) -> Io<'a>;
 
     /// Keeps the sizes of the volumes in the copy's report up to date.
     fn measure<'a>(shared: &'a Shared<Self>, storage: &'a Storage<Self>) -> BoxFuture<'a, ()>;
@@ -129,7 +129,7 @@ pub(super) trait Network {
     fn has_apps(&self) -> bool;
 
     /// Adds the node's USB disks to the report, sends it to the leader, and returns the response.
-    fn ask(&self, report: Report) -> BoxFuture<'_, Option<Answer>>;
+    fn send_report(&self, report: Report) -> BoxFuture<'_, Option<AppSyncResponse>>;
 
     /// Requests the copy `source` from the node `from`, in order to fill `copy`.
     fn download(&self, from: NodeId, source: Generation, copy: Generation) -> Io<'_, Archive>;

@@ -32,7 +32,7 @@ pub(super) enum DiskOperation {
     /// Removes a folder if it exists, whichever users own its files.
     Remove(PathBuf),
     /// Removes a folder from the in-memory file system, and ignores errors.
-    Forget(PathBuf),
+    RemoveFromMemory(PathBuf),
     /// Makes all earlier changes to this disk durable.
     Sync(PathBuf),
 }

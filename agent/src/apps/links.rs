@@ -14,13 +14,13 @@ use tokio::{
 use tracing::warn;
 
 use super::{
-    RETRY, Shared,
+    RETRY_DELAY, Shared,
     relay::{Party, Target},
 };
 use crate::{engine::CallerIdentity, replicas::callers::Callers};
 
 /// The time between checks of the firewall. Another program may have reloaded it.
-const CHECK: Duration = Duration::from_secs(60);
+const FIREWALL_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 pub(super) async fn run(shared: &Arc<Shared>, mut bridge: watch::Receiver<Option<IpAddr>>, callers: Callers) {
     let Some(engine) = shared.engine.get() else { return };
@@ -44,11 +44,16 @@ pub(super) async fn run(shared: &Arc<Shared>, mut bridge: watch::Receiver<Option
                 {
                     warn!(%problem, "functions on this node cannot reach apps");
                 }
-                sleep(if linked.is_ok() { CHECK } else { 5 * RETRY }).await;
+                sleep(if linked.is_ok() {
+                    FIREWALL_CHECK_INTERVAL
+                } else {
+                    5 * RETRY_DELAY
+                })
+                .await;
             }
         };
         tokio::select! {
-            None::<()> = listen => sleep(RETRY).await,
+            None::<()> = listen => sleep(RETRY_DELAY).await,
             () = redirect, if address.is_some() => {}
             Ok(()) = bridge.changed() => {}
         }
@@ -62,7 +67,7 @@ fn destination(
     client: &TcpStream,
     from: IpAddr,
 ) -> Option<(Target, Party)> {
-    let wanted = rustix::net::sockopt::ip_original_dst(client).ok()?;
+    let original_destination = rustix::net::sockopt::ip_original_dst(client).ok()?;
     let namespace = callers
         .function(CallerIdentity::Address(from))?
         .namespace()
@@ -76,12 +81,12 @@ fn destination(
         let (service, _) = route
             .services
             .iter()
-            .find(|(_, service)| service.address == *wanted.ip())?;
+            .find(|(_, service)| service.address == *original_destination.ip())?;
         Some(Target {
             app: app.clone(),
             service: service.clone(),
             protocol: Protocol::Tcp,
-            port: wanted.port(),
+            port: original_destination.port(),
         })
     })?;
     Some((target, Party::Functions(namespace)))

@@ -83,16 +83,16 @@ use crate::{
 pub use access::file_tool;
 use disks::Disks;
 use host::{Containers as _, Host, Network as _};
-pub use relay::detect_vanished_peers;
+pub use relay::enable_keepalive;
 use reserve::Reserve;
 use storage::Storage;
 pub use web::{WebClient, WebError};
 
 /// The delay before retrying a failed request to Docker or the leader.
-const RETRY: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// How long containers left by a previous agent may run without orders. Their app's lease may be about to expire.
-const ORDERS_EXPECTED: Duration = Duration::from_secs(25);
+const FIRST_ORDERS_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// The grace period for a service that must stop urgently.
 const URGENT_GRACE: Duration = Duration::from_secs(5);
@@ -157,7 +157,7 @@ fn forbidden() -> Message {
 
 /// The parts of the agent and the node that apps depend on.
 #[derive(Debug)]
-pub(crate) struct Surroundings {
+pub(crate) struct Dependencies {
     /// The addresses on which to publish ports. `None` means all.
     pub(crate) listen: Vec<Option<IpAddr>>,
     /// The address at which functions reach this node.
@@ -169,7 +169,7 @@ pub(crate) struct Surroundings {
 impl Apps {
     pub(crate) fn new(config: Arc<AgentConfig>, members: Members, client: Client, bulk: Client) -> Self {
         Self(Arc::new(Shared::new(Pi {
-            disks: config.is_its_own_machine().then(|| Disks::new(&config.root)),
+            disks: config.has_own_hardware().then(|| Disks::new(&config.root)),
             reserve: Reserve::new(&config.state_dir),
             config,
             members,
@@ -184,8 +184,8 @@ impl Apps {
     }
 
     /// Runs until `stop` is cancelled. The containers keep running afterwards, unless the node has left its bramble.
-    pub(crate) async fn run(self, around: Surroundings, stop: CancellationToken) {
-        let (shared, mut notice) = (&self.0, around.notice);
+    pub(crate) async fn run(self, dependencies: Dependencies, stop: CancellationToken) {
+        let (shared, mut notice) = (&self.0, dependencies.notice);
         let has_apps = || shared.host.has_apps();
         // A disk must be listed before the first app can be deployed or restored to it.
         let has_disk = || {
@@ -205,8 +205,8 @@ impl Apps {
                 tick::next(Duration::from_secs(1)).await;
             }
             tokio::join!(
-                ports::run(shared, &around.listen),
-                links::run(shared, around.bridge, around.callers),
+                ports::run(shared, &dependencies.listen),
+                links::run(shared, dependencies.bridge, dependencies.callers),
                 shared.forward_events(),
             );
         };
@@ -259,12 +259,12 @@ impl<H: Host> Shared<H> {
             return;
         };
         let mut updates = self.orders.subscribe();
-        let deadline = Instant::now() + ORDERS_EXPECTED;
+        let deadline = Instant::now() + FIRST_ORDERS_TIMEOUT;
         let (mut workers, mut running) = (JoinSet::new(), BTreeMap::new());
         // Ending the wait early would stop apps whenever the node restarts.
         _ = tokio::time::timeout_at(deadline, updates.changed()).await;
         while engine.remove_tools(None).await.is_err() {
-            sleep(RETRY).await;
+            sleep(RETRY_DELAY).await;
         }
         loop {
             let orders = updates.borrow_and_update().clone().unwrap_or_default();
@@ -281,7 +281,7 @@ impl<H: Host> Shared<H> {
             while workers.try_join_next().is_some() {}
             // Remove stray containers first, because their app may be about to start on another copy.
             if self.remove_strays(&orders).await.is_err() {
-                _ = timeout(RETRY, updates.changed()).await;
+                _ = timeout(RETRY_DELAY, updates.changed()).await;
                 continue;
             }
             if updates.borrow().is_some() {
@@ -335,7 +335,7 @@ impl Shared {
                     self.events.send_replace(());
                 }
             }
-            sleep(RETRY).await;
+            sleep(RETRY_DELAY).await;
         }
     }
 }

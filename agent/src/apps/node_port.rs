@@ -30,15 +30,15 @@ use super::{
     storage::Storage,
     transfer, udp, unused_volumes,
 };
-use crate::engine::LogsWanted;
+use crate::engine::LogSelection;
 
-fn streamed(pieces: impl Stream<Item = io::Result<Bytes>> + Send + 'static) -> Response<Body> {
-    Response::new(Body::other(StreamBody::new(pieces.map_ok(Frame::data))))
+fn streamed(chunks: impl Stream<Item = io::Result<Bytes>> + Send + 'static) -> Response<Body> {
+    Response::new(Body::other(StreamBody::new(chunks.map_ok(Frame::data))))
 }
 
 impl Apps {
     /// Responds to a request below [`api::apps::sync::NODE_PREFIX`]. An error has a [`Reason`] as its body.
-    pub async fn answer(&self, peer: NodeId, request: Request<Incoming>) -> Response<Body> {
+    pub async fn handle(&self, peer: NodeId, request: Request<Incoming>) -> Response<Body> {
         let path = request.uri().path().to_owned();
         let is_controller = self.0.members.is_controller(peer) == Some(true);
         let copy = path.strip_prefix(COPY_PREFIX).and_then(|copy| copy.parse().ok());
@@ -85,21 +85,23 @@ impl Apps {
     }
 
     /// Waits briefly for an order for `copy` that satisfies `allows`.
-    async fn ordered(
+    async fn wait_for_order(
         &self,
         copy: Generation,
         allows: impl Fn(&Order) -> bool,
     ) -> Result<(Arc<Storage>, Order), Message> {
-        self.0.ordered(copy, allows).await
+        self.0.wait_for_order(copy, allows).await
     }
 
     async fn import(&self, copy: Generation, body: Incoming) -> Result<Response<Body>, Message> {
-        let (storage, _) = self.ordered(copy, |order| order.task == Task::Await).await?;
+        let (storage, _) = self
+            .wait_for_order(copy, |order| order.task == Task::Await)
+            .await?;
         let _gate = storage.gate.lock().await;
         if storage.folder().is_err() {
             let archive = Box::pin(
                 body.into_data_stream()
-                    .map(|piece| piece.map_err(io::Error::other)),
+                    .map(|chunk| chunk.map_err(io::Error::other)),
             );
             tokio::select! {
                 biased;
@@ -124,7 +126,9 @@ impl Apps {
             .ok()
             .zip(version.parse().ok())
             .ok_or_else(forbidden)?;
-        let (storage, _) = self.ordered(copy, |order| order.version == version).await?;
+        let (storage, _) = self
+            .wait_for_order(copy, |order| order.version == version)
+            .await?;
         unused_volumes::delete(&self.0, &storage, version, name).await?;
         Ok(Response::new(Body::empty()))
     }
@@ -135,16 +139,16 @@ impl Apps {
         target: &str,
         request: Request<Incoming>,
     ) -> Result<Response<Body>, Message> {
-        let for_all = target.strip_suffix(udp::ALL_CLIENTS);
-        let target = Target::parse(for_all.unwrap_or(target)).ok_or_else(forbidden)?;
+        let multiplexed = target.strip_suffix(udp::ALL_CLIENTS);
+        let target = Target::parse(multiplexed.unwrap_or(target)).ok_or_else(forbidden)?;
         let permits = match target.protocol {
             Protocol::Tcp => Some(self.0.limits.admit(Party::Node(peer)).ok_or_else(forbidden)?),
             // UDP clients have their own limit.
             Protocol::Udp => None,
         };
-        let service: Box<dyn Connection> = match for_all {
+        let service: Box<dyn Connection> = match multiplexed {
             Some(_) => Box::new(udp::tunnel::accept(self.0.clone(), target)),
-            None => self.0.connect_here(&target).await.ok_or_else(forbidden)?,
+            None => self.0.connect_local(&target).await.ok_or_else(forbidden)?,
         };
         tokio::spawn(async move {
             if let Ok(tunnel) = hyper::upgrade::on(request).await {
@@ -174,7 +178,7 @@ impl Apps {
             .map_err(|_| forbidden())?;
         let request: LogsRequest = decode(&body.to_bytes()).map_err(|_| forbidden())?;
         let (engine, orders) = (self.0.engine.get().ok_or_else(forbidden)?, self.0.orders());
-        let wanted = LogsWanted {
+        let options = LogSelection {
             tail: Some(request.tail),
             since: None,
             follow: request.follow,
@@ -193,7 +197,7 @@ impl Apps {
                     .is_none_or(|service| *service == container.service)
             {
                 let lines = engine
-                    .service_logs(&container.id, wanted)
+                    .service_logs(&container.id, options)
                     .map_err(|error| error.message())?;
                 current.push(container.clone());
                 streams.push(lines.map(move |line| LogLine {

@@ -10,7 +10,7 @@ use std::{
 
 use api::{
     Generation, NodeId, Reason, ToMessage,
-    apps::sync::{Answer, COPY_PREFIX, Order, Orders, Report, SYNC_PATH},
+    apps::sync::{AppSyncResponse, COPY_PREFIX, Order, Orders, Report, SYNC_PATH},
     encoding::versioned::{decode, encode},
 };
 use bytes::Bytes;
@@ -29,24 +29,23 @@ use super::{
     reserve::Reserve,
     sent_files::{write_file, write_files},
     storage::{Storage, io_failed},
-    tools::{self, private_folder},
+    tools::{self, create_private_folder},
     transfer::interrupted,
     usage,
 };
 use crate::{
     engine::{
-        EngineError, Progress,
+        EngineError, Progress, create_readable_dir,
         docker::{
             DockerEngine,
             apps::{AppContainer, NewContainer},
         },
-        open_folder,
     },
     files::in_memory,
 };
 
 /// The maximum size of the leader's response.
-const MAX_ANSWER_BYTES: usize = 64 << 20;
+const MAX_RESPONSE_BYTES: usize = 64 << 20;
 
 impl Host for Pi {
     type Engine = DockerEngine;
@@ -72,8 +71,8 @@ impl Host for Pi {
 
     fn kind(&self, path: &Path) -> Option<Kind> {
         Some(match path.symlink_metadata().ok()? {
-            found if found.is_symlink() => Kind::Link,
-            found if found.is_dir() => Kind::Folder,
+            metadata if metadata.is_symlink() => Kind::Link,
+            metadata if metadata.is_dir() => Kind::Folder,
             _ => Kind::File,
         })
     }
@@ -103,13 +102,13 @@ impl Host for Pi {
         storage: &'a Storage,
         folder: &'a Path,
         excluded: &'a [String],
-        pieces: &'a mpsc::Sender<Bytes>,
+        chunks: &'a mpsc::Sender<Bytes>,
     ) -> Io<'a> {
-        Box::pin(tools::pack(storage, folder, excluded, pieces))
+        Box::pin(tools::pack(storage, folder, excluded, chunks))
     }
 
-    fn unpack<'a>(storage: &'a Storage, folder: &'a Path, pieces: mpsc::Receiver<Bytes>) -> Io<'a> {
-        Box::pin(tools::unpack(storage, folder, pieces))
+    fn unpack<'a>(storage: &'a Storage, folder: &'a Path, chunks: mpsc::Receiver<Bytes>) -> Io<'a> {
+        Box::pin(tools::unpack(storage, folder, chunks))
     }
 
     fn measure<'a>(shared: &'a Shared, storage: &'a Storage) -> BoxFuture<'a, ()> {
@@ -119,8 +118,8 @@ impl Host for Pi {
 
 async fn apply(storage: &Storage, operation: &DiskOperation) -> Result<(), EngineError> {
     let result = match operation {
-        DiskOperation::CreatePrivateFolder(folder) => private_folder(folder),
-        DiskOperation::CreateFolder(folder) => open_folder(folder),
+        DiskOperation::CreatePrivateFolder(folder) => create_private_folder(folder),
+        DiskOperation::CreateFolder(folder) => create_readable_dir(folder),
         DiskOperation::WriteFile(path, file) => write_file(path, file),
         DiskOperation::WriteFolder(folder, files) => write_files(folder, files),
         DiskOperation::Rename { from, to } => fs::rename(from, to),
@@ -129,7 +128,7 @@ async fn apply(storage: &Storage, operation: &DiskOperation) -> Result<(), Engin
             tools::empty(storage, folder).await?;
             fs::remove_dir(folder)
         }
-        DiskOperation::Forget(folder) => {
+        DiskOperation::RemoveFromMemory(folder) => {
             _ = fs::remove_dir_all(folder);
             Ok(())
         }
@@ -212,8 +211,8 @@ impl Network for Pi {
         self.members.gateway().routes().apps
     }
 
-    fn ask(&self, report: Report) -> BoxFuture<'_, Option<Answer>> {
-        Box::pin(ask(self, report))
+    fn send_report(&self, report: Report) -> BoxFuture<'_, Option<AppSyncResponse>> {
+        Box::pin(send_report(self, report))
     }
 
     fn download(&self, from: NodeId, source: Generation, copy: Generation) -> Io<'_, Archive> {
@@ -221,7 +220,7 @@ impl Network for Pi {
     }
 }
 
-async fn ask(pi: &Pi, mut report: Report) -> Option<Answer> {
+async fn send_report(pi: &Pi, mut report: Report) -> Option<AppSyncResponse> {
     let leader = pi.peer(pi.members.leader()?)?;
     report.disks = pi.disks.as_ref().map(Disks::list).unwrap_or_default();
     let request = Request::post(SYNC_PATH).body(Body::from(Bytes::from(encode(&report))));
@@ -229,7 +228,7 @@ async fn ask(pi: &Pi, mut report: Report) -> Option<Answer> {
     let body = response
         .status()
         .is_success()
-        .then(|| Limited::new(response.into_body(), MAX_ANSWER_BYTES))?;
+        .then(|| Limited::new(response.into_body(), MAX_RESPONSE_BYTES))?;
     decode(&body.collect().await.ok()?.to_bytes()).ok()
 }
 
@@ -248,8 +247,8 @@ async fn download(
         .await;
     let response = response.map_err(|error| EngineError::Refused(error.message()))?;
     if response.status().is_success() {
-        let pieces = response.into_body().into_data_stream();
-        return Ok(Box::pin(pieces.map(|piece| piece.map_err(io::Error::other))));
+        let chunks = response.into_body().into_data_stream();
+        return Ok(Box::pin(chunks.map(|chunk| chunk.map_err(io::Error::other))));
     }
     let body = Limited::new(response.into_body(), 16 << 10)
         .collect()

@@ -16,10 +16,10 @@ use api::{
     message,
 };
 
-use super::RETRY;
+use super::RETRY_DELAY;
 
 /// Maximum number of attempts to fetch the images or volumes before a transfer is abandoned.
-const ATTEMPTS: u32 = 5;
+const MAX_ATTEMPTS: u32 = 5;
 
 /// The conditions on a node that can keep an app from running.
 #[derive(Clone, Debug)]
@@ -87,12 +87,12 @@ pub(super) enum Step {
     Sync,
     Delete,
     /// Report this phase and problem, and wait for a change.
-    Rest(CopyPhase, Option<Message>),
+    Idle(CopyPhase, Option<Message>),
 }
 
 impl Step {
     /// Returns the state after this step has succeeded in `state`.
-    pub(super) fn leads_to(&self, state: State) -> State {
+    pub(super) fn next_state(&self, state: State) -> State {
         match self {
             Self::Serve => State::Unknown,
             Self::Stop { .. } => State::Stopped,
@@ -100,7 +100,7 @@ impl Step {
             Self::Create | Self::FetchImages | Self::Receive { .. } | Self::Sync | Self::Delete => {
                 State::Done
             }
-            Self::Rest(..) => state,
+            Self::Idle(..) => state,
         }
     }
 }
@@ -132,41 +132,41 @@ pub(super) fn obstacle(order: &Order, facts: Facts) -> Option<Obstacle> {
 
 /// Returns the next step. `exists` is true if the copy's folder has its final name.
 pub(super) fn step(order: &Order, obstacle: Option<&Obstacle>, exists: bool, state: State) -> Step {
-    let rest = |phase| Step::Rest(phase, None);
+    let idle = |phase| Step::Idle(phase, None);
     match (state, order.task, obstacle) {
         (_, Task::Run { .. }, None) => Step::Serve,
         (State::Unknown, ..) => Step::Stop {
             is_urgent: obstacle.is_some(),
         },
         (State::Stopped, ..) if Role::of(order) == Role::Spare => Step::RemoveContainers,
-        (.., Some(Obstacle::Missing(reason))) => Step::Rest(CopyPhase::Missing, Some(reason.clone())),
-        (.., Some(Obstacle::Blocked(reason))) => Step::Rest(CopyPhase::Present, Some(reason.clone())),
-        (State::Done, Task::Prepare, None) => rest(CopyPhase::Prepared),
-        (State::Done, Task::Discard, None) => rest(CopyPhase::Gone),
-        (State::Done, _, None) | (_, Task::Keep, None) => rest(CopyPhase::Present),
+        (.., Some(Obstacle::Missing(reason))) => Step::Idle(CopyPhase::Missing, Some(reason.clone())),
+        (.., Some(Obstacle::Blocked(reason))) => Step::Idle(CopyPhase::Present, Some(reason.clone())),
+        (State::Done, Task::Prepare, None) => idle(CopyPhase::Prepared),
+        (State::Done, Task::Discard, None) => idle(CopyPhase::Gone),
+        (State::Done, _, None) | (_, Task::Keep, None) => idle(CopyPhase::Present),
         (_, Task::Prepare, None) => Step::FetchImages,
         (_, Task::Discard, None) => Step::Delete,
         // An earlier attempt may have ended between its rename and its last sync.
         (_, Task::Create | Task::Await | Task::Receive { .. }, None) if exists => Step::Sync,
         (_, Task::Create, None) => Step::Create,
-        (_, Task::Await, None) => rest(CopyPhase::Pending),
+        (_, Task::Await, None) => idle(CopyPhase::Pending),
         (_, Task::Receive { from, source }, None) => Step::Receive { from, source },
     }
 }
 
 /// Returns the retry delay after this many failures, or `None` to give up. Only transfers are abandoned, because the
 /// app still has its old copy.
-pub(super) fn retry(task: Task, failures: u32, is_out_of_space: bool) -> Option<Duration> {
+pub(super) fn retry_delay(task: Task, failures: u32, is_out_of_space: bool) -> Option<Duration> {
     let is_transfer = matches!(task, Task::Prepare | Task::Receive { .. });
-    let gives_up = is_transfer && (failures >= ATTEMPTS || is_out_of_space);
-    (!gives_up).then(|| RETRY * failures.min(10))
+    let gives_up = is_transfer && (failures >= MAX_ATTEMPTS || is_out_of_space);
+    (!gives_up).then(|| RETRY_DELAY * failures.min(10))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const FINE: Facts = Facts {
+    const HEALTHY: Facts = Facts {
         damage: None,
         has_lease: true,
         is_card_full: false,
@@ -181,9 +181,9 @@ mod tests {
             ..Order::default()
         };
         let (obstacle, mut state, mut steps) = (obstacle(&order, facts), State::Unknown, Vec::new());
-        while !matches!(steps.last(), Some(Step::Serve | Step::Rest(..))) {
+        while !matches!(steps.last(), Some(Step::Serve | Step::Idle(..))) {
             let next = step(&order, obstacle.as_ref(), exists, state);
-            state = next.leads_to(state);
+            state = next.next_state(state);
             steps.push(next);
         }
         steps
@@ -193,40 +193,40 @@ mod tests {
     fn an_obstacle_stops_the_app_at_once_and_is_reported() {
         let damaged = Facts {
             damage: Some("a volume is missing".into()),
-            ..FINE
+            ..HEALTHY
         };
         let cut_off = Facts {
             has_lease: false,
-            ..FINE
+            ..HEALTHY
         };
         let full = Facts {
             is_card_full: true,
-            ..FINE
+            ..HEALTHY
         };
         assert_eq!(
             steps(Task::Run { leased: false }, 1, cut_off.clone(), true),
             [Step::Serve]
         );
-        for (facts, expected, words) in [
+        for (facts, expected, expected_text) in [
             (damaged, CopyPhase::Missing, "a volume is missing"),
             (cut_off, CopyPhase::Present, "lost contact"),
             (full, CopyPhase::Present, "almost full"),
         ] {
             let steps = steps(Task::Run { leased: true }, 1, facts, true);
-            let [Step::Stop { is_urgent: true }, Step::Rest(phase, Some(reason))] = &steps[..] else {
+            let [Step::Stop { is_urgent: true }, Step::Idle(phase, Some(reason))] = &steps[..] else {
                 panic!("{steps:?}");
             };
             assert_eq!(*phase, expected);
-            assert!(reason.to_string().contains(words), "{reason}");
+            assert!(reason.to_string().contains(expected_text), "{reason}");
         }
     }
 
     #[test]
     fn only_a_home_copy_keeps_its_stopped_containers() {
-        let present = || Step::Rest(CopyPhase::Present, None);
-        assert_eq!(steps(Task::Keep, 1, FINE, true), [STOP, present()]);
+        let present = || Step::Idle(CopyPhase::Present, None);
+        assert_eq!(steps(Task::Keep, 1, HEALTHY, true), [STOP, present()]);
         assert_eq!(
-            steps(Task::Keep, 0, FINE, true),
+            steps(Task::Keep, 0, HEALTHY, true),
             [STOP, Step::RemoveContainers, present()]
         );
     }
@@ -236,21 +236,21 @@ mod tests {
         let (from, source) = (NodeId::from_number(1), Generation::default());
         for task in [Task::Create, Task::Await, Task::Receive { from, source }] {
             assert_eq!(
-                steps(task, 1, FINE, true),
-                [STOP, Step::Sync, Step::Rest(CopyPhase::Present, None)]
+                steps(task, 1, HEALTHY, true),
+                [STOP, Step::Sync, Step::Idle(CopyPhase::Present, None)]
             );
         }
         assert_eq!(
-            steps(Task::Await, 1, FINE, false),
-            [STOP, Step::Rest(CopyPhase::Pending, None)]
+            steps(Task::Await, 1, HEALTHY, false),
+            [STOP, Step::Idle(CopyPhase::Pending, None)]
         );
     }
 
     #[test]
     fn only_transfers_stop_retrying() {
-        assert_eq!(retry(Task::Prepare, 4, false), Some(RETRY * 4));
-        assert_eq!(retry(Task::Prepare, 5, false), None);
-        assert_eq!(retry(Task::Prepare, 1, true), None);
-        assert_eq!(retry(Task::Discard, 99, true), Some(RETRY * 10));
+        assert_eq!(retry_delay(Task::Prepare, 4, false), Some(RETRY_DELAY * 4));
+        assert_eq!(retry_delay(Task::Prepare, 5, false), None);
+        assert_eq!(retry_delay(Task::Prepare, 1, true), None);
+        assert_eq!(retry_delay(Task::Discard, 99, true), Some(RETRY_DELAY * 10));
     }
 }

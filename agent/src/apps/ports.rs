@@ -16,13 +16,13 @@ use tokio::{
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{
-    RETRY, Shared,
+    RETRY_DELAY, Shared,
     relay::{Party, Target},
     udp,
 };
 
 /// The time between checks for new addresses, while a port is published on each address separately.
-const ADDRESS_CHECK: Duration = Duration::from_secs(5);
+const ADDRESS_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Returns the addresses at which other computers reach this node.
 fn own_addresses() -> Vec<Option<IpAddr>> {
@@ -85,17 +85,17 @@ pub(super) async fn run(shared: &Arc<Shared>, addresses: &[Option<IpAddr>]) {
                             && address.is_none_or(|address| address.is_unspecified()) =>
                     {
                         pending.extend(own.iter().filter(|own| is_ipv4(own) || !is_ipv4(&address)));
-                        pause = pause.min(ADDRESS_CHECK);
+                        pause = pause.min(ADDRESS_CHECK_INTERVAL);
                     }
                     Err(_) => {
                         blocked.insert(port);
-                        pause = RETRY;
+                        pause = RETRY_DELAY;
                     }
                 }
             }
         }
         // The virtual Pis of a demo share their ports, so only one of them can listen.
-        if shared.config.is_its_own_machine() {
+        if shared.config.has_own_hardware() {
             shared.report.send_if_modified(|report| {
                 std::mem::replace(&mut report.blocked_ports, blocked.clone()) != blocked
             });
@@ -130,7 +130,7 @@ async fn serve_tcp(shared: Arc<Shared>, listener: TcpListener, target: Target) {
     loop {
         match listener.accept().await {
             Ok((client, _)) => shared.forward(client, target.clone(), Party::Clients(target.app.clone())),
-            Err(_) => sleep(RETRY / 10).await,
+            Err(_) => sleep(RETRY_DELAY / 10).await,
         }
     }
 }

@@ -20,13 +20,13 @@ use super::{Shared, udp};
 pub(super) const TUNNEL: &str = "bramble-tunnel";
 
 /// The size of the buffer for each direction of a connection.
-pub(super) const BUFFER: usize = 32 << 10;
+pub(super) const BUFFER_SIZE: usize = 32 << 10;
 
 /// The time limit for reaching a service.
-const CONNECT_LIMIT: Duration = Duration::from_secs(5);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Maximum number of forwarded TCP connections: in total, and for one app's ports or one namespace's functions.
-const CONNECTIONS: (usize, usize) = (1024, 256);
+const MAX_CONNECTIONS: (usize, usize) = (1024, 256);
 
 pub(super) trait Connection: AsyncRead + AsyncWrite + Unpin + Send {}
 impl<T: AsyncRead + AsyncWrite + Unpin + Send> Connection for T {}
@@ -83,7 +83,7 @@ pub(super) struct Limits {
 impl Default for Limits {
     fn default() -> Self {
         Self {
-            total: Arc::new(Semaphore::new(CONNECTIONS.0)),
+            total: Arc::new(Semaphore::new(MAX_CONNECTIONS.0)),
             shares: Mutex::default(),
         }
     }
@@ -95,9 +95,9 @@ impl Limits {
         let mut shares = self.shares.lock();
         shares.retain(|_, share| Arc::strong_count(share) > 1);
         let size = if matches!(party, Party::Node(_)) {
-            2 * CONNECTIONS.1
+            2 * MAX_CONNECTIONS.1
         } else {
-            CONNECTIONS.1
+            MAX_CONNECTIONS.1
         };
         let share = shares
             .entry(party)
@@ -114,7 +114,7 @@ impl Shared {
     pub(super) async fn connect(&self, target: &Target) -> Option<Box<dyn Connection>> {
         let node = self.orders().routes.get(&target.app)?.node;
         if node == self.config.node {
-            return self.connect_here(target).await;
+            return self.connect_local(target).await;
         }
         self.open_tunnel(target, "").await.ok()
     }
@@ -123,7 +123,7 @@ impl Shared {
     pub(super) async fn open_tunnel(
         &self,
         target: &Target,
-        ending: &str,
+        suffix: &str,
     ) -> Result<Box<dyn Connection>, TunnelError> {
         let Target {
             app,
@@ -131,17 +131,17 @@ impl Shared {
             protocol,
             port,
         } = target;
-        let ask = async {
+        let handshake = async {
             let peer = self.peer(self.orders().routes.get(app)?.node)?;
             let request = Request::get(format!(
-                "{TUNNEL_PREFIX}{app}/{service}/{protocol}/{port}{ending}"
+                "{TUNNEL_PREFIX}{app}/{service}/{protocol}/{port}{suffix}"
             ))
             .header(header::CONNECTION, "upgrade")
             .header(header::UPGRADE, TUNNEL);
             let upgrade = self.bulk.upgrade(peer, request.body(Body::empty()).ok()?);
-            timeout(2 * CONNECT_LIMIT, upgrade).await.ok()?.ok()
+            timeout(2 * CONNECT_TIMEOUT, upgrade).await.ok()?.ok()
         };
-        let response = ask.await.ok_or(TunnelError::Unreachable)?;
+        let response = handshake.await.ok_or(TunnelError::Unreachable)?;
         match response.status() {
             StatusCode::SWITCHING_PROTOCOLS => {}
             StatusCode::CONFLICT => return Err(TunnelError::Refused),
@@ -154,7 +154,7 @@ impl Shared {
     }
 
     /// Returns the address of a service's port, if the service runs on this node.
-    pub(super) fn address_here(&self, target: &Target) -> Option<SocketAddr> {
+    pub(super) fn local_address(&self, target: &Target) -> Option<SocketAddr> {
         let orders = self.orders();
         let mut copies = orders.copies.iter().filter(|(_, order)| order.app == target.app);
         let address =
@@ -163,10 +163,10 @@ impl Shared {
     }
 
     /// Connects to a service that runs on this node.
-    pub(super) async fn connect_here(&self, target: &Target) -> Option<Box<dyn Connection>> {
-        let address = self.address_here(target)?;
+    pub(super) async fn connect_local(&self, target: &Target) -> Option<Box<dyn Connection>> {
+        let address = self.local_address(target)?;
         if target.protocol == Protocol::Tcp {
-            let stream = timeout(CONNECT_LIMIT, TcpStream::connect(address))
+            let stream = timeout(CONNECT_TIMEOUT, TcpStream::connect(address))
                 .await
                 .ok()?
                 .ok()?;
@@ -198,12 +198,12 @@ impl Shared {
 /// Disables Nagle's algorithm and enables TCP keepalive.
 fn tune(stream: &TcpStream) {
     _ = stream.set_nodelay(true);
-    detect_vanished_peers(stream);
+    enable_keepalive(stream);
 }
 
 /// Enables TCP keepalive, so that dead peers do not use up the connection limits. Accepted connections inherit the
 /// setting from their listener.
-pub fn detect_vanished_peers(socket: &impl AsFd) {
+pub fn enable_keepalive(socket: &impl AsFd) {
     use rustix::net::sockopt;
     _ = sockopt::set_socket_keepalive(socket, true);
     _ = sockopt::set_tcp_keepidle(socket, Duration::from_secs(60));
@@ -212,5 +212,5 @@ pub fn detect_vanished_peers(socket: &impl AsFd) {
 
 /// Copies in both directions until both have ended, or either fails.
 pub(super) async fn join(mut client: impl Connection, mut service: Box<dyn Connection>) {
-    _ = copy_bidirectional_with_sizes(&mut client, &mut service, BUFFER, BUFFER).await;
+    _ = copy_bidirectional_with_sizes(&mut client, &mut service, BUFFER_SIZE, BUFFER_SIZE).await;
 }

@@ -133,9 +133,9 @@ impl Resolved {
     /// Returns the host names of a service and of the services that share its network.
     fn aliases(&self, name: &str) -> Vec<String> {
         let services = self.model.services.iter();
-        let here =
+        let sharing =
             services.filter(|(other, service)| *other == name || service.network_of.as_deref() == Some(name));
-        let names = here.flat_map(|(name, service)| {
+        let names = sharing.flat_map(|(name, service)| {
             [name]
                 .into_iter()
                 .chain(&service.aliases)
@@ -148,7 +148,7 @@ impl Resolved {
 /// A worker's state while its app runs.
 #[derive(Debug)]
 pub(super) struct Services {
-    began: Instant,
+    started: Instant,
     /// The latest version whose exited containers have been removed.
     version: Option<u64>,
     resolved: Option<Resolved>,
@@ -158,7 +158,7 @@ pub(super) struct Services {
 impl Default for Services {
     fn default() -> Self {
         Self {
-            began: Instant::now(),
+            started: Instant::now(),
             version: None,
             resolved: None,
             histories: BTreeMap::new(),
@@ -168,7 +168,7 @@ impl Default for Services {
 
 impl Services {
     /// Takes every step that is due, and returns the time until the next one.
-    pub(super) async fn pass<H: Host>(
+    pub(super) async fn reconcile<H: Host>(
         &mut self,
         shared: &Arc<Shared<H>>,
         storage: &Arc<Storage<H>>,
@@ -237,7 +237,7 @@ impl Services {
                 .lock()
                 .insert(storage.copy, model.services.iter().filter_map(address).collect());
 
-            let now = self.began.elapsed();
+            let now = self.started.elapsed();
             let mut decisions = BTreeMap::new();
             for (name, service) in &model.services {
                 let history = self.histories.entry(name.clone()).or_default();
@@ -300,7 +300,7 @@ impl Services {
             self.histories
                 .entry(name.clone())
                 .or_default()
-                .attempted(result, self.began.elapsed());
+                .record_attempt(result, self.started.elapsed());
         }
     }
 }

@@ -14,7 +14,7 @@ use crate::engine::docker::apps::{AppContainer, ContainerState, Health};
 const BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
 
 /// A run of at least this length resets the backoff.
-const STABLE: Duration = Duration::from_secs(60);
+const STABLE_RUN: Duration = Duration::from_secs(60);
 
 /// A service's runs since this process started. Times are relative to an arbitrary epoch.
 #[derive(Clone, Debug, Default)]
@@ -39,7 +39,7 @@ impl History {
                 if self.ended.is_none()
                     && let Some(started) = self.started =>
             {
-                self.failures = if now.saturating_sub(started) >= STABLE {
+                self.failures = if now.saturating_sub(started) >= STABLE_RUN {
                     0
                 } else {
                     self.failures.saturating_add(1)
@@ -51,7 +51,7 @@ impl History {
     }
 
     /// Records an attempt to start the container.
-    pub(super) fn attempted(&mut self, result: Result<(), Message>, now: Duration) {
+    pub(super) fn record_attempt(&mut self, result: Result<(), Message>, now: Duration) {
         self.error = result.err();
         if self.error.is_some() {
             (self.ended, self.failures) = (Some(now), self.failures.saturating_add(1));
@@ -62,7 +62,7 @@ impl History {
     }
 
     /// Returns the remaining delay before the next attempt.
-    fn pause(&self, now: Duration) -> Duration {
+    fn backoff(&self, now: Duration) -> Duration {
         let pause = BACKOFF
             .0
             .saturating_mul(1 << self.failures.saturating_sub(1).min(8))
@@ -76,7 +76,7 @@ impl History {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     /// Do nothing until a container changes.
-    Rest,
+    Idle,
     /// Decide again after this time.
     Wait(Duration),
     /// Create and start a container, replacing any existing one.
@@ -101,21 +101,21 @@ pub(super) fn decide(
     history: &History,
     now: Duration,
 ) -> Decision {
-    let rest = |phase, reason| Decision {
-        step: Step::Rest,
+    let idle = |phase, reason| Decision {
+        step: Step::Idle,
         phase,
         reason,
     };
     let state = current.get(name).map(|container| container.state);
     let (step, problem) = match state {
         Some(ContainerState::Running(Health::Starting)) => {
-            return rest(
+            return idle(
                 ServicePhase::Starting,
                 Some(message!("apps.awaits-health", "waiting for its health check")),
             );
         }
         Some(ContainerState::Running(Health::Unhealthy)) => {
-            return rest(
+            return idle(
                 ServicePhase::Failing,
                 Some(message!(
                     "apps.unhealthy",
@@ -124,10 +124,10 @@ pub(super) fn decide(
             );
         }
         Some(ContainerState::Running(_) | ContainerState::Paused) => {
-            return rest(ServicePhase::Running, None);
+            return idle(ServicePhase::Running, None);
         }
         Some(ContainerState::Exited { code: 0, .. }) if service.restart != Restart::Always => {
-            return rest(ServicePhase::Completed, None);
+            return idle(ServicePhase::Completed, None);
         }
         // The container was killed before this process started, for example by a power cut.
         Some(ContainerState::Exited { .. }) if history.started.is_none() => {
@@ -143,9 +143,9 @@ pub(super) fn decide(
                 message!("apps.exited", "it exited with code {code}; see its logs", code)
             };
             match service.restart {
-                Restart::No => return rest(ServicePhase::Failing, Some(problem)),
-                Restart::OnFailure(Some(most)) if history.restarts >= most => {
-                    return rest(ServicePhase::Failing, Some(problem));
+                Restart::No => return idle(ServicePhase::Failing, Some(problem)),
+                Restart::OnFailure(Some(max_restarts)) if history.restarts >= max_restarts => {
+                    return idle(ServicePhase::Failing, Some(problem));
                 }
                 _ if history.error.is_some() => (Step::Create, history.error.clone()),
                 Restart::OnFailure(_) | Restart::Always => (Step::Restart, Some(problem)),
@@ -155,11 +155,11 @@ pub(super) fn decide(
     };
     // As in Compose, dependencies do not delay a restart.
     if step == Step::Create
-        && let Some(reason) = awaited(service, current)
+        && let Some(reason) = unmet_dependency(service, current)
     {
-        return rest(ServicePhase::Starting, Some(reason));
+        return idle(ServicePhase::Starting, Some(reason));
     }
-    let pause = history.pause(now);
+    let pause = history.backoff(now);
     Decision {
         step: if pause.is_zero() { step } else { Step::Wait(pause) },
         phase: if problem.is_some() {
@@ -172,7 +172,7 @@ pub(super) fn decide(
 }
 
 /// Returns the reason if a dependency is not ready.
-fn awaited(service: &Service, current: &BTreeMap<&str, &AppContainer>) -> Option<Message> {
+fn unmet_dependency(service: &Service, current: &BTreeMap<&str, &AppContainer>) -> Option<Message> {
     service.depends_on.iter().find_map(|(name, condition)| {
         match (
             condition,
@@ -253,7 +253,7 @@ mod tests {
             let with = |state| step(&service, &[("db", state)], &History::default(), 0).0;
             assert_eq!(
                 (with(too_early), with(ready)),
-                (Step::Rest, Step::Create),
+                (Step::Idle, Step::Create),
                 "{condition:?}"
             );
         }
@@ -262,13 +262,13 @@ mod tests {
     #[test]
     fn restarts_follow_the_restart_policy() {
         for (restart, code, expected) in [
-            (Restart::No, 0, (Step::Rest, ServicePhase::Completed)),
-            (Restart::No, 1, (Step::Rest, ServicePhase::Failing)),
-            (Restart::OnFailure(None), 0, (Step::Rest, ServicePhase::Completed)),
+            (Restart::No, 0, (Step::Idle, ServicePhase::Completed)),
+            (Restart::No, 1, (Step::Idle, ServicePhase::Failing)),
+            (Restart::OnFailure(None), 0, (Step::Idle, ServicePhase::Completed)),
             (
                 Restart::OnFailure(Some(0)),
                 1,
-                (Step::Rest, ServicePhase::Failing),
+                (Step::Idle, ServicePhase::Failing),
             ),
             (
                 Restart::OnFailure(Some(1)),
@@ -294,23 +294,23 @@ mod tests {
 
     #[test]
     fn every_service_starts_again_after_a_power_cut() {
-        let found = step(
+        let actual = step(
             &Service::default(),
             &[("web", exited(137))],
             &History::default(),
             0,
         );
-        assert_eq!(found, (Step::Create, ServicePhase::Starting));
+        assert_eq!(actual, (Step::Create, ServicePhase::Starting));
     }
 
     #[test]
     fn backoff_grows_in_a_crash_loop_and_resets_after_a_long_run() {
         let (mut history, mut now) = (History::default(), Duration::ZERO);
         let pauses = [1, 1, 1, 1, 1, 1, 1, 1, 100].map(|run| {
-            history.attempted(Ok(()), now);
+            history.record_attempt(Ok(()), now);
             now += Duration::from_secs(run);
             history.observe(exited(1), now);
-            history.pause(now).as_secs()
+            history.backoff(now).as_secs()
         });
         assert_eq!(pauses, [1, 2, 4, 8, 16, 32, 60, 60, 1]);
         assert_eq!(history.restarts, 8);

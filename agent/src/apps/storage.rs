@@ -176,7 +176,7 @@ impl<H: Host> Storage<H> {
         self.engine.remove_app_resources(Some(self.copy)).await?;
         let layout = self.layout()?;
         let mut operations = layout.delete(self.host.kind(&layout.folder).is_some());
-        operations.push(DiskOperation::Forget(self.memory.clone()));
+        operations.push(DiskOperation::RemoveFromMemory(self.memory.clone()));
         self.apply(operations).await
     }
 
@@ -190,8 +190,10 @@ impl<H: Host> Storage<H> {
     }
 
     pub(super) async fn remove_service_files(&self) -> Result<(), EngineError> {
-        self.apply(vec![DiskOperation::Forget(self.memory.join("services"))])
-            .await
+        self.apply(vec![DiskOperation::RemoveFromMemory(
+            self.memory.join("services"),
+        )])
+        .await
     }
 
     /// Writes a service's read-only files, and returns everything that it mounts.
@@ -204,7 +206,7 @@ impl<H: Host> Storage<H> {
         let folder = self.folder().map_err(EngineError::Refused)?;
         let files = self.service_files(service);
         let mut operations = vec![
-            DiskOperation::Forget(files.clone()),
+            DiskOperation::RemoveFromMemory(files.clone()),
             DiskOperation::CreatePrivateFolder(files.clone()),
         ];
         let bind = |(index, Mount { target, source }): (usize, &Mount)| {

@@ -5,13 +5,13 @@ use std::{sync::Arc, time::Duration};
 use api::apps::sync::{LEASE, MAX_WAIT};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{RETRY, Shared, host::Host};
+use super::{RETRY_DELAY, Shared, host::Host};
 use crate::publish::publish;
 
-const ANSWER_LIMIT: Duration = MAX_WAIT.saturating_add(Duration::from_secs(5));
+const RESPONSE_TIMEOUT: Duration = MAX_WAIT.saturating_add(Duration::from_secs(5));
 
 /// The minimum time between requests, which batches changes that come in quick succession.
-const PAUSE: Duration = Duration::from_millis(30);
+const MIN_INTERVAL: Duration = Duration::from_millis(30);
 
 pub(super) async fn run<H: Host>(shared: &Shared<H>) {
     let mut reports = shared.report.subscribe();
@@ -29,29 +29,29 @@ pub(super) async fn run<H: Host>(shared: &Shared<H>) {
         if !must_renew {
             report.digest.clone_from(&digest);
         }
-        let (began, leader) = (Instant::now(), shared.host.leader());
-        let another_leads = async {
+        let (started, leader) = (Instant::now(), shared.host.leader());
+        let leader_changed = async {
             while shared.host.leader() == leader {
-                tick::next(RETRY).await;
+                tick::next(RETRY_DELAY).await;
             }
         };
-        let answer = tokio::select! {
-            answer = timeout(ANSWER_LIMIT, shared.host.ask(report)) => answer.ok().flatten(),
-            () = another_leads => continue,
-            _ = async { tokio::join!(sleep(PAUSE), reports.changed()) }, if !must_renew => continue,
+        let response = tokio::select! {
+            response = timeout(RESPONSE_TIMEOUT, shared.host.send_report(report)) => response.ok().flatten(),
+            () = leader_changed => continue,
+            _ = async { tokio::join!(sleep(MIN_INTERVAL), reports.changed()) }, if !must_renew => continue,
         };
-        let Some(answer) = answer else {
+        let Some(response) = response else {
             // Retry slowly if there are no apps, because only disks need reporting and an older leader may not have
             // this route.
             let has_apps = shared.host.has_apps();
-            sleep(if has_apps { RETRY / 4 } else { MAX_WAIT }).await;
+            sleep(if has_apps { RETRY_DELAY / 4 } else { MAX_WAIT }).await;
             continue;
         };
-        renewed = Some(began);
+        renewed = Some(started);
         // Publish the orders before the lease, so that a new lease cannot start an app under stale orders.
-        if let Some(orders) = answer.orders.filter(|_| answer.digest != digest) {
+        if let Some(orders) = response.orders.filter(|_| response.digest != digest) {
             shared.orders.send_replace(Some(Arc::new(orders)));
-            digest = answer.digest;
+            digest = response.digest;
         }
     }
 }

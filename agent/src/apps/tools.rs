@@ -23,7 +23,7 @@ use tokio::{
 use super::{
     file_ops::{Entries, Entry, Operation},
     storage::{Storage, io_failed},
-    transfer::send_piece,
+    transfer::send_chunk,
 };
 use crate::engine::{
     EngineError,
@@ -52,9 +52,9 @@ const UNPACK: &str = "tar --numeric-owner --xattrs --xattrs-include='*' --blocki
     --extract --read-full-records --same-permissions --same-owner --warning=no-timestamp created volumes";
 
 /// The size of the pipe's buffer and of each chunk.
-const PIECE: usize = 256 << 10;
+const CHUNK_SIZE: usize = 256 << 10;
 
-pub(super) fn private_folder(path: &Path) -> io::Result<()> {
+pub(super) fn create_private_folder(path: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(path)
 }
 
@@ -63,7 +63,7 @@ impl Storage {
     pub(super) fn scratch(&self, name: &str) -> Result<PathBuf, EngineError> {
         let folder = self.memory.join(name);
         _ = fs::remove_dir_all(&folder);
-        private_folder(&folder).map_err(io_failed)?;
+        create_private_folder(&folder).map_err(io_failed)?;
         Ok(folder)
     }
 
@@ -182,7 +182,7 @@ pub(super) async fn pack(
     storage: &Storage,
     folder: &Path,
     excluded: &[String],
-    pieces: &mpsc::Sender<Bytes>,
+    chunks: &mpsc::Sender<Bytes>,
 ) -> Result<(), EngineError> {
     let scratch = storage.scratch("read")?;
     let patterns: String = excluded
@@ -193,14 +193,14 @@ pub(super) async fn pack(
     let mut pipe = pipe::OpenOptions::new()
         .open_receiver(make_pipe(&scratch)?)
         .map_err(io_failed)?;
-    _ = rustix::pipe::fcntl_setpipe_size(&pipe, PIECE);
+    _ = rustix::pipe::fcntl_setpipe_size(&pipe, CHUNK_SIZE);
     let forward = async {
         loop {
-            let mut piece = BytesMut::with_capacity(PIECE);
-            if pipe.read_buf(&mut piece).await.map_err(io_failed)? == 0 {
+            let mut chunk = BytesMut::with_capacity(CHUNK_SIZE);
+            if pipe.read_buf(&mut chunk).await.map_err(io_failed)? == 0 {
                 return Ok(());
             }
-            send_piece(pieces, piece.freeze()).await?;
+            send_chunk(chunks, chunk.freeze()).await?;
         }
     };
     tokio::try_join!(storage.run_tool("read", folder, PACK, &scratch), forward).map(drop)
@@ -209,7 +209,7 @@ pub(super) async fn pack(
 pub(super) async fn unpack(
     storage: &Storage,
     folder: &Path,
-    mut pieces: mpsc::Receiver<Bytes>,
+    mut chunks: mpsc::Receiver<Bytes>,
 ) -> Result<(), EngineError> {
     let scratch = storage.scratch("write")?;
     let path = make_pipe(&scratch)?;
@@ -221,10 +221,10 @@ pub(super) async fn unpack(
                 Err(_) => sleep(Duration::from_millis(5)).await,
             }
         };
-        _ = rustix::pipe::fcntl_setpipe_size(&pipe, PIECE);
-        while let Some(piece) = pieces.recv().await {
+        _ = rustix::pipe::fcntl_setpipe_size(&pipe, CHUNK_SIZE);
+        while let Some(chunk) = chunks.recv().await {
             // Write errors are ignored, because tar's exit status shows whether it finished.
-            _ = pipe.write_all(&piece).await;
+            _ = pipe.write_all(&chunk).await;
         }
         Ok::<_, EngineError>(())
     };

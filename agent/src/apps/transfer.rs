@@ -24,10 +24,10 @@ use crate::engine::{EngineError, docker::apps::ContainerState};
 
 /// The time limit for one chunk. An app is paused while its volumes are sent, so a stalled reader must not block it for
 /// long.
-const STALL: Duration = Duration::from_secs(120);
+const STALL_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The time between progress reports.
-const PROGRESS: Duration = Duration::from_millis(500);
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(super) fn interrupted() -> EngineError {
     EngineError::Refused(message!(
@@ -37,8 +37,11 @@ pub(super) fn interrupted() -> EngineError {
 }
 
 /// Sends one chunk of an archive. Fails if the reader has stalled or disconnected.
-pub(super) async fn send_piece(pieces: &mpsc::Sender<Bytes>, piece: Bytes) -> Result<(), EngineError> {
-    pieces.send_timeout(piece, STALL).await.map_err(|_| interrupted())
+pub(super) async fn send_chunk(chunks: &mpsc::Sender<Bytes>, chunk: Bytes) -> Result<(), EngineError> {
+    chunks
+        .send_timeout(chunk, STALL_TIMEOUT)
+        .await
+        .map_err(|_| interrupted())
 }
 
 /// Streams the copy for a backup, or to the `reader` of a transfer. A reader must wait for the order that names it,
@@ -54,7 +57,7 @@ pub(super) async fn export<H: Host>(
     let allows = |order: &Order| {
         matches!(order.task, Task::Keep | Task::Run { .. }) && (reader.is_none() || order.reader == reader)
     };
-    let (storage, order) = shared.ordered(copy, allows).await?;
+    let (storage, order) = shared.wait_for_order(copy, allows).await?;
     start_export(shared, storage, Order { reader, ..order }, excluded)
 }
 
@@ -65,7 +68,7 @@ fn start_export<H: Host>(
     excluded: Vec<String>,
 ) -> Result<Archive, Message> {
     let folder = storage.intact_folder()?;
-    let (pieces, receiver) = mpsc::channel(2);
+    let (chunks, receiver) = mpsc::channel(2);
     let sender = tokio::spawn(async move {
         // While the copy's lock is held, the worker neither starts nor resumes containers.
         let gate = storage.gate.lock().await;
@@ -79,8 +82,8 @@ fn start_export<H: Host>(
             // Abort when the lease expires, because the worker needs the lock to stop the app in time.
             _ = lease_ends, if order.task == (Task::Run { leased: true }) => Err(interrupted()),
             () = shared.until_order_changes(&storage, is_same) => Err(interrupted()),
-            () = pieces.closed() => Err(interrupted()),
-            sent = Box::pin(send(&storage, &folder, order.task, &excluded, &pieces)) => sent,
+            () = chunks.closed() => Err(interrupted()),
+            sent = Box::pin(send(&storage, &folder, order.task, &excluded, &chunks)) => sent,
         };
         if let Err(error) = &sent {
             tracing::warn!(app = order.app, error = %error.message(), "failed to send the volumes");
@@ -96,7 +99,7 @@ fn start_export<H: Host>(
         |state| async move {
             let (mut receiver, sender) = state?;
             match receiver.recv().await {
-                Some(piece) => Some((Ok(piece), Some((receiver, sender)))),
+                Some(chunk) => Some((Ok(chunk), Some((receiver, sender)))),
                 None if sender.await.unwrap_or(false) => None,
                 None => Some((Err(io::Error::from(io::ErrorKind::BrokenPipe)), None)),
             }
@@ -109,7 +112,7 @@ async fn send<H: Host>(
     folder: &Path,
     task: Task,
     excluded: &[String],
-    pieces: &mpsc::Sender<Bytes>,
+    chunks: &mpsc::Sender<Bytes>,
 ) -> Result<(), EngineError> {
     let engine = &storage.engine;
     let containers = engine.app_containers(Some(storage.copy)).await?;
@@ -123,7 +126,7 @@ async fn send<H: Host>(
     } else {
         services::stop(engine, &containers, None).await?;
     }
-    H::pack(storage, folder, excluded, pieces).await
+    H::pack(storage, folder, excluded, chunks).await
 }
 
 /// Fills the copy from the copy `source` on the node `from`.
@@ -144,15 +147,18 @@ pub(super) async fn import<H: Host>(
     mut archive: Archive,
 ) -> Result<(), EngineError> {
     let partial = storage.begin().await?;
-    let (pieces, receiver) = mpsc::channel(2);
+    let (chunks, receiver) = mpsc::channel(2);
     let forward = async move {
         let (mut received, mut reported) = (0, Instant::now());
-        while let Some(piece) = timeout(STALL, archive.next()).await.map_err(|_| interrupted())? {
-            let piece = piece.map_err(|_| interrupted())?;
-            received += piece.len() as u64;
+        while let Some(chunk) = timeout(STALL_TIMEOUT, archive.next())
+            .await
+            .map_err(|_| interrupted())?
+        {
+            let chunk = chunk.map_err(|_| interrupted())?;
+            received += chunk.len() as u64;
             // Send errors are ignored, because the result of `unpack` shows whether it finished.
-            _ = pieces.send(piece).await;
-            if reported.elapsed() >= PROGRESS {
+            _ = chunks.send(chunk).await;
+            if reported.elapsed() >= PROGRESS_INTERVAL {
                 if storage.is_full() {
                     return Err(EngineError::Refused(message!(
                         "apps.no-space",

@@ -93,7 +93,7 @@ impl Meter {
 }
 
 pub(super) async fn run(shared: &Shared, storage: &Storage) {
-    let (began, mut last) = (Instant::now(), Instant::now());
+    let (started, mut last) = (Instant::now(), Instant::now());
     let (mut meter, mut counters, mut free) = (Meter::default(), BTreeMap::new(), None);
     let mut pause = Duration::from_secs(3);
     loop {
@@ -106,7 +106,7 @@ pub(super) async fn run(shared: &Shared, storage: &Storage) {
         if !is_requested && !is_running && (task != Some(Task::Keep) || free.is_some()) {
             continue;
         }
-        let (mut writes, mut now_counters, mut is_uncounted) = (Vec::new(), BTreeMap::new(), false);
+        let (mut writes, mut new_counters, mut is_uncounted) = (Vec::new(), BTreeMap::new(), false);
         for container in storage
             .engine
             .app_containers(Some(storage.copy))
@@ -118,11 +118,11 @@ pub(super) async fn run(shared: &Shared, storage: &Storage) {
             let run = (container.id, container.started_at);
             let before = counters.get(&run).copied().flatten().unwrap_or_default();
             writes.push((total.map(|total| total.saturating_sub(before)), container.volumes));
-            now_counters.insert(run, total);
+            new_counters.insert(run, total);
         }
         let has_changed = is_requested
             || is_uncounted
-            || now_counters != counters
+            || new_counters != counters
             || free
                 .zip(storage.free_bytes())
                 .is_none_or(|(before, now): (u64, u64)| before.abs_diff(now) >= NOTICEABLE_BYTES);
@@ -132,16 +132,16 @@ pub(super) async fn run(shared: &Shared, storage: &Storage) {
         } else {
             Some(meter.sizes.clone())
         };
-        pause = (began.elapsed() / 4)
+        pause = (started.elapsed() / 4)
             .clamp(INTERVAL.0, INTERVAL.1)
             .max(20 * measuring.elapsed());
         let Some(sizes) = sizes else { continue };
-        if last - began >= WARM_UP {
+        if last - started >= WARM_UP {
             meter.add(sizes, &writes, last.elapsed());
         } else {
             meter.sizes = sizes;
         }
-        (counters, last) = (now_counters, Instant::now());
+        (counters, last) = (new_counters, Instant::now());
         if has_changed {
             free = storage.free_bytes();
         }

@@ -23,7 +23,7 @@ use super::{
 };
 
 /// How long to wait for a connection to finish its previous request before opening another.
-const REUSE_LIMIT: Duration = Duration::from_secs(1);
+const REUSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The limit on buffered data in each direction, and therefore on the size of a response's headers.
 const MAX_BUFFER: usize = 64 << 10;
@@ -152,7 +152,7 @@ impl WebClient {
         mut request: Request<Body>,
     ) -> Result<(Response<Incoming>, Upstream), WebError> {
         if let Some(mut idle) = self.idle.take().filter(|idle| idle.target == target)
-            && matches!(timeout(REUSE_LIMIT, idle.sender.ready()).await, Ok(Ok(())))
+            && matches!(timeout(REUSE_TIMEOUT, idle.sender.ready()).await, Ok(Ok(())))
         {
             // Keep a copy for a retry, because the app may be closing this idle connection.
             let copy = repeatable(&request);

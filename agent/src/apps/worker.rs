@@ -9,7 +9,7 @@ use api::{
 use tokio::time::{sleep, timeout};
 
 use super::{
-    RETRY, Shared, URGENT_GRACE, forbidden,
+    RETRY_DELAY, Shared, URGENT_GRACE, forbidden,
     host::{Containers as _, Host},
     plan::{self, Facts, Obstacle, Role, State, Step},
     services::{self, Services},
@@ -22,10 +22,10 @@ use crate::{
 };
 
 /// The longest time between checks of the containers. Docker's events announce most changes at once.
-const CHECK: Duration = Duration::from_secs(20);
+const CHECK_INTERVAL: Duration = Duration::from_secs(20);
 
 /// The time between checks of the disk.
-const DISK_CHECK: Duration = Duration::from_secs(1);
+const DISK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The number of polls for this node's order, and the delay between them. The order can arrive just after another
 /// node's request.
@@ -56,7 +56,7 @@ impl<H: Host> Shared<H> {
     }
 
     /// Waits briefly for an order for `copy` that satisfies `allows`.
-    pub(super) async fn ordered(
+    pub(super) async fn wait_for_order(
         &self,
         copy: Generation,
         allows: impl Fn(&Order) -> bool,
@@ -78,14 +78,14 @@ impl<H: Host> Shared<H> {
     }
 
     /// Completes when the order for the copy no longer satisfies `condition`.
-    pub(super) async fn until_order_changes(&self, storage: &Storage<H>, holds: impl Fn(&Order) -> bool) {
+    pub(super) async fn until_order_changes(&self, storage: &Storage<H>, condition: impl Fn(&Order) -> bool) {
         let mut orders = self.orders.subscribe();
         _ = orders
             .wait_for(|orders| {
                 !orders
                     .as_ref()
                     .and_then(|orders| orders.copies.get(&storage.copy))
-                    .is_some_and(&holds)
+                    .is_some_and(&condition)
             })
             .await;
     }
@@ -127,10 +127,10 @@ impl<H: Host> Worker<'_, H> {
         while let Some(order) = shared.order(storage) {
             // An export pauses or stops the app, and relies on it staying that way.
             let gate = storage.gate.lock().await;
-            let found = obstacle(shared, storage, &order);
+            let current_obstacle = obstacle(shared, storage, &order);
             let disk_changes = async {
-                while obstacle(shared, storage, &order) == found {
-                    tick::next(DISK_CHECK).await;
+                while obstacle(shared, storage, &order) == current_obstacle {
+                    tick::next(DISK_CHECK_INTERVAL).await;
                 }
             };
             let work = async {
@@ -141,7 +141,7 @@ impl<H: Host> Worker<'_, H> {
                         Some(gate) => gate,
                         None => storage.gate.lock().await,
                     };
-                    let pause = self.attempt(&order, found.as_ref()).await;
+                    let pause = self.attempt(&order, current_obstacle.as_ref()).await;
                     drop(gate);
                     let Some(pause) = pause else {
                         return pending().await;
@@ -167,7 +167,7 @@ impl<H: Host> Worker<'_, H> {
         };
         self.attempts += 1;
         let is_out_of_space = matches!(error, EngineError::Refused(_)) && self.storage.is_full();
-        let retry = plan::retry(order.task, self.attempts, is_out_of_space);
+        let retry = plan::retry_delay(order.task, self.attempts, is_out_of_space);
         let is_listed = self
             .shared
             .report
@@ -185,7 +185,7 @@ impl<H: Host> Worker<'_, H> {
             }
         });
         let pause = retry?;
-        sleep(RETRY).await;
+        sleep(RETRY_DELAY).await;
         Some(pause)
     }
 
@@ -198,7 +198,7 @@ impl<H: Host> Worker<'_, H> {
         let (shared, storage, mut state) = (self.shared, self.storage, State::Unknown);
         loop {
             let step = plan::step(order, obstacle, storage.folder().is_ok(), state);
-            state = step.leads_to(state);
+            state = step.next_state(state);
             match step {
                 Step::Serve => return self.serve(order).await.map(Some),
                 Step::Stop { is_urgent } => self.stop(is_urgent).await?,
@@ -208,7 +208,7 @@ impl<H: Host> Worker<'_, H> {
                 Step::Receive { from, source } => transfer::fetch(shared, storage, from, source).await?,
                 Step::Sync => storage.sync().await?,
                 Step::Delete => storage.delete().await?,
-                Step::Rest(phase, problem) => {
+                Step::Idle(phase, problem) => {
                     // The owner needs to see which volume has filled the card.
                     if problem.is_some() && storage.is_full() {
                         storage.measure.notify_one();
@@ -229,9 +229,9 @@ impl<H: Host> Worker<'_, H> {
         if let Some(reserve) = shared.host.reserve() {
             reserve.hold();
         }
-        let pause = self.services.pass(shared, storage, order).await?;
+        let pause = self.services.reconcile(shared, storage, order).await?;
         shared.update(storage, |report| report.reason = None);
-        Ok(pause.unwrap_or(CHECK).min(CHECK))
+        Ok(pause.unwrap_or(CHECK_INTERVAL).min(CHECK_INTERVAL))
     }
 
     async fn stop(&mut self, is_urgent: bool) -> Result<(), EngineError> {

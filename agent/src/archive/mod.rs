@@ -15,13 +15,13 @@ use std::{
 
 use api::{Message, message};
 
-pub(crate) use pack::Exactly;
+pub(crate) use pack::ExactReader;
 pub use pack::Source;
 pub(crate) use staging::{Attributes, Staging, is_mount};
 pub use unpack::{Destination, Owners};
 
 /// The size of the buffers for a file's content.
-const BUFFER: usize = 256 << 10;
+const BUFFER_SIZE: usize = 256 << 10;
 
 /// The reason why a file operation failed.
 #[derive(Debug, thiserror::Error)]
@@ -85,10 +85,10 @@ impl Boundary {
     /// all `volumes` are unrestricted.
     pub(crate) fn of(path: &Path, volumes: &[PathBuf]) -> Self {
         let volumes = Vec::from_iter(volumes.iter().flat_map(fs::canonicalize));
-        let steps = Vec::from_iter(path.ancestors().flat_map(fs::canonicalize));
-        let entered = steps.iter().rev().find_map(|step| {
-            let around = volumes.iter().filter(|volume| step.starts_with(volume));
-            around.max_by_key(|volume| volume.as_os_str().len())
+        let ancestors = Vec::from_iter(path.ancestors().flat_map(fs::canonicalize));
+        let entered = ancestors.iter().rev().find_map(|ancestor| {
+            let enclosing = volumes.iter().filter(|volume| ancestor.starts_with(volume));
+            enclosing.max_by_key(|volume| volume.as_os_str().len())
         });
         entered.cloned().map_or_else(Self::none, Self)
     }
@@ -119,8 +119,8 @@ impl Boundary {
             return Ok((unfollowed, None));
         }
         let resolved = self.resolve(path, true)?;
-        let found = resolved.symlink_metadata().map_err(at(path))?;
-        Ok((resolved, Some(found)))
+        let metadata = resolved.symlink_metadata().map_err(at(path))?;
+        Ok((resolved, Some(metadata)))
     }
 }
 

@@ -11,7 +11,7 @@ use api::message;
 use rustix::fs::{Mode, OFlags};
 use tar::{Builder, Header};
 
-use super::{BUFFER, Boundary, FileError, at, interrupted, names_folder};
+use super::{BUFFER_SIZE, Boundary, FileError, at, interrupted, names_folder};
 
 /// A file, link or folder to copy.
 #[derive(Debug)]
@@ -28,8 +28,8 @@ impl Source {
     /// If `path` does not exist, cannot be copied, or is outside `boundary`.
     pub fn find(path: &Path, follow_link: bool, boundary: &Boundary) -> Result<Self, FileError> {
         let resolved = boundary.resolve(path, follow_link || names_folder(path))?;
-        let found = resolved.symlink_metadata().map_err(at(path))?;
-        if !(found.is_file() || found.is_dir() || found.is_symlink()) {
+        let metadata = resolved.symlink_metadata().map_err(at(path))?;
+        if !(metadata.is_file() || metadata.is_dir() || metadata.is_symlink()) {
             return Err(not_a_file(path));
         }
         let is_content = path.as_os_str().as_encoded_bytes().ends_with(b"/.");
@@ -45,9 +45,9 @@ impl Source {
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
         let file = rustix::fs::open(path, flags, Mode::empty()).map_err(|error| at(path)(error.into()))?;
         let file = File::from(file);
-        let found = file.metadata().map_err(at(path))?;
-        if found.is_file() {
-            Ok((file, found))
+        let metadata = file.metadata().map_err(at(path))?;
+        if metadata.is_file() {
+            Ok((file, metadata))
         } else {
             Err(not_a_file(path))
         }
@@ -59,10 +59,10 @@ impl Source {
     /// A folder cannot be read.
     pub fn measure(&self) -> Result<u64, FileError> {
         let mut total = 1024;
-        walk(&self.path, &self.name, &mut |_, _, found| {
+        walk(&self.path, &self.name, &mut |_, _, metadata| {
             total += 512
-                + if found.is_file() {
-                    found.len().next_multiple_of(512)
+                + if metadata.is_file() {
+                    metadata.len().next_multiple_of(512)
                 } else {
                     0
                 };
@@ -78,18 +78,19 @@ impl Source {
     pub fn pack(&self, sink: &mut dyn Write) -> Result<(), FileError> {
         // Dropping the builder would write the end marker.
         let mut archive = ManuallyDrop::new(Builder::new(sink));
-        walk(&self.path, &self.name, &mut |path, name, found| {
+        walk(&self.path, &self.name, &mut |path, name, metadata| {
             let mut header = Header::new_gnu();
-            header.set_metadata(found);
-            let appended = if found.is_dir() {
+            header.set_metadata(metadata);
+            let appended = if metadata.is_dir() {
                 archive.append_data(&mut header, name, io::empty())
-            } else if found.is_symlink() {
+            } else if metadata.is_symlink() {
                 archive.append_link(&mut header, name, fs::read_link(path).map_err(at(path))?)
-            } else if found.is_file() {
-                let (file, found) = Self::open(path)?;
-                header.set_metadata(&found);
-                let capacity = usize::try_from(found.len()).map_or(BUFFER, |size| size.min(BUFFER));
-                let content = Exactly(BufReader::with_capacity(capacity, file).take(found.len()));
+            } else if metadata.is_file() {
+                let (file, metadata) = Self::open(path)?;
+                header.set_metadata(&metadata);
+                let capacity =
+                    usize::try_from(metadata.len()).map_or(BUFFER_SIZE, |size| size.min(BUFFER_SIZE));
+                let content = ExactReader(BufReader::with_capacity(capacity, file).take(metadata.len()));
                 archive.append_data(&mut header, name, content)
             } else {
                 Ok(())
@@ -115,9 +116,9 @@ type Visit<'a> = dyn FnMut(&Path, &Path, &Metadata) -> Result<(), FileError> + '
 
 /// Visits `path` and everything below it, without following links. Entries that vanish meanwhile are left out.
 fn walk(path: &Path, name: &Path, visit: &mut Visit<'_>) -> Result<(), FileError> {
-    let found = path.symlink_metadata().map_err(at(path))?;
-    visit(path, name, &found)?;
-    if !found.is_dir() {
+    let metadata = path.symlink_metadata().map_err(at(path))?;
+    visit(path, name, &metadata)?;
+    if !metadata.is_dir() {
         return Ok(());
     }
     for entry in fs::read_dir(path).map_err(at(path))? {
@@ -132,9 +133,9 @@ fn walk(path: &Path, name: &Path, visit: &mut Visit<'_>) -> Result<(), FileError
 
 /// A reader that fails with `UnexpectedEof` if its source ends before the limit.
 #[derive(Debug)]
-pub(crate) struct Exactly<R>(pub(crate) io::Take<R>);
+pub(crate) struct ExactReader<R>(pub(crate) io::Take<R>);
 
-impl<R: Read> Read for Exactly<R> {
+impl<R: Read> Read for ExactReader<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         match self.0.read(buffer)? {
             0 if self.0.limit() > 0 && !buffer.is_empty() => Err(io::ErrorKind::UnexpectedEof.into()),

@@ -15,7 +15,7 @@ use api::{message, text::hex};
 use rustix::fs::{AtFlags, CWD, Mode, OFlags, StatxAttributes, StatxFlags};
 use sha2::{Digest as _, Sha256};
 
-use super::{BUFFER, FileError, at, interrupted};
+use super::{BUFFER_SIZE, FileError, at, interrupted};
 
 /// The number of files and bytes at which a batch is committed. Each file stays open until then.
 const BATCH: (usize, u64) = (500, 1 << 30);
@@ -34,8 +34,8 @@ pub(crate) struct Attributes {
 impl Attributes {
     /// Returns the owner of the file at `path`, or else of its folder.
     pub(crate) fn inherited_owner(path: &Path) -> Option<(u32, u32)> {
-        let found = path.ancestors().find_map(|path| path.symlink_metadata().ok())?;
-        Some((found.uid(), found.gid()))
+        let metadata = path.ancestors().find_map(|path| path.symlink_metadata().ok())?;
+        Some((metadata.uid(), metadata.gid()))
     }
 
     pub(super) fn apply(self, file: &File) -> io::Result<()> {
@@ -55,11 +55,11 @@ impl Attributes {
 /// Whether something is mounted at `path`.
 pub(crate) fn is_mount(path: &Path) -> bool {
     rustix::fs::statx(CWD, path, AtFlags::SYMLINK_NOFOLLOW, StatxFlags::empty())
-        .is_ok_and(|found| found.stx_attributes.contains(StatxAttributes::MOUNT_ROOT))
+        .is_ok_and(|stat| stat.stx_attributes.contains(StatxAttributes::MOUNT_ROOT))
 }
 
 /// Returns the temporary path for `target`. The path is deterministic, so a retry reuses any file left by a power cut.
-pub(super) fn temporary(target: &Path) -> PathBuf {
+pub(super) fn temporary_path(target: &Path) -> PathBuf {
     let name = target.file_name().unwrap_or_default().as_encoded_bytes();
     target.with_file_name(format!(".bramble-part-{}", hex(&Sha256::digest(name)[..8])))
 }
@@ -89,14 +89,14 @@ impl Staging {
         if is_mount(target) {
             return overwrite(target, content).map(|()| false);
         }
-        self.settle(target)?;
+        self.commit_if_staged(target)?;
         let file = open_temporary(target)?;
         self.files.push(Staged {
             file,
             target: target.to_owned(),
         });
         let file = &self.files[self.files.len() - 1].file;
-        let mut sink = BufWriter::with_capacity(BUFFER, file);
+        let mut sink = BufWriter::with_capacity(BUFFER_SIZE, file);
         let copied = io::copy(content, &mut sink).and_then(|bytes| sink.flush().map(|()| bytes));
         self.bytes += copied.map_err(interrupted)?;
         attributes.apply(file).map_err(at(target))?;
@@ -104,7 +104,7 @@ impl Staging {
     }
 
     /// Commits the batch if it includes `target`.
-    pub(super) fn settle(&mut self, target: &Path) -> Result<(), FileError> {
+    pub(super) fn commit_if_staged(&mut self, target: &Path) -> Result<(), FileError> {
         if self
             .files
             .iter()
@@ -125,7 +125,7 @@ impl Staging {
             }
         }
         while let Some(Staged { target, .. }) = self.files.last() {
-            fs::rename(temporary(target), target).map_err(at(target))?;
+            fs::rename(temporary_path(target), target).map_err(at(target))?;
             self.files.pop();
         }
         self.bytes = 0;
@@ -136,19 +136,19 @@ impl Staging {
 impl Drop for Staging {
     fn drop(&mut self) {
         for staged in &self.files {
-            _ = fs::remove_file(temporary(&staged.target));
+            _ = fs::remove_file(temporary_path(&staged.target));
         }
     }
 }
 
 fn open_temporary(target: &Path) -> Result<File, FileError> {
-    let path = temporary(target);
+    let path = temporary_path(target);
     let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
     let file = rustix::fs::open(&path, flags, Mode::RUSR | Mode::WUSR);
     let file = File::from(file.map_err(|error| at(target)(error.into()))?);
     let is_taken = matches!(file.try_lock(), Err(fs::TryLockError::WouldBlock));
     // The previous holder of the lock may have renamed the file.
-    let inode = |found: io::Result<Metadata>| found.map(|found| found.ino()).ok();
+    let inode = |metadata: io::Result<Metadata>| metadata.map(|metadata| metadata.ino()).ok();
     if is_taken || inode(file.metadata()) != inode(path.symlink_metadata()) {
         return Err(FileError::Failed(message!(
             "files.being-written",

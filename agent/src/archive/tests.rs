@@ -41,7 +41,7 @@ fn files(folder: &Path) -> Vec<String> {
         let name = entry.file_name().into_string().unwrap();
         match fs::read_to_string(entry.path()) {
             Ok(content) => found.push(format!("{name}={content}")),
-            Err(_) => found.extend(files(&entry.path()).iter().map(|below| format!("{name}/{below}"))),
+            Err(_) => found.extend(files(&entry.path()).iter().map(|child| format!("{name}/{child}"))),
         }
     }
     found.sort();
@@ -110,9 +110,9 @@ fn modes_times_and_links_survive_a_copy_of_several_batches() {
     assert_eq!(files(&to), files(&from));
     assert_eq!(fs::read_link(to.join("link")).unwrap(), Path::new("sub/1"));
     for (name, mode) in [("sub/1", 0o711), ("sub", 0o750)] {
-        let found = to.join(name).metadata().unwrap();
-        assert_eq!(found.permissions().mode() & 0o7777, mode);
-        assert_eq!(found.modified().unwrap(), time);
+        let metadata = to.join(name).metadata().unwrap();
+        assert_eq!(metadata.permissions().mode() & 0o7777, mode);
+        assert_eq!(metadata.modified().unwrap(), time);
     }
 }
 

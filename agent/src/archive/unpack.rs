@@ -12,7 +12,8 @@ use api::message;
 use tar::{Archive, Entry, EntryType, Header};
 
 use super::{
-    Attributes, Boundary, Exactly, FileError, Staging, at, interrupted, is_a_folder, staging::temporary,
+    Attributes, Boundary, ExactReader, FileError, Staging, at, interrupted, is_a_folder,
+    staging::temporary_path,
 };
 
 /// The number of pending new folders that triggers a commit, which finalises the complete ones.
@@ -59,7 +60,7 @@ impl Destination<'_> {
     /// The archive is invalid or incomplete, or a file cannot be written. Some files may have been extracted.
     pub fn unpack(&self, archive: &mut dyn Read) -> Result<(), FileError> {
         // The reader would mistake a stream that ends between two entries for a complete archive.
-        let mut entries = Archive::new(Exactly(Read::take(&mut *archive, u64::MAX)));
+        let mut entries = Archive::new(ExactReader(Read::take(&mut *archive, u64::MAX)));
         let mut extraction = Extraction {
             owners: self.owners,
             staging: Staging::default(),
@@ -72,7 +73,7 @@ impl Destination<'_> {
             if kind.is_pax_global_extensions() {
                 continue;
             }
-            let name = plain(&entry.path().map_err(interrupted)?)?;
+            let name = normalise(&entry.path().map_err(interrupted)?)?;
             let placement = match &mut placement {
                 Some(placement) => placement,
                 unknown => unknown.insert(self.place(&name, kind.is_dir())?),
@@ -85,10 +86,10 @@ impl Destination<'_> {
 
     /// Applies Docker's rules to the archive's first entry.
     fn place(&self, first: &Path, is_folder: bool) -> Result<Placement, FileError> {
-        let (base, found) = self.boundary.resolve_new(self.path)?;
+        let (base, existing) = self.boundary.resolve_new(self.path)?;
         let wants_folder = !self.as_copy || (!is_folder && super::names_folder(self.path));
-        let prefix = match found {
-            Some(found) if found.is_dir() => PathBuf::new(),
+        let prefix = match existing {
+            Some(existing) if existing.is_dir() => PathBuf::new(),
             Some(_) if is_folder || wants_folder => return Err(not_a_folder(self.path)),
             None if wants_folder => return Err(at(self.path)(io::ErrorKind::NotFound.into())),
             _ => first.to_owned(),
@@ -98,7 +99,7 @@ impl Destination<'_> {
 }
 
 /// Removes `.` and a leading slash from a path in an archive.
-fn plain(path: &Path) -> Result<PathBuf, FileError> {
+fn normalise(path: &Path) -> Result<PathBuf, FileError> {
     if path.components().any(|part| part == Component::ParentDir) {
         Err(outside(path))
     } else {
@@ -140,7 +141,7 @@ impl Extraction {
         name: &Path,
         placement: &Placement,
     ) -> Result<(), FileError> {
-        let target = self.reach(name, placement)?;
+        let target = self.prepare_target(name, placement)?;
         let (kind, existing) = (entry.header().entry_type(), target.symlink_metadata().ok());
         let attributes = self.attributes(entry.header(), &target).map_err(interrupted)?;
         match (kind.is_dir(), existing.as_ref().map(Metadata::is_dir)) {
@@ -160,16 +161,16 @@ impl Extraction {
             }
             EntryType::Symlink | EntryType::Link => {
                 let original = entry.link_name().map_err(interrupted)?.unwrap_or_default();
-                let link = temporary(&target);
-                self.staging.settle(&target)?;
+                let link = temporary_path(&target);
+                self.staging.commit_if_staged(&target)?;
                 _ = fs::remove_file(&link);
                 if kind.is_symlink() {
                     let (user, group) = attributes.owner.unzip();
                     let created = symlink(&original, &link).and_then(|()| lchown(&link, user, group));
                     created.map_err(at(&target))?;
                 } else {
-                    let original = self.reach(&plain(&original)?, placement)?;
-                    self.staging.settle(&original)?;
+                    let original = self.prepare_target(&normalise(&original)?, placement)?;
+                    self.staging.commit_if_staged(&original)?;
                     fs::hard_link(&original, &link).map_err(at(&original))?;
                 }
                 let renamed = fs::rename(&link, &target);
@@ -189,12 +190,12 @@ impl Extraction {
     }
 
     /// Returns the target path for an entry. Its parents are created if necessary, and must not be links.
-    fn reach(&mut self, name: &Path, placement: &Placement) -> Result<PathBuf, FileError> {
-        let below = name.strip_prefix(&placement.prefix).map_err(|_| outside(name))?;
+    fn prepare_target(&mut self, name: &Path, placement: &Placement) -> Result<PathBuf, FileError> {
+        let relative = name.strip_prefix(&placement.prefix).map_err(|_| outside(name))?;
         let mut path = placement.base.clone();
-        for part in below {
+        for part in relative {
             match path.symlink_metadata() {
-                Ok(found) if found.is_dir() => {}
+                Ok(metadata) if metadata.is_dir() => {}
                 Ok(_) => return Err(not_a_folder(&path)),
                 Err(_) => {
                     let attributes = Attributes {

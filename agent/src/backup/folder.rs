@@ -7,7 +7,7 @@ use std::{
 };
 
 use api::{
-    backup::{ENDING, FOOTER_BYTES, Footer, Header, MAX_HEAD_BYTES},
+    backup::{EXTENSION, FOOTER_BYTES, Footer, Header, MAX_HEAD_BYTES},
     encoding::versioned::{decode, encode},
     text::replace,
 };
@@ -19,7 +19,7 @@ use super::{
 };
 
 /// The extension of the file that accompanies a backup which lacks apps. It contains the backup's [`Footer`].
-const MISSING: &str = ".missing-apps.json";
+const MISSING_APPS_SUFFIX: &str = ".missing-apps.json";
 
 /// The latest backup in a folder.
 #[derive(Debug)]
@@ -42,8 +42,8 @@ fn files(folder: &Path) -> io::Result<Vec<String>> {
     Ok(names)
 }
 
-fn path(folder: &Path, slot: &Slot, ending: &str) -> PathBuf {
-    folder.join(slot.name() + ending)
+fn path(folder: &Path, slot: &Slot, suffix: &str) -> PathBuf {
+    folder.join(slot.name() + suffix)
 }
 
 fn read_start(path: &Path, bytes: usize) -> io::Result<Vec<u8>> {
@@ -53,13 +53,13 @@ fn read_start(path: &Path, bytes: usize) -> io::Result<Vec<u8>> {
 }
 
 /// Returns the header of a backup, or `None` if it is damaged.
-fn header_of(folder: &Path, slot: &Slot) -> Option<Header> {
-    let head = read_start(&path(folder, slot, ENDING), MAX_HEAD_BYTES).ok()?;
-    Header::find(&head).or_else(|| Header::of_age(&slot.day, &head))
+fn read_header(folder: &Path, slot: &Slot) -> Option<Header> {
+    let head = read_start(&path(folder, slot, EXTENSION), MAX_HEAD_BYTES).ok()?;
+    Header::find(&head).or_else(|| Header::from_age(&slot.day, &head))
 }
 
 fn stored(folder: &Path, slot: Slot) -> Stored {
-    let footer = match read_start(&path(folder, &slot, MISSING), FOOTER_BYTES) {
+    let footer = match read_start(&path(folder, &slot, MISSING_APPS_SUFFIX), FOOTER_BYTES) {
         Ok(bytes) => decode(&bytes).ok(),
         Err(error) => (error.kind() == io::ErrorKind::NotFound).then(Footer::default),
     };
@@ -71,13 +71,15 @@ fn stored(folder: &Path, slot: Slot) -> Stored {
 /// bramble's name followed by the date.
 fn tidy(folder: &Path, today: &str) -> io::Result<Vec<Slot>> {
     let files = files(folder)?;
-    let slot = |file: &str, ending: &str| Slot::parse(file.strip_suffix(ending)?, today);
-    let mut slots = Vec::from_iter(files.iter().filter_map(|file| slot(file, ENDING)));
+    let slot = |file: &str, suffix: &str| Slot::parse(file.strip_suffix(suffix)?, today);
+    let mut slots = Vec::from_iter(files.iter().filter_map(|file| slot(file, EXTENSION)));
     slots.sort();
     for file in &files {
         let is_leftover = match file.strip_prefix('.') {
-            Some(file) => slot(file, ENDING).or_else(|| slot(file, MISSING)).is_some(),
-            None => slot(file, MISSING).is_some_and(|slot| !slots.contains(&slot)),
+            Some(file) => slot(file, EXTENSION)
+                .or_else(|| slot(file, MISSING_APPS_SUFFIX))
+                .is_some(),
+            None => slot(file, MISSING_APPS_SUFFIX).is_some_and(|slot| !slots.contains(&slot)),
         };
         if is_leftover {
             fs::remove_file(folder.join(file))?;
@@ -89,18 +91,18 @@ fn tidy(folder: &Path, today: &str) -> io::Result<Vec<Slot>> {
 /// Writes `chunks` to `file`, except for the trailing footer, which is parsed and returned.
 fn write(
     file: &mut File,
-    pieces: impl Iterator<Item = io::Result<Bytes>>,
+    chunks: impl Iterator<Item = io::Result<Bytes>>,
     has_footer: bool,
 ) -> io::Result<Footer> {
-    let (mut held, footer_bytes) = (Vec::new(), if has_footer { FOOTER_BYTES } else { 0 });
-    for piece in pieces {
-        held.extend_from_slice(&piece?);
-        let ready = held.len().saturating_sub(footer_bytes);
-        file.write_all(&held[..ready])?;
-        held.drain(..ready);
+    let (mut buffer, footer_bytes) = (Vec::new(), if has_footer { FOOTER_BYTES } else { 0 });
+    for chunk in chunks {
+        buffer.extend_from_slice(&chunk?);
+        let ready = buffer.len().saturating_sub(footer_bytes);
+        file.write_all(&buffer[..ready])?;
+        buffer.drain(..ready);
     }
     if has_footer {
-        decode(&held).map_err(|_| io::ErrorKind::ConnectionAborted.into())
+        decode(&buffer).map_err(|_| io::ErrorKind::ConnectionAborted.into())
     } else {
         Ok(Footer::default())
     }
@@ -111,13 +113,13 @@ fn write(
 pub(super) fn save(
     folder: &Path,
     header: Header,
-    pieces: impl Iterator<Item = io::Result<Bytes>>,
+    chunks: impl Iterator<Item = io::Result<Bytes>>,
     has_footer: bool,
 ) -> io::Result<Latest> {
     let mut earlier = tidy(folder, &header.name)?;
     order::sort(folder, &header.name, &mut earlier);
     if let Some(slot) = earlier.last()
-        && let Some(last) = header_of(folder, slot).filter(|last| last.content == header.content)
+        && let Some(last) = read_header(folder, slot).filter(|last| last.content == header.content)
     {
         return Ok(Latest {
             name: slot.name(),
@@ -127,13 +129,13 @@ pub(super) fn save(
         });
     }
     let (slot, mut footer) = (Slot::next(&earlier, &header.name), Footer::default());
-    replace(&path(folder, &slot, ENDING), 0o600, |file| {
-        footer = write(file, pieces, has_footer)?;
+    replace(&path(folder, &slot, EXTENSION), 0o600, |file| {
+        footer = write(file, chunks, has_footer)?;
         if footer.missing_apps.is_empty() {
             return Ok(());
         }
         // Write the list of missing apps first, because without it the backup would look complete.
-        replace(&path(folder, &slot, MISSING), 0o600, |list| {
+        replace(&path(folder, &slot, MISSING_APPS_SUFFIX), 0o600, |list| {
             list.write_all(&encode(&footer))
         })
     })
@@ -143,13 +145,13 @@ pub(super) fn save(
     all.push(slot.clone());
     // Never rotate out a backup with a different passphrase. It may be the only copy of a lost bramble with the same
     // name.
-    earlier.retain(|old| header_of(folder, old).is_some_and(|old| old.salt == header.salt));
+    earlier.retain(|old| read_header(folder, old).is_some_and(|old| old.salt == header.salt));
     let name = slot.name();
     // The new backup comes last even if the clock is wrong.
     earlier.push(slot);
     let backups = Vec::from_iter(earlier.into_iter().map(|slot| stored(folder, slot)));
     for old in surplus(&backups) {
-        fs::remove_file(path(folder, old, ENDING))?;
+        fs::remove_file(path(folder, old, EXTENSION))?;
     }
     let remaining = tidy(folder, &header.name)?;
     all.retain(|slot| remaining.contains(slot));

@@ -39,30 +39,30 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 use tracing::info;
-use transport::{Answer, Body, Client, Peer};
+use transport::{Body, Client, Peer, ResponseBody};
 
 use crate::{config::AgentConfig, machine::light::NodeLight, updates::Updates};
 use folder::Latest;
-pub(crate) use mount::Lender;
+pub(crate) use mount::Mounter;
 
 /// The interval between scans for sticks.
-const LOOK: Duration = Duration::from_secs(5);
+const SCAN_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The delays before the next backup request while a stick stays plugged in: after no backup was available, after a
 /// success, and after a failure.
-const UNTIL_OFFERED: Duration = Duration::from_secs(60);
-const UNTIL_NEWS: Duration = Duration::from_secs(3600);
-const UNTIL_REMINDED: Duration = Duration::from_secs(24 * 3600);
+const RETRY_INTERVAL: Duration = Duration::from_secs(60);
+const REFRESH_INTERVAL: Duration = Duration::from_secs(3600);
+const REMINDER_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 
 /// How long a backup waits for unavailable apps, for example while Pis boot. After that, the apps are skipped, or the
 /// backup is reported as impossible if the leader cannot skip them.
-const UNTIL_REPORTED: Duration = Duration::from_secs(150);
+const UNAVAILABLE_APPS_TIMEOUT: Duration = Duration::from_secs(150);
 
 /// The size limit for the leader's explanation of why a backup is impossible.
 const MAX_REASON_BYTES: usize = 64 << 10;
 
 /// The number of chunks buffered for a slow stick.
-const WAITING: usize = 4;
+const BUFFERED_CHUNKS: usize = 4;
 
 /// The problem reported for a stick that cannot be mounted, or whose files belong to system users.
 fn unusable() -> Message {
@@ -75,8 +75,8 @@ fn unusable() -> Message {
 /// A backup that the leader offers.
 struct Offer {
     header: Header,
-    begin: Bytes,
-    rest: Answer,
+    prefix: Bytes,
+    rest: ResponseBody,
     /// Whether the backup includes apps, which are paused while it is created.
     has_apps: bool,
     has_footer: bool,
@@ -93,13 +93,13 @@ enum Reply {
 
 /// The state of a stick that is plugged in.
 #[derive(Debug, Default)]
-struct Known {
+struct StickState {
     /// The update files on the stick.
     updates: Vec<UpdateId>,
     /// The latest backup on the stick, once known.
     latest: Option<Header>,
     /// When to request the next backup.
-    next: Option<Instant>,
+    next_attempt: Option<Instant>,
     /// When to report that a backup is still impossible.
     report_at: Option<Instant>,
     /// Whether the last download was interrupted.
@@ -108,7 +108,7 @@ struct Known {
     wants_retry: bool,
 }
 
-impl Known {
+impl StickState {
     /// Returns what the leader should do about unavailable apps.
     fn unavailable(&self, now: Instant) -> Unavailable {
         match self.report_at {
@@ -120,7 +120,7 @@ impl Known {
 
     /// Records the stick's latest backup. A backup that lacks apps is retried at most once a day, because each attempt
     /// pauses the other apps.
-    fn note(&mut self, latest: &Latest) {
+    fn record_backup(&mut self, latest: &Latest) {
         let is_first = self
             .latest
             .as_ref()
@@ -131,9 +131,9 @@ impl Known {
 
     /// Records that a backup is impossible, and returns whether to report it now.
     fn is_report_due(&mut self, now: Instant) -> bool {
-        let is_due = *self.report_at.get_or_insert(now + UNTIL_REPORTED) <= now;
+        let is_due = *self.report_at.get_or_insert(now + UNAVAILABLE_APPS_TIMEOUT) <= now;
         if is_due {
-            self.report_at = Some(now + UNTIL_REMINDED);
+            self.report_at = Some(now + REMINDER_INTERVAL);
         }
         is_due
     }
@@ -143,7 +143,7 @@ impl Known {
 #[derive(Clone, Debug)]
 pub struct Sticks {
     root: PathBuf,
-    lender: Lender,
+    mounter: Mounter,
     gateway: Gateway,
     bulk: Client,
     light: NodeLight,
@@ -158,7 +158,7 @@ impl Sticks {
     /// shows when a stick must not be removed.
     pub(crate) fn new(
         config: &AgentConfig,
-        lender: Lender,
+        mounter: Mounter,
         gateway: Gateway,
         bulk: Client,
         light: NodeLight,
@@ -167,13 +167,13 @@ impl Sticks {
     ) -> Self {
         Self {
             root: config.root.clone(),
-            lender,
+            mounter,
             gateway,
             bulk,
             light,
             newest_updates,
             updates,
-            is_own_machine: config.is_its_own_machine(),
+            is_own_machine: config.has_own_hardware(),
         }
     }
 
@@ -187,61 +187,64 @@ impl Sticks {
     }
 
     async fn watch_forever(&self) {
-        self.lender.give_all_back();
-        let mut known: BTreeMap<String, Known> = BTreeMap::new();
+        self.mounter.unmount_all();
+        let mut known: BTreeMap<String, StickState> = BTreeMap::new();
         loop {
-            let turn = self.lender.turn().await;
-            let there = if self.lender.is_there() {
+            let guard = self.mounter.lock().await;
+            let devices = if self.mounter.is_available() {
                 hardware::sticks(&self.root)
             } else {
                 Vec::new()
             };
-            known.retain(|device, _| there.contains(device));
-            for device in there {
+            known.retain(|device, _| devices.contains(device));
+            for device in devices {
                 if let Entry::Vacant(new) = known.entry(device) {
                     let updates = self.find_updates(new.key()).await;
-                    new.insert(Known {
+                    new.insert(StickState {
                         updates,
-                        ..Known::default()
+                        ..StickState::default()
                     });
                 }
             }
             let newest = updates::newest(known.values().flat_map(|stick| &stick.updates));
             self.newest_updates.send_replace(newest);
             for (device, stick) in &mut known {
-                if stick.next.is_none_or(|next| next <= Instant::now()) {
-                    let pause = self.visit(device, stick).await;
-                    stick.next = Some(Instant::now() + pause);
+                if stick.next_attempt.is_none_or(|next| next <= Instant::now()) {
+                    let pause = self.back_up(device, stick).await;
+                    stick.next_attempt = Some(Instant::now() + pause);
                 }
             }
-            drop(turn);
-            sleep(LOOK).await;
+            drop(guard);
+            sleep(SCAN_INTERVAL).await;
         }
     }
 
     /// Saves the current backup to a stick unless it is already there. Returns the time until the next attempt.
-    async fn visit(&self, device: &str, stick: &mut Known) -> Duration {
+    async fn back_up(&self, device: &str, stick: &mut StickState) -> Duration {
         let now = Instant::now();
-        let offer = match self.ask(stick.latest.as_ref(), stick.unavailable(now)).await {
+        let offer = match self
+            .request_backup(stick.latest.as_ref(), stick.unavailable(now))
+            .await
+        {
             Some(Reply::Offer(offer)) => *offer,
             Some(Reply::UpToDate) => {
                 stick.report_at = None;
-                return UNTIL_NEWS;
+                return REFRESH_INTERVAL;
             }
             Some(Reply::Impossible(problem)) => {
                 if stick.is_report_due(now) {
-                    self.tell(device, Err(problem)).await;
+                    self.send_report(device, Err(problem)).await;
                 }
-                return UNTIL_OFFERED;
+                return RETRY_INTERVAL;
             }
-            None => return UNTIL_OFFERED,
+            None => return RETRY_INTERVAL,
         };
         stick.report_at = None;
         let has_apps = offer.has_apps;
         let is_retry = stick.wants_retry && has_apps;
         // Avoids mounting a stick that is already up to date.
-        if !is_retry && !offer.header.is_news_after(stick.latest.as_ref()) {
-            return UNTIL_NEWS;
+        if !is_retry && !offer.header.should_save_after(stick.latest.as_ref()) {
+            return REFRESH_INTERVAL;
         }
         self.light.keep_plugged(true);
         let outcome = self.save(device, offer).await;
@@ -249,49 +252,49 @@ impl Sticks {
         let was_interrupted = mem::replace(&mut stick.was_interrupted, matches!(outcome, Err(None)));
         let (outcome, pause) = match outcome {
             Ok(latest) => {
-                stick.note(&latest);
-                (Ok(latest), UNTIL_NEWS)
+                stick.record_backup(&latest);
+                (Ok(latest), REFRESH_INTERVAL)
             }
-            Err(Some(problem)) => (Err(problem), UNTIL_REMINDED),
+            Err(Some(problem)) => (Err(problem), REMINDER_INTERVAL),
             // Back off after a second interruption, because each attempt pauses the apps.
             Err(None) if has_apps && was_interrupted => {
                 let problem = message!(
                     "backup.stick-interrupted",
                     "the backup was interrupted twice; plug the stick in again to retry before tomorrow"
                 );
-                (Err(problem), UNTIL_REMINDED)
+                (Err(problem), REMINDER_INTERVAL)
             }
             // The connection to the leader was lost. The next leader can also provide a backup.
-            Err(None) => return UNTIL_OFFERED,
+            Err(None) => return RETRY_INTERVAL,
         };
-        self.tell(device, outcome).await;
+        self.send_report(device, outcome).await;
         pause
     }
 
     /// Saves a backup to a stick. Returns the stick's latest backup. The error describes
     /// the stick's problem, or is `None` if the download was interrupted.
     async fn save(&self, device: &str, offer: Offer) -> Result<Latest, Option<Message>> {
-        let mount = self.lender.borrow(device).await;
+        let mount = self.mounter.mount(device).await;
         let mount = mount.ok_or_else(|| Some(unusable()))?;
-        let (give, take) = mpsc::channel(WAITING);
+        let (sender, receiver) = mpsc::channel(BUFFERED_CHUNKS);
         let (folder, header, has_footer) = (mount.folder(), offer.header, offer.has_footer);
-        let saving = spawn_blocking(move || folder::save(&folder, header, pieces(take), has_footer));
-        let mut piece = Some(Ok(offer.begin));
+        let saving = spawn_blocking(move || folder::save(&folder, header, chunks(receiver), has_footer));
+        let mut chunk = Some(Ok(offer.prefix));
         let mut rest = offer.rest;
         loop {
-            let is_end = piece.is_none();
+            let is_end = chunk.is_none();
             // The receiver closes early if it has failed or does not need the data.
-            if give.send(piece).await.is_err() || is_end {
+            if sender.send(chunk).await.is_err() || is_end {
                 break;
             }
-            piece = rest.frame().await.map(|frame| match frame {
+            chunk = rest.frame().await.map(|frame| match frame {
                 Ok(frame) => Ok(frame.into_data().unwrap_or_default()),
                 Err(_) => Err(io::ErrorKind::ConnectionAborted.into()),
             });
         }
-        drop(give);
+        drop(sender);
         let saved = saving.await.unwrap_or_else(|error| Err(io::Error::other(error)));
-        if !mount.give_back().await {
+        if !mount.unmount().await {
             let problem = message!(
                 "backup.stick-busy",
                 "it could not be unmounted; shut this Pi down before you remove it"
@@ -303,7 +306,7 @@ impl Sticks {
 
     /// Requests the bramble's current backup for a stick that holds `latest`. Returns `None` if backups to sticks are
     /// disabled, or the leader cannot be reached.
-    async fn ask(&self, latest: Option<&Header>, unavailable: Unavailable) -> Option<Reply> {
+    async fn request_backup(&self, latest: Option<&Header>, unavailable: Unavailable) -> Option<Reply> {
         let mut request = Request::get(BACKUP_PATH)
             .header(header::ACCEPT, AGE_TYPE)
             .header(UNAVAILABLE_HEADER, unavailable.as_str());
@@ -329,28 +332,28 @@ impl Sticks {
         }
         // Only a backup with apps has this header.
         let name = head.headers.get(header::ETAG).and_then(|name| name.to_str().ok());
-        let mut begin = Vec::new();
+        let mut prefix = Vec::new();
         loop {
-            begin.extend_from_slice(&rest.frame().await?.ok()?.into_data().ok()?);
-            match Header::find(&begin).or_else(|| Header::of_age(name?, &begin)) {
+            prefix.extend_from_slice(&rest.frame().await?.ok()?.into_data().ok()?);
+            match Header::find(&prefix).or_else(|| Header::from_age(name?, &prefix)) {
                 // Validate the name, because it becomes a file name.
-                Some(header) if is_name(&header.name) => {
+                Some(header) if is_valid_name(&header.name) => {
                     return Some(Reply::Offer(Box::new(Offer {
                         header,
-                        begin: begin.into(),
+                        prefix: prefix.into(),
                         rest,
                         has_apps: name.is_some(),
                         has_footer: head.headers.contains_key(UNAVAILABLE_HEADER),
                     })));
                 }
-                None if begin.len() < MAX_HEAD_BYTES => {}
+                None if prefix.len() < MAX_HEAD_BYTES => {}
                 _ => return None,
             }
         }
     }
 
     /// Reports the stick's latest backup, or its problem, to the leader.
-    async fn tell(&self, device: &str, outcome: Result<Latest, Message>) {
+    async fn send_report(&self, device: &str, outcome: Result<Latest, Message>) {
         let mut report = StickReport::default();
         match outcome {
             Ok(latest) => {
@@ -376,14 +379,16 @@ impl Sticks {
 
 /// Yields the chunks of a backup until the end marker, `None`. A missing marker means that the node is stopping, and
 /// yields an error so that a partial backup is never mistaken for a complete one.
-fn pieces(mut take: mpsc::Receiver<Option<io::Result<Bytes>>>) -> impl Iterator<Item = io::Result<Bytes>> {
-    iter::from_fn(move || match take.blocking_recv() {
-        Some(piece) => piece,
+fn chunks(
+    mut receiver: mpsc::Receiver<Option<io::Result<Bytes>>>,
+) -> impl Iterator<Item = io::Result<Bytes>> {
+    iter::from_fn(move || match receiver.blocking_recv() {
+        Some(chunk) => chunk,
         None => Some(Err(io::ErrorKind::ConnectionAborted.into())),
     })
 }
 
-fn is_name(name: &str) -> bool {
+fn is_valid_name(name: &str) -> bool {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-';
     !name.is_empty() && name.bytes().all(is_plain)
 }
@@ -419,23 +424,26 @@ mod tests {
 
     #[test]
     fn an_impossible_backup_is_reported_once_it_persists_and_then_daily() {
-        let (mut stick, start) = (Known::default(), Instant::now());
-        let minutes = (0..2 * 24 * 60).filter(|minute| stick.is_report_due(start + UNTIL_OFFERED * *minute));
+        let (mut stick, start) = (StickState::default(), Instant::now());
+        let minutes = (0..2 * 24 * 60).filter(|minute| stick.is_report_due(start + RETRY_INTERVAL * *minute));
         assert_eq!(Vec::from_iter(minutes), [3, 3 + 24 * 60]);
     }
 
     #[test]
     fn unavailable_apps_are_skipped_after_a_wait_and_retried_once_a_day() {
-        let (mut stick, start) = (Known::default(), Instant::now());
+        let (mut stick, start) = (StickState::default(), Instant::now());
         assert!(!stick.is_report_due(start));
-        assert_eq!(stick.unavailable(start + UNTIL_OFFERED), Unavailable::Wait);
-        assert_eq!(stick.unavailable(start + UNTIL_REPORTED), Unavailable::Skip);
+        assert_eq!(stick.unavailable(start + RETRY_INTERVAL), Unavailable::Wait);
+        assert_eq!(
+            stick.unavailable(start + UNAVAILABLE_APPS_TIMEOUT),
+            Unavailable::Skip
+        );
         stick.report_at = None;
         let mut after_incomplete_backup = |day: &str| {
             let head = format!("{}AAAA 16\nkey\n--- mac\n{:016}", api::backup::AGE_MAGIC, 0);
-            stick.note(&Latest {
+            stick.record_backup(&Latest {
                 name: day.to_owned(),
-                header: Header::of_age(day, head.as_bytes()).unwrap(),
+                header: Header::from_age(day, head.as_bytes()).unwrap(),
                 is_new: true,
                 missing_apps: vec!["shop".to_owned()],
             });
@@ -454,15 +462,17 @@ mod tests {
 
     #[test]
     fn a_backup_without_an_end_marker_is_an_error() {
-        for is_whole in [true, false] {
-            let (give, take) = mpsc::channel(WAITING);
-            give.blocking_send(Some(Ok(Bytes::from_static(b"half")))).unwrap();
-            if is_whole {
-                give.blocking_send(None).unwrap();
+        for is_complete in [true, false] {
+            let (sender, receiver) = mpsc::channel(BUFFERED_CHUNKS);
+            sender
+                .blocking_send(Some(Ok(Bytes::from_static(b"half"))))
+                .unwrap();
+            if is_complete {
+                sender.blocking_send(None).unwrap();
             }
-            drop(give);
-            let taken: io::Result<Vec<Bytes>> = pieces(take).collect();
-            assert_eq!(taken.is_ok(), is_whole);
+            drop(sender);
+            let received: io::Result<Vec<Bytes>> = chunks(receiver).collect();
+            assert_eq!(received.is_ok(), is_complete);
         }
     }
 }

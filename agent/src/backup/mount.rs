@@ -21,45 +21,45 @@ use tokio::{
 };
 
 /// The interval between checks of whether the system has handled a request.
-const LOOK: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The time limit for a request. Even a slow stick is mounted or unmounted within seconds.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A handle to the system service that mounts sticks. Clones share one lock.
 #[derive(Clone, Debug)]
-pub(crate) struct Lender {
+pub(crate) struct Mounter {
     folder: PathBuf,
-    turn: Arc<Mutex<()>>,
+    mutex: Arc<Mutex<()>>,
 }
 
-impl Lender {
+impl Mounter {
     /// Creates a handle for the machine whose file system is at `root`.
     pub(crate) fn new(root: &Path) -> Self {
         Self {
             folder: root.join("run/bramble-stick"),
-            turn: Arc::default(),
+            mutex: Arc::default(),
         }
     }
 
     /// Waits for exclusive access to the sticks. A stick is not listed while it is mounted.
-    pub(super) async fn turn(&self) -> MutexGuard<'_, ()> {
-        self.turn.lock().await
+    pub(super) async fn lock(&self) -> MutexGuard<'_, ()> {
+        self.mutex.lock().await
     }
 
     /// Returns whether the system offers this service.
-    pub(super) fn is_there(&self) -> bool {
+    pub(super) fn is_available(&self) -> bool {
         self.folder.join("asked").is_dir()
     }
 
     /// Releases the sticks that were still mounted when this node last stopped.
-    pub(super) fn give_all_back(&self) {
-        for asked in fs::read_dir(self.folder.join("asked"))
+    pub(super) fn unmount_all(&self) {
+        for request in fs::read_dir(self.folder.join("asked"))
             .into_iter()
             .flatten()
             .flatten()
         {
-            _ = fs::remove_file(asked.path());
+            _ = fs::remove_file(request.path());
         }
     }
 
@@ -69,51 +69,54 @@ impl Lender {
     }
 
     /// Mounts the stick `device`. Returns `None` if it cannot be mounted.
-    pub(super) async fn borrow(&self, device: &str) -> Option<Loan<'_>> {
+    pub(super) async fn mount(&self, device: &str) -> Option<MountedStick<'_>> {
         // The previous stick may still be unmounting.
-        if !wait(|| !self.has("lent") && !self.has("refused")).await {
+        if !wait_until(|| !self.has("lent") && !self.has("refused")).await {
             return None;
         }
-        let asked = self.folder.join("asked").join(device);
-        fs::write(&asked, "").ok()?;
-        let loan = Loan { lender: self, asked };
-        let is_answered = wait(|| self.has("lent") || self.has("refused")).await;
-        (is_answered && self.has("lent")).then_some(loan)
+        let request_file = self.folder.join("asked").join(device);
+        fs::write(&request_file, "").ok()?;
+        let mount = MountedStick {
+            mounter: self,
+            request_file,
+        };
+        let is_handled = wait_until(|| self.has("lent") || self.has("refused")).await;
+        (is_handled && self.has("lent")).then_some(mount)
     }
 }
 
-async fn wait(until: impl Fn() -> bool) -> bool {
-    let look = async {
-        while !until() {
-            sleep(LOOK).await;
+async fn wait_until(condition: impl Fn() -> bool) -> bool {
+    let poll = async {
+        while !condition() {
+            sleep(POLL_INTERVAL).await;
         }
     };
-    timeout(PATIENCE, look).await.is_ok()
+    timeout(TIMEOUT, poll).await.is_ok()
 }
 
 /// A stick that is mounted until this is dropped.
 #[derive(Debug)]
-pub(super) struct Loan<'a> {
-    lender: &'a Lender,
-    asked: PathBuf,
+pub(super) struct MountedStick<'a> {
+    mounter: &'a Mounter,
+    request_file: PathBuf,
 }
 
-impl Loan<'_> {
+impl MountedStick<'_> {
     /// Returns the mount point.
     pub(super) fn folder(&self) -> PathBuf {
-        self.lender.folder.join("lent")
+        self.mounter.folder.join("lent")
     }
 
     /// Unmounts the stick. Returns whether it is now safe to remove.
-    pub(super) async fn give_back(self) -> bool {
-        let lender = self.lender;
+    pub(super) async fn unmount(self) -> bool {
+        let mounter = self.mounter;
         drop(self);
-        wait(|| !lender.has("lent")).await
+        wait_until(|| !mounter.has("lent")).await
     }
 }
 
-impl Drop for Loan<'_> {
+impl Drop for MountedStick<'_> {
     fn drop(&mut self) {
-        _ = fs::remove_file(&self.asked);
+        _ = fs::remove_file(&self.request_file);
     }
 }

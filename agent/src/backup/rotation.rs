@@ -3,18 +3,18 @@
 use std::collections::BTreeSet;
 
 /// The number of days whose first backup is kept.
-const DAYS: usize = 7;
+const RETAINED_DAYS: usize = 7;
 
 /// The number of backups kept in addition to each day's first. One is not enough, because the newest may contain the
 /// mistake that the user wants to undo.
-const OTHERS: usize = 2;
+const RETAINED_EXTRAS: usize = 2;
 
 /// The form of the date in a name.
-const DATE: &str = "-0000-00-00";
+const DATE_PATTERN: &str = "-0000-00-00";
 
 /// Returns the part of `day` before the date.
 pub(super) fn bramble_name(day: &str) -> Option<&str> {
-    day.get(..day.len().checked_sub(DATE.len())?)
+    day.get(..day.len().checked_sub(DATE_PATTERN.len())?)
 }
 
 /// Identifies a backup by its day and its number within that day.
@@ -30,7 +30,7 @@ impl Slot {
     /// Parses a file name without its extension, if it belongs to the same bramble as the day `today`.
     pub(super) fn parse(name: &str, today: &str) -> Option<Self> {
         let bramble = bramble_name(today)?;
-        let (date, rest) = name.strip_prefix(bramble)?.split_at_checked(DATE.len())?;
+        let (date, rest) = name.strip_prefix(bramble)?.split_at_checked(DATE_PATTERN.len())?;
         let number = match rest {
             "" => 1,
             _ => rest.strip_prefix('-')?.parse().ok()?,
@@ -39,7 +39,8 @@ impl Slot {
             day: format!("{bramble}{date}"),
             number,
         };
-        (date.replace(|c: char| c.is_ascii_digit(), "0") == DATE && slot.name() == name).then_some(slot)
+        (date.replace(|c: char| c.is_ascii_digit(), "0") == DATE_PATTERN && slot.name() == name)
+            .then_some(slot)
     }
 
     /// Returns today's next slot after the ones in `taken`.
@@ -78,16 +79,16 @@ pub(super) struct Stored {
 pub(super) fn surplus(backups: &[Stored]) -> Vec<&Slot> {
     let (mut days, mut others, mut regular) = (BTreeSet::new(), 0, Vec::new());
     for (index, Stored { slot, .. }) in backups.iter().enumerate().rev() {
-        if days.len() < DAYS {
+        if days.len() < RETAINED_DAYS {
             days.insert(&slot.day);
         }
         let is_first = backups[..index].iter().all(|older| older.slot.day != slot.day);
         others += usize::from(!is_first);
-        if days.contains(&slot.day) && (is_first || others <= OTHERS) {
+        if days.contains(&slot.day) && (is_first || others <= RETAINED_EXTRAS) {
             regular.push(index);
         }
     }
-    let mut kept = BTreeSet::from_iter(regular.iter().copied());
+    let mut retained = BTreeSet::from_iter(regular.iter().copied());
     for index in regular {
         for app in backups[index].missing_apps.iter().flatten() {
             let has_app = |older: &Stored| {
@@ -96,12 +97,12 @@ pub(super) fn surplus(backups: &[Stored]) -> Vec<&Slot> {
                     .as_ref()
                     .is_some_and(|apps| !apps.contains(app))
             };
-            kept.extend(backups[..index].iter().rposition(has_app));
+            retained.extend(backups[..index].iter().rposition(has_app));
         }
     }
     let surplus = backups
         .iter()
         .enumerate()
-        .filter(|(index, _)| !kept.contains(index));
+        .filter(|(index, _)| !retained.contains(index));
     surplus.map(|(_, backup)| &backup.slot).collect()
 }

@@ -32,7 +32,7 @@ pub struct Facts<'a> {
     /// Whether it is a bridge without an uplink: all of its ports belong to containers or virtual machines.
     pub is_private_bridge: bool,
     /// Whether it is a bridge port, in which case the address belongs to the bridge.
-    pub member: bool,
+    pub is_bridge_port: bool,
 }
 
 const SYS_NET: &str = "/sys/class/net";
@@ -40,7 +40,7 @@ const SYS_NET: &str = "/sys/class/net";
 /// The name prefix of the host side of a container's veth pair.
 const VETH: &str = "veth";
 
-fn sys(interface: &str, file: &str) -> PathBuf {
+fn sysfs_path(interface: &str, file: &str) -> PathBuf {
     Path::new(SYS_NET).join(interface).join(file)
 }
 
@@ -58,13 +58,13 @@ pub fn all() -> BTreeSet<String> {
 pub(super) fn is_tunnel(interface: &str) -> bool {
     // The link types of WireGuard and PPP.
     let has_tunnel_type = |kind: String| matches!(kind.trim(), "65534" | "512");
-    sys(interface, "tun_flags").exists()
-        || fs::read_to_string(sys(interface, "type")).is_ok_and(has_tunnel_type)
+    sysfs_path(interface, "tun_flags").exists()
+        || fs::read_to_string(sysfs_path(interface, "type")).is_ok_and(has_tunnel_type)
 }
 
 fn is_private_bridge(interface: &str) -> bool {
-    let mut ports = names_in(&sys(interface, "brif"));
-    sys(interface, "bridge").exists() && ports.all(|port| port.starts_with(VETH) || is_tunnel(&port))
+    let mut ports = names_in(&sysfs_path(interface, "brif"));
+    sysfs_path(interface, "bridge").exists() && ports.all(|port| port.starts_with(VETH) || is_tunnel(&port))
 }
 
 fn is_up(interface: &Interface) -> bool {
@@ -96,7 +96,7 @@ impl Interfaces {
             return self.loopback;
         }
         !(facts.is_private_bridge
-            || facts.member
+            || facts.is_bridge_port
             || facts.name.starts_with(VETH)
             || facts.name.starts_with("docker"))
     }
@@ -148,12 +148,12 @@ impl Interfaces {
     /// Returns the addresses of the selected interfaces, the best first.
     fn selected(&self) -> Vec<Interface> {
         let mut interfaces = if_addrs::get_if_addrs().unwrap_or_default();
-        interfaces.retain(|interface| self.counts(interface));
+        interfaces.retain(|interface| self.is_selected(interface));
         interfaces.sort_by_cached_key(preference);
         interfaces
     }
 
-    pub(super) fn counts(&self, interface: &Interface) -> bool {
+    pub(super) fn is_selected(&self, interface: &Interface) -> bool {
         let name = &interface.name;
         // A Pi can have a hundred veth interfaces, so they are excluded without reading sysfs.
         let is_container = name.starts_with(VETH);
@@ -161,7 +161,7 @@ impl Interfaces {
             name,
             loopback: interface.is_loopback(),
             is_private_bridge: !is_container && is_private_bridge(name),
-            member: !is_container && sys(name, "brport").exists(),
+            is_bridge_port: !is_container && sysfs_path(name, "brport").exists(),
         })
     }
 }
@@ -172,15 +172,15 @@ pub enum OwnAddress {
     /// A fixed address.
     Fixed(SocketAddr),
     /// The current address of these interfaces, with this port.
-    Of(Interfaces, u16),
+    Dynamic(Interfaces, u16),
 }
 
 impl OwnAddress {
     /// Returns the current address, or loopback if the machine has no other.
-    pub fn now(&self) -> SocketAddr {
+    pub fn current(&self) -> SocketAddr {
         match self {
             Self::Fixed(address) => *address,
-            Self::Of(interfaces, port) => interfaces.best(*port),
+            Self::Dynamic(interfaces, port) => interfaces.best(*port),
         }
     }
 }
@@ -194,13 +194,13 @@ mod tests {
             name,
             loopback: false,
             is_private_bridge: false,
-            member: false,
+            is_bridge_port: false,
         }
     }
 
     #[test]
     fn real_interfaces_are_selected_and_docker_interfaces_are_not() {
-        let usual = Interfaces::default();
+        let defaults = Interfaces::default();
         for real in [
             "eth0",
             "end0",
@@ -210,22 +210,22 @@ mod tests {
             "br0",
             "br-lan",
         ] {
-            assert!(usual.include(&plain(real)), "{real}");
+            assert!(defaults.include(&plain(real)), "{real}");
         }
-        for dockers in ["docker0", "docker_gwbridge", "veth12ab34c"] {
-            assert!(!usual.include(&plain(dockers)), "{dockers}");
+        for docker_interface in ["docker0", "docker_gwbridge", "veth12ab34c"] {
+            assert!(!defaults.include(&plain(docker_interface)), "{docker_interface}");
         }
     }
 
     #[test]
     fn private_bridges_and_bridge_ports_are_excluded_regardless_of_name() {
-        let usual = Interfaces::default();
-        assert!(!usual.include(&Facts {
+        let defaults = Interfaces::default();
+        assert!(!defaults.include(&Facts {
             is_private_bridge: true,
             ..plain("lan")
         }));
-        assert!(!usual.include(&Facts {
-            member: true,
+        assert!(!defaults.include(&Facts {
+            is_bridge_port: true,
             ..plain("eth0")
         }));
     }
@@ -237,11 +237,11 @@ mod tests {
             ..plain("lo")
         };
         assert!(!Interfaces::default().include(&lo));
-        let asked = Interfaces {
+        let with_loopback = Interfaces {
             loopback: true,
             ..Interfaces::default()
         };
-        assert!(asked.include(&lo) && asked.include(&plain("eth0")));
+        assert!(with_loopback.include(&lo) && with_loopback.include(&plain("eth0")));
     }
 
     #[test]

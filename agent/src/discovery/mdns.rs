@@ -28,24 +28,24 @@ use super::{Discovery, DiscoveryError, Event, Interfaces, Reach, interfaces::is_
 const SERVICE: &str = "_bramble._tcp.local.";
 
 /// The interval between checks for changes to this machine's addresses.
-const LOOK_AT_ADDRESSES: Duration = Duration::from_secs(3);
+const ADDRESS_CHECK_INTERVAL: Duration = Duration::from_secs(3);
 
 /// The number of times that the announcement is repeated after an address change. A new IPv6 address cannot send for
 /// its first two seconds, and peers that have the other records do not ask for a missed announcement.
 const ANNOUNCEMENT_REPEATS: u8 = 2;
 
 /// The delay between a goodbye packet and the announcement that replaces it. Goodbye packets are repeated after 120 ms.
-const GOODBYE: Duration = Duration::from_millis(300);
+const GOODBYE_DELAY: Duration = Duration::from_millis(300);
 
 /// The time that a stopping node waits for its goodbye packets to be sent.
-const ENDING: Duration = Duration::from_millis(500);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The TXT key that lists all IPv4 addresses of a node that has several, and their maximum number.
-const LISTED: &str = "ips";
-const MAX_LISTED: usize = 8;
+const ADDRESSES_KEY: &str = "ips";
+const MAX_LISTED_ADDRESSES: usize = 8;
 
 /// The maximum number of tracked nodes. Only forged announcements can exceed it.
-const MAX_IN_SIGHT: usize = 1024;
+const MAX_TRACKED_NODES: usize = 1024;
 
 /// Discovers nodes by multicast DNS, and announces this one. Sends goodbye packets when dropped.
 pub struct Mdns {
@@ -56,22 +56,22 @@ pub struct Mdns {
     interfaces: Interfaces,
     hostname: String,
     port: u16,
-    said: Option<Announcement>,
+    announcement: Option<Announcement>,
     /// The number of announcements so far. It makes each TXT record unique, because mdns-sd reports no change when a record
     /// returns to a value that is still in its cache.
     serial: u64,
     /// The announced addresses, and the number of repeats remaining.
     addresses: (BTreeSet<IpAddr>, u8),
-    look: Interval,
+    address_check: Interval,
     /// When to announce everything under the new name.
-    renamed: Option<Instant>,
+    reannounce_at: Option<Instant>,
     in_sight: BTreeMap<NodeId, Sighting>,
 }
 
 impl std::fmt::Debug for Mdns {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Mdns")
-            .field("said", &self.said)
+            .field("said", &self.announcement)
             .field("in_sight", &self.in_sight)
             .finish_non_exhaustive()
     }
@@ -85,11 +85,11 @@ impl Mdns {
     /// Returns [`DiscoveryError::Mdns`] if no multicast socket can be opened.
     pub fn start(interfaces: Interfaces, name: &str, port: u16) -> Result<Self, DiscoveryError> {
         let selected = interfaces.clone();
-        let daemon = Daemon::start(move |interface| selected.counts(interface))?;
+        let daemon = Daemon::start(move |interface| selected.is_selected(interface))?;
         let browser = daemon.browse(SERVICE).map_err(DiscoveryError::Mdns)?;
-        let mut look = interval(LOOK_AT_ADDRESSES);
-        look.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        look.reset();
+        let mut address_check = interval(ADDRESS_CHECK_INTERVAL);
+        address_check.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        address_check.reset();
         Ok(Self {
             daemon,
             browser,
@@ -97,11 +97,11 @@ impl Mdns {
             interfaces,
             hostname: format!("{name}.local."),
             port,
-            said: None,
+            announcement: None,
             serial: 0,
             addresses: (BTreeSet::new(), 0),
-            look,
-            renamed: None,
+            address_check,
+            reannounce_at: None,
             in_sight: BTreeMap::new(),
         })
     }
@@ -112,10 +112,10 @@ impl Mdns {
         if hostname == self.hostname {
             return;
         }
-        if let Some(me) = self.me() {
+        if let Some(own_id) = self.own_id() {
             // This also withdraws the addresses of the old name.
-            _ = self.daemon.unregister(&format!("{me}.{SERVICE}"));
-            self.renamed = Some(Instant::now() + GOODBYE);
+            _ = self.daemon.unregister(&format!("{own_id}.{SERVICE}"));
+            self.reannounce_at = Some(Instant::now() + GOODBYE_DELAY);
         }
         self.hostname = hostname;
     }
@@ -126,39 +126,42 @@ impl Mdns {
         if self.next_browser.is_none() {
             self.next_browser = self.daemon.browse(SERVICE).ok();
         }
-        self.say_again();
+        self.reannounce();
     }
 
-    fn say_again(&self) {
-        if let Some(announcement) = &self.said
-            && self.renamed.is_none()
-            && let Err(error) = self.say(announcement)
+    fn reannounce(&self) {
+        if let Some(announcement) = &self.announcement
+            && self.reannounce_at.is_none()
+            && let Err(error) = self.publish(announcement)
         {
             debug!(%error, "failed to announce this node again");
         }
     }
 
-    fn say_under_new_name(&mut self) {
-        self.renamed = None;
-        if let Some(announcement) = &self.said
-            && let Err(error) = self.say(announcement)
+    fn announce_new_name(&mut self) {
+        self.reannounce_at = None;
+        if let Some(announcement) = &self.announcement
+            && let Err(error) = self.publish(announcement)
         {
             debug!(%error, "failed to announce this node under a new name");
         }
     }
 
-    fn me(&self) -> Option<NodeId> {
-        self.said.as_ref().map(|announcement| announcement.node)
+    fn own_id(&self) -> Option<NodeId> {
+        self.announcement.as_ref().map(|announcement| announcement.node)
     }
 
-    fn say(&self, announcement: &Announcement) -> Result<(), DiscoveryError> {
+    fn publish(&self, announcement: &Announcement) -> Result<(), DiscoveryError> {
         let mut entries = txt::write(announcement);
         entries.push(("n", self.serial.to_string()));
         // Address records cover only one network, but a reflector can bring this node's responses from another.
         let own = self.interfaces.addresses().into_iter().filter(IpAddr::is_ipv4);
-        let own: Vec<String> = own.take(MAX_LISTED).map(|address| address.to_string()).collect();
+        let own: Vec<String> = own
+            .take(MAX_LISTED_ADDRESSES)
+            .map(|address| address.to_string())
+            .collect();
         if own.len() > 1 {
-            entries.push((LISTED, own.join(",")));
+            entries.push((ADDRESSES_KEY, own.join(",")));
         }
         let info = ServiceInfo::new(
             SERVICE,
@@ -172,30 +175,30 @@ impl Mdns {
     }
 
     /// Announces everything again if this machine's addresses have changed.
-    fn look_at_addresses(&mut self) {
+    fn check_addresses(&mut self) {
         let addresses = self.interfaces.addresses();
-        let (known, again) = &mut self.addresses;
+        let (known, repeats) = &mut self.addresses;
         if *known != addresses {
-            (*known, *again) = (addresses, ANNOUNCEMENT_REPEATS);
+            (*known, *repeats) = (addresses, ANNOUNCEMENT_REPEATS);
             self.serial += 1;
         }
-        if *again > 0 {
-            *again -= 1;
-            self.say_again();
+        if *repeats > 0 {
+            *repeats -= 1;
+            self.reannounce();
         }
     }
 
-    fn resolved(&mut self, service: &ResolvedService) -> Option<Event> {
+    fn handle_resolved(&mut self, service: &ResolvedService) -> Option<Event> {
         let announcement = txt::read(|key| service.get_property_val_str(key))?;
         let node = announcement.node;
         // A record whose node differs from its instance name could never be withdrawn.
-        if self.me() == Some(node) || instance(&service.fullname)? != node {
+        if self.own_id() == Some(node) || instance_node(&service.fullname)? != node {
             return None;
         }
         let mut ranked: Vec<_> = service
             .addresses
             .iter()
-            .filter_map(|address| Some((is_behind_tunnel(address), reached(address, service.port)?)))
+            .filter_map(|address| Some((is_behind_tunnel(address), socket_address(address, service.port)?)))
             .filter(|(_, address)| self.interfaces.loopback || !address.ip().is_loopback())
             .collect();
         ranked.sort_by_key(|(is_tunnelled, address)| {
@@ -204,10 +207,10 @@ impl Mdns {
         let mut addresses: Vec<SocketAddr> = ranked.into_iter().map(|(_, address)| address).collect();
         addresses.dedup();
         let listed = service
-            .get_property_val_str(LISTED)
+            .get_property_val_str(ADDRESSES_KEY)
             .unwrap_or_default()
             .split(',')
-            .take(MAX_LISTED);
+            .take(MAX_LISTED_ADDRESSES);
         for ip in listed.filter_map(|ip| ip.parse::<Ipv4Addr>().ok()) {
             let address = SocketAddr::from((ip, service.port));
             if !ip.is_loopback() && !addresses.contains(&address) {
@@ -221,7 +224,7 @@ impl Mdns {
         if self.in_sight.get(&node) == Some(&sighting) {
             return None;
         }
-        if self.in_sight.len() >= MAX_IN_SIGHT && !self.in_sight.contains_key(&node) {
+        if self.in_sight.len() >= MAX_TRACKED_NODES && !self.in_sight.contains_key(&node) {
             debug!(%node, "too many nodes discovered");
             return None;
         }
@@ -235,41 +238,41 @@ impl Discovery for Mdns {
         self.in_sight.remove(&announcement.node);
         self.serial += 1;
         // A pending goodbye packet would withdraw the announcement.
-        if self.renamed.is_none() {
-            self.say(announcement)?;
+        if self.reannounce_at.is_none() {
+            self.publish(announcement)?;
         }
-        self.said = Some(announcement.clone());
+        self.announcement = Some(announcement.clone());
         Ok(())
     }
 
     async fn next(&mut self) -> Event {
         loop {
-            let renamed = self.renamed;
+            let reannounce_at = self.reannounce_at;
             let goodbye = async {
-                match renamed {
+                match reannounce_at {
                     Some(at) => sleep_until(at).await,
                     None => std::future::pending().await,
                 }
             };
-            let heard = tokio::select! {
+            let received = tokio::select! {
                 () = goodbye => {
-                    self.say_under_new_name();
+                    self.announce_new_name();
                     continue;
                 }
-                heard = self.browser.recv_async() => heard,
-                _ = self.look.tick() => {
-                    self.look_at_addresses();
+                received = self.browser.recv_async() => received,
+                _ = self.address_check.tick() => {
+                    self.check_addresses();
                     continue;
                 }
             };
-            match heard {
+            match received {
                 Ok(ServiceEvent::ServiceResolved(service)) => {
-                    if let Some(event) = self.resolved(&service) {
+                    if let Some(event) = self.handle_resolved(&service) {
                         return event;
                     }
                 }
                 Ok(ServiceEvent::ServiceRemoved(_, fullname)) => {
-                    let gone = instance(&fullname).filter(|node| self.in_sight.remove(node).is_some());
+                    let gone = instance_node(&fullname).filter(|node| self.in_sight.remove(node).is_some());
                     if let Some(node) = gone {
                         return Event::Lost(node);
                     }
@@ -322,8 +325,8 @@ impl Deref for Daemon {
 impl Drop for Daemon {
     fn drop(&mut self) {
         // The thread exits within a millisecond. If the process exited first, no goodbye would be sent.
-        if let Ok(ended) = self.0.shutdown() {
-            _ = ended.recv_timeout(ENDING);
+        if let Ok(status) = self.0.shutdown() {
+            _ = status.recv_timeout(SHUTDOWN_TIMEOUT);
         }
     }
 }
@@ -351,11 +354,11 @@ fn is_behind_tunnel(address: &ScopedIp) -> bool {
 }
 
 /// Parses the node id from an instance's full name.
-fn instance(fullname: &str) -> Option<NodeId> {
+fn instance_node(fullname: &str) -> Option<NodeId> {
     fullname.split('.').next()?.parse().ok()
 }
 
-fn reached(address: &ScopedIp, port: u16) -> Option<SocketAddr> {
+fn socket_address(address: &ScopedIp, port: u16) -> Option<SocketAddr> {
     match address {
         ScopedIp::V4(v4) => Some(SocketAddr::V4(SocketAddrV4::new(*v4.addr(), port))),
         ScopedIp::V6(v6) => {
@@ -375,8 +378,8 @@ mod tests {
     #[test]
     fn an_instance_is_identified_by_the_id_in_its_name() {
         let node = NodeId::from_number(0xabc);
-        assert_eq!(instance(&format!("{node}.{SERVICE}")), Some(node));
-        assert_eq!(instance("somebody.else._bramble._tcp.local."), None);
+        assert_eq!(instance_node(&format!("{node}.{SERVICE}")), Some(node));
+        assert_eq!(instance_node("somebody.else._bramble._tcp.local."), None);
     }
 
     #[test]

@@ -87,13 +87,13 @@ pub async fn lookup(
     names: BTreeSet<String>,
     indexes: BTreeSet<u32>,
 ) -> Result<BTreeMap<String, Responders>, DiscoveryError> {
-    let nobody: Responders = indexes.iter().map(|index| (*index, BTreeSet::new())).collect();
+    let empty: Responders = indexes.iter().map(|index| (*index, BTreeSet::new())).collect();
     let daemon =
         Daemon::start(move |interface| interface.index.is_some_and(|index| indexes.contains(&index)))?;
     let mut lookups = Vec::new();
     for name in &names {
         let events = daemon.resolve_hostname(&format!("{name}.local."), Some(LOOKUP_MS));
-        lookups.push(collect(events.map_err(DiscoveryError::Mdns)?, nobody.clone()));
+        lookups.push(collect(events.map_err(DiscoveryError::Mdns)?, empty.clone()));
     }
     let responders = join_all(lookups).await;
     Ok(names.into_iter().zip(responders).collect())

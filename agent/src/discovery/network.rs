@@ -44,7 +44,7 @@ pub struct Network {
 
 impl Network {
     /// Returns this machine's address in the subnet of `other`.
-    pub fn address_beside(&self, other: IpAddr) -> Option<IpAddr> {
+    pub fn address_in_subnet_of(&self, other: IpAddr) -> Option<IpAddr> {
         let shares_subnet = |own: IpAddr, prefix: u8| match (own, other) {
             (IpAddr::V4(own), IpAddr::V4(other)) => {
                 (own.to_bits() ^ other.to_bits()).leading_zeros() >= prefix.into()
@@ -63,7 +63,7 @@ impl Network {
     pub fn contains(&self, other: SocketAddr) -> bool {
         match other {
             SocketAddr::V6(other) if other.ip().is_unicast_link_local() => other.scope_id() == self.index,
-            other => self.address_beside(other.ip().to_canonical()).is_some(),
+            other => self.address_in_subnet_of(other.ip().to_canonical()).is_some(),
         }
     }
 
@@ -84,7 +84,7 @@ impl Network {
             .find(|network| network.contains(visitor))
             .or(networks.first())?;
         let same_subnet = network
-            .address_beside(visitor.ip().to_canonical())
+            .address_in_subnet_of(visitor.ip().to_canonical())
             .filter(IpAddr::is_ipv4);
         let best = || {
             network

@@ -23,47 +23,47 @@ use tokio::{
     time::{sleep, timeout},
 };
 use tracing::{debug, info, warn};
-use transport::{NodeKey, join::look};
+use transport::{NodeKey, join::fetch_announcement};
 
 use super::{Discovery, DiscoveryError, Event};
 
 /// The number of missed polls after which a node is considered gone.
-const MISSES: u32 = 3;
+const MAX_MISSES: u32 = 3;
 
 /// The time limit for one query.
-const LOOK_LIMIT: Duration = Duration::from_secs(6);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// The time limit for resolving a name.
-const LOOKUP_LIMIT: Duration = Duration::from_secs(10);
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The maximum number of addresses queried per name.
-const MOST_ADDRESSES: usize = 8;
+const MAX_ADDRESSES: usize = 8;
 
 /// The longest interval between polls of an address that does not respond.
-const LONGEST_PAUSE: Duration = Duration::from_secs(30);
+const MAX_POLL_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Discovers nodes at the given addresses. Announces nothing: another node learns about this one only by polling its
 /// listener, which it does if this node is on its own list.
 #[derive(Debug)]
 pub struct Peers {
-    heard: mpsc::Receiver<(usize, Vec<Sighting>)>,
+    receiver: mpsc::Receiver<(usize, Vec<Sighting>)>,
     /// The nodes found for each list entry.
-    there: BTreeMap<usize, BTreeMap<NodeId, Sighting>>,
+    nodes_by_entry: BTreeMap<usize, BTreeMap<NodeId, Sighting>>,
     events: VecDeque<Event>,
-    me: NodeId,
-    _looking: JoinSet<()>,
+    own_id: NodeId,
+    _pollers: JoinSet<()>,
 }
 
 impl Peers {
     /// Starts polling `peers`, which may include this node, waiting for `pause` after each response. Requires a Tokio
     /// runtime. Polling stops on drop.
-    pub fn start(key: Arc<NodeKey>, places: impl IntoIterator<Item = Peer>, pause: Duration) -> Self {
-        Self::start_with(key, places, pause, lookup)
+    pub fn start(key: Arc<NodeKey>, peers: impl IntoIterator<Item = Peer>, pause: Duration) -> Self {
+        Self::start_with(key, peers, pause, lookup)
     }
 
     fn start_with<L, F>(
         key: Arc<NodeKey>,
-        places: impl IntoIterator<Item = Peer>,
+        peers: impl IntoIterator<Item = Peer>,
         pause: Duration,
         lookup: L,
     ) -> Self
@@ -71,46 +71,50 @@ impl Peers {
         L: Fn(Peer) -> F + Clone + Send + 'static,
         F: Future<Output = io::Result<BTreeSet<SocketAddr>>> + Send + 'static,
     {
-        let (tell, heard) = mpsc::channel(16);
-        let me = key.id();
-        let mut looking = JoinSet::new();
-        for (number, peer) in places.into_iter().enumerate() {
-            let place = Place {
-                number,
+        let (sender, receiver) = mpsc::channel(16);
+        let own_id = key.id();
+        let mut pollers = JoinSet::new();
+        for (index, peer) in peers.into_iter().enumerate() {
+            let entry = PeerEntry {
+                index,
                 peer,
                 found: BTreeMap::new(),
             };
-            looking.spawn(place.ask_again_and_again(Arc::clone(&key), lookup.clone(), pause, tell.clone()));
+            pollers.spawn(entry.poll_forever(Arc::clone(&key), lookup.clone(), pause, sender.clone()));
         }
         Self {
-            heard,
-            there: BTreeMap::new(),
+            receiver,
+            nodes_by_entry: BTreeMap::new(),
             events: VecDeque::new(),
-            me,
-            _looking: looking,
+            own_id,
+            _pollers: pollers,
         }
     }
 
     /// Replaces the nodes found for a list entry, and queues an event for each change.
-    fn found(&mut self, place: usize, sightings: Vec<Sighting>) {
-        let mut now: BTreeMap<NodeId, Sighting> = BTreeMap::new();
+    fn update_entry(&mut self, index: usize, sightings: Vec<Sighting>) {
+        let mut current: BTreeMap<NodeId, Sighting> = BTreeMap::new();
         for sighting in sightings {
             let node = sighting.announcement.node;
-            if node == self.me {
+            if node == self.own_id {
                 continue;
             }
-            now.entry(node)
-                .and_modify(|same| same.addresses.extend(&sighting.addresses))
+            current
+                .entry(node)
+                .and_modify(|existing| existing.addresses.extend(&sighting.addresses))
                 .or_insert(sighting);
         }
-        let before = self.there.insert(place, now.clone()).unwrap_or_default();
-        for (node, sighting) in &now {
+        let before = self
+            .nodes_by_entry
+            .insert(index, current.clone())
+            .unwrap_or_default();
+        for (node, sighting) in &current {
             if before.get(node) != Some(sighting) {
                 self.events.push_back(Event::Sighted(sighting.clone()));
             }
         }
-        for gone in before.keys().filter(|node| !now.contains_key(node)) {
-            if !self.there.values().any(|there| there.contains_key(gone)) {
+        for gone in before.keys().filter(|node| !current.contains_key(node)) {
+            if !self.nodes_by_entry.values().any(|nodes| nodes.contains_key(gone)) {
                 self.events.push_back(Event::Lost(*gone));
             }
         }
@@ -119,80 +123,84 @@ impl Peers {
 
 /// Resolves a list entry to its current addresses.
 async fn lookup(peer: Peer) -> io::Result<BTreeSet<SocketAddr>> {
-    let found = timeout(LOOKUP_LIMIT, lookup_host((peer.place.as_str(), peer.port))).await;
+    let found = timeout(LOOKUP_TIMEOUT, lookup_host((peer.host.as_str(), peer.port))).await;
     let found: BTreeSet<SocketAddr> = found.map_err(io::Error::from)??.collect();
-    Ok(found.into_iter().take(MOST_ADDRESSES).collect())
+    Ok(found.into_iter().take(MAX_ADDRESSES).collect())
 }
 
 /// One entry in the list of peers.
-struct Place {
-    number: usize,
+struct PeerEntry {
+    index: usize,
     peer: Peer,
     /// The node found at each address, and the number of polls that it has missed since.
     found: BTreeMap<SocketAddr, (u32, Sighting)>,
 }
 
-impl Place {
-    async fn ask_again_and_again<L, F>(
+impl PeerEntry {
+    async fn poll_forever<L, F>(
         mut self,
         key: Arc<NodeKey>,
         lookup: L,
         pause: Duration,
-        tell: mpsc::Sender<(usize, Vec<Sighting>)>,
+        sender: mpsc::Sender<(usize, Vec<Sighting>)>,
     ) where
         L: Fn(Peer) -> F,
         F: Future<Output = io::Result<BTreeSet<SocketAddr>>>,
     {
-        let (mut misses, mut nowhere) = (0_u32, 0_u32);
+        let (mut misses, mut failed_lookups) = (0_u32, 0_u32);
         loop {
             let addresses = lookup(self.peer.clone()).await;
-            nowhere = self.log_resolution_change(&addresses, nowhere);
+            failed_lookups = self.log_resolution_change(&addresses, failed_lookups);
             let addresses = addresses.unwrap_or_default();
-            let answers = join_all(addresses.iter().map(|address| ask(&key, *address))).await;
-            let sightings: Vec<_> = answers.into_iter().flatten().collect();
+            let responses = join_all(addresses.iter().map(|address| identify(&key, *address))).await;
+            let sightings: Vec<_> = responses.into_iter().flatten().collect();
             misses = if sightings.is_empty() { misses + 1 } else { 0 };
-            let were_there = !self.found.is_empty();
-            self.take(sightings);
-            if (were_there || !self.found.is_empty())
-                && tell.send((self.number, self.sightings())).await.is_err()
+            let had_nodes = !self.found.is_empty();
+            self.record_poll(sightings);
+            if (had_nodes || !self.found.is_empty())
+                && sender.send((self.index, self.sightings())).await.is_err()
             {
                 return;
             }
             // A missing node may be switched on at any time; one that has long been missing is queried less often.
             sleep(
                 pause
-                    .saturating_mul(1 << misses.saturating_sub(MISSES).min(8))
-                    .min(LONGEST_PAUSE.max(pause)),
+                    .saturating_mul(1 << misses.saturating_sub(MAX_MISSES).min(8))
+                    .min(MAX_POLL_INTERVAL.max(pause)),
             )
             .await;
         }
     }
 
     /// Logs once when a name stops resolving, and once when it resolves again. Returns the number of failures.
-    fn log_resolution_change(&self, addresses: &io::Result<BTreeSet<SocketAddr>>, nowhere: u32) -> u32 {
-        let place = &self.peer.place;
-        let why = match addresses {
+    fn log_resolution_change(
+        &self,
+        addresses: &io::Result<BTreeSet<SocketAddr>>,
+        failed_lookups: u32,
+    ) -> u32 {
+        let host = &self.peer.host;
+        let reason = match addresses {
             Ok(addresses) if !addresses.is_empty() => {
-                if nowhere >= MISSES {
-                    info!(peer = place, "the peer's name now resolves");
+                if failed_lookups >= MAX_MISSES {
+                    info!(peer = host, "the peer's name now resolves");
                 }
                 return 0;
             }
             Ok(_) => "it has no address".to_owned(),
             Err(error) => error.to_string(),
         };
-        if nowhere + 1 == MISSES {
+        if failed_lookups + 1 == MAX_MISSES {
             warn!(
-                peer = place,
-                why,
+                peer = host,
+                why = reason,
                 "the peer's name does not resolve; retrying. Check that `peers` in bramble.toml matches that \
                  Pi's name"
             );
         }
-        nowhere.saturating_add(1)
+        failed_lookups.saturating_add(1)
     }
 
-    fn take(&mut self, sightings: Vec<Sighting>) {
+    fn record_poll(&mut self, sightings: Vec<Sighting>) {
         for (misses, _) in self.found.values_mut() {
             *misses += 1;
         }
@@ -201,7 +209,7 @@ impl Place {
                 self.found.insert(*address, (0, sighting));
             }
         }
-        self.found.retain(|_, (misses, _)| *misses < MISSES);
+        self.found.retain(|_, (misses, _)| *misses < MAX_MISSES);
     }
 
     fn sightings(&self) -> Vec<Sighting> {
@@ -213,8 +221,8 @@ impl Place {
 }
 
 /// Identifies the node at an address.
-async fn ask(key: &NodeKey, address: SocketAddr) -> Option<Sighting> {
-    match timeout(LOOK_LIMIT, look(key, address)).await {
+async fn identify(key: &NodeKey, address: SocketAddr) -> Option<Sighting> {
+    match timeout(QUERY_TIMEOUT, fetch_announcement(key, address)).await {
         Ok(Ok(sighting)) => Some(sighting),
         Ok(Err(error)) => {
             debug!(%address, %error, "no Bramble node at this address");
@@ -226,7 +234,7 @@ async fn ask(key: &NodeKey, address: SocketAddr) -> Option<Sighting> {
 
 impl Discovery for Peers {
     fn announce(&mut self, announcement: &Announcement) -> Result<(), DiscoveryError> {
-        self.me = announcement.node;
+        self.own_id = announcement.node;
         Ok(())
     }
 
@@ -235,8 +243,8 @@ impl Discovery for Peers {
             if let Some(event) = self.events.pop_front() {
                 return event;
             }
-            match self.heard.recv().await {
-                Some((place, sightings)) => self.found(place, sightings),
+            match self.receiver.recv().await {
+                Some((index, sightings)) => self.update_entry(index, sightings),
                 // An empty list: there is nothing to query.
                 None => std::future::pending().await,
             }
@@ -253,14 +261,14 @@ mod tests {
     use parking_lot::Mutex;
     use tokio::net::TcpListener;
     use tokio_util::sync::CancellationToken;
-    use transport::join::{Admission, Attempt, Decision, HostSelf, JoinHost, JoinRequest, serve_candidate};
+    use transport::join::{Admission, Attempt, Decision, HostInfo, JoinHost, JoinRequest, serve_candidate};
 
     use super::*;
 
-    struct Nobody(HostSelf);
+    struct NeverAdmit(HostInfo);
 
-    impl Admission for Nobody {
-        fn host(&self) -> HostSelf {
+    impl Admission for NeverAdmit {
+        fn host(&self) -> HostInfo {
             self.0.clone()
         }
 
@@ -268,15 +276,15 @@ mod tests {
             Box::pin(std::future::ready(Decision::NotYet))
         }
 
-        fn refused(&self, _: &Attempt) {}
+        fn on_refused(&self, _: &Attempt) {}
 
-        fn waits_no_longer(&self, _: NodeId) {}
+        fn on_wait_ended(&self, _: NodeId) {}
     }
 
     /// Starts a node that listens until the token is cancelled.
-    async fn listens() -> (NodeId, SocketAddr, CancellationToken) {
+    async fn start_node() -> (NodeId, SocketAddr, CancellationToken) {
         let key = NodeKey::generate().unwrap();
-        let host = HostSelf {
+        let host = HostInfo {
             announcement: Announcement {
                 node: key.id(),
                 standing: Standing::Candidate { key: None },
@@ -288,29 +296,29 @@ mod tests {
             secret: None,
         };
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (at, stop) = (listener.local_addr().unwrap(), CancellationToken::new());
-        let host = JoinHost::of_candidate(&key, Arc::new(Nobody(host))).unwrap();
+        let (address, stop) = (listener.local_addr().unwrap(), CancellationToken::new());
+        let host = JoinHost::for_candidate(&key, Arc::new(NeverAdmit(host))).unwrap();
         tokio::spawn(serve_candidate(listener, host, stop.clone()));
-        (key.id(), at, stop)
+        (key.id(), address, stop)
     }
 
-    async fn soon(peers: &mut Peers) -> Event {
+    async fn next_event(peers: &mut Peers) -> Event {
         let next = timeout(wait::LIMIT, peers.next()).await;
         next.expect("an event should arrive")
     }
 
     #[tokio::test]
     async fn names_are_resolved_on_every_poll_to_find_late_or_moved_nodes() {
-        let (one, here, stop) = listens().await;
-        let (other, there, _keep) = listens().await;
-        let asked = Arc::new(AtomicU32::new(0));
-        let means: Arc<Mutex<Option<SocketAddr>>> = Arc::default();
+        let (first, first_address, stop) = start_node().await;
+        let (second, second_address, _keep) = start_node().await;
+        let lookups = Arc::new(AtomicU32::new(0));
+        let resolves_to: Arc<Mutex<Option<SocketAddr>>> = Arc::default();
         let lookup = {
-            let (asked, means) = (asked.clone(), means.clone());
+            let (lookups, resolves_to) = (lookups.clone(), resolves_to.clone());
             move |peer: Peer| {
-                assert_eq!(peer.place, "window.local");
-                asked.fetch_add(1, Ordering::Relaxed);
-                let found = *means.lock();
+                assert_eq!(peer.host, "window.local");
+                lookups.fetch_add(1, Ordering::Relaxed);
+                let found = *resolves_to.lock();
                 std::future::ready(found.map(|at| [at].into()).ok_or(io::ErrorKind::NotFound.into()))
             }
         };
@@ -318,38 +326,40 @@ mod tests {
         let key = Arc::new(NodeKey::generate().unwrap());
         let mut peers = Peers::start_with(key, [place], Duration::from_millis(20), lookup);
         wait::until_async("several failed lookups", async || {
-            asked.load(Ordering::Relaxed) > MISSES
+            lookups.load(Ordering::Relaxed) > MAX_MISSES
         })
         .await;
-        *means.lock() = Some(here);
-        let Event::Sighted(sighting) = soon(&mut peers).await else {
+        *resolves_to.lock() = Some(first_address);
+        let Event::Sighted(sighting) = next_event(&mut peers).await else {
             panic!("no node can be lost before it is found");
         };
         assert_eq!(
             (sighting.announcement.node, sighting.addresses),
-            (one, vec![here])
+            (first, vec![first_address])
         );
 
-        *means.lock() = Some(there);
+        *resolves_to.lock() = Some(second_address);
         stop.cancel();
-        assert!(matches!(soon(&mut peers).await, Event::Sighted(it) if it.announcement.node == other));
-        assert_eq!(soon(&mut peers).await, Event::Lost(one));
+        assert!(
+            matches!(next_event(&mut peers).await, Event::Sighted(sighting) if sighting.announcement.node == second)
+        );
+        assert_eq!(next_event(&mut peers).await, Event::Lost(first));
     }
 
     #[tokio::test]
     async fn every_address_of_a_name_is_queried() {
-        let (one, here, _keep) = listens().await;
-        let (other, there, _keep_too) = listens().await;
-        let lookup = move |_| std::future::ready(Ok([here, there].into()));
-        let place = Peer::parse("pis.school.example").unwrap();
+        let (first, first_address, _keep) = start_node().await;
+        let (second, second_address, _keep_too) = start_node().await;
+        let lookup = move |_| std::future::ready(Ok([first_address, second_address].into()));
+        let peer = Peer::parse("pis.school.example").unwrap();
         let key = Arc::new(NodeKey::generate().unwrap());
-        let mut peers = Peers::start_with(key, [place], Duration::from_millis(20), lookup);
+        let mut peers = Peers::start_with(key, [peer], Duration::from_millis(20), lookup);
         let mut found = BTreeSet::new();
         while found.len() < 2 {
-            if let Event::Sighted(sighting) = soon(&mut peers).await {
+            if let Event::Sighted(sighting) = next_event(&mut peers).await {
                 found.insert(sighting.announcement.node);
             }
         }
-        assert_eq!(found, [one, other].into());
+        assert_eq!(found, [first, second].into());
     }
 }

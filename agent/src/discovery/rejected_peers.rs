@@ -8,20 +8,20 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// The time for which repeats of a rejection are ignored.
-const AGAIN_AFTER: Duration = Duration::from_secs(600);
+const DEDUP_WINDOW: Duration = Duration::from_secs(600);
 
 /// The maximum number of recorded peers.
-const MOST: usize = 12;
+const MAX_ENTRIES: usize = 12;
 
 /// How long each peer is reported, so that a new leader also learns of it if the old one fails.
 const REPORTED_FOR: Duration = Duration::from_secs(15);
 
 /// The peers that this node rejected. Clones share the same state.
 #[derive(Clone, Debug, Default)]
-pub struct RejectedPeers(Arc<Mutex<Vec<Noted>>>);
+pub struct RejectedPeers(Arc<Mutex<Vec<Entry>>>);
 
 #[derive(Debug)]
-struct Noted {
+struct Entry {
     rejected_peer: RejectedPeer,
     at: Instant,
     /// When it was first due to be reported to the leader.
@@ -30,23 +30,27 @@ struct Noted {
 
 impl RejectedPeers {
     /// Records a rejected peer. Returns whether it should appear in the log and the activity list.
-    pub fn note(&self, rejected_peer: RejectedPeer) -> bool {
-        self.note_at(rejected_peer, Instant::now())
+    pub fn record(&self, rejected_peer: RejectedPeer) -> bool {
+        self.record_at(rejected_peer, Instant::now())
     }
 
-    fn note_at(&self, rejected_peer: RejectedPeer, now: Instant) -> bool {
-        let mut noted = self.0.lock();
-        noted.retain(|noted| noted.reported.is_none() || now.duration_since(noted.at) < AGAIN_AFTER);
-        let worth = noted.len() < MOST && noted.iter().all(|noted| noted.rejected_peer != rejected_peer);
-        if worth {
+    fn record_at(&self, rejected_peer: RejectedPeer, now: Instant) -> bool {
+        let mut recorded = self.0.lock();
+        recorded
+            .retain(|recorded| recorded.reported.is_none() || now.duration_since(recorded.at) < DEDUP_WINDOW);
+        let should_record = recorded.len() < MAX_ENTRIES
+            && recorded
+                .iter()
+                .all(|recorded| recorded.rejected_peer != rejected_peer);
+        if should_record {
             let (at, reported) = (now, None);
-            noted.push(Noted {
+            recorded.push(Entry {
                 rejected_peer,
                 at,
                 reported,
             });
         }
-        worth
+        should_record
     }
 
     /// Returns the rejected peers that should currently be reported to the leader.
@@ -55,12 +59,12 @@ impl RejectedPeers {
     }
 
     fn to_report_at(&self, now: Instant) -> Vec<RejectedPeer> {
-        let mut noted = self.0.lock();
-        noted
+        let mut recorded = self.0.lock();
+        recorded
             .iter_mut()
-            .filter_map(|noted| {
-                let reported = *noted.reported.get_or_insert(now);
-                (now.duration_since(reported) < REPORTED_FOR).then(|| noted.rejected_peer.clone())
+            .filter_map(|recorded| {
+                let reported = *recorded.reported.get_or_insert(now);
+                (now.duration_since(reported) < REPORTED_FOR).then(|| recorded.rejected_peer.clone())
             })
             .collect()
     }
@@ -68,32 +72,32 @@ impl RejectedPeers {
 
 #[cfg(test)]
 mod tests {
-    use api::leader::sync::Wanted;
+    use api::leader::sync::PeerIntent;
 
     use super::*;
 
-    fn at(number: u8) -> RejectedPeer {
+    fn peer(number: u8) -> RejectedPeer {
         RejectedPeer {
             from: [192, 168, 1, number].into(),
             node: None,
-            wanted: Wanted::In,
+            wanted: PeerIntent::In,
             why: "it tries to join too often".into(),
         }
     }
 
     #[test]
     fn reporting_period_starts_at_the_first_report() {
-        let (rejected_peers, noted) = (RejectedPeers::default(), Instant::now());
-        assert!(rejected_peers.note_at(at(1), noted));
-        let reported = noted + Duration::from_secs(3600);
+        let (rejected_peers, recorded) = (RejectedPeers::default(), Instant::now());
+        assert!(rejected_peers.record_at(peer(1), recorded));
+        let reported = recorded + Duration::from_secs(3600);
         assert_eq!(
             rejected_peers.to_report_at(reported),
-            [at(1)],
+            [peer(1)],
             "the node did not belong to a bramble before"
         );
         assert_eq!(
             rejected_peers.to_report_at(reported + Duration::from_secs(5)),
-            [at(1)]
+            [peer(1)]
         );
         assert_eq!(rejected_peers.to_report_at(reported + REPORTED_FOR), []);
     }
@@ -101,11 +105,11 @@ mod tests {
     #[test]
     fn repeats_are_ignored_for_ten_minutes_and_floods_are_capped() {
         let (rejected_peers, now) = (RejectedPeers::default(), Instant::now());
-        assert!(rejected_peers.note_at(at(1), now) && !rejected_peers.note_at(at(1), now));
-        let more = (2..=255).filter(|number| rejected_peers.note_at(at(*number), now));
-        assert_eq!(more.count(), MOST - 1);
-        assert_eq!(rejected_peers.to_report_at(now).len(), MOST);
-        assert!(rejected_peers.note_at(at(1), now + AGAIN_AFTER));
-        assert_eq!(rejected_peers.to_report_at(now + AGAIN_AFTER), [at(1)]);
+        assert!(rejected_peers.record_at(peer(1), now) && !rejected_peers.record_at(peer(1), now));
+        let more = (2..=255).filter(|number| rejected_peers.record_at(peer(*number), now));
+        assert_eq!(more.count(), MAX_ENTRIES - 1);
+        assert_eq!(rejected_peers.to_report_at(now).len(), MAX_ENTRIES);
+        assert!(rejected_peers.record_at(peer(1), now + DEDUP_WINDOW));
+        assert_eq!(rejected_peers.to_report_at(now + DEDUP_WINDOW), [peer(1)]);
     }
 }

@@ -10,7 +10,7 @@ use api::{
 const VERSION: &str = "1";
 
 /// The maximum length of a string taken from a record.
-const LONGEST: usize = 100;
+const MAX_TEXT_CHARS: usize = 100;
 
 /// Encodes an announcement as record entries.
 pub(super) fn write(announcement: &Announcement) -> Vec<(&'static str, String)> {
@@ -43,9 +43,9 @@ pub(super) fn write(announcement: &Announcement) -> Vec<(&'static str, String)> 
         }
     };
     entries.extend(key.map(|key| ("key", key.to_string())));
-    entries.push(("board", shortened(&announcement.board)));
+    entries.push(("board", sanitise(&announcement.board)));
     entries.push(("ram", announcement.memory.bytes().to_string()));
-    entries.push(("program", shortened(&announcement.version)));
+    entries.push(("program", sanitise(&announcement.version)));
     entries
 }
 
@@ -77,15 +77,18 @@ pub(super) fn read<'a>(entry: impl Fn(&str) -> Option<&'a str>) -> Option<Announ
             // This includes roles added by newer versions.
             _ => member(Role::Node)?,
         },
-        board: shortened(entry("board")?),
+        board: sanitise(entry("board")?),
         memory: Memory::from_bytes(entry("ram")?.parse().ok()?),
-        version: shortened(entry("program")?),
+        version: sanitise(entry("program")?),
     })
 }
 
 /// Truncates a string for display, and removes control characters.
-fn shortened(text: &str) -> String {
-    text.chars().filter(|c| !c.is_control()).take(LONGEST).collect()
+fn sanitise(text: &str) -> String {
+    text.chars()
+        .filter(|c| !c.is_control())
+        .take(MAX_TEXT_CHARS)
+        .collect()
 }
 
 #[cfg(test)]
@@ -213,7 +216,7 @@ mod tests {
         let mut announcement = announcements().remove(0);
         announcement.board = format!("\u{1b}[2J{}", "x".repeat(1_000));
         let board = read_back(&record(&announcement)).unwrap().board;
-        assert_eq!(board.len(), LONGEST);
+        assert_eq!(board.len(), MAX_TEXT_CHARS);
         assert!(board.starts_with("[2Jx"));
     }
 }

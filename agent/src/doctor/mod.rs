@@ -15,7 +15,7 @@ use std::{
 };
 
 use api::{Memory, Message, NodeId, ToMessage, message, nodes::sensors::Sensors};
-use hardware::doctor::{CardTest, Facts, Foreign, LightTest, Machine, PeerTest, probes};
+use hardware::doctor::{CardTest, Facts, LightTest, Machine, PeerTest, RedactedText, probes};
 use tokio::{task::spawn_blocking, time::timeout};
 
 use crate::{
@@ -27,13 +27,13 @@ pub use port::Doctor;
 pub(crate) use port::Vitals;
 
 /// The time limit for each step that reads or writes the card.
-const CARD_LIMIT: Duration = Duration::from_secs(60);
+const CARD_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How long the light continues to blink after the test, unless the user answers sooner.
-const BLINK_AFTERWARDS: Duration = Duration::from_secs(60);
+const BLINK_AFTER_TEST: Duration = Duration::from_secs(60);
 
 /// How long the light may blink during the test. No test takes this long.
-const BLINK_MEANWHILE: Duration = Duration::from_secs(600);
+const BLINK_DURING_TEST: Duration = Duration::from_secs(600);
 
 /// The reason why a self-test did not run.
 #[derive(Debug, thiserror::Error)]
@@ -116,7 +116,7 @@ impl Subject {
         .await
         .ok_or(DoctorError::Stuck)??;
         if let Some(light) = &self.light {
-            light.blink_for_test(BLINK_MEANWHILE);
+            light.blink_for_test(BLINK_DURING_TEST);
         }
         let time = ago(Duration::ZERO);
         let peers = peers.await;
@@ -144,7 +144,7 @@ impl Subject {
         let light = match &self.light {
             Some(light) => {
                 let lamps = light.lamps().await;
-                light.blink_for_test(BLINK_AFTERWARDS);
+                light.blink_for_test(BLINK_AFTER_TEST);
                 LightTest::Blinked { lamps, seen: None }
             }
             None => LightTest::InUse,
@@ -164,7 +164,7 @@ impl Subject {
             settings_problems: self
                 .settings_problems
                 .iter()
-                .map(|problem| Foreign::new(problem))
+                .map(|problem| RedactedText::new(problem))
                 .collect(),
         })
     }
@@ -189,7 +189,7 @@ impl Subject {
             let _lock = lock;
             probes::card(&machine, &directory)
         });
-        tested.await.unwrap_or(CardTest::TimedOut(CARD_LIMIT))
+        tested.await.unwrap_or(CardTest::TimedOut(CARD_TIMEOUT))
     }
 
     /// Stress-tests the power supply if that is safe. Simulated machines are skipped, because their sensors do not
@@ -200,7 +200,7 @@ impl Subject {
         }
         let (mut stressed, root) = (machine.clone(), self.root.clone());
         let tested = on_thread(move || {
-            let duration = probes::stress(&mut stressed, &root, probes::STRESS);
+            let duration = probes::stress(&mut stressed, &root, probes::STRESS_DURATION);
             (stressed, Some(duration))
         });
         tested.await.unwrap_or((machine, None))
@@ -209,7 +209,7 @@ impl Subject {
 
 /// Runs blocking work. Returns `None` if it does not finish within [`CARD_TIMEOUT`].
 async fn on_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
-    timeout(CARD_LIMIT, spawn_blocking(work)).await.ok()?.ok()
+    timeout(CARD_TIMEOUT, spawn_blocking(work)).await.ok()?.ok()
 }
 
 #[cfg(test)]

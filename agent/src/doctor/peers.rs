@@ -21,16 +21,21 @@ use crate::engine::ago;
 const SAMPLES: usize = 3;
 
 /// The time limit for each request.
-const LIMIT: Duration = Duration::from_secs(3);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The size limit for a response.
 const MAX_BYTES: usize = 4096;
 
 /// Requests the time from `peer`.
-pub(super) async fn ask(client: &Client, peer: Peer, name: String, is_leader: bool) -> PeerTest {
+pub(super) async fn measure(client: &Client, peer: Peer, name: String, is_leader: bool) -> PeerTest {
     let mut samples = Vec::new();
     for _ in 0..SAMPLES {
-        samples.extend(timeout(LIMIT, sample(client, peer)).await.ok().flatten());
+        samples.extend(
+            timeout(REQUEST_TIMEOUT, sample(client, peer))
+                .await
+                .ok()
+                .flatten(),
+        );
     }
     let best = samples.into_iter().min();
     PeerTest {
@@ -57,7 +62,7 @@ async fn sample(client: &Client, peer: Peer) -> Option<(Duration, Option<i64>)> 
 /// Tests only whether a node's port accepts a connection. This needs no membership.
 pub async fn connect_to(name: String, address: impl ToSocketAddrs) -> PeerTest {
     let started = Instant::now();
-    let connected = timeout(LIMIT, TcpStream::connect(address)).await;
+    let connected = timeout(REQUEST_TIMEOUT, TcpStream::connect(address)).await;
     PeerTest {
         name,
         round_trip: matches!(connected, Ok(Ok(_))).then(|| started.elapsed()),

@@ -67,13 +67,13 @@ impl Doctor {
 
     /// Handles a request from the node `from`. Any member may read the clock. Only controllers may send orders, because
     /// they authorise the user.
-    pub async fn answer<B>(&self, from: NodeId, request: Request<B>) -> Response<Body>
+    pub async fn handle<B>(&self, from: NodeId, request: Request<B>) -> Response<Body>
     where
         B: http_body::Body<Data = Bytes>,
         B::Error: Into<BoxError>,
     {
         if request.uri().path() == CLOCK_READING_PATH {
-            return encoded(&ClockReading {
+            return encoded_response(&ClockReading {
                 now: ago(Duration::ZERO),
             });
         }
@@ -96,10 +96,10 @@ impl Doctor {
                 }
             }
             Order::Latest => self.latest.lock().as_ref().map(report),
-            Order::Light(answer) => self.record_light(answer.blinked),
+            Order::Light(response) => self.record_light(response.blinked),
         };
         match report {
-            Some(report) => encoded(&report),
+            Some(report) => encoded_response(&report),
             None => message_response(
                 StatusCode::GONE,
                 &message!(
@@ -111,7 +111,7 @@ impl Doctor {
     }
 
     async fn run(self) -> Result<Report, DoctorError> {
-        let facts = self.subject().examine(self.ask_peers()).await?;
+        let facts = self.subject().examine(self.measure_peers()).await?;
         Ok(report(self.latest.lock().insert(facts)))
     }
 
@@ -128,7 +128,7 @@ impl Doctor {
     /// Returns whether Docker can start a container. Always true on a node that does not use Docker.
     pub(crate) async fn can_start_container(&self) -> bool {
         let config = &self.config;
-        let EngineConfig::Docker { place } = &config.engine else {
+        let EngineConfig::Docker { address: place } = &config.engine else {
             return true;
         };
         // With no memory to spare, it skips the test of the memory limit.
@@ -145,13 +145,13 @@ impl Doctor {
     fn subject(&self) -> Subject {
         let config = &self.config;
         let (uses_docker, docker) = match &config.engine {
-            EngineConfig::Docker { place } => (true, place.clone()),
+            EngineConfig::Docker { address: place } => (true, place.clone()),
             EngineConfig::Process { .. } | EngineConfig::Fake(_) => (false, None),
         };
         let imitated = config
             .virtual_board
             .as_ref()
-            .filter(|_| !config.is_its_own_machine());
+            .filter(|_| !config.has_own_hardware());
         let sensors = self.vitals.get().map(|vitals| vitals.borrow().sensors.clone());
         Subject {
             id: Some(config.node),
@@ -170,19 +170,19 @@ impl Doctor {
         }
     }
 
-    async fn ask_peers(&self) -> Vec<PeerTest> {
+    async fn measure_peers(&self) -> Vec<PeerTest> {
         let (routes, leader) = (self.members.gateway().routes(), self.members.leader());
         let others = routes.nodes.iter().filter(|(id, _)| **id != self.config.node);
-        let asked: Vec<_> = others
+        let measurements: Vec<_> = others
             .map(|(&id, &address)| {
                 let name = routes.names.get(&id).cloned().unwrap_or_else(|| id.tail());
-                peers::ask(&self.client, Peer { id, address }, name, leader == Some(id))
+                peers::measure(&self.client, Peer { id, address }, name, leader == Some(id))
             })
             .collect();
-        join_all(asked).await
+        join_all(measurements).await
     }
 }
 
-fn encoded(value: &impl Versioned) -> Response<Body> {
+fn encoded_response(value: &impl Versioned) -> Response<Body> {
     Response::new(Body::from(Bytes::from(encode(value))))
 }

@@ -15,18 +15,18 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 use crate::engine::{
-    CallerIdentity, Ending, Engine, EngineError, EngineFacts, LogsWanted, Measured, Progress, Seen, State,
-    Step, Written, egress,
+    CallerIdentity, Engine, EngineError, EngineFacts, ExitInfo, LogSelection, Measured, ObservedReplica,
+    OutputLine, Progress, State, Step, egress,
 };
 
 /// Simulates replicas in memory.
 #[derive(Clone, Debug, Default)]
 pub struct FakeEngine {
-    replicas: BTreeMap<ReplicaId, Seen>,
+    replicas: BTreeMap<ReplicaId, ObservedReplica>,
     starts: u64,
     address: Option<SocketAddr>,
     /// The CPU time that each replica has used.
-    worked: BTreeMap<ReplicaId, Duration>,
+    cpu_times: BTreeMap<ReplicaId, Duration>,
     /// The engine's images. Changes are not signalled, so they are noticed only on the next listing.
     pub images: Vec<HeldImage>,
     /// The value reported in [`EngineFacts`].
@@ -43,7 +43,7 @@ impl FakeEngine {
     }
 
     /// Creates an engine whose replicas all listen at `address`.
-    pub fn answering_at(address: SocketAddr) -> Self {
+    pub fn listening_at(address: SocketAddr) -> Self {
         Self {
             address: Some(address),
             ..Self::default()
@@ -51,7 +51,7 @@ impl FakeEngine {
     }
 
     /// Lists all replicas.
-    pub fn list(&self) -> BTreeMap<ReplicaId, Seen> {
+    pub fn list(&self) -> BTreeMap<ReplicaId, ObservedReplica> {
         self.replicas.clone()
     }
 
@@ -63,14 +63,16 @@ impl FakeEngine {
                 desired,
                 generation,
             } => {
-                let same = |seen: &Seen| seen.is(desired) && matches!(seen.state, State::Running { .. });
+                let same = |seen: &ObservedReplica| {
+                    seen.matches(desired) && matches!(seen.state, State::Running { .. })
+                };
                 if self.replicas.get(replica).is_some_and(same) {
                     return;
                 }
                 self.starts += 1;
                 let port = u16::try_from(1024 + self.starts % 60_000).unwrap_or(1024);
-                let made_up = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-                let seen = Seen {
+                let fake_address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
+                let seen = ObservedReplica {
                     function: desired.spec.name.clone(),
                     version: desired.version,
                     generation: *generation,
@@ -79,25 +81,25 @@ impl FakeEngine {
                     egress: egress(desired),
                     run: self.starts.to_string(),
                     state: State::Running {
-                        address: self.address.unwrap_or(made_up),
+                        address: self.address.unwrap_or(fake_address),
                     },
                 };
                 self.replicas.insert(*replica, seen);
-                self.worked.insert(*replica, Duration::ZERO);
+                self.cpu_times.insert(*replica, Duration::ZERO);
             }
             Step::Stop { replica, .. } => {
                 self.replicas.remove(replica);
-                self.worked.remove(replica);
+                self.cpu_times.remove(replica);
             }
-            Step::Freeze { replica } => self.change(*replica, |state| match state {
+            Step::Freeze { replica } => self.update_state(*replica, |state| match state {
                 State::Running { address } => State::Frozen { address },
                 other => other,
             }),
-            Step::Thaw { replica } => self.change(*replica, |state| match state {
+            Step::Thaw { replica } => self.update_state(*replica, |state| match state {
                 State::Frozen { address } => State::Running { address },
                 other => other,
             }),
-            Step::Unload { replica } => self.change(*replica, |state| match state {
+            Step::Unload { replica } => self.update_state(*replica, |state| match state {
                 State::Running { .. } | State::Frozen { .. } => State::Unloaded,
                 other => other,
             }),
@@ -105,23 +107,23 @@ impl FakeEngine {
     }
 
     /// Adds CPU time to every running replica.
-    pub fn work(&mut self, time: Duration) {
-        for (replica, worked) in &mut self.worked {
+    pub fn add_cpu_time(&mut self, time: Duration) {
+        for (replica, cpu_time) in &mut self.cpu_times {
             let state = self.replicas.get(replica).map(|seen| &seen.state);
             if matches!(state, Some(State::Running { .. })) {
-                *worked += time;
+                *cpu_time += time;
             }
         }
     }
 
     /// Kills a replica, if it exists.
-    pub fn kill(&mut self, replica: ReplicaId, ending: Ending) {
-        self.change(replica, |_| State::Ended(ending));
+    pub fn kill(&mut self, replica: ReplicaId, exit: ExitInfo) {
+        self.update_state(replica, |_| State::Exited(exit));
     }
 
-    fn change(&mut self, replica: ReplicaId, how: impl FnOnce(State) -> State) {
+    fn update_state(&mut self, replica: ReplicaId, update: impl FnOnce(State) -> State) {
         if let Some(seen) = self.replicas.get_mut(&replica) {
-            seen.state = how(seen.state.clone());
+            seen.state = update(seen.state.clone());
         }
     }
 }
@@ -162,7 +164,7 @@ impl SharedFakeEngine {
         self.0.changed.notify_one();
     }
 
-    fn reach(&self) -> Result<MutexGuard<'_, FakeEngine>, EngineError> {
+    fn lock_if_reachable(&self) -> Result<MutexGuard<'_, FakeEngine>, EngineError> {
         if *self.0.unreachable.lock() {
             return Err(EngineError::Unreachable {
                 what: "the fake engine is not responding".into(),
@@ -175,32 +177,36 @@ impl SharedFakeEngine {
 
 impl Engine for SharedFakeEngine {
     async fn open(&self) -> Result<EngineFacts, EngineError> {
-        self.reach().map(|engine| EngineFacts {
+        self.lock_if_reachable().map(|engine| EngineFacts {
             is_open: engine.is_open,
             ..EngineFacts::default()
         })
     }
 
-    async fn list(&self) -> Result<BTreeMap<ReplicaId, Seen>, EngineError> {
-        self.reach().map(|engine| engine.list())
+    async fn list(&self) -> Result<BTreeMap<ReplicaId, ObservedReplica>, EngineError> {
+        self.lock_if_reachable().map(|engine| engine.list())
     }
 
     async fn run(&self, step: &Step, _progress: &Progress) -> Result<(), EngineError> {
-        self.reach()?.run(step);
+        self.lock_if_reachable()?.run(step);
         self.0.changed.notify_one();
         Ok(())
     }
 
     async fn images(&self) -> Result<Vec<HeldImage>, EngineError> {
-        self.reach().map(|engine| engine.images.clone())
+        self.lock_if_reachable().map(|engine| engine.images.clone())
     }
 
     async fn images_changed(&self) {
         std::future::pending().await
     }
 
-    async fn logs(&self, _: ReplicaId, _: LogsWanted) -> Result<BoxStream<'static, Written>, EngineError> {
-        self.reach().map(|_| stream::empty().boxed())
+    async fn logs(
+        &self,
+        _: ReplicaId,
+        _: LogSelection,
+    ) -> Result<BoxStream<'static, OutputLine>, EngineError> {
+        self.lock_if_reachable().map(|_| stream::empty().boxed())
     }
 
     async fn has_lock_file(&self, _: ReplicaId) -> bool {
@@ -223,9 +229,9 @@ impl Engine for SharedFakeEngine {
 
     fn measure(&self, runs: &BTreeMap<ReplicaId, String>) -> BTreeMap<ReplicaId, Measured> {
         let engine = self.lock();
-        let measured = engine.worked.iter().map(|(replica, worked)| {
+        let measured = engine.cpu_times.iter().map(|(replica, time)| {
             let measured = Measured {
-                cpu_time: *worked,
+                cpu_time: *time,
                 memory: FakeEngine::MEMORY,
             };
             (*replica, measured)

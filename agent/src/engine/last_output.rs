@@ -1,8 +1,8 @@
 //! Shortens the end of a program's output so that it fits into a message.
 
 /// The maximum numbers of lines and characters.
-const LINES: usize = 3;
-const CHARACTERS: usize = 300;
+const MAX_LINES: usize = 3;
+const MAX_CHARS: usize = 300;
 
 /// Returns the last lines of `output`, joined into one.
 pub(super) fn of(output: &[u8]) -> String {
@@ -18,10 +18,10 @@ pub(super) fn of(output: &[u8]) -> String {
         })
         .filter(|line| !line.is_empty())
         .collect();
-    let text = lines[lines.len().saturating_sub(LINES)..].join(" / ");
-    match text.chars().count().checked_sub(CHARACTERS) {
+    let text = lines[lines.len().saturating_sub(MAX_LINES)..].join(" / ");
+    match text.chars().count().checked_sub(MAX_CHARS) {
         None | Some(0) => text,
-        Some(too_many) => std::iter::once('…').chain(text.chars().skip(too_many)).collect(),
+        Some(excess) => std::iter::once('…').chain(text.chars().skip(excess)).collect(),
     }
 }
 
@@ -33,6 +33,6 @@ mod tests {
     fn the_last_lines_are_joined_into_one() {
         assert_eq!(of(b"one\ntwo\n\n  three\x1b[0m\nfour\n"), "two / three[0m / four");
         assert_eq!(of(b""), "");
-        assert_eq!(of(&[b'x'; 1000]).chars().count(), CHARACTERS + 1);
+        assert_eq!(of(&[b'x'; 1000]).chars().count(), MAX_CHARS + 1);
     }
 }

@@ -54,7 +54,7 @@ pub trait Engine: Send + Sync + 'static {
     ///
     /// # Errors
     /// Fails if the engine cannot be reached.
-    fn list(&self) -> impl Future<Output = Result<BTreeMap<ReplicaId, Seen>, EngineError>> + Send;
+    fn list(&self) -> impl Future<Output = Result<BTreeMap<ReplicaId, ObservedReplica>, EngineError>> + Send;
 
     /// Executes one step, concurrently with others and without a time limit, because an image may have to be pulled.
     /// The future may be dropped at any time; the next [`Self::list`] shows the resulting state.
@@ -75,7 +75,7 @@ pub trait Engine: Send + Sync + 'static {
         }
     }
 
-    /// Whether stopping the replica identified by [`Seen::run`] would free a sandbox for its namespace.
+    /// Whether stopping the replica identified by [`ObservedReplica::run`] would free a sandbox for its namespace.
     fn can_recycle(&self, _run: &str) -> bool {
         false
     }
@@ -85,7 +85,7 @@ pub trait Engine: Send + Sync + 'static {
         None
     }
 
-    /// Lowers or restores the CPU priority of the replica identified by [`Seen::run`]. Plain processes need only their
+    /// Lowers or restores the CPU priority of the replica identified by [`ObservedReplica::run`]. Plain processes need only their
     /// own niceness.
     fn set_low_priority(&self, _run: &str, _is_low: bool) {}
 
@@ -125,13 +125,13 @@ pub trait Engine: Send + Sync + 'static {
     fn logs(
         &self,
         replica: ReplicaId,
-        wanted: LogsWanted,
-    ) -> impl Future<Output = Result<BoxStream<'static, Written>, EngineError>> + Send;
+        selection: LogSelection,
+    ) -> impl Future<Output = Result<BoxStream<'static, OutputLine>, EngineError>> + Send;
 
     /// Returns whether the replica has written `/tmp/.lock`, the legacy readiness signal.
     fn has_lock_file(&self, replica: ReplicaId) -> impl Future<Output = bool> + Send;
 
-    /// Returns the `HEALTHCHECK` of the image behind this [`Seen::run`], if it has one.
+    /// Returns the `HEALTHCHECK` of the image behind this [`ObservedReplica::run`], if it has one.
     fn health_check(
         &self,
         _run: &str,
@@ -160,7 +160,7 @@ pub trait Engine: Send + Sync + 'static {
         false
     }
 
-    /// Measures the replicas identified by [`Seen::run`], omitting any that cannot be measured. Reads kernel files, so
+    /// Measures the replicas identified by [`ObservedReplica::run`], omitting any that cannot be measured. Reads kernel files, so
     /// it must run on a thread that may block.
     fn measure(&self, runs: &BTreeMap<ReplicaId, String>) -> BTreeMap<ReplicaId, Measured>;
 }
@@ -245,7 +245,7 @@ const UNLOAD_GRACE: Duration = Duration::from_secs(2);
 const OOM_SCORE: i16 = 500;
 
 /// The limit on open files for each process of a function with source code. It allows a thousand concurrent calls.
-const SOURCE_FILES: u64 = 1024;
+const SOURCE_MAX_OPEN_FILES: u64 = 1024;
 
 /// The path at which a replica sees the node's Python wheels.
 const PACKAGES: &str = "/home/app/packages";
@@ -259,7 +259,7 @@ fn packages_for<'a>(desired: &DesiredReplica, home: &'a Path) -> Option<&'a Path
 
 /// Returns `home` if source code that runs on `image` should mount the node's Python wheels.
 fn packages_for_image<'a>(image: &str, home: &'a Path) -> Option<&'a Path> {
-    let is_python = Runtime::of_image(image) == Some(Runtime::Python);
+    let is_python = Runtime::from_image(image) == Some(Runtime::Python);
     // A card that is full or read-only must not stop functions without packages.
     (is_python && create_packages_dir(home).is_ok()).then_some(home)
 }
@@ -274,7 +274,7 @@ pub(crate) fn create_packages_dir(home: &Path) -> io::Result<()> {
 }
 
 /// Creates a folder that every user may read.
-pub(crate) fn open_folder(folder: &Path) -> io::Result<()> {
+pub(crate) fn create_readable_dir(folder: &Path) -> io::Result<()> {
     fs::create_dir_all(folder)?;
     // The permissions are set explicitly, because the appliance's umask denies other users all access.
     fs::set_permissions(folder, Permissions::from_mode(0o755))
@@ -282,11 +282,11 @@ pub(crate) fn open_folder(folder: &Path) -> io::Result<()> {
 
 /// Atomically replaces an in-memory file that every user may read. It need not survive a reboot, so it is not synced.
 pub(crate) fn publish_file(path: &Path, contents: &[u8]) -> io::Result<()> {
-    let unfinished = path.with_file_name(".~unfinished");
-    _ = fs::remove_file(&unfinished);
-    fs::write(&unfinished, contents)?;
-    fs::set_permissions(&unfinished, Permissions::from_mode(0o444))?;
-    fs::rename(unfinished, path)
+    let temporary = path.with_file_name(".~unfinished");
+    _ = fs::remove_file(&temporary);
+    fs::write(&temporary, contents)?;
+    fs::set_permissions(&temporary, Permissions::from_mode(0o444))?;
+    fs::rename(temporary, path)
 }
 
 /// The capabilities of an engine on this node.
@@ -308,7 +308,7 @@ pub type Progress = Arc<dyn Fn(Message) + Send + Sync>;
 
 /// Selects lines of a replica's output.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct LogsWanted {
+pub struct LogSelection {
     /// The maximum number of recent lines.
     pub tail: Option<u32>,
     /// Only lines since this time.
@@ -328,7 +328,7 @@ pub(crate) fn ago(age: Duration) -> Timestamp {
 
 /// One line that a replica wrote.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Written {
+pub struct OutputLine {
     /// When it was written, RFC 3339.
     pub time: String,
     /// The text, without the line ending.
@@ -385,7 +385,7 @@ impl From<BuiltinError> for EngineError {
 
 /// One replica as its engine sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Seen {
+pub struct ObservedReplica {
     /// The function that it belongs to.
     pub function: FunctionName,
     /// Version of the function.
@@ -404,10 +404,10 @@ pub struct Seen {
     pub state: State,
 }
 
-impl Seen {
+impl ObservedReplica {
     /// Returns whether this is the desired replica. A different version or egress makes it a different replica, even
     /// with the same number.
-    pub fn is(&self, desired: &DesiredReplica) -> bool {
+    pub fn matches(&self, desired: &DesiredReplica) -> bool {
         self.version == desired.version
             && (desired.egress.as_ref() == Some(&self.egress) || self.egress == egress(desired))
     }
@@ -424,7 +424,7 @@ pub(crate) fn egress(desired: &DesiredReplica) -> Egress {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum State {
     /// Created but never started, or running without an address: the remains of an interrupted start.
-    Made,
+    Created,
     /// Running, although only a probe shows whether it responds.
     Running {
         /// Its HTTP address.
@@ -438,12 +438,12 @@ pub enum State {
     /// Stopped for being idle. It still exists, but uses no memory.
     Unloaded,
     /// No longer running.
-    Ended(Ending),
+    Exited(ExitInfo),
 }
 
 /// Describes how a replica exited.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Ending {
+pub struct ExitInfo {
     /// The exit code, or 128 plus the signal number.
     pub code: i32,
     /// Whether the kernel killed it for using too much memory.

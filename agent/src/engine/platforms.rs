@@ -40,7 +40,7 @@ mod tests {
         texts.iter().map(|text| (*text).to_owned()).collect()
     }
 
-    fn run_by(board: &[&str], engine: &str) -> Vec<String> {
+    fn supported(board: &[&str], engine: &str) -> Vec<String> {
         let engine = [engine.parse().unwrap()];
         platforms(&strings(board), &engine)
             .iter()
@@ -51,10 +51,10 @@ mod tests {
     #[test]
     fn platforms_must_be_supported_by_both_board_and_engine() {
         let pi_4 = ["linux/arm64", "linux/arm/v7", "linux/arm/v6"];
-        assert_eq!(run_by(&pi_4, "linux/arm64"), pi_4);
-        assert_eq!(run_by(&pi_4, "linux/arm/v7"), ["linux/arm/v7", "linux/arm/v6"]);
-        assert_eq!(run_by(&["linux/amd64"], "linux/amd64"), ["linux/amd64"]);
-        assert_eq!(run_by(&["linux/amd64"], "linux/riscv64"), ["linux/riscv64"]);
+        assert_eq!(supported(&pi_4, "linux/arm64"), pi_4);
+        assert_eq!(supported(&pi_4, "linux/arm/v7"), ["linux/arm/v7", "linux/arm/v6"]);
+        assert_eq!(supported(&["linux/amd64"], "linux/amd64"), ["linux/amd64"]);
+        assert_eq!(supported(&["linux/amd64"], "linux/riscv64"), ["linux/riscv64"]);
         assert_eq!(platforms(&strings(&pi_4), &[]).len(), 3);
     }
 }

@@ -38,7 +38,7 @@ const BUDGET: u64 = 96 << 20;
 const RESERVE: u64 = 24 << 20;
 
 /// The time limit for fetching one file.
-const FETCH_LIMIT: Duration = Duration::from_secs(20);
+const FETCH_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// How long the previous version is retained even if unused, because a job on another node may still send items for it.
 const REPLACED_GRACE: Duration = Duration::from_secs(120);
@@ -92,7 +92,7 @@ impl Cache {
             if self.path(file).exists() {
                 continue;
             }
-            let contents = timeout(FETCH_LIMIT, download(bulk, leader, function, file))
+            let contents = timeout(FETCH_TIMEOUT, download(bulk, leader, function, file))
                 .await
                 .ok()
                 .flatten();
@@ -222,7 +222,7 @@ async fn download(
 mod tests {
     use std::time::SystemTime;
 
-    use api::functions::source::{Runtime, Source, SourceAnswer};
+    use api::functions::source::{Runtime, Source, SourceResponse};
 
     use super::*;
     use crate::files::{Kind as _, sources::SourceFiles};
@@ -240,13 +240,13 @@ mod tests {
                 runtime: Runtime::Python,
                 files: [("handler.py".to_owned(), String::new())].into(),
             };
-            let answer = SourceAnswer {
+            let response = SourceResponse {
                 version,
                 source,
                 packages: None,
                 data: files(contents),
             };
-            SourceFiles::write(&quiz, &answer).unwrap();
+            SourceFiles::write(&quiz, &response).unwrap();
         }
         assert!(cache.insert(&DataFile::of(b"new"), b"bad").is_err());
         assert!(!cache.make_room(&files(b"new"), 6));

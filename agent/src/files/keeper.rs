@@ -20,7 +20,7 @@ use transport::{Body, Client, Peer};
 use super::leader;
 
 /// The time limit for all attempts, which allows for an election.
-const LIMIT: Duration = Duration::from_secs(45);
+const TOTAL_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// The first pause between attempts, and the interval between checks for a new leader.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -32,19 +32,19 @@ const MAX_RESPONSE_BYTES: usize = 64 << 10;
 
 /// Saves the files that console runs write, by sending them to the leader.
 #[derive(Clone, Debug)]
-pub struct Keeper {
+pub struct RunFileSaver {
     bulk: Client,
     gateway: Gateway,
 }
 
-impl Keeper {
+impl RunFileSaver {
     /// Creates a saver that finds the leader in the routes of `gateway`.
     pub fn new(bulk: Client, gateway: Gateway) -> Self {
         Self { bulk, gateway }
     }
 
     /// Adds `files` to their function, and retries through a change of leader.
-    pub async fn keep(&self, files: RunFiles) -> KeptFiles {
+    pub async fn save(&self, files: RunFiles) -> KeptFiles {
         if files.changes.is_empty() {
             return KeptFiles::default();
         }
@@ -73,7 +73,7 @@ impl Keeper {
                 pause = MAX_PAUSE.min(pause * 2);
             }
         };
-        _ = timeout(LIMIT, attempts).await;
+        _ = timeout(TOTAL_TIMEOUT, attempts).await;
         result
     }
 
@@ -82,7 +82,7 @@ impl Keeper {
     async fn attempt(&self, body: Bytes) -> Option<(StatusCode, KeptFiles)> {
         let peer = leader(&self.gateway)?;
         let replaced = async {
-            while leader(&self.gateway).is_none_or(|now| now.id == peer.id) {
+            while leader(&self.gateway).is_none_or(|current| current.id == peer.id) {
                 sleep(PAUSE).await;
             }
         };

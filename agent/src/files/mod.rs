@@ -8,7 +8,7 @@
 //! Nothing is written to the SD card. Like containers, the files outlive the agent, but they are lost on power-off.
 //!
 //! [`secrets`] and [`sources`] define the two kinds of files. `packages` installs the wheels that source code needs, which
-//! are stored on the card. `data` holds the data files beside the source code, and a [`Keeper`] saves those of a run.
+//! are stored on the card. `data` holds the data files beside the source code, and a [`RunFileSaver`] saves those of a run.
 
 mod data;
 mod keeper;
@@ -43,15 +43,15 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 use transport::{Body, Client, Peer};
 
-use crate::engine::{EngineError, docker::write_through, open_folder};
-pub use keeper::Keeper;
+use crate::engine::{EngineError, create_readable_dir, docker::write_through};
+pub use keeper::RunFileSaver;
 use packages::Installer;
 
 /// The time limit for the leader's response.
-const ANSWER_LIMIT: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The delay before retrying after a failure.
-const AGAIN: Duration = Duration::from_secs(2);
+const RETRY_DELAY: Duration = Duration::from_secs(2);
 
 /// Returns the directory for the files of replicas on `node`. It is in memory if the system provides such a directory.
 pub(crate) fn in_memory(node: NodeId) -> PathBuf {
@@ -83,32 +83,32 @@ pub(crate) trait Kind: fmt::Debug + Send + Sync + 'static {
     /// Path on the leader's node-to-node port.
     const PATH: &'static str;
     /// The maximum size of a response.
-    const MAX_ANSWER_BYTES: usize;
+    const MAX_RESPONSE_BYTES: usize;
     /// The versions of one function's files.
     type Versions: Clone + fmt::Debug + PartialEq + Send + Sync + 'static;
     /// A request for all of one function's files.
     type Request: Versioned;
     /// The leader's response.
-    type Answer: Versioned + Send + 'static;
+    type Response: Versioned + Send + 'static;
 
     /// Builds the request for `function`.
     fn request(function: FunctionName) -> Self::Request;
 
     /// Returns the versions in a response.
-    fn versions(answer: &Self::Answer) -> Self::Versions;
+    fn versions(response: &Self::Response) -> Self::Versions;
 
     /// Returns the wheels that must be installed before a response is written.
-    fn wheels(_: &Self::Answer) -> Option<&WheelsByTarget> {
+    fn wheels(_: &Self::Response) -> Option<&WheelsByTarget> {
         None
     }
 
     /// Returns the data files that must be fetched before a response is written.
-    fn data(_: &Self::Answer) -> Option<&DataFiles> {
+    fn data(_: &Self::Response) -> Option<&DataFiles> {
         None
     }
 
     /// Deletes cached data that the directories in `home` no longer refer to.
-    fn tidy(_home: &Path) {}
+    fn prune(_home: &Path) {}
 
     /// Returns the reason to show when no controller responds.
     fn unavailable() -> Message;
@@ -117,11 +117,11 @@ pub(crate) trait Kind: fmt::Debug + Send + Sync + 'static {
     fn unwritable(path: &Path) -> Message;
 
     /// Returns the reason to show if a file is missing or outdated.
-    fn missing(wanted: &Self::Versions, there: &Self::Versions) -> Option<Message>;
+    fn missing(wanted: &Self::Versions, present: &Self::Versions) -> Option<Message>;
 
     /// Writes `response` to `directory`. The directory exists and must not be replaced, because replicas have it
     /// mounted.
-    fn write(directory: &Path, answer: &Self::Answer) -> io::Result<()>;
+    fn write(directory: &Path, response: &Self::Response) -> io::Result<()>;
 }
 
 /// The file versions that each function on this node needs.
@@ -138,7 +138,7 @@ struct Inner<K: Kind> {
     gateway: Gateway,
     installer: Installer,
     /// The versions that were written. Starts empty, so the files of an earlier agent are fetched again.
-    have: Mutex<Needed<K>>,
+    stored: Mutex<Needed<K>>,
     /// A copy of `stored` that can be read during a fetch.
     written: watch::Sender<Needed<K>>,
     /// The functions whose latest files are waiting for wheels or data, each with the reason.
@@ -158,7 +158,7 @@ impl<K: Kind> FunctionFiles<K> {
             client,
             gateway,
             installer,
-            have: Mutex::default(),
+            stored: Mutex::default(),
             written: watch::Sender::default(),
             delayed: watch::Sender::default(),
         }))
@@ -179,29 +179,29 @@ impl<K: Kind> FunctionFiles<K> {
     ) {
         let mut present = None::<Needed<K>>;
         loop {
-            let mut all = self.forget_unwanted(&mut wanted, &leaving).await;
-            let now = wanted.borrow().clone().unwrap_or_default();
-            let mut has_news = false;
-            for (function, versions) in &now {
+            let mut all = self.remove_unwanted(&mut wanted, &leaving).await;
+            let current = wanted.borrow().clone().unwrap_or_default();
+            let mut has_changed = false;
+            for (function, versions) in &current {
                 // A new replica is reported when it has started.
-                has_news |= present
+                has_changed |= present
                     .as_ref()
                     .is_none_or(|all| all.get(function).is_some_and(|old| old != versions));
                 all &= self.fetch(function, versions).await.is_ok();
             }
-            if has_news {
+            if has_changed {
                 fetched();
             }
-            present = all.then_some(now);
+            present = all.then_some(current);
             // Prunes only after a complete round, because a retry needs the files that have already arrived.
             if all {
-                let (_have, home) = (self.0.have.lock().await, self.0.home.clone());
-                _ = tokio::task::spawn_blocking(move || K::tidy(&home)).await;
+                let (_guard, home) = (self.0.stored.lock().await, self.0.home.clone());
+                _ = tokio::task::spawn_blocking(move || K::prune(&home)).await;
             }
             tokio::select! {
                 () = stop.cancelled() => return,
                 changed = wanted.changed() => if changed.is_err() { return },
-                () = self.pause(), if !all => {}
+                () = self.wait_before_retry(), if !all => {}
             }
         }
     }
@@ -217,8 +217,8 @@ impl<K: Kind> FunctionFiles<K> {
     }
 
     /// Waits until another attempt to fetch is worthwhile.
-    async fn pause(&self) {
-        _ = timeout(AGAIN, self.0.installer.ended()).await;
+    async fn wait_before_retry(&self) {
+        _ = timeout(RETRY_DELAY, self.0.installer.finished()).await;
     }
 
     /// Ensures that the files of `function` are present in the `wanted` versions or later ones.
@@ -230,18 +230,18 @@ impl<K: Kind> FunctionFiles<K> {
         function: &FunctionName,
         wanted: &K::Versions,
     ) -> Result<(), EngineError> {
-        let mut have = self.0.have.lock().await;
-        let there = have.get(function);
-        if there.is_some_and(|there| K::missing(wanted, there).is_none()) {
+        let mut stored = self.0.stored.lock().await;
+        let present = stored.get(function);
+        if present.is_some_and(|present| K::missing(wanted, present).is_none()) {
             return Ok(());
         }
-        let answer = timeout(ANSWER_LIMIT, self.ask(function)).await;
-        let answer = answer
+        let response = timeout(RESPONSE_TIMEOUT, self.download(function)).await;
+        let response = response
             .ok()
             .flatten()
             .ok_or_else(|| EngineError::Refused(K::unavailable()))?;
-        let mut installed = K::wheels(&answer).map_or(Ok(()), |wheels| self.0.installer.ensure(wheels));
-        let files = K::data(&answer).filter(|_| installed.is_ok());
+        let mut installed = K::wheels(&response).map_or(Ok(()), |wheels| self.0.installer.ensure(wheels));
+        let files = K::data(&response).filter(|_| installed.is_ok());
         if let Some(files) = files {
             let (bulk, leader) = (self.0.installer.bulk(), leader(&self.0.gateway));
             installed = data::Cache::beside(&self.0.home)
@@ -253,12 +253,12 @@ impl<K: Kind> FunctionFiles<K> {
             Err(reason) => _ = delayed.insert(function.clone(), reason.clone()),
         });
         installed.map_err(EngineError::Refused)?;
-        let versions = K::versions(&answer);
+        let versions = K::versions(&response);
         let directory = self.0.home.join(function.to_string());
         let sandboxes = sandboxes_beside(&self.0.home);
         let written = tokio::task::spawn_blocking(move || {
-            open_directory(&directory)?;
-            write_through(&sandboxes, &directory, || K::write(&directory, &answer))
+            create_function_dir(&directory)?;
+            write_through(&sandboxes, &directory, || K::write(&directory, &response))
         });
         let written = written.await.unwrap_or_else(|error| Err(io::Error::other(error)));
         written.map_err(|source| EngineError::Failed {
@@ -269,7 +269,7 @@ impl<K: Kind> FunctionFiles<K> {
         self.0
             .written
             .send_modify(|written| _ = written.insert(function.clone(), versions.clone()));
-        have.insert(function.clone(), versions);
+        stored.insert(function.clone(), versions);
         match missing {
             Some(reason) => Err(EngineError::Refused(reason)),
             None => Ok(()),
@@ -277,17 +277,17 @@ impl<K: Kind> FunctionFiles<K> {
     }
 
     /// Requests the files of `function` from the leader.
-    async fn ask(&self, function: &FunctionName) -> Option<K::Answer> {
+    async fn download(&self, function: &FunctionName) -> Option<K::Response> {
         let peer = leader(&self.0.gateway)?;
-        let question = encode(&K::request(function.clone()));
+        let payload = encode(&K::request(function.clone()));
         let request = Request::post(K::PATH)
-            .body(Body::from(Bytes::from(question)))
+            .body(Body::from(Bytes::from(payload)))
             .ok()?;
-        let answer = self.0.client.request(peer, request).await.ok()?;
-        if answer.status() != StatusCode::OK {
+        let response = self.0.client.request(peer, request).await.ok()?;
+        if response.status() != StatusCode::OK {
             return None;
         }
-        let bytes = Limited::new(answer.into_body(), K::MAX_ANSWER_BYTES)
+        let bytes = Limited::new(response.into_body(), K::MAX_RESPONSE_BYTES)
             .collect()
             .await
             .ok()?;
@@ -296,19 +296,19 @@ impl<K: Kind> FunctionFiles<K> {
 
     /// Removes the files of functions that are not `wanted`, unless a replica is still shutting down and may be serving
     /// calls. Returns whether only wanted files remain.
-    async fn forget_unwanted(
+    async fn remove_unwanted(
         &self,
         wanted: &mut watch::Receiver<Option<Needed<K>>>,
         leaving: &impl Fn() -> Option<BTreeSet<FunctionName>>,
     ) -> bool {
         // The lock is held throughout, so that nothing is fetched into a directory while it is being removed.
-        let mut have = self.0.have.lock().await;
+        let mut stored = self.0.stored.lock().await;
         let Some(wanted) = wanted.borrow_and_update().clone() else {
             return true;
         };
-        have.retain(|function, _| wanted.contains_key(function));
-        if have.len() < self.0.written.borrow().len() {
-            self.0.written.send_replace(have.clone());
+        stored.retain(|function, _| wanted.contains_key(function));
+        if stored.len() < self.0.written.borrow().len() {
+            self.0.written.send_replace(stored.clone());
         }
         self.0
             .delayed
@@ -321,7 +321,7 @@ impl<K: Kind> FunctionFiles<K> {
         let home = self.0.home.clone();
         let removed = tokio::task::spawn_blocking(move || remove_all_but(&home, &wanted, &leaving)).await;
         match removed {
-            Ok(Ok(all)) => all,
+            Ok(Ok(is_complete)) => is_complete,
             Ok(Err(error)) => {
                 warn!(%error, home = %self.0.home.display(), "failed to remove {}", K::NAME);
                 false
@@ -333,11 +333,11 @@ impl<K: Kind> FunctionFiles<K> {
 
 /// Creates a function's directory. Only root can enter its parent, but a replica can read its own directory as any
 /// user.
-fn open_directory(directory: &Path) -> io::Result<()> {
+fn create_function_dir(directory: &Path) -> io::Result<()> {
     if let Some(home) = directory.parent() {
         fs::DirBuilder::new().recursive(true).mode(0o700).create(home)?;
     }
-    open_folder(directory)
+    create_readable_dir(directory)
 }
 
 /// Removes all directories in `home` except the `wanted` and `leaving` ones. Returns whether only wanted ones remain.
@@ -346,7 +346,7 @@ fn remove_all_but(home: &Path, wanted: &BTreeSet<String>, leaving: &BTreeSet<Str
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(true),
         entries => entries?,
     };
-    let mut all = true;
+    let mut is_complete = true;
     for entry in entries {
         let entry = entry?;
         let is_in = |names: &BTreeSet<String>| {
@@ -359,12 +359,12 @@ fn remove_all_but(home: &Path, wanted: &BTreeSet<String>, leaving: &BTreeSet<Str
             continue;
         }
         if is_in(leaving) {
-            all = false;
+            is_complete = false;
         } else {
             fs::remove_dir_all(entry.path())?;
         }
     }
-    Ok(all)
+    Ok(is_complete)
 }
 
 #[cfg(test)]
@@ -381,7 +381,7 @@ mod tests {
     fn the_parent_directory_is_private_and_function_directories_are_readable() {
         let folder = tempfile::tempdir().unwrap();
         let home = folder.path().join("secrets");
-        open_directory(&home.join("env.openfaas-fn")).unwrap();
+        create_function_dir(&home.join("env.openfaas-fn")).unwrap();
         let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
         assert_eq!(mode(&home), 0o700);
         // This holds even if the node's umask denies other users all access.
@@ -392,15 +392,15 @@ mod tests {
     fn unwanted_files_are_removed_after_the_last_replica_stops() {
         let home = tempfile::tempdir().unwrap();
         for function in ["env.openfaas-fn", "leaves.openfaas-fn", "sh.openfaas-fn"] {
-            open_directory(&home.path().join(function)).unwrap();
+            create_function_dir(&home.path().join(function)).unwrap();
         }
-        let is_there = |function: &str| home.path().join(function).exists();
+        let exists = |function: &str| home.path().join(function).exists();
         let wanted = names(&["sh.openfaas-fn"]);
         let leaving = names(&["leaves.openfaas-fn"]);
         assert!(!remove_all_but(home.path(), &wanted, &leaving).unwrap());
-        assert!(!is_there("env.openfaas-fn") && is_there("leaves.openfaas-fn"));
+        assert!(!exists("env.openfaas-fn") && exists("leaves.openfaas-fn"));
         assert!(remove_all_but(home.path(), &wanted, &names(&[])).unwrap());
-        assert!(!is_there("leaves.openfaas-fn") && is_there("sh.openfaas-fn"));
+        assert!(!exists("leaves.openfaas-fn") && exists("sh.openfaas-fn"));
         assert!(remove_all_but(&home.path().join("nowhere"), &wanted, &leaving).unwrap());
     }
 }

@@ -39,13 +39,13 @@ use transport::{Body, Client, Peer};
 use crate::{engine::create_packages_dir, images::builtin::kit_versions};
 
 /// The file in a version of the source code that lists its wheels' folders.
-pub(super) const LIST: &str = ".packages";
+pub(super) const LIST_FILE: &str = ".packages";
 
 /// The time limit for a controller to send the next part of a download.
-const SILENCE: Duration = Duration::from_secs(60);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The time limit for unpacking and compiling one wheel.
-const UNPACK_LIMIT: Duration = Duration::from_secs(15 * 60);
+const UNPACK_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 
 /// The pause after a failed download.
 const RETRY_DOWNLOAD: Duration = Duration::from_secs(10);
@@ -54,10 +54,10 @@ const RETRY_DOWNLOAD: Duration = Duration::from_secs(10);
 const RETRY_UNPACK: Duration = Duration::from_secs(10 * 60);
 
 /// How long an unused wheel is protected after it was last wanted.
-const RECENT: Duration = Duration::from_secs(10 * 60);
+const UNUSED_GRACE: Duration = Duration::from_secs(10 * 60);
 
 /// The free space that an installation needs: the largest wheel, its contents and a reserve.
-const ROOM: u64 = 768 << 20;
+const MIN_FREE_BYTES: u64 = 768 << 20;
 
 /// Returns the directory of unpacked wheels below the node's directory.
 pub(crate) fn home(state_dir: &Path) -> PathBuf {
@@ -126,14 +126,14 @@ struct Inner {
     bulk: Client,
     gateway: Gateway,
     started: Instant,
-    memory: Mutex<Memory>,
-    turn: tokio::sync::Mutex<()>,
-    ended: Notify,
+    state: Mutex<InstallerState>,
+    install_lock: tokio::sync::Mutex<()>,
+    finished: Notify,
 }
 
 /// The installer's mutable state. Both maps are keyed by the wheel's folder name.
 #[derive(Debug, Default)]
-struct Memory {
+struct InstallerState {
     jobs: BTreeMap<String, Job>,
     wanted_at: BTreeMap<String, Instant>,
 }
@@ -147,9 +147,9 @@ impl Installer {
             bulk,
             gateway,
             started: Instant::now(),
-            memory: Mutex::default(),
-            turn: tokio::sync::Mutex::default(),
-            ended: Notify::new(),
+            state: Mutex::default(),
+            install_lock: tokio::sync::Mutex::default(),
+            finished: Notify::new(),
         }))
     }
 
@@ -159,8 +159,8 @@ impl Installer {
     }
 
     /// Waits until an installation finishes.
-    pub(super) async fn ended(&self) {
-        self.0.ended.notified().await;
+    pub(super) async fn finished(&self) {
+        self.0.finished.notified().await;
     }
 
     /// Starts installing any missing `wheels`, without waiting for them.
@@ -168,18 +168,18 @@ impl Installer {
     /// # Errors
     /// Returns [`installing`] while wheels are being installed, or the reason for a failure.
     pub(super) fn ensure(&self, wheels: &WheelsByTarget) -> Result<(), Message> {
-        let (mut memory, now) = (self.0.memory.lock(), Instant::now());
+        let (mut state, now) = (self.0.state.lock(), Instant::now());
         let mut result = Ok(());
         for (sha256, folder) in folders(wheels)? {
-            memory.wanted_at.insert(folder.clone(), now);
+            state.wanted_at.insert(folder.clone(), now);
             if self.0.home.join(&folder).is_dir() {
                 continue;
             }
-            match memory.jobs.get(&folder) {
+            match state.jobs.get(&folder) {
                 Some(Job::Failed { reason, retry_at }) if now < *retry_at => return Err(reason.clone()),
                 Some(Job::Running) => {}
                 _ => {
-                    memory.jobs.insert(folder.clone(), Job::Running);
+                    state.jobs.insert(folder.clone(), Job::Running);
                     tokio::spawn(self.clone().run(sha256.to_owned(), folder));
                 }
             }
@@ -189,7 +189,7 @@ impl Installer {
     }
 
     async fn run(self, sha256: String, folder: String) {
-        let _turn = self.0.turn.lock().await;
+        let _guard = self.0.install_lock.lock().await;
         let work = self.0.home.join(".unfinished");
         let installed = self.install(&sha256, &folder, &work).await;
         _ = tokio::fs::remove_dir_all(work).await;
@@ -217,21 +217,21 @@ impl Installer {
                         error
                     )
                 };
-                Some((reason, if is_full { SILENCE } else { RETRY_UNPACK }))
+                Some((reason, if is_full { IDLE_TIMEOUT } else { RETRY_UNPACK }))
             }
         };
-        let mut memory = self.0.memory.lock();
-        memory.jobs.remove(&folder);
+        let mut state = self.0.state.lock();
+        state.jobs.remove(&folder);
         // Wheels that were never installed have no folder, so `make_room` does not remove their entries.
-        memory.wanted_at.retain(|_, at| at.elapsed() < RECENT);
-        memory
+        state.wanted_at.retain(|_, at| at.elapsed() < UNUSED_GRACE);
+        state
             .jobs
             .retain(|_, job| !matches!(job, Job::Failed { retry_at, .. } if *retry_at <= Instant::now()));
-        memory.jobs.extend(failure.map(|(reason, pause)| {
+        state.jobs.extend(failure.map(|(reason, pause)| {
             let retry_at = Instant::now() + pause;
             (folder, Job::Failed { reason, retry_at })
         }));
-        self.0.ended.notify_waiters();
+        self.0.finished.notify_waiters();
     }
 
     /// Installs one wheel, using `work` as a temporary folder. Returns `false` if no controller provides it.
@@ -244,7 +244,7 @@ impl Installer {
         }
         let mut command = tokio::process::Command::from(python(WHEEL_SCRIPT));
         command.arg("unpack").args([&wheel, &unpacked]).kill_on_drop(true);
-        let output = timeout(UNPACK_LIMIT, command.output()).await??;
+        let output = timeout(UNPACK_TIMEOUT, command.output()).await??;
         if !output.status.success() {
             let errors = String::from_utf8_lossy(&output.stderr);
             let last = errors.lines().last().map(|line| format!("{line:.200}"));
@@ -252,11 +252,11 @@ impl Installer {
                 last.unwrap_or_else(|| output.status.to_string()),
             ));
         }
-        let place = self.0.home.join(folder);
+        let destination = self.0.home.join(folder);
         spawn_blocking(move || {
             // A folder with this name must be complete even after a power cut.
             rustix::fs::syncfs(File::open(&unpacked)?)?;
-            fs::rename(unpacked, place).map(|()| true)
+            fs::rename(unpacked, destination).map(|()| true)
         })
         .await?
     }
@@ -266,22 +266,22 @@ impl Installer {
         let home = &self.0.home;
         create_packages_dir(home)?;
         _ = fs::remove_dir_all(work);
-        let used = listed(&self.0.sources);
+        let used = folders_in_use(&self.0.sources);
         for entry in fs::read_dir(home)? {
             let name = entry?.file_name().to_string_lossy().into_owned();
-            let mut memory = self.0.memory.lock();
-            let wanted_at = memory.wanted_at.get(&name).unwrap_or(&self.0.started);
-            if !used.contains(&name) && wanted_at.elapsed() >= RECENT {
+            let mut state = self.0.state.lock();
+            let wanted_at = state.wanted_at.get(&name).unwrap_or(&self.0.started);
+            if !used.contains(&name) && wanted_at.elapsed() >= UNUSED_GRACE {
                 // Renamed first and under the lock, so that a partly removed wheel never looks installed.
                 fs::rename(home.join(&name), work)?;
-                memory.wanted_at.remove(&name);
-                drop(memory);
+                state.wanted_at.remove(&name);
+                drop(state);
                 File::open(home)?.sync_all()?;
                 fs::remove_dir_all(work)?;
             }
         }
         let card = rustix::fs::statvfs(home)?;
-        if card.f_bavail.saturating_mul(card.f_frsize) < ROOM {
+        if card.f_bavail.saturating_mul(card.f_frsize) < MIN_FREE_BYTES {
             return Err(io::ErrorKind::QuotaExceeded.into());
         }
         fs::create_dir(work)
@@ -308,21 +308,21 @@ impl Installer {
         };
         for peer in peers {
             let request = Request::get(format!("{WHEELS_PREFIX}{sha256}")).body(Body::empty());
-            let answer = timeout(
-                SILENCE,
+            let response = timeout(
+                IDLE_TIMEOUT,
                 self.0.bulk.request(peer, request.map_err(io::Error::other)?),
             )
             .await;
-            let body = match answer {
-                Ok(Ok(answer)) if answer.status() == StatusCode::OK => answer.into_body(),
+            let body = match response {
+                Ok(Ok(response)) if response.status() == StatusCode::OK => response.into_body(),
                 _ => continue,
             };
             let mut body = Limited::new(body, usize::try_from(MAX_WHEEL_BYTES).unwrap_or(usize::MAX));
             let (mut file, mut hasher) = (tokio::fs::File::create(path).await?, Sha256::new());
-            while let Ok(Some(Ok(frame))) = timeout(SILENCE, body.frame()).await {
-                let piece = frame.into_data().unwrap_or_default();
-                hasher.update(&piece);
-                file.write_all(&piece).await?;
+            while let Ok(Some(Ok(frame))) = timeout(IDLE_TIMEOUT, body.frame()).await {
+                let chunk = frame.into_data().unwrap_or_default();
+                hasher.update(&chunk);
+                file.write_all(&chunk).await?;
             }
             file.flush().await?;
             if hex(&hasher.finalize()) == sha256 {
@@ -334,17 +334,17 @@ impl Installer {
 }
 
 /// Returns the folders that any version of any function in `sources` imports from.
-fn listed(sources: &Path) -> BTreeSet<String> {
-    let below = |folder: PathBuf| {
+fn folders_in_use(sources: &Path) -> BTreeSet<String> {
+    let children = |folder: PathBuf| {
         fs::read_dir(folder)
             .into_iter()
             .flatten()
             .flatten()
             .map(|entry| entry.path())
     };
-    let versions = below(sources.to_owned()).flat_map(below);
+    let versions = children(sources.to_owned()).flat_map(children);
     let lists: Vec<String> = versions
-        .filter_map(|version| fs::read_to_string(version.join(LIST)).ok())
+        .filter_map(|version| fs::read_to_string(version.join(LIST_FILE)).ok())
         .collect();
     lists
         .iter()

@@ -12,7 +12,7 @@ use std::{
 
 use api::{
     FunctionName, Message, NodeId,
-    functions::secrets::{MAX_SECRET_BYTES, SECRETS_PATH, SecretsAnswer, SecretsRequest, check_name},
+    functions::secrets::{MAX_SECRET_BYTES, SECRETS_PATH, SecretsRequest, SecretsResponse, check_name},
     leader::sync::DesiredReplica,
     message,
 };
@@ -38,9 +38,9 @@ pub fn home(node: NodeId) -> PathBuf {
 pub(crate) fn wanted<'a>(desired: impl Iterator<Item = &'a DesiredReplica>) -> Needed<SecretFiles> {
     let mut wanted = Needed::<SecretFiles>::new();
     for replica in desired.filter(|replica| !replica.spec.secrets.is_empty()) {
-        let of_function = wanted.entry(replica.spec.name.clone()).or_default();
+        let versions = wanted.entry(replica.spec.name.clone()).or_default();
         for (name, version) in &replica.secrets {
-            let newest = of_function.entry(name.clone()).or_default();
+            let newest = versions.entry(name.clone()).or_default();
             *newest = (*newest).max(*version);
         }
     }
@@ -76,18 +76,18 @@ impl Kind for SecretFiles {
     const NAME: &'static str = "secrets";
     const PATH: &'static str = SECRETS_PATH;
     /// Allows for several secrets of the maximum size, with two digits per byte.
-    const MAX_ANSWER_BYTES: usize = 16 * MAX_SECRET_BYTES;
+    const MAX_RESPONSE_BYTES: usize = 16 * MAX_SECRET_BYTES;
     /// The version of each secret, by name.
     type Versions = BTreeMap<String, u64>;
     type Request = SecretsRequest;
-    type Answer = SecretsAnswer;
+    type Response = SecretsResponse;
 
     fn request(function: FunctionName) -> SecretsRequest {
         SecretsRequest { function }
     }
 
-    fn versions(answer: &SecretsAnswer) -> Self::Versions {
-        let secrets = answer.secrets.iter();
+    fn versions(response: &SecretsResponse) -> Self::Versions {
+        let secrets = response.secrets.iter();
         secrets
             .map(|(name, secret)| (name.clone(), secret.version))
             .collect()
@@ -108,9 +108,9 @@ impl Kind for SecretFiles {
         )
     }
 
-    fn missing(wanted: &Self::Versions, there: &Self::Versions) -> Option<Message> {
+    fn missing(wanted: &Self::Versions, present: &Self::Versions) -> Option<Message> {
         let is_missing =
-            |(name, version): &(&String, &u64)| there.get(*name).is_none_or(|there| there < version);
+            |(name, version): &(&String, &u64)| present.get(*name).is_none_or(|present| present < version);
         let missing = wanted.iter().find(is_missing);
         missing.map(|(name, _)| {
             message!(
@@ -122,8 +122,8 @@ impl Kind for SecretFiles {
     }
 
     /// Replaces each file atomically.
-    fn write(directory: &Path, answer: &SecretsAnswer) -> io::Result<()> {
-        let secrets = &answer.secrets;
+    fn write(directory: &Path, response: &SecretsResponse) -> io::Result<()> {
+        let secrets = &response.secrets;
         for (name, secret) in secrets {
             check_name(name).map_err(io::Error::other)?;
             publish_file(&directory.join(name), &secret.value.0)?;
@@ -145,17 +145,17 @@ mod tests {
 
     use std::os::unix::fs::MetadataExt;
 
-    use api::functions::secrets::{OpenSecret, SecretBytes};
+    use api::functions::secrets::{DecryptedSecret, SecretBytes};
 
     use super::*;
 
     fn write(directory: &Path, pairs: &[(&str, &str)]) -> io::Result<()> {
         let secret = |(name, value): &(&str, &str)| {
             let value = SecretBytes(value.as_bytes().to_vec());
-            ((*name).to_owned(), OpenSecret { version: 1, value })
+            ((*name).to_owned(), DecryptedSecret { version: 1, value })
         };
         let secrets = pairs.iter().map(secret).collect();
-        SecretFiles::write(directory, &SecretsAnswer { secrets })
+        SecretFiles::write(directory, &SecretsResponse { secrets })
     }
 
     #[test]
@@ -182,7 +182,7 @@ mod tests {
     #[test]
     fn a_secret_is_missing_until_the_wanted_version_arrives() {
         let versions = |version| BTreeMap::from([("api-key".to_owned(), version)]);
-        let missing = |there| SecretFiles::missing(&versions(7), &there);
+        let missing = |present| SecretFiles::missing(&versions(7), &present);
         let reason = Some("the secret api-key has not reached this Pi yet; retrying");
         assert_eq!(missing(BTreeMap::new()).as_deref(), reason);
         assert_eq!(missing(versions(6)).as_deref(), reason);

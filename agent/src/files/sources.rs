@@ -18,7 +18,7 @@ use std::{
 use api::{
     FunctionName, Message, NodeId,
     functions::source::{
-        DataFiles, MAX_SOURCE_BYTES, Runtime, SOURCE_PATH, SourceAnswer, SourceRequest, check_data_name,
+        DataFiles, MAX_SOURCE_BYTES, Runtime, SOURCE_PATH, SourceRequest, SourceResponse, check_data_name,
         folders,
     },
     leader::sync::DesiredReplica,
@@ -28,12 +28,12 @@ use api::{
 
 use crate::{
     engine::{EngineError, Progress, publish_file},
-    files::{FunctionFiles, Kind, Needed, data::Cache, in_memory, open_folder, packages},
+    files::{FunctionFiles, Kind, Needed, create_readable_dir, data::Cache, in_memory, packages},
 };
 
 /// The number of versions retained per function: the current one, then those in use, then the newest. Programs can take
 /// locks too, so versions in use count towards this limit.
-const KEPT_VERSIONS: usize = 4;
+const MAX_VERSIONS: usize = 4;
 
 /// Source code as files.
 #[derive(Debug)]
@@ -83,7 +83,7 @@ impl SourceCode {
                 Err(EngineError::Refused(reason)) if reason == packages::installing() => progress(reason),
                 result => return result,
             }
-            self.pause().await;
+            self.wait_before_retry().await;
         }
     }
 }
@@ -92,28 +92,28 @@ impl Kind for SourceFiles {
     const NAME: &'static str = "source code";
     const PATH: &'static str = SOURCE_PATH;
     /// Allows for the largest source code with half of it escaped, plus the file names.
-    const MAX_ANSWER_BYTES: usize = 4 * MAX_SOURCE_BYTES;
+    const MAX_RESPONSE_BYTES: usize = 4 * MAX_SOURCE_BYTES;
     type Versions = u64;
     type Request = SourceRequest;
-    type Answer = SourceAnswer;
+    type Response = SourceResponse;
 
     fn request(function: FunctionName) -> SourceRequest {
         SourceRequest { function }
     }
 
-    fn versions(answer: &SourceAnswer) -> u64 {
-        answer.version
+    fn versions(response: &SourceResponse) -> u64 {
+        response.version
     }
 
-    fn wheels(answer: &SourceAnswer) -> Option<&WheelsByTarget> {
-        answer.packages.as_ref()
+    fn wheels(response: &SourceResponse) -> Option<&WheelsByTarget> {
+        response.packages.as_ref()
     }
 
-    fn data(answer: &SourceAnswer) -> Option<&DataFiles> {
-        Some(&answer.data)
+    fn data(response: &SourceResponse) -> Option<&DataFiles> {
+        Some(&response.data)
     }
 
-    fn tidy(home: &Path) {
+    fn prune(home: &Path) {
         Cache::beside(home).sweep(&DataFiles::new());
     }
 
@@ -132,8 +132,8 @@ impl Kind for SourceFiles {
         )
     }
 
-    fn missing(wanted: &u64, there: &u64) -> Option<Message> {
-        (there < wanted).then(|| {
+    fn missing(wanted: &u64, present: &u64) -> Option<Message> {
+        (present < wanted).then(|| {
             message!(
                 "replicas.source-pending",
                 "the latest source code has not reached this Pi yet; retrying"
@@ -141,47 +141,50 @@ impl Kind for SourceFiles {
         })
     }
 
-    fn write(directory: &Path, answer: &SourceAnswer) -> io::Result<()> {
-        let version = directory.join(answer.version.to_string());
-        let wheels = answer.packages.as_ref().map(packages::folders).transpose();
+    fn write(directory: &Path, response: &SourceResponse) -> io::Result<()> {
+        let version = directory.join(response.version.to_string());
+        let wheels = response.packages.as_ref().map(packages::folders).transpose();
         let wheels = wheels.map_err(io::Error::other)?.unwrap_or_default();
         let list: String = wheels.into_values().map(|folder| folder + "\n").collect();
-        let listed = fs::read_to_string(version.join(packages::LIST)).unwrap_or_default();
+        let listed = fs::read_to_string(version.join(packages::LIST_FILE)).unwrap_or_default();
         let cache = Cache::beside(directory.parent().unwrap_or(directory));
         let inode = |path: PathBuf| fs::metadata(path).map(|found| found.ino()).ok();
-        let has_data = answer
+        let has_data = response
             .data
             .iter()
             .all(|(name, file)| inode(version.join(name)) == inode(cache.path(file)));
         // The node's previous bramble may have used the same version number for different code.
-        if !holds(&version, &answer.source.files) || listed != list || !has_data {
-            let unfinished = directory.join(".unfinished");
+        if !contains_files(&version, &response.source.files) || listed != list || !has_data {
+            let staging = directory.join(".unfinished");
             // Left over from an interrupted write.
-            remove(&unfinished)?;
-            open_folder(&unfinished)?;
-            for (name, text) in &answer.source.files {
-                write_readable(&place(&unfinished, name)?, text)?;
+            remove(&staging)?;
+            create_readable_dir(&staging)?;
+            for (name, text) in &response.source.files {
+                write_readable(&prepare_path(&staging, name)?, text)?;
             }
-            for (name, file) in &answer.data {
-                fs::hard_link(cache.path(file), place(&unfinished, name)?)?;
+            for (name, file) in &response.data {
+                fs::hard_link(cache.path(file), prepare_path(&staging, name)?)?;
             }
             if !list.is_empty() {
-                write_readable(&unfinished.join(packages::LIST), &list)?;
+                write_readable(&staging.join(packages::LIST_FILE), &list)?;
             }
             remove(&version)?;
-            fs::rename(&unfinished, &version)?;
+            fs::rename(&staging, &version)?;
         }
-        publish_file(&directory.join("current"), answer.version.to_string().as_bytes())?;
-        remove_old(directory, answer.version)
+        publish_file(
+            &directory.join("current"),
+            response.version.to_string().as_bytes(),
+        )?;
+        remove_old(directory, response.version)
     }
 }
 
-fn holds(directory: &Path, files: &BTreeMap<String, String>) -> bool {
-    let is_there = |(name, text): (&String, &String)| {
-        let there = fs::read(directory.join(name));
-        there.is_ok_and(|there| there == text.as_bytes())
+fn contains_files(directory: &Path, files: &BTreeMap<String, String>) -> bool {
+    let is_identical = |(name, text): (&String, &String)| {
+        let actual = fs::read(directory.join(name));
+        actual.is_ok_and(|actual| actual == text.as_bytes())
     };
-    files.iter().all(is_there)
+    files.iter().all(is_identical)
 }
 
 /// Removes a directory if it exists.
@@ -193,10 +196,10 @@ fn remove(directory: &Path) -> io::Result<()> {
 }
 
 /// Creates the folders for the file `name`, and returns its path.
-fn place(directory: &Path, name: &str) -> io::Result<PathBuf> {
+fn prepare_path(directory: &Path, name: &str) -> io::Result<PathBuf> {
     check_data_name(name).map_err(io::Error::other)?;
     for folder in folders(name) {
-        open_folder(&directory.join(folder))?;
+        create_readable_dir(&directory.join(folder))?;
     }
     Ok(directory.join(name))
 }
@@ -222,7 +225,7 @@ fn remove_old(directory: &Path, current: u64) -> io::Result<()> {
     }
     versions.retain(|version| *version != current);
     versions.sort_by_cached_key(|version| (is_in_use(&directory.join(version.to_string())), *version));
-    for old in versions.iter().rev().skip(KEPT_VERSIONS - 1) {
+    for old in versions.iter().rev().skip(MAX_VERSIONS - 1) {
         fs::remove_dir_all(directory.join(old.to_string()))?;
     }
     Ok(())
@@ -242,7 +245,7 @@ mod tests {
         };
         SourceFiles::write(
             directory,
-            &SourceAnswer {
+            &SourceResponse {
                 version,
                 source,
                 packages: None,

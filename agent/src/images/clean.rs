@@ -10,7 +10,7 @@ use api::functions::images::{ImageOrigin, built_in};
 
 /// An image that is stored on this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Stored {
+pub struct StoredImage {
     /// The engine's id for the image.
     pub id: String,
     /// The content hash, which is the same on all nodes.
@@ -20,7 +20,7 @@ pub struct Stored {
     /// The registry digests that it was fetched by.
     pub digests: BTreeSet<String>,
     /// Its origin, if Bramble added it.
-    pub brought: Option<ImageOrigin>,
+    pub origin: Option<ImageOrigin>,
     /// When it was last used, in seconds since 1970.
     pub last_used: i64,
     /// An upper bound on its size, because layers may be shared.
@@ -38,52 +38,56 @@ pub struct Disk {
 
 /// Images are removed when less than a tenth of the disk is free. This caps that threshold, so that a large, fairly
 /// full disk does not lose images.
-const LOW_AT_MOST: u64 = 1 << 30;
+const MAX_LOW_THRESHOLD: u64 = 1 << 30;
 
 impl Disk {
-    fn low(self) -> u64 {
-        (self.total_bytes / 10).min(LOW_AT_MOST)
+    fn low_threshold(self) -> u64 {
+        (self.total_bytes / 10).min(MAX_LOW_THRESHOLD)
     }
 
     /// Whether images should be removed.
     pub fn is_low(self) -> bool {
-        self.free_bytes < self.low()
+        self.free_bytes < self.low_threshold()
     }
 
     /// Returns the space to free. The target is 1.5 times the threshold, so that the disk does not immediately run low
     /// again.
-    fn missing(self) -> u64 {
-        (self.low() + self.low() / 2).saturating_sub(self.free_bytes)
+    fn bytes_to_free(self) -> u64 {
+        (self.low_threshold() + self.low_threshold() / 2).saturating_sub(self.free_bytes)
     }
 }
 
 /// Returns the images to remove, in order. `in_use` contains the ids, digests and content hashes of all images used by
 /// a local container or by any function.
-pub fn removals<'a>(stored: &'a [Stored], in_use: &BTreeSet<String>, disk: Disk) -> Vec<&'a Stored> {
+pub fn removals<'a>(
+    stored: &'a [StoredImage],
+    in_use: &BTreeSet<String>,
+    disk: Disk,
+) -> Vec<&'a StoredImage> {
     if !disk.is_low() {
         return Vec::new();
     }
-    let is_used = |image: &Stored| {
+    let is_used = |image: &StoredImage| {
         let digests = image.digests.iter().filter_map(|text| text.split_once('@'));
         let mut known = [image.id.as_str(), &image.content]
             .into_iter()
             .chain(digests.map(|(_, digest)| digest));
         known.any(|id| in_use.contains(id))
     };
-    let may_go = |image: &&Stored| {
-        matches!(image.brought, Some(ImageOrigin::Fetched | ImageOrigin::Copied))
+    let is_removable = |image: &&StoredImage| {
+        matches!(image.origin, Some(ImageOrigin::Fetched | ImageOrigin::Copied))
             && !image.names.iter().any(|name| built_in(name).is_some())
             && !is_used(image)
     };
-    let mut able: Vec<&Stored> = stored.iter().filter(may_go).collect();
-    able.sort_by_key(|image| (image.last_used, image.id.clone()));
-    let mut missing = disk.missing();
-    able.retain(|image| {
-        let goes = missing > 0;
-        missing = missing.saturating_sub(image.size_bytes);
-        goes
+    let mut candidates: Vec<&StoredImage> = stored.iter().filter(is_removable).collect();
+    candidates.sort_by_key(|image| (image.last_used, image.id.clone()));
+    let mut remaining = disk.bytes_to_free();
+    candidates.retain(|image| {
+        let should_remove = remaining > 0;
+        remaining = remaining.saturating_sub(image.size_bytes);
+        should_remove
     });
-    able
+    candidates
 }
 
 #[cfg(test)]
@@ -93,19 +97,19 @@ mod tests {
 
     const GB: u64 = 1_000_000_000;
 
-    fn stored(number: i64, brought: Option<ImageOrigin>) -> Stored {
-        Stored {
+    fn stored(number: i64, origin: Option<ImageOrigin>) -> StoredImage {
+        StoredImage {
             id: format!("sha256:{number}"),
             content: format!("sha256:c{number}"),
             names: BTreeSet::new(),
             digests: BTreeSet::new(),
-            brought,
+            origin,
             last_used: number,
             size_bytes: GB / 2,
         }
     }
 
-    fn ids(removals: &[&Stored]) -> Vec<String> {
+    fn ids(removals: &[&StoredImage]) -> Vec<String> {
         removals.iter().map(|image| image.id.clone()).collect()
     }
 
@@ -167,24 +171,24 @@ mod tests {
         ) {
             let disk = Disk { total_bytes: total, free_bytes: free.min(total) };
             let mut used = BTreeSet::new();
-            let all: Vec<Stored> = kinds.iter().enumerate().map(|(number, (kind, last_used, size, is_used))| {
-                let brought = [None, Some(ImageOrigin::Fetched), Some(ImageOrigin::Copied), Some(ImageOrigin::Pushed)];
+            let all: Vec<StoredImage> = kinds.iter().enumerate().map(|(number, (kind, last_used, size, is_used))| {
+                let origins = [None, Some(ImageOrigin::Fetched), Some(ImageOrigin::Copied), Some(ImageOrigin::Pushed)];
                 let id = i64::try_from(number).unwrap();
-                let image = Stored { last_used: *last_used, size_bytes: *size, ..stored(id, brought[usize::from(*kind)]) };
+                let image = StoredImage { last_used: *last_used, size_bytes: *size, ..stored(id, origins[usize::from(*kind)]) };
                 if *is_used { used.insert(image.id.clone()); }
                 image
             }).collect();
-            let gone = removals(&all, &used, disk);
-            for image in &gone {
-                prop_assert!(matches!(image.brought, Some(ImageOrigin::Fetched | ImageOrigin::Copied)));
+            let removed = removals(&all, &used, disk);
+            for image in &removed {
+                prop_assert!(matches!(image.origin, Some(ImageOrigin::Fetched | ImageOrigin::Copied)));
                 prop_assert!(!used.contains(&image.id));
             }
-            prop_assert!(gone.is_sorted_by_key(|image| image.last_used));
-            prop_assert!(disk.is_low() || gone.is_empty());
+            prop_assert!(removed.is_sorted_by_key(|image| image.last_used));
+            prop_assert!(disk.is_low() || removed.is_empty());
             // The last removal must have been necessary.
-            if let Some((_, before)) = gone.split_last() {
+            if let Some((_, before)) = removed.split_last() {
                 let freed: u64 = before.iter().map(|image| image.size_bytes).sum();
-                prop_assert!(freed < disk.missing());
+                prop_assert!(freed < disk.bytes_to_free());
             }
         }
     }

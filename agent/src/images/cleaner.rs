@@ -13,11 +13,11 @@ use super::{
 };
 
 /// The interval between disk checks, each of which is one system call.
-const LOOK: Duration = Duration::from_secs(60);
+const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Checks the disk periodically and frees space, until `stop` is cancelled.
 pub(crate) async fn run(image_store: &dyn ImageStore, sources: Sources, stop: CancellationToken) {
-    let mut tick = interval(LOOK);
+    let mut tick = interval(CHECK_INTERVAL);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tokio::select! {
@@ -28,13 +28,13 @@ pub(crate) async fn run(image_store: &dyn ImageStore, sources: Sources, stop: Ca
             continue;
         };
         // Without a leader to report the images in use, no image is known to be unused.
-        let Some(used) = sources.used().await else {
+        let Some(used) = sources.used_images().await else {
             continue;
         };
         let cleaned = make_room(image_store, &used.ids, disk).await;
         if !cleaned.images.is_empty() {
             info!(images = ?cleaned.images, bytes = cleaned.freed_bytes, "removed images to free space");
-            sources.cleaned(&cleaned).await;
+            sources.report_cleaned(&cleaned).await;
         }
     }
 }

@@ -19,25 +19,25 @@ use transport::BoxError;
 use super::Bytestream;
 
 /// The number of archive chunks, of a few kilobytes each, that are buffered for the engine.
-const PIECES: usize = 16;
+const BUFFERED_CHUNKS: usize = 16;
 
 /// The time after which a stalled transfer fails.
-const STALL: Duration = Duration::from_secs(60);
+const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The number of consecutive failures after which the copy is abandoned. The replica's start is retried later.
 const MAX_FAILURES: u32 = 8;
 
 /// The initial and maximum delay after a failure. The delay doubles each time.
-const PAUSE: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(5));
+const RETRY_DELAYS: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(5));
 
 /// The delay before retrying a node that is busy sending the image to others.
 const BUSY_PAUSE: Duration = Duration::from_secs(1);
 
 /// The maximum number of attempts from the first byte. A copy restarts when no node can resume it.
-const MAX_BEGINNINGS: u32 = 3;
+const MAX_ATTEMPTS: u32 = 3;
 
 /// The minimum interval between progress reports, and their minimum step in percent.
-const TELL: (Duration, u64) = (Duration::from_secs(1), 5);
+const PROGRESS_LIMITS: (Duration, u64) = (Duration::from_secs(1), 5);
 
 /// The part of an archive that starts at a given offset.
 pub struct ArchivePart {
@@ -53,7 +53,7 @@ pub struct ArchivePart {
 
 impl std::fmt::Debug for ArchivePart {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Part")
+        f.debug_struct("ArchivePart")
             .field("node", &self.node)
             .finish_non_exhaustive()
     }
@@ -67,7 +67,7 @@ pub enum Refused {
     /// The node no longer has the image.
     NotHeld,
     /// The node's archive starts with different bytes.
-    Differs,
+    PrefixMismatch,
     /// The node is unreachable, or its engine failed.
     Failed(Message),
 }
@@ -75,7 +75,7 @@ pub enum Refused {
 /// The nodes that hold one image.
 pub trait Holders: Send + Sync {
     /// Returns the current holders, in the order in which to try them.
-    fn now(&self) -> Vec<NodeId>;
+    fn current(&self) -> Vec<NodeId>;
 
     /// Requests the archive from `holder`, starting at `offset`. The preceding bytes must have the given SHA-256.
     fn open(
@@ -107,9 +107,9 @@ pub enum CopyError<E> {
 }
 
 /// The reason why sending to the engine stopped early.
-enum Ended {
+enum FeedError {
     /// The archive has to be restarted.
-    Differs,
+    PrefixMismatch,
     /// The engine stopped reading, and reports the reason itself.
     Closed,
     GaveUp(Message),
@@ -128,20 +128,23 @@ pub async fn copy<T, E, F>(
 where
     F: Future<Output = Result<T, E>>,
 {
-    for _ in 0..MAX_BEGINNINGS {
-        let (give, take) = mpsc::channel(PIECES);
-        let taken = stream::unfold(take, |mut take| async move {
-            let piece: Result<Bytes, BoxError> = take.recv().await?;
-            Some((piece, take))
+    for _ in 0..MAX_ATTEMPTS {
+        let (sender, receiver) = mpsc::channel(BUFFERED_CHUNKS);
+        let archive = stream::unfold(receiver, |mut receiver| async move {
+            let chunk: Result<Bytes, BoxError> = receiver.recv().await?;
+            Some((chunk, receiver))
         });
         let mut copied = Copied::default();
-        let (fed, loaded) = tokio::join!(feed(holders, give, &mut copied, progress), load(Box::pin(taken)));
+        let (fed, loaded) = tokio::join!(
+            feed(holders, sender, &mut copied, progress),
+            load(Box::pin(archive))
+        );
         match (fed, loaded) {
             (Ok(()), Ok(loaded)) => return Ok((loaded, copied)),
-            (Err(Ended::Differs), _) => info!("no node can resume the transfer; starting again"),
-            (Err(Ended::GaveUp(reason)), _) => return Err(CopyError::GaveUp(reason)),
-            (Ok(()) | Err(Ended::Closed), Err(error)) => return Err(CopyError::Engine(error)),
-            (Err(Ended::Closed), Ok(_)) => {
+            (Err(FeedError::PrefixMismatch), _) => info!("no node can resume the transfer; starting again"),
+            (Err(FeedError::GaveUp(reason)), _) => return Err(CopyError::GaveUp(reason)),
+            (Ok(()) | Err(FeedError::Closed), Err(error)) => return Err(CopyError::Engine(error)),
+            (Err(FeedError::Closed), Ok(_)) => {
                 return Err(CopyError::GaveUp(message!(
                     "images.copy-engine-stopped",
                     "the engine stopped reading before the end of the archive"
@@ -159,32 +162,32 @@ where
 /// engine never mistakes a partial archive for a complete one.
 async fn feed(
     holders: &impl Holders,
-    give: mpsc::Sender<Result<Bytes, BoxError>>,
+    sender: mpsc::Sender<Result<Bytes, BoxError>>,
     copied: &mut Copied,
     progress: &(dyn Fn(&str, u64) + Send + Sync),
-) -> Result<(), Ended> {
-    let ended = feed_all(holders, &give, copied, progress).await;
-    if ended.is_err() {
+) -> Result<(), FeedError> {
+    let result = feed_all(holders, &sender, copied, progress).await;
+    if result.is_err() {
         // The receiver is gone if the engine finished first.
-        _ = give.send(Err("the archive is incomplete".into())).await;
+        _ = sender.send(Err("the archive is incomplete".into())).await;
     }
-    ended
+    result
 }
 
 async fn feed_all(
     holders: &impl Holders,
-    give: &mpsc::Sender<Result<Bytes, BoxError>>,
+    sender: &mpsc::Sender<Result<Bytes, BoxError>>,
     copied: &mut Copied,
     progress: &(dyn Fn(&str, u64) + Send + Sync),
-) -> Result<(), Ended> {
+) -> Result<(), FeedError> {
     let mut hash = Sha256::new();
     let mut sent = 0_u64;
     let mut failures = 0;
-    let mut turn = 0;
-    let mut teller = ProgressReporter::new(progress);
+    let mut attempt = 0;
+    let mut reporter = ProgressReporter::new(progress);
     loop {
-        let all = holders.now();
-        let why = match all.get(turn % all.len().max(1)) {
+        let nodes = holders.current();
+        let reason = match nodes.get(attempt % nodes.len().max(1)) {
             None => message!("images.copy-no-holder", "no running node has it"),
             Some(holder) => {
                 let prefix = hex(&hash.clone().finalize());
@@ -203,14 +206,14 @@ async fn feed_all(
                             info!(from = part.node, at = sent, "resumed copying an image");
                         }
                         loop {
-                            match timeout(STALL, part.bytes.next()).await {
+                            match timeout(STALL_TIMEOUT, part.bytes.next()).await {
                                 Ok(None) => return Ok(()),
-                                Ok(Some(Ok(piece))) => {
-                                    hash.update(&piece);
-                                    sent += u64::try_from(piece.len()).unwrap_or(0);
+                                Ok(Some(Ok(chunk))) => {
+                                    hash.update(&chunk);
+                                    sent += u64::try_from(chunk.len()).unwrap_or(0);
                                     failures = 0;
-                                    give.send(Ok(piece)).await.map_err(|_| Ended::Closed)?;
-                                    teller.tell(&part.node, sent, part.size_bytes);
+                                    sender.send(Ok(chunk)).await.map_err(|_| FeedError::Closed)?;
+                                    reporter.report(&part.node, sent, part.size_bytes);
                                 }
                                 Ok(Some(Err(error))) => {
                                     break message!(
@@ -231,47 +234,56 @@ async fn feed_all(
                         }
                     }
                     Err(Refused::Busy) => {
-                        turn += 1;
+                        attempt += 1;
                         sleep(BUSY_PAUSE).await;
                         continue;
                     }
-                    Err(Refused::Differs) => return Err(Ended::Differs),
+                    Err(Refused::PrefixMismatch) => return Err(FeedError::PrefixMismatch),
                     Err(Refused::NotHeld) => message!("images.copy-gone", "the node no longer has it"),
-                    Err(Refused::Failed(why)) => why,
+                    Err(Refused::Failed(reason)) => reason,
                 }
             }
         };
-        if give.is_closed() {
-            return Err(Ended::Closed);
+        if sender.is_closed() {
+            return Err(FeedError::Closed);
         }
-        turn += 1;
+        attempt += 1;
         failures += 1;
         if failures >= MAX_FAILURES {
-            return Err(Ended::GaveUp(why));
+            return Err(FeedError::GaveUp(reason));
         }
-        info!(%why, at = sent, "copying an image was interrupted");
-        sleep(PAUSE.0.saturating_mul(1 << failures.min(16)).min(PAUSE.1)).await;
+        info!(why = %reason, at = sent, "copying an image was interrupted");
+        sleep(
+            RETRY_DELAYS
+                .0
+                .saturating_mul(1 << failures.min(16))
+                .min(RETRY_DELAYS.1),
+        )
+        .await;
     }
 }
 
 /// Reports progress, at a limited rate.
 struct ProgressReporter<'a> {
     progress: &'a (dyn Fn(&str, u64) + Send + Sync),
-    told: Option<(u64, Instant)>,
+    last_report: Option<(u64, Instant)>,
 }
 
 impl<'a> ProgressReporter<'a> {
     fn new(progress: &'a (dyn Fn(&str, u64) + Send + Sync)) -> Self {
-        Self { progress, told: None }
+        Self {
+            progress,
+            last_report: None,
+        }
     }
 
-    fn tell(&mut self, node: &str, sent: u64, of: u64) {
-        let percent = (sent.saturating_mul(100) / of.max(1)).min(99);
-        let worth_it = self
-            .told
-            .is_none_or(|(told, when)| percent >= told + TELL.1 && when.elapsed() >= TELL.0);
-        if worth_it {
-            self.told = Some((percent, Instant::now()));
+    fn report(&mut self, node: &str, sent: u64, total: u64) {
+        let percent = (sent.saturating_mul(100) / total.max(1)).min(99);
+        let should_report = self.last_report.is_none_or(|(reported, reported_at)| {
+            percent >= reported + PROGRESS_LIMITS.1 && reported_at.elapsed() >= PROGRESS_LIMITS.0
+        });
+        if should_report {
+            self.last_report = Some((percent, Instant::now()));
             (self.progress)(node, percent);
         }
     }
@@ -286,51 +298,51 @@ mod tests {
     use crate::images::export::{ResumeError, resume};
 
     /// Holders of one archive, each with its own faults.
-    struct Fakes {
+    struct FakeHolders {
         archive: Vec<u8>,
         /// The holders' behaviour at each request; the last one is repeated.
-        scripts: Mutex<Vec<(NodeId, Vec<Does>)>>,
-        asked: Mutex<Vec<(NodeId, u64)>>,
+        scripts: Mutex<Vec<(NodeId, Vec<Behaviour>)>>,
+        requests: Mutex<Vec<(NodeId, u64)>>,
     }
 
     #[derive(Clone)]
-    enum Does {
+    enum Behaviour {
         /// Sends this many bytes, then disconnects unless the archive is complete.
-        Gives(usize),
+        Sends(usize),
         Refuses(Refused),
         /// Sends entirely different bytes.
-        GivesOther(Vec<u8>),
+        SendsOtherBytes(Vec<u8>),
         /// Sends an image with other content.
-        IsOther,
+        SendsOtherImage,
     }
 
     const ALL: usize = usize::MAX;
 
-    fn quietly(_: &str, _: u64) {}
+    fn ignore_progress(_: &str, _: u64) {}
 
     fn node(number: u128) -> NodeId {
         NodeId::from_number(number)
     }
 
-    fn fakes(scripts: &[(u128, &[Does])]) -> Fakes {
+    fn fakes(scripts: &[(u128, &[Behaviour])]) -> FakeHolders {
         let scripts = scripts
             .iter()
-            .map(|(number, does)| (node(*number), does.to_vec()));
-        Fakes {
+            .map(|(number, behaviours)| (node(*number), behaviours.to_vec()));
+        FakeHolders {
             archive: (0..10_000_u32).flat_map(u32::to_le_bytes).collect(),
             scripts: Mutex::new(scripts.collect()),
-            asked: Mutex::default(),
+            requests: Mutex::default(),
         }
     }
 
-    impl Holders for Fakes {
-        fn now(&self) -> Vec<NodeId> {
+    impl Holders for FakeHolders {
+        fn current(&self) -> Vec<NodeId> {
             self.scripts.lock().iter().map(|(node, _)| *node).collect()
         }
 
         async fn open(&self, holder: NodeId, offset: u64, prefix: &str) -> Result<ArchivePart, Refused> {
-            self.asked.lock().push((holder, offset));
-            let does = {
+            self.requests.lock().push((holder, offset));
+            let behaviour = {
                 let mut scripts = self.scripts.lock();
                 let (_, script) = scripts.iter_mut().find(|(node, _)| *node == holder).unwrap();
                 if script.len() > 1 {
@@ -339,32 +351,32 @@ mod tests {
                     script[0].clone()
                 }
             };
-            let (archive, limit, content) = match does {
-                Does::Gives(limit) => (self.archive.clone(), limit, "content"),
-                Does::GivesOther(other) => (other, ALL, "content"),
-                Does::IsOther => (self.archive.clone(), ALL, "other"),
-                Does::Refuses(refused) => return Err(refused),
+            let (archive, limit, content) = match behaviour {
+                Behaviour::Sends(limit) => (self.archive.clone(), limit, "content"),
+                Behaviour::SendsOtherBytes(other) => (other, ALL, "content"),
+                Behaviour::SendsOtherImage => (self.archive.clone(), ALL, "other"),
+                Behaviour::Refuses(refused) => return Err(refused),
             };
-            let pieces: Vec<Result<Bytes, BoxError>> = archive
+            let chunks: Vec<Result<Bytes, BoxError>> = archive
                 .chunks(777)
-                .map(|piece| Ok(Bytes::copy_from_slice(piece)))
+                .map(|chunk| Ok(Bytes::copy_from_slice(chunk)))
                 .collect();
             let size_bytes = archive.len() as u64;
-            let bytes = resume(Box::pin(stream::iter(pieces)), offset, prefix).await;
+            let bytes = resume(Box::pin(stream::iter(chunks)), offset, prefix).await;
             let bytes = bytes.map_err(|error| match error {
-                ResumeError::Differs => Refused::Differs,
+                ResumeError::PrefixMismatch => Refused::PrefixMismatch,
                 ResumeError::Engine(_) => Refused::NotHeld,
             })?;
             let is_cut = limit < usize::try_from(size_bytes - offset).unwrap();
             let mut left = limit;
-            let cut = bytes.map(move |piece| {
-                let piece = piece?;
+            let cut = bytes.map(move |chunk| {
+                let chunk = chunk?;
                 if left == 0 {
                     return Err("cut".into());
                 }
-                let given = left.min(piece.len());
-                left -= given;
-                Ok(piece.slice(..given))
+                let length = left.min(chunk.len());
+                left -= length;
+                Ok(chunk.slice(..length))
             });
             Ok(ArchivePart {
                 node: format!("pi-{holder}"),
@@ -375,33 +387,37 @@ mod tests {
         }
     }
 
-    async fn copied(fakes: &Fakes) -> Result<(Vec<u8>, Copied), CopyError<String>> {
+    async fn run_copy(fakes: &FakeHolders) -> Result<(Vec<u8>, Copied), CopyError<String>> {
         let load = |archive: Bytestream| async {
-            let pieces: Result<Vec<Bytes>, BoxError> = archive.try_collect().await;
-            pieces
-                .map(|pieces| pieces.concat())
+            let chunks: Result<Vec<Bytes>, BoxError> = archive.try_collect().await;
+            chunks
+                .map(|chunks| chunks.concat())
                 .map_err(|error| error.to_string())
         };
-        copy(fakes, load, &quietly).await
+        copy(fakes, load, &ignore_progress).await
     }
 
     #[tokio::test(start_paused = true)]
     async fn an_archive_is_copied_completely() {
-        let fakes = fakes(&[(1, &[Does::Gives(ALL)])]);
-        let (bytes, copied) = copied(&fakes).await.unwrap();
+        let fakes = fakes(&[(1, &[Behaviour::Sends(ALL)])]);
+        let (bytes, copied) = run_copy(&fakes).await.unwrap();
         assert_eq!(bytes, fakes.archive);
         assert_eq!(copied.content, "content");
     }
 
     #[tokio::test(start_paused = true)]
     async fn an_interrupted_copy_resumes_from_any_holder() {
-        let cuts = [Does::Gives(5000), Does::Gives(777), Does::Gives(ALL)];
-        let fakes = fakes(&[(1, &cuts), (2, &[Does::Gives(10_000)])]);
-        let (bytes, _) = copied(&fakes).await.unwrap();
+        let cuts = [
+            Behaviour::Sends(5000),
+            Behaviour::Sends(777),
+            Behaviour::Sends(ALL),
+        ];
+        let fakes = fakes(&[(1, &cuts), (2, &[Behaviour::Sends(10_000)])]);
+        let (bytes, _) = run_copy(&fakes).await.unwrap();
         assert_eq!(bytes, fakes.archive);
-        let asked = fakes.asked.lock().clone();
+        let requests = fakes.requests.lock().clone();
         assert_eq!(
-            asked,
+            requests,
             [
                 (node(1), 0),
                 (node(2), 5000),
@@ -416,10 +432,10 @@ mod tests {
     async fn a_holder_with_different_bytes_does_not_resume_the_copy() {
         let other = vec![7; 30_000];
         let fakes = fakes(&[
-            (1, &[Does::Gives(5000), Does::Gives(ALL)]),
-            (2, &[Does::GivesOther(other)]),
+            (1, &[Behaviour::Sends(5000), Behaviour::Sends(ALL)]),
+            (2, &[Behaviour::SendsOtherBytes(other)]),
         ]);
-        let (bytes, _) = copied(&fakes).await.unwrap();
+        let (bytes, _) = run_copy(&fakes).await.unwrap();
         assert_eq!(
             bytes, fakes.archive,
             "the copy should restart without mixing archives"
@@ -428,35 +444,38 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_holder_with_a_different_image_is_skipped() {
-        let fakes = fakes(&[(1, &[Does::Gives(5000), Does::Gives(ALL)]), (2, &[Does::IsOther])]);
-        assert_eq!(copied(&fakes).await.unwrap().0, fakes.archive);
+        let fakes = fakes(&[
+            (1, &[Behaviour::Sends(5000), Behaviour::Sends(ALL)]),
+            (2, &[Behaviour::SendsOtherImage]),
+        ]);
+        assert_eq!(run_copy(&fakes).await.unwrap().0, fakes.archive);
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_busy_holder_is_retried_without_counting_a_failure() {
-        let mut script = vec![Does::Refuses(Refused::Busy); 100];
-        script.push(Does::Gives(ALL));
+        let mut script = vec![Behaviour::Refuses(Refused::Busy); 100];
+        script.push(Behaviour::Sends(ALL));
         let fakes = fakes(&[(1, &script)]);
-        assert_eq!(copied(&fakes).await.unwrap().0, fakes.archive);
+        assert_eq!(run_copy(&fakes).await.unwrap().0, fakes.archive);
     }
 
     #[tokio::test(start_paused = true)]
     async fn the_copy_fails_with_a_reason_if_no_holder_sends_the_image() {
-        let gone = Does::Refuses(Refused::Failed("pi-1 cannot be reached".into()));
-        let refused = copied(&fakes(&[(1, &[gone])])).await.unwrap_err();
+        let gone = Behaviour::Refuses(Refused::Failed("pi-1 cannot be reached".into()));
+        let refused = run_copy(&fakes(&[(1, &[gone])])).await.unwrap_err();
         assert_eq!(refused.to_string(), "pi-1 cannot be reached");
-        let nobody = copied(&fakes(&[])).await.unwrap_err();
-        assert_eq!(nobody.to_string(), "no running node has it");
+        let no_holders = run_copy(&fakes(&[])).await.unwrap_err();
+        assert_eq!(no_holders.to_string(), "no running node has it");
     }
 
     #[tokio::test(start_paused = true)]
     async fn an_engine_error_ends_the_copy() {
-        let fakes = fakes(&[(1, &[Does::Gives(ALL)])]);
+        let fakes = fakes(&[(1, &[Behaviour::Sends(ALL)])]);
         let load = |mut archive: Bytestream| async move {
             archive.next().await;
             Err::<(), _>("the card is full".to_owned())
         };
-        let error = copy(&fakes, load, &quietly).await.unwrap_err();
+        let error = copy(&fakes, load, &ignore_progress).await.unwrap_err();
         assert!(matches!(error, CopyError::Engine(reason) if reason == "the card is full"));
     }
 
@@ -470,12 +489,12 @@ mod tests {
                 .unwrap();
             let (odd, even): (Vec<_>, Vec<_>) = cuts.iter().enumerate().partition(|(n, _)| n % 2 == 1);
             let script = |cuts: Vec<(usize, &usize)>| {
-                let cuts = cuts.into_iter().map(|(_, cut)| Does::Gives(*cut));
-                cuts.chain([Does::Gives(ALL)]).collect::<Vec<_>>()
+                let cuts = cuts.into_iter().map(|(_, cut)| Behaviour::Sends(*cut));
+                cuts.chain([Behaviour::Sends(ALL)]).collect::<Vec<_>>()
             };
             let (odd, even) = (script(odd), script(even));
             let fakes = fakes(&[(1, &odd), (2, &even)]);
-            let (bytes, _) = runtime.block_on(copied(&fakes)).unwrap();
+            let (bytes, _) = runtime.block_on(run_copy(&fakes)).unwrap();
             assert!(bytes == fakes.archive);
         }
     }

@@ -13,7 +13,7 @@ use super::Bytestream;
 pub enum ResumeError {
     /// The archive differs from the bytes already received, so the transfer must restart.
     #[error("the start of the archive has changed")]
-    Differs,
+    PrefixMismatch,
     /// The engine failed.
     #[error("the engine cannot export the image")]
     Engine(#[source] BoxError),
@@ -29,18 +29,18 @@ pub async fn resume(mut archive: Bytestream, offset: u64, prefix: &str) -> Resul
     let mut left = offset;
     let mut rest = Bytes::new();
     while left > 0 {
-        let Some(piece) = archive.next().await else {
-            return Err(ResumeError::Differs);
+        let Some(chunk) = archive.next().await else {
+            return Err(ResumeError::PrefixMismatch);
         };
-        let mut piece = piece.map_err(ResumeError::Engine)?;
-        let skipped = usize::try_from(left).unwrap_or(usize::MAX).min(piece.len());
-        hash.update(&piece[..skipped]);
-        piece.advance(skipped);
+        let mut chunk = chunk.map_err(ResumeError::Engine)?;
+        let skipped = usize::try_from(left).unwrap_or(usize::MAX).min(chunk.len());
+        hash.update(&chunk[..skipped]);
+        chunk.advance(skipped);
         left -= u64::try_from(skipped).unwrap_or(left);
-        rest = piece;
+        rest = chunk;
     }
     if offset > 0 && hex(&hash.finalize()) != prefix {
-        return Err(ResumeError::Differs);
+        return Err(ResumeError::PrefixMismatch);
     }
     let first = (!rest.is_empty()).then_some(Ok(rest));
     Ok(Box::pin(futures_util::stream::iter(first).chain(archive)))
@@ -51,23 +51,23 @@ mod tests {
     use super::*;
     use futures_util::{TryStreamExt, stream};
 
-    fn archive(pieces: &[&'static str]) -> Bytestream {
-        let pieces: Vec<_> = pieces
+    fn archive(chunks: &[&'static str]) -> Bytestream {
+        let chunks: Vec<_> = chunks
             .iter()
-            .map(|piece| Ok(Bytes::from_static(piece.as_bytes())))
+            .map(|chunk| Ok(Bytes::from_static(chunk.as_bytes())))
             .collect();
-        Box::pin(stream::iter(pieces))
+        Box::pin(stream::iter(chunks))
     }
 
     fn sha256(text: &str) -> String {
         hex(&Sha256::digest(text))
     }
 
-    async fn whole(archive: Bytestream) -> String {
-        let pieces: Vec<Bytes> = archive.try_collect().await.unwrap();
-        pieces
+    async fn read_to_string(archive: Bytestream) -> String {
+        let chunks: Vec<Bytes> = archive.try_collect().await.unwrap();
+        chunks
             .iter()
-            .map(|piece| std::str::from_utf8(piece).unwrap())
+            .map(|chunk| std::str::from_utf8(chunk).unwrap())
             .collect()
     }
 
@@ -82,15 +82,15 @@ mod tests {
             )
             .await
             .unwrap();
-            assert_eq!(whole(rest).await, text[cut..]);
+            assert_eq!(read_to_string(rest).await, text[cut..]);
         }
     }
 
     #[tokio::test]
     async fn a_different_prefix_is_detected() {
         let other = resume(archive(&["hello"]), 3, &sha256("hal")).await;
-        assert!(matches!(other, Err(ResumeError::Differs)));
+        assert!(matches!(other, Err(ResumeError::PrefixMismatch)));
         let shorter = resume(archive(&["he"]), 3, &sha256("hel")).await;
-        assert!(matches!(shorter, Err(ResumeError::Differs)));
+        assert!(matches!(shorter, Err(ResumeError::PrefixMismatch)));
     }
 }

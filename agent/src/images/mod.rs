@@ -41,14 +41,14 @@ pub use store::{Export, ImageStore, Inventory, LoadError};
 pub type Bytestream = Pin<Box<dyn Stream<Item = Result<Bytes, BoxError>> + Send>>;
 
 /// Converts an HTTP body into a stream of its data.
-pub(crate) fn data_of<B>(body: B) -> Bytestream
+pub(crate) fn body_stream<B>(body: B) -> Bytestream
 where
     B: http_body::Body<Data = Bytes> + Send + 'static,
     B::Error: Into<BoxError>,
 {
     Box::pin(BodyStream::new(body).filter_map(|frame| {
-        let piece: Result<_, BoxError> = frame.map(|frame| frame.into_data().ok()).map_err(Into::into);
-        ready(piece.transpose())
+        let chunk: Result<_, BoxError> = frame.map(|frame| frame.into_data().ok()).map_err(Into::into);
+        ready(chunk.transpose())
     }))
 }
 
@@ -81,10 +81,10 @@ impl NeededImage {
     }
 
     /// Returns whether `image` is the needed image.
-    pub fn is(&self, held: &api::functions::images::HeldImage) -> bool {
-        let digests = || held.digests.iter().filter_map(|text| text.split_once('@'));
+    pub fn matches(&self, image: &api::functions::images::HeldImage) -> bool {
+        let digests = || image.digests.iter().filter_map(|text| text.split_once('@'));
         let known = |id: &str| self.ids.contains(id);
-        held.platform == self.platform
-            && (known(&held.id) || known(&held.content) || digests().any(|(_, digest)| known(digest)))
+        image.platform == self.platform
+            && (known(&image.id) || known(&image.content) || digests().any(|(_, digest)| known(digest)))
     }
 }

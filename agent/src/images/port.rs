@@ -24,7 +24,7 @@ use tracing::{info, warn};
 use transport::BoxError;
 
 use super::{
-    Bytestream, ImageBuilder, ImageStore, LoadError, NeededImage, Sources, data_of,
+    Bytestream, ImageBuilder, ImageStore, LoadError, NeededImage, Sources, body_stream,
     export::{ResumeError, resume},
     listing::ImageLister,
     query::value,
@@ -32,17 +32,17 @@ use super::{
 };
 
 /// The maximum number of images sent concurrently. More would not make the card read any faster.
-const AT_ONCE: usize = 2;
+const MAX_CONCURRENT_EXPORTS: usize = 2;
 
 /// How long an export request waits for a permit before the requester must try another node. By then, the first
 /// receivers have the image too.
-const TURN: Duration = Duration::from_secs(5);
+const PERMIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The time after which a receiver that accepts no data is dropped.
-const STALL: Duration = Duration::from_secs(60);
+const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The number of archive chunks or build log lines buffered for the network.
-const PIECES: usize = 8;
+const BUFFERED_CHUNKS: usize = 8;
 
 /// Serves this node's images. Clones share the same state.
 #[derive(Clone, Debug)]
@@ -54,7 +54,7 @@ pub struct ImagePort {
     sources: Sources,
     /// Provides this node's name.
     gateway: Gateway,
-    turns: Arc<Semaphore>,
+    export_permits: Arc<Semaphore>,
 }
 
 impl ImagePort {
@@ -71,7 +71,7 @@ impl ImagePort {
             lister,
             sources,
             gateway,
-            turns: Arc::new(Semaphore::new(AT_ONCE)),
+            export_permits: Arc::new(Semaphore::new(MAX_CONCURRENT_EXPORTS)),
         }
     }
 
@@ -79,7 +79,7 @@ impl ImagePort {
     ///
     /// # Errors
     /// Returns the unchanged request if it is not about this node's images.
-    pub async fn answer<B>(&self, from: NodeId, request: Request<B>) -> Result<Response<Body>, Request<B>>
+    pub async fn handle<B>(&self, from: NodeId, request: Request<B>) -> Result<Response<Body>, Request<B>>
     where
         B: http_body::Body<Data = Bytes> + Send + 'static,
         B::Error: Into<BoxError>,
@@ -115,11 +115,11 @@ impl ImagePort {
                 Err(error) => self.error_response(StatusCode::CONFLICT, error),
             });
         }
-        let builds = path == BUILD_PATH;
+        let is_build = path == BUILD_PATH;
         let length = request.headers().get(header::CONTENT_LENGTH);
         let length = length.and_then(|length| length.to_str().ok()?.parse().ok());
-        let body = data_of(request.into_body());
-        Ok(if builds {
+        let body = body_stream(request.into_body());
+        Ok(if is_build {
             build(builder.clone(), body)
         } else {
             self.load(image_store, length, body).await
@@ -159,7 +159,7 @@ impl ImagePort {
                 warn!(%error, "rejected an image archive");
                 let status = match error {
                     LoadError::Archive(_) => StatusCode::BAD_REQUEST,
-                    LoadError::NoRoom(_) => StatusCode::INSUFFICIENT_STORAGE,
+                    LoadError::NoSpace(_) => StatusCode::INSUFFICIENT_STORAGE,
                     LoadError::Engine(_) => StatusCode::BAD_GATEWAY,
                 };
                 self.error_response(status, error.message())
@@ -186,7 +186,8 @@ impl ImagePort {
                 .collect(),
             content: None,
         };
-        let Ok(Ok(turn)) = timeout(TURN, self.turns.clone().acquire_owned()).await else {
+        let Ok(Ok(permit)) = timeout(PERMIT_TIMEOUT, self.export_permits.clone().acquire_owned()).await
+        else {
             return text_response(
                 StatusCode::SERVICE_UNAVAILABLE,
                 "this node is busy serving other nodes",
@@ -200,7 +201,7 @@ impl ImagePort {
         let archive = resume(archive, offset, value(query, "prefix").unwrap_or_default());
         let archive = match archive.await {
             Ok(archive) => archive,
-            Err(ResumeError::Differs) => {
+            Err(ResumeError::PrefixMismatch) => {
                 return text_response(StatusCode::CONFLICT, "the start of the archive does not match");
             }
             Err(ResumeError::Engine(error)) => {
@@ -208,7 +209,7 @@ impl ImagePort {
             }
         };
         info!(image = held.id, offset, "sending an image");
-        let body = StreamBody::new(pumped(archive, turn).map(|piece| piece.map(http_body::Frame::data)));
+        let body = StreamBody::new(forward(archive, permit).map(|chunk| chunk.map(http_body::Frame::data)));
         let mut response = Response::new(Body::other(body));
         let headers = [
             (NODE_HEADER, self.gateway.name()),
@@ -226,8 +227,8 @@ impl ImagePort {
 
 /// Starts the build that `request` describes, and responds with one line per event. Disconnecting cancels the build.
 fn build(builder: Arc<dyn ImageBuilder>, request: Bytestream) -> Response<Body> {
-    let (news, lines) = mpsc::channel(PIECES);
-    tokio::spawn(async move { builder.build(request, news).await });
+    let (events, lines) = mpsc::channel(BUFFERED_CHUNKS);
+    tokio::spawn(async move { builder.build(request, events).await });
     let lines = stream::unfold(lines, |mut lines| async {
         let mut line = lines.recv().await?.to_line();
         line.push(b'\n');
@@ -247,24 +248,27 @@ fn json(value: &impl Versioned) -> Response<Body> {
 }
 
 /// Streams `archive` as fast as the receiver reads, and then releases `permit`. Gives up on a receiver that stalls.
-fn pumped(mut archive: Bytestream, turn: OwnedSemaphorePermit) -> Bytestream {
-    let (give, take) = mpsc::channel(PIECES);
+fn forward(mut archive: Bytestream, permit: OwnedSemaphorePermit) -> Bytestream {
+    let (sender, receiver) = mpsc::channel(BUFFERED_CHUNKS);
     tokio::spawn(async move {
-        let _turn = turn;
-        while let Some(piece) = archive.next().await {
-            if !matches!(timeout(STALL, give.send(piece)).await, Ok(Ok(()))) {
+        let _permit = permit;
+        while let Some(chunk) = archive.next().await {
+            if !matches!(timeout(STALL_TIMEOUT, sender.send(chunk)).await, Ok(Ok(()))) {
                 return;
             }
         }
         // An explicit end marker distinguishes a complete transfer from an aborted one.
-        _ = timeout(STALL, give.send(Ok(Bytes::new()))).await;
+        _ = timeout(STALL_TIMEOUT, sender.send(Ok(Bytes::new()))).await;
     });
-    Box::pin(stream::unfold((take, false), |(mut take, done)| async move {
-        match take.recv().await {
-            Some(Ok(piece)) if piece.is_empty() => Some((Ok(piece), (take, true))),
-            Some(piece) => Some((piece, (take, done))),
-            None if done => None,
-            None => Some((Err("the node cancelled the transfer".into()), (take, true))),
-        }
-    }))
+    Box::pin(stream::unfold(
+        (receiver, false),
+        |(mut receiver, done)| async move {
+            match receiver.recv().await {
+                Some(Ok(chunk)) if chunk.is_empty() => Some((Ok(chunk), (receiver, true))),
+                Some(chunk) => Some((chunk, (receiver, done))),
+                None if done => None,
+                None => Some((Err("the node cancelled the transfer".into()), (receiver, true))),
+            }
+        },
+    ))
 }

@@ -4,7 +4,7 @@
 pub(super) fn value<'a>(query: &'a str, name: &str) -> Option<&'a str> {
     let pairs = query.split('&').filter_map(|pair| pair.split_once('='));
     pairs
-        .filter(|(its, _)| *its == name)
+        .filter(|(key, _)| *key == name)
         .map(|(_, value)| value)
         .next()
 }

@@ -10,7 +10,7 @@ use api::{
     FunctionName, Message, MessageId, NodeId,
     encoding::versioned::{Versioned, decode, encode},
     functions::images::{
-        CLEANED_PATH, CREDENTIALS_PATH, Cleaned, CredentialsAnswer, EXPORT_PATH, RegistryCredentials,
+        CLEANED_PATH, CREDENTIALS_PATH, Cleaned, CredentialsResponse, EXPORT_PATH, RegistryCredentials,
         USED_PATH, UsedImages,
     },
     message,
@@ -21,7 +21,7 @@ use gateway::Gateway;
 use http::{Request, Response, StatusCode};
 use http_body_util::{BodyExt, BodyStream, Limited};
 use tokio::sync::watch;
-use transport::{Answer, Body, Client, Peer};
+use transport::{Body, Client, Peer, ResponseBody};
 
 use super::{
     NeededImage,
@@ -97,31 +97,38 @@ impl Sources {
             ),
             None => format!("{CREDENTIALS_PATH}?app-image={image}"),
         };
-        let answer: CredentialsAnswer = self.ask_leader(Request::get(path), Body::empty()).await?;
-        answer.credentials
+        let response: CredentialsResponse = self.query_leader(Request::get(path), Body::empty()).await?;
+        response.credentials
     }
 
     /// Returns the images that functions use, or `None` if no leader responds.
-    pub(crate) async fn used(&self) -> Option<UsedImages> {
-        self.ask_leader(Request::get(USED_PATH), Body::empty()).await
+    pub(crate) async fn used_images(&self) -> Option<UsedImages> {
+        self.query_leader(Request::get(USED_PATH), Body::empty()).await
     }
 
     /// Reports removed images to the leader. The report is only informational, so it is not retried.
-    pub(crate) async fn cleaned(&self, cleaned: &Cleaned) {
+    pub(crate) async fn report_cleaned(&self, cleaned: &Cleaned) {
         let body = Body::from(Bytes::from(encode(cleaned)));
         _ = self.send_to_leader(Request::post(CLEANED_PATH), body).await;
     }
 
-    async fn ask_leader<T: Versioned>(&self, request: http::request::Builder, body: Body) -> Option<T> {
-        let answer = self.send_to_leader(request, body).await?;
-        if answer.status() != StatusCode::OK {
+    async fn query_leader<T: Versioned>(&self, request: http::request::Builder, body: Body) -> Option<T> {
+        let response = self.send_to_leader(request, body).await?;
+        if response.status() != StatusCode::OK {
             return None;
         }
-        let bytes = Limited::new(answer.into_body(), MAX_BYTES).collect().await.ok()?;
+        let bytes = Limited::new(response.into_body(), MAX_BYTES)
+            .collect()
+            .await
+            .ok()?;
         decode(&bytes.to_bytes()).ok()
     }
 
-    async fn send_to_leader(&self, request: http::request::Builder, body: Body) -> Option<Response<Answer>> {
+    async fn send_to_leader(
+        &self,
+        request: http::request::Builder,
+        body: Body,
+    ) -> Option<Response<ResponseBody>> {
         let inner = self.0.as_ref()?;
         let routes = inner.gateway.routes();
         let id = routes.leader?;
@@ -134,8 +141,8 @@ impl Sources {
 
     /// Returns whether `node` runs a controller. Only controllers may change this node's images.
     pub(super) fn is_controller(&self, node: NodeId) -> bool {
-        let is = |inner: &Arc<Inner>| inner.gateway.routes().controllers.contains(&node);
-        self.0.as_ref().is_some_and(is)
+        let is_listed = |inner: &Arc<Inner>| inner.gateway.routes().controllers.contains(&node);
+        self.0.as_ref().is_some_and(is_listed)
     }
 }
 
@@ -148,39 +155,39 @@ pub(crate) struct Peers {
 
 impl Holders for Peers {
     /// Each node starts with a different holder, to spread the load.
-    fn now(&self) -> Vec<NodeId> {
+    fn current(&self) -> Vec<NodeId> {
         let Some(inner) = &self.inner else {
             return Vec::new();
         };
-        let me = inner.bulk.id();
+        let own_id = inner.bulk.id();
         let mut all: Vec<NodeId> = inner
             .holders
             .borrow()
             .get(&self.need.digest)
-            .map(|nodes| nodes.iter().copied().filter(|node| *node != me).collect())
+            .map(|nodes| nodes.iter().copied().filter(|node| *node != own_id).collect())
             .unwrap_or_default();
         let mut hasher = DefaultHasher::new();
-        (me, &self.need.digest).hash(&mut hasher);
+        (own_id, &self.need.digest).hash(&mut hasher);
         let length = u64::try_from(all.len().max(1)).unwrap_or(1);
         all.rotate_left(usize::try_from(hasher.finish() % length).unwrap_or(0));
         all
     }
 
     async fn open(&self, holder: NodeId, offset: u64, prefix: &str) -> Result<ArchivePart, Refused> {
-        let gone = || {
+        let unreachable = || {
             Refused::Failed(message!(
                 "images.copy-unreachable",
                 "the node that has it is unreachable"
             ))
         };
-        let inner = self.inner.as_ref().ok_or_else(gone)?;
+        let inner = self.inner.as_ref().ok_or_else(unreachable)?;
         let address = inner
             .gateway
             .routes()
             .nodes
             .get(&holder)
             .copied()
-            .ok_or_else(gone)?;
+            .ok_or_else(unreachable)?;
         let ids: Vec<&str> = self.need.ids.iter().map(String::as_str).collect();
         let path = format!(
             "{EXPORT_PATH}?platform={}&ids={}&offset={offset}&prefix={prefix}",
@@ -191,28 +198,32 @@ impl Holders for Peers {
             .body(Body::empty())
             .map_err(|error| Refused::Failed(error.to_string().into()))?;
         let peer = Peer { id: holder, address };
-        let answer = inner.bulk.request(peer, request).await.map_err(|_| gone())?;
+        let response = inner
+            .bulk
+            .request(peer, request)
+            .await
+            .map_err(|_| unreachable())?;
         let header = |name: &str| {
-            let value = answer.headers().get(name).and_then(|value| value.to_str().ok());
+            let value = response.headers().get(name).and_then(|value| value.to_str().ok());
             value.unwrap_or_default().to_owned()
         };
-        match answer.status() {
+        match response.status() {
             StatusCode::OK => Ok(ArchivePart {
                 node: header(NODE_HEADER),
                 content: header(CONTENT_HEADER),
                 size_bytes: header(SIZE_HEADER).parse().unwrap_or(0),
                 bytes: Box::pin(
-                    BodyStream::new(answer.into_body())
+                    BodyStream::new(response.into_body())
                         .filter_map(|frame| async { frame.map(|frame| frame.into_data().ok()).transpose() }),
                 ),
             }),
             StatusCode::SERVICE_UNAVAILABLE => Err(Refused::Busy),
             StatusCode::NOT_FOUND => Err(Refused::NotHeld),
-            StatusCode::CONFLICT => Err(Refused::Differs),
+            StatusCode::CONFLICT => Err(Refused::PrefixMismatch),
             status => {
-                let id = answer.headers().get(message::HEADER);
+                let id = response.headers().get(message::HEADER);
                 let id = id.and_then(|id| MessageId::from_header(id.as_bytes()));
-                let bytes = Limited::new(answer.into_body(), MAX_BYTES).collect().await;
+                let bytes = Limited::new(response.into_body(), MAX_BYTES).collect().await;
                 let body_text = bytes.map_or_else(
                     |_| String::new(),
                     |bytes| String::from_utf8_lossy(&bytes.to_bytes()).into_owned(),

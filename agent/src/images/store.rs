@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, fmt::Debug};
 use api::{
     Message, ToMessage,
     functions::{
-        builds::BuildNews,
+        builds::BuildEvent,
         images::{HeldImage, Loaded},
     },
 };
@@ -14,7 +14,7 @@ use tokio::sync::mpsc;
 
 use super::{
     Bytestream, NeededImage,
-    clean::{Disk, Stored},
+    clean::{Disk, StoredImage},
 };
 
 /// An engine's image storage. Errors are messages for users.
@@ -39,7 +39,7 @@ pub trait ImageStore: Debug + Send + Sync {
 pub(crate) trait ImageBuilder: Debug + Send + Sync {
     /// Runs the build that `request` describes (see [`api::functions::builds`]), and sends its log and result to
     /// `events`. Cancels the build if the receiver is dropped.
-    fn build(&self, request: Bytestream, news: mpsc::Sender<BuildNews>) -> BoxFuture<'_, ()>;
+    fn build(&self, request: Bytestream, events: mpsc::Sender<BuildEvent>) -> BoxFuture<'_, ()>;
 }
 
 /// An exported image and its archive.
@@ -49,7 +49,7 @@ pub type Export = (HeldImage, Bytestream);
 #[derive(Debug)]
 pub struct Inventory {
     /// All images.
-    pub images: Vec<Stored>,
+    pub images: Vec<StoredImage>,
     /// The engine's ids of the images that containers use.
     pub in_use: BTreeSet<String>,
 }
@@ -62,7 +62,7 @@ pub enum LoadError {
     Archive(Message),
     /// The disk is full.
     #[error("{0}")]
-    NoRoom(Message),
+    NoSpace(Message),
     /// The engine failed.
     #[error("{0}")]
     Engine(Message),
@@ -70,7 +70,7 @@ pub enum LoadError {
 
 impl ToMessage for LoadError {
     fn message(&self) -> Message {
-        let (Self::Archive(message) | Self::NoRoom(message) | Self::Engine(message)) = self;
+        let (Self::Archive(message) | Self::NoSpace(message) | Self::Engine(message)) = self;
         message.clone()
     }
 }

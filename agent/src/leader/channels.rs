@@ -66,7 +66,7 @@ impl Outputs {
         Self {
             orders,
             notice: watch::Sender::new(LeaderNotice {
-                heard: Instant::now(),
+                last_contact: Instant::now(),
                 modified_by_user: false,
                 dissolved: None,
                 removed: false,
@@ -108,7 +108,7 @@ pub struct NameStatus {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct UpdateStatus {
     /// The previous version, which the node keeps reporting while a new one is on trial.
-    pub(crate) before: Option<String>,
+    pub(crate) previous_version: Option<String>,
     /// The default system, if the card supports system updates.
     pub(crate) system: Option<SystemFacts>,
     /// The outcome of the last update.
@@ -119,7 +119,7 @@ pub(crate) struct UpdateStatus {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeaderNotice {
     /// The time of the last orders, or of the agent's start if none have arrived yet.
-    pub heard: Instant,
+    pub last_contact: Instant,
     /// Whether the leader has reported that a user changed anything in the bramble.
     pub modified_by_user: bool,
     /// The bramble that this one has merged into. No further orders follow.

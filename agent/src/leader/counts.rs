@@ -30,7 +30,7 @@ pub struct Counts {
     incarnation: u64,
     gateway: Gateway,
     file: PathBuf,
-    told: Arc<Mutex<Totals>>,
+    totals: Arc<Mutex<Totals>>,
 }
 
 impl Counts {
@@ -41,7 +41,7 @@ impl Counts {
             node,
             incarnation: RandomState::new().hash_one(()),
             gateway,
-            told: Arc::new(Mutex::new(take(&file))),
+            totals: Arc::new(Mutex::new(take_saved(&file))),
             file,
         }
     }
@@ -57,27 +57,27 @@ impl Counts {
     }
 
     /// Returns the totals last received from the leader, or loaded at start-up.
-    pub(crate) fn known(&self) -> Totals {
-        self.told.lock().clone()
+    pub(crate) fn totals(&self) -> Totals {
+        self.totals.lock().clone()
     }
 
     /// Records the leader's totals that are not in the Raft log yet.
-    pub(crate) fn told(&self, totals: Totals) {
-        *self.told.lock() = totals;
+    pub(crate) fn set_totals(&self, totals: Totals) {
+        *self.totals.lock() = totals;
     }
 
     /// Saves the totals for the next start. Call this at a planned stop, after the last invocation.
-    pub fn keep(&self) {
-        let mut totals = self.known();
+    pub fn save(&self) {
+        let mut totals = self.totals();
         for counters in self.gateway.counters() {
-            let its = totals.0.entry(counters.function.clone()).or_default();
-            if its.created != counters.created {
-                *its = FunctionTotals {
+            let entry = totals.0.entry(counters.function.clone()).or_default();
+            if entry.created != counters.created {
+                *entry = FunctionTotals {
                     created: counters.created,
                     ..FunctionTotals::default()
                 };
             }
-            its.observe(self.node, self.incarnation, counters.ended());
+            entry.observe(self.node, self.incarnation, counters.ended());
         }
         if totals.is_empty() {
             return;
@@ -90,15 +90,15 @@ impl Counts {
 }
 
 /// Reads the saved totals and deletes the file, because they would be out of date at a later start.
-fn take(file: &Path) -> Totals {
-    let Ok(kept) = fs::read(file) else {
+fn take_saved(file: &Path) -> Totals {
+    let Ok(bytes) = fs::read(file) else {
         return Totals::default();
     };
     if let Err(error) = fs::remove_file(file) {
         warn!(%error, file = %file.display(), "failed to remove old invocation counts; ignoring them");
         return Totals::default();
     }
-    versioned::decode(&kept).unwrap_or_else(|error| {
+    versioned::decode(&bytes).unwrap_or_else(|error| {
         warn!(%error, "the latest invocation counts were lost");
         Totals::default()
     })

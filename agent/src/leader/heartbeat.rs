@@ -24,6 +24,6 @@ impl Heartbeat {
 
 impl fmt::Debug for Heartbeat {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Pulse").field(&self.0.is_some()).finish()
+        f.debug_tuple("Heartbeat").field(&self.0.is_some()).finish()
     }
 }

@@ -73,7 +73,7 @@ impl From<&Routes> for SavedMembers {
 
 /// The information about the bramble that this node saved before it started.
 #[derive(Clone, Debug, Default)]
-pub struct BeforeStart {
+pub struct SavedCluster {
     /// The controllers, as they were when this node joined.
     pub controllers: Vec<(NodeId, SocketAddr)>,
     /// The members, or `None` if this node has just been admitted.
@@ -88,7 +88,7 @@ pub struct Members(Arc<Inner>);
 struct Inner {
     /// This node's id and address, which discovery does not report.
     me: (NodeId, OwnAddress),
-    before: BeforeStart,
+    saved: SavedCluster,
     gateway: Gateway,
     controller: Option<Box<dyn OwnController>>,
     /// The members that discovery currently sees.
@@ -101,24 +101,24 @@ impl Members {
     /// Creates the member list for the node `me`, whose gateway receives the leader's reports.
     pub fn new(
         me: NodeId,
-        own: OwnAddress,
-        before: BeforeStart,
+        own_address: OwnAddress,
+        saved: SavedCluster,
         gateway: Gateway,
         controller: Option<Box<dyn OwnController>>,
     ) -> Self {
-        if let Some(known) = &before.members {
+        if let Some(members) = &saved.members {
             // Otherwise, the gateway would accept routes from a controller that missed a recovery.
             gateway.set_routes(Routes {
                 revision: Generation {
-                    epoch: known.epoch,
+                    epoch: members.epoch,
                     number: 0,
                 },
                 ..Routes::default()
             });
         }
         Self(Arc::new(Inner {
-            me: (me, own),
-            before,
+            me: (me, own_address),
+            saved,
             gateway,
             controller,
             sighted: RwLock::default(),
@@ -132,8 +132,8 @@ impl Members {
     }
 
     /// Returns the members that were saved before this start.
-    pub fn before(&self) -> Option<&SavedMembers> {
-        self.0.before.members.as_ref()
+    pub fn saved_members(&self) -> Option<&SavedMembers> {
+        self.0.saved.members.as_ref()
     }
 
     /// Records a discovered node if it is a member of `bramble`.
@@ -141,8 +141,10 @@ impl Members {
         let node = sighting.announcement.node;
         match sighting.announcement.standing {
             Standing::Member {
-                bramble: of, role, ..
-            } if of == bramble && !sighting.addresses.is_empty() => {
+                bramble: announced,
+                role,
+                ..
+            } if announced == bramble && !sighting.addresses.is_empty() => {
                 self.0
                     .sighted
                     .write()
@@ -184,8 +186,8 @@ impl Members {
             (!routes.nodes.is_empty()).then(|| (routes.revision, routes.nodes.contains_key(&node)))
         };
         let by_state = controller.and_then(|controller| controller.admits(node));
-        let before = self.before().map(|known| known.nodes.contains(&node));
-        if is_admitted(by_state, by_routes, before)
+        let by_saved = self.saved_members().map(|saved| saved.nodes.contains(&node));
+        if is_admitted(by_state, by_routes, by_saved)
             || controller.is_some_and(|controller| controller.is_voter_or_learner(node))
         {
             PeerStatus::Member
@@ -211,7 +213,7 @@ impl Members {
     /// Returns whether a node is known to have been removed.
     pub fn is_removed(&self, node: NodeId) -> bool {
         let routes = self.0.gateway.routes();
-        match self.before() {
+        match self.saved_members() {
             Some(before) if routes.nodes.is_empty() => before.removed.contains(&node),
             _ => routes.removed.contains(&node),
         }
@@ -220,12 +222,12 @@ impl Members {
     /// Returns this node's address if `node` is this node.
     fn own_address(&self, node: NodeId) -> Option<SocketAddr> {
         let (me, own) = &self.0.me;
-        (*me == node).then(|| own.now())
+        (*me == node).then(|| own.current())
     }
 
     /// Returns the currently discovered addresses of `node`, the best first, or this node's own. They take precedence over a
     /// reported address.
-    pub fn seen_at(&self, node: NodeId) -> Vec<SocketAddr> {
+    pub fn discovered_addresses(&self, node: NodeId) -> Vec<SocketAddr> {
         let own = self.own_address(node).map(|address| vec![address]);
         own.or_else(|| Some(self.0.sighted.read().get(&node)?.0.clone()))
             .unwrap_or_default()
@@ -235,20 +237,20 @@ impl Members {
     pub fn address(&self, node: NodeId) -> Option<SocketAddr> {
         let reported = || self.0.gateway.routes().nodes.get(&node).copied();
         let replicated = || self.0.controller.as_ref()?.address(node);
-        let before = || {
-            let mut controllers = self.0.before.controllers.iter();
+        let saved = || {
+            let mut controllers = self.0.saved.controllers.iter();
             Some(controllers.find(|(id, _)| *id == node)?.1)
         };
         self.own_address(node)
             .or_else(reported)
             .or_else(replicated)
-            .or_else(before)
+            .or_else(saved)
             .or_else(|| self.0.sighted.read().get(&node)?.0.first().copied())
     }
 
     /// Returns the address to use for `node` when another node reports it at `address`. This node's own address
     /// overrides the report, which may be out of date.
-    pub(crate) fn hinted(&self, node: NodeId, address: SocketAddr) -> SocketAddr {
+    pub(crate) fn resolve_hint(&self, node: NodeId, address: SocketAddr) -> SocketAddr {
         self.own_address(node).unwrap_or(address)
     }
 
@@ -270,9 +272,9 @@ impl Members {
             .into_iter()
             .chain(routes.leader)
             .chain(routes.controllers.iter().copied());
-        let before = self.0.before.controllers.iter().map(|(id, _)| *id);
+        let saved = self.0.saved.controllers.iter().map(|(id, _)| *id);
         let mut ids: Vec<NodeId> = Vec::new();
-        for id in named.chain(of_role(true)).chain(of_role(false)).chain(before) {
+        for id in named.chain(of_role(true)).chain(of_role(false)).chain(saved) {
             if !ids.contains(&id) {
                 ids.push(id);
             }
@@ -290,13 +292,13 @@ impl Members {
 fn is_admitted(
     by_state: Option<(Generation, bool)>,
     by_routes: Option<(Generation, bool)>,
-    before: Option<bool>,
+    by_saved: Option<bool>,
 ) -> bool {
     let newer = match (by_state, by_routes) {
         (Some(state), Some(routes)) => Some(if routes.0 > state.0 { routes } else { state }),
         (state, routes) => state.or(routes),
     };
-    newer.map(|(_, admitted)| admitted).or(before).unwrap_or(true)
+    newer.map(|(_, admitted)| admitted).or(by_saved).unwrap_or(true)
 }
 
 #[cfg(test)]
@@ -362,12 +364,12 @@ mod tests {
     fn members(state: impl Into<BTreeMap<NodeId, SocketAddr>>) -> Members {
         let identity = Identity::issued_by(&Authority::create().unwrap()).unwrap();
         let gateway = Gateway::new(GatewayConfig::default(), Client::new(Arc::new(identity)));
-        let before = BeforeStart {
+        let saved = SavedCluster {
             controllers: vec![(id(1), at(1))],
             members: None,
         };
         let controller = Box::new(State(state.into()));
-        Members::new(id(9), OwnAddress::Fixed(at(9)), before, gateway, Some(controller))
+        Members::new(id(9), OwnAddress::Fixed(at(9)), saved, gateway, Some(controller))
     }
 
     fn report(members: &Members, nodes: &[(NodeId, SocketAddr)]) {
@@ -387,7 +389,7 @@ mod tests {
         assert_eq!(members.address(id(1)), Some(at(3)));
         assert_eq!(members.controllers(), [(id(1), at(3))]);
         assert_eq!(
-            members.seen_at(id(1)),
+            members.discovered_addresses(id(1)),
             [at(4)],
             "clients learn the discovered address separately"
         );
@@ -400,7 +402,10 @@ mod tests {
         );
         members.remove_sighting(id(1));
         members.remove_sighting(id(5));
-        assert_eq!((members.seen_at(id(1)), members.address(id(5))), (vec![], None));
+        assert_eq!(
+            (members.discovered_addresses(id(1)), members.address(id(5))),
+            (vec![], None)
+        );
     }
 
     #[test]
@@ -410,11 +415,11 @@ mod tests {
         assert_eq!(members.address(id(9)), Some(at(9)));
         assert_eq!(members.address(id(2)), Some(at(2)));
         assert_eq!(
-            members.hinted(id(9), at(1)),
+            members.resolve_hint(id(9), at(1)),
             at(9),
             "a leader uses its own address"
         );
-        assert_eq!(members.hinted(id(2), at(3)), at(3));
+        assert_eq!(members.resolve_hint(id(2), at(3)), at(3));
     }
 
     #[test]

@@ -10,7 +10,7 @@ use api::{
     encoding::versioned,
     functions::images::Holdings,
     leader::{
-        sync::{BRIEF_WAIT, Orders, Phase, SILENCE, SYNC_PATH, SyncAnswer, SyncRequest},
+        sync::{BRIEF_WAIT, Orders, Phase, SILENCE, SYNC_PATH, SyncRequest, SyncResponse},
         totals::Totals,
     },
     nodes::sensors::{Severity, Warning},
@@ -43,10 +43,10 @@ use crate::{
 
 /// The time limit for a response, which the leader delays by up to a second. It must leave time to reach another leader
 /// before [`SILENCE`] expires and this node is marked as down.
-const ANSWER_LIMIT: Duration = Duration::from_millis(2500);
+const RESPONSE_TIMEOUT: Duration = Duration::from_millis(2500);
 
 /// The initial and maximum delay before trying the next controller. The delay doubles each time.
-const RETRY: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(1));
+const RETRY_DELAYS: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(1));
 
 /// How long an unresponsive controller is skipped, which is long enough for the others to elect a leader. It must be
 /// retried eventually, because the others may never find a leader. For example, a removed node's own controller never
@@ -58,12 +58,12 @@ const SKIP_FOR: Duration = SILENCE;
 const REPLACE_AFTER: (Duration, Duration) = (Duration::from_millis(3), BRIEF_WAIT);
 
 /// How long a newly admitted node tries to reach the leader before its screen reports the problem.
-const JOIN_PATIENCE: Duration = Duration::from_secs(15);
+const JOIN_WARNING_DELAY: Duration = Duration::from_secs(15);
 
 /// The maximum size of a response, far above the routes and orders for a thousand nodes.
-const ANSWER_BYTES: usize = 32 << 20;
+const MAX_RESPONSE_BYTES: usize = 32 << 20;
 
-pub(crate) struct Sync {
+pub(crate) struct SyncLoop {
     config: Arc<AgentConfig>,
     members: Members,
     machine: Machine,
@@ -74,22 +74,22 @@ pub(crate) struct Sync {
     client: Client,
     routes: Option<Generation>,
     /// The version of this node's image list that the leader has.
-    leader_knows: Option<u64>,
+    synced_images_version: Option<u64>,
     leader: Option<Peer>,
     /// The controller that sent the last orders, and therefore already has this node's totals.
-    informed: Option<NodeId>,
+    synced_with: Option<NodeId>,
     /// The time until which requests to `synced_with` may use the brief form.
     brief_until: Instant,
     /// The controller that last failed to respond, and when. It is skipped for [`SKIP_FOR`].
-    missed: Option<(NodeId, Instant)>,
+    unresponsive: Option<(NodeId, Instant)>,
     /// The first-visit code that is currently displayed.
     shown_code: Option<String>,
     /// Whether the screen explains why this node cannot finish joining.
     shows_join_problem: bool,
     next_controller: usize,
     /// Whether the last attempts failed. An outage is logged only once, to limit writes to the SD card.
-    cut_off: bool,
-    pause: Duration,
+    is_disconnected: bool,
+    retry_delay: Duration,
     /// The minimum age at which the open request is replaced.
     replace_after: Duration,
 }
@@ -97,19 +97,19 @@ pub(crate) struct Sync {
 /// The outcome of one exchange.
 enum Exchange {
     /// There are changes to report, so send a new request immediately.
-    News,
+    Resend,
     /// Orders arrived; continue immediately.
-    Heard,
+    Synced,
     /// Retry after a pause, perhaps at another controller.
-    Again,
+    Retry,
     /// The bramble was dissolved, this node was removed, or the machine must shut down.
-    Last,
+    Finished,
 }
 
 #[derive(Debug, thiserror::Error)]
 enum ExchangeError {
-    #[error("no response within {ANSWER_LIMIT:?}")]
-    Late,
+    #[error("no response within {RESPONSE_TIMEOUT:?}")]
+    Timeout,
     #[error(transparent)]
     Client(#[from] transport::ClientError),
     #[error("the response has status {0}")]
@@ -117,12 +117,12 @@ enum ExchangeError {
     #[error("the controller reports that this node was removed from the bramble")]
     Removed,
     #[error("the response was interrupted")]
-    Broken(#[source] Box<dyn std::error::Error + Send + std::marker::Sync>),
+    Interrupted(#[source] Box<dyn std::error::Error + Send + Sync>),
     #[error(transparent)]
     Unreadable(#[from] versioned::DecodeError),
 }
 
-impl Sync {
+impl SyncLoop {
     pub(crate) fn new(
         config: Arc<AgentConfig>,
         members: Members,
@@ -141,16 +141,16 @@ impl Sync {
             counts,
             client,
             routes: None,
-            leader_knows: None,
+            synced_images_version: None,
             leader: None,
-            informed: None,
+            synced_with: None,
             brief_until: Instant::now(),
-            missed: None,
+            unresponsive: None,
             shown_code: None,
             shows_join_problem: false,
             next_controller: 0,
-            cut_off: false,
-            pause: RETRY.0,
+            is_disconnected: false,
+            retry_delay: RETRY_DELAYS.0,
             replace_after: Duration::ZERO,
         }
     }
@@ -160,7 +160,7 @@ impl Sync {
         if !matches!(self.config.engine, EngineConfig::Fake(_)) {
             // The first report describes the node's Python, which is slow to start on a busy Pi.
             let mut python = tokio::task::spawn_blocking(packages::facts);
-            while !stop.is_cancelled() && timeout(RETRY.1, &mut python).await.is_err() {
+            while !stop.is_cancelled() && timeout(RETRY_DELAYS.1, &mut python).await.is_err() {
                 heartbeat.beat();
             }
         }
@@ -171,17 +171,17 @@ impl Sync {
                 exchange = self.exchange() => exchange,
             };
             match exchange {
-                Exchange::News => {
+                Exchange::Resend => {
                     self.replace_after = (self.replace_after * 2).clamp(REPLACE_AFTER.0, REPLACE_AFTER.1)
                 }
-                Exchange::Heard => (self.pause, self.replace_after) = (RETRY.0, Duration::ZERO),
-                Exchange::Last => return stop.cancelled().await,
-                Exchange::Again => {
+                Exchange::Synced => (self.retry_delay, self.replace_after) = (RETRY_DELAYS.0, Duration::ZERO),
+                Exchange::Finished => return stop.cancelled().await,
+                Exchange::Retry => {
                     tokio::select! {
                         () = stop.cancelled() => return,
-                        () = sleep(self.pause) => {}
+                        () = sleep(self.retry_delay) => {}
                     }
-                    self.pause = (self.pause * 2).min(RETRY.1);
+                    self.retry_delay = (self.retry_delay * 2).min(RETRY_DELAYS.1);
                 }
             }
         }
@@ -189,24 +189,24 @@ impl Sync {
 
     async fn exchange(&mut self) -> Exchange {
         let Some(peer) = self.leader.or_else(|| self.controller()) else {
-            return Exchange::Again;
+            return Exchange::Retry;
         };
         self.inputs.triggered.mark_unchanged();
         let report = self.inputs.report.borrow_and_update().clone();
         let request = versioned::encode(&self.request(report.clone(), peer));
-        let began = Instant::now();
-        let has_news = async {
+        let started = Instant::now();
+        let has_changes = async {
             tokio::select! {
-                true = async { self.inputs.report.wait_for(|new| new.is_news(&report)).await.is_ok() } => {}
+                true = async { self.inputs.report.wait_for(|new| new.has_urgent_changes(&report)).await.is_ok() } => {}
                 Ok(()) = self.inputs.triggered.changed() => {}
                 () = self.gateway.woken() => {}
             }
-            if began.elapsed() < self.replace_after {
-                sleep_until(began + self.replace_after).await;
+            if started.elapsed() < self.replace_after {
+                sleep_until(started + self.replace_after).await;
             }
         };
         let mut leadership = self.members.leadership();
-        let another_leads = async {
+        let leader_changed = async {
             while leadership.changed().await.is_ok() {
                 if leadership.borrow().is_some_and(|leader| leader != peer.id) {
                     return;
@@ -214,42 +214,42 @@ impl Sync {
             }
             std::future::pending().await
         };
-        let answer = tokio::select! {
-            answer = ask(&self.client, peer, request) => answer,
-            () = has_news => return Exchange::News,
-            () = another_leads => {
+        let response = tokio::select! {
+            response = send_request(&self.client, peer, request) => response,
+            () = has_changes => return Exchange::Resend,
+            () = leader_changed => {
                 (self.leader, self.next_controller) = (None, 0);
-                return Exchange::News;
+                return Exchange::Resend;
             }
         };
-        self.informed = None;
+        self.synced_with = None;
         let epoch = self.gateway.routes().revision.epoch;
-        match answer {
-            Ok(SyncAnswer::Orders(orders)) if orders.generation.epoch < epoch => {
-                self.complain(
+        match response {
+            Ok(SyncResponse::Orders(orders)) if orders.generation.epoch < epoch => {
+                self.report_failure(
                     peer,
                     "the controller still leads the bramble from before the recovery",
                 );
-                self.missed = Some((peer.id, Instant::now()));
+                self.unresponsive = Some((peer.id, Instant::now()));
                 self.try_next()
             }
-            Ok(SyncAnswer::Orders(orders)) => {
-                self.informed = Some(peer.id);
+            Ok(SyncResponse::Orders(orders)) => {
+                self.synced_with = Some(peer.id);
                 if !orders.brief {
                     self.brief_until = if orders.accepts_brief {
-                        began + BRIEF_WAIT
+                        started + BRIEF_WAIT
                     } else {
-                        began
+                        started
                     };
                 }
-                (self.leader, self.missed) = (Some(peer), None);
-                if std::mem::take(&mut self.cut_off) {
+                (self.leader, self.unresponsive) = (Some(peer), None);
+                if std::mem::take(&mut self.is_disconnected) {
                     info!(leader = %peer.id, "the leader is responding again");
                 }
-                self.outputs.light.told(orders.light.clone());
-                let ended = orders.dissolved.is_some() || orders.power.is_some();
+                self.outputs.light.set_leader_signal(orders.light.clone());
+                let is_final = orders.dissolved.is_some() || orders.power.is_some();
                 self.outputs.notice.send_modify(|notice| {
-                    notice.heard = Instant::now();
+                    notice.last_contact = Instant::now();
                     notice.modified_by_user |= orders.modified_by_user;
                     notice.dissolved = orders.dissolved;
                     notice.power = orders.power;
@@ -257,13 +257,16 @@ impl Sync {
                         notice.name.clone_from(&orders.name);
                     }
                 });
-                match self.follow(orders) {
-                    _ if ended => Exchange::Last,
-                    true => Exchange::Heard,
-                    false => Exchange::Again,
+                let is_accepted = self.apply_orders(orders);
+                if is_final {
+                    Exchange::Finished
+                } else if is_accepted {
+                    Exchange::Synced
+                } else {
+                    Exchange::Retry
                 }
             }
-            Ok(SyncAnswer::NotLeader {
+            Ok(SyncResponse::NotLeader {
                 leader: Some((id, address)),
             }) => {
                 // A member's redirect is trusted, so the leader is unblocked. The leader may have been removed and
@@ -271,13 +274,13 @@ impl Sync {
                 if self.is_member(peer) {
                     self.client.unblock(id);
                 }
-                let address = self.members.hinted(id, address);
-                self.turn_to(Peer { id, address }, peer)
+                let address = self.members.resolve_hint(id, address);
+                self.follow_redirect(Peer { id, address }, peer)
             }
-            Ok(SyncAnswer::NotLeader { leader: None }) => self.try_next(),
-            Ok(SyncAnswer::NotAdmitted) => {
-                self.outputs.light.stage(Stage::Waiting);
-                self.complain(peer, "this node is not part of the bramble");
+            Ok(SyncResponse::NotLeader { leader: None }) => self.try_next(),
+            Ok(SyncResponse::NotAdmitted) => {
+                self.outputs.light.set_stage(Stage::Waiting);
+                self.report_failure(peer, "this node is not part of the bramble");
                 self.try_next()
             }
             Err(ExchangeError::Removed) if self.is_member(peer) => {
@@ -285,14 +288,14 @@ impl Sync {
                     by = %peer.id,
                     "this node was removed from the bramble; stopping its replicas and waiting to be admitted again"
                 );
-                self.outputs.light.stage(Stage::Waiting);
+                self.outputs.light.set_stage(Stage::Waiting);
                 self.outputs.orders.stop_all();
                 self.outputs.notice.send_modify(|notice| notice.removed = true);
-                Exchange::Last
+                Exchange::Finished
             }
             Err(error) => {
-                self.complain(peer, &api::text::with_causes(&error));
-                self.missed = Some((peer.id, Instant::now()));
+                self.report_failure(peer, &api::text::with_causes(&error));
+                self.unresponsive = Some((peer.id, Instant::now()));
                 self.try_next()
             }
         }
@@ -306,7 +309,7 @@ impl Sync {
     /// Returns the controller to try next.
     fn controller(&self) -> Option<Peer> {
         let mut all = self.members.controllers();
-        if let Some((missed, at)) = self.missed
+        if let Some((missed, at)) = self.unresponsive
             && at.elapsed() < SKIP_FOR
             && all.len() > 1
         {
@@ -320,18 +323,22 @@ impl Sync {
         if self.leader.take().is_none() {
             self.next_controller = self.next_controller.wrapping_add(1);
         }
-        Exchange::Again
+        Exchange::Retry
     }
 
     /// Follows a redirect to the leader, unless it forms a loop.
-    fn turn_to(&mut self, leader: Peer, asked: Peer) -> Exchange {
-        if leader == asked || self.leader == Some(leader) {
+    fn follow_redirect(&mut self, leader: Peer, source: Peer) -> Exchange {
+        if leader == source || self.leader == Some(leader) {
             return self.try_next();
         }
         // Consecutive redirects are delayed, so that two controllers that name each other are not flooded.
-        let was_hint = self.leader.is_some();
+        let was_redirected = self.leader.is_some();
         self.leader = Some(leader);
-        if was_hint { Exchange::Again } else { Exchange::News }
+        if was_redirected {
+            Exchange::Retry
+        } else {
+            Exchange::Resend
+        }
     }
 
     fn request(&self, mut report: Report, to: Peer) -> SyncRequest {
@@ -348,7 +355,7 @@ impl Sync {
         }
         let update = self.inputs.update.borrow().clone();
         let mut facts = self.machine.facts(&self.config, &report.engine_facts);
-        if let Some(before) = update.before {
+        if let Some(before) = update.previous_version {
             facts.version = before;
         }
         facts.system = update.system;
@@ -363,7 +370,7 @@ impl Sync {
             calls: calls.filter(|(_, calls)| *calls > 0).collect(),
             ..self.vitals(report.engine_facts.warnings)
         };
-        let brief = self.informed == Some(to.id) && Instant::now() < self.brief_until;
+        let brief = self.synced_with == Some(to.id) && Instant::now() < self.brief_until;
         SyncRequest {
             incarnation: self.counts.incarnation(),
             facts,
@@ -384,10 +391,10 @@ impl Sync {
             update_on_stick: programs.first().map(ToString::to_string),
             systems_on_stick: systems.iter().map(ToString::to_string).collect(),
             urgent: Some(self.outputs.orders.urgent()),
-            totals: if self.informed == Some(to.id) {
+            totals: if self.synced_with == Some(to.id) {
                 Totals::default()
             } else {
-                self.counts.known()
+                self.counts.totals()
             },
         }
     }
@@ -398,16 +405,16 @@ impl Sync {
         let mut vitals = self.inputs.vitals.borrow().clone();
         let NameStatus {
             report,
-            warnings: about_name,
+            warnings: name_warnings,
         } = self.inputs.name.borrow().clone();
         vitals.name = report;
-        let about_settings = self.inputs.settings_problems.iter().map(|problem| {
+        let settings_warnings = self.inputs.settings_problems.iter().map(|problem| {
             let (sentence, fix) = api::settings::file::explain(problem.clone());
             Warning::new("settings-mistake", Severity::Warning, sentence, fix)
         });
         vitals
             .problems
-            .extend(about_name.into_iter().chain(about_settings));
+            .extend(name_warnings.into_iter().chain(settings_warnings));
         vitals.problems.sort_by_key(|problem| Reverse(problem.severity));
         let warning = self.inputs.controller_warning.borrow().clone();
         vitals.problems.splice(0..0, warning);
@@ -418,18 +425,18 @@ impl Sync {
     fn holdings(&self, images: Option<Arc<ImageList>>) -> Holdings {
         images.map_or_else(Holdings::default, |images| Holdings {
             version: images.version,
-            images: (self.leader_knows != Some(images.version)).then(|| images.held.clone()),
+            images: (self.synced_images_version != Some(images.version)).then(|| images.held.clone()),
         })
     }
 
-    fn complain(&mut self, peer: Peer, reason: &str) {
-        if !std::mem::replace(&mut self.cut_off, true) {
+    fn report_failure(&mut self, peer: Peer, reason: &str) {
+        if !std::mem::replace(&mut self.is_disconnected, true) {
             warn!(controller = %peer.id, address = %peer.address, error = reason, "cannot sync with the leader; this node keeps its replicas running");
         }
-        let is_joining = self.members.before().is_none() && self.gateway.routes().nodes.is_empty();
-        if is_joining && self.outputs.notice.borrow().heard.elapsed() > JOIN_PATIENCE {
+        let is_joining = self.members.saved_members().is_none() && self.gateway.routes().nodes.is_empty();
+        if is_joining && self.outputs.notice.borrow().last_contact.elapsed() > JOIN_WARNING_DELAY {
             self.shows_join_problem = true;
-            self.outputs.screen_message.say(Some(&format!(
+            self.outputs.screen_message.show(Some(&format!(
                 "This Pi was admitted, but cannot reach the leader at {}: {reason}.\n\
                  Check that the leader is on, and that the network lets the Pis connect to each other.",
                 peer.address.ip()
@@ -438,7 +445,7 @@ impl Sync {
     }
 
     /// Applies the orders. Returns `false` if they are rejected.
-    fn follow(&mut self, orders: Orders) -> bool {
+    fn apply_orders(&mut self, orders: Orders) -> bool {
         if let Some(routes) = orders.routes {
             self.routes = Some(routes.revision);
             self.gateway.set_routes(routes);
@@ -457,21 +464,21 @@ impl Sync {
                 |code: &String| format!("First visit: choose the admin password with the code {code}.");
             self.outputs
                 .screen_message
-                .say(orders.first_visit_code.as_ref().map(prompt).as_deref());
+                .show(orders.first_visit_code.as_ref().map(prompt).as_deref());
             self.shown_code.clone_from(&orders.first_visit_code);
         }
-        self.leader_knows = orders.holdings;
+        self.synced_images_version = orders.holdings;
         let has_jobs = !orders.job_callers.is_empty();
-        self.gateway.note_job_callers(orders.job_callers);
+        self.gateway.record_job_callers(orders.job_callers);
         self.gateway.set_job_limit(orders.job_limit_s);
         if !orders.brief {
-            self.counts.told(orders.totals);
+            self.counts.set_totals(orders.totals);
         }
         self.outputs.update_order.send_if_modified(|last| {
             let number = |order: &Option<UpdateOrder>| order.as_ref().map(|order| order.number);
-            let is_another = number(last) != number(&orders.update);
+            let is_new = number(last) != number(&orders.update);
             *last = orders.update;
-            is_another
+            is_new
         });
         // The holders must be known before the replicas that need their images start.
         publish(&self.outputs.holders, orders.holders);
@@ -498,26 +505,26 @@ impl Sync {
     }
 }
 
-async fn ask(client: &Client, peer: Peer, request: Vec<u8>) -> Result<SyncAnswer, ExchangeError> {
+async fn send_request(client: &Client, peer: Peer, request: Vec<u8>) -> Result<SyncResponse, ExchangeError> {
     let request = Request::post(SYNC_PATH)
         .header(http::header::CONTENT_TYPE, "application/json")
         .body(Body::from(Bytes::from(request)))
         .expect("a constant path and a plain header");
     let exchange = async {
-        let answer = client.request(peer, request).await?;
-        if answer.status() == REMOVED {
+        let response = client.request(peer, request).await?;
+        if response.status() == REMOVED {
             return Err(ExchangeError::Removed);
         }
-        if answer.status() != StatusCode::OK {
-            return Err(ExchangeError::Status(answer.status()));
+        if response.status() != StatusCode::OK {
+            return Err(ExchangeError::Status(response.status()));
         }
-        let body = Limited::new(answer.into_body(), ANSWER_BYTES)
+        let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES)
             .collect()
             .await
-            .map_err(ExchangeError::Broken)?;
+            .map_err(ExchangeError::Interrupted)?;
         Ok(versioned::decode(&body.to_bytes())?)
     };
-    timeout(ANSWER_LIMIT, exchange)
+    timeout(RESPONSE_TIMEOUT, exchange)
         .await
-        .unwrap_or(Err(ExchangeError::Late))
+        .unwrap_or(Err(ExchangeError::Timeout))
 }

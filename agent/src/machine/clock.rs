@@ -17,7 +17,7 @@ use std::{
 
 use api::{
     Timestamp,
-    clocks::{ClockAnswer, ClockOrder, ClockOutcome, ClockReading, ClockSource, SET_LIMIT, is_plausible},
+    clocks::{ClockOrder, ClockOutcome, ClockReading, ClockResponse, ClockSource, SET_TIMEOUT, is_plausible},
     encoding::versioned::{decode, encode},
 };
 use bytes::Bytes;
@@ -46,20 +46,20 @@ pub struct MachineClock {
     root: PathBuf,
     /// Whether this is a virtual Pi, which must never set its host's clock.
     is_virtual: bool,
-    turn: Arc<Mutex<()>>,
+    set_lock: Arc<Mutex<()>>,
 }
 
 impl MachineClock {
     pub(crate) fn new(config: &AgentConfig) -> Self {
         Self {
             root: config.root.clone(),
-            is_virtual: !config.is_its_own_machine(),
-            turn: Arc::default(),
+            is_virtual: !config.has_own_hardware(),
+            set_lock: Arc::default(),
         }
     }
 
     /// Handles another node's request at [`api::clocks::CLOCK_PATH`]. Only controllers may read or set the clock.
-    pub async fn answer<B>(&self, request: Request<B>, from_controller: bool) -> Response<Body>
+    pub async fn handle<B>(&self, request: Request<B>, from_controller: bool) -> Response<Body>
     where
         B: http_body::Body<Data = Bytes>,
         B::Error: Into<BoxError>,
@@ -76,7 +76,7 @@ impl MachineClock {
             return text_response(StatusCode::BAD_REQUEST, "invalid clock order");
         };
         let outcome = self.set(order).await;
-        encoded(encode(&ClockAnswer { outcome }))
+        encoded(encode(&ClockResponse { outcome }))
     }
 
     fn read(&self) -> ClockReading {
@@ -95,7 +95,7 @@ impl MachineClock {
     }
 
     async fn set(&self, order: ClockOrder) -> ClockOutcome {
-        let _turn = self.turn.lock().await;
+        let _guard = self.set_lock.lock().await;
         match self.read().source {
             ClockSource::Virtual => return ClockOutcome::Virtual,
             ClockSource::TimeServer => return ClockOutcome::Synchronised,
@@ -134,7 +134,7 @@ impl MachineClock {
                 sleep(CHECK_INTERVAL).await;
             }
         };
-        if timeout(SET_LIMIT, handled).await.is_err() {
+        if timeout(SET_TIMEOUT, handled).await.is_err() {
             // Withdraws the request, so that it cannot override a later one.
             _ = fs::remove_file(&request);
         }
@@ -173,7 +173,7 @@ mod tests {
         let clock = MachineClock {
             root: root.path().to_owned(),
             is_virtual,
-            turn: Arc::default(),
+            set_lock: Arc::default(),
         };
         (root, clock)
     }
@@ -193,7 +193,7 @@ mod tests {
     async fn only_a_controller_can_set_the_clock() {
         let (_root, clock) = machine(false);
         let request = Request::post("/").body(Full::new(Bytes::from(encode(&ORDER))));
-        let response = clock.answer(request.unwrap(), false).await;
+        let response = clock.handle(request.unwrap(), false).await;
         assert_eq!(response.status(), StatusCode::FORBIDDEN);
         assert_eq!(requests(&clock), 0);
     }

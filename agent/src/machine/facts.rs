@@ -35,13 +35,17 @@ impl Machine {
 
     /// Returns the facts about this node, including its engine's capabilities.
     pub(crate) fn facts(&self, config: &AgentConfig, engine_facts: &EngineFacts) -> NodeFacts {
-        let lent = config.virtual_board.as_ref();
+        let simulated = config.virtual_board.as_ref();
         NodeFacts {
             name: config.name.clone(),
-            board: lent.map_or(&self.board.words, |lent| &lent.board).clone(),
-            address: config.address.now(),
-            memory: lent.map_or(Memory::from_bytes(self.system.memory_bytes), |lent| lent.memory),
-            cpu: lent.map_or(Cpu::from_cores(self.system.cores), |lent| lent.cpu),
+            board: simulated
+                .map_or(&self.board.display_name, |simulated| &simulated.board)
+                .clone(),
+            address: config.address.current(),
+            memory: simulated.map_or(Memory::from_bytes(self.system.memory_bytes), |simulated| {
+                simulated.memory
+            }),
+            cpu: simulated.map_or(Cpu::from_cores(self.system.cores), |simulated| simulated.cpu),
             platforms: platforms(&self.board.platforms(&self.system), &engine_facts.platforms),
             os: self.system.os.clone(),
             page_bytes: self.system.page_bytes,
@@ -51,9 +55,11 @@ impl Machine {
                 EngineConfig::Fake(_) => EngineKind::Fake,
             },
             version: config.version.clone(),
-            serial: lent.map_or(&self.board.serial, |lent| &lent.serial).clone(),
+            serial: simulated
+                .map_or(&self.board.serial, |simulated| &simulated.serial)
+                .clone(),
             devices: devices(config),
-            details: if config.is_its_own_machine() {
+            details: if config.has_own_hardware() {
                 details(&self.board)
             } else {
                 BoardDetails::default()
@@ -106,11 +112,11 @@ mod tests {
             ..config()
         };
         assert_eq!(config.facts().devices.to_string(), "gpio, i2c");
-        let lent = AgentConfig {
+        let simulated = AgentConfig {
             virtual_board: self::config().virtual_board,
             ..config.clone()
         };
-        assert!(lent.facts().devices.is_empty());
+        assert!(simulated.facts().devices.is_empty());
         let sandbox = Vec::new();
         let processes = AgentConfig {
             engine: EngineConfig::Process { sandbox },
@@ -134,7 +140,7 @@ mod tests {
             state_dir: "/".into(),
             root: "/".into(),
             builtin_dir: "/".into(),
-            engine: EngineConfig::Docker { place: None },
+            engine: EngineConfig::Docker { address: None },
             rejected_peers: crate::RejectedPeers::default(),
             virtual_board: Some(crate::config::VirtualBoard {
                 board: "Raspberry Pi 3 Model B Plus".to_owned(),
@@ -163,13 +169,13 @@ mod tests {
                 other => other,
             }
         );
-        let truth = machine.facts(
+        let real = machine.facts(
             &AgentConfig {
                 virtual_board: None,
                 ..config
             },
             &EngineFacts::default(),
         );
-        assert!(truth.memory > Memory::ZERO && truth.page_bytes >= 4096);
+        assert!(real.memory > Memory::ZERO && real.page_bytes >= 4096);
     }
 }

@@ -17,7 +17,7 @@ use api::{
     text::replace,
 };
 use hardware::{
-    Board, CardSpeed, History, Known, Readings, System,
+    Board, CardSpeed, History, Readings, System, WarningContext,
     sensors::{Clock, LinkKind, Power, StorageKind},
 };
 use serde::{Deserialize, Serialize};
@@ -35,13 +35,13 @@ use crate::{
 };
 
 /// The interval between checks of the power supply. The kernel reports a voltage dip for about two seconds.
-const GLANCE: Duration = Duration::from_secs(1);
+const POWER_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The number of power supply checks per full check. Full checks are infrequent enough to have a negligible cost.
-const GLANCES: u32 = 3;
+const POWER_CHECKS_PER_FULL_CHECK: u32 = 3;
 
 /// The file in the node's directory that stores the card's measured speed.
-const CARD_SPEED: &str = "card-speed.json";
+const CARD_SPEED_FILE: &str = "card-speed.json";
 
 /// The latest measurements of the replicas, which make up the load of a virtual Pi.
 type Usage = watch::Receiver<BTreeMap<ReplicaId, ReplicaUsage>>;
@@ -56,12 +56,12 @@ pub(crate) struct HealthMonitor {
     history: History,
     memory: MemoryMonitor,
     card_speed: Option<CardSpeed>,
-    began: Instant,
+    started: Instant,
 }
 
 /// The saved speed of a card.
 #[derive(Debug, Serialize, Deserialize)]
-struct Kept {
+struct SavedCardSpeed {
     /// The id of the measured card. A different card is measured again.
     card: Option<String>,
     writes: u32,
@@ -69,7 +69,7 @@ struct Kept {
     p99_us: u64,
 }
 
-impl Versioned for Kept {
+impl Versioned for SavedCardSpeed {
     const NAME: &'static str = "speed of a card";
     const VERSION: u32 = 1;
 }
@@ -82,35 +82,35 @@ impl HealthMonitor {
             history: History::default(),
             memory: MemoryMonitor::default(),
             card_speed: None,
-            began: Instant::now(),
+            started: Instant::now(),
             config,
             usage,
         }
     }
 
     /// Runs a full check, which reads a few dozen small kernel files.
-    pub(crate) fn look(&mut self) -> NodeVitals {
+    pub(crate) fn check(&mut self) -> NodeVitals {
         let readings = readings(&self.config);
-        let now = self.began.elapsed();
-        self.history.note(readings.power, now);
-        let lent = self.config.virtual_board.as_ref();
+        let now = self.started.elapsed();
+        self.history.record(readings.power, now);
+        let simulated = self.config.virtual_board.as_ref();
         let available = Memory::from_bytes(readings.memory_available_bytes);
         let mut vitals = NodeVitals {
             uptime_s: readings.uptime_s,
             load: readings.load,
-            memory_available: lent.map_or(available, |lent| available.min(lent.memory)),
+            memory_available: simulated.map_or(available, |simulated| available.min(simulated.memory)),
             disk_total_bytes: readings.disk_total_bytes,
             disk_free_bytes: readings.disk_free_bytes,
             temperature_c: readings.temperature_c,
             ..NodeVitals::default()
         };
-        if self.config.is_its_own_machine() {
+        if self.config.has_own_hardware() {
             vitals.sensors = sensors(&readings, &self.history, self.card_speed.as_ref(), now);
             if !self.board.measures_voltage() {
                 vitals.sensors.under_voltage = None;
             }
             vitals.sensors.fan_unsupported = self.board.lacks_fan_driver(&readings);
-            let known = Known {
+            let known = WarningContext {
                 board: &self.board,
                 system: &self.system,
                 history: &self.history,
@@ -122,11 +122,13 @@ impl HealthMonitor {
                 available,
                 pressure: readings.memory_pressure.map(|pressure| pressure.some_60_s),
             };
-            vitals.shortage = self.memory.look(reading, now);
-            let warnings = hardware::warnings(&readings, &known).into_iter().map(in_report);
-            vitals.problems = warnings.chain(takes_none(vitals.shortage)).collect();
+            vitals.shortage = self.memory.update(reading, now);
+            let warnings = hardware::warnings(&readings, &known)
+                .into_iter()
+                .map(to_api_warning);
+            vitals.problems = warnings.chain(shortage_warning(vitals.shortage)).collect();
             vitals.problems.sort_by_key(|warning| Reverse(warning.severity));
-        } else if let Some(board) = lent {
+        } else if let Some(board) = simulated {
             let (node_memory, cap) = (node_memory(), CpuGroup::of(self.config.node).cap());
             let share = Share {
                 replicas: &self.usage.borrow(),
@@ -139,9 +141,9 @@ impl HealthMonitor {
     }
 
     /// Checks only the power supply, and records the result.
-    fn glance(&mut self) {
+    fn check_power(&mut self) {
         let power = Power::read(&self.config.root);
-        self.history.note(power, self.began.elapsed());
+        self.history.record(power, self.started.elapsed());
     }
 }
 
@@ -151,18 +153,18 @@ fn readings(config: &AgentConfig) -> Readings {
 
 /// Returns the card's saved speed, or measures it if the card is new. Takes up to ten seconds.
 fn measure_card(config: &AgentConfig) -> Option<CardSpeed> {
-    if !config.is_its_own_machine() {
+    if !config.has_own_hardware() {
         return None;
     }
     let card = readings(config).storage.and_then(|storage| storage.cid);
-    let file = config.state_dir.join(CARD_SPEED);
-    kept(&file, card.as_deref()).or_else(|| {
-        let began = Instant::now();
-        let speed = hardware::measure_card(&config.state_dir, || began.elapsed());
+    let file = config.state_dir.join(CARD_SPEED_FILE);
+    load_card_speed(&file, card.as_deref()).or_else(|| {
+        let started = Instant::now();
+        let speed = hardware::measure_card(&config.state_dir, || started.elapsed());
         match speed {
             Ok(speed) => {
                 info!(p50 = ?speed.p50, p99 = ?speed.p99, "measured the card's write speed");
-                keep(&file, card, &speed);
+                save_card_speed(&file, card, &speed);
                 Some(speed)
             }
             Err(error) => {
@@ -173,25 +175,25 @@ fn measure_card(config: &AgentConfig) -> Option<CardSpeed> {
     })
 }
 
-fn kept(file: &Path, card: Option<&str>) -> Option<CardSpeed> {
+fn load_card_speed(file: &Path, card: Option<&str>) -> Option<CardSpeed> {
     let file = fs::read(file).ok()?;
     // Earlier versions wrote the bare value.
-    let kept: Kept = decode(&file).or_else(|_| serde_json::from_slice(&file)).ok()?;
-    (kept.card.as_deref() == card).then_some(CardSpeed {
-        writes: kept.writes,
-        p50: Duration::from_micros(kept.p50_us),
-        p99: Duration::from_micros(kept.p99_us),
+    let saved: SavedCardSpeed = decode(&file).or_else(|_| serde_json::from_slice(&file)).ok()?;
+    (saved.card.as_deref() == card).then_some(CardSpeed {
+        writes: saved.writes,
+        p50: Duration::from_micros(saved.p50_us),
+        p99: Duration::from_micros(saved.p99_us),
     })
 }
 
-fn keep(file: &Path, card: Option<String>, speed: &CardSpeed) {
-    let kept = Kept {
+fn save_card_speed(file: &Path, card: Option<String>, speed: &CardSpeed) {
+    let saved = SavedCardSpeed {
         card,
         writes: speed.writes,
         p50_us: micros(speed.p50),
         p99_us: micros(speed.p99),
     };
-    if let Err(error) = replace(file, 0o600, |file| file.write_all(&encode_checked(&kept))) {
+    if let Err(error) = replace(file, 0o600, |file| file.write_all(&encode_checked(&saved))) {
         warn!(%error, file = %file.display(), "failed to save the card's write speed");
     }
 }
@@ -213,35 +215,35 @@ pub(crate) async fn run(
 async fn watch_forever(mut health_monitor: HealthMonitor, output: &watch::Sender<NodeVitals>) {
     let config = Arc::clone(&health_monitor.config);
     let mut measuring = Some(tokio::task::spawn_blocking(move || measure_card(&config)));
-    for turn in (0..GLANCES).cycle() {
-        if turn == 0 {
+    for round in (0..POWER_CHECKS_PER_FULL_CHECK).cycle() {
+        if round == 0 {
             let vitals;
-            (health_monitor, vitals) = run_blocking(health_monitor, HealthMonitor::look).await;
+            (health_monitor, vitals) = run_blocking(health_monitor, HealthMonitor::check).await;
             if let Some(vitals) = vitals {
                 output.send_replace(vitals);
             }
         } else {
-            (health_monitor, _) = run_blocking(health_monitor, HealthMonitor::glance).await;
+            (health_monitor, _) = run_blocking(health_monitor, HealthMonitor::check_power).await;
         }
         if let Some(measured) = measuring.take_if(|measuring| measuring.is_finished()) {
             health_monitor.card_speed = measured.await.ok().flatten();
         }
-        tick::next(GLANCE).await;
+        tick::next(POWER_CHECK_INTERVAL).await;
     }
 }
 
 /// Runs a slow operation of `health_monitor` on a thread. A panic loses only the history of problems.
 async fn run_blocking<T: Send + 'static>(
     mut health_monitor: HealthMonitor,
-    what: fn(&mut HealthMonitor) -> T,
+    operation: fn(&mut HealthMonitor) -> T,
 ) -> (HealthMonitor, Option<T>) {
     let (config, usage) = (Arc::clone(&health_monitor.config), health_monitor.usage.clone());
-    let done = tokio::task::spawn_blocking(move || {
-        let found = what(&mut health_monitor);
-        (health_monitor, found)
+    let task = tokio::task::spawn_blocking(move || {
+        let result = operation(&mut health_monitor);
+        (health_monitor, result)
     });
-    match done.await {
-        Ok((health_monitor, found)) => (health_monitor, Some(found)),
+    match task.await {
+        Ok((health_monitor, result)) => (health_monitor, Some(result)),
         Err(error) => {
             warn!(%error, "failed to read this machine's state; restarting the health monitor");
             (HealthMonitor::new(config, usage), None)
@@ -251,15 +253,15 @@ async fn run_blocking<T: Send + 'static>(
 
 fn sensors(readings: &Readings, history: &History, speed: Option<&CardSpeed>, now: Duration) -> Sensors {
     let power = readings.power;
-    let knows_power = power.alarm.is_some() || power.throttled.is_some();
+    let has_power_sensor = power.alarm.is_some() || power.throttled.is_some();
     Sensors {
         frequency_mhz: readings.frequency.map(|frequency| frequency.now_mhz),
-        under_voltage: knows_power.then(|| power.is_low()),
+        under_voltage: has_power_sensor.then(|| power.is_low()),
         under_voltage_ago_s: history.low_power.ago(now).map(|ago| ago.as_secs()),
         under_voltage_before: history.low_power.only_before(),
         throttled: power.throttled.map(|bits| bits.slowed()),
-        throttled_ago_s: history.slowed.ago(now).map(|ago| ago.as_secs()),
-        throttled_before: history.slowed.only_before(),
+        throttled_ago_s: history.throttling.ago(now).map(|ago| ago.as_secs()),
+        throttled_before: history.throttling.only_before(),
         memory_pressure_percent: readings.memory_pressure.map(|pressure| pressure.some_60_s),
         memory_limits: readings.memory_limits,
         card: readings.storage.as_ref().map(|storage| Card {
@@ -271,7 +273,7 @@ fn sensors(readings: &Readings, history: &History, speed: Option<&CardSpeed>, no
             },
             name: storage.name.clone(),
             maker: storage.maker().map(str::to_owned),
-            made: storage.made.clone(),
+            made: storage.manufactured.clone(),
             serial: storage.serial.clone(),
             size_bytes: storage.size_bytes,
             written_since_boot_bytes: storage.written_since_boot_bytes,
@@ -300,20 +302,20 @@ fn link(link: &hardware::sensors::Link) -> Link {
     }
 }
 
-fn in_report(warning: hardware::Warning) -> Warning {
+fn to_api_warning(warning: hardware::Warning) -> Warning {
     Warning {
         light: warning.code.light(),
         ..Warning::new(
             warning.code.as_str(),
             warning.code.severity(),
             warning.sentence,
-            warning.cure,
+            warning.fix,
         )
     }
 }
 
 /// Returns a warning if the node is not accepting new replicas.
-fn takes_none(shortage: Shortage) -> Option<Warning> {
+fn shortage_warning(shortage: Shortage) -> Option<Warning> {
     (shortage == Shortage::Lasting).then(|| Warning::new(MEMORY_SHORT, Severity::Warning, message!("nodes.memory-short", "This Pi is short of memory. It accepts no new replicas until memory has been available for a minute."), message!("nodes.memory-short-fix", "Remove functions, set their `limits.memory`, or add another Pi to the bramble.")))
 }
 

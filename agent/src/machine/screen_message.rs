@@ -19,13 +19,13 @@ impl ScreenMessage {
     }
 
     /// Displays a message. `None` clears it and removes the file.
-    pub fn say(&self, text: Option<&str>) {
+    pub fn show(&self, text: Option<&str>) {
         let Some(file) = &self.0 else { return };
-        let done = match text {
+        let result = match text {
             Some(text) => write(file, text),
             None => fs::remove_file(file),
         };
-        if let Err(error) = done
+        if let Err(error) = result
             && error.kind() != io::ErrorKind::NotFound
         {
             warn!(file = %file.display(), %error, "failed to update the message on the screen");

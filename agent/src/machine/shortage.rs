@@ -14,10 +14,10 @@ use std::time::Duration;
 use api::{Memory, nodes::facts::Shortage};
 
 /// The time after which an uninterrupted shortage is considered lasting. Stopping a few replicas takes about this long.
-const LASTS: Duration = Duration::from_secs(15);
+const LASTING_AFTER: Duration = Duration::from_secs(15);
 
 /// The time for which enough memory must be free to end a shortage. New replicas take a while to use their memory.
-const ENDS: Duration = Duration::from_secs(60);
+const RECOVERY_TIME: Duration = Duration::from_secs(60);
 
 /// Thresholds for memory pressure, the percentage of the last minute in which processes waited for memory. Memory is
 /// short at or above the first, and sufficient below the second.
@@ -37,20 +37,20 @@ pub(crate) struct MemoryReading {
 impl MemoryReading {
     /// Returns a tenth of the memory, which is enough for one more replica on a small board and for occasional system
     /// tasks.
-    fn low(&self) -> u64 {
-        let (least, most) = (Memory::from_mib(48).bytes(), Memory::from_mib(256).bytes());
-        (self.total.bytes() / 10).clamp(least, most)
+    fn low_threshold(&self) -> u64 {
+        let (min, max) = (Memory::from_mib(48).bytes(), Memory::from_mib(256).bytes());
+        (self.total.bytes() / 10).clamp(min, max)
     }
 
     fn is_short(&self) -> bool {
         let is_known = self.total > Memory::ZERO;
-        let waits = self.pressure.is_some_and(|pressure| pressure >= PRESSURE.0);
-        is_known && (self.available.bytes() < self.low() || waits)
+        let has_pressure = self.pressure.is_some_and(|pressure| pressure >= PRESSURE.0);
+        is_known && (self.available.bytes() < self.low_threshold() || has_pressure)
     }
 
     fn is_enough(&self) -> bool {
-        let waits = self.pressure.is_some_and(|pressure| pressure >= PRESSURE.1);
-        self.available.bytes() >= 2 * self.low() && !waits
+        let has_pressure = self.pressure.is_some_and(|pressure| pressure >= PRESSURE.1);
+        self.available.bytes() >= 2 * self.low_threshold() && !has_pressure
     }
 }
 
@@ -65,20 +65,20 @@ pub(crate) struct MemoryMonitor {
 
 impl MemoryMonitor {
     /// Records the reading at `now`, and returns the resulting shortage.
-    pub(crate) fn look(&mut self, reading: MemoryReading, now: Duration) -> Shortage {
-        let since = |since: Option<Duration>, is_so: bool| is_so.then(|| since.unwrap_or(now));
+    pub(crate) fn update(&mut self, reading: MemoryReading, now: Duration) -> Shortage {
+        let since = |since: Option<Duration>, condition: bool| condition.then(|| since.unwrap_or(now));
         self.short_since = since(self.short_since, reading.is_short());
         self.enough_since = since(self.enough_since, reading.is_enough());
         self.fine_since = since(self.fine_since, !reading.is_short());
-        let is_for = |since: Option<Duration>, time: Duration| {
+        let has_lasted = |since: Option<Duration>, time: Duration| {
             since.is_some_and(|since| now.saturating_sub(since) >= time)
         };
         self.shortage = match self.shortage {
-            _ if is_for(self.short_since, LASTS) => Shortage::Lasting,
-            _ if is_for(self.enough_since, ENDS) => Shortage::None,
+            _ if has_lasted(self.short_since, LASTING_AFTER) => Shortage::Lasting,
+            _ if has_lasted(self.enough_since, RECOVERY_TIME) => Shortage::None,
             Shortage::None if self.short_since.is_some() => Shortage::Short,
             // Free memory is still low, but has stayed above the lower threshold, so new replicas are accepted again.
-            Shortage::Lasting if is_for(self.fine_since, ENDS) => Shortage::Short,
+            Shortage::Lasting if has_lasted(self.fine_since, RECOVERY_TIME) => Shortage::Short,
             shortage => shortage,
         };
         self.shortage
@@ -90,61 +90,61 @@ mod tests {
     use super::*;
 
     /// Simulates a 1 GB Pi, given its available memory at each second.
-    fn follow(available_mib: impl IntoIterator<Item = u32>) -> Vec<Shortage> {
+    fn simulate(available_mib: impl IntoIterator<Item = u32>) -> Vec<Shortage> {
         let mut monitor = MemoryMonitor::default();
-        let look = |(second, available)| {
+        let update = |(second, available)| {
             let reading = MemoryReading {
                 total: Memory::from_mib(924),
                 available: Memory::from_mib(available),
                 pressure: None,
             };
-            monitor.look(reading, Duration::from_secs(second))
+            monitor.update(reading, Duration::from_secs(second))
         };
-        (0..).zip(available_mib).map(look).collect()
+        (0..).zip(available_mib).map(update).collect()
     }
 
     #[test]
     fn a_shortage_starts_immediately_becomes_lasting_and_ends_after_recovery() {
-        let seen = follow(
+        let states = simulate(
             [[500; 10], [60; 10], [60; 10]]
                 .concat()
                 .into_iter()
                 .chain([500; 100]),
         );
-        assert_eq!(seen[9], Shortage::None);
-        assert_eq!((seen[10], seen[24]), (Shortage::Short, Shortage::Short));
-        assert_eq!((seen[25], seen[89]), (Shortage::Lasting, Shortage::Lasting));
-        assert_eq!(seen[90], Shortage::None);
+        assert_eq!(states[9], Shortage::None);
+        assert_eq!((states[10], states[24]), (Shortage::Short, Shortage::Short));
+        assert_eq!((states[25], states[89]), (Shortage::Lasting, Shortage::Lasting));
+        assert_eq!(states[90], Shortage::None);
     }
 
     #[test]
     fn fluctuating_memory_does_not_cause_flapping() {
         // Oscillates around the lower threshold, and then around the upper one.
-        for (one, other) in [(90, 95), (180, 190)] {
-            let seen = follow((0..1000).map(|second| if second % 20 < 10 { one } else { other }));
-            let changes = seen.windows(2).filter(|two| two[0] != two[1]).count();
+        for (low, high) in [(90, 95), (180, 190)] {
+            let states = simulate((0..1000).map(|second| if second % 20 < 10 { low } else { high }));
+            let changes = states.windows(2).filter(|pair| pair[0] != pair[1]).count();
             assert!(changes <= 1, "{changes} changes");
-            assert_ne!(seen.last(), Some(&Shortage::Lasting));
+            assert_ne!(states.last(), Some(&Shortage::Lasting));
         }
     }
 
     #[test]
     fn memory_pressure_causes_a_shortage_regardless_of_available_memory() {
         let mut monitor = MemoryMonitor::default();
-        let mut look = |pressure, second| {
+        let mut update = |pressure, second| {
             let reading = MemoryReading {
                 total: Memory::from_mib(924),
                 available: Memory::from_mib(400),
                 pressure: Some(pressure),
             };
-            monitor.look(reading, Duration::from_secs(second))
+            monitor.update(reading, Duration::from_secs(second))
         };
-        assert_eq!(look(19.0, 0), Shortage::None);
-        assert_eq!(look(20.0, 1), Shortage::Short);
-        assert_eq!(look(12.0, 2), Shortage::Short);
-        assert_eq!(look(12.0, 100), Shortage::Short, "it is not over yet");
-        assert_eq!(look(5.0, 101), Shortage::Short);
-        assert_eq!(look(5.0, 161), Shortage::None);
+        assert_eq!(update(19.0, 0), Shortage::None);
+        assert_eq!(update(20.0, 1), Shortage::Short);
+        assert_eq!(update(12.0, 2), Shortage::Short);
+        assert_eq!(update(12.0, 100), Shortage::Short, "it is not over yet");
+        assert_eq!(update(5.0, 101), Shortage::Short);
+        assert_eq!(update(5.0, 161), Shortage::None);
     }
 
     #[test]

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api::{Memory, Message, ReplicaId, message};
 
-use super::Known;
+use super::TrackedReplica;
 use crate::{
     engine::State,
     replicas::plan::{Busy, DesiredSet},
@@ -26,37 +26,46 @@ pub(super) fn reason() -> Message {
 /// Replicas wait only if others are about to stop, because the leader may deliberately overcommit during an update.
 pub(super) fn waiting(
     wanted: &DesiredSet,
-    known: &BTreeMap<ReplicaId, Known>,
-    room: Memory,
+    tracked: &BTreeMap<ReplicaId, TrackedReplica>,
+    capacity: Memory,
 ) -> BTreeSet<ReplicaId> {
     let mut waiting = BTreeSet::new();
-    let ending = known.iter().filter_map(|(replica, known)| {
-        let seen = known.actual.seen.as_ref()?;
-        let stays = || wanted.replicas.get(replica).is_some_and(|it| seen.is(it));
-        let has_memory = !matches!(seen.state, State::Unloaded | State::Ended(_));
-        let is_giving_way = known.turn.is_displaced && known.actual.busy.is_some();
-        (has_memory && !stays() || is_giving_way).then_some(seen.memory)
+    let stopping = tracked.iter().filter_map(|(replica, tracked)| {
+        let seen = tracked.actual.seen.as_ref()?;
+        let is_wanted = || {
+            wanted
+                .replicas
+                .get(replica)
+                .is_some_and(|desired| seen.matches(desired))
+        };
+        let has_memory = !matches!(seen.state, State::Unloaded | State::Exited(_));
+        let is_being_displaced = tracked.turn.is_displaced && tracked.actual.busy.is_some();
+        (has_memory && !is_wanted() || is_being_displaced).then_some(seen.memory)
     });
-    let Some(ending) = ending.reduce(Memory::saturating_add) else {
+    let Some(stopping) = stopping.reduce(Memory::saturating_add) else {
         return waiting;
     };
-    let is_displaced = |replica| known.get(replica).is_some_and(|known| known.turn.is_displaced);
+    let is_displaced = |replica| {
+        tracked
+            .get(replica)
+            .is_some_and(|tracked| tracked.turn.is_displaced)
+    };
     let present = wanted
         .replicas
         .iter()
         .filter(|(replica, _)| !is_displaced(*replica));
     // Any other sleeping or crashed replica retains its memory reservation, so that calls never wait for it.
-    let (begun, new): (Vec<_>, Vec<_>) = present.partition(|(replica, desired)| {
-        known.get(replica).is_some_and(|Known { actual, .. }| {
+    let (started, new): (Vec<_>, Vec<_>) = present.partition(|(replica, desired)| {
+        tracked.get(replica).is_some_and(|TrackedReplica { actual, .. }| {
             matches!(actual.busy, Some(Busy::Starting(_) | Busy::Settling))
-                || actual.seen.as_ref().is_some_and(|seen| seen.is(desired))
+                || actual.seen.as_ref().is_some_and(|seen| seen.matches(desired))
         })
     });
-    let requests = begun.iter().map(|(_, desired)| desired.spec.memory_request());
-    let mut taken = requests.fold(ending, Memory::saturating_add);
+    let requests = started.iter().map(|(_, desired)| desired.spec.memory_request());
+    let mut reserved = requests.fold(stopping, Memory::saturating_add);
     for (replica, desired) in new {
-        match taken.saturating_add(desired.spec.memory_request()) {
-            with_it if with_it <= room => taken = with_it,
+        match reserved.saturating_add(desired.spec.memory_request()) {
+            total if total <= capacity => reserved = total,
             _ => _ = waiting.insert(*replica),
         }
     }

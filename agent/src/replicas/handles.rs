@@ -43,7 +43,7 @@ pub(crate) struct Report {
 impl Report {
     /// Returns whether this report differs from `sent` in a way that the leader needs immediately. Replicas that only
     /// slept or woke do not count.
-    pub(crate) fn is_news(&self, sent: &Self) -> bool {
+    pub(crate) fn has_urgent_changes(&self, sent: &Self) -> bool {
         let is_same = |((id, new), (sent_id, old)): ((_, &ReplicaReport), (_, &ReplicaReport))| {
             id == sent_id
                 && (new == old || [new.phase, old.phase] == [Phase::Ready; 2] && new.restarts == old.restarts)

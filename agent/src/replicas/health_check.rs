@@ -7,7 +7,7 @@ use std::{pin::pin, time::Duration};
 use api::{Message, message};
 use tokio::time::{sleep, timeout};
 
-use super::Question;
+use super::ProbeKind;
 use crate::engine::HealthCheck;
 
 /// The delay after a start or a wake-up. The waiting call runs first, but a replica that is awake for less than an
@@ -18,12 +18,12 @@ pub(super) const FIRST_DELAY: Duration = Duration::from_secs(2);
 pub(super) async fn repeat<F, R>(
     check: &HealthCheck,
     run_once: impl Fn() -> F,
-    report: impl Fn(Question, Result<(), Message>) -> R,
+    report: impl Fn(ProbeKind, Result<(), Message>) -> R,
 ) where
     F: Future<Output = Option<Result<(), Message>>>,
     R: Future<Output = ()>,
 {
-    let question = Question::HealthCheck {
+    let kind = ProbeKind::HealthCheck {
         retries: check.retries,
         // Images may rely on Docker waiting for one interval before the first check.
         grace: check.start_period.max(check.interval),
@@ -33,7 +33,7 @@ pub(super) async fn repeat<F, R>(
         // Docker cannot kill the command. Waiting for it again keeps stuck commands from piling up.
         let mut running = pin!(run_once());
         let mut result = timeout(check.timeout, &mut running).await;
-        let is_late = result.is_err();
+        let timed_out = result.is_err();
         while result.is_err() {
             was_healthy = false;
             let error = message!(
@@ -41,14 +41,14 @@ pub(super) async fn repeat<F, R>(
                 "the image's HEALTHCHECK did not finish within {seconds} s",
                 seconds = check.timeout.as_secs_f64()
             );
-            report(question, Err(error)).await;
+            report(kind, Err(error)).await;
             result = timeout(check.interval + check.timeout, &mut running).await;
         }
-        if !is_late && let Ok(Some(result)) = result {
+        if !timed_out && let Ok(Some(result)) = result {
             let is_repeat = was_healthy && result.is_ok();
             was_healthy = result.is_ok();
             if !is_repeat {
-                report(question, result).await;
+                report(kind, result).await;
             }
         }
         sleep(check.interval).await;

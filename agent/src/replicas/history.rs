@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use api::{Message, functions::spec::Probe, leader::sync::Phase, message};
 
-use super::{Question, RETRY};
+use super::{ProbeKind, RESTART_DELAYS};
 use crate::{
-    engine::{Seen, State},
+    engine::{ObservedReplica, State},
     replicas::{
         plan::{Actual, Busy, Now, Step},
         reasons,
@@ -18,10 +18,10 @@ const HEALTHY_AFTER: Duration = Duration::from_secs(60);
 
 /// A replica that has not responded after this long is reported as failing. It is still probed, because interpreters
 /// start slowly on a Pi 2 and a restart would only make them start over.
-const PATIENCE: Duration = Duration::from_secs(60);
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How long a starting replica may be unresponsive before its probe error is reported. Every start takes a moment.
-const REPORT_SILENCE_AFTER: Duration = Duration::from_secs(3);
+const REPORT_PROBE_ERROR_AFTER: Duration = Duration::from_secs(3);
 
 /// An engine that is shutting down stops its containers and rejects steps before it becomes unreachable. A failure is
 /// therefore final only if the engine still responds this long afterwards.
@@ -29,15 +29,15 @@ const FINAL_AFTER: Duration = Duration::from_secs(10);
 
 /// The number of consecutive engine outages that are excused for a replica that never becomes ready in between. Beyond
 /// that, the replica may be causing them.
-const EXCUSED_OUTAGES: u32 = 3;
+const MAX_EXCUSED_OUTAGES: u32 = 3;
 
 /// The failure counters from before a recent failure. They are restored if an engine outage turns out to be the cause.
 #[derive(Clone, Debug)]
 struct Checkpoint {
     at: Now,
-    deaths: u32,
+    failures: u32,
     restarts: u32,
-    trouble: Message,
+    failure_reason: Message,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -50,26 +50,26 @@ pub(super) struct History {
     /// Consecutive readiness probe successes while the replica is not ready.
     successes: u32,
     /// Consecutive failures of each probe.
-    unready: u32,
+    readiness_failures: u32,
     liveness_failures: u32,
     health_check_failures: u32,
     /// Whether this run has passed its image's `HEALTHCHECK` at any time.
     passed_health_check: bool,
-    last_miss: Message,
+    last_probe_error: Message,
     /// Whether this run's exit was already counted, or was caused by the agent.
-    end_counted: bool,
+    exit_counted: bool,
     /// A start succeeded, and the engine has not been listed since.
-    expected: bool,
+    just_started: bool,
     /// Whether the replica is being restarted for a call after being unloaded, and has not responded yet.
-    wakes: bool,
-    deaths: u32,
+    is_waking: bool,
+    failures: u32,
     restarts: u32,
-    trouble: Message,
+    failure_reason: Message,
     checkpoint: Option<Checkpoint>,
     /// The number of engine outages since the replica was last ready.
     outages: u32,
     /// Whether this run stopped together with the engine, so that the next start is not counted as a restart.
-    end_excused: bool,
+    exit_excused: bool,
     /// Whether the engine became unreachable during the current step.
     step_excused: bool,
 }
@@ -90,12 +90,12 @@ impl History {
 
     /// Returns whether the replica has exited or failed to start since it was last healthy.
     pub(super) fn has_failed(&self) -> bool {
-        self.deaths > 0
+        self.failures > 0
     }
 
     /// Returns whether the replica is being restarted for a call, and has not responded yet.
-    pub(super) fn wakes(&self) -> bool {
-        self.wakes
+    pub(super) fn is_waking(&self) -> bool {
+        self.is_waking
     }
 
     /// Records that the engine is unreachable, and discounts the failures that its shutdown may have caused.
@@ -107,45 +107,52 @@ impl History {
         };
         self.liveness_failures = 0;
         self.health_check_failures = 0;
-        self.unready = 0;
+        self.readiness_failures = 0;
         actual.must_restart = false;
-        if self.outages > EXCUSED_OUTAGES {
+        if self.outages > MAX_EXCUSED_OUTAGES {
             return;
         }
         self.step_excused = matches!(actual.busy, Some(Busy::Starting(_) | Busy::Changing));
         if let Some(before) = self.checkpoint.take() {
-            (self.deaths, self.restarts, self.trouble) = (before.deaths, before.restarts, before.trouble);
-            self.end_excused = true;
+            (self.failures, self.restarts, self.failure_reason) =
+                (before.failures, before.restarts, before.failure_reason);
+            self.exit_excused = true;
             actual.retry_at = Now::ZERO;
         }
     }
 
     /// Saves the counters before a failure, in case the engine turns out to be the cause.
-    fn keep_checkpoint(&mut self, now: Now) {
+    fn save_checkpoint(&mut self, now: Now) {
         self.checkpoint.get_or_insert_with(|| Checkpoint {
             at: now,
-            deaths: self.deaths,
+            failures: self.failures,
             restarts: self.restarts,
-            trouble: self.trouble.clone(),
+            failure_reason: self.failure_reason.clone(),
         });
     }
 
     /// Records the engine's listing `seen`, while `actual` still holds the previous one. `after_gap` marks the first
     /// listing since the agent or engine started, when an exited replica most likely stopped with the engine or the
     /// machine.
-    pub(super) fn observe(&mut self, actual: &mut Actual, seen: Option<&Seen>, after_gap: bool, now: Now) {
+    pub(super) fn observe(
+        &mut self,
+        actual: &mut Actual,
+        seen: Option<&ObservedReplica>,
+        after_gap: bool,
+        now: Now,
+    ) {
         self.checkpoint.take_if(|before| now >= before.at + FINAL_AFTER);
         let busy = actual.busy.is_some();
-        let is_excused = after_gap && self.outages <= EXCUSED_OUTAGES;
+        let is_excused = after_gap && self.outages <= MAX_EXCUSED_OUTAGES;
         let Some(seen) = seen else {
             // A replica that was removed manually is recreated as if it had crashed.
-            let was_there = self.expected || actual.seen.is_some() && !self.end_counted;
-            if was_there && !busy && actual.unwanted_since.is_none() {
-                self.expected = false;
+            let existed = self.just_started || actual.seen.is_some() && !self.exit_counted;
+            if existed && !busy && actual.unwanted_since.is_none() {
+                self.just_started = false;
                 if is_excused {
-                    self.went_down(actual)
+                    self.mark_down(actual)
                 } else {
-                    self.died(
+                    self.record_failure(
                         message!(
                             "replicas.removed-manually",
                             "it was removed manually and is being recreated"
@@ -155,147 +162,152 @@ impl History {
                     )
                 }
             }
-            self.silent();
+            self.reset_probes();
             return;
         };
-        self.expected = false;
+        self.just_started = false;
         if seen.run != self.run {
             self.run.clone_from(&seen.run);
             self.run_since = now;
-            self.end_counted = false;
-            self.end_excused = false;
+            self.exit_counted = false;
+            self.exit_excused = false;
             actual.must_restart = false;
-            self.silent();
+            self.reset_probes();
         }
         match &seen.state {
             // The agent is stopping the replica, and counts the exit when the step finishes.
-            State::Ended(_) if actual.must_restart && busy => {}
-            State::Ended(ending) if !self.end_counted && is_excused && !ending.out_of_memory => {
-                self.settle(now);
-                self.went_down(actual);
-                self.end_counted = true;
-                self.end_excused = true;
+            State::Exited(_) if actual.must_restart && busy => {}
+            State::Exited(exit) if !self.exit_counted && is_excused && !exit.out_of_memory => {
+                self.reset_failures_if_stable(now);
+                self.mark_down(actual);
+                self.exit_counted = true;
+                self.exit_excused = true;
             }
-            State::Ended(ending) if !self.end_counted => {
-                self.settle(now);
-                let life = now.saturating_sub(self.run_since);
-                let text = reasons::death(ending, life, self.deaths + 1);
-                self.died(text, actual, now);
+            State::Exited(exit) if !self.exit_counted => {
+                self.reset_failures_if_stable(now);
+                let uptime = now.saturating_sub(self.run_since);
+                let text = reasons::exited(exit, uptime, self.failures + 1);
+                self.record_failure(text, actual, now);
                 actual.must_restart = false;
-                self.end_counted = true;
-                self.end_excused = false;
+                self.exit_counted = true;
+                self.exit_excused = false;
             }
-            State::Running { .. } if self.end_counted => {
+            State::Running { .. } if self.exit_counted => {
                 // The replica was restarted manually.
-                self.end_counted = false;
+                self.exit_counted = false;
                 self.run_since = now;
             }
             // Only ready replicas are unloaded, possibly by an earlier agent.
-            State::Unloaded if !self.wakes => _ = self.ready_since.get_or_insert(now),
+            State::Unloaded if !self.is_waking => _ = self.ready_since.get_or_insert(now),
             _ => {}
         }
     }
 
-    fn silent(&mut self) {
+    fn reset_probes(&mut self) {
         self.ready_since = None;
         self.was_ready = false;
         self.successes = 0;
-        self.unready = 0;
+        self.readiness_failures = 0;
         self.liveness_failures = 0;
         self.health_check_failures = 0;
         self.passed_health_check = false;
     }
 
     /// Resets the failure count if the replica has been ready for [`HEALTHY_AFTER`].
-    fn settle(&mut self, now: Now) {
+    fn reset_failures_if_stable(&mut self, now: Now) {
         if self
             .ready_since
             .is_some_and(|since| now.saturating_sub(since) >= HEALTHY_AFTER)
         {
-            self.deaths = 0;
+            self.failures = 0;
         }
     }
 
     /// Records that the replica has stopped serving, for any reason.
-    fn went_down(&mut self, actual: &mut Actual) {
-        self.wakes = false;
-        self.silent();
+    fn mark_down(&mut self, actual: &mut Actual) {
+        self.is_waking = false;
+        self.reset_probes();
         actual.routable = false;
     }
 
-    fn died(&mut self, trouble: Message, actual: &mut Actual, now: Now) {
-        self.keep_checkpoint(now);
-        self.trouble = trouble;
-        self.went_down(actual);
-        self.deaths = self.deaths.saturating_add(1);
-        let (first, longest) = RETRY;
-        let pause = first.saturating_mul(1 << (self.deaths - 1).min(10)).min(longest);
+    fn record_failure(&mut self, reason: Message, actual: &mut Actual, now: Now) {
+        self.save_checkpoint(now);
+        self.failure_reason = reason;
+        self.mark_down(actual);
+        self.failures = self.failures.saturating_add(1);
+        let (initial, max) = RESTART_DELAYS;
+        let pause = initial.saturating_mul(1 << (self.failures - 1).min(10)).min(max);
         actual.retry_at = now + pause;
     }
 
-    pub(super) fn starts(&mut self, actual: &Actual, now: Now) {
+    pub(super) fn record_start(&mut self, actual: &Actual, now: Now) {
         match actual.seen.as_ref().map(|seen| &seen.state) {
-            Some(State::Ended(_)) if !self.end_excused => self.restarts = self.restarts.saturating_add(1),
+            Some(State::Exited(_)) if !self.exit_excused => self.restarts = self.restarts.saturating_add(1),
             Some(State::Unloaded) => {
-                self.wakes = true;
+                self.is_waking = true;
                 self.run_since = now;
-                self.silent();
+                self.reset_probes();
             }
             _ => {}
         }
     }
 
-    pub(super) fn answered(
+    pub(super) fn record_probe(
         &mut self,
         actual: &mut Actual,
-        question: Question,
-        answer: Result<(), Message>,
-        (ready, alive): &(Probe, Probe),
+        kind: ProbeKind,
+        result: Result<(), Message>,
+        (readiness, liveness): &(Probe, Probe),
         now: Now,
     ) {
-        if let Question::HealthCheck { retries, grace } = question {
-            return self.health_checked(actual, answer, retries, grace, now);
+        if let ProbeKind::HealthCheck { retries, grace } = kind {
+            return self.record_health_check(actual, result, retries, grace, now);
         }
-        match answer {
+        match result {
             Ok(()) => {
-                if question != Question::Alive {
-                    self.unready = 0;
+                if kind != ProbeKind::Liveness {
+                    self.readiness_failures = 0;
                     self.successes = self.successes.saturating_add(1);
-                    if self.ready_since.is_some() || self.successes >= ready.successes {
-                        self.wakes = false;
+                    if self.ready_since.is_some() || self.successes >= readiness.successes {
+                        self.is_waking = false;
                         self.outages = 0;
                         self.ready_since.get_or_insert(now);
-                        self.settle(now);
+                        self.reset_failures_if_stable(now);
                         actual.routable = true;
                     }
                 }
-                if question != Question::Ready {
+                if kind != ProbeKind::Readiness {
                     self.liveness_failures = 0;
                 }
             }
-            Err(miss) => {
-                self.last_miss = miss;
+            Err(error) => {
+                self.last_probe_error = error;
                 self.was_ready |= self.is_ready();
-                if question != Question::Alive {
+                if kind != ProbeKind::Liveness {
                     self.successes = 0;
-                    self.unready = self.unready.saturating_add(1);
+                    self.readiness_failures = self.readiness_failures.saturating_add(1);
                 }
                 // Liveness checks apply only after the first readiness, so that a slow start is not a failure.
-                if question != Question::Ready && self.was_ready {
+                if kind != ProbeKind::Readiness && self.was_ready {
                     self.liveness_failures = self.liveness_failures.saturating_add(1);
                 }
-                if self.unready >= ready.failures {
-                    self.settle(now);
+                if self.readiness_failures >= readiness.failures {
+                    self.reset_failures_if_stable(now);
                     self.ready_since = None;
                 }
-                if self.liveness_failures >= alive.failures {
-                    self.restart_unhealthy(actual, self.liveness_failures, &self.last_miss.clone(), now);
+                if self.liveness_failures >= liveness.failures {
+                    self.restart_unhealthy(
+                        actual,
+                        self.liveness_failures,
+                        &self.last_probe_error.clone(),
+                        now,
+                    );
                 }
             }
         }
     }
 
-    fn health_checked(
+    fn record_health_check(
         &mut self,
         actual: &mut Actual,
         result: Result<(), Message>,
@@ -318,7 +330,7 @@ impl History {
         if self.health_check_failures >= retries {
             // A replica that never passed the check was never healthy, so its failure count is not reset.
             if self.passed_health_check {
-                self.settle(now);
+                self.reset_failures_if_stable(now);
             }
             self.ready_since = None;
             self.restart_unhealthy(actual, self.health_check_failures, &error, now);
@@ -329,9 +341,9 @@ impl History {
         if actual.must_restart {
             return;
         }
-        self.keep_checkpoint(now);
+        self.save_checkpoint(now);
         actual.must_restart = true;
-        self.trouble = message!(
+        self.failure_reason = message!(
             "replicas.unresponsive",
             [
                 "it failed a health check and was restarted: {error}",
@@ -342,7 +354,7 @@ impl History {
         );
     }
 
-    pub(super) fn step_ended(
+    pub(super) fn finish_step(
         &mut self,
         actual: &mut Actual,
         step: &Step,
@@ -352,78 +364,81 @@ impl History {
         let is_excused = std::mem::take(&mut self.step_excused);
         match (step, result) {
             (Step::Start { .. }, Err(_)) if is_excused => {
-                self.went_down(actual);
-                self.end_counted = true;
+                self.mark_down(actual);
+                self.exit_counted = true;
             }
             (_, Err(_)) if is_excused => {}
-            (_, Err(trouble)) => {
-                self.died(trouble, actual, now);
+            (_, Err(reason)) => {
+                self.record_failure(reason, actual, now);
                 // A failed start removes its own container, possibly after a listing has shown it.
-                self.end_counted |= matches!(step, Step::Start { .. });
+                self.exit_counted |= matches!(step, Step::Start { .. });
             }
             (Step::Stop { .. }, Ok(())) => {
                 if actual.must_restart {
-                    let trouble = std::mem::take(&mut self.trouble);
-                    self.died(trouble, actual, now);
+                    let reason = std::mem::take(&mut self.failure_reason);
+                    self.record_failure(reason, actual, now);
                     self.restarts = self.restarts.saturating_add(1);
                     actual.must_restart = false;
                 }
                 actual.routable = false;
                 // The agent caused this exit.
-                self.end_counted = true;
+                self.exit_counted = true;
             }
-            (Step::Start { .. }, Ok(())) => self.expected = true,
+            (Step::Start { .. }, Ok(())) => self.just_started = true,
             (Step::Freeze { .. } | Step::Thaw { .. } | Step::Unload { .. }, Ok(())) => {}
         }
     }
 
     /// Returns the time at which an unresponsive replica is reported as failing.
-    pub(super) fn patience_ends(&self) -> Option<Now> {
-        (self.ready_since.is_none() && !self.run.is_empty()).then(|| self.run_since + PATIENCE)
+    pub(super) fn ready_deadline(&self) -> Option<Now> {
+        (self.ready_since.is_none() && !self.run.is_empty()).then(|| self.run_since + READY_TIMEOUT)
     }
 
     /// Returns the replica's phase, and the reason for it.
     pub(super) fn phase(&self, actual: &Actual, now: Now) -> (Phase, Message) {
-        let is_stopped = actual
+        let is_unloaded = actual
             .seen
             .as_ref()
             .is_some_and(|seen| seen.state == State::Unloaded);
-        let wakes = self.wakes && now.saturating_sub(self.run_since) < PATIENCE;
-        if (self.ready_since.is_some() || wakes) && !actual.must_restart {
+        let is_waking = self.is_waking && now.saturating_sub(self.run_since) < READY_TIMEOUT;
+        if (self.ready_since.is_some() || is_waking) && !actual.must_restart {
             // This includes sleeping replicas, which the next call wakes.
-            let text = if is_stopped && !self.wakes {
+            let text = if is_unloaded && !self.is_waking {
                 message!("replicas.unloaded", "asleep, and stopped to free its memory")
             } else {
                 Message::default()
             };
             return (Phase::Ready, text);
         }
-        if self.deaths > 0 || actual.must_restart {
-            return (Phase::Failing, self.trouble.clone());
+        if self.failures > 0 || actual.must_restart {
+            return (Phase::Failing, self.failure_reason.clone());
         }
         match (&actual.busy, &actual.seen) {
             (Some(Busy::Starting(text)), _) => (Phase::Starting, text.clone()),
             (
                 _,
-                Some(Seen {
+                Some(ObservedReplica {
                     state: State::Frozen { .. },
                     ..
                 }),
             ) => (Phase::Frozen, Message::default()),
             (
                 _,
-                Some(Seen {
+                Some(ObservedReplica {
                     state: State::Running { .. },
                     ..
                 }),
             ) => {
-                let silence = now.saturating_sub(self.run_since);
-                if silence < REPORT_SILENCE_AFTER || self.last_miss.is_empty() {
+                let waited = now.saturating_sub(self.run_since);
+                if waited < REPORT_PROBE_ERROR_AFTER || self.last_probe_error.is_empty() {
                     (Phase::Starting, Message::default())
-                } else if silence < PATIENCE {
-                    (Phase::Starting, self.last_miss.clone())
+                } else if waited < READY_TIMEOUT {
+                    (Phase::Starting, self.last_probe_error.clone())
                 } else {
-                    (Phase::Failing, reasons::silence(PATIENCE, &self.last_miss))
+                    (
+                        Phase::Failing,
+                        reasons::not_ready(READY_TIMEOUT, &self.last_probe_error),
+                    )
                 }
             }
             _ => (Phase::Starting, Message::default()),

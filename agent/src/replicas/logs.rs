@@ -19,19 +19,23 @@ use tokio::{
     time::{MissedTickBehavior, interval},
 };
 
-use crate::engine::{Engine, LogsWanted, Seen, State, Written, ago};
+use crate::engine::{Engine, LogSelection, ObservedReplica, OutputLine, State, ago};
 
 /// The number of lines buffered for a slow reader. When the buffer is full, the engine waits.
-const WAITING_LINES: usize = 64;
+const BUFFERED_LINES: usize = 64;
 
 /// The interval at which a followed stream picks up newly started replicas.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A source of replica logs. Every engine implements it.
 trait Source: Send + Sync {
     /// Returns the local replicas of `function`, each with the id of its run.
     fn runs(&self, function: &FunctionName) -> BoxFuture<'_, BTreeSet<(ReplicaId, String)>>;
-    fn read(&self, replica: ReplicaId, wanted: LogsWanted) -> BoxFuture<'_, BoxStream<'static, Written>>;
+    fn read(
+        &self,
+        replica: ReplicaId,
+        selection: LogSelection,
+    ) -> BoxFuture<'_, BoxStream<'static, OutputLine>>;
 }
 
 impl<E: Engine> Source for E {
@@ -40,9 +44,13 @@ impl<E: Engine> Source for E {
         async move { runs_of(&function, self.list().await.unwrap_or_else(|_| BTreeMap::new())) }.boxed()
     }
 
-    fn read(&self, replica: ReplicaId, wanted: LogsWanted) -> BoxFuture<'_, BoxStream<'static, Written>> {
+    fn read(
+        &self,
+        replica: ReplicaId,
+        selection: LogSelection,
+    ) -> BoxFuture<'_, BoxStream<'static, OutputLine>> {
         async move {
-            let lines = self.logs(replica, wanted).await;
+            let lines = self.logs(replica, selection).await;
             lines.unwrap_or_else(|_| stream::empty().boxed())
         }
         .boxed()
@@ -50,9 +58,13 @@ impl<E: Engine> Source for E {
 }
 
 /// Returns only started replicas, because the engine immediately closes the log of one that is merely created.
-fn runs_of(function: &FunctionName, here: BTreeMap<ReplicaId, Seen>) -> BTreeSet<(ReplicaId, String)> {
-    here.into_iter()
-        .filter(|(_, seen)| seen.function == *function && seen.state != State::Made)
+fn runs_of(
+    function: &FunctionName,
+    replicas: BTreeMap<ReplicaId, ObservedReplica>,
+) -> BTreeSet<(ReplicaId, String)> {
+    replicas
+        .into_iter()
+        .filter(|(_, seen)| seen.function == *function && seen.state != State::Created)
         .map(|(id, seen)| (id, seen.run))
         .collect()
 }
@@ -78,7 +90,7 @@ impl Logs {
         let Some(source) = self.0.get().cloned() else {
             return stream::empty().boxed();
         };
-        let (sender, lines) = mpsc::channel(WAITING_LINES);
+        let (sender, lines) = mpsc::channel(BUFFERED_LINES);
         tokio::spawn(async move {
             tokio::select! {
                 () = read_all(source, &request, &sender) => {}
@@ -94,47 +106,47 @@ impl Logs {
 }
 
 async fn read_all(source: Arc<dyn Source>, request: &LogsRequest, sender: &mpsc::Sender<LogLine>) {
-    let mut wanted = LogsWanted {
+    let mut selection = LogSelection {
         tail: request.tail,
         since: request.since,
         follow: request.follow,
     };
-    if wanted.tail.is_none() && wanted.since.is_none() {
-        wanted.since = Some(ago(RECENT));
+    if selection.tail.is_none() && selection.since.is_none() {
+        selection.since = Some(ago(RECENT));
     }
     let is_wanted = |replica: ReplicaId| request.instance.is_none_or(|only| only == replica);
-    let mut reading = stream::SelectAll::new();
+    let mut streams = stream::SelectAll::new();
     let mut known = BTreeSet::new();
-    let mut look = interval(LOOK_EVERY);
-    look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut poll = interval(POLL_INTERVAL);
+    poll.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tokio::select! {
-            Some((replica, line)) = reading.next() => {
-                let line = named(&request.function, replica, line);
+            Some((replica, line)) = streams.next() => {
+                let line = to_log_line(&request.function, replica, line);
                 if sender.send(line).await.is_err() {
                     return;
                 }
             }
-            _ = look.tick(), if request.follow || known.is_empty() => {
+            _ = poll.tick(), if request.follow || known.is_empty() => {
                 let runs = source.runs(&request.function).await;
                 let new: Vec<_> = runs.difference(&known).filter(|(id, _)| is_wanted(*id)).cloned().collect();
                 for (replica, _) in &new {
-                    let lines = source.read(*replica, wanted).await;
-                    reading.push(lines.map({ let replica = *replica; move |line| (replica, line) }).boxed());
+                    let lines = source.read(*replica, selection).await;
+                    streams.push(lines.map({ let replica = *replica; move |line| (replica, line) }).boxed());
                 }
                 if new.is_empty() && !request.follow {
                     return;
                 }
                 known.extend(new);
                 // A replica that starts later is read from its beginning.
-                wanted.tail = None;
+                selection.tail = None;
             }
             else => return,
         }
     }
 }
 
-fn named(function: &FunctionName, replica: ReplicaId, line: Written) -> LogLine {
+fn to_log_line(function: &FunctionName, replica: ReplicaId, line: OutputLine) -> LogLine {
     LogLine {
         name: function.name().to_owned(),
         namespace: function.namespace().to_owned(),
@@ -149,12 +161,12 @@ mod tests {
     use api::{Generation, access::namespaces::Egress};
 
     use super::*;
-    use crate::engine::Ending;
+    use crate::engine::ExitInfo;
 
     #[test]
     fn logs_are_read_from_started_and_exited_replicas() {
         let function = FunctionName::new("env", "").unwrap();
-        let seen = |state| Seen {
+        let seen = |state| ObservedReplica {
             function: function.clone(),
             version: 1,
             generation: Generation::default(),
@@ -167,11 +179,11 @@ mod tests {
         let is_read = |state| !runs_of(&function, [(ReplicaId(1), seen(state))].into()).is_empty();
         let address = ([127, 0, 0, 1], 8080).into();
         assert!(
-            !is_read(State::Made),
+            !is_read(State::Created),
             "the replica should be picked up later without losing lines"
         );
         assert!(is_read(State::Running { address }) && is_read(State::Frozen { address }));
-        assert!(is_read(State::Ended(Ending::default())));
+        assert!(is_read(State::Exited(ExitInfo::default())));
         let other = FunctionName::new("other", "").unwrap();
         assert!(runs_of(&other, [(ReplicaId(1), seen(State::Running { address }))].into()).is_empty());
     }

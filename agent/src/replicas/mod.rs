@@ -46,7 +46,7 @@ use api::{
 
 use crate::{
     bounded,
-    engine::{Seen, State, egress},
+    engine::{ObservedReplica, State, egress},
     replicas::plan::{Actual, Busy, DesiredSet, Now, Step, drained_at, plan},
 };
 use history::History;
@@ -70,11 +70,11 @@ pub struct OlderGeneration {
 
 /// The kind of probe sent to a running replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Question {
+pub enum ProbeKind {
     /// Checks whether the replica accepts invocations.
-    Ready,
+    Readiness,
     /// Checks whether the replica is healthy or has to be restarted.
-    Alive,
+    Liveness,
     /// Checks readiness and liveness with one request, because the two probes are identical.
     Both,
     /// Runs the image's `HEALTHCHECK`.
@@ -90,21 +90,21 @@ pub enum Question {
 #[derive(Clone, Debug, Default)]
 pub struct Replicas {
     /// The total memory that replicas may request.
-    room: Memory,
+    capacity: Memory,
     wanted: Option<DesiredSet>,
     /// The wanted replicas that take part in the rotation.
     rotating: BTreeSet<ReplicaId>,
     /// The newest generation that created a local replica. Earlier orders are outdated, even after a restart.
-    floor: Generation,
-    known: BTreeMap<ReplicaId, Known>,
-    looked: bool,
+    min_generation: Generation,
+    tracked: BTreeMap<ReplicaId, TrackedReplica>,
+    has_listing: bool,
     /// The leader's latest advice, before it is adapted to this node.
     advice: Advice,
     is_short_of_memory: bool,
 }
 
 #[derive(Clone, Debug, Default)]
-struct Known {
+struct TrackedReplica {
     actual: Actual,
     history: History,
     runs: runs::RunCounts,
@@ -115,7 +115,7 @@ impl Replicas {
     /// Creates a state without orders or a listing, for a node with this much total `memory`.
     pub fn new(memory: Memory) -> Self {
         Self {
-            room: memory_for_replicas(memory),
+            capacity: memory_for_replicas(memory),
             ..Self::default()
         }
     }
@@ -133,7 +133,7 @@ impl Replicas {
         let known = self
             .wanted
             .as_ref()
-            .map_or(self.floor, |w| w.generation.max(self.floor));
+            .map_or(self.min_generation, |w| w.generation.max(self.min_generation));
         if generation < known {
             return Err(OlderGeneration {
                 given: generation,
@@ -158,86 +158,90 @@ impl Replicas {
     }
 
     /// Records the engine's complete listing.
-    pub fn observe(&mut self, mut seen: BTreeMap<ReplicaId, Seen>, now: Now) {
-        let adopting = !self.looked;
-        self.looked = true;
+    pub fn observe(&mut self, mut seen: BTreeMap<ReplicaId, ObservedReplica>, now: Now) {
+        let adopting = !self.has_listing;
+        self.has_listing = true;
         for replica in seen.keys() {
-            self.known.entry(*replica).or_default();
+            self.tracked.entry(*replica).or_default();
         }
-        for (replica, known) in &mut self.known {
-            let shown = seen.remove(replica);
-            known.actual.busy.take_if(|busy| *busy == Busy::Settling);
-            if known.turn.is_displaced {
+        for (replica, tracked) in &mut self.tracked {
+            let observed = seen.remove(replica);
+            tracked.actual.busy.take_if(|busy| *busy == Busy::Settling);
+            if tracked.turn.is_displaced {
                 continue;
             }
-            if let Some(seen) = &shown {
-                self.floor = self.floor.max(seen.generation);
+            if let Some(seen) = &observed {
+                self.min_generation = self.min_generation.max(seen.generation);
                 // Replicas that were running before this agent started may be in any gateway's routes.
-                known.actual.routable |= adopting && matches!(seen.state, State::Running { .. });
+                tracked.actual.routable |= adopting && matches!(seen.state, State::Running { .. });
             }
-            known
+            tracked
                 .history
-                .observe(&mut known.actual, shown.as_ref(), adopting, now);
-            known.actual.seen = shown;
+                .observe(&mut tracked.actual, observed.as_ref(), adopting, now);
+            tracked.actual.seen = observed;
         }
         self.mark_unwanted(now);
     }
 
     /// Records that the engine is unreachable. This invalidates the listing, and recent failures are not counted
     /// against replicas.
-    pub fn lost_sight(&mut self) {
-        if std::mem::take(&mut self.looked) {
-            for Known { actual, history, .. } in self.known.values_mut() {
+    pub fn mark_engine_lost(&mut self) {
+        if std::mem::take(&mut self.has_listing) {
+            for TrackedReplica { actual, history, .. } in self.tracked.values_mut() {
                 history.engine_lost(actual);
             }
         }
     }
 
     /// Returns whether there is a valid listing from the engine.
-    pub fn has_looked(&self) -> bool {
-        self.looked
+    pub fn has_listing(&self) -> bool {
+        self.has_listing
     }
 
     fn mark_unwanted(&mut self, now: Now) {
         let Some(wanted) = &self.wanted else { return };
-        for (replica, known) in &mut self.known {
+        for (replica, tracked) in &mut self.tracked {
             let desired = wanted.replicas.get(replica);
-            let seen = known.actual.seen.as_ref();
-            let is_another = desired.is_some_and(|desired| seen.is_some_and(|seen| !seen.is(desired)));
-            match (desired.is_none(), known.actual.unwanted_since) {
+            let seen = tracked.actual.seen.as_ref();
+            let is_outdated = desired.is_some_and(|desired| seen.is_some_and(|seen| !seen.matches(desired)));
+            match (desired.is_none(), tracked.actual.unwanted_since) {
                 (true, None) => {
-                    known.actual.unwanted_since = Some(now);
-                    known.actual.retry_at = Now::ZERO;
+                    tracked.actual.unwanted_since = Some(now);
+                    tracked.actual.retry_at = Now::ZERO;
                 }
-                (false, Some(_)) => known.actual.unwanted_since = None,
+                (false, Some(_)) => tracked.actual.unwanted_since = None,
                 _ => {}
             }
-            if is_another {
-                known.actual.retry_at = Now::ZERO;
-                known.actual.must_restart = false;
-                known.history = History::default();
+            if is_outdated {
+                tracked.actual.retry_at = Now::ZERO;
+                tracked.actual.must_restart = false;
+                tracked.history = History::default();
             }
         }
         // Replicas that are gone, idle and not ordered are forgotten.
-        self.known.retain(|replica, known| {
-            known.actual.seen.is_some()
-                || known.actual.busy.is_some()
+        self.tracked.retain(|replica, tracked| {
+            tracked.actual.seen.is_some()
+                || tracked.actual.busy.is_some()
                 || wanted.replicas.contains_key(replica)
         });
     }
 
     /// Records each replica's calls in flight. Replicas that are not listed have none.
-    pub fn in_flight(&mut self, counts: &BTreeMap<ReplicaId, u32>) {
-        for (replica, known) in &mut self.known {
-            known.actual.in_flight = counts.get(replica).copied().unwrap_or(0);
+    pub fn set_in_flight(&mut self, counts: &BTreeMap<ReplicaId, u32>) {
+        for (replica, tracked) in &mut self.tracked {
+            tracked.actual.in_flight = counts.get(replica).copied().unwrap_or(0);
         }
     }
 
     /// Records which replicas are asleep: frozen ones whose calls are held (`is_held`), and unloaded ones without calls
     /// (`is_called`).
-    pub fn asleep(&mut self, is_held: impl Fn(ReplicaId) -> bool, is_called: impl Fn(ReplicaId) -> bool) {
-        for (replica, known) in &mut self.known {
-            known.actual.is_asleep = if known.is_stopped() {
+    pub fn update_asleep(
+        &mut self,
+        is_held: impl Fn(ReplicaId) -> bool,
+        is_called: impl Fn(ReplicaId) -> bool,
+    ) {
+        for (replica, tracked) in &mut self.tracked {
+            tracked.actual.is_asleep = if tracked.is_unloaded() {
                 (self.rotating.contains(replica) || allows_sleep(&self.wanted, *replica))
                     && !is_called(*replica)
             } else {
@@ -247,9 +251,9 @@ impl Replicas {
     }
 
     /// Records that a frozen replica was resumed, before the next listing shows it.
-    pub fn resumed(&mut self, replica: ReplicaId) {
-        let known = self.known.get_mut(&replica);
-        if let Some(seen) = known.and_then(|known| known.actual.seen.as_mut())
+    pub fn mark_resumed(&mut self, replica: ReplicaId) {
+        let tracked = self.tracked.get_mut(&replica);
+        if let Some(seen) = tracked.and_then(|tracked| tracked.actual.seen.as_mut())
             && let State::Frozen { address } = seen.state
         {
             seen.state = State::Running { address };
@@ -258,8 +262,8 @@ impl Replicas {
 
     /// Returns the replicas that were frozen at the last listing, whatever froze them.
     pub fn frozen(&self) -> BTreeSet<ReplicaId> {
-        let known = self.known.iter();
-        let seen = known.filter_map(|(replica, known)| Some((*replica, known.actual.seen.as_ref()?)));
+        let tracked = self.tracked.iter();
+        let seen = tracked.filter_map(|(replica, tracked)| Some((*replica, tracked.actual.seen.as_ref()?)));
         seen.filter(|(_, seen)| matches!(seen.state, State::Frozen { .. }))
             .map(|(replica, _)| replica)
             .collect()
@@ -267,32 +271,32 @@ impl Replicas {
 
     /// Returns the ready replicas whose functions allow them to sleep when idle.
     pub fn may_sleep(&self) -> BTreeSet<ReplicaId> {
-        let known = self.known.iter().filter(|(replica, known)| {
-            allows_sleep(&self.wanted, **replica) && known.history.is_ready() && !known.is_stopped()
+        let tracked = self.tracked.iter().filter(|(replica, tracked)| {
+            allows_sleep(&self.wanted, **replica) && tracked.history.is_ready() && !tracked.is_unloaded()
         });
-        known.map(|(replica, _)| *replica).collect()
+        tracked.map(|(replica, _)| *replica).collect()
     }
 
     /// Records a probe result. Ignores results from an earlier `run`, and failures while the engine is unreachable.
-    pub fn answered(
+    pub fn record_probe(
         &mut self,
         replica: ReplicaId,
         run: &str,
-        question: Question,
-        answer: Result<(), Message>,
+        kind: ProbeKind,
+        result: Result<(), Message>,
         now: Now,
     ) {
-        if answer.is_err() && !self.looked {
+        if result.is_err() && !self.has_listing {
             return;
         }
         let probes = self.probes(replica);
-        let Some(known) = self.known.get_mut(&replica) else {
+        let Some(tracked) = self.tracked.get_mut(&replica) else {
             return;
         };
-        if !known.turn.is_displaced && known.actual.seen.as_ref().is_some_and(|seen| seen.run == run) {
-            known
+        if !tracked.turn.is_displaced && tracked.actual.seen.as_ref().is_some_and(|seen| seen.run == run) {
+            tracked
                 .history
-                .answered(&mut known.actual, question, answer, &probes, now);
+                .record_probe(&mut tracked.actual, kind, result, &probes, now);
         }
     }
 
@@ -307,33 +311,33 @@ impl Replicas {
     /// are no steps until both a listing and orders have arrived, so a disconnected node leaves its replicas running.
     pub fn steps(&mut self, now: Now) -> Vec<Step> {
         self.wait_for_runs(now);
-        let Some(wanted) = self.wanted.as_ref().filter(|_| self.looked) else {
+        let Some(wanted) = self.wanted.as_ref().filter(|_| self.has_listing) else {
             return Vec::new();
         };
         let actual = self
-            .known
+            .tracked
             .iter()
-            .map(|(replica, known)| (*replica, &known.actual))
+            .map(|(replica, tracked)| (*replica, &tracked.actual))
             .collect();
-        let waiting = admission::waiting(wanted, &self.known, self.room);
+        let waiting = admission::waiting(wanted, &self.tracked, self.capacity);
         let mut steps = plan(wanted, &actual, now);
         let must_wait = |replica| {
             waiting.contains(&replica)
                 || self
-                    .known
+                    .tracked
                     .get(&replica)
-                    .is_some_and(|known| known.turn.queued_at.is_some())
+                    .is_some_and(|tracked| tracked.turn.queued_at.is_some())
         };
         steps.retain(|step| !(matches!(step, Step::Start { .. }) && must_wait(step.replica())));
         for step in &steps {
-            let known = self.known.entry(step.replica()).or_default();
-            known.turn.is_displaced = false;
-            known.actual.busy = Some(match step {
+            let tracked = self.tracked.entry(step.replica()).or_default();
+            tracked.turn.is_displaced = false;
+            tracked.actual.busy = Some(match step {
                 Step::Start { .. } => Busy::Starting(Message::default()),
                 _ => Busy::Changing,
             });
             if matches!(step, Step::Start { .. }) {
-                known.history.starts(&known.actual, now);
+                tracked.history.record_start(&tracked.actual, now);
             }
         }
         steps
@@ -341,31 +345,33 @@ impl Replicas {
 
     /// Records the progress of a start, such as `fetching image: 45 %`.
     pub fn progress(&mut self, replica: ReplicaId, text: Message) {
-        if let Some(known) = self.known.get_mut(&replica)
-            && matches!(known.actual.busy, Some(Busy::Starting(_)))
+        if let Some(tracked) = self.tracked.get_mut(&replica)
+            && matches!(tracked.actual.busy, Some(Busy::Starting(_)))
         {
-            known.actual.busy = Some(Busy::Starting(text));
+            tracked.actual.busy = Some(Busy::Starting(text));
         }
     }
 
     /// Records the result of a step.
-    pub fn ended(&mut self, step: &Step, result: Result<(), Message>, now: Now) {
-        let Some(known) = self.known.get_mut(&step.replica()) else {
+    pub fn finish_step(&mut self, step: &Step, result: Result<(), Message>, now: Now) {
+        let Some(tracked) = self.tracked.get_mut(&step.replica()) else {
             return;
         };
-        known.actual.busy = Some(Busy::Settling);
+        tracked.actual.busy = Some(Busy::Settling);
         // After a failure, the container may still exist.
-        known.turn.is_displaced &= result.is_ok();
-        known.history.step_ended(&mut known.actual, step, result, now);
+        tracked.turn.is_displaced &= result.is_ok();
+        tracked
+            .history
+            .finish_step(&mut tracked.actual, step, result, now);
     }
 
     /// Returns the time at which the next step is due if no event occurs first.
     pub fn due(&self, now: Now) -> Option<Now> {
         let wanted = self.wanted.as_ref()?;
-        self.known
+        self.tracked
             .iter()
-            .filter(|(_, known)| known.actual.busy.is_none())
-            .filter_map(|(replica, Known { actual, history, .. })| {
+            .filter(|(_, tracked)| tracked.actual.busy.is_none())
+            .filter_map(|(replica, TrackedReplica { actual, history, .. })| {
                 let retry = (actual.retry_at > now).then_some(actual.retry_at);
                 let drained = match &actual.seen {
                     Some(seen) if !wanted.replicas.contains_key(replica) => {
@@ -373,7 +379,7 @@ impl Replicas {
                     }
                     _ => None,
                 };
-                [retry, drained, history.patience_ends()]
+                [retry, drained, history.ready_deadline()]
                     .into_iter()
                     .flatten()
                     .filter(|at| *at > now)
@@ -384,17 +390,17 @@ impl Replicas {
 
     /// Returns whether this replica exists but is no longer ordered.
     pub fn is_unwanted(&self, replica: ReplicaId) -> bool {
-        let known = self.known.get(&replica);
-        known.is_some_and(|known| known.actual.unwanted_since.is_some())
+        let tracked = self.tracked.get(&replica);
+        tracked.is_some_and(|tracked| tracked.actual.unwanted_since.is_some())
     }
 
     /// Returns whether any replica is waiting for its last invocations to finish.
     pub fn is_draining(&self) -> bool {
-        self.known.values().any(|known| {
-            known.actual.unwanted_since.is_some()
+        self.tracked.values().any(|tracked| {
+            tracked.actual.unwanted_since.is_some()
                 && matches!(
-                    known.actual.seen,
-                    Some(Seen {
+                    tracked.actual.seen,
+                    Some(ObservedReplica {
                         state: State::Running { .. },
                         ..
                     })
@@ -411,17 +417,17 @@ impl Replicas {
     /// Returns the functions of replicas that exist but are no longer ordered, or `None` until both a listing and
     /// orders have arrived.
     pub fn leaving(&self) -> Option<BTreeSet<FunctionName>> {
-        let wanted = self.wanted.as_ref().filter(|_| self.looked)?;
-        let leaving = self.known.iter();
+        let wanted = self.wanted.as_ref().filter(|_| self.has_listing)?;
+        let leaving = self.tracked.iter();
         let leaving = leaving.filter(|(replica, _)| !wanted.replicas.contains_key(replica));
-        let seen = leaving.filter_map(|(_, known)| known.actual.seen.as_ref());
+        let seen = leaving.filter_map(|(_, tracked)| tracked.actual.seen.as_ref());
         Some(seen.map(|seen| seen.function.clone()).collect())
     }
 
     /// Returns the run of every replica whose process exists, including sleeping ones.
     pub fn runs(&self) -> BTreeMap<ReplicaId, String> {
-        let known = self.known.iter();
-        let seen = known.filter_map(|(replica, known)| Some((*replica, known.actual.seen.as_ref()?)));
+        let tracked = self.tracked.iter();
+        let seen = tracked.filter_map(|(replica, tracked)| Some((*replica, tracked.actual.seen.as_ref()?)));
         seen.filter(|(_, seen)| matches!(seen.state, State::Running { .. } | State::Frozen { .. }))
             .map(|(replica, seen)| (replica, seen.run.clone()))
             .collect()
@@ -430,25 +436,25 @@ impl Replicas {
     /// Reports every existing or ordered replica, without its usage and source code. Returns `None` before the first
     /// listing.
     pub fn report(&self, now: Now) -> Option<BTreeMap<ReplicaId, ReplicaReport>> {
-        if !self.looked {
+        if !self.has_listing {
             return None;
         }
         let mut report = BTreeMap::new();
-        for (replica, known) in &self.known {
+        for (replica, tracked) in &self.tracked {
             let desired = self.desired(*replica);
-            let function = match (&known.actual.seen, desired) {
+            let function = match (&tracked.actual.seen, desired) {
                 (Some(seen), _) => seen.function.clone(),
                 (None, Some(desired)) => desired.spec.name.clone(),
                 // The start was cancelled and left nothing to report.
                 (None, None) => continue,
             };
             let wanted = desired.is_some() || self.wanted.is_none();
-            let (phase, reason) = if wanted && known.turn.is_displaced {
+            let (phase, reason) = if wanted && tracked.turn.is_displaced {
                 // There may be hundreds of displaced replicas, so a reason for each would double the size of the
                 // report.
                 (Phase::Ready, Message::default())
             } else if wanted {
-                known.history.phase(&known.actual, now)
+                tracked.history.phase(&tracked.actual, now)
             } else {
                 (Phase::Draining, Message::default())
             };
@@ -458,8 +464,8 @@ impl Replicas {
                     function,
                     phase,
                     reason: bounded::message(reason),
-                    restarts: known.history.restarts(),
-                    address: known.address(),
+                    restarts: tracked.history.restarts(),
+                    address: tracked.address(),
                     usage: None,
                     source: None,
                 },
@@ -477,13 +483,13 @@ impl Replicas {
                 source: None,
             });
         }
-        let waiting = |wanted| admission::waiting(wanted, &self.known, self.room);
+        let waiting = |wanted| admission::waiting(wanted, &self.tracked, self.capacity);
         for replica in self.wanted.iter().flat_map(waiting) {
-            if let Some(its) = report
+            if let Some(entry) = report
                 .get_mut(&replica)
-                .filter(|its| its.phase == Phase::Starting)
+                .filter(|entry| entry.phase == Phase::Starting)
             {
-                its.reason = admission::reason();
+                entry.reason = admission::reason();
             }
         }
         Some(report)
@@ -492,25 +498,25 @@ impl Replicas {
     /// Returns each replica's HTTP address for the gateway, omitting replicas that are stopping. The address is `None`
     /// for an unloaded replica until it has been restarted and responds.
     pub fn addresses(&self) -> BTreeMap<ReplicaId, Option<SocketAddr>> {
-        let known = self.known.iter().filter(|(_, known)| !known.is_ending());
-        known
-            .filter(|(_, known)| known.address().is_some() || known.is_away())
-            .map(|(replica, known)| (*replica, known.address()))
+        let tracked = self.tracked.iter().filter(|(_, tracked)| !tracked.is_stopping());
+        tracked
+            .filter(|(_, tracked)| tracked.address().is_some() || tracked.is_away())
+            .map(|(replica, tracked)| (*replica, tracked.address()))
             .collect()
     }
 
     /// Returns whether the replica is unloaded, is still waking up, or no longer exists.
     pub fn is_away(&self, replica: ReplicaId) -> bool {
-        self.known.get(&replica).is_none_or(Known::is_away)
+        self.tracked.get(&replica).is_none_or(TrackedReplica::is_away)
     }
 
     /// Returns the address and run of each replica that should be probed. Sleeping replicas cannot respond.
     pub fn running(&self) -> BTreeMap<ReplicaId, (SocketAddr, String)> {
-        self.known
+        self.tracked
             .iter()
-            .filter(|(_, known)| !known.actual.is_asleep)
-            .filter_map(|(replica, known)| match &known.actual.seen {
-                Some(Seen {
+            .filter(|(_, tracked)| !tracked.actual.is_asleep)
+            .filter_map(|(replica, tracked)| match &tracked.actual.seen {
+                Some(ObservedReplica {
                     state: State::Running { address },
                     run,
                     ..
@@ -521,30 +527,30 @@ impl Replicas {
     }
 }
 
-impl Known {
+impl TrackedReplica {
     /// Returns whether the replica is being stopped because it is no longer ordered.
-    fn is_ending(&self) -> bool {
+    fn is_stopping(&self) -> bool {
         self.actual.unwanted_since.is_some() && self.actual.busy.is_some()
     }
 
     /// Returns whether the replica was unloaded for being idle.
-    fn is_stopped(&self) -> bool {
+    fn is_unloaded(&self) -> bool {
         let seen = self.actual.seen.as_ref();
         seen.is_some_and(|seen| seen.state == State::Unloaded)
     }
 
     /// Returns whether the replica is unloaded or still waking up.
     fn is_away(&self) -> bool {
-        self.is_stopped() || self.history.wakes()
+        self.is_unloaded() || self.history.is_waking()
     }
 
     /// Returns the HTTP address. A replica that is waking up has none until it responds.
     fn address(&self) -> Option<SocketAddr> {
         match self.actual.seen.as_ref()?.state {
             State::Running { address } | State::Frozen { address } => {
-                (!self.history.wakes()).then_some(address)
+                (!self.history.is_waking()).then_some(address)
             }
-            State::Made | State::Unloaded | State::Ended(_) => None,
+            State::Created | State::Unloaded | State::Exited(_) => None,
         }
     }
 }
@@ -556,4 +562,4 @@ fn allows_sleep(wanted: &Option<DesiredSet>, replica: ReplicaId) -> bool {
 }
 
 /// The initial and maximum delay after an exit. A replica that always crashes is started once a minute.
-const RETRY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
+const RESTART_DELAYS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));

@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, time::Duration};
 use api::{Generation, Message, ReplicaId, leader::sync::DesiredReplica};
 
 pub use crate::engine::Step;
-use crate::engine::{Seen, State};
+use crate::engine::{ObservedReplica, State};
 
 /// The time since the agent started. It is monotonic, because a Pi's clock jumps when it is set.
 pub type Now = Duration;
@@ -33,7 +33,7 @@ pub struct DesiredSet {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Actual {
     /// The replica's entry in the engine's listing, if it has one.
-    pub seen: Option<Seen>,
+    pub seen: Option<ObservedReplica>,
     /// A step that is in progress, or that finished after the last listing.
     pub busy: Option<Busy>,
     /// No step is tried before this time.
@@ -66,29 +66,33 @@ pub fn plan(wanted: &DesiredSet, actual: &BTreeMap<ReplicaId, &Actual>, now: Now
     let stops = actual
         .iter()
         .filter_map(|(replica, actual)| stop(*replica, wanted.replicas.get(replica), actual, now));
-    let nothing = Actual::default();
-    let rest = wanted.replicas.iter().filter_map(|(replica, desired)| {
-        let actual = actual.get(replica).copied().unwrap_or(&nothing);
+    let absent = Actual::default();
+    let starts = wanted.replicas.iter().filter_map(|(replica, desired)| {
+        let actual = actual.get(replica).copied().unwrap_or(&absent);
         start(*replica, desired, wanted.generation, actual, now)
     });
-    stops.chain(rest).collect()
+    stops.chain(starts).collect()
 }
 
 fn stop(replica: ReplicaId, desired: Option<&DesiredReplica>, actual: &Actual, now: Now) -> Option<Step> {
-    let at = |grace| Some(Step::Stop { replica, grace });
+    let stop_within = |grace| Some(Step::Stop { replica, grace });
     match (&actual.busy, &actual.seen) {
         // Cancels a start that is no longer wanted, even while its image is being pulled.
-        (Some(Busy::Starting(_)), _) if desired.is_none() => return at(Duration::ZERO),
+        (Some(Busy::Starting(_)), _) if desired.is_none() => return stop_within(Duration::ZERO),
         (Some(_), _) => return None,
         (None, _) if now < actual.retry_at => return None,
         (None, _) => {}
     }
     let seen = actual.seen.as_ref()?;
     match desired {
-        Some(desired) if !seen.is(desired) => at(seen.grace),
-        Some(_) if actual.must_restart && is_running(actual) => at(UNRESPONSIVE_GRACE.min(seen.grace)),
+        Some(desired) if !seen.matches(desired) => stop_within(seen.grace),
+        Some(_) if actual.must_restart && is_running(actual) => {
+            stop_within(UNRESPONSIVE_GRACE.min(seen.grace))
+        }
         Some(_) => None,
-        None if !matches!(seen.state, State::Running { .. } | State::Frozen { .. }) => at(seen.grace),
+        None if !matches!(seen.state, State::Running { .. } | State::Frozen { .. }) => {
+            stop_within(seen.grace)
+        }
         None => (now >= drained_at(actual, seen.grace, now)).then_some(Step::Stop {
             replica,
             grace: seen.grace,
@@ -111,7 +115,7 @@ pub(crate) fn drained_at(actual: &Actual, grace: Duration, now: Now) -> Now {
 fn is_running(actual: &Actual) -> bool {
     matches!(
         actual.seen,
-        Some(Seen {
+        Some(ObservedReplica {
             state: State::Running { .. },
             ..
         })
@@ -134,22 +138,22 @@ fn start(
         generation,
     };
     match &actual.seen {
-        Some(seen) if !seen.is(desired) => None,
-        Some(Seen {
+        Some(seen) if !seen.matches(desired) => None,
+        Some(ObservedReplica {
             state: State::Running { .. },
             ..
         }) => None,
-        Some(Seen {
+        Some(ObservedReplica {
             state: State::Frozen { .. },
             ..
         }) => (!actual.is_asleep).then_some(Step::Thaw { replica }),
         // A replica that is being unloaded briefly appears as `Created`, because it has lost its address.
-        Some(Seen {
-            state: State::Made | State::Unloaded,
+        Some(ObservedReplica {
+            state: State::Created | State::Unloaded,
             ..
         }) if actual.is_asleep => None,
-        Some(Seen {
-            state: State::Made | State::Ended(_) | State::Unloaded,
+        Some(ObservedReplica {
+            state: State::Created | State::Exited(_) | State::Unloaded,
             ..
         })
         | None => (now >= actual.retry_at).then(start),

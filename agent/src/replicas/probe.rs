@@ -19,42 +19,41 @@ const DEFAULT_PATH: &str = "/_/health";
 const USER_AGENT: &str = "kube-probe/bramble";
 
 /// The maximum number of response bytes that are read.
-const ANSWER_BYTES: usize = 64 * 1024;
+const MAX_RESPONSE_BYTES: usize = 64 * 1024;
 
 /// The shortest delay between probes of a replica that is starting.
-const FIRST_PAUSE: Duration = Duration::from_millis(1);
+const MIN_PAUSE: Duration = Duration::from_millis(1);
 
 /// The result of a probe.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum ProbeOutcome {
     /// A response with this status.
     Status(u16),
     /// No response, for the given reason.
-    Silence(Message),
+    NoResponse(Message),
 }
 
 /// Sends one probe.
-pub async fn ask(address: SocketAddr, probe: &Probe) -> Answer {
+pub async fn send_probe(address: SocketAddr, probe: &Probe) -> ProbeOutcome {
     let path = path(probe);
     let limit = Duration::from_millis(probe.timeout_ms);
     match timeout(limit, get(address, path)).await {
-        Ok(Ok(Some(status))) => Answer::Status(status),
-        Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => Answer::Silence(message!(
-            "replicas.not-listening",
-            "nothing is listening on its port"
-        )),
-        Ok(Ok(None)) => Answer::Silence(message!(
+        Ok(Ok(Some(status))) => ProbeOutcome::Status(status),
+        Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => ProbeOutcome::NoResponse(
+            message!("replicas.not-listening", "nothing is listening on its port"),
+        ),
+        Ok(Ok(None)) => ProbeOutcome::NoResponse(message!(
             "replicas.probe-not-http",
             "the response to GET {path} is not HTTP",
             path
         )),
-        Ok(Err(error)) => Answer::Silence(message!(
+        Ok(Err(error)) => ProbeOutcome::NoResponse(message!(
             "replicas.probe-failed",
             "GET {path} failed: {error}",
             path,
             error
         )),
-        Err(_) => Answer::Silence(message!(
+        Err(_) => ProbeOutcome::NoResponse(message!(
             "replicas.probe-timed-out",
             "no response to GET {path} within {time} ms",
             path,
@@ -85,7 +84,7 @@ async fn get(address: SocketAddr, path: &str) -> io::Result<Option<u16>> {
     // Reads to the end, so that the function does not see an aborted response.
     let mut rest = [0; 1024];
     let mut read = 0;
-    while read < ANSWER_BYTES {
+    while read < MAX_RESPONSE_BYTES {
         match stream.read(&mut rest).await? {
             0 => break,
             n => read += n,
@@ -101,18 +100,18 @@ async fn get(address: SocketAddr, path: &str) -> io::Result<Option<u16>> {
 ///
 /// # Errors
 /// Returns a description of the failure.
-pub async fn judge(
-    answer: Answer,
+pub async fn evaluate(
+    outcome: ProbeOutcome,
     probe: &Probe,
     has_lock_file: impl Future<Output = bool>,
 ) -> Result<(), Message> {
     let is_default = probe.path.is_none();
-    match answer {
-        Answer::Silence(reason) => Err(reason),
-        Answer::Status(200..=399) => Ok(()),
-        Answer::Status(404 | 405 | 501) if is_default => Ok(()),
-        Answer::Status(_) if is_default && has_lock_file.await => Ok(()),
-        Answer::Status(status) => Err(message!(
+    match outcome {
+        ProbeOutcome::NoResponse(reason) => Err(reason),
+        ProbeOutcome::Status(200..=399) => Ok(()),
+        ProbeOutcome::Status(404 | 405 | 501) if is_default => Ok(()),
+        ProbeOutcome::Status(_) if is_default && has_lock_file.await => Ok(()),
+        ProbeOutcome::Status(status) => Err(message!(
             "replicas.probe-status",
             "GET {path} returned {status}",
             path = path(probe),
@@ -124,7 +123,7 @@ pub async fn judge(
 /// Returns the delay before the next probe of a replica that is not ready after `waited`. Readiness can only be polled,
 /// so the delay is a small fraction of the time waited so far.
 pub fn pause_before_ready(waited: Duration, probe: &Probe) -> Duration {
-    let growing = (waited / 16).max(FIRST_PAUSE);
+    let growing = (waited / 16).max(MIN_PAUSE);
     growing.min(Duration::from_millis(probe.period_ms))
 }
 
@@ -141,21 +140,21 @@ mod tests {
 
     #[tokio::test]
     async fn server_without_the_default_health_path_is_ready() {
-        let judge = async |status, probe: &Probe, lock| {
-            judge(Answer::Status(status), probe, async move { lock }).await
+        let check = async |status, probe: &Probe, lock| {
+            evaluate(ProbeOutcome::Status(status), probe, async move { lock }).await
         };
-        assert!(judge(200, &Probe::default(), false).await.is_ok());
-        assert!(judge(404, &Probe::default(), false).await.is_ok());
-        assert!(judge(404, &custom(), true).await.is_err());
-        assert!(judge(503, &Probe::default(), false).await.is_err());
+        assert!(check(200, &Probe::default(), false).await.is_ok());
+        assert!(check(404, &Probe::default(), false).await.is_ok());
+        assert!(check(404, &custom(), true).await.is_err());
+        assert!(check(503, &Probe::default(), false).await.is_err());
     }
 
     #[tokio::test]
     async fn an_older_watchdog_is_ready_with_its_lock_file() {
-        let answer = judge(Answer::Status(500), &Probe::default(), async { true }).await;
-        assert_eq!(answer, Ok(()));
-        let answer = judge(Answer::Status(500), &Probe::default(), async { false }).await;
-        assert_eq!(answer.unwrap_err(), "GET /_/health returned 500");
+        let result = evaluate(ProbeOutcome::Status(500), &Probe::default(), async { true }).await;
+        assert_eq!(result, Ok(()));
+        let result = evaluate(ProbeOutcome::Status(500), &Probe::default(), async { false }).await;
+        assert_eq!(result.unwrap_err(), "GET /_/health returned 500");
     }
 
     #[tokio::test]
@@ -167,13 +166,13 @@ mod tests {
             ..Probe::default()
         };
         assert_eq!(
-            ask(address, &quick).await,
-            Answer::Silence("no response to GET /_/health within 50 ms".into())
+            send_probe(address, &quick).await,
+            ProbeOutcome::NoResponse("no response to GET /_/health within 50 ms".into())
         );
         drop(listener);
         assert_eq!(
-            ask(address, &quick).await,
-            Answer::Silence("nothing is listening on its port".into())
+            send_probe(address, &quick).await,
+            ProbeOutcome::NoResponse("nothing is listening on its port".into())
         );
     }
 
@@ -191,7 +190,10 @@ mod tests {
                 .unwrap();
             String::from_utf8(request[..n].to_vec()).unwrap()
         });
-        assert_eq!(ask(address, &Probe::default()).await, Answer::Status(503));
+        assert_eq!(
+            send_probe(address, &Probe::default()).await,
+            ProbeOutcome::Status(503)
+        );
         let request = server.await.unwrap();
         assert!(request.starts_with("GET /_/health HTTP/1.1\r\n") && request.contains("kube-probe"));
     }

@@ -11,8 +11,8 @@ use tokio::{
 use crate::{
     engine::Engine,
     replicas::{
-        Question, health_check,
-        probe::{Answer, judge, pause_before_ready},
+        ProbeKind, health_check,
+        probe::{ProbeOutcome, evaluate, pause_before_ready},
         reconciler::TaskEvent,
     },
 };
@@ -23,50 +23,50 @@ const WARM_UP: Duration = Duration::from_millis(500);
 
 /// Probes until the task is aborted. Reports failures after the warm-up, but only as many successes as readiness
 /// requires, so a healthy replica costs only one small request per period. `send` sends one probe.
-pub(crate) async fn run<E: Engine, F: Future<Output = Answer>>(
+pub(crate) async fn run<E: Engine, F: Future<Output = ProbeOutcome>>(
     engine: Arc<E>,
     events: mpsc::Sender<TaskEvent>,
     replica: ReplicaId,
-    ask: impl Fn(Probe) -> F + Copy,
+    send: impl Fn(Probe) -> F + Copy,
     run: String,
-    ready: Probe,
-    mut alive: Probe,
+    readiness: Probe,
+    mut liveness: Probe,
 ) {
-    let one = |question: Question, probe: Probe| {
+    let probe_loop = |kind: ProbeKind, probe: Probe| {
         let (engine, events, run) = (engine.clone(), events.clone(), run.clone());
         async move {
             if probe.initial_delay_ms > 0 {
                 sleep(Duration::from_millis(probe.initial_delay_ms)).await;
             }
             let (mut successes, mut has_succeeded) = (0_u32, false);
-            let began = Instant::now();
+            let started = Instant::now();
             loop {
-                let answer = ask(probe.clone()).await;
-                let is_warm = has_succeeded || began.elapsed() >= WARM_UP;
-                let answer = judge(answer, &probe, async {
+                let result = send(probe.clone()).await;
+                let is_warm = has_succeeded || started.elapsed() >= WARM_UP;
+                let result = evaluate(result, &probe, async {
                     is_warm && engine.has_lock_file(replica).await
                 })
                 .await;
-                successes = if answer.is_ok() {
+                successes = if result.is_ok() {
                     successes.saturating_add(1)
                 } else {
                     0
                 };
-                if successes <= probe.successes.max(1) && (is_warm || answer.is_ok()) {
-                    let event = TaskEvent::Answered {
+                if successes <= probe.successes.max(1) && (is_warm || result.is_ok()) {
+                    let event = TaskEvent::ProbeFinished {
                         replica,
                         run: run.clone(),
-                        question,
-                        answer,
+                        kind,
+                        result,
                     };
                     if events.send(event).await.is_err() {
                         return;
                     }
                 }
                 has_succeeded |= successes > 0;
-                let waits_for_first = !has_succeeded && question != Question::Alive;
+                let waits_for_first = !has_succeeded && kind != ProbeKind::Liveness;
                 sleep(if waits_for_first {
-                    pause_before_ready(began.elapsed(), &probe)
+                    pause_before_ready(started.elapsed(), &probe)
                 } else {
                     Duration::from_millis(probe.period_ms)
                 })
@@ -74,17 +74,21 @@ pub(crate) async fn run<E: Engine, F: Future<Output = Answer>>(
             }
         }
     };
-    let runs_health_check = std::mem::take(&mut alive.runs_health_check);
-    let image = async {
+    let runs_health_check = std::mem::take(&mut liveness.runs_health_check);
+    let image_check = async {
         if runs_health_check {
             // The future is boxed, so that it takes no memory for replicas without a health check.
             Box::pin(check_health(&*engine, &events, replica, &run)).await;
         }
     };
-    if ready == alive {
-        tokio::join!(one(Question::Both, ready), image);
+    if readiness == liveness {
+        tokio::join!(probe_loop(ProbeKind::Both, readiness), image_check);
     } else {
-        tokio::join!(one(Question::Ready, ready), one(Question::Alive, alive), image);
+        tokio::join!(
+            probe_loop(ProbeKind::Readiness, readiness),
+            probe_loop(ProbeKind::Liveness, liveness),
+            image_check
+        );
     }
 }
 
@@ -99,14 +103,14 @@ async fn check_health(engine: &impl Engine, events: &mpsc::Sender<TaskEvent>, re
             Err(_) => {}
         }
     };
-    let report = |question, answer| async move {
+    let report = |kind, result| async move {
         let run = run.to_owned();
         _ = events
-            .send(TaskEvent::Answered {
+            .send(TaskEvent::ProbeFinished {
                 replica,
                 run,
-                question,
-                answer,
+                kind,
+                result,
             })
             .await;
     };

@@ -4,15 +4,15 @@ use std::time::Duration;
 
 use api::{Message, message, words::duration};
 
-use crate::engine::Ending;
+use crate::engine::ExitInfo;
 
 /// A run shorter than this is described as ending right after its start.
-const SHORT_LIFE: Duration = Duration::from_secs(10);
+const EARLY_EXIT: Duration = Duration::from_secs(10);
 
 /// Explains why a replica exited after running for `uptime`. `failures` is its number of consecutive exits.
-pub(crate) fn death(ending: &Ending, life: Duration, deaths: u32) -> Message {
-    let is_early = life < SHORT_LIFE;
-    let what = match (ending.out_of_memory, ending.memory_limit, ending.code) {
+pub(crate) fn exited(exit: &ExitInfo, uptime: Duration, failures: u32) -> Message {
+    let is_early = uptime < EARLY_EXIT;
+    let what = match (exit.out_of_memory, exit.memory_limit, exit.code) {
         (true, Some(limit), _) => message!(
             "replicas.over-memory-limit",
             "it was killed because it used more than its {limit}",
@@ -35,7 +35,7 @@ pub(crate) fn death(ending: &Ending, life: Duration, deaths: u32) -> Message {
                     "replicas.signalled",
                     "it was terminated by {signal} after {time}",
                     signal,
-                    time = duration(life)
+                    time = duration(uptime)
                 )
             }
         }
@@ -51,26 +51,26 @@ pub(crate) fn death(ending: &Ending, life: Duration, deaths: u32) -> Message {
                     "replicas.exited",
                     "it exited with code {code} after {time}",
                     code,
-                    time = duration(life)
+                    time = duration(uptime)
                 )
             }
         }
     };
-    let mut parts = vec![match deaths {
+    let mut parts = vec![match failures {
         0 | 1 => what,
         count => message!("replicas.repeated", "{what} ({count} times)", what, count),
     }];
-    parts.extend(advice(ending));
-    let output = ending.last_output.trim();
-    if !ending.out_of_memory && !output.is_empty() {
+    parts.extend(advice(exit));
+    let output = exit.last_output.trim();
+    if !exit.out_of_memory && !output.is_empty() {
         parts.push(message!("replicas.last-output", "last output: {output}", output));
     }
     Message::join("; ", parts)
 }
 
 /// Returns how to prevent this kind of exit, if there is a known fix.
-fn advice(ending: &Ending) -> Option<Message> {
-    Some(match (ending.out_of_memory, ending.memory_limit, ending.code) {
+fn advice(exit: &ExitInfo) -> Option<Message> {
+    Some(match (exit.out_of_memory, exit.memory_limit, exit.code) {
         (true, Some(_), _) => message!("replicas.raise-memory-limit", "raise limits.memory"),
         (true, None, _) => message!(
             "replicas.set-memory-limit",
@@ -85,7 +85,7 @@ fn advice(ending: &Ending) -> Option<Message> {
 }
 
 /// Describes a replica that has not responded for `time`. `error` is the last error.
-pub(crate) fn silence(time: Duration, error: &Message) -> Message {
+pub(crate) fn not_ready(time: Duration, error: &Message) -> Message {
     message!(
         "replicas.not-ready",
         "it has not been ready for {seconds} s: {error}",
@@ -120,34 +120,34 @@ mod tests {
 
     #[test]
     fn a_crash_loop_is_reported_with_the_last_output() {
-        let ending = Ending {
+        let exit = ExitInfo {
             code: 1,
             last_output: "no such file: handler.py\n".to_owned(),
-            ..Ending::default()
+            ..ExitInfo::default()
         };
         assert_eq!(
-            death(&ending, Duration::from_millis(300), 5),
+            exited(&exit, Duration::from_millis(300), 5),
             "it exited with code 1 right after starting (5 times); last output: no such file: handler.py"
         );
     }
 
     #[test]
     fn an_oom_kill_is_reported_with_the_limit_and_the_fix() {
-        let ending = Ending {
+        let exit = ExitInfo {
             code: 137,
             out_of_memory: true,
             memory_limit: Some(Memory::from_mib(64)),
             last_output: String::new(),
         };
         assert_eq!(
-            death(&ending, Duration::from_secs(3), 1),
+            exited(&exit, Duration::from_secs(3), 1),
             "it was killed because it used more than its 64 MiB; raise limits.memory"
         );
     }
 
     #[test]
     fn a_clean_exit_is_reported_with_advice() {
-        let text = death(&Ending::default(), Duration::from_secs(400), 1);
+        let text = exited(&ExitInfo::default(), Duration::from_secs(400), 1);
         assert_eq!(
             text,
             "it exited with code 0 after 6 min; a function must keep serving HTTP on port 8080"
@@ -155,12 +155,12 @@ mod tests {
     }
 
     #[test]
-    fn a_signal_is_named() {
-        let ending = Ending {
+    fn exit_by_signal_is_reported_with_the_signal_name() {
+        let exit = ExitInfo {
             code: 139,
-            ..Ending::default()
+            ..ExitInfo::default()
         };
-        let text = death(&ending, Duration::from_secs(1), 1);
+        let text = exited(&exit, Duration::from_secs(1), 1);
         assert_eq!(
             text,
             "it was terminated by signal 11 (SIGSEGV) right after starting"

@@ -26,17 +26,17 @@ use crate::{
     images::listing::{ImageList, ListRequest},
     publish::publish,
     replicas::{
-        Question,
+        ProbeKind,
         handles::{Report, SharedReplicas},
         plan::Step,
-        probe::ask,
+        probe::send_probe,
         prober, rotation,
     },
 };
 
 /// The interval between listings when there are no events, to catch missed events and manually removed containers. Each
 /// costs one `list` call.
-const LOOK_INTERVAL: Duration = Duration::from_secs(15);
+const LIST_INTERVAL: Duration = Duration::from_secs(15);
 
 /// The interval between checks of a draining replica's remaining invocations.
 const DRAIN_INTERVAL: Duration = Duration::from_millis(100);
@@ -45,13 +45,13 @@ const DRAIN_INTERVAL: Duration = Duration::from_millis(100);
 const QUEUE_INTERVAL: (Duration, Duration) = (Duration::from_millis(15), Duration::from_millis(250));
 
 /// The time limit for a listing, after which the engine is considered unreachable.
-const LOOK_LIMIT: Duration = Duration::from_secs(30);
+const LIST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The initial and maximum delay before reconnecting to the engine. The delay doubles each time.
-const REOPEN: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(5));
+const RECONNECT_DELAYS: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(5));
 
 /// The capacity of the queue of results.
-const RESULTS: usize = 256;
+const EVENT_CAPACITY: usize = 256;
 
 /// Sent to the reconciler by its tasks.
 #[derive(Debug)]
@@ -63,22 +63,22 @@ pub(crate) enum TaskEvent {
         text: Message,
     },
     /// A step has finished.
-    Ended {
+    StepFinished {
         task: u64,
         step: Step,
         result: Result<(), EngineError>,
     },
     /// A probe has finished.
-    Answered {
+    ProbeFinished {
         replica: ReplicaId,
         run: String,
-        question: Question,
-        answer: Result<(), Message>,
+        kind: ProbeKind,
+        result: Result<(), Message>,
     },
 }
 
 /// The settings of a replica's prober. The prober is replaced when they change.
-type Probed = (SocketAddr, String, Probe, Probe);
+type ProberConfig = (SocketAddr, String, Probe, Probe);
 
 /// The channels that only the reconciler writes to.
 #[derive(Debug, Default)]
@@ -99,15 +99,15 @@ pub(crate) struct Reconciler<E> {
     engine_facts: Option<EngineFacts>,
     /// The last logged engine error. Repeats are not logged, to limit writes to the SD card.
     logged_error: Option<Message>,
-    pause: Duration,
+    reconnect_delay: Duration,
     event_sender: mpsc::Sender<TaskEvent>,
     events: mpsc::Receiver<TaskEvent>,
     tasks: BTreeMap<ReplicaId, (u64, AbortHandle)>,
     next_task: u64,
-    probers: BTreeMap<ReplicaId, (Probed, AbortHandle)>,
+    probers: BTreeMap<ReplicaId, (ProberConfig, AbortHandle)>,
     addresses: BTreeMap<ReplicaId, Option<SocketAddr>>,
     /// Whether the images must be listed again, because some may have been added or removed.
-    look_at_images: bool,
+    images_stale: bool,
     /// Requests that are waiting for the next list of images.
     pending_lists: Vec<ListRequest>,
 }
@@ -153,7 +153,7 @@ impl<E: Engine> Reconciler<E> {
         secrets: Secrets,
         source_code: SourceCode,
     ) -> Self {
-        let (event_sender, events) = mpsc::channel(RESULTS);
+        let (event_sender, events) = mpsc::channel(EVENT_CAPACITY);
         Self {
             engine,
             replicas,
@@ -164,44 +164,48 @@ impl<E: Engine> Reconciler<E> {
             source_code,
             engine_facts: None,
             logged_error: None,
-            pause: REOPEN.0,
+            reconnect_delay: RECONNECT_DELAYS.0,
             event_sender,
             events,
             tasks: BTreeMap::new(),
             next_task: 0,
             probers: BTreeMap::new(),
             addresses: BTreeMap::new(),
-            look_at_images: true,
+            images_stale: true,
             pending_lists: Vec::new(),
         }
     }
 
     /// Runs until `stop` is cancelled. Replicas keep running afterwards.
     pub(crate) async fn run(mut self, stop: CancellationToken) {
-        let mut look = true;
-        let mut looked_at = Instant::now();
+        let mut needs_listing = true;
+        let mut listed_at = Instant::now();
         loop {
-            if look || self.engine_facts.is_none() || looked_at.elapsed() >= LOOK_INTERVAL {
-                look = !self.look().await;
-                looked_at = Instant::now();
+            if needs_listing || self.engine_facts.is_none() || listed_at.elapsed() >= LIST_INTERVAL {
+                needs_listing = !self.refresh_listing().await;
+                listed_at = Instant::now();
             }
-            let began = Instant::now();
-            self.act();
-            let took = began.elapsed();
+            let started = Instant::now();
+            self.reconcile();
+            let took = started.elapsed();
             self.refresh_images().await;
-            let wait = if look { self.pause } else { self.next_pass(took) };
+            let wait = if needs_listing {
+                self.reconnect_delay
+            } else {
+                self.next_pass(took)
+            };
             tokio::select! {
                 () = stop.cancelled() => break,
                 () = self.replicas.woken() => {}
                 Some(request) = self.list_requests.recv() => self.pending_lists.push(request),
                 () = self.gateway.needs_start() => {}
-                () = self.engine.changed() => look = true,
-                () = self.engine.images_changed() => self.look_at_images = true,
-                Some(event) = self.events.recv() => look |= self.handle(event),
+                () = self.engine.changed() => needs_listing = true,
+                () = self.engine.images_changed() => self.images_stale = true,
+                Some(event) = self.events.recv() => needs_listing |= self.handle(event),
                 () = sleep(wait) => {}
             }
             while let Ok(event) = self.events.try_recv() {
-                look |= self.handle(event);
+                needs_listing |= self.handle(event);
             }
         }
         let tasks = self.tasks.into_values().map(|(_, task)| task);
@@ -211,10 +215,10 @@ impl<E: Engine> Reconciler<E> {
     }
 
     /// Lists the replicas, first connecting to the engine if an attempt is due. Returns whether it succeeded.
-    async fn look(&mut self) -> bool {
-        match self.try_look().await {
+    async fn refresh_listing(&mut self) -> bool {
+        match self.try_refresh_listing().await {
             Ok(()) => {
-                self.pause = REOPEN.0;
+                self.reconnect_delay = RECONNECT_DELAYS.0;
                 self.logged_error = None;
                 true
             }
@@ -224,32 +228,32 @@ impl<E: Engine> Reconciler<E> {
                     warn!(error = %text, "the engine is not responding");
                     self.logged_error = Some(text.clone());
                 }
-                self.replicas.lock().lost_sight();
+                self.replicas.lock().mark_engine_lost();
                 self.engine_facts = None;
                 self.outputs
                     .report
                     .send_modify(|report| report.engine_facts.warnings = [text].into());
-                self.pause = (self.pause * 2).min(REOPEN.1);
+                self.reconnect_delay = (self.reconnect_delay * 2).min(RECONNECT_DELAYS.1);
                 false
             }
         }
     }
 
-    async fn try_look(&mut self) -> Result<(), EngineError> {
+    async fn try_refresh_listing(&mut self) -> Result<(), EngineError> {
         if self.engine_facts.is_none() {
             let engine_facts = self.engine.open().await?;
             info!(?engine_facts, "the engine is ready");
             publish(&self.outputs.bridge, engine_facts.gateway);
             self.engine_facts = Some(engine_facts);
-            self.look_at_images = true;
+            self.images_stale = true;
         }
-        let seen = timeout(LOOK_LIMIT, self.engine.list())
+        let seen = timeout(LIST_TIMEOUT, self.engine.list())
             .await
             .unwrap_or_else(|_| {
                 Err(EngineError::Refused(message!(
                     "engine.list-timed-out",
                     "the engine did not list the replicas within {seconds} s",
-                    seconds = LOOK_LIMIT.as_secs()
+                    seconds = LIST_TIMEOUT.as_secs()
                 )))
             })?;
         let now = self.replicas.now();
@@ -258,11 +262,11 @@ impl<E: Engine> Reconciler<E> {
     }
 
     /// Starts the steps that are due, and probes the running replicas.
-    fn act(&mut self) {
+    fn reconcile(&mut self) {
         let shared = self.replicas.clone();
         let now = shared.now();
         let mut replicas = shared.lock();
-        replicas.asleep(
+        replicas.update_asleep(
             |replica| self.gateway.is_held(replica),
             |replica| self.gateway.local_in_flight(replica) > 0,
         );
@@ -271,15 +275,15 @@ impl<E: Engine> Reconciler<E> {
         if replicas.is_draining() {
             let mut counts = BTreeMap::new();
             for replica in replicas.running().into_keys() {
-                let mut under_way = self.gateway.local_in_flight(replica);
+                let mut in_flight = self.gateway.local_in_flight(replica);
                 if replicas.is_unwanted(replica) {
                     let hold = self.gateway.hold(replica);
-                    under_way = hold.as_ref().map_or(under_way.max(1), |_| 0);
+                    in_flight = hold.as_ref().map_or(in_flight.max(1), |_| 0);
                     holds.extend(hold);
                 }
-                counts.insert(replica, under_way);
+                counts.insert(replica, in_flight);
             }
-            replicas.in_flight(&counts);
+            replicas.set_in_flight(&counts);
         }
         let mut host = Host {
             gateway: &self.gateway,
@@ -299,11 +303,11 @@ impl<E: Engine> Reconciler<E> {
             self.engine.set_start_policy(policy);
         }
         let running = replicas.running();
-        let probed: BTreeMap<ReplicaId, Probed> = running
+        let configs: BTreeMap<ReplicaId, ProberConfig> = running
             .into_iter()
             .map(|(replica, (address, run))| {
-                let (ready, alive) = replicas.probes(replica);
-                (replica, (address, run, ready, alive))
+                let (readiness, liveness) = replicas.probes(replica);
+                (replica, (address, run, readiness, liveness))
             })
             .collect();
         drop(replicas);
@@ -311,12 +315,12 @@ impl<E: Engine> Reconciler<E> {
         self.publish();
         drop(holds);
         for step in steps {
-            self.begin(step);
+            self.spawn_step(step);
         }
-        self.probe(probed);
+        self.update_probers(configs);
     }
 
-    fn begin(&mut self, step: Step) {
+    fn spawn_step(&mut self, step: Step) {
         self.next_task += 1;
         let (task, replica) = (self.next_task, step.replica());
         let (engine, events) = (self.engine.clone(), self.event_sender.clone());
@@ -335,7 +339,7 @@ impl<E: Engine> Reconciler<E> {
             };
             let result = result.await;
             // The receiver is gone if the agent has stopped.
-            _ = events.send(TaskEvent::Ended { task, step, result }).await;
+            _ = events.send(TaskEvent::StepFinished { task, step, result }).await;
         });
         // Cancels an earlier start that is no longer wanted.
         if let Some((_, earlier)) = self.tasks.insert(replica, (task, handle.abort_handle())) {
@@ -343,25 +347,25 @@ impl<E: Engine> Reconciler<E> {
         }
     }
 
-    fn probe(&mut self, probed: BTreeMap<ReplicaId, Probed>) {
-        self.probers.retain(|replica, (known, task)| {
-            let stays = probed.get(replica) == Some(known);
-            if !stays {
+    fn update_probers(&mut self, probed: BTreeMap<ReplicaId, ProberConfig>) {
+        self.probers.retain(|replica, (current, task)| {
+            let is_unchanged = probed.get(replica) == Some(current);
+            if !is_unchanged {
                 task.abort();
             }
-            stays
+            is_unchanged
         });
         for (replica, probed) in probed {
             self.probers.entry(replica).or_insert_with(|| {
-                let (address, run, ready, alive) = probed.clone();
+                let (address, run, readiness, liveness) = probed.clone();
                 let prober = prober::run(
                     self.engine.clone(),
                     self.event_sender.clone(),
                     replica,
-                    move |probe| async move { ask(address, &probe).await },
+                    move |probe| async move { send_probe(address, &probe).await },
                     run,
-                    ready,
-                    alive,
+                    readiness,
+                    liveness,
                 );
                 (probed, tokio::spawn(prober).abort_handle())
             });
@@ -384,7 +388,7 @@ impl<E: Engine> Reconciler<E> {
                 }
                 false
             }
-            TaskEvent::Ended { task, step, result } => {
+            TaskEvent::StepFinished { task, step, result } => {
                 if !is_current(task, step.replica()) {
                     return false;
                 }
@@ -393,23 +397,22 @@ impl<E: Engine> Reconciler<E> {
                     warn!(replica = %step.replica(), step = step.name(), error = %text, "a step failed");
                     text
                 });
-                replicas.ended(&step, result, now);
+                replicas.finish_step(&step, result, now);
                 drop(replicas);
                 self.tasks.remove(&step.replica());
                 // Listing the images would delay the first call. The engine reports when it has created a runtime's image.
-                self.look_at_images |=
-                    matches!(&step, Step::Start { desired, .. } if desired.source.is_none());
+                self.images_stale |= matches!(&step, Step::Start { desired, .. } if desired.source.is_none());
                 true
             }
-            TaskEvent::Answered {
+            TaskEvent::ProbeFinished {
                 replica,
                 run,
-                question,
-                answer,
+                kind,
+                result,
             } => {
                 // A replica that was frozen during the probe could not respond.
-                if answer.is_ok() || !self.gateway.is_held(replica) {
-                    replicas.answered(replica, &run, question, answer, now);
+                if result.is_ok() || !self.gateway.is_held(replica) {
+                    replicas.record_probe(replica, &run, kind, result, now);
                 }
                 false
             }
@@ -419,13 +422,13 @@ impl<E: Engine> Reconciler<E> {
     async fn refresh_images(&mut self) {
         let mut requests = std::mem::take(&mut self.pending_lists);
         requests.extend(std::iter::from_fn(|| self.list_requests.try_recv().ok()));
-        self.look_at_images |= !requests.is_empty();
-        if self.engine_facts.is_none() || !self.look_at_images {
+        self.images_stale |= !requests.is_empty();
+        if self.engine_facts.is_none() || !self.images_stale {
             return;
         }
         // If this fails, the next listing reports the reason.
         if let Ok(held) = self.engine.images().await {
-            self.look_at_images = false;
+            self.images_stale = false;
             let images = Arc::new(ImageList::new(held));
             for request in requests {
                 // The receiver is gone if the request timed out.
@@ -444,10 +447,13 @@ impl<E: Engine> Reconciler<E> {
     fn publish(&mut self) {
         let replicas = self.replicas.lock();
         let (addresses, report) = (replicas.addresses(), replicas.report(self.replicas.now()));
-        let (knows, are_closed) = (replicas.has_looked(), replicas.wants_closed_networks());
+        let (has_listing, needs_closed_networks) = (replicas.has_listing(), replicas.wants_closed_networks());
         drop(replicas);
         let mut engine_facts = self.engine_facts.clone();
-        if let Some(facts) = engine_facts.as_mut().filter(|facts| facts.is_open && are_closed) {
+        if let Some(facts) = engine_facts
+            .as_mut()
+            .filter(|facts| facts.is_open && needs_closed_networks)
+        {
             facts.warnings.insert(message!(
                 "engine.network-unrestricted",
                 "Functions can reach the whole network, even if their access is restricted: \
@@ -455,18 +461,18 @@ impl<E: Engine> Reconciler<E> {
             ));
         }
         // The replicas may still be running while the engine is unreachable.
-        if knows && addresses != self.addresses {
+        if has_listing && addresses != self.addresses {
             self.gateway.set_local(&addresses);
             self.addresses = addresses;
         }
-        self.outputs.report.send_if_modified(|known| {
+        self.outputs.report.send_if_modified(|current| {
             let new = Report {
                 replicas: report,
-                images: known.images.clone(),
-                engine_facts: engine_facts.unwrap_or_else(|| known.engine_facts.clone()),
+                images: current.images.clone(),
+                engine_facts: engine_facts.unwrap_or_else(|| current.engine_facts.clone()),
             };
-            let changed = *known != new;
-            *known = new;
+            let changed = *current != new;
+            *current = new;
             changed
         });
     }
@@ -476,15 +482,15 @@ impl<E: Engine> Reconciler<E> {
         let now = self.replicas.now();
         let due = replicas
             .due(now)
-            .map_or(LOOK_INTERVAL, |due| due.saturating_sub(now));
-        let longest = if replicas.has_queue() {
+            .map_or(LIST_INTERVAL, |due| due.saturating_sub(now));
+        let max_wait = if replicas.has_queue() {
             // The node has CPU priority over functions, so frequent passes on a slow Pi would delay their starts.
             (last_took * 20).clamp(QUEUE_INTERVAL.0, QUEUE_INTERVAL.1)
         } else if replicas.is_draining() {
             DRAIN_INTERVAL
         } else {
-            LOOK_INTERVAL
+            LIST_INTERVAL
         };
-        due.clamp(Duration::from_millis(1), longest)
+        due.clamp(Duration::from_millis(1), max_wait)
     }
 }

@@ -16,30 +16,31 @@ use tracing::{info, warn};
 use super::{
     Replicas,
     handles::{Report, SharedReplicas},
-    sleep::until_noticed,
+    sleep::wait_until_stop_reported,
 };
 use crate::engine::{Engine, EngineError, Step};
 
 /// The delay after the agent's start. It normally lets an update finish its trial first.
-const SETTLE: Duration = Duration::from_secs(20);
+const STARTUP_DELAY: Duration = Duration::from_secs(20);
 
 /// The pause before each replica, which spreads the load of their starts.
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// The interval between checks of the same replica. It is long, because a failed attempt may write to the card.
-const AGAIN: Duration = Duration::from_secs(600);
+const RECHECK_INTERVAL: Duration = Duration::from_secs(600);
 
 /// The interval and number of polls while waiting for a replica to have no calls. After that, the next replica is
 /// tried.
-const GAP: (Duration, u32) = (Duration::from_millis(20), 250);
+const IDLE_POLL: (Duration, u32) = (Duration::from_millis(20), 250);
 
 impl Replicas {
     /// Returns the ready replicas that run source code and are not unloaded, with their desired state.
     pub(super) fn renewable(&self) -> impl Iterator<Item = (ReplicaId, &DesiredReplica)> {
-        self.known.iter().filter_map(|(replica, known)| {
+        self.tracked.iter().filter_map(|(replica, tracked)| {
             let desired = self.desired(*replica)?;
-            let is_settled = known.history.is_ready() && !known.is_away() && known.actual.busy.is_none();
-            (self.looked && is_settled && desired.source.is_some()).then_some((*replica, desired))
+            let is_settled =
+                tracked.history.is_ready() && !tracked.is_away() && tracked.actual.busy.is_none();
+            (self.has_listing && is_settled && desired.source.is_some()).then_some((*replica, desired))
         })
     }
 }
@@ -51,10 +52,10 @@ pub(crate) async fn run(
     report: watch::Receiver<Report>,
     gateway: Gateway,
 ) {
-    sleep(SETTLE).await;
+    sleep(STARTUP_DELAY).await;
     let (mut checked, mut since) = (BTreeSet::new(), Instant::now());
     loop {
-        if since.elapsed() >= AGAIN {
+        if since.elapsed() >= RECHECK_INTERVAL {
             (checked, since) = (BTreeSet::new(), Instant::now());
         }
         let renewable: BTreeSet<_> = shared.lock().renewable().map(|(replica, _)| replica).collect();
@@ -87,7 +88,7 @@ async fn renew(
         return Ok(true);
     }
     sleep(PAUSE).await;
-    let hold = between_calls(gateway, replica).await;
+    let hold = hold_when_idle(gateway, replica).await;
     let Some(hold) = hold.filter(|_| order().is_some()) else {
         return Ok(false);
     };
@@ -97,7 +98,7 @@ async fn renew(
     let progress = Arc::new(|_| {}) as _;
     let unloaded = engine.run(&Step::Unload { replica }, &progress).await;
     if unloaded.is_ok() {
-        until_noticed(shared, report.clone(), replica).await;
+        wait_until_stop_reported(shared, report.clone(), replica).await;
     }
     drop(hold);
     shared.wake_reconciler();
@@ -105,14 +106,14 @@ async fn renew(
 }
 
 /// Holds the calls to `replica` as soon as it has none. A frozen replica is resumed first, because it is already held.
-async fn between_calls(gateway: &Gateway, replica: ReplicaId) -> Option<Hold> {
-    for _ in 0..GAP.1 {
+async fn hold_when_idle(gateway: &Gateway, replica: ReplicaId) -> Option<Hold> {
+    for _ in 0..IDLE_POLL.1 {
         if gateway.is_held(replica) {
             gateway.wake(replica);
         } else if let Some(hold) = gateway.hold(replica) {
             return Some(hold);
         }
-        sleep(GAP.0).await;
+        sleep(IDLE_POLL.0).await;
     }
     None
 }

@@ -10,19 +10,19 @@ use std::{collections::BTreeMap, time::Duration};
 use api::{Generation, Memory, ReplicaId, leader::sync::DesiredReplica};
 
 use super::{
-    Known, Replicas,
+    Replicas, TrackedReplica,
     plan::{Busy, Now, Step},
 };
-use crate::engine::{Seen, State, Supply, egress, sandbox_kind};
+use crate::engine::{ObservedReplica, State, Supply, egress, sandbox_kind};
 
 /// The maximum number of replicas that start concurrently for calls. A Pi has four cores.
-const AT_ONCE: usize = 4;
+const MAX_CONCURRENT_STARTS: usize = 4;
 
 /// A start that takes longer than this no longer holds up others.
 const SLOW_START: Duration = Duration::from_secs(3);
 
 /// How long a new replica waits for its first call, which follows a commit, before it can be displaced.
-const FIRST_CALL: Duration = Duration::from_secs(1);
+const FIRST_CALL_GRACE: Duration = Duration::from_secs(1);
 
 /// How long to wait for a newly started sibling to finish its call before creating another container.
 const SHORT_CALL: Duration = Duration::from_millis(500);
@@ -31,7 +31,7 @@ const SHORT_CALL: Duration = Duration::from_millis(500);
 const WARM: (u64, Duration) = (3, Duration::from_secs(2));
 
 /// The idle time after which a replica gives up its memory to another namespace that is short of it.
-const STALE: Duration = Duration::from_secs(30);
+const STALE_AFTER: Duration = Duration::from_secs(30);
 
 /// The rotation's interface to the gateway and the engine.
 pub(super) trait Host {
@@ -85,7 +85,7 @@ pub(super) fn rotates(desired: &DesiredReplica) -> bool {
     sandbox_kind(desired).is_some() && desired.spec.idle_limit(None).is_some()
 }
 
-impl Known {
+impl TrackedReplica {
     fn has_memory(&self) -> bool {
         let state = self.actual.seen.as_ref().map(|seen| &seen.state);
         self.actual.busy.is_some() || matches!(state, Some(State::Running { .. } | State::Frozen { .. }))
@@ -102,7 +102,7 @@ impl Known {
     }
 
     fn expects_call(&self, now: Now) -> bool {
-        self.turn.calls == 0 && self.ready_for(now).is_some_and(|time| time < FIRST_CALL)
+        self.turn.calls == 0 && self.ready_for(now).is_some_and(|time| time < FIRST_CALL_GRACE)
     }
 
     fn is_idle(&self, now: Now) -> bool {
@@ -129,13 +129,13 @@ impl Known {
 struct Loaded<'a> {
     replica: ReplicaId,
     desired: &'a DesiredReplica,
-    known: &'a Known,
+    known: &'a TrackedReplica,
 }
 
 /// One pass over the replicas that are waiting to start.
 struct Round<'a, H> {
     wanted: &'a BTreeMap<ReplicaId, DesiredReplica>,
-    known: &'a mut BTreeMap<ReplicaId, Known>,
+    known: &'a mut BTreeMap<ReplicaId, TrackedReplica>,
     host: &'a mut H,
     now: Now,
     /// The rotating replicas that hold memory, in eviction order.
@@ -143,7 +143,7 @@ struct Round<'a, H> {
     /// The replicas that got permission to start in this round.
     granted: Vec<ReplicaId>,
     /// The replicas that are waiting for their victims to stop.
-    heirs: Vec<ReplicaId>,
+    successors: Vec<ReplicaId>,
     /// The memory that no replica has requested, in bytes.
     free: i64,
     steps: Vec<Step>,
@@ -156,24 +156,24 @@ fn bytes(memory: Memory) -> i64 {
 impl Replicas {
     /// Decides which rotating replicas [`Self::steps`] may start next, and returns the steps that make room for them.
     pub(super) fn rotate(&mut self, host: &mut impl Host, now: Now) -> Vec<Step> {
-        let Some(wanted) = self.wanted.as_ref().filter(|_| self.looked) else {
+        let Some(wanted) = self.wanted.as_ref().filter(|_| self.has_listing) else {
             return Vec::new();
         };
-        let mut free = bytes(self.room) - bytes(self.advice.app_memory);
+        let mut free = bytes(self.capacity) - bytes(self.advice.app_memory);
         let mut shared = free;
         let (mut loaded, mut queue) = (Vec::new(), Vec::new());
         let mut last_turns: BTreeMap<&str, Now> = BTreeMap::new();
         for replica in &self.rotating {
-            self.known.entry(*replica).or_default();
+            self.tracked.entry(*replica).or_default();
         }
-        for (replica, known) in &mut self.known {
+        for (replica, known) in &mut self.tracked {
             let queued_at = known.turn.queued_at.take();
             let Some(desired) = wanted.replicas.get(replica) else {
                 let seen = known
                     .actual
                     .seen
                     .as_ref()
-                    .filter(|_| known.has_memory() && !known.is_stopped());
+                    .filter(|_| known.has_memory() && !known.is_unloaded());
                 free -= seen.map_or(0, |seen| bytes(seen.memory));
                 continue;
             };
@@ -205,13 +205,13 @@ impl Replicas {
             .filter(|(replica, _)| !self.rotating.contains(replica))
             .collect();
         staying.sort_by_key(|(replica, _)| {
-            self.known
+            self.tracked
                 .get(replica)
                 .is_some_and(|known| known.turn.is_displaced)
         });
         for (replica, desired) in staying {
             let request = bytes(desired.spec.memory_request());
-            match self.known.get_mut(replica) {
+            match self.tracked.get_mut(replica) {
                 Some(known) if known.turn.is_displaced && request > shared => {
                     known.turn.queued_at = Some(now)
                 }
@@ -219,18 +219,21 @@ impl Replicas {
             }
         }
         loaded.sort_by_cached_key(|replica| {
-            (self.known[replica].is_warm(now), self.known[replica].turn.used_at)
+            (
+                self.tracked[replica].is_warm(now),
+                self.tracked[replica].turn.used_at,
+            )
         });
 
         // Replicas that have made room go first. Then namespaces take turns, each with its longest-waiting replica.
-        queue.sort_by_cached_key(|(replica, _)| self.known[replica].turn.queued_at);
+        queue.sort_by_cached_key(|(replica, _)| self.tracked[replica].turn.queued_at);
         let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
         let ranked = queue.into_iter().map(|(replica, namespace)| {
             let position = *counts
                 .entry(namespace)
                 .and_modify(|count| *count += 1)
                 .or_default();
-            let turn = &self.known[&replica].turn;
+            let turn = &self.tracked[&replica].turn;
             (
                 turn.victims.is_empty(),
                 position,
@@ -244,12 +247,12 @@ impl Replicas {
 
         let mut round = Round {
             wanted: &wanted.replicas,
-            known: &mut self.known,
+            known: &mut self.tracked,
             host,
             now,
             loaded,
             granted: Vec::new(),
-            heirs: Vec::new(),
+            successors: Vec::new(),
             free,
             steps: Vec::new(),
         };
@@ -259,9 +262,9 @@ impl Replicas {
             .filter(|other| other.known.is_starting(now))
             .count();
         for (.., replica) in ranked {
-            let is_waking = round.known[&replica].is_stopped();
+            let is_waking = round.known[&replica].is_unloaded();
             let is_called = is_waking || self.advice.urgent.contains(&replica);
-            if !is_called || starting < AT_ONCE {
+            if !is_called || starting < MAX_CONCURRENT_STARTS {
                 starting +=
                     usize::from(round.advance(replica, is_called, self.is_short_of_memory) && is_called);
             }
@@ -276,7 +279,7 @@ impl Replicas {
 
     /// Whether a replica is waiting for its turn. The end of a call is not an event, so the caller must poll.
     pub(super) fn has_queue(&self) -> bool {
-        self.known.values().any(|known| known.turn.queued_at.is_some())
+        self.tracked.values().any(|known| known.turn.queued_at.is_some())
     }
 }
 
@@ -311,7 +314,7 @@ impl<H: Host> Round<'_, H> {
         bytes(self.wanted[&replica].spec.memory_request())
     }
 
-    fn entry(&mut self, replica: ReplicaId) -> &mut Known {
+    fn entry(&mut self, replica: ReplicaId) -> &mut TrackedReplica {
         self.known.entry(replica).or_default()
     }
 
@@ -326,28 +329,28 @@ impl<H: Host> Round<'_, H> {
 
     /// Frees the memory that the leader has given to apps, or to replicas that do not rotate.
     fn shed_excess(&mut self) {
-        let lacking = -self.free - self.stopping().map(|(_, bytes)| bytes).sum::<i64>();
-        for victim in self.victims(lacking).0 {
+        let shortfall = -self.free - self.stopping().map(|(_, bytes)| bytes).sum::<i64>();
+        for victim in self.victims(shortfall).0 {
             self.displace(victim);
         }
     }
 
     /// Returns the idle replicas to displace to free `shortfall` bytes, and whether that frees enough.
-    fn victims(&self, mut lacking: i64) -> (Vec<ReplicaId>, bool) {
+    fn victims(&self, mut shortfall: i64) -> (Vec<ReplicaId>, bool) {
         let mut victims = Vec::new();
         for other in self.idle() {
-            if lacking > 0 {
-                lacking -= self.request(other.replica);
+            if shortfall > 0 {
+                shortfall -= self.request(other.replica);
                 victims.push(other.replica);
             }
         }
-        (victims, lacking <= 0)
+        (victims, shortfall <= 0)
     }
 
     /// Takes the next step towards starting `replica`, and returns whether its start is under way.
     fn advance(&mut self, replica: ReplicaId, is_called: bool, is_short_of_memory: bool) -> bool {
         let (now, request) = (self.now, self.request(replica));
-        if self.awaited(replica).is_none() {
+        if self.bytes_being_freed(replica).is_none() {
             match self.decide(replica, is_called, is_short_of_memory) {
                 Decision::Start(container) => {
                     let turn = &mut self.entry(replica).turn;
@@ -365,14 +368,14 @@ impl<H: Host> Round<'_, H> {
                 Decision::Wait => {}
             }
         }
-        let awaited = self.awaited(replica);
+        let awaited = self.bytes_being_freed(replica);
         self.free -= awaited.map_or(0, |bytes| (request - bytes).max(0));
-        self.heirs.extend(awaited.map(|_| replica));
+        self.successors.extend(awaited.map(|_| replica));
         awaited.is_some()
     }
 
     /// Returns the bytes that are being freed for `replica`, if any of its victims is still stopping.
-    fn awaited(&self, replica: ReplicaId) -> Option<i64> {
+    fn bytes_being_freed(&self, replica: ReplicaId) -> Option<i64> {
         let victims = &self.known[&replica].turn.victims;
         let stopping = self.stopping().filter(|(other, _)| victims.contains(other));
         stopping.map(|(_, bytes)| bytes).reduce(i64::saturating_add)
@@ -382,8 +385,8 @@ impl<H: Host> Round<'_, H> {
         let (desired, known, now) = (&self.wanted[&replica], &self.known[&replica], self.now);
         let (name, kind) = (&desired.spec.name, sandbox_kind(desired));
         // The leader may overcommit a node during an update, and there is then nothing to wait for.
-        let has_rivals = self.loaded().any(|other| other.desired.spec.name != *name);
-        let lacking = if has_rivals {
+        let has_other_functions = self.loaded().any(|other| other.desired.spec.name != *name);
+        let shortfall = if has_other_functions {
             self.request(replica) - self.free
         } else {
             0
@@ -395,14 +398,14 @@ impl<H: Host> Round<'_, H> {
                 && sandbox_kind(other.desired) == kind
         };
         let container = self.container(desired, known);
-        let is_at_hand =
+        let is_available =
             container == Container::Recycled || container == Container::Unused && !is_short_of_memory;
-        if lacking <= 0 && (is_at_hand || !is_called) {
+        if shortfall <= 0 && (is_available || !is_called) {
             return Decision::Start(container);
         }
         let sibling = self.idle().filter(is_sibling).find(|other| {
             !other.known.is_warm(now)
-                && self.request(other.replica) >= lacking
+                && self.request(other.replica) >= shortfall
                 && other
                     .known
                     .actual
@@ -410,11 +413,11 @@ impl<H: Host> Round<'_, H> {
                     .as_ref()
                     .is_some_and(|seen| self.host.can_recycle(&seen.run))
         });
-        let is_one_coming = self
+        let expects_idle_sibling = self
             .loaded()
             .filter(is_sibling)
             .any(|other| other.known.is_idle_soon(now) || self.granted.contains(&other.replica));
-        if lacking <= 0 && sibling.is_none() && !is_one_coming {
+        if shortfall <= 0 && sibling.is_none() && !expects_idle_sibling {
             return Decision::Start(container);
         }
         // A new version must prove that it starts, or the leader would drain one that works.
@@ -425,14 +428,14 @@ impl<H: Host> Round<'_, H> {
         };
         if known.actual.seen.is_none()
             && !known.history.has_failed()
-            && !known.history.wakes()
+            && !known.history.is_waking()
             && !is_update()
         {
             return Decision::Defer;
         }
         if let Some(sibling) = sibling {
-            let is_stale = |other: &Loaded<'_>| now >= other.known.turn.used_at + STALE;
-            let is_cramped = lacking > 0 && now < sibling.known.turn.used_at + WARM.1;
+            let is_stale = |other: &Loaded<'_>| now >= other.known.turn.used_at + STALE_AFTER;
+            let is_cramped = shortfall > 0 && now < sibling.known.turn.used_at + WARM.1;
             let stale = self.idle().next().filter(|other| is_cramped && is_stale(other));
             return Decision::Displace(
                 stale
@@ -445,8 +448,8 @@ impl<H: Host> Round<'_, H> {
         let has_alternative = known.turn.queued_at.is_some_and(|at| now < at + SLOW_START)
             && self.loaded().any(|other| other.known.is_idle_soon(now));
         let is_spared = |victim: &ReplicaId| has_alternative && self.known[victim].is_warm(now);
-        match self.victims(lacking) {
-            (victims, true) if !is_one_coming && !victims.iter().any(is_spared) => {
+        match self.victims(shortfall) {
+            (victims, true) if !expects_idle_sibling && !victims.iter().any(is_spared) => {
                 Decision::Displace(victims)
             }
             _ => Decision::Wait,
@@ -454,16 +457,16 @@ impl<H: Host> Round<'_, H> {
     }
 
     /// Returns the container that `desired` would get once the pending starts have taken theirs.
-    fn container(&self, desired: &DesiredReplica, known: &Known) -> Container {
+    fn container(&self, desired: &DesiredReplica, known: &TrackedReplica) -> Container {
         let mut supply = self.host.supply(desired);
         // A sandbox becomes vacant before its stop is reported. If another replica took it then, the replica that it
         // was freed for could wait forever.
         if known.turn.victims.is_empty() {
-            let heirs = self
-                .heirs
+            let successors = self
+                .successors
                 .iter()
                 .map(|heir| self.wanted[heir].spec.name.namespace());
-            let promised = heirs.filter(|namespace| *namespace == desired.spec.name.namespace());
+            let promised = successors.filter(|namespace| *namespace == desired.spec.name.namespace());
             supply.recycled = supply.recycled.saturating_sub(promised.count());
         }
         for other in self.loaded() {
@@ -511,7 +514,7 @@ impl<H: Host> Round<'_, H> {
 
     fn defer(&mut self, replica: ReplicaId) {
         let (desired, now) = (&self.wanted[&replica], self.now);
-        let seen = Seen {
+        let seen = ObservedReplica {
             function: desired.spec.name.clone(),
             version: desired.version,
             generation: Generation::default(),

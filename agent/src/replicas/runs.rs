@@ -2,7 +2,7 @@
 
 use api::ReplicaId;
 
-use super::{Known, LAST_GENERATION, Replicas, handles::SharedReplicas, plan::Now};
+use super::{LAST_GENERATION, Replicas, TrackedReplica, handles::SharedReplicas, plan::Now};
 
 /// Calls [`crate::engine::Engine::set_low_priority`].
 pub(crate) type SetPriority = Box<dyn Fn(&str, bool) + Send + Sync>;
@@ -27,7 +27,7 @@ impl Replicas {
     /// Resets the drain timer of replicas that have console runs. The leader stops a run if its replica cannot wait.
     pub(super) fn wait_for_runs(&mut self, now: Now) {
         if self.generation() != Some(LAST_GENERATION) {
-            for known in self.known.values_mut().filter(|known| known.runs.claims > 0) {
+            for known in self.tracked.values_mut().filter(|known| known.runs.claims > 0) {
                 known.actual.unwanted_since = known.actual.unwanted_since.and(Some(now));
             }
         }
@@ -36,10 +36,14 @@ impl Replicas {
 
 impl SharedReplicas {
     /// Calls `count` with 1 now, and with -1 when the result is dropped.
-    fn counted(&self, replica: ReplicaId, count: impl Fn(&mut Known, i32) + Send) -> impl Send {
-        let apply = move |step| {
-            if let Some(known) = self.lock().known.get_mut(&replica) {
-                count(known, step);
+    fn count_until_dropped(
+        &self,
+        replica: ReplicaId,
+        count: impl Fn(&mut TrackedReplica, i32) + Send,
+    ) -> impl Send {
+        let apply = move |delta| {
+            if let Some(known) = self.lock().tracked.get_mut(&replica) {
+                count(known, delta);
             }
         };
         apply(1);
@@ -48,14 +52,14 @@ impl SharedReplicas {
 
     /// Keeps a replica running until the result is dropped, even if its function is scaled down or rebalanced.
     pub(crate) fn claim(&self, replica: ReplicaId) -> impl Send {
-        self.counted(replica, |known, step| {
+        self.count_until_dropped(replica, |known, step| {
             known.runs.claims = known.runs.claims.saturating_add_signed(step);
         })
     }
 
     /// Lets other replicas use the CPU first, until the result is dropped.
     pub(crate) fn lower_priority(&self, replica: ReplicaId, set: &SetPriority) -> impl Send {
-        self.counted(replica, move |known, step| {
+        self.count_until_dropped(replica, move |known, step| {
             known.runs.low_priority = known.runs.low_priority.saturating_add_signed(step);
             if let Some(seen) = &known.actual.seen {
                 set(&seen.run, known.runs.low_priority > 0);

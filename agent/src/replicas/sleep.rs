@@ -39,30 +39,30 @@ use crate::{
 };
 
 /// The idle time after which a replica is frozen, and may be stopped.
-const IDLE: Duration = Duration::from_secs(30);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The idle time after which a replica is frozen when memory is short.
-const IDLE_WHEN_SHORT: Duration = Duration::from_secs(5);
+const LOW_MEMORY_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The interval between idle checks.
-const LOOK: Duration = Duration::from_secs(2);
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The initial and maximum delay before retrying a failed resume. The delay doubles each time.
-const AGAIN: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(10));
+const RESUME_BACKOFF: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(10));
 
 /// The delay before retrying a failed freeze or stop.
-const CANNOT_SLEEP: Duration = Duration::from_secs(600);
+const SLEEP_RETRY_DELAY: Duration = Duration::from_secs(600);
 
 /// The time limit for the agent to notice that a replica has stopped. It may be busy listing all the others.
-const NOTICED: Duration = Duration::from_secs(40);
+const STOP_REPORT_TIMEOUT: Duration = Duration::from_secs(40);
 
 /// Each replica's call count at the last check, and when it last changed.
 #[derive(Debug, Default)]
-struct Uses(BTreeMap<ReplicaId, (u64, Instant)>);
+struct IdleTracker(BTreeMap<ReplicaId, (u64, Instant)>);
 
-impl Uses {
+impl IdleTracker {
     /// Records each replica's total number of calls at `now`.
-    fn note(&mut self, replicas: &BTreeSet<ReplicaId>, calls: impl Fn(ReplicaId) -> u64, now: Instant) {
+    fn record(&mut self, replicas: &BTreeSet<ReplicaId>, calls: impl Fn(ReplicaId) -> u64, now: Instant) {
         self.0.retain(|replica, _| replicas.contains(replica));
         for replica in replicas {
             let calls = calls(*replica);
@@ -94,27 +94,31 @@ pub(crate) async fn run<E: Engine>(
     gateway: Gateway,
     end: CancellationToken,
 ) {
-    let mut uses = Uses::default();
+    let mut tracker = IdleTracker::default();
     let mut frozen = FrozenReplicas::default();
-    while end.run_until_cancelled(sleep(LOOK)).await.is_some() {
+    while end.run_until_cancelled(sleep(CHECK_INTERVAL)).await.is_some() {
         let replicas = shared.lock().may_sleep();
-        frozen.0.retain(|replica, one| {
+        frozen.0.retain(|replica, entry| {
             if !replicas.contains(replica) {
                 // The replica is about to stop, or its function no longer allows sleep.
                 gateway.wake(*replica);
             }
-            !one.task.is_finished()
+            !entry.task.is_finished()
         });
         let now = Instant::now();
         // Both the start and the end of a call are activity, so a long call is not mistaken for idle time.
-        let used = |replica| {
-            let under_way = u64::from(gateway.local_in_flight(replica));
-            (2 * gateway.local_calls(replica)).saturating_sub(under_way)
+        let activity = |replica| {
+            let in_flight = u64::from(gateway.local_in_flight(replica));
+            (2 * gateway.local_calls(replica)).saturating_sub(in_flight)
         };
-        uses.note(&replicas, used, now);
+        tracker.record(&replicas, activity, now);
         let is_short = !vitals.borrow().shortage.is_none();
-        let limit = if is_short { IDLE_WHEN_SHORT } else { IDLE };
-        for replica in uses.idle(limit, now) {
+        let limit = if is_short {
+            LOW_MEMORY_IDLE_TIMEOUT
+        } else {
+            IDLE_TIMEOUT
+        };
+        for replica in tracker.idle(limit, now) {
             if !frozen.0.contains_key(&replica)
                 // A replica is also held while its runtime is updated.
                 && !gateway.is_held(replica)
@@ -122,22 +126,22 @@ pub(crate) async fn run<E: Engine>(
             {
                 let (engine, shared, report) = (Arc::clone(&engine), shared.clone(), report.clone());
                 let stop = Arc::new(Notify::new());
-                let is_to_stop = Arc::clone(&stop);
+                let stop_requested = Arc::clone(&stop);
                 let task = tokio::spawn(async move {
                     // Lets the reconciler stop probing the replica while it sleeps.
                     shared.wake_reconciler();
-                    let worked =
-                        freeze_until_called(engine, &shared, report, replica, hold, &is_to_stop).await;
+                    let succeeded =
+                        freeze_until_called(engine, &shared, report, replica, hold, &stop_requested).await;
                     shared.wake_reconciler();
-                    if !worked {
-                        sleep(CANNOT_SLEEP).await;
+                    if !succeeded {
+                        sleep(SLEEP_RETRY_DELAY).await;
                     }
                 });
-                let one = FrozenReplica {
+                let entry = FrozenReplica {
                     task: task.abort_handle(),
                     stop: Some(stop),
                 };
-                frozen.0.insert(replica, one);
+                frozen.0.insert(replica, entry);
             }
         }
         if shared.lock().set_short_of_memory(is_short) {
@@ -145,7 +149,7 @@ pub(crate) async fn run<E: Engine>(
             shared.wake_reconciler();
         } else if is_short {
             // Stops one replica per round, because that may already free enough memory.
-            let mut idle = uses.idle(IDLE, now).into_iter();
+            let mut idle = tracker.idle(IDLE_TIMEOUT, now).into_iter();
             if let Some(stop) = idle.find_map(|replica| frozen.0.get_mut(&replica)?.stop.take()) {
                 stop.notify_one();
             }
@@ -182,7 +186,7 @@ struct FrozenReplica {
 
 impl Drop for FrozenReplicas {
     fn drop(&mut self) {
-        self.0.values().for_each(|one| one.task.abort());
+        self.0.values().for_each(|replica| replica.task.abort());
     }
 }
 
@@ -198,39 +202,39 @@ async fn freeze_until_called(
 ) -> bool {
     let run =
         async |step: Step| -> Result<(), EngineError> { engine.run(&step, &(Arc::new(|_| {}) as _)).await };
-    let mut worked = run(Step::Freeze { replica }).await;
-    if matches!(worked, Err(EngineError::Unreachable { .. })) {
+    let mut result = run(Step::Freeze { replica }).await;
+    if matches!(result, Err(EngineError::Unreachable { .. })) {
         // Resuming the replica would also need the engine, and its calls must not wait for that. The next check
         // retries.
         return true;
     }
-    if worked.is_ok() {
+    if result.is_ok() {
         let is_called = tokio::select! {
             biased;
             () = hold.called() => true,
             () = stop.notified() => false,
         };
         if !is_called {
-            worked = run(Step::Unload { replica }).await;
-            if worked.is_ok() {
-                until_noticed(shared, report, replica).await;
+            result = run(Step::Unload { replica }).await;
+            if result.is_ok() {
+                wait_until_stop_reported(shared, report, replica).await;
                 return true;
             }
         }
     }
-    if let Err(error) = &worked {
+    if let Err(error) = &result {
         warn!(%replica, error = %error.message(), "failed to put a replica to sleep");
     }
-    let mut pause = AGAIN.0;
+    let mut pause = RESUME_BACKOFF.0;
     report.mark_unchanged();
     while !thaw(&*engine, replica).await {
         // The report changes when the engine is back.
         _ = timeout(pause, report.changed()).await;
-        pause = (pause * 2).min(AGAIN.1);
+        pause = (pause * 2).min(RESUME_BACKOFF.1);
     }
     // Otherwise the reconciler would resume it again and list all replicas, which would slow down the waiting call.
-    shared.lock().resumed(replica);
-    worked.is_ok()
+    shared.lock().mark_resumed(replica);
+    result.is_ok()
 }
 
 /// Resumes a replica, and returns whether it succeeded.
@@ -246,7 +250,7 @@ async fn thaw(engine: &impl Engine, replica: ReplicaId) -> bool {
 
 /// Waits until the reconciler has reported the stopped replica to the gateway. Until then, calls would go to its old
 /// address, which may already belong to another replica.
-pub(super) async fn until_noticed(
+pub(super) async fn wait_until_stop_reported(
     shared: &SharedReplicas,
     mut report: watch::Receiver<Report>,
     replica: ReplicaId,
@@ -254,10 +258,10 @@ pub(super) async fn until_noticed(
     let is_noticed = |report: &Report| {
         let replicas = report.replicas.as_ref();
         let is_reported =
-            replicas.is_some_and(|all| all.get(&replica).is_none_or(|one| one.address.is_none()));
+            replicas.is_some_and(|all| all.get(&replica).is_none_or(|entry| entry.address.is_none()));
         is_reported && shared.lock().is_away(replica)
     };
-    _ = timeout(NOTICED, report.wait_for(is_noticed)).await;
+    _ = timeout(STOP_REPORT_TIMEOUT, report.wait_for(is_noticed)).await;
 }
 
 #[cfg(test)]
@@ -271,7 +275,7 @@ mod tests {
     use futures_util::FutureExt as _;
 
     use super::*;
-    use crate::engine::{Seen, State};
+    use crate::engine::{ObservedReplica, State};
 
     #[test]
     fn stuck_thaw_does_not_block_other_replicas_at_shutdown() {
@@ -290,7 +294,7 @@ mod tests {
     #[test]
     fn a_replica_that_an_earlier_agent_froze_is_resumed_at_shutdown() {
         let address = ([127, 0, 0, 1], 8080).into();
-        let seen = |state| Seen {
+        let seen = |state| ObservedReplica {
             function: FunctionName::new("env", "").unwrap(),
             version: 1,
             generation: Generation { epoch: 1, number: 1 },
@@ -317,12 +321,12 @@ mod tests {
 
     #[test]
     fn a_replica_is_idle_after_30_seconds_without_calls() {
-        let (mut uses, began) = (Uses::default(), Instant::now());
+        let (mut tracker, started) = (IdleTracker::default(), Instant::now());
         let replica = ReplicaId(1);
         let mut idle = |seconds, calls| {
-            let now = began + Duration::from_secs(seconds);
-            uses.note(&[replica].into(), |_| calls, now);
-            !uses.idle(IDLE, now).is_empty()
+            let now = started + Duration::from_secs(seconds);
+            tracker.record(&[replica].into(), |_| calls, now);
+            !tracker.idle(IDLE_TIMEOUT, now).is_empty()
         };
         assert!(!idle(0, 5));
         assert!(!idle(29, 5));
@@ -334,14 +338,20 @@ mod tests {
 
     #[test]
     fn longest_idle_replica_is_listed_first() {
-        let (mut uses, began) = (Uses::default(), Instant::now());
+        let (mut tracker, started) = (IdleTracker::default(), Instant::now());
         let second = Duration::from_secs(1);
         for (seconds, calls) in [(0, [0, 0, 0]), (1, [0, 1, 0]), (2, [1, 1, 0])] {
             let replicas = (1..=3).map(ReplicaId).collect();
             let calls = |replica: ReplicaId| calls[usize::try_from(replica.0).unwrap() - 1];
-            uses.note(&replicas, calls, began + second * seconds);
+            tracker.record(&replicas, calls, started + second * seconds);
         }
-        assert_eq!(uses.idle(second, began + second * 3), [3, 2, 1].map(ReplicaId));
-        assert_eq!(uses.idle(second * 2, began + second * 3), [3, 2].map(ReplicaId));
+        assert_eq!(
+            tracker.idle(second, started + second * 3),
+            [3, 2, 1].map(ReplicaId)
+        );
+        assert_eq!(
+            tracker.idle(second * 2, started + second * 3),
+            [3, 2].map(ReplicaId)
+        );
     }
 }

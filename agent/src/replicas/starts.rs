@@ -37,18 +37,18 @@ impl Replicas {
     /// Returns the policy for the engine, or `None` until both a listing and orders have arrived. Sandboxes use only
     /// memory that no replica has requested.
     pub fn start_policy(&self) -> Option<StartPolicy> {
-        let wanted = self.wanted.as_ref().filter(|_| self.looked)?;
+        let wanted = self.wanted.as_ref().filter(|_| self.has_listing)?;
         let leaving = self
-            .known
+            .tracked
             .iter()
             .filter(|(replica, _)| !wanted.replicas.contains_key(replica));
-        let leaving = leaving.filter(|(_, known)| !known.is_stopped());
+        let leaving = leaving.filter(|(_, known)| !known.is_unloaded());
         let leaving = leaving.filter_map(|(_, known)| Some(known.actual.seen.as_ref()?.memory));
         let requests = wanted.replicas.iter().map(|(replica, desired)| {
             let request = desired.spec.memory_request();
-            match self.known.get(replica) {
+            match self.tracked.get(replica) {
                 Some(known) if known.turn.is_displaced && known.actual.busy.is_none() => Memory::ZERO,
-                Some(known) if known.actual.seen.is_some() || known.history.wakes() => request,
+                Some(known) if known.actual.seen.is_some() || known.history.is_waking() => request,
                 // The replica is queued, and may never get a sandbox of its own.
                 Some(known) if known.turn.queued_at.is_some() => Memory::ZERO,
                 // The replica's memory request includes the sandbox that it is about to take.
@@ -56,7 +56,7 @@ impl Replicas {
                 _ => request,
             }
         });
-        let room = self.room.saturating_sub(self.advice.app_memory);
+        let room = self.capacity.saturating_sub(self.advice.app_memory);
         let free = requests.chain(leaving).fold(room, Memory::saturating_sub);
         let fitting = u8::try_from(free.bytes() / SANDBOX_MEMORY.bytes()).unwrap_or(u8::MAX);
         let mut left = if self.is_short_of_memory || wanted.generation == LAST_GENERATION {
@@ -65,8 +65,8 @@ impl Replicas {
             fitting
         };
 
-        let retired = self.known.iter().filter(|(_, known)| {
-            let is_drained = known.is_ending() && known.actual.in_flight == 0;
+        let retired = self.tracked.iter().filter(|(_, known)| {
+            let is_drained = known.is_stopping() && known.actual.in_flight == 0;
             (is_drained || known.turn.is_displaced && known.actual.busy.is_some())
                 && wanted.generation != LAST_GENERATION
         });
@@ -81,7 +81,7 @@ impl Replicas {
             left -= pool.size;
         }
         // The leader considers unloaded replicas ready, so only this node knows that calls are waiting for them.
-        let waking = self.known.iter().filter(|(_, known)| known.history.wakes());
+        let waking = self.tracked.iter().filter(|(_, known)| known.history.is_waking());
         policy.urgent.extend(waking.map(|(replica, _)| *replica));
         Some(policy)
     }

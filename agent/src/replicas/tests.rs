@@ -8,7 +8,7 @@ mod rotation;
 mod unloading;
 
 use super::*;
-use crate::engine::{Ending, fake::FakeEngine};
+use crate::engine::{ExitInfo, fake::FakeEngine};
 use api::{FunctionSpec, functions::openfaas::FunctionDeployment};
 
 const R1: ReplicaId = ReplicaId(1);
@@ -25,10 +25,10 @@ struct World {
 
 fn function(extra: &str) -> DesiredReplica {
     let text = format!(r#"{{"service":"env","image":"bramble/env:latest"{extra}}}"#);
-    let written: FunctionDeployment = serde_json::from_str(&text).unwrap();
+    let deployment: FunctionDeployment = serde_json::from_str(&text).unwrap();
     DesiredReplica {
         version: 1,
-        spec: FunctionSpec::check(&written, "").unwrap(),
+        spec: FunctionSpec::check(&deployment, "").unwrap(),
         image: None,
         secrets: Default::default(),
         devices: Default::default(),
@@ -41,7 +41,7 @@ fn env() -> DesiredReplica {
     function(r#","envVars":{"write_timeout":"10s","healthcheck_interval":"10s"}"#)
 }
 
-fn s(seconds: u64) -> Duration {
+fn secs(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
 }
 
@@ -53,7 +53,7 @@ impl World {
             now: Duration::ZERO,
             number: 0,
         };
-        world.look();
+        world.observe();
         world
     }
 
@@ -61,8 +61,8 @@ impl World {
     fn with_r1_ready() -> Self {
         let mut world = Self::new();
         world.order(&[(R1, env())]);
-        world.pass();
-        world.answer(R1, Ok(()));
+        world.reconcile();
+        world.probe_result(R1, Ok(()));
         assert_eq!(world.phase(R1), Phase::Ready);
         world
     }
@@ -78,34 +78,34 @@ impl World {
             .unwrap();
     }
 
-    fn look(&mut self) {
+    fn observe(&mut self) {
         self.replicas.observe(self.engine.list(), self.now);
     }
 
     /// Runs one pass of the reconciler. Steps complete instantly.
-    fn pass(&mut self) -> Vec<Step> {
-        self.look();
+    fn reconcile(&mut self) -> Vec<Step> {
+        self.observe();
         let steps = self.replicas.steps(self.now);
         for step in &steps {
             self.engine.run(step);
-            self.replicas.ended(step, Ok(()), self.now);
+            self.replicas.finish_step(step, Ok(()), self.now);
         }
-        self.look();
+        self.observe();
         steps
     }
 
-    fn answer(&mut self, replica: ReplicaId, answer: Result<(), &str>) {
+    fn probe_result(&mut self, replica: ReplicaId, response: Result<(), &str>) {
         let Some((_, run)) = self.replicas.running().remove(&replica) else {
             return;
         };
-        let answer = answer.map_err(Message::from);
+        let response = response.map_err(Message::from);
         self.replicas
-            .answered(replica, &run, Question::Both, answer, self.now);
+            .record_probe(replica, &run, ProbeKind::Both, response, self.now);
     }
 
     /// Sets whether calls are waiting for replicas.
-    fn called(&mut self, is_called: bool) {
-        self.replicas.asleep(|_| false, |_| is_called);
+    fn set_called(&mut self, is_called: bool) {
+        self.replicas.update_asleep(|_| false, |_| is_called);
     }
 
     fn wait(&mut self, time: Duration) {
@@ -120,14 +120,14 @@ impl World {
         self.report(replica).phase
     }
 
-    fn dies(&mut self, replica: ReplicaId, code: i32) {
+    fn kill(&mut self, replica: ReplicaId, code: i32) {
         let last_output = "Traceback: no module named handler".to_owned();
         self.engine.kill(
             replica,
-            Ending {
+            ExitInfo {
                 code,
                 last_output,
-                ..Ending::default()
+                ..ExitInfo::default()
             },
         );
     }
@@ -138,16 +138,16 @@ fn readiness_requires_the_configured_number_of_consecutive_successes() {
     let mut world = World::new();
     let twice = r#","annotations":{"com.openfaas.ready.http.successThreshold":"2"}"#;
     world.order(&[(R1, function(twice))]);
-    world.pass();
-    for (answer, phase) in [
+    world.reconcile();
+    for (result, phase) in [
         (Ok(()), Phase::Starting),
         (Err("busy"), Phase::Starting),
         (Ok(()), Phase::Starting),
         (Ok(()), Phase::Ready),
         (Err("busy"), Phase::Ready),
     ] {
-        world.answer(R1, answer);
-        assert_eq!(world.phase(R1), phase, "{answer:?}");
+        world.probe_result(R1, result);
+        assert_eq!(world.phase(R1), phase, "{result:?}");
     }
 }
 
@@ -156,11 +156,11 @@ fn an_ordered_replica_starts_and_is_ready_when_it_responds() {
     let mut world = World::new();
     world.order(&[(R1, env())]);
     assert_eq!(world.phase(R1), Phase::Starting);
-    let steps = world.pass();
+    let steps = world.reconcile();
     assert!(matches!(&steps[..], [Step::Start { replica: R1, .. }]));
     assert_eq!(world.phase(R1), Phase::Starting);
-    assert!(world.pass().is_empty());
-    world.answer(R1, Ok(()));
+    assert!(world.reconcile().is_empty());
+    world.probe_result(R1, Ok(()));
     assert_eq!(world.phase(R1), Phase::Ready);
     assert!(world.report(R1).address.is_some());
 }
@@ -168,18 +168,21 @@ fn an_ordered_replica_starts_and_is_ready_when_it_responds() {
 #[test]
 fn a_replica_is_restarted_when_its_egress_changes() {
     let mut world = World::with_r1_ready();
-    let reaching = |egress: &str| DesiredReplica {
+    let with_egress = |egress: &str| DesiredReplica {
         egress: Some(egress.parse().unwrap()),
         ..env()
     };
-    world.order(&[(R1, reaching("lan,internet"))]);
-    assert!(world.pass().is_empty(), "the egress is still unrestricted");
+    world.order(&[(R1, with_egress("lan,internet"))]);
+    assert!(world.reconcile().is_empty(), "the egress is still unrestricted");
     assert!(!world.replicas.wants_closed_networks());
-    world.order(&[(R1, reaching("internet"))]);
+    world.order(&[(R1, with_egress("internet"))]);
     assert!(world.replicas.wants_closed_networks());
-    assert!(matches!(&world.pass()[..], [Step::Stop { replica: R1, .. }]));
-    assert!(matches!(&world.pass()[..], [Step::Start { replica: R1, .. }]));
-    assert!(world.pass().is_empty());
+    assert!(matches!(&world.reconcile()[..], [Step::Stop { replica: R1, .. }]));
+    assert!(matches!(
+        &world.reconcile()[..],
+        [Step::Start { replica: R1, .. }]
+    ));
+    assert!(world.reconcile().is_empty());
     assert_eq!(world.report(R1).restarts, 0, "it has not failed");
 }
 
@@ -192,7 +195,7 @@ fn no_steps_run_before_both_orders_and_a_listing_arrive() {
     assert!(restarted.steps(world.now).is_empty());
     assert_eq!(restarted.report(world.now).unwrap()[&R1].phase, Phase::Starting);
 
-    world.replicas.lost_sight();
+    world.replicas.mark_engine_lost();
     world.order(&[(R2, env())]);
     assert!(world.replicas.steps(world.now).is_empty());
     assert!(world.replicas.report(world.now).is_none());
@@ -202,10 +205,10 @@ fn no_steps_run_before_both_orders_and_a_listing_arrive() {
 fn a_restarted_agent_adopts_running_replicas_without_duplicates() {
     let mut world = World::with_r1_ready();
     world.replicas = Replicas::new(MEMORY);
-    world.look();
+    world.observe();
     world.order(&[(R1, env())]);
-    assert!(world.pass().is_empty());
-    world.answer(R1, Ok(()));
+    assert!(world.reconcile().is_empty());
+    world.probe_result(R1, Ok(()));
     assert_eq!((world.phase(R1), world.report(R1).restarts), (Phase::Ready, 0));
 }
 
@@ -214,14 +217,14 @@ fn older_orders_are_rejected_even_after_a_restart() {
     let mut world = World::new();
     world.order(&[]);
     world.order(&[(R1, env())]);
-    world.pass();
+    world.reconcile();
     let old = Generation { epoch: 1, number: 1 };
     assert!(world.replicas.order(old, BTreeMap::new(), world.now).is_err());
 
     world.replicas = Replicas::new(MEMORY);
-    world.look();
-    let refused = world.replicas.order(old, BTreeMap::new(), world.now).unwrap_err();
-    assert_eq!(refused.known, Generation { epoch: 1, number: 2 });
+    world.observe();
+    let error = world.replicas.order(old, BTreeMap::new(), world.now).unwrap_err();
+    assert_eq!(error.known, Generation { epoch: 1, number: 2 });
     let restored = Generation { epoch: 2, number: 0 };
     assert!(world.replicas.order(restored, BTreeMap::new(), world.now).is_ok());
 }
@@ -232,12 +235,12 @@ fn an_unwanted_replica_keeps_serving_until_the_routes_have_changed() {
     world.order(&[]);
     assert_eq!(world.phase(R1), Phase::Draining);
     assert!(world.replicas.is_draining());
-    assert!(world.pass().is_empty());
+    assert!(world.reconcile().is_empty());
     assert_eq!(world.replicas.addresses().len(), 1);
     let due = world.replicas.due(world.now).unwrap();
     world.now = due;
-    let steps = world.pass();
-    assert!(matches!(&steps[..], [Step::Stop { replica: R1, grace }] if *grace == s(20)));
+    let steps = world.reconcile();
+    assert!(matches!(&steps[..], [Step::Stop { replica: R1, grace }] if *grace == secs(20)));
     assert!(world.replicas.report(world.now).unwrap().is_empty());
 }
 
@@ -245,7 +248,7 @@ fn an_unwanted_replica_keeps_serving_until_the_routes_have_changed() {
 fn a_stopping_replica_gets_no_more_invocations() {
     let mut world = World::with_r1_ready();
     world.order(&[]);
-    world.wait(s(2));
+    world.wait(secs(2));
     assert_eq!(world.replicas.addresses().len(), 1);
     let steps = world.replicas.steps(world.now);
     assert!(matches!(&steps[..], [Step::Stop { .. }]));
@@ -257,9 +260,9 @@ fn draining_waits_for_console_runs() {
     let mut world = World::with_r1_ready();
     world.order(&[]);
     for (claims, stops) in [(1, 0), (0, 1)] {
-        world.replicas.known.get_mut(&R1).unwrap().runs.claims = claims;
-        world.wait(s(600));
-        assert_eq!(world.pass().len(), stops);
+        world.replicas.tracked.get_mut(&R1).unwrap().runs.claims = claims;
+        world.wait(secs(600));
+        assert_eq!(world.reconcile().len(), stops);
     }
 }
 
@@ -267,19 +270,19 @@ fn draining_waits_for_console_runs() {
 fn draining_waits_a_limited_time_for_invocations_in_flight() {
     let mut world = World::with_r1_ready();
     world.order(&[]);
-    world.replicas.in_flight(&BTreeMap::from([(R1, 3)]));
-    world.wait(s(19));
-    assert!(world.pass().is_empty());
-    world.wait(s(1));
-    assert_eq!(world.pass().len(), 1);
+    world.replicas.set_in_flight(&BTreeMap::from([(R1, 3)]));
+    world.wait(secs(19));
+    assert!(world.reconcile().is_empty());
+    world.wait(secs(1));
+    assert_eq!(world.reconcile().len(), 1);
 
     let mut world = World::with_r1_ready();
     world.order(&[]);
-    world.replicas.in_flight(&BTreeMap::from([(R1, 3)]));
-    world.wait(s(5));
-    assert!(world.pass().is_empty());
-    world.replicas.in_flight(&BTreeMap::new());
-    assert_eq!(world.pass().len(), 1);
+    world.replicas.set_in_flight(&BTreeMap::from([(R1, 3)]));
+    world.wait(secs(5));
+    assert!(world.reconcile().is_empty());
+    world.replicas.set_in_flight(&BTreeMap::new());
+    assert_eq!(world.reconcile().len(), 1);
 }
 
 #[test]
@@ -289,8 +292,8 @@ fn a_function_is_leaving_until_its_last_replica_is_gone() {
     assert_eq!(world.replicas.leaving(), Some([].into()));
     world.order(&[]);
     assert_eq!(world.replicas.leaving(), Some([env().spec.name].into()));
-    world.wait(s(60));
-    world.pass();
+    world.wait(secs(60));
+    world.reconcile();
     assert_eq!(world.replicas.leaving(), Some([].into()));
 }
 
@@ -298,19 +301,19 @@ fn a_function_is_leaving_until_its_last_replica_is_gone() {
 fn a_replica_that_was_never_ready_stops_immediately() {
     let mut world = World::new();
     world.order(&[(R1, env())]);
-    world.pass();
+    world.reconcile();
     world.order(&[]);
-    assert_eq!(world.pass().len(), 1);
+    assert_eq!(world.reconcile().len(), 1);
 }
 
 #[test]
 fn draining_replica_is_kept_if_ordered_again() {
     let mut world = World::with_r1_ready();
     world.order(&[]);
-    world.wait(s(1));
+    world.wait(secs(1));
     world.order(&[(R1, env())]);
-    world.wait(s(60));
-    assert!(world.pass().is_empty());
+    world.wait(secs(60));
+    assert!(world.reconcile().is_empty());
     assert_eq!(world.phase(R1), Phase::Ready);
 }
 
@@ -318,8 +321,8 @@ fn draining_replica_is_kept_if_ordered_again() {
 fn stops_come_before_starts() {
     let mut world = World::with_r1_ready();
     world.order(&[(R2, env())]);
-    world.wait(s(2));
-    let steps = world.pass();
+    world.wait(secs(2));
+    let steps = world.reconcile();
     assert!(matches!(
         &steps[..],
         [Step::Stop { replica: R1, .. }, Step::Start { replica: R2, .. }]
@@ -345,8 +348,8 @@ fn a_replica_with_a_different_version_is_replaced() {
     let mut newer = env();
     newer.version = 2;
     world.order(&[(R1, newer)]);
-    assert!(matches!(&world.pass()[..], [Step::Stop { .. }]));
-    assert!(matches!(&world.pass()[..], [Step::Start { .. }]));
+    assert!(matches!(&world.reconcile()[..], [Step::Stop { .. }]));
+    assert!(matches!(&world.reconcile()[..], [Step::Start { .. }]));
 }
 
 #[test]
@@ -354,13 +357,13 @@ fn a_crashed_replica_is_restarted_with_backoff() {
     let mut world = World::with_r1_ready();
     let mut pauses = Vec::new();
     for _ in 0..8 {
-        world.dies(R1, 1);
-        world.look();
+        world.kill(R1, 1);
+        world.observe();
         assert_eq!(world.phase(R1), Phase::Failing);
         let died = world.now;
         world.now = world.replicas.due(world.now).unwrap();
         pauses.push((world.now - died).as_secs());
-        assert_eq!(world.pass().len(), 1);
+        assert_eq!(world.reconcile().len(), 1);
     }
     assert_eq!(pauses, [1, 2, 4, 8, 16, 32, 60, 60]);
     assert_eq!(world.report(R1).restarts, 8);
@@ -375,17 +378,17 @@ fn a_crashed_replica_is_restarted_with_backoff() {
 fn a_healthy_period_resets_the_crash_count() {
     let mut world = World::with_r1_ready();
     for _ in 0..4 {
-        world.dies(R1, 1);
-        world.look();
+        world.kill(R1, 1);
+        world.observe();
         world.now = world.replicas.due(world.now).unwrap();
-        world.pass();
+        world.reconcile();
     }
-    world.answer(R1, Ok(()));
-    world.wait(s(61));
-    world.answer(R1, Ok(()));
-    world.dies(R1, 1);
-    world.look();
-    assert_eq!(world.replicas.due(world.now), Some(world.now + s(1)));
+    world.probe_result(R1, Ok(()));
+    world.wait(secs(61));
+    world.probe_result(R1, Ok(()));
+    world.kill(R1, 1);
+    world.observe();
+    assert_eq!(world.replicas.due(world.now), Some(world.now + secs(1)));
     assert!(
         world
             .report(R1)
@@ -401,14 +404,14 @@ fn a_failed_start_is_reported_and_retried() {
     let steps = world.replicas.steps(world.now);
     world
         .replicas
-        .ended(&steps[0], Err("there is no image `nope`".into()), world.now);
-    world.look();
+        .finish_step(&steps[0], Err("there is no image `nope`".into()), world.now);
+    world.observe();
     assert_eq!(
         (world.phase(R1), world.report(R1).reason.as_str()),
         (Phase::Failing, "there is no image `nope`")
     );
     assert!(world.replicas.steps(world.now).is_empty());
-    world.wait(s(1));
+    world.wait(secs(1));
     assert_eq!(world.replicas.steps(world.now).len(), 1);
 }
 
@@ -416,19 +419,19 @@ fn a_failed_start_is_reported_and_retried() {
 fn cleanup_after_a_failed_start_is_not_reported_as_manual_removal() {
     let mut world = World::new();
     world.order(&[(R1, env())]);
-    world.look();
+    world.observe();
     let steps = world.replicas.steps(world.now);
     // The container is created and listed, fails to start, and is then removed by the start step.
     world.engine.run(&steps[0]);
-    world.look();
+    world.observe();
     world.engine.run(&Step::Stop {
         replica: R1,
-        grace: s(0),
+        grace: secs(0),
     });
     world
         .replicas
-        .ended(&steps[0], Err("no such program".into()), world.now);
-    world.look();
+        .finish_step(&steps[0], Err("no such program".into()), world.now);
+    world.observe();
     let report = world.report(R1);
     assert_eq!(
         (report.phase, report.reason.as_str()),
@@ -440,10 +443,10 @@ fn cleanup_after_a_failed_start_is_not_reported_as_manual_removal() {
 fn an_unresponsive_replica_is_restarted() {
     let mut world = World::with_r1_ready();
     for _ in 0..2 {
-        world.answer(R1, Err("no answer within 1 s"));
+        world.probe_result(R1, Err("no answer within 1 s"));
         assert_eq!(world.phase(R1), Phase::Ready);
     }
-    world.answer(R1, Err("no answer within 1 s"));
+    world.probe_result(R1, Err("no answer within 1 s"));
     assert_eq!(world.phase(R1), Phase::Failing);
     assert!(
         world
@@ -451,11 +454,11 @@ fn an_unresponsive_replica_is_restarted() {
             .reason
             .contains("failed 3 health checks in a row")
     );
-    assert!(matches!(&world.pass()[..], [Step::Stop { grace, .. }] if *grace == s(10)));
-    assert!(world.pass().is_empty());
-    world.wait(s(1));
-    assert!(matches!(&world.pass()[..], [Step::Start { .. }]));
-    world.answer(R1, Ok(()));
+    assert!(matches!(&world.reconcile()[..], [Step::Stop { grace, .. }] if *grace == secs(10)));
+    assert!(world.reconcile().is_empty());
+    world.wait(secs(1));
+    assert!(matches!(&world.reconcile()[..], [Step::Start { .. }]));
+    world.probe_result(R1, Ok(()));
     assert_eq!((world.phase(R1), world.report(R1).restarts), (Phase::Ready, 1));
 }
 
@@ -463,19 +466,19 @@ fn an_unresponsive_replica_is_restarted() {
 fn a_slow_start_is_reported_but_not_restarted() {
     let mut world = World::new();
     world.order(&[(R1, env())]);
-    world.pass();
+    world.reconcile();
     for _ in 0..31 {
-        world.answer(R1, Err("nothing listens on port 8080"));
-        world.wait(s(2));
+        world.probe_result(R1, Err("nothing listens on port 8080"));
+        world.wait(secs(2));
     }
-    assert!(world.pass().is_empty());
+    assert!(world.reconcile().is_empty());
     let report = world.report(R1);
     assert_eq!(report.phase, Phase::Failing);
     assert_eq!(
         report.reason,
         "it has not been ready for 60 s: nothing listens on port 8080"
     );
-    world.answer(R1, Ok(()));
+    world.probe_result(R1, Ok(()));
     assert_eq!(world.phase(R1), Phase::Ready);
 }
 
@@ -483,13 +486,13 @@ fn a_slow_start_is_reported_but_not_restarted() {
 fn a_probe_result_from_an_earlier_run_is_ignored() {
     let mut world = World::with_r1_ready();
     let (_, run) = world.replicas.running().remove(&R1).unwrap();
-    world.dies(R1, 1);
-    world.look();
-    world.wait(s(1));
-    world.pass();
+    world.kill(R1, 1);
+    world.observe();
+    world.wait(secs(1));
+    world.reconcile();
     world
         .replicas
-        .answered(R1, &run, Question::Both, Ok(()), world.now);
+        .record_probe(R1, &run, ProbeKind::Both, Ok(()), world.now);
     assert_eq!(world.phase(R1), Phase::Failing);
 }
 
@@ -498,21 +501,21 @@ fn a_manually_removed_replica_is_recreated() {
     let mut world = World::with_r1_ready();
     world.engine.run(&Step::Stop {
         replica: R1,
-        grace: s(0),
+        grace: secs(0),
     });
-    world.look();
+    world.observe();
     assert!(world.report(R1).reason.contains("removed manually"));
-    world.wait(s(1));
-    assert!(matches!(&world.pass()[..], [Step::Start { .. }]));
+    world.wait(secs(1));
+    assert!(matches!(&world.reconcile()[..], [Step::Start { .. }]));
 }
 
 #[test]
 fn a_manually_paused_replica_is_resumed() {
     let mut world = World::with_r1_ready();
     world.engine.run(&Step::Freeze { replica: R1 });
-    world.look();
+    world.observe();
     assert_eq!(world.phase(R1), Phase::Ready);
-    assert!(matches!(&world.pass()[..], [Step::Thaw { .. }]));
+    assert!(matches!(&world.reconcile()[..], [Step::Thaw { .. }]));
     assert_eq!(world.phase(R1), Phase::Ready);
 }
 
@@ -520,13 +523,13 @@ fn a_manually_paused_replica_is_resumed() {
 fn resumed_replica_is_probed_immediately_and_not_resumed_twice() {
     let mut world = World::with_r1_ready();
     world.engine.run(&Step::Freeze { replica: R1 });
-    world.replicas.asleep(|_| true, |_| false);
-    assert!(world.pass().is_empty());
+    world.replicas.update_asleep(|_| true, |_| false);
+    assert!(world.reconcile().is_empty());
     assert!(world.replicas.running().is_empty());
 
     world.engine.run(&Step::Thaw { replica: R1 });
-    world.replicas.resumed(R1);
-    world.replicas.asleep(|_| false, |_| false);
+    world.replicas.mark_resumed(R1);
+    world.replicas.update_asleep(|_| false, |_| false);
     assert!(world.replicas.steps(world.now).is_empty());
     assert!(world.replicas.running().contains_key(&R1));
 }
@@ -535,11 +538,11 @@ fn resumed_replica_is_probed_immediately_and_not_resumed_twice() {
 fn a_stray_replica_is_drained_and_stopped() {
     let mut world = World::with_r1_ready();
     world.replicas = Replicas::new(MEMORY);
-    world.look();
+    world.observe();
     world.order(&[]);
-    assert!(world.pass().is_empty());
-    world.wait(s(2));
-    assert!(matches!(&world.pass()[..], [Step::Stop { .. }]));
+    assert!(world.reconcile().is_empty());
+    world.wait(secs(2));
+    assert!(matches!(&world.reconcile()[..], [Step::Stop { .. }]));
 }
 
 #[test]

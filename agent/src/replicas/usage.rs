@@ -73,15 +73,15 @@ impl Meter {
         };
         let report = report.borrow();
         let is_ready = |replica: ReplicaId| {
-            let its = report.replicas.as_ref().and_then(|all| all.get(&replica));
+            let entry = report.replicas.as_ref().and_then(|all| all.get(&replica));
             // A replica without an address is asleep or starting.
-            its.is_some_and(|report| report.phase == Phase::Ready && report.address.is_some())
+            entry.is_some_and(|report| report.phase == Phase::Ready && report.address.is_some())
         };
-        self.take(&measured, is_ready, Instant::now())
+        self.record(&measured, is_ready, Instant::now())
     }
 
     /// Records the measurements taken at `now`, and returns each replica's usage.
-    fn take(
+    fn record(
         &mut self,
         measured: &BTreeMap<ReplicaId, Measured>,
         is_ready: impl Fn(ReplicaId) -> bool,
@@ -109,19 +109,19 @@ impl Meter {
 
 /// Returns the average over the whole window, even for a newer replica, so that a function's total does not change when
 /// a new replica takes over part of the load.
-fn average(looks: &mut VecDeque<(Instant, Duration)>, cpu_time: Duration, now: Instant) -> Cpu {
-    if looks.back().is_some_and(|(_, last)| cpu_time < *last) {
+fn average(samples: &mut VecDeque<(Instant, Duration)>, cpu_time: Duration, now: Instant) -> Cpu {
+    if samples.back().is_some_and(|(_, last)| cpu_time < *last) {
         // The replica was restarted.
-        looks.clear();
+        samples.clear();
     }
-    looks.push_back((now, cpu_time));
-    while looks
+    samples.push_back((now, cpu_time));
+    while samples
         .get(1)
         .is_some_and(|(at, _)| now.duration_since(*at) >= WINDOW)
     {
-        looks.pop_front();
+        samples.pop_front();
     }
-    let (since, before) = looks[0];
+    let (since, before) = samples[0];
     let time = now.duration_since(since).max(WINDOW);
     let millis = (cpu_time - before).as_millis() * 1000 / time.as_millis();
     Cpu::from_millis(u32::try_from(millis).unwrap_or(u32::MAX))
@@ -134,13 +134,13 @@ mod tests {
     const R1: ReplicaId = ReplicaId(1);
 
     /// A replica that is measured every three seconds.
-    struct Measuring {
+    struct MeasuredReplica {
         meter: Meter,
         now: Instant,
         cpu_time: Duration,
     }
 
-    impl Measuring {
+    impl MeasuredReplica {
         fn new() -> Self {
             Self {
                 meter: Meter::default(),
@@ -150,16 +150,18 @@ mod tests {
         }
 
         /// Returns the reported usage after `samples` measurements, each of which adds `used_ms` of CPU time.
-        fn after(&mut self, looks: u32, used_ms: u64, is_ready: bool) -> u32 {
+        fn usage_after(&mut self, samples: u32, used_ms: u64, is_ready: bool) -> u32 {
             let mut cpu = Cpu::ZERO;
-            for _ in 0..looks {
+            for _ in 0..samples {
                 self.now += Duration::from_secs(3);
                 self.cpu_time += Duration::from_millis(used_ms);
                 let measured = Measured {
                     cpu_time: self.cpu_time,
                     ..Measured::default()
                 };
-                let usage = self.meter.take(&[(R1, measured)].into(), |_| is_ready, self.now);
+                let usage = self
+                    .meter
+                    .record(&[(R1, measured)].into(), |_| is_ready, self.now);
                 assert_eq!(u128::from(usage[&R1].cpu_time_ms), self.cpu_time.as_millis());
                 cpu = usage[&R1].cpu;
             }
@@ -169,35 +171,35 @@ mod tests {
 
     #[test]
     fn cpu_usage_is_averaged_over_nine_seconds() {
-        let mut replica = Measuring::new();
-        assert_eq!(replica.after(1, 0, true), 0);
+        let mut replica = MeasuredReplica::new();
+        assert_eq!(replica.usage_after(1, 0, true), 0);
         assert_eq!(
-            replica.after(1, 1500, true),
+            replica.usage_after(1, 1500, true),
             166,
             "a third of the window is known"
         );
-        assert_eq!(replica.after(2, 1500, true), 500);
-        assert_eq!(replica.after(10, 1500, true), 500);
-        assert_eq!(replica.after(1, 0, true), 333);
-        assert_eq!(replica.after(2, 0, true), 0);
+        assert_eq!(replica.usage_after(2, 1500, true), 500);
+        assert_eq!(replica.usage_after(10, 1500, true), 500);
+        assert_eq!(replica.usage_after(1, 0, true), 333);
+        assert_eq!(replica.usage_after(2, 0, true), 0);
     }
 
     #[test]
     fn startup_cpu_time_is_not_counted_as_load() {
-        let mut replica = Measuring::new();
-        assert_eq!(replica.after(5, 3000, false), 0);
-        assert_eq!(replica.after(1, 3000, true), 0);
-        assert_eq!(replica.after(3, 300, true), 100);
+        let mut replica = MeasuredReplica::new();
+        assert_eq!(replica.usage_after(5, 3000, false), 0);
+        assert_eq!(replica.usage_after(1, 3000, true), 0);
+        assert_eq!(replica.usage_after(3, 300, true), 100);
         replica.cpu_time = Duration::ZERO;
-        assert_eq!(replica.after(1, 3000, true), 0, "it was started again");
-        assert_eq!(replica.after(3, 300, true), 100);
+        assert_eq!(replica.usage_after(1, 3000, true), 0, "the replica was restarted");
+        assert_eq!(replica.usage_after(3, 300, true), 100);
     }
 
     #[test]
     fn samples_of_a_removed_replica_are_dropped() {
-        let mut replica = Measuring::new();
-        replica.after(1, 0, true);
-        let usage = replica.meter.take(&BTreeMap::new(), |_| true, replica.now);
+        let mut replica = MeasuredReplica::new();
+        replica.usage_after(1, 0, true);
+        let usage = replica.meter.record(&BTreeMap::new(), |_| true, replica.now);
         assert!(usage.is_empty() && replica.meter.0.is_empty());
     }
 }

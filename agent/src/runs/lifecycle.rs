@@ -36,10 +36,10 @@ use super::{
 
 /// The interval between reports to the leader, and the timeout for each report.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
-const REPORT_PATIENCE: Duration = Duration::from_secs(3);
+const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How long a watchdog may take to stop a program, and then to send its files.
-const WATCHDOG_PATIENCE: Duration = Duration::from_secs(60);
+const WATCHDOG_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The exit codes for a program that was interrupted by Ctrl+C or killed.
 const INTERRUPTED: u16 = 130;
@@ -71,7 +71,7 @@ impl Lifecycle {
                 _ = session::send(&self.run, &self.request, self.check.as_deref(), input, writer).await;
                 pending().await
             };
-            let give_up = async {
+            let stop_deadline = async {
                 // A program that is stopping gets its usual priority back, so that it can finish in time.
                 let priority = self
                     .host
@@ -79,12 +79,12 @@ impl Lifecycle {
                     .lower_priority(self.replica, &self.host.set_priority);
                 self.run.stopping.cancelled().await;
                 drop(priority);
-                sleep(WATCHDOG_PATIENCE).await;
+                sleep(WATCHDOG_TIMEOUT).await;
             };
             let ending = tokio::select! {
                 ending = session::receive(&self.run, &mut frames) => ending,
                 never = send => never,
-                () = give_up => Err(session::lost()),
+                () = stop_deadline => Err(session::replica_lost()),
             };
             if self.check.is_some() {
                 return (None, self.conclude_check(ending, frames, call).await);
@@ -102,7 +102,7 @@ impl Lifecycle {
     fn outcome(&self, Ending { code, failure }: &Ending) -> Option<RunOutcome> {
         let is_stopped = self.run.stopping.is_cancelled() || *code == INTERRUPTED;
         (!is_stopped && !failure.as_ref().is_some_and(is_outage))
-            .then(|| RunError::of_exit(*code, failure.as_ref()).into())
+            .then(|| RunError::from_exit(*code, failure.as_ref()).into())
     }
 
     /// Returns the result of a check. The result includes an error only if the failure was not the program's fault.
@@ -117,10 +117,10 @@ impl Lifecycle {
         let exit = match ending {
             Ok(Ending { code, failure }) => {
                 // The working folder, which may hold the model answer, is removed before the last frame.
-                _ = timeout(WATCHDOG_PATIENCE, session::collect(&mut frames)).await;
+                _ = timeout(WATCHDOG_TIMEOUT, session::collect(&mut frames)).await;
                 let outage = failure
                     .filter(is_outage)
-                    .and_then(|failure| RunError::of_exit(code, Some(&failure)));
+                    .and_then(|failure| RunError::from_exit(code, Some(&failure)));
                 let outage = outage.map(|outage| outage.error);
                 let error = reason.or(outage).map(Into::into);
                 Exit { code, error }
@@ -149,7 +149,7 @@ impl Lifecycle {
                 if code == KILLED && !stopped {
                     problems.push(killed());
                 }
-                (code, failure, self.keep_files(frames, code, &mut problems).await)
+                (code, failure, self.save_files(frames, code, &mut problems).await)
             }
             Err(problem) => {
                 problems.push(problem);
@@ -176,15 +176,15 @@ impl Lifecycle {
     }
 
     /// Saves the files that the program changed, and returns the new source code version, if any.
-    async fn keep_files(
+    async fn save_files(
         &self,
         mut frames: Frames<impl AsyncRead + Unpin>,
         code: u16,
         problems: &mut Vec<Message>,
     ) -> Option<u64> {
-        let collected = timeout(WATCHDOG_PATIENCE, session::collect(&mut frames)).await;
+        let collected = timeout(WATCHDOG_TIMEOUT, session::collect(&mut frames)).await;
         drop(frames);
-        let collected = collected.unwrap_or_else(|_| Err(session::lost()));
+        let collected = collected.unwrap_or_else(|_| Err(session::replica_lost()));
         let mut files = collected.map_err(|problem| problems.push(problem)).ok()?;
         problems.extend(files.skipped);
         // A file that was still open has lost its buffered contents, and must not replace the saved one.
@@ -204,24 +204,24 @@ impl Lifecycle {
         if files.changes.is_empty() {
             return None;
         }
-        let kept = self.host.keeper.keep(RunFiles {
+        let saved = self.host.keeper.save(RunFiles {
             function: self.key.function.clone(),
             user: self.key.user.clone(),
             base: files.base,
             changes: files.changes,
         });
-        let kept = kept.await;
-        problems.extend(kept.problem.map(|problem| problem.message()));
-        kept.version
+        let saved = saved.await;
+        problems.extend(saved.problem.map(|problem| problem.message()));
+        saved.version
     }
 
     /// Stops the run when it reaches a limit or the leader orders a stop. The run continues if there is no leader.
     async fn monitor(&self, ended: &CancellationToken) {
-        let began = Instant::now();
+        let started = Instant::now();
         while ended.run_until_cancelled(sleep(REPORT_INTERVAL)).await.is_some() {
             let order = self.report(false, None).await;
             let silence = self.run.state.borrow().last_contact.elapsed();
-            if let Some(reason) = order.or_else(|| expiry(self.limits, began.elapsed(), silence)) {
+            if let Some(reason) = order.or_else(|| expiry(self.limits, started.elapsed(), silence)) {
                 self.run.stop(Some(reason));
             }
         }
@@ -252,7 +252,7 @@ impl Lifecycle {
                 .ok()?;
             decode::<Verdict>(&body.to_bytes()).ok()?.stop
         };
-        Some(timeout(REPORT_PATIENCE, exchange).await.ok()??.message())
+        Some(timeout(REPORT_TIMEOUT, exchange).await.ok()??.message())
     }
 }
 

@@ -36,17 +36,17 @@ use tokio_util::sync::CancellationToken;
 use transport::{Client, frames};
 
 use crate::{
-    files::Keeper,
+    files::RunFileSaver,
     replicas::{handles::SharedReplicas, runs::SetPriority},
 };
 use lifecycle::Lifecycle;
-use run::{ABSENCE, Run};
+use run::{CLIENT_TIMEOUT, Run};
 
 /// The maximum number of runs on one node, including finished runs whose clients may still reconnect.
 const MAX_RUNS: usize = 64;
 
 /// How long one attempt to start waits for a sleeping replica. The leader's reservation for the run lasts longer.
-const WAKE_PATIENCE: Duration = Duration::from_secs(8);
+const WAKE_TIMEOUT: Duration = Duration::from_secs(8);
 
 type Refusal = (StatusCode, Message);
 
@@ -54,7 +54,7 @@ type Refusal = (StatusCode, Message);
 pub(crate) struct Host {
     pub(crate) gateway: Gateway,
     pub(crate) client: Client,
-    pub(crate) keeper: Keeper,
+    pub(crate) keeper: RunFileSaver,
     pub(crate) replicas: SharedReplicas,
     pub(crate) set_priority: SetPriority,
     pub(crate) stop: CancellationToken,
@@ -74,7 +74,7 @@ impl fmt::Debug for Runs {
 }
 
 impl Runs {
-    pub(crate) fn host_with(&self, host: Host) {
+    pub(crate) fn set_host(&self, host: Host) {
         _ = self.host.set(Arc::new(host));
     }
 
@@ -144,12 +144,12 @@ impl Runs {
         let not_ready = || (StatusCode::TOO_EARLY, Message::default());
         let host = self.host.get().ok_or_else(not_ready)?.clone();
         let opened = timeout(
-            WAKE_PATIENCE,
+            WAKE_TIMEOUT,
             host.gateway.open_run(
                 &key.function,
                 replica,
                 request.version.unwrap_or_default(),
-                WAKE_PATIENCE,
+                WAKE_TIMEOUT,
             ),
         )
         .await;
@@ -169,8 +169,8 @@ impl Runs {
             };
             Box::pin(lifecycle.execute(watchdog, call, input)).await;
             drop(lifecycle);
-            sleep(ABSENCE).await;
-            forget(&mut runs.all(), &key);
+            sleep(CLIENT_TIMEOUT).await;
+            remove_run(&mut runs.all(), &key);
         }));
         Ok(())
     }
@@ -188,14 +188,14 @@ impl Runs {
                 return Err((StatusCode::TOO_MANY_REQUESTS, text));
             };
             let oldest = oldest.clone();
-            forget(&mut all, &oldest);
+            remove_run(&mut all, &oldest);
         }
         all.insert(key.clone(), run.clone());
         Ok(())
     }
 }
 
-fn forget(all: &mut BTreeMap<RunKey, Arc<Run>>, key: &RunKey) {
+fn remove_run(all: &mut BTreeMap<RunKey, Arc<Run>>, key: &RunKey) {
     if let Some(run) = all.remove(key) {
         run.state.borrow().follower.cancel();
     }

@@ -20,13 +20,13 @@ use transport::frames::{self, Codec};
 use super::{Refusal, backlog::Backlog};
 
 /// How long a run continues without a request from its client.
-pub(super) const ABSENCE: Duration = Duration::from_secs(120);
+pub(super) const CLIENT_TIMEOUT: Duration = Duration::from_secs(120);
 
-const HEARTBEAT: Duration = Duration::from_secs(5);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The maximum number of unread input chunks, and how long a request waits for room beyond that.
 const MAX_UNREAD: usize = 4;
-const INPUT_PATIENCE: Duration = Duration::from_secs(5);
+const INPUT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Frames for the watchdog.
 pub(super) type Batch = Vec<(Kind, Bytes)>;
@@ -61,7 +61,7 @@ pub(super) fn expiry(limits: RunLimits, age: Duration, silence: Duration) -> Opt
             seconds = limits.time_limit_s
         ));
     }
-    (silence >= ABSENCE).then(|| {
+    (silence >= CLIENT_TIMEOUT).then(|| {
         message!(
             "runs.abandoned",
             "the program was stopped because its console was disconnected for two minutes"
@@ -111,7 +111,7 @@ impl Run {
         self.state.borrow().exit.is_some()
     }
 
-    pub(super) async fn until(&self, condition: impl FnMut(&State) -> bool) {
+    pub(super) async fn wait_until(&self, condition: impl FnMut(&State) -> bool) {
         _ = self.state.subscribe().wait_for(condition).await;
     }
 
@@ -142,7 +142,7 @@ impl Run {
             if batch.is_empty() || sequence.is_some_and(|sequence| sequence <= *last) {
                 return;
             }
-            self.until(|state| chunks == 0 || state.unread < MAX_UNREAD || state.exit.is_some())
+            self.wait_until(|state| chunks == 0 || state.unread < MAX_UNREAD || state.exit.is_some())
                 .await;
             if let Ok(slot) = sender.reserve().await {
                 self.state.send_modify(|state| state.unread += chunks);
@@ -150,7 +150,7 @@ impl Run {
             }
             *last = sequence.unwrap_or(*last);
         };
-        timeout(INPUT_PATIENCE, queue).await.map_err(|_| {
+        timeout(INPUT_TIMEOUT, queue).await.map_err(|_| {
             let text = message!(
                 "runs.input-full",
                 "the program has not read its earlier input yet; try again"
@@ -186,8 +186,9 @@ impl Run {
                 frames::write(&mut client, Kind::Exit, &serde_json::to_vec(&exit)?).await?;
                 return client.shutdown().await;
             } else {
-                let news = self.until(|state| state.exit.is_some() || state.backlog.nearest(u64::MAX) > next);
-                if timeout(HEARTBEAT, news).await.is_err() {
+                let changed =
+                    self.wait_until(|state| state.exit.is_some() || state.backlog.nearest(u64::MAX) > next);
+                if timeout(HEARTBEAT_INTERVAL, changed).await.is_err() {
                     frames::write(&mut client, Kind::Heartbeat, &[]).await?;
                 }
             }

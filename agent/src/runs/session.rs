@@ -50,7 +50,7 @@ pub(super) struct Collected {
     permit: Option<SemaphorePermit<'static>>,
 }
 
-pub(super) fn lost() -> Message {
+pub(super) fn replica_lost() -> Message {
     message!(
         "runs.replica-lost",
         "the program's replica stopped or ran out of memory, so any files that this run wrote were not kept"
@@ -115,7 +115,7 @@ pub(super) async fn receive(
         }
         match kind {
             Kind::Output | Kind::Errors | Kind::Event => {
-                let room = run.until(|state| state.backlog.has_room());
+                let room = run.wait_until(|state| state.backlog.has_room());
                 run.stopping.run_until_cancelled(room).await;
                 run.state.send_modify(|state| state.backlog.push(kind, &payload));
             }
@@ -124,7 +124,7 @@ pub(super) async fn receive(
                     .state
                     .send_modify(|state| state.unread = state.unread.saturating_sub(1)),
                 (b"exit", code) => {
-                    let code = text(code).parse().map_err(|_| lost())?;
+                    let code = text(code).parse().map_err(|_| replica_lost())?;
                     return Ok(Ending { code, failure });
                 }
                 (b"failed", reason) => {
@@ -139,7 +139,7 @@ pub(super) async fn receive(
             _ => {}
         }
     }
-    Err(lost())
+    Err(replica_lost())
 }
 
 /// Receives the files that a program has changed.
@@ -168,7 +168,7 @@ pub(super) async fn collect(watchdog: &mut Frames<impl AsyncRead + Unpin>) -> Re
                 ));
             }
             (b"done", version) => {
-                files.base = text(version).parse().map_err(|_| lost())?;
+                files.base = text(version).parse().map_err(|_| replica_lost())?;
                 return Ok(files);
             }
             (b"failed", reason) => {
@@ -188,5 +188,5 @@ pub(super) async fn collect(watchdog: &mut Frames<impl AsyncRead + Unpin>) -> Re
             ));
         }
     }
-    Err(lost())
+    Err(replica_lost())
 }

@@ -18,7 +18,7 @@ use update::{
 const PROGRAMS: [&str; 3] = ["bramble", "builtin/fwatchdog", "builtin/functions"];
 
 /// Returns the name that `make dist` uses for this architecture.
-fn machine() -> &'static str {
+fn architecture() -> &'static str {
     match env::consts::ARCH {
         "aarch64" => "arm64",
         "arm" => "armv7",
@@ -30,15 +30,16 @@ fn machine() -> &'static str {
 pub(super) fn read(path: &Path, key: &UpdateKey, into: Option<&Path>) -> Result<UpdateId, UpdateError> {
     let signed = unpack(path, key, |_, path, _| {
         let program = path
-            .strip_prefix(machine())
+            .strip_prefix(architecture())
             .and_then(|path| path.strip_prefix('/'));
         let program = program.filter(|program| PROGRAMS.contains(program));
         let Some((folder, program)) = into.zip(program) else {
             return Ok(None);
         };
-        let mut new = OpenOptions::new();
+        let mut options = OpenOptions::new();
         Ok(Some(
-            new.write(true)
+            options
+                .write(true)
                 .create_new(true)
                 .mode(0o755)
                 .open(folder.join(program))?,
@@ -49,10 +50,10 @@ pub(super) fn read(path: &Path, key: &UpdateKey, into: Option<&Path>) -> Result<
             signed
                 .manifest
                 .files
-                .contains_key(&format!("{}/{program}", machine()))
+                .contains_key(&format!("{}/{program}", architecture()))
         };
         if !PROGRAMS.iter().all(has) {
-            return Err(UpdateError::OtherMachine(machine()));
+            return Err(UpdateError::WrongArchitecture(architecture()));
         }
         for (name, content) in [(MANIFEST, signed.text), (SIGNATURE, signed.signature)] {
             let mut file = File::create(folder.join(name))?;
@@ -72,7 +73,7 @@ pub(super) fn verify(folder: &Path, version: Version, key: &UpdateKey) -> Result
     let manifest = key.check(&text, &signature)?;
     for program in PROGRAMS {
         let sum = sha256(File::open(folder.join(program))?)?;
-        let signed = manifest.files.get(&format!("{}/{program}", machine()));
+        let signed = manifest.files.get(&format!("{}/{program}", architecture()));
         if signed != Some(&sum) || manifest.id != version.into() {
             return Err(UpdateError::Damaged);
         }
@@ -93,7 +94,7 @@ mod tests {
     }
 
     /// Returns the error for the update in `bytes`, on a Pi with the standard key.
-    fn refused(bytes: &[u8]) -> String {
+    fn rejection_message(bytes: &[u8]) -> String {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("update");
         fs::write(&path, bytes).unwrap();
@@ -119,18 +120,21 @@ mod tests {
     #[test]
     fn unsigned_altered_or_untrusted_updates_are_rejected() {
         let update = || UpdateFile::new("0.6.0", "#!/bin/sh\n");
-        assert!(refused(b"hello").contains("not a Bramble update"));
-        assert!(refused(&update().unsigned().pack()).contains("BRAMBLE_SIGNING_KEY"));
-        assert!(refused(&update().signed_by_another().pack()).contains("a key that this Pi does not trust"));
-        assert!(refused(&update().with_version_altered("0.7.0").pack()).contains("was altered"));
-        assert!(refused(&update().with_program_altered().pack()).contains("was altered"));
+        assert!(rejection_message(b"hello").contains("not a Bramble update"));
+        assert!(rejection_message(&update().unsigned().pack()).contains("BRAMBLE_SIGNING_KEY"));
+        assert!(
+            rejection_message(&update().signed_by_another().pack())
+                .contains("a key that this Pi does not trust")
+        );
+        assert!(rejection_message(&update().with_version_altered("0.7.0").pack()).contains("was altered"));
+        assert!(rejection_message(&update().with_program_altered().pack()).contains("was altered"));
     }
 
     #[test]
     fn an_update_truncated_at_any_point_is_rejected() {
         let whole = UpdateFile::new("0.6.0", &"a program ".repeat(1000)).pack();
         for length in (0..whole.len() - 100).step_by(97) {
-            refused(&whole[..length]);
+            rejection_message(&whole[..length]);
         }
     }
 

@@ -50,16 +50,16 @@ use crate::{
     replicas::handles::Report,
 };
 
-pub(crate) use port::told;
+pub(crate) use port::upload_response;
 pub(crate) use store::updates_in;
-pub use store::{Chosen, KeptVersions};
+pub use store::{SelectedVersion, VersionStore};
 pub use update::{UpdateError, UpdateKey};
 
 /// How long a version must stay in contact with a leader to pass its trial.
-const STEADY: Duration = Duration::from_secs(10);
+const MIN_CONTACT_TIME: Duration = Duration::from_secs(10);
 
 /// The time limit for a version to pass its trial.
-const PATIENCE: Duration = Duration::from_secs(300);
+const TRIAL_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The program that runs a node.
 #[derive(Clone, Debug)]
@@ -67,7 +67,7 @@ pub struct Program {
     /// The program's version.
     pub version: Version,
     /// The version to fall back to, if this one is on trial.
-    pub before: Option<Version>,
+    pub fallback: Option<Version>,
     /// The key that verifies updates.
     pub key: UpdateKey,
 }
@@ -100,13 +100,13 @@ pub struct Updates(Arc<Inner>);
 #[derive(Debug)]
 struct Inner {
     program: Program,
-    kept: KeptVersions,
+    store: VersionStore,
     /// Stops the node.
-    end: CancellationToken,
+    shutdown: CancellationToken,
     /// Whether the node is stopping so that another version can start.
-    is_due: AtomicBool,
+    needs_restart: AtomicBool,
     /// Whether the program has passed its trial, or never needed one.
-    has_proved: AtomicBool,
+    has_passed_trial: AtomicBool,
     /// The connection to the card's installer, unless this node is a virtual Pi.
     installer: Option<Exchange>,
     /// Whether the ordered system update has been written to the card and will be tried at the next reboot.
@@ -120,13 +120,13 @@ struct Inner {
 impl Updates {
     /// Creates the updater for the node whose directory is `state`. `root` is the machine's file system root, or `None`
     /// if several nodes share the machine. Cancelling `shutdown` must stop the node.
-    pub fn new(state: &Path, root: Option<&Path>, program: Program, end: CancellationToken) -> Self {
+    pub fn new(state: &Path, root: Option<&Path>, program: Program, shutdown: CancellationToken) -> Self {
         Self(Arc::new(Inner {
-            kept: KeptVersions::new(state, program.key.clone()),
-            has_proved: AtomicBool::new(program.before.is_none()),
+            store: VersionStore::new(state, program.key.clone()),
+            has_passed_trial: AtomicBool::new(program.fallback.is_none()),
             program,
-            end,
-            is_due: AtomicBool::new(false),
+            shutdown,
+            needs_restart: AtomicBool::new(false),
             installer: root.map(Exchange::of),
             is_staged: AtomicBool::new(false),
             receiving: Mutex::default(),
@@ -135,8 +135,8 @@ impl Updates {
     }
 
     /// Returns whether the node stopped so that another version can start.
-    pub fn is_due(&self) -> bool {
-        self.0.is_due.load(SeqCst)
+    pub fn needs_restart(&self) -> bool {
+        self.0.needs_restart.load(SeqCst)
     }
 
     /// Returns the key that this node uses to verify updates.
@@ -144,31 +144,30 @@ impl Updates {
         self.0.program.key.clone()
     }
 
-    fn start_another(&self) {
-        self.0.is_due.store(true, SeqCst);
-        self.0.end.cancel();
+    fn request_restart(&self) {
+        self.0.needs_restart.store(true, SeqCst);
+        self.0.shutdown.cancel();
     }
 
     /// Runs `work` with exclusive access to the versions on the card.
     async fn write<T: Send + 'static>(
         &self,
-        work: impl FnOnce(&KeptVersions) -> Result<T, UpdateError> + Send + 'static,
+        work: impl FnOnce(&VersionStore) -> Result<T, UpdateError> + Send + 'static,
     ) -> Result<T, UpdateError> {
-        let turn = Arc::clone(&self.0.writing).lock_owned().await;
-        let store = self.0.kept.clone();
-        let written = spawn_blocking(move || {
-            let _turn = turn;
+        let guard = Arc::clone(&self.0.writing).lock_owned().await;
+        let store = self.0.store.clone();
+        let task = spawn_blocking(move || {
+            let _guard = guard;
             work(&store)
         });
-        written
-            .await
+        task.await
             .unwrap_or_else(|error| Err(UpdateError::Card(error.into())))
     }
 
     /// Rolls back the running version if it does not pass its trial in time.
     pub async fn watch_trial(self) {
-        sleep(PATIENCE).await;
-        if self.0.has_proved.load(SeqCst) {
+        sleep(TRIAL_TIMEOUT).await;
+        if self.0.has_passed_trial.load(SeqCst) {
             return;
         }
         let version = self.0.program.version;
@@ -176,24 +175,28 @@ impl Updates {
             "updates.trial-timed-out",
             "did not become healthy within {minutes} minutes: it could not reach a leader, or its engine \
              or controller did not start",
-            minutes = PATIENCE.as_secs() / 60
+            minutes = TRIAL_TIMEOUT.as_secs() / 60
         );
         // Even if this cannot be saved, the version's starts are still counted.
         _ = self
-            .write(move |store| Ok(store.give_up(version, problem)?))
+            .write(move |store| Ok(store.abandon(version, problem)?))
             .await;
-        self.start_another();
+        self.request_restart();
     }
 
     /// Returns the initial status. The previous version is included only until this one has passed its trial, which may
     /// have happened in another bramble.
     pub(crate) fn status(&self) -> UpdateStatus {
-        let before = self.0.program.before.filter(|_| !self.0.has_proved.load(SeqCst));
+        let before = self
+            .0
+            .program
+            .fallback
+            .filter(|_| !self.0.has_passed_trial.load(SeqCst));
         let system = self.system();
         let rollback = system.as_ref().and_then(|system| system.trial);
         let rollback = rollback.map(|trial| trial.program.min(self.0.program.version));
         UpdateStatus {
-            before: before
+            previous_version: before
                 .into_iter()
                 .chain(rollback)
                 .min()
@@ -218,7 +221,7 @@ impl Updates {
         tokio::select! {
             () = stop.cancelled() => {}
             () = self.follow_orders(&channels, &bulk, &gateway) => {}
-            () = self.prove(&channels) => {}
+            () = self.run_trial(&channels) => {}
         }
     }
 
@@ -242,22 +245,22 @@ impl Updates {
     }
 
     /// Waits until the running version has passed its trial, and makes it permanent. Never returns.
-    async fn prove(&self, channels: &Channels) {
+    async fn run_trial(&self, channels: &Channels) {
         let mut warning = channels.controller_warning.clone();
         tokio::select! {
             // A single warning fails the trial, because the bramble removes a stopped controller, and the node would
             // then appear healthy.
             Ok(_) = warning.wait_for(|now| now.as_ref().is_some_and(|now| now.code == CONTROLLER_STOPPED)) => {}
-            () = self.keep_once_steady(channels) => {}
+            () = self.pass_trial_when_healthy(channels) => {}
         }
         pending().await
     }
 
-    async fn keep_once_steady(&self, channels: &Channels) {
-        let mut heard = channels.notice.clone();
-        heard.mark_unchanged();
-        while !self.0.has_proved.load(SeqCst) || self.system_trial().is_some() {
-            if !stays_in_contact(&mut heard).await {
+    async fn pass_trial_when_healthy(&self, channels: &Channels) {
+        let mut notices = channels.notice.clone();
+        notices.mark_unchanged();
+        while !self.0.has_passed_trial.load(SeqCst) || self.system_trial().is_some() {
+            if !stays_in_contact(&mut notices).await {
                 return;
             }
             let has_engine = channels.report.borrow().replicas.is_some();
@@ -269,18 +272,22 @@ impl Updates {
             if let Err(error) = self.pass_trial().await {
                 warn!(%error, "failed to record that this version passed its trial period");
             }
-            let UpdateStatus { before, system, .. } = self.status();
-            channels.set_status(|status| (status.before, status.system) = (before, system));
+            let UpdateStatus {
+                previous_version: before,
+                system,
+                ..
+            } = self.status();
+            channels.set_status(|status| (status.previous_version, status.system) = (before, system));
         }
     }
 
     /// Makes the program and the system permanent, if they are on trial.
     async fn pass_trial(&self) -> Result<(), UpdateError> {
-        if !self.0.has_proved.load(SeqCst) {
+        if !self.0.has_passed_trial.load(SeqCst) {
             let version = self.0.program.version;
-            self.write(move |store| Ok(store.prove(version)?)).await?;
+            self.write(move |store| Ok(store.mark_good(version)?)).await?;
             info!("version {version} passed its trial period");
-            self.0.has_proved.store(true, SeqCst);
+            self.0.has_passed_trial.store(true, SeqCst);
         }
         self.commit_system().await
     }
@@ -292,7 +299,7 @@ async fn stays_in_contact<T>(responses: &mut watch::Receiver<T>) -> bool {
     if responses.changed().await.is_err() {
         return false;
     }
-    sleep(STEADY).await;
+    sleep(MIN_CONTACT_TIME).await;
     responses.mark_unchanged();
     responses.changed().await.is_ok()
 }
@@ -307,7 +314,7 @@ mod tests {
             let (leader, mut responses) = watch::channel(());
             let respond = async move {
                 leader.send_replace(());
-                sleep(STEADY * 2).await;
+                sleep(MIN_CONTACT_TIME * 2).await;
                 if responds_again {
                     leader.send_replace(());
                 }
@@ -322,13 +329,13 @@ mod tests {
     #[test]
     fn initial_status_omits_the_fallback_once_the_trial_has_passed() {
         let program = Program {
-            version: Version::of("0.6.0"),
-            before: Some(Version::of("0.5.0")),
+            version: Version::parse_or_zero("0.6.0"),
+            fallback: Some(Version::parse_or_zero("0.5.0")),
             key: UpdateKey::read(Path::new("/nowhere")),
         };
         let updates = Updates::new(Path::new("/nowhere"), None, program, CancellationToken::new());
-        assert_eq!(updates.status().before.as_deref(), Some("0.5.0"));
-        updates.0.has_proved.store(true, SeqCst);
-        assert_eq!(updates.status().before, None);
+        assert_eq!(updates.status().previous_version.as_deref(), Some("0.5.0"));
+        updates.0.has_passed_trial.store(true, SeqCst);
+        assert_eq!(updates.status().previous_version, None);
     }
 }

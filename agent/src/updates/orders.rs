@@ -13,13 +13,13 @@ use tracing::{info, warn};
 use transport::{Body, Client, Peer};
 
 use super::{Channels, UpdateError, Updates};
-use crate::{bounded, images::data_of};
+use crate::{bounded, images::body_stream};
 
 /// The delay before retrying after a failure.
-const AGAIN: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// The time limit for another node to start sending its file.
-const ANSWER_LIMIT: Duration = Duration::from_secs(30);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The state of an order, as reported to the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,7 +61,7 @@ impl Updates {
             );
             report(status, Progress::Working);
             while self.system_trial().is_some() {
-                sleep(AGAIN).await;
+                sleep(RETRY_DELAY).await;
             }
         }
         let installed = match id.system {
@@ -92,8 +92,8 @@ impl Updates {
                 ));
                 return self.stage_system(id, number).await;
             }
-            if self.0.kept.file(id).exists() {
-                self.write(move |kept| kept.install(version, number)).await
+            if self.0.store.file(id).exists() {
+                self.write(move |store| store.install(version, number)).await
             } else {
                 Err(UpdateError::Damaged)
             }
@@ -116,11 +116,11 @@ impl Updates {
                 };
             }
             match outcome {
-                Ok(()) if id.system.is_none() => return self.start_another(),
+                Ok(()) if id.system.is_none() => return self.request_restart(),
                 Ok(()) => {
                     if must_fetch {
                         // The node that received the file from the user still has it.
-                        _ = self.write(move |kept| Ok(kept.free_space(id)?)).await;
+                        _ = self.write(move |store| Ok(store.free_space(id)?)).await;
                     }
                     self.0.is_staged.store(true, SeqCst);
                     let status = message!(
@@ -130,13 +130,13 @@ impl Updates {
                     );
                     return report(status, Progress::NeedsReboot);
                 }
-                Err(error @ UpdateError::Broken(_)) => {
+                Err(error @ UpdateError::TransferFailed(_)) => {
                     working(message!(
                         "updates.node-waiting",
                         "is waiting because {error}",
                         error
                     ));
-                    sleep(AGAIN).await;
+                    sleep(RETRY_DELAY).await;
                 }
                 Err(error) => {
                     warn!(%error, "failed to update");
@@ -156,7 +156,7 @@ impl Updates {
             "rolled back to {own} because version {version} {problem}",
             own = self.0.program.version,
             version = id.version,
-            problem = self.0.kept.problem(id.version, number)?
+            problem = self.0.store.problem(id.version, number)?
         ))
     }
 
@@ -168,7 +168,7 @@ impl Updates {
         bulk: &Client,
         gateway: &Gateway,
     ) -> Result<(), UpdateError> {
-        let mut last = UpdateError::Broken(message!(
+        let mut last_error = UpdateError::TransferFailed(message!(
             "updates.no-holder",
             "no running Pi has it; upload the update again"
         ));
@@ -179,20 +179,20 @@ impl Updates {
             let peer = Peer { id: *holder, address };
             let request = Request::get(format!("{UPDATE_PATH}/{id}")).body(Body::empty());
             let Ok(request) = request else { continue };
-            let Ok(Ok(answer)) = timeout(ANSWER_LIMIT, bulk.request(peer, request)).await else {
+            let Ok(Ok(response)) = timeout(RESPONSE_TIMEOUT, bulk.request(peer, request)).await else {
                 continue;
             };
-            if answer.status() != StatusCode::OK {
+            if response.status() != StatusCode::OK {
                 continue;
             }
-            let length = answer.headers().get(header::CONTENT_LENGTH);
+            let length = response.headers().get(header::CONTENT_LENGTH);
             let length = length.and_then(|length| length.to_str().ok()?.parse().ok());
-            match self.take(length, data_of(answer.into_body())).await {
+            match self.store_file(length, body_stream(response.into_body())).await {
                 Ok(_) => return Ok(()),
-                Err(error) => last = error,
+                Err(error) => last_error = error,
             }
         }
-        Err(last)
+        Err(last_error)
     }
 }
 

@@ -44,7 +44,7 @@ use super::file::{read, verify};
 const SPARE_BYTES: u64 = 1 << 30;
 
 /// The directory for programs that are still being unpacked.
-const NEW: &str = ".new";
+const STAGING_DIR: &str = ".new";
 
 /// The name of an update file that is not verified yet.
 const RECEIVED: &str = ".received";
@@ -75,25 +75,25 @@ impl Versioned for Trial {
 
 /// A version that runs in place of the one that came with the card or the package.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Chosen {
+pub struct SelectedVersion {
     /// The version.
     pub version: Version,
     /// The path of this version's `bramble` program.
     pub program: PathBuf,
     /// The version to fall back to, if this one is on trial.
-    pub before: Option<Version>,
+    pub fallback: Option<Version>,
 }
 
 /// The versions that updates installed on a node.
 #[derive(Clone, Debug)]
-pub struct KeptVersions {
+pub struct VersionStore {
     folder: PathBuf,
     key: UpdateKey,
     /// Whether the running system is on trial.
     on_system_trial: bool,
 }
 
-impl KeptVersions {
+impl VersionStore {
     /// Opens the versions in the node directory `state`, which are verified with `key`.
     pub fn new(state: &Path, key: UpdateKey) -> Self {
         Self {
@@ -116,25 +116,25 @@ impl KeptVersions {
 
     /// Chooses the newest good version that is newer than `own`, the version from the card or package. Counts the start
     /// if that version is on trial, and removes versions that are not newer.
-    pub fn choose(&self, own: Version) -> Option<Chosen> {
+    pub fn choose(&self, own: Version) -> Option<SelectedVersion> {
         // Removes any partial download left by a power cut.
         _ = fs::remove_file(self.folder.join(RECEIVED));
         self.remove_versions(|version| version <= own && !self.on_system_trial);
-        let (mut trials, mut may_mend) = (self.trials(), true);
+        let (mut trials, mut may_repair) = (self.trials(), true);
         loop {
             let (version, trial) = trials.pop_last().filter(|(version, _)| *version > own)?;
             if trial.problem.is_some() {
                 continue;
             }
-            if let Err(problem) = self.begin(version, &trial) {
-                _ = self.give_up(version, problem);
+            if let Err(problem) = self.prepare_start(version, &trial) {
+                _ = self.abandon(version, problem);
                 // A proven version is corrupt. Older versions may not understand the bramble's data, so it is restored
                 // from its update file, or else removed and fetched from another node.
                 if trial.is_good {
-                    _ = fs::remove_dir_all(self.of(version));
-                    if std::mem::take(&mut may_mend)
+                    _ = fs::remove_dir_all(self.version_dir(version));
+                    if std::mem::take(&mut may_repair)
                         && self.install(version, trial.update).is_ok()
-                        && save(&self.of(version), &trial).is_ok()
+                        && save(&self.version_dir(version), &trial).is_ok()
                     {
                         trials.insert(version, trial);
                     }
@@ -144,16 +144,16 @@ impl KeptVersions {
             let is_usable = |trial: &Trial| trial.is_good && trial.problem.is_none();
             let before = trials.iter().rev().find(|(_, trial)| is_usable(trial));
             let before = before.map_or(own, |(version, _)| own.max(*version));
-            return Some(Chosen {
+            return Some(SelectedVersion {
                 version,
-                program: self.of(version).join("bramble"),
-                before: (!trial.is_good).then_some(before),
+                program: self.version_dir(version).join("bramble"),
+                fallback: (!trial.is_good).then_some(before),
             });
         }
     }
 
     /// Verifies a version before it starts, and counts the start if it is on trial.
-    fn begin(&self, version: Version, trial: &Trial) -> Result<(), Message> {
+    fn prepare_start(&self, version: Version, trial: &Trial) -> Result<(), Message> {
         if !trial.is_good && trial.starts >= MAX_STARTS {
             return Err(message!(
                 "updates.trial-crashed",
@@ -161,7 +161,7 @@ impl KeptVersions {
                 count = MAX_STARTS
             ));
         }
-        verify(&self.of(version), version, &self.key)
+        verify(&self.version_dir(version), version, &self.key)
             .map_err(|error| message!("updates.trial-rejected", "was rejected: {error}", error))?;
         if trial.is_good {
             return Ok(());
@@ -170,7 +170,7 @@ impl KeptVersions {
             starts: trial.starts + 1,
             ..trial.clone()
         };
-        save(&self.of(version), &counted).map_err(|error| {
+        save(&self.version_dir(version), &counted).map_err(|error| {
             message!(
                 "updates.trial-not-recorded",
                 "could not start its trial period: {error}",
@@ -183,11 +183,11 @@ impl KeptVersions {
     ///
     /// # Errors
     /// Fails if the decision cannot be saved.
-    pub fn give_up(&self, version: Version, problem: Message) -> io::Result<()> {
+    pub fn abandon(&self, version: Version, problem: Message) -> io::Result<()> {
         warn!("rolling back version {version} because it {problem}");
         let trial = self.trials().remove(&version).unwrap_or_default();
         save(
-            &self.of(version),
+            &self.version_dir(version),
             &Trial {
                 problem: Some(problem),
                 ..trial
@@ -196,11 +196,11 @@ impl KeptVersions {
     }
 
     /// Records that a version has passed its trial, and removes older versions.
-    pub(super) fn prove(&self, version: Version) -> io::Result<()> {
+    pub(super) fn mark_good(&self, version: Version) -> io::Result<()> {
         let trials = self.trials();
         let trial = trials.get(&version).cloned().unwrap_or_default();
         save(
-            &self.of(version),
+            &self.version_dir(version),
             &Trial {
                 is_good: true,
                 ..trial
@@ -215,7 +215,7 @@ impl KeptVersions {
         for entry in fs::read_dir(&self.folder).into_iter().flatten().flatten() {
             let name = entry.file_name();
             let version: Option<Version> = name.to_str().and_then(|name| name.parse().ok());
-            if name == NEW || version.is_some_and(&is_old) {
+            if name == STAGING_DIR || version.is_some_and(&is_old) {
                 _ = fs::remove_dir_all(entry.path());
             }
         }
@@ -234,7 +234,11 @@ impl KeptVersions {
 
     /// Returns a temporary path for receiving an update file. `length` is its size in bytes, if known. A card never holds
     /// two system updates, not even briefly.
-    pub(super) fn unfinished(&self, length: Option<u64>, is_system: bool) -> Result<PathBuf, UpdateError> {
+    pub(super) fn prepare_download(
+        &self,
+        length: Option<u64>,
+        is_system: bool,
+    ) -> Result<PathBuf, UpdateError> {
         fs::create_dir_all(&self.folder)?;
         if is_system {
             self.remove_files(|name| name.ends_with("-system.update"))?;
@@ -245,15 +249,15 @@ impl KeptVersions {
 
     /// Verifies and stores a received update file. A program update replaces all other files. A system update leaves the
     /// program update, from which a corrupt version can be restored.
-    pub(super) fn keep(&self, received: &Path) -> Result<UpdateId, UpdateError> {
+    pub(super) fn add_file(&self, received: &Path) -> Result<UpdateId, UpdateError> {
         let id = read(received, &self.key, None)?;
         fs::rename(received, self.file(id))?;
-        let ending = if id.system.is_some() {
+        let suffix = if id.system.is_some() {
             "-system.update"
         } else {
             ".update"
         };
-        self.remove_files(|name| name.ends_with(ending) && name != id.file_name())?;
+        self.remove_files(|name| name.ends_with(suffix) && name != id.file_name())?;
         sync(&self.folder)?;
         Ok(id)
     }
@@ -290,41 +294,41 @@ impl KeptVersions {
     /// Unpacks this machine's programs from the update file of `version`, and checks that they run. The node uses them
     /// from its next start.
     pub(super) fn install(&self, version: Version, update: u64) -> Result<(), UpdateError> {
-        let new = self.folder.join(NEW);
-        let installed = self.install_by(&new, version, update);
+        let staging = self.folder.join(STAGING_DIR);
+        let installed = self.install_via(&staging, version, update);
         if installed.is_err() {
             // The card may be full.
-            _ = remove(&new);
+            _ = remove(&staging);
         }
         installed
     }
 
     /// Installs a version, using the directory `staging` until its programs are complete.
-    fn install_by(&self, new: &Path, version: Version, update: u64) -> Result<(), UpdateError> {
-        remove(new)?;
-        fs::create_dir_all(new.join("builtin"))?;
-        if read(&self.file(version), &self.key, Some(new))? != version.into() {
+    fn install_via(&self, staging: &Path, version: Version, update: u64) -> Result<(), UpdateError> {
+        remove(staging)?;
+        fs::create_dir_all(staging.join("builtin"))?;
+        if read(&self.file(version), &self.key, Some(staging))? != version.into() {
             return Err(UpdateError::Damaged);
         }
-        let said = says_version(&new.join("bramble"), Duration::from_secs(60));
-        let said = said.map_err(|error| UpdateError::Unusable(error.to_string()))?;
-        if !said.status.success() {
-            let stderr = String::from_utf8_lossy(&said.stderr);
+        let output = run_version_check(&staging.join("bramble"), Duration::from_secs(60));
+        let output = output.map_err(|error| UpdateError::Unusable(error.to_string()))?;
+        if !output.status.success() {
+            let stderr = String::from_utf8_lossy(&output.stderr);
             return Err(UpdateError::Unusable(stderr.trim().to_owned()));
         }
         let trial = Trial {
             update,
             ..Trial::default()
         };
-        save(new, &trial)?;
-        sync(&new.join("builtin"))?;
-        remove(&self.of(version))?;
-        fs::rename(new, self.of(version))?;
+        save(staging, &trial)?;
+        sync(&staging.join("builtin"))?;
+        remove(&self.version_dir(version))?;
+        fs::rename(staging, self.version_dir(version))?;
         sync(&self.folder)?;
         Ok(())
     }
 
-    fn of(&self, version: Version) -> PathBuf {
+    fn version_dir(&self, version: Version) -> PathBuf {
         self.folder.join(version.to_string())
     }
 
@@ -347,7 +351,7 @@ fn check_room(length: Option<u64>, is_system: bool, free: u64) -> Result<(), Upd
     let length = length.unwrap_or(limit).min(limit);
     let needed = length + length.min(max_file_bytes(false));
     if free < needed {
-        Err(UpdateError::NoRoom {
+        Err(UpdateError::NoSpace {
             needed_mb: needed >> 20,
             free_mb: free >> 20,
         })
@@ -358,29 +362,29 @@ fn check_room(length: Option<u64>, is_system: bool, free: u64) -> Result<(), Upd
 
 /// Runs a newly written program with `--version`. Retries while the file is busy, because a process forked by another
 /// thread may briefly hold it open.
-fn says_version(program: &Path, limit: Duration) -> io::Result<Output> {
-    let (began, pause) = (Instant::now(), Duration::from_millis(10));
+fn run_version_check(program: &Path, limit: Duration) -> io::Result<Output> {
+    let (started, pause) = (Instant::now(), Duration::from_millis(10));
     let mut command = Command::new(program);
     command
         .arg("--version")
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(Stdio::piped());
-    let mut running = loop {
+    let mut child = loop {
         match command.spawn() {
             Err(error) if error.kind() == io::ErrorKind::ExecutableFileBusy => thread::sleep(pause),
-            started => break started?,
+            result => break result?,
         }
     };
-    while running.try_wait()?.is_none() {
-        if began.elapsed() > limit {
-            running.kill()?;
-            running.wait()?;
+    while child.try_wait()?.is_none() {
+        if started.elapsed() > limit {
+            child.kill()?;
+            child.wait()?;
             return Err(io::ErrorKind::TimedOut.into());
         }
         thread::sleep(pause);
     }
-    running.wait_with_output()
+    child.wait_with_output()
 }
 
 fn save(folder: &Path, trial: &Trial) -> io::Result<()> {
@@ -409,7 +413,7 @@ pub(crate) fn updates_in(folder: &Path, key: &UpdateKey) -> BTreeMap<UpdateId, P
         .flatten()
         .flatten()
         .map(|entry| entry.path());
-    let files = files.filter(|path| path.extension().is_some_and(|end| end == "update"));
+    let files = files.filter(|path| path.extension().is_some_and(|extension| extension == "update"));
     files
         .filter_map(|path| Some((read_manifest(&path, key).ok()?.id, path)))
         .collect()

@@ -10,13 +10,13 @@ use update::system::{Attempt, Install, Phase, Request, Status, Trial};
 use super::{UpdateError, Updates};
 
 /// How often to check whether the installer has handled a request.
-const POLL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The time limit for the installer to start.
-const START_LIMIT: Duration = Duration::from_secs(300);
+const START_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The time limit for preparing a reboot. It is shorter than systemd's watchdog interval for the node.
-const REBOOT_LIMIT: Duration = Duration::from_secs(60);
+const REBOOT_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Updates {
     /// Returns the state of the card, or `None` if it does not support system updates.
@@ -36,7 +36,9 @@ impl Updates {
 
     /// Returns the reason why this update failed, before or after the last reboot.
     pub(super) fn system_problem(&self, id: UpdateId, number: u64) -> Option<UpdateError> {
-        let failed = self.attempt(id, number).filter(|it| it.phase == Phase::Failed)?;
+        let failed = self
+            .attempt(id, number)
+            .filter(|attempt| attempt.phase == Phase::Failed)?;
         Some(UpdateError::System(
             failed.problem().unwrap_or_else(installer_failed),
         ))
@@ -46,18 +48,18 @@ impl Updates {
     pub(super) async fn stage_system(&self, id: UpdateId, number: u64) -> Result<(), UpdateError> {
         let is_staged = || {
             self.attempt(id, number)
-                .is_some_and(|it| it.phase == Phase::Staged)
+                .is_some_and(|attempt| attempt.phase == Phase::Staged)
         };
         // The installer keeps working while the node restarts.
         self.wait_for_installer().await?;
         if is_staged() {
             return Ok(());
         }
-        let file = self.0.kept.file(id);
+        let file = self.0.store.file(id);
         if !file.exists() {
             return Err(UpdateError::Damaged);
         }
-        self.ask(&Request::Install(Install {
+        self.call_installer(&Request::Install(Install {
             update: number,
             version: id.version,
             program: self.0.program.version,
@@ -68,7 +70,7 @@ impl Updates {
             return Ok(());
         }
         // The file may have been corrupted since it arrived.
-        self.write(move |kept| kept.verify_file(id)).await?;
+        self.write(move |store| store.verify_file(id)).await?;
         let problem = self.system_problem(id, number);
         Err(problem.unwrap_or_else(|| UpdateError::System(installer_failed())))
     }
@@ -76,7 +78,10 @@ impl Updates {
     /// Makes the coming reboot try the new system, if one is ready and the update has not been stopped.
     pub async fn prepare_reboot(&self) {
         if self.0.is_staged.load(SeqCst)
-            && !matches!(timeout(REBOOT_LIMIT, self.ask(&Request::Try)).await, Ok(Ok(())))
+            && !matches!(
+                timeout(REBOOT_TIMEOUT, self.call_installer(&Request::Try)).await,
+                Ok(Ok(()))
+            )
         {
             warn!("failed to request a trial of the new system");
         }
@@ -87,7 +92,7 @@ impl Updates {
         let Some(trial) = self.system_trial() else {
             return Ok(());
         };
-        self.ask(&Request::Commit).await?;
+        self.call_installer(&Request::Commit).await?;
         if self.system_trial().is_some() {
             return Err(UpdateError::System(installer_failed()));
         }
@@ -96,7 +101,7 @@ impl Updates {
     }
 
     /// Sends a request, and waits until the installer has handled it.
-    async fn ask(&self, request: &Request) -> Result<(), UpdateError> {
+    async fn call_installer(&self, request: &Request) -> Result<(), UpdateError> {
         if let Some(installer) = &self.0.installer {
             installer.send(request)?;
         }
@@ -105,7 +110,11 @@ impl Updates {
 
     /// Waits until the installer is idle. systemd limits how long it can run.
     async fn wait_for_installer(&self) -> Result<(), UpdateError> {
-        let installer = self.0.installer.as_ref().filter(|it| it.status().is_some());
+        let installer = self
+            .0
+            .installer
+            .as_ref()
+            .filter(|exchange| exchange.status().is_some());
         let installer = installer.ok_or_else(|| {
             UpdateError::System(message!(
                 "updates.no-slots",
@@ -117,12 +126,12 @@ impl Updates {
             match (installer.is_pending(), installer.is_busy()) {
                 (false, false) => return Ok(()),
                 (_, true) => last_active = Instant::now(),
-                _ if last_active.elapsed() > START_LIMIT => {
+                _ if last_active.elapsed() > START_TIMEOUT => {
                     return Err(UpdateError::System(installer_failed()));
                 }
                 _ => {}
             }
-            sleep(POLL).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 }

@@ -28,14 +28,14 @@ use tokio::{net::TcpListener, time::timeout};
 use tokio_util::sync::CancellationToken;
 use transport::{
     NodeKey,
-    join::{Admission, Attempt, Decision, HostSelf, JoinHost, JoinRequest, serve_candidate},
+    join::{Admission, Attempt, Decision, HostInfo, JoinHost, JoinRequest, serve_candidate},
 };
 
 const BRAMBLE: BrambleId = BrambleId::from_number(5);
 const PORT: u16 = 7443;
 
 /// The variable that holds the node number, in processes that act as nodes.
-const PLAYS: &str = "BRAMBLE_TEST_DISCOVERY_NODE";
+const NODE_VARIABLE: &str = "BRAMBLE_TEST_DISCOVERY_NODE";
 
 fn leader(term: u64) -> Standing {
     Standing::Member {
@@ -52,7 +52,7 @@ const CANDIDATE: Standing = Standing::Candidate {
 };
 
 /// Prints one line per event, for the test that started this process.
-fn tell(line: std::fmt::Arguments<'_>) {
+fn print_event(line: std::fmt::Arguments<'_>) {
     let mut out = std::io::stdout().lock();
     _ = writeln!(out, "\n# {line}");
     _ = out.flush();
@@ -62,7 +62,9 @@ fn tell(line: std::fmt::Arguments<'_>) {
 #[test]
 #[ignore = "started in a namespace by the other tests"]
 fn node_in_a_namespace() {
-    let Ok(number) = std::env::var(PLAYS) else { return };
+    let Ok(number) = std::env::var(NODE_VARIABLE) else {
+        return;
+    };
     let number: u128 = number.parse().unwrap();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -72,18 +74,18 @@ fn node_in_a_namespace() {
         let id = NodeId::from_number(number);
         let mut mdns = Mdns::start(Interfaces::default(), &format!("pi-4b-{}", id.tail()), PORT).unwrap();
         mdns.announce(&announcement(id, CANDIDATE)).unwrap();
-        let (give, mut orders) = tokio::sync::mpsc::unbounded_channel();
+        let (sender, mut orders) = tokio::sync::mpsc::unbounded_channel();
         std::thread::spawn(move || {
-            std::io::stdin().lines().map_while(Result::ok).try_for_each(|order| give.send(order))
+            std::io::stdin().lines().map_while(Result::ok).try_for_each(|order| sender.send(order))
         });
         loop {
             tokio::select! {
                 event = mdns.next() => match event {
                     Event::Sighted(sighting) => {
                         let Sighting { announcement, addresses } = sighting;
-                        tell(format_args!("sees {} {:?} at {addresses:?}", announcement.node.tail(), announcement.standing));
+                        print_event(format_args!("sees {} {:?} at {addresses:?}", announcement.node.tail(), announcement.standing));
                     }
-                    Event::Lost(node) => tell(format_args!("lost {}", node.tail())),
+                    Event::Lost(node) => print_event(format_args!("lost {}", node.tail())),
                 },
                 order = orders.recv() => {
                     let Some(order) = order else { return };
@@ -96,7 +98,7 @@ fn node_in_a_namespace() {
                             mdns.announce(&announcement(id, CANDIDATE)).unwrap();
                         }
                         Some(("rename", to)) => mdns.rename(to),
-                        Some(("resolve", what)) => tell(format_args!("{what} is {:?}", resolve(what).await)),
+                        Some(("resolve", what)) => print_event(format_args!("{what} is {:?}", resolve(what).await)),
                         _ => {
                             // Allows time for the last goodbye packet to be sent.
                             drop(mdns);
@@ -115,15 +117,15 @@ async fn resolve(name: &str) -> BTreeSet<String> {
     let daemon = ServiceDaemon::new().unwrap();
     daemon.disable_interface(IfKind::All).unwrap();
     daemon.enable_interface("eth0").unwrap();
-    let answers = daemon.resolve_hostname(&format!("{name}."), Some(2_000)).unwrap();
+    let events = daemon.resolve_hostname(&format!("{name}."), Some(2_000)).unwrap();
     let mut found = BTreeSet::new();
-    while let Ok(event) = answers.recv_async().await {
+    while let Ok(event) = events.recv_async().await {
         match event {
             HostnameResolutionEvent::AddressesFound(_, addresses) => {
                 found.extend(
                     addresses
                         .iter()
-                        .filter(|it| it.is_ipv4())
+                        .filter(|address| address.is_ipv4())
                         .map(ToString::to_string),
                 );
             }
@@ -139,7 +141,7 @@ fn ip(arguments: &str) -> Output {
     Command::new("ip").args(arguments.split(' ')).output().unwrap()
 }
 
-fn ip_does(arguments: &str) {
+fn ip_checked(arguments: &str) {
     let output = ip(arguments);
     assert!(
         output.status.success(),
@@ -163,18 +165,18 @@ impl Lan {
             prefix: format!("bramble-{}-{number}", std::process::id()),
             nodes: Vec::new(),
         };
-        let made = Command::new("ip").args(["netns", "add", &lan.name(0)]).output();
-        match made {
+        let result = Command::new("ip").args(["netns", "add", &lan.name(0)]).output();
+        match result {
             Err(error) => return Err(format!("the `ip` program is missing ({error})")),
             Ok(output) if !output.status.success() => {
-                let why = String::from_utf8_lossy(&output.stderr).trim().to_owned();
-                return Err(format!("cannot create a network namespace ({why})"));
+                let reason = String::from_utf8_lossy(&output.stderr).trim().to_owned();
+                return Err(format!("cannot create a network namespace ({reason})"));
             }
             Ok(_) => {}
         }
         let bridge = lan.name(0);
-        ip_does(&format!("-n {bridge} link add lan type bridge mcast_snooping 0"));
-        ip_does(&format!("-n {bridge} link set lan up"));
+        ip_checked(&format!("-n {bridge} link add lan type bridge mcast_snooping 0"));
+        ip_checked(&format!("-n {bridge} link set lan up"));
         Ok(lan)
     }
 
@@ -185,23 +187,23 @@ impl Lan {
     /// Adds a machine that is connected to the bridge and, like any machine with Docker, has a Docker bridge.
     fn plug_in(&mut self, node: u8) {
         let (bridge, name) = (self.name(0), self.name(node));
-        ip_does(&format!("netns add {name}"));
+        ip_checked(&format!("netns add {name}"));
         self.nodes.push(node);
-        ip_does(&format!(
+        ip_checked(&format!(
             "link add eth0 netns {name} type veth peer name port{node} netns {bridge}"
         ));
-        ip_does(&format!("-n {bridge} link set port{node} master lan"));
-        ip_does(&format!("-n {bridge} link set port{node} up"));
-        ip_does(&format!("-n {name} link set lo up"));
-        ip_does(&format!("-n {name} addr add 10.77.0.{node}/24 dev eth0"));
-        ip_does(&format!("-n {name} link set eth0 up"));
-        ip_does(&format!("-n {name} link add docker0 type bridge"));
-        ip_does(&format!("-n {name} addr add 172.17.0.1/16 dev docker0"));
-        ip_does(&format!("-n {name} link set docker0 up"));
+        ip_checked(&format!("-n {bridge} link set port{node} master lan"));
+        ip_checked(&format!("-n {bridge} link set port{node} up"));
+        ip_checked(&format!("-n {name} link set lo up"));
+        ip_checked(&format!("-n {name} addr add 10.77.0.{node}/24 dev eth0"));
+        ip_checked(&format!("-n {name} link set eth0 up"));
+        ip_checked(&format!("-n {name} link add docker0 type bridge"));
+        ip_checked(&format!("-n {name} addr add 172.17.0.1/16 dev docker0"));
+        ip_checked(&format!("-n {name} link set docker0 up"));
     }
 
-    fn cable(&self, node: u8, state: &str) {
-        ip_does(&format!("-n {} link set port{node} {state}", self.name(0)));
+    fn set_link(&self, node: u8, state: &str) {
+        ip_checked(&format!("-n {} link set port{node} {state}", self.name(0)));
     }
 
     fn start(&self, node: u8) -> Node {
@@ -214,18 +216,18 @@ impl Lan {
                 "--ignored",
                 "--nocapture",
             ])
-            .env(PLAYS, node.to_string())
+            .env(NODE_VARIABLE, node.to_string())
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::inherit())
             .spawn()
             .unwrap();
         let (orders, out) = (process.stdin.take().unwrap(), process.stdout.take().unwrap());
-        let (tell, seen) = mpsc::channel();
+        let (sender, seen) = mpsc::channel();
         std::thread::spawn(move || {
             for line in BufReader::new(out).lines().map_while(Result::ok) {
                 if let Some(line) = line.strip_prefix("# ") {
-                    _ = tell.send(line.to_owned());
+                    _ = sender.send(line.to_owned());
                 }
             }
         });
@@ -233,7 +235,7 @@ impl Lan {
             process,
             orders,
             seen,
-            all: Vec::new(),
+            output: Vec::new(),
         }
     }
 }
@@ -251,7 +253,7 @@ struct Node {
     orders: ChildStdin,
     seen: mpsc::Receiver<String>,
     /// Every line that the node has printed.
-    all: Vec<String>,
+    output: Vec<String>,
 }
 
 impl Drop for Node {
@@ -267,38 +269,38 @@ impl Node {
     }
 
     /// Waits until `name` resolves to exactly these addresses.
-    fn resolves(&mut self, name: &str, addresses: &[&str]) {
+    fn wait_until_resolves(&mut self, name: &str, addresses: &[&str]) {
         let expected = format!("{name} is {:?}", BTreeSet::from_iter(addresses));
-        wait::Wait::up_to(SOON).until(&format!("`{expected}`"), || {
+        wait::Wait::up_to(TIMEOUT).until(&format!("`{expected}`"), || {
             self.order(&format!("resolve {name}"));
-            let (line, _) = self.says(&[&format!("{name} is ")], SOON);
+            let (line, _) = self.wait_for_line(&[&format!("{name} is ")], TIMEOUT);
             line.contains(&expected).then_some(()).ok_or(line)
         });
     }
 
     /// Waits for a line that contains all `patterns`. Returns the line and the time waited.
-    fn says(&mut self, words: &[&str], within: Duration) -> (String, Duration) {
-        let began = Instant::now();
-        while let Ok(line) = self.seen.recv_timeout(within.saturating_sub(began.elapsed())) {
-            self.all.push(line.clone());
-            if words.iter().all(|word| line.contains(word)) {
-                return (line, began.elapsed());
+    fn wait_for_line(&mut self, patterns: &[&str], within: Duration) -> (String, Duration) {
+        let started = Instant::now();
+        while let Ok(line) = self.seen.recv_timeout(within.saturating_sub(started.elapsed())) {
+            self.output.push(line.clone());
+            if patterns.iter().all(|pattern| line.contains(pattern)) {
+                return (line, started.elapsed());
             }
         }
         panic!(
-            "no line with {words:?} within {within:?}; output: {:#?}",
-            self.all
+            "no line with {patterns:?} within {within:?}; output: {:#?}",
+            self.output
         );
     }
 }
 
-const SOON: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Creates the network, or prints the reason and returns `None` if that is impossible here.
 fn lan() -> Option<Lan> {
     Lan::new()
         // `println!` would not work, because its output is shown only for failing tests.
-        .inspect_err(|why| _ = std::io::stderr().write_all(format!("\nnot run: {why}\n").as_bytes()))
+        .inspect_err(|reason| _ = std::io::stderr().write_all(format!("\nnot run: {reason}\n").as_bytes()))
         .ok()
 }
 
@@ -309,47 +311,47 @@ fn nodes_detect_arrivals_and_departures_and_changed_roles() {
     let (mut one, mut two) = (lan.start(1), lan.start(2));
 
     // The nodes discover each other at addresses that other nodes can reach.
-    let (line, took) = one.says(
+    let (line, took) = one.wait_for_line(
         &["sees 0002", "Candidate", "0707070707070707", "10.77.0.2:7443"],
-        SOON,
+        TIMEOUT,
     );
     println!("seen after {took:?}: {line}");
     // The IPv4 and IPv6 addresses may appear in either order.
-    two.says(&["sees 0001", "10.77.0.1:7443", "[fe80::"], SOON);
+    two.wait_for_line(&["sees 0001", "10.77.0.1:7443", "[fe80::"], TIMEOUT);
 
     // A node is plugged in after it has started.
-    lan.cable(3, "down");
+    lan.set_link(3, "down");
     let mut three = lan.start(3);
     std::thread::sleep(Duration::from_secs(3));
     assert!(!one.seen.try_iter().any(|line| line.contains("0003")));
-    lan.cable(3, "up");
-    let (_, took) = three.says(&["sees 0001"], SOON);
+    lan.set_link(3, "up");
+    let (_, took) = three.wait_for_line(&["sees 0001"], TIMEOUT);
     println!("seen {took:?} after the cable was plugged in");
 
     // The leader announces its term.
     two.order("lead 3");
-    one.says(&["sees 0002", "Leader(3)"], SOON);
-    three.resolves("pi-4b-0001.local", &["10.77.0.1"]);
+    one.wait_for_line(&["sees 0002", "Leader(3)"], TIMEOUT);
+    three.wait_until_resolves("pi-4b-0001.local", &["10.77.0.1"]);
 
     // Leadership moves.
     two.order("step down");
     one.order("lead 4");
-    three.says(&["sees 0001", "Leader(4)"], SOON);
-    one.says(&["sees 0002", "Candidate"], SOON);
+    three.wait_for_line(&["sees 0001", "Leader(4)"], TIMEOUT);
+    one.wait_for_line(&["sees 0002", "Candidate"], TIMEOUT);
 
     // A renamed node withdraws its old name.
     two.order("rename window");
-    three.resolves("pi-4b-0002.local", &[]);
-    three.resolves("window.local", &["10.77.0.2"]);
+    three.wait_until_resolves("pi-4b-0002.local", &[]);
+    three.wait_until_resolves("window.local", &["10.77.0.2"]);
 
     // A stopping node sends a goodbye packet.
     two.order("end");
-    let (_, took) = one.says(&["lost 0002"], SOON);
+    let (_, took) = one.wait_for_line(&["lost 0002"], TIMEOUT);
     println!("lost {took:?} after it said goodbye");
-    three.says(&["lost 0002"], SOON);
+    three.wait_for_line(&["lost 0002"], TIMEOUT);
 
     let bridges =
-        [&one, &two, &three].map(|node| node.all.iter().filter(|line| line.contains("172.17.")).count());
+        [&one, &two, &three].map(|node| node.output.iter().filter(|line| line.contains("172.17.")).count());
     assert_eq!(
         bridges,
         [0, 0, 0],
@@ -358,10 +360,10 @@ fn nodes_detect_arrivals_and_departures_and_changed_roles() {
 }
 
 /// A node that belongs to no bramble, for the peer list to discover.
-struct Nobody(HostSelf);
+struct FakeCandidate(HostInfo);
 
-impl Admission for Nobody {
-    fn host(&self) -> HostSelf {
+impl Admission for FakeCandidate {
+    fn host(&self) -> HostInfo {
         self.0.clone()
     }
 
@@ -369,23 +371,23 @@ impl Admission for Nobody {
         Box::pin(std::future::ready(Decision::NotYet))
     }
 
-    fn refused(&self, _: &Attempt) {}
+    fn on_refused(&self, _: &Attempt) {}
 
-    fn waits_no_longer(&self, _: NodeId) {}
+    fn on_wait_ended(&self, _: NodeId) {}
 }
 
-async fn listens(key: &NodeKey, address: &str) -> (SocketAddr, CancellationToken) {
+async fn start_candidate(key: &NodeKey, address: &str) -> (SocketAddr, CancellationToken) {
     let listener = TcpListener::bind(address).await.unwrap();
-    let at = listener.local_addr().unwrap();
-    let host = HostSelf {
+    let local_address = listener.local_addr().unwrap();
+    let host = HostInfo {
         announcement: announcement(key.id(), CANDIDATE),
         authority: None,
         secret: None,
     };
     let stop = CancellationToken::new();
-    let host = JoinHost::of_candidate(key, Arc::new(Nobody(host))).unwrap();
+    let host = JoinHost::for_candidate(key, Arc::new(FakeCandidate(host))).unwrap();
     tokio::spawn(serve_candidate(listener, host, stop.clone()));
-    (at, stop)
+    (local_address, stop)
 }
 
 #[tokio::test]
@@ -394,16 +396,20 @@ async fn a_peer_list_detects_arrivals_and_departures() {
         Arc::new(NodeKey::generate().unwrap()),
         NodeKey::generate().unwrap(),
     );
-    let (mine, _keep) = listens(&key, "127.0.0.1:0").await;
-    let (theirs, stop) = listens(&other, "127.0.0.1:0").await;
-    let mut peers = Peers::start(key, [mine.into(), theirs.into()], Duration::from_millis(100));
-    let Ok(Event::Sighted(sighting)) = timeout(SOON, peers.next()).await else {
+    let (own_address, _stop) = start_candidate(&key, "127.0.0.1:0").await;
+    let (other_address, stop) = start_candidate(&other, "127.0.0.1:0").await;
+    let mut peers = Peers::start(
+        key,
+        [own_address.into(), other_address.into()],
+        Duration::from_millis(100),
+    );
+    let Ok(Event::Sighted(sighting)) = timeout(TIMEOUT, peers.next()).await else {
         panic!("no node was found");
     };
     assert_eq!(sighting.announcement, announcement(other.id(), CANDIDATE));
-    assert_eq!(sighting.addresses, [theirs]);
+    assert_eq!(sighting.addresses, [other_address]);
     stop.cancel();
-    assert_eq!(timeout(SOON, peers.next()).await, Ok(Event::Lost(other.id())));
+    assert_eq!(timeout(TIMEOUT, peers.next()).await, Ok(Event::Lost(other.id())));
 }
 
 #[tokio::test]

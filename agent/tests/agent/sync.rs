@@ -5,12 +5,12 @@ mod world;
 
 use std::{collections::BTreeMap, sync::atomic::Ordering, time::Duration};
 
-use agent::engine::Ending;
+use agent::engine::ExitInfo;
 use api::{
     Generation, NodeId, ReplicaId,
     access::namespaces::Egress,
     leader::{
-        sync::{MAX_WAIT, Phase, SILENCE, SyncAnswer, SyncRequest},
+        sync::{MAX_WAIT, Phase, SILENCE, SyncRequest, SyncResponse},
         totals::{FunctionTotals, Totals},
     },
 };
@@ -27,21 +27,27 @@ async fn a_node_warns_if_it_cannot_enforce_network_restrictions() {
     world.engine.lock().is_open = true;
     world.leader.order(1, &[R1]);
     world.start_agent(vec![(world.leader.id, world.leader.address)]);
-    let ready = world.leader.hears_phase(R1, Phase::Ready).await;
-    assert!(ready.vitals.warnings.is_empty(), "it may reach everything");
-    world.leader.answer.send_modify(|answer| {
-        let SyncAnswer::Orders(orders) = answer else {
+    let ready = world.leader.wait_for_phase(R1, Phase::Ready).await;
+    assert!(
+        ready.vitals.warnings.is_empty(),
+        "unrestricted egress should not cause a warning"
+    );
+    world.leader.response.send_modify(|response| {
+        let SyncResponse::Orders(orders) = response else {
             return;
         };
         orders.generation.number += 1;
         let ordered = orders.desired.iter_mut().flat_map(BTreeMap::values_mut);
         ordered.for_each(|desired| desired.egress = Some(Egress::INTERNET));
     });
-    let warns = |request: &SyncRequest| {
+    let has_warning = |request: &SyncRequest| {
         let mut warnings = request.vitals.warnings.iter();
         warnings.any(|warning| warning.contains("restrictions need Docker"))
     };
-    let request = world.leader.hears("it warns", warns).await;
+    let request = world
+        .leader
+        .wait_for_request("a warning is reported", has_warning)
+        .await;
     let id = request.vitals.warnings.first().unwrap().id().unwrap();
     assert_eq!(id.id, "engine.network-unrestricted");
 }
@@ -51,7 +57,7 @@ async fn orders_are_executed_and_reported_immediately() {
     let world = World::new().await;
     let hello = world
         .leader
-        .hears("the orders are accepted", |r| r.generation.is_some())
+        .wait_for_request("the orders are accepted", |r| r.generation.is_some())
         .await;
     assert_eq!(
         (hello.facts.name.as_str(), hello.facts.version.as_str()),
@@ -60,13 +66,13 @@ async fn orders_are_executed_and_reported_immediately() {
     assert_eq!(hello.replicas, Some(BTreeMap::new()));
     assert!(hello.vitals.memory_available.bytes() > 0 && hello.vitals.disk_total_bytes > 0);
 
-    let began = Instant::now();
+    let started = Instant::now();
     world.leader.order(2, &[R1]);
-    let request = world.leader.hears_phase(R1, Phase::Ready).await;
+    let request = world.leader.wait_for_phase(R1, Phase::Ready).await;
     assert!(
-        began.elapsed() < MAX_WAIT,
+        started.elapsed() < MAX_WAIT,
         "a phase change should not wait for the open request: {:?}",
-        began.elapsed()
+        started.elapsed()
     );
     let generation = Generation { epoch: 1, number: 2 };
     assert_eq!(
@@ -91,21 +97,24 @@ async fn the_heartbeat_fires_with_or_without_a_leader() {
 #[tokio::test(start_paused = true)]
 async fn an_idle_node_syncs_about_once_a_second() {
     let world = World::with_r1().await;
-    let before = world.leader.heard.lock().len();
+    let before = world.leader.requests.lock().len();
     sleep(Duration::from_millis(2500)).await;
-    let asked = world.leader.heard.lock().len() - before;
-    assert!((2..=4).contains(&asked), "{asked} requests in 2.5 s");
+    let request_count = world.leader.requests.lock().len() - before;
+    assert!(
+        (2..=4).contains(&request_count),
+        "{request_count} requests in 2.5 s"
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_unwanted_replica_is_drained_and_removed() {
     let world = World::with_r1().await;
     world.leader.order(3, &[]);
-    world.leader.hears_phase(R1, Phase::Draining).await;
+    world.leader.wait_for_phase(R1, Phase::Draining).await;
     assert_eq!(world.engine.lock().list().len(), 1);
     world
         .leader
-        .hears("it is gone", |r| r.replicas == Some(BTreeMap::new()))
+        .wait_for_request("the replica is gone", |r| r.replicas == Some(BTreeMap::new()))
         .await;
     assert!(world.engine.lock().list().is_empty());
 }
@@ -116,13 +125,13 @@ async fn leaving_node_drains_its_replicas_and_ignores_later_orders() {
     world.leader.order(1, &[R1]);
     world.start_agent(vec![(world.leader.id, world.leader.address)]);
     let (leave, empty) = world.leave.take().unwrap();
-    world.leader.hears_phase(R1, Phase::Ready).await;
+    world.leader.wait_for_phase(R1, Phase::Ready).await;
     leave.leave();
-    world.leader.hears_phase(R1, Phase::Draining).await;
+    world.leader.wait_for_phase(R1, Phase::Draining).await;
     world.leader.order(2, &[R1]);
     timeout(Duration::from_secs(10), empty)
         .await
-        .expect("it is empty");
+        .expect("all replicas should stop");
     assert!(world.engine.lock().list().is_empty());
     sleep(Duration::from_millis(300)).await;
     assert!(
@@ -136,18 +145,18 @@ async fn a_crashed_replica_is_reported_and_restarted() {
     let world = World::with_r1().await;
     world.engine.lock().kill(
         R1,
-        Ending {
+        ExitInfo {
             code: 3,
-            ..Ending::default()
+            ..ExitInfo::default()
         },
     );
     world.engine.notify();
-    let request = world.leader.hears_phase(R1, Phase::Failing).await;
+    let request = world.leader.wait_for_phase(R1, Phase::Failing).await;
     let report = &request.replicas.unwrap()[&R1];
     assert!(report.reason.contains("exited with code 3"), "{report:?}");
     let id = serde_json::to_string(&report.reason.id()).unwrap();
     assert!(id.contains("replicas.exited"), "{id}");
-    let request = world.leader.hears_phase(R1, Phase::Ready).await;
+    let request = world.leader.wait_for_phase(R1, Phase::Ready).await;
     assert_eq!(request.replicas.unwrap()[&R1].restarts, 1);
 }
 
@@ -155,13 +164,13 @@ async fn a_crashed_replica_is_reported_and_restarted() {
 async fn older_orders_are_rejected_without_a_request_storm() {
     let world = World::with_r1().await;
     world.leader.order(1, &[]);
-    let before = world.leader.heard.lock().len();
+    let before = world.leader.requests.lock().len();
     sleep(Duration::from_millis(1500)).await;
     assert_eq!(world.engine.lock().list().len(), 1);
     let request = world.leader.last().unwrap();
     assert_eq!(request.generation, Some(Generation { epoch: 1, number: 2 }));
-    let asked = world.leader.heard.lock().len() - before;
-    assert!(asked < 10, "{asked} requests");
+    let request_count = world.leader.requests.lock().len() - before;
+    assert!(request_count < 10, "{request_count} requests");
 }
 
 #[tokio::test(start_paused = true)]
@@ -169,79 +178,88 @@ async fn a_redirect_from_a_follower_is_followed() {
     let mut world = World::without_agent().await;
     let follower = Leader::start(&world.authority).await;
     let leader = Some((world.leader.id, world.leader.address));
-    follower.answer.send_replace(SyncAnswer::NotLeader { leader });
+    follower.response.send_replace(SyncResponse::NotLeader { leader });
     world.leader.order(1, &[R1]);
     world.start_agent(vec![(follower.id, follower.address)]);
-    world.leader.hears_phase(R1, Phase::Ready).await;
-    assert_eq!(follower.heard.lock().len(), 1);
+    world.leader.wait_for_phase(R1, Phase::Ready).await;
+    assert_eq!(follower.requests.lock().len(), 1);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_disconnected_node_keeps_its_replicas_and_tries_the_next_controller() {
     let (world, other) = World::with_r1_and_another_controller().await;
     // For a while there is no leader.
-    world.leader.steps_down();
-    other.steps_down();
-    other.hears("the other controller is contacted", |_| true).await;
+    world.leader.step_down();
+    other.step_down();
+    other
+        .wait_for_request("the other controller is contacted", |_| true)
+        .await;
     sleep(Duration::from_millis(500)).await;
     assert_eq!(world.engine.lock().list().len(), 1);
 
     other.order(2, &[R1, ReplicaId(2)]);
-    other.hears_phase(ReplicaId(2), Phase::Ready).await;
+    other.wait_for_phase(ReplicaId(2), Phase::Ready).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn failed_leader_is_retried_if_no_other_leader_is_known() {
     let (world, other) = World::with_r1_and_another_controller().await;
-    other.steps_down();
-    world.leader.treats_nodes_as(PeerStatus::Unknown);
-    other.hears("the other controller is contacted", |_| true).await;
+    other.step_down();
+    world.leader.set_peer_status(PeerStatus::Unknown);
+    other
+        .wait_for_request("the other controller is contacted", |_| true)
+        .await;
 
-    world.leader.treats_nodes_as(PeerStatus::Member);
+    world.leader.set_peer_status(PeerStatus::Member);
     world.leader.order(2, &[R1, ReplicaId(2)]);
     // The node skips the leader for this long.
     sleep(SILENCE).await;
-    world.leader.hears_phase(ReplicaId(2), Phase::Ready).await;
+    world.leader.wait_for_phase(ReplicaId(2), Phase::Ready).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn totals_are_sent_to_the_next_leader_once_and_survive_a_planned_stop() {
     let (mut world, other) = World::with_r1_and_another_controller().await;
-    let mut its = FunctionTotals::default();
-    its.observe(NodeId::from_number(9), 1, 100);
-    let totals = Totals([("env".parse().unwrap(), its)].into());
-    let knows = |leader: &Leader| {
+    let mut function_totals = FunctionTotals::default();
+    function_totals.observe(NodeId::from_number(9), 1, 100);
+    let totals = Totals([("env".parse().unwrap(), function_totals)].into());
+    let set_totals = |leader: &Leader| {
         leader.order(2, &[R1]);
-        leader.answer.send_modify(|answer| {
-            if let SyncAnswer::Orders(orders) = answer {
+        leader.response.send_modify(|response| {
+            if let SyncResponse::Orders(orders) = response {
                 orders.totals = totals.clone();
             }
         });
     };
-    let tells = |request: &SyncRequest| request.totals == totals;
-    knows(&world.leader);
-    let heard = |r: &SyncRequest| r.generation.is_some_and(|seen| seen.number == 2);
-    let request = world.leader.hears("the orders are accepted", heard).await;
+    let reports_totals = |request: &SyncRequest| request.totals == totals;
+    set_totals(&world.leader);
+    let has_new_orders = |r: &SyncRequest| r.generation.is_some_and(|seen| seen.number == 2);
+    let request = world
+        .leader
+        .wait_for_request("the orders are accepted", has_new_orders)
+        .await;
     assert!(
         request.totals.is_empty(),
         "totals should not be sent back to their source"
     );
 
-    world.leader.steps_down();
-    other.hears("the totals are reported", tells).await;
-    knows(&other);
+    world.leader.step_down();
     other
-        .hears("the totals are no longer reported", |request| {
+        .wait_for_request("the totals are reported", reports_totals)
+        .await;
+    set_totals(&other);
+    other
+        .wait_for_request("the totals are no longer reported", |request| {
             request.totals.is_empty()
         })
         .await;
 
     world.stop.cancel();
-    world.counts.take().unwrap().keep();
-    let known = other.heard.lock().len();
+    world.counts.take().unwrap().save();
+    let skip = other.requests.lock().len();
     world.start_agent(vec![(other.id, other.address)]);
     other
-        .hears_after(known, "the saved totals are reported", tells)
+        .wait_for_request_after(skip, "the saved totals are reported", reports_totals)
         .await;
     assert!(
         !world.state.path().join("totals").exists(),
@@ -255,12 +273,12 @@ async fn an_unresponsive_engine_is_reported_and_its_replicas_are_unknown() {
     world.engine.set_reachable(false);
     let request = world
         .leader
-        .hears("replicas are not known", |r| r.replicas.is_none())
+        .wait_for_request("replicas are not known", |r| r.replicas.is_none())
         .await;
     let warnings: Vec<_> = request.vitals.warnings.iter().map(api::Message::as_str).collect();
     assert_eq!(warnings, ["the fake engine is not responding: simulated outage"]);
     world.engine.set_reachable(true);
-    let request = world.leader.hears_phase(R1, Phase::Ready).await;
+    let request = world.leader.wait_for_phase(R1, Phase::Ready).await;
     assert!(request.vitals.warnings.is_empty());
     assert_eq!(request.replicas.unwrap()[&R1].restarts, 0);
 }
@@ -270,11 +288,11 @@ async fn a_restarted_agent_adopts_running_replicas() {
     let mut world = World::with_r1().await;
     let first = world.leader.last().unwrap().incarnation;
     let before = world.engine.lock().list();
-    world.leader.answer.send_replace(SyncAnswer::NotAdmitted);
+    world.leader.response.send_replace(SyncResponse::NotAdmitted);
     world.start_agent(vec![(world.leader.id, world.leader.address)]);
     let request = world
         .leader
-        .hears("the restarted agent reports", |r| {
+        .wait_for_request("the restarted agent reports", |r| {
             r.incarnation != first && r.replicas.is_some()
         })
         .await;
@@ -283,41 +301,45 @@ async fn a_restarted_agent_adopts_running_replicas() {
     world.leader.order(2, &[R1]);
     world
         .leader
-        .hears("the orders are accepted", |r| {
+        .wait_for_request("the orders are accepted", |r| {
             r.incarnation != first && r.generation.is_some()
         })
         .await;
-    world.leader.hears_phase(R1, Phase::Ready).await;
+    world.leader.wait_for_phase(R1, Phase::Ready).await;
     assert_eq!(world.engine.lock().list(), before);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_removed_node_stops_its_replicas_and_stops_syncing() {
     let world = World::with_r1().await;
-    world.leader.treats_nodes_as(PeerStatus::Removed);
+    world.leader.set_peer_status(PeerStatus::Removed);
     wait::until_async("the replicas to stop", async || {
         world.engine.lock().list().is_empty()
     })
     .await;
-    world.leader.treats_nodes_as(PeerStatus::Member);
-    let before = world.leader.heard.lock().len();
+    world.leader.set_peer_status(PeerStatus::Member);
+    let before = world.leader.requests.lock().len();
     sleep(Duration::from_millis(1_500)).await;
-    assert_eq!(world.leader.heard.lock().len(), before, "it has left");
+    assert_eq!(
+        world.leader.requests.lock().len(),
+        before,
+        "a removed node should not sync"
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_non_member_cannot_make_a_node_leave() {
-    let (world, liar) = World::with_r1_and_another_controller().await;
+    let (world, non_member) = World::with_r1_and_another_controller().await;
     // This controller was itself removed, but still has its certificate.
-    liar.treats_nodes_as(PeerStatus::Removed);
+    non_member.set_peer_status(PeerStatus::Removed);
     // Makes the node try other controllers.
-    world.leader.steps_down();
+    world.leader.step_down();
     sleep(Duration::from_secs(3)).await;
     assert_eq!(world.engine.lock().list().len(), 1);
     world.leader.order(3, &[R1]);
     world
         .leader
-        .hears("it still takes orders", |request| {
+        .wait_for_request("the new orders are accepted", |request| {
             request.generation == Some(Generation { epoch: 1, number: 3 })
         })
         .await;
@@ -327,10 +349,10 @@ async fn a_non_member_cannot_make_a_node_leave() {
 async fn route_changes_apply_in_order_and_a_gap_requests_all_routes() {
     let world = World::with_r1().await;
     let revision = |number| Generation { epoch: 1, number };
-    for (since, number, then) in [(2, 3, Some(revision(3))), (7, 8, None)] {
-        let known = world.leader.heard.lock().len();
-        world.leader.answer.send_modify(|answer| {
-            if let SyncAnswer::Orders(orders) = answer {
+    for (since, number, expected) in [(2, 3, Some(revision(3))), (7, 8, None)] {
+        let skip = world.leader.requests.lock().len();
+        world.leader.response.send_modify(|response| {
+            if let SyncResponse::Orders(orders) = response {
                 (orders.generation, orders.routes) = (revision(number), None);
                 orders.route_changes = Some(api::leader::sync::RouteChanges {
                     since: revision(since),
@@ -341,13 +363,15 @@ async fn route_changes_apply_in_order_and_a_gap_requests_all_routes() {
         });
         world
             .leader
-            .hears_after(known, "the changes are handled", |request| request.routes == then)
+            .wait_for_request_after(skip, "the changes are handled", |request| {
+                request.routes == expected
+            })
             .await;
         assert_eq!(world.gateway.routes().revision, revision(3));
     }
-    let heard = world.leader.heard.lock();
+    let requests = world.leader.requests.lock();
     assert!(
-        heard.iter().all(|(_, request)| !request.brief),
+        requests.iter().all(|(_, request)| !request.brief),
         "this leader does not accept brief requests"
     );
 }

@@ -23,7 +23,7 @@ pub(crate) const KIT: &str = include_str!("kit_handler.py");
 pub(crate) const KIT_SETTINGS: &str = r#","limits":{"memory":"128Mi"},"envVars":{"exec_timeout":"5m"}"#;
 
 /// The response of [`KIT`].
-pub(crate) const KIT_ANSWER: &[u8] = b"the kit works";
+pub(crate) const KIT_RESPONSE: &[u8] = b"the kit works";
 
 /// Uses features that the built-in shell lacks, and echoes the request.
 const SHELL: &str = r#"
@@ -58,7 +58,7 @@ pub(crate) fn write_with(sources: &Path, function: &str, python: &str) {
 }
 
 /// Returns the expected response from Python, which finds certificates if this machine has them.
-pub(crate) fn python_answer() -> Vec<u8> {
+pub(crate) fn python_response() -> Vec<u8> {
     let certificates = Path::new("/etc/ssl/certs/ca-certificates.crt");
     format!("[2, {}]", certificates.exists()).into_bytes()
 }

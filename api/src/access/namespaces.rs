@@ -89,19 +89,19 @@ impl Egress {
     pub fn covers(&self, network: Network) -> bool {
         let is_local = || LOCAL_NETWORKS.iter().any(|local| local.contains(network));
         // Devices on a home network may have public IPv6 addresses.
-        let is_elsewhere = || {
+        let is_public = || {
             let overlaps = |local: &Network| local.contains(network) || network.contains(*local);
             network.first.is_ipv4() && !LOCAL_NETWORKS.iter().any(overlaps)
         };
         self.is_all()
             || self.networks.iter().any(|own| own.contains(network))
             || (self.lan && is_local())
-            || (self.internet && is_elsewhere())
+            || (self.internet && is_public())
     }
 
     /// Returns the union.
     #[must_use]
-    pub fn either(&self, other: &Self) -> Self {
+    pub fn union(&self, other: &Self) -> Self {
         Self {
             internet: self.internet || other.internet,
             lan: self.lan || other.lan,
@@ -111,7 +111,7 @@ impl Egress {
 
     /// Returns the intersection.
     #[must_use]
-    pub fn both(&self, other: &Self) -> Self {
+    pub fn intersection(&self, other: &Self) -> Self {
         let own = self.networks.iter().filter(|network| other.covers(**network));
         let others = other.networks.iter().filter(|network| self.covers(**network));
         Self {
@@ -160,7 +160,7 @@ impl FromStr for Egress {
 impl fmt::Display for Egress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let words = [(self.internet, "internet"), (self.lan, "lan")];
-        let words = words.into_iter().filter(|(is_in, _)| *is_in);
+        let words = words.into_iter().filter(|(is_allowed, _)| *is_allowed);
         let words = words.map(|(_, word)| word.to_owned());
         let all: Vec<_> = words
             .chain(self.networks.iter().map(Network::to_string))
@@ -226,20 +226,20 @@ impl Network {
     pub fn contains(self, other: Self) -> bool {
         self.first.is_ipv4() == other.first.is_ipv4()
             && self.length <= other.length
-            && first(other.first, self.length) == self.first
+            && network_address(other.first, self.length) == self.first
     }
 }
 
 /// Creates a network that contains a single address.
 impl From<IpAddr> for Network {
     fn from(first: IpAddr) -> Self {
-        let length = longest(first);
+        let length = max_prefix_length(first);
         Self { first, length }
     }
 }
 
 /// Masks `address` to a prefix of `length` bits.
-fn first(address: IpAddr, length: u8) -> IpAddr {
+fn network_address(address: IpAddr, length: u8) -> IpAddr {
     match address {
         IpAddr::V4(address) => {
             let mask = u32::MAX.checked_shl(32 - u32::from(length)).unwrap_or(0);
@@ -252,7 +252,7 @@ fn first(address: IpAddr, length: u8) -> IpAddr {
     }
 }
 
-fn longest(address: IpAddr) -> u8 {
+fn max_prefix_length(address: IpAddr) -> u8 {
     if address.is_ipv4() { 32 } else { 128 }
 }
 
@@ -260,17 +260,17 @@ impl FromStr for Network {
     type Err = EgressError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let refuse = || EgressError(text.chars().take(64).collect());
+        let invalid = || EgressError(text.chars().take(64).collect());
         let (address, length) = match text.split_once('/') {
             Some((address, length)) => (address, Some(length)),
             None => (text, None),
         };
-        let address: IpAddr = address.parse().map_err(|_| refuse())?;
-        let length = length.map_or(Ok(longest(address)), str::parse);
-        let length = length.ok().filter(|length| *length <= longest(address));
-        let length = length.ok_or_else(refuse)?;
+        let address: IpAddr = address.parse().map_err(|_| invalid())?;
+        let length = length.map_or(Ok(max_prefix_length(address)), str::parse);
+        let length = length.ok().filter(|length| *length <= max_prefix_length(address));
+        let length = length.ok_or_else(invalid)?;
         Ok(Self {
-            first: first(address, length),
+            first: network_address(address, length),
             length,
         })
     }
@@ -278,7 +278,7 @@ impl FromStr for Network {
 
 impl fmt::Display for Network {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.length == longest(self.first) {
+        if self.length == max_prefix_length(self.first) {
             write!(f, "{}", self.first)
         } else {
             write!(f, "{}/{}", self.first, self.length)
@@ -299,15 +299,15 @@ mod tests {
         assert_eq!(egress("none"), Egress::default());
         assert_eq!(egress("internet"), Egress::INTERNET);
         assert_eq!(egress("lan, internet"), Egress::ALL);
-        for (written, shown) in [
+        for (input, expected) in [
             ("none", "none"),
             (" 192.168.1.20 ,lan", "lan,192.168.1.20"),
             ("10.0.0.7/24", "10.0.0.0/24"),
             ("0.0.0.0/0", "0.0.0.0/0"),
             ("fd00::1/8,::1", "::1,fd00::/8"),
         ] {
-            assert_eq!(egress(written).to_string(), shown);
-            assert_eq!(egress(shown), egress(written));
+            assert_eq!(egress(input).to_string(), expected);
+            assert_eq!(egress(expected), egress(input));
         }
         assert_eq!(serde_json::to_string(&Egress::ALL).unwrap(), r#""internet,lan""#);
     }
@@ -331,7 +331,7 @@ mod tests {
 
     #[test]
     fn egress_allows_only_its_subsets() {
-        for (allowed, asked) in [
+        for (allowed, requested) in [
             ("none", "none"),
             ("internet", "none"),
             ("internet,lan", "internet"),
@@ -340,9 +340,12 @@ mod tests {
             ("10.0.0.0/24", "10.0.0.7,10.0.0.8/29"),
             ("internet", "1.1.1.1"),
         ] {
-            assert!(egress(allowed).allows(&egress(asked)), "{allowed}: {asked}");
+            assert!(
+                egress(allowed).allows(&egress(requested)),
+                "{allowed}: {requested}"
+            );
         }
-        for (allowed, asked) in [
+        for (allowed, requested) in [
             ("none", "internet"),
             ("internet", "lan"),
             ("internet", "192.168.1.20"),
@@ -353,7 +356,10 @@ mod tests {
             ("10.0.0.7", "10.0.0.0/24"),
             ("10.0.0.0/24", "lan"),
         ] {
-            assert!(!egress(allowed).allows(&egress(asked)), "{allowed}: {asked}");
+            assert!(
+                !egress(allowed).allows(&egress(requested)),
+                "{allowed}: {requested}"
+            );
         }
     }
 
@@ -366,9 +372,9 @@ mod tests {
             ("10.0.0.0/8", "10.0.0.7", "10.0.0.7", "10.0.0.0/8,10.0.0.7"),
         ] {
             let (one, other) = (egress(one), egress(other));
-            assert_eq!(one.both(&other), egress(both));
-            assert_eq!(other.both(&one), egress(both));
-            assert_eq!(one.either(&other), egress(either));
+            assert_eq!(one.intersection(&other), egress(both));
+            assert_eq!(other.intersection(&one), egress(both));
+            assert_eq!(one.union(&other), egress(either));
         }
     }
 }

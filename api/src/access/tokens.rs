@@ -22,7 +22,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_is_told_from_a_password() {
+    fn tokens_are_distinguished_from_passwords() {
         let token = token(&"x".repeat(TOKEN_LENGTH));
         assert!(is_token(&token) && !is_token(&token[1..]) && !is_token(&token[..50]));
         assert!(!is_token("bramble_is_a_fine_password"));

@@ -149,7 +149,7 @@ pub struct Port {
 }
 
 /// The ports that a node's own system may use: SSH, the portal, other nodes, metrics, DHCP, mDNS and LLMNR.
-const SYSTEM: [(u16, Protocol); 10] = [
+const SYSTEM_PORTS: [(u16, Protocol); 10] = [
     (22, Protocol::Tcp),
     (80, Protocol::Tcp),
     (443, Protocol::Tcp),
@@ -165,7 +165,7 @@ const SYSTEM: [(u16, Protocol); 10] = [
 impl Port {
     /// Whether the port is reserved for the system on every bramble, so apps cannot publish it.
     pub fn is_reserved(self) -> bool {
-        SYSTEM.contains(&(self.published, self.protocol))
+        SYSTEM_PORTS.contains(&(self.published, self.protocol))
     }
 
     /// Returns the error for a port that the nodes need.

@@ -174,14 +174,14 @@ pub struct Disk {
 /// The leader's response to a [`Report`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Answer {
+pub struct AppSyncResponse {
     /// Identifies the current orders.
     pub digest: String,
     /// The orders, unless the node has them already.
     pub orders: Option<Orders>,
 }
 
-impl Versioned for Answer {
+impl Versioned for AppSyncResponse {
     const NAME: &'static str = "app orders";
     const VERSION: u32 = 1;
 }

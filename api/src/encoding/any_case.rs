@@ -16,12 +16,12 @@ use serde_json::{Error, Value};
 /// # Errors
 /// Fails in the same cases as `serde_json`.
 pub fn from_slice<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Error> {
-    let marked = text::marked(bytes);
+    let marked = text::decode_with_bom(bytes);
     let text = marked.as_deref().map_or_else(|| str::from_utf8(bytes), Ok);
     let text = text.map_err(|_| Error::custom("the text is not valid UTF-8"))?;
-    let read = T::deserialize(AnyCase(serde_json::from_str(text)?));
+    let result = T::deserialize(AnyCase(serde_json::from_str(text)?));
     // Parsing the original text again gives the position of the error.
-    read.map_err(|error| serde_json::from_str::<T>(text).err().unwrap_or(error))
+    result.map_err(|error| serde_json::from_str::<T>(text).err().unwrap_or(error))
 }
 
 struct AnyCase(Value);
@@ -71,11 +71,11 @@ impl<'de> Deserializer<'de> for AnyCase {
         let (exact, other): (Vec<_>, Vec<_>) = entries
             .into_iter()
             .partition(|(key, _)| fields.contains(&key.as_str()));
-        let spelt = |(key, value): (String, Value)| {
+        let normalise_key = |(key, value): (String, Value)| {
             let field = fields.iter().find(|field| field.eq_ignore_ascii_case(&key));
             (field.map_or(key, |field| (*field).to_owned()), AnyCase(value))
         };
-        let entries: BTreeMap<_, _> = other.into_iter().chain(exact).map(spelt).collect();
+        let entries: BTreeMap<_, _> = other.into_iter().chain(exact).map(normalise_key).collect();
         visitor.visit_map(MapDeserializer::new(entries.into_iter()))
     }
 
@@ -121,11 +121,11 @@ mod tests {
 
     #[test]
     fn field_names_ignore_case_and_map_keys_are_preserved() {
-        let clean = r#"{"service":"hello","image":"x","envProcess":"cat","envVars":{"Greeting":"hi"},"limits":{"memory":"64Mi"}}"#;
-        let other = r#"{"Service":"hello","IMAGE":"x","EnvProcess":"cat","EnvVars":{"Greeting":"hi"},"Limits":{"Memory":"64Mi"}}"#;
-        assert_eq!(read(other), read(clean));
-        assert_eq!(read(&format!("\u{feff}{other}")), read(clean));
-        assert_eq!(read(clean).env_vars.unwrap()["Greeting"], "hi");
+        let canonical = r#"{"service":"hello","image":"x","envProcess":"cat","envVars":{"Greeting":"hi"},"limits":{"memory":"64Mi"}}"#;
+        let mixed_case = r#"{"Service":"hello","IMAGE":"x","EnvProcess":"cat","EnvVars":{"Greeting":"hi"},"Limits":{"Memory":"64Mi"}}"#;
+        assert_eq!(read(mixed_case), read(canonical));
+        assert_eq!(read(&format!("\u{feff}{mixed_case}")), read(canonical));
+        assert_eq!(read(canonical).env_vars.unwrap()["Greeting"], "hi");
     }
 
     #[test]

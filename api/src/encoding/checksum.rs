@@ -6,17 +6,17 @@
 //! JSON values carry their checksum in the envelope instead ([`crate::encoding::versioned::encode_checked`]).
 
 /// The prefix of the checksum line.
-const BEGIN: &str = "# crc32 ";
+const PREFIX: &str = "# crc32 ";
 
 /// Prepends a checksum line to `text`.
 pub fn add(text: &str) -> String {
-    format!("{BEGIN}{:08x}\n{text}", crc32fast::hash(text.as_bytes()))
+    format!("{PREFIX}{:08x}\n{text}", crc32fast::hash(text.as_bytes()))
 }
 
 /// Returns the text of a file written by [`add`], or `None` if the checksum does not match. Files from older versions
 /// have no checksum and are returned unchanged.
 pub fn check(file: &str) -> Option<&str> {
-    let Some(rest) = file.strip_prefix(BEGIN) else {
+    let Some(rest) = file.strip_prefix(PREFIX) else {
         return Some(file);
     };
     let (sum, text) = rest.split_once('\n')?;
@@ -47,7 +47,10 @@ mod tests {
         }
         for length in 0..file.len() {
             let text = check(&file[..length]);
-            assert!(text.is_none_or(|text| BEGIN.starts_with(text)), "cut at {length}");
+            assert!(
+                text.is_none_or(|text| PREFIX.starts_with(text)),
+                "cut at {length}"
+            );
         }
     }
 }

@@ -25,7 +25,7 @@ use serde::{
 use serde_json::Value;
 
 /// The maximum number of distinct values to drop from one message.
-const MOST_UNREADABLE: usize = 64;
+const MAX_UNREADABLE: usize = 64;
 
 /// Deserialises `text`, skipping unknown values. If the remainder is incomplete, returns the error for the first of
 /// them.
@@ -39,14 +39,14 @@ pub(crate) fn from_str<T: DeserializeOwned>(text: &str) -> Result<T, serde_json:
     };
     // A value's expected type is known only after reading everything before it. So remove each unreadable value and
     // start again.
-    for _ in 0..MOST_UNREADABLE {
+    for _ in 0..MAX_UNREADABLE {
         match T::deserialize(Reader(&json)) {
             Ok(value) => return Ok(value),
             Err(Unreadable {
                 path,
-                is_placed: true,
+                is_located: true,
                 ..
-            }) => leave_out(&mut json, &path),
+            }) => drop_unreadable(&mut json, &path),
             Err(_) => break,
         }
     }
@@ -70,7 +70,7 @@ struct Unreadable {
     /// Whether the value is probably from another version, rather than malformed.
     is_unknown: bool,
     /// Whether `path` leads to a value that can be dropped. If not, `path` is empty.
-    is_placed: bool,
+    is_located: bool,
     /// The path to the value, innermost step first.
     path: Vec<Step>,
 }
@@ -79,15 +79,15 @@ impl Unreadable {
     const fn new(is_unknown: bool) -> Self {
         Self {
             is_unknown,
-            is_placed: false,
+            is_located: false,
             path: Vec::new(),
         }
     }
 
     /// Adds the step from the containing value. `is_optional` is whether that value is valid without this part.
-    fn within(mut self, step: Step, can_go: bool) -> Self {
-        if self.is_placed || can_go {
-            self.is_placed = true;
+    fn within(mut self, step: Step, is_optional: bool) -> Self {
+        if self.is_located || is_optional {
+            self.is_located = true;
             self.path.push(step);
         }
         self
@@ -124,7 +124,7 @@ impl From<serde_json::Error> for Unreadable {
 
 /// Removes the value at `path`, and equal values at the same position in sibling items and entries. If one replica has
 /// an unknown phase, others probably have it too.
-fn leave_out(json: &mut Value, path: &[Step]) {
+fn drop_unreadable(json: &mut Value, path: &[Step]) {
     let mut unreadable = &*json;
     for step in path.iter().rev() {
         let part = match step {
@@ -245,7 +245,7 @@ impl<'de> Deserializer<'de> for Reader<'de> {
             // This cannot be a variant that this version knows.
             _ => return Err(Unreadable::new(true)),
         };
-        visitor.visit_enum(Choice { name, content })
+        visitor.visit_enum(EnumVariant { name, content })
     }
 
     forward_to_deserialize_any! {
@@ -258,14 +258,14 @@ impl<'de> Deserializer<'de> for Reader<'de> {
 struct Items<'de> {
     items: std::iter::Enumerate<std::slice::Iter<'de, Value>>,
     /// Whether items may be dropped. True for lists, false for tuples.
-    can_go: bool,
+    can_drop: bool,
 }
 
 impl<'de> Items<'de> {
-    fn new(items: &'de [Value], can_go: bool) -> Self {
+    fn new(items: &'de [Value], can_drop: bool) -> Self {
         Self {
             items: items.iter().enumerate(),
-            can_go,
+            can_drop,
         }
     }
 }
@@ -280,9 +280,10 @@ impl<'de> SeqAccess<'de> for Items<'de> {
         let Some((index, item)) = self.items.next() else {
             return Ok(None);
         };
-        let read = seed.deserialize(Reader(item));
-        read.map(Some)
-            .map_err(|error| error.within(Step::Item(index), self.can_go))
+        let result = seed.deserialize(Reader(item));
+        result
+            .map(Some)
+            .map_err(|error| error.within(Step::Item(index), self.can_drop))
     }
 }
 
@@ -311,8 +312,9 @@ impl<'de> MapAccess<'de> for Entries<'de> {
             return Ok(None);
         };
         self.value = (name, value);
-        let read = seed.deserialize(Name(name, &mut self.is_map));
-        read.map(Some)
+        let result = seed.deserialize(Name(name, &mut self.is_map));
+        result
+            .map(Some)
             .map_err(|error| error.within(Step::Field(name.clone()), self.is_map))
     }
 
@@ -329,7 +331,7 @@ impl<'de> MapAccess<'de> for Entries<'de> {
     }
 }
 
-/// The name of a field or an entry. Those of entries may stand for numbers. It also borrows [`Entries::is_map`].
+/// A field name or map key, which may represent a number. It also borrows [`Entries::is_map`].
 struct Name<'de, 'a>(&'de str, &'a mut bool);
 
 macro_rules! numbers {
@@ -372,7 +374,7 @@ impl<'de> Deserializer<'de> for Name<'de, '_> {
         _: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Unreadable> {
-        visitor.visit_enum(Choice {
+        visitor.visit_enum(EnumVariant {
             name: self.0,
             content: &Value::Null,
         })
@@ -385,18 +387,18 @@ impl<'de> Deserializer<'de> for Name<'de, '_> {
 }
 
 /// A variant and its content.
-struct Choice<'de> {
+struct EnumVariant<'de> {
     name: &'de str,
     content: &'de Value,
 }
 
-impl Choice<'_> {
+impl EnumVariant<'_> {
     fn within(&self, error: Unreadable) -> Unreadable {
         error.within(Step::Field(self.name.to_owned()), false)
     }
 }
 
-impl<'de> EnumAccess<'de> for Choice<'de> {
+impl<'de> EnumAccess<'de> for EnumVariant<'de> {
     type Error = Unreadable;
     type Variant = Self;
 
@@ -406,7 +408,7 @@ impl<'de> EnumAccess<'de> for Choice<'de> {
     }
 }
 
-impl<'de> VariantAccess<'de> for Choice<'de> {
+impl<'de> VariantAccess<'de> for EnumVariant<'de> {
     type Error = Unreadable;
 
     fn unit_variant(self) -> Result<(), Unreadable> {
@@ -497,13 +499,13 @@ mod tests {
     #[test]
     fn known_values_are_deserialised_normally() {
         let text = r#"{"colours":["red",{"mixed":[1,2]},{"named":{"name":"mauve"}}],"beds":{"7":[{"flower":{"petals":5}}]}}"#;
-        let read = garden(text);
+        let parsed = garden(text);
         assert_eq!(
-            read,
+            parsed,
             Garden::deserialize(Reader(&serde_json::from_str(text).unwrap())).unwrap()
         );
-        assert_eq!(read.beds[&7], [Plant::Flower(flower(5))]);
-        assert_eq!(read.colours.len(), 3);
+        assert_eq!(parsed.beds[&7], [Plant::Flower(flower(5))]);
+        assert_eq!(parsed.colours.len(), 3);
     }
 
     #[test]
@@ -512,9 +514,9 @@ mod tests {
             let text = format!(
                 r#"{{"best":{{"petals":5,"colour":{unknown},"likes":{unknown}}},"colours":["red"]}}"#
             );
-            let read = garden(&text);
+            let parsed = garden(&text);
             assert_eq!(
-                (read.best, read.colours),
+                (parsed.best, parsed.colours),
                 (Some(flower(5)), vec![Colour::Red]),
                 "{unknown}"
             );
@@ -523,28 +525,28 @@ mod tests {
 
     #[test]
     fn only_unreadable_items_and_entries_are_dropped() {
-        let read = garden(
+        let parsed = garden(
             r#"{"colours":["ultraviolet","red",{"mixed":["a lot"]},7,"ultraviolet","grey"],
                 "beds":{"1":[{"flower":{"colour":"red"}},{"flower":{"petals":5}}],"2":"wild","third":[],"4":[]}}"#,
         );
-        assert_eq!(read.colours, [Colour::Red, Colour::Grey]);
+        assert_eq!(parsed.colours, [Colour::Red, Colour::Grey]);
         assert_eq!(
-            read.beds,
+            parsed.beds,
             BTreeMap::from([(1, vec![Plant::Flower(flower(5))]), (4, vec![])])
         );
     }
 
     #[test]
     fn catch_all_variant_also_matches_variants_with_content() {
-        let read = garden(r#"{"beds":{"1":["moss",{"tree":{"height":7}}]}}"#);
-        assert_eq!(read.beds[&1], [Plant::Other, Plant::Other]);
+        let parsed = garden(r#"{"beds":{"1":["moss",{"tree":{"height":7}}]}}"#);
+        assert_eq!(parsed.beds[&1], [Plant::Other, Plant::Other]);
     }
 
     #[test]
     fn repeated_unknown_value_does_not_exhaust_the_limit() {
         let flowers = vec![r#"{"flower":{"petals":5,"colour":"ultraviolet"}}"#; 10_000].join(",");
-        let read = garden(&format!(r#"{{"beds":{{"1":[{flowers}]}}}}"#));
-        assert_eq!(read.beds[&1].len(), 10_000);
+        let parsed = garden(&format!(r#"{{"beds":{{"1":[{flowers}]}}}}"#));
+        assert_eq!(parsed.beds[&1].len(), 10_000);
     }
 
     #[test]

@@ -131,8 +131,8 @@ pub fn encode_checked<T: Versioned>(value: &T) -> Vec<u8> {
 /// [`DecodeError`] if the bytes are corrupt or of an unknown version.
 pub fn decode<T: Versioned>(bytes: &[u8]) -> Result<T, DecodeError> {
     let envelope: EnvelopeIn<'_> = serde_json::from_slice(bytes).map_err(malformed::<T>)?;
-    let is_other = |sum: u32| sum != crc32fast::hash(envelope.body.get().as_bytes());
-    if envelope.crc32.is_some_and(is_other) {
+    let is_mismatch = |sum: u32| sum != crc32fast::hash(envelope.body.get().as_bytes());
+    if envelope.crc32.is_some_and(is_mismatch) {
         return Err(malformed::<T>(serde_json::Error::custom(
             "the checksum does not match",
         )));
@@ -273,19 +273,19 @@ mod tests {
         let note = Note {
             text: "snow".to_owned(),
         };
-        for whole in [encode(&note), encode_checked(&note)] {
-            for cut in 0..whole.len() {
-                assert!(decode::<Note>(&whole[..cut]).is_err());
+        for intact in [encode(&note), encode_checked(&note)] {
+            for cut in 0..intact.len() {
+                assert!(decode::<Note>(&intact[..cut]).is_err());
             }
         }
-        let whole = encode_checked(&note);
-        assert_eq!(decode::<Note>(&whole).unwrap(), note);
-        for bit in 0..whole.len() * 8 {
-            let mut damaged = whole.clone();
+        let intact = encode_checked(&note);
+        assert_eq!(decode::<Note>(&intact).unwrap(), note);
+        for bit in 0..intact.len() * 8 {
+            let mut damaged = intact.clone();
             damaged[bit / 8] ^= 1 << (bit % 8);
-            let read = decode::<Note>(&damaged).ok();
+            let decoded = decode::<Note>(&damaged).ok();
             // If it still decodes, the damage hit the name of the checksum field and the value is intact.
-            assert!(read.is_none_or(|read| read == note), "bit {bit}");
+            assert!(decoded.is_none_or(|decoded| decoded == note), "bit {bit}");
         }
     }
 }

@@ -44,12 +44,12 @@ macro_rules! travels_as_string {
 /// A string that is not a valid hexadecimal id.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", self.message())]
-pub struct NotAnIdentity {
+pub struct InvalidHexId {
     pub(crate) text: String,
     pub(crate) digits: usize,
 }
 
-impl ToMessage for NotAnIdentity {
+impl ToMessage for InvalidHexId {
     fn message(&self) -> Message {
         message!(
             "ids.invalid-hexadecimal",
@@ -76,10 +76,10 @@ macro_rules! written_in_hexadecimal {
         }
 
         impl std::str::FromStr for $type {
-            type Err = $crate::encoding::written::NotAnIdentity;
+            type Err = $crate::encoding::written::InvalidHexId;
 
             fn from_str(text: &str) -> Result<Self, Self::Err> {
-                let refuse = || $crate::encoding::written::NotAnIdentity {
+                let refuse = || $crate::encoding::written::InvalidHexId {
                     text: text.chars().take(64).collect(),
                     digits: 2 * $bytes,
                 };

@@ -12,16 +12,16 @@ use crate::{Message, message};
 /// Returns the problem as a clause, with its line number if known.
 pub fn read<T: DeserializeOwned>(text: &str) -> Result<T, Message> {
     let describe = |error: Error| {
-        let Some(number) = error.location().map(|place| place.line()) else {
+        let Some(number) = error.location().map(|location| location.line()) else {
             return error_text(error.without_snippet());
         };
         let line = usize::try_from(number)
             .ok()
             .and_then(|number| text.lines().nth(number.checked_sub(1)?));
-        let is_parsers = matches!(error.without_snippet(), Error::ExternalMessage { .. });
+        let is_syntax_error = matches!(error.without_snippet(), Error::ExternalMessage { .. });
         // The parser mistakes some tab-indented lines for unindented ones.
         let problem = match line {
-            Some(line) if is_parsers && indentation(line).contains('\t') => tab(),
+            Some(line) if is_syntax_error && indentation(line).contains('\t') => tab_error(),
             _ => error_text(error.without_snippet()),
         };
         at_line(number, &problem)
@@ -54,7 +54,7 @@ pub(crate) fn at_line(line: impl std::fmt::Display, problem: &Message) -> Messag
     message!("yaml.at-line", "line {line}: {problem}", line, problem)
 }
 
-fn tab() -> Message {
+fn tab_error() -> Message {
     message!("yaml.tab", "tabs are not allowed here: use spaces instead")
 }
 
@@ -67,7 +67,7 @@ fn indentation(line: &str) -> &str {
 fn error_text(error: &Error) -> Message {
     match error {
         Error::ExternalMessage { source, .. } => match &**source {
-            ExternalMessageSource::Parser(error) => of_form(error.kind()),
+            ExternalMessageSource::Parser(error) => syntax_error(error.kind()),
             _ => error.to_string().into(),
         },
         Error::DuplicateMappingKey { key: Some(key), .. } => {
@@ -77,8 +77,8 @@ fn error_text(error: &Error) -> Message {
                 key
             )
         }
-        Error::Unexpected { expected, .. } if let Some(message) = of_kind(expected) => message,
-        Error::SerdeInvalidType { expected, .. } if let Some(message) = of_kind(expected) => message,
+        Error::Unexpected { expected, .. } if let Some(message) = type_error(expected) => message,
+        Error::SerdeInvalidType { expected, .. } if let Some(message) = type_error(expected) => message,
         Error::AliasError { error, .. } => error_text(error),
         Error::Budget { .. } => {
             message!(
@@ -94,7 +94,7 @@ fn error_text(error: &Error) -> Message {
 }
 
 /// Describes a value of the wrong type.
-fn of_kind(expected: &str) -> Option<Message> {
+fn type_error(expected: &str) -> Option<Message> {
     match expected {
         "sequence start" | "a sequence" => Some(message!(
             "yaml.expected-list",
@@ -113,14 +113,14 @@ fn of_kind(expected: &str) -> Option<Message> {
 }
 
 /// Describes a syntax error.
-fn of_form(kind: &ErrorKind) -> Message {
+fn syntax_error(kind: &ErrorKind) -> Message {
     use ErrorKind as Is;
     match kind {
         Is::TabNotAllowed
         | Is::TabInBlockIndentation
         | Is::TabInIndentation
         | Is::TabInPlainScalar
-        | Is::TabAtBlockScalarStart => tab(),
+        | Is::TabAtBlockScalarStart => tab_error(),
         Is::UnclosedQuotedScalar
         | Is::DocumentIndicatorInQuotedScalar
         | Is::InvalidQuotedScalarIndent
@@ -182,9 +182,9 @@ fn of_form(kind: &ErrorKind) -> Message {
 }
 
 /// Decodes a file, tolerating other encodings, code fences and curly quotes. Also returns a note for each guess.
-pub fn understood(bytes: &[u8]) -> (String, Vec<Message>) {
-    let (text, wrong) = text::decode(bytes);
-    let (text, curly) = straighten(&unfenced(text));
+pub fn decode_leniently(bytes: &[u8]) -> (String, Vec<Message>) {
+    let (text, problem) = text::decode(bytes);
+    let (text, curly) = straighten(&strip_code_fence(text));
     let curly = curly.then(|| {
         message!(
             "yaml.curly-quotes",
@@ -193,7 +193,7 @@ pub fn understood(bytes: &[u8]) -> (String, Vec<Message>) {
     });
     (
         text,
-        wrong.map(encoding_problem).into_iter().chain(curly).collect(),
+        problem.map(encoding_problem).into_iter().chain(curly).collect(),
     )
 }
 
@@ -219,7 +219,7 @@ fn encoding_problem(problem: &str) -> Message {
 }
 
 /// Strips a Markdown code fence, which is often copied from chats and manuals. Line numbers are preserved.
-fn unfenced(text: String) -> String {
+fn strip_code_fence(text: String) -> String {
     let inner = text.trim_end().strip_suffix("\n```").and_then(|fenced| {
         let (blank, rest) = fenced.split_once("```")?;
         let lines = &rest[rest.find('\n')?..];
@@ -232,11 +232,11 @@ fn unfenced(text: String) -> String {
 /// Quotes inside values and block scalars are left alone. Also returns whether anything changed.
 fn straighten(text: &str) -> (String, bool) {
     let (mut block, mut brackets) = (None, 0);
-    let mut straight = String::with_capacity(text.len());
+    let mut output = String::with_capacity(text.len());
     for line in text.split_inclusive('\n') {
         let depth = indentation(line).len();
-        if block.is_some_and(|begun| depth > begun || line.trim().is_empty()) {
-            straight += line;
+        if block.is_some_and(|block_depth| depth > block_depth || line.trim().is_empty()) {
+            output += line;
             continue;
         }
         let value = line.trim_start_matches([' ', '-']);
@@ -244,48 +244,48 @@ fn straighten(text: &str) -> (String, bool) {
             .split_once(": ")
             .map_or(value, |(_, value)| value.trim_start());
         block = value.starts_with(['|', '>']).then_some(depth);
-        straighten_line(line, &mut brackets, &mut straight);
+        straighten_line(line, &mut brackets, &mut output);
     }
-    let changed = straight != text;
-    (straight, changed)
+    let changed = output != text;
+    (output, changed)
 }
 
 /// `brackets` is the number of open flow lists and maps.
-fn straighten_line(line: &str, brackets: &mut usize, straight: &mut String) {
-    let mut value_begins = true;
+fn straighten_line(line: &str, brackets: &mut usize, output: &mut String) {
+    let mut at_value_start = true;
     let mut rest = line;
-    while let Some(letter) = rest.chars().next() {
-        let mut length = letter.len_utf8();
+    while let Some(character) = rest.chars().next() {
+        let mut length = character.len_utf8();
         let after = &rest[length..];
-        match letter {
-            '“' | '”' | '„' | '«' | '‘' | '’' | '‚' if value_begins => {
+        match character {
+            '“' | '”' | '„' | '«' | '‘' | '’' | '‚' if at_value_start => {
                 if let Some(inner) = between_curly_quotes(after, *brackets > 0) {
-                    *straight += &serde_json::Value::from(inner).to_string();
+                    *output += &serde_json::Value::from(inner).to_string();
                     // Skip the closing quote.
                     let closing = after[inner.len()..].chars().next().map_or(0, char::len_utf8);
                     rest = &after[inner.len() + closing..];
-                    value_begins = false;
+                    at_value_start = false;
                     continue;
                 }
-                value_begins = false;
+                at_value_start = false;
             }
-            '"' | '\'' if value_begins => {
-                length += after.find(letter).map_or(after.len(), |end| end + 1);
-                value_begins = false;
+            '"' | '\'' if at_value_start => {
+                length += after.find(character).map_or(after.len(), |end| end + 1);
+                at_value_start = false;
             }
-            '#' if straight.ends_with([' ', '\n']) || straight.is_empty() => length = rest.len(),
-            '[' | '{' if value_begins => *brackets += 1,
+            '#' if output.ends_with([' ', '\n']) || output.is_empty() => length = rest.len(),
+            '[' | '{' if at_value_start => *brackets += 1,
             ']' | '}' if *brackets > 0 => {
                 *brackets -= 1;
-                value_begins = false;
+                at_value_start = false;
             }
-            ',' if *brackets > 0 => value_begins = true,
-            ':' if after.starts_with([' ', '\r', '\n']) => value_begins = true,
+            ',' if *brackets > 0 => at_value_start = true,
+            ':' if after.starts_with([' ', '\r', '\n']) => at_value_start = true,
             ' ' | '\t' => {}
-            '-' if value_begins && after.starts_with(' ') => {}
-            _ => value_begins = false,
+            '-' if at_value_start && after.starts_with(' ') => {}
+            _ => at_value_start = false,
         }
-        *straight += &rest[..length];
+        *output += &rest[..length];
         rest = &rest[length..];
     }
 }
@@ -294,22 +294,22 @@ fn straighten_line(line: &str, brackets: &mut usize, straight: &mut String) {
 fn between_curly_quotes(text: &str, in_brackets: bool) -> Option<&str> {
     let (end, closing) = text
         .char_indices()
-        .find(|(_, letter)| ['“', '”', '»', '„'].contains(letter))
+        .find(|(_, character)| ['“', '”', '»', '„'].contains(character))
         .or_else(|| {
-            let mut all = text.char_indices();
-            all.rfind(|(_, letter)| ['‘', '’'].contains(letter))
+            let mut chars = text.char_indices();
+            chars.rfind(|(_, character)| ['‘', '’'].contains(character))
         })?;
     let after = text[end + closing.len_utf8()..].trim_end();
-    let ends = after.is_empty()
+    let ends_value = after.is_empty()
         || after.trim_start().starts_with('#') && after.starts_with(' ')
         || in_brackets && after.trim_start().starts_with([',', ']', '}']);
-    ends.then(|| &text[..end])
+    ends_value.then(|| &text[..end])
 }
 
 /// Formats `text` as a YAML scalar that every parser reads as a string.
 pub fn scalar(text: &str) -> String {
-    let harmless = |c: char| c.is_ascii_alphanumeric() || "_-./:=+@".contains(c);
-    let plain = text.chars().all(harmless)
+    let is_safe = |c: char| c.is_ascii_alphanumeric() || "_-./:=+@".contains(c);
+    let plain = text.chars().all(is_safe)
         && text.starts_with(|c: char| c.is_ascii_alphabetic())
         && !text.ends_with(':')
         && !["true", "false", "null", "yes", "no", "on", "off", "y", "n"]
@@ -327,7 +327,7 @@ mod tests {
 
     #[test]
     fn only_curly_quotes_around_a_whole_value_are_straightened() {
-        for (written, meant) in [
+        for (input, expected) in [
             ("fprocess: “cat”\r\n", "fprocess: \"cat\"\r\n"),
             ("  - ‘a \"b\"’\n", "  - \"a \\\"b\\\"\"\n"),
             ("zone: „DE“", "zone: \"DE\""),
@@ -337,7 +337,7 @@ mod tests {
                 "environment: {fprocess: \"cat\", a: [\"b\", 'c “d”']}\n",
             ),
         ] {
-            assert_eq!(straighten(written), (meant.to_owned(), true));
+            assert_eq!(straighten(input), (expected.to_owned(), true));
         }
         for text in [
             "says: He says “hi”\n",
@@ -354,7 +354,7 @@ mod tests {
     #[test]
     fn every_encoding_problem_has_an_id() {
         for bytes in [&b"name: hello\0"[..], b"name: caf\xc3", b"name: K\xe4se\n"] {
-            let (_, notes) = understood(bytes);
+            let (_, notes) = decode_leniently(bytes);
             assert!(matches!(&notes[..], [note] if note.id().is_some()), "{notes:?}");
         }
     }
@@ -393,14 +393,14 @@ mod tests {
         for text in ["a\n---\n", "---\na\n...\n", "a\n---\n# nothing\n---\n"] {
             assert_eq!(read::<String>(text).as_deref(), Ok("a"), "{text:?}");
         }
-        let words = read::<String>("a\n---\nb\n").unwrap_err();
-        assert!(words.contains("more than one document"), "{words}");
+        let error = read::<String>("a\n---\nb\n").unwrap_err();
+        assert!(error.contains("more than one document"), "{error}");
     }
 
     #[test]
     fn errors_include_the_line_number_and_a_fix() {
         type Lists = std::collections::BTreeMap<String, Vec<String>>;
-        for (text, line, cure) in [
+        for (text, line, hint) in [
             ("a: [x]\n\tb: [y]\n", 2, "tab"),
             ("a: [x]\n b: [y]\n", 2, "spaces"),
             ("a: [x\nb: [y]\n", 2, "close every bracket"),
@@ -412,10 +412,10 @@ mod tests {
             ("a: [x]\nb: [\"C:\\Users\"]\n", 2, "backslash"),
             ("a: [x]\nb: [@x]\n", 2, "in quotes"),
         ] {
-            let words = read::<Lists>(text).unwrap_err();
+            let error = read::<Lists>(text).unwrap_err();
             assert!(
-                words.starts_with(&format!("line {line}: ")) && words.contains(cure),
-                "{text:?}: {words}"
+                error.starts_with(&format!("line {line}: ")) && error.contains(hint),
+                "{text:?}: {error}"
             );
         }
     }

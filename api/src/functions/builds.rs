@@ -43,7 +43,7 @@ impl Versioned for BuildOrder {
 /// A progress report from the node that is building.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum BuildNews {
+pub enum BuildEvent {
     /// A line of the builder's output, at most [`MAX_LINE_BYTES`] long.
     Log(String),
     /// The build produced this image.
@@ -52,7 +52,7 @@ pub enum BuildNews {
     Failed(Message),
 }
 
-impl Versioned for BuildNews {
+impl Versioned for BuildEvent {
     const NAME: &'static str = "build status";
     const VERSION: u32 = 1;
 }
@@ -63,7 +63,7 @@ struct FailureId {
     failed_i18n: MessageId,
 }
 
-impl BuildNews {
+impl BuildEvent {
     /// Encodes one line of the response, without the line break. Unlike [`encode`], this keeps a failure's message id.
     pub fn to_line(&self) -> Vec<u8> {
         let line = encode(self);
@@ -86,7 +86,7 @@ impl BuildNews {
                 let id = serde_json::from_slice::<FailureId>(line).ok();
                 Self::Failed(Message::from_parts(reason, id.map(|id| id.failed_i18n)))
             }
-            news => news,
+            event => event,
         })
     }
 }
@@ -98,13 +98,13 @@ mod tests {
     #[test]
     fn a_failure_keeps_its_id_and_older_versions_can_read_it() {
         let reason = crate::message!("example.full", "the card is full");
-        let failed = BuildNews::Failed(reason.clone());
+        let failed = BuildEvent::Failed(reason.clone());
         let line = failed.to_line();
 
-        assert_eq!(decode::<BuildNews>(&line).unwrap(), failed);
+        assert_eq!(decode::<BuildEvent>(&line).unwrap(), failed);
         assert!(
-            matches!(BuildNews::from_line(&line), Ok(BuildNews::Failed(read)) if read.id() == reason.id())
+            matches!(BuildEvent::from_line(&line), Ok(BuildEvent::Failed(read)) if read.id() == reason.id())
         );
-        assert_eq!(BuildNews::from_line(&encode(&failed)).unwrap(), failed);
+        assert_eq!(BuildEvent::from_line(&encode(&failed)).unwrap(), failed);
     }
 }

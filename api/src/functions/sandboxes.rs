@@ -27,7 +27,7 @@ impl SandboxKind {
     /// unrestricted.
     pub fn of(spec: &FunctionSpec, egress: Option<Egress>) -> Option<Self> {
         let kind = Self {
-            runtime: Runtime::of_image(&spec.image)?,
+            runtime: Runtime::from_image(&spec.image)?,
             egress: egress.filter(|egress| !egress.is_all()).unwrap_or(Egress::ALL),
             memory: spec.memory_limit()?,
             cpu: spec.cpu_limit(),

@@ -59,15 +59,16 @@ impl ToMessage for SecretError {
 /// # Errors
 /// [`SecretError::Name`].
 pub fn check_name(name: &str) -> Result<(), SecretError> {
-    let inside = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-' || b == b'.';
-    let edge = |b: Option<&u8>| b.is_some_and(|b| b.is_ascii_lowercase() || b.is_ascii_digit());
+    let is_allowed = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-' || b == b'.';
+    let is_alphanumeric = |b: Option<&u8>| b.is_some_and(|b| b.is_ascii_lowercase() || b.is_ascii_digit());
     let bytes = name.as_bytes();
-    let good = bytes.len() <= MAX_NAME
-        && edge(bytes.first())
-        && edge(bytes.last())
-        && bytes.iter().copied().all(inside)
+    let is_valid = bytes.len() <= MAX_NAME
+        && is_alphanumeric(bytes.first())
+        && is_alphanumeric(bytes.last())
+        && bytes.iter().copied().all(is_allowed)
         && !name.contains("..");
-    good.then_some(())
+    is_valid
+        .then_some(())
         .ok_or_else(|| SecretError::Name(name.to_owned()))
 }
 
@@ -77,15 +78,15 @@ pub fn check_name(name: &str) -> Result<(), SecretError> {
 ///
 /// # Errors
 /// Any [`SecretError`] except [`SecretError::Name`].
-pub fn kept(sent: Vec<u8>) -> Result<Vec<u8>, SecretError> {
-    let value = match text::marked(&sent) {
+pub fn normalise_value(raw: Vec<u8>) -> Result<Vec<u8>, SecretError> {
+    let value = match text::decode_with_bom(&raw) {
         Some(text) => {
             let line = text.trim_end_matches(['\r', '\n']);
-            let is_line = !line.contains('\n');
-            if is_line { line.to_owned() } else { text }.into_bytes()
+            let is_single_line = !line.contains('\n');
+            if is_single_line { line.to_owned() } else { text }.into_bytes()
         }
-        None if text::is_unmarked_utf16(&sent) => return Err(SecretError::Utf16),
-        None => sent,
+        None if text::is_utf16_without_bom(&raw) => return Err(SecretError::Utf16),
+        None => raw,
     };
     match value.len() {
         _ if value.iter().all(u8::is_ascii_whitespace) => Err(SecretError::Empty),
@@ -132,12 +133,12 @@ impl Versioned for SecretsRequest {
 
 /// The secrets of one function, by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SecretsAnswer {
+pub struct SecretsResponse {
     /// The secrets with their values. Deleted ones are missing.
-    pub secrets: BTreeMap<String, OpenSecret>,
+    pub secrets: BTreeMap<String, DecryptedSecret>,
 }
 
-impl Versioned for SecretsAnswer {
+impl Versioned for SecretsResponse {
     const NAME: &'static str = "secrets answer";
     const VERSION: u32 = 1;
 }
@@ -156,21 +157,21 @@ impl Versioned for KeyRequest {
 
 /// The key that encrypts secrets.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct KeyAnswer {
+pub struct KeyResponse {
     /// Id of the key.
     pub id: String,
     /// The key.
     pub key: SecretBytes,
 }
 
-impl Versioned for KeyAnswer {
+impl Versioned for KeyResponse {
     const NAME: &'static str = "key answer";
     const VERSION: u32 = 1;
 }
 
 /// A secret's value, for a node that runs the function.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct OpenSecret {
+pub struct DecryptedSecret {
     /// The value's version, which increases with every change.
     pub version: u64,
     /// The value.
@@ -244,41 +245,44 @@ mod tests {
 
     #[test]
     fn values_are_unchanged_unless_they_have_a_byte_order_mark() {
-        let notepad = |text: &str| -> Vec<u8> {
+        let utf16_with_bom = |text: &str| -> Vec<u8> {
             let units = "\u{feff}".encode_utf16().chain(text.encode_utf16());
             units.flat_map(u16::to_le_bytes).collect()
         };
         for password in [
             "\u{feff}s3cret-k3y".as_bytes().to_vec(),
-            notepad("s3cret-k3y\r\n"),
+            utf16_with_bom("s3cret-k3y\r\n"),
         ] {
-            assert_eq!(kept(password).unwrap(), b"s3cret-k3y");
+            assert_eq!(normalise_value(password).unwrap(), b"s3cret-k3y");
         }
         let key = [0x30, 0x82, 0x04, 0xa4, 0xff, 0xfe, 0x0a];
         let random = b"\xff\xfe\x8c\x11\x93\x70\x0d\x62\x27\x48\xf1\x05\x3a\x9e\x61\x33";
         for bytes in [&key[..], random, b" s3cret\n", b"\0"] {
-            assert_eq!(kept(bytes.to_vec()).unwrap(), bytes);
+            assert_eq!(normalise_value(bytes.to_vec()).unwrap(), bytes);
         }
-        for nothing in ["", "\n", "\u{feff}\n"] {
-            assert_eq!(kept(nothing.into()), Err(SecretError::Empty));
+        for blank in ["", "\n", "\u{feff}\n"] {
+            assert_eq!(normalise_value(blank.into()), Err(SecretError::Empty));
         }
-        let unmarked = notepad("s3cret-k3y")[2..].to_vec();
-        assert_eq!(kept(unmarked), Err(SecretError::Utf16));
+        let unmarked = utf16_with_bom("s3cret-k3y")[2..].to_vec();
+        assert_eq!(normalise_value(unmarked), Err(SecretError::Utf16));
         let lines = "-----BEGIN KEY-----\nabc\n-----END KEY-----\n";
-        for saved in [notepad(lines), format!("\u{feff}{lines}").into_bytes()] {
-            assert_eq!(kept(saved).unwrap(), lines.as_bytes());
+        for saved in [utf16_with_bom(lines), format!("\u{feff}{lines}").into_bytes()] {
+            assert_eq!(normalise_value(saved).unwrap(), lines.as_bytes());
         }
-        assert_eq!(kept(vec![b'x'; MAX_SECRET_BYTES + 1]), Err(SecretError::TooLong));
+        assert_eq!(
+            normalise_value(vec![b'x'; MAX_SECRET_BYTES + 1]),
+            Err(SecretError::TooLong)
+        );
     }
 
     #[test]
     fn values_round_trip_and_are_hidden_in_debug_output() {
-        let secret = OpenSecret {
+        let secret = DecryptedSecret {
             version: 3,
             value: SecretBytes((0..=255).collect()),
         };
         let json = serde_json::to_string(&secret).unwrap();
-        assert_eq!(serde_json::from_str::<OpenSecret>(&json).unwrap(), secret);
+        assert_eq!(serde_json::from_str::<DecryptedSecret>(&json).unwrap(), secret);
         assert_eq!(format!("{:?}", SecretBytes(b"hunter2".to_vec())), "(7 bytes)");
         assert!(serde_json::from_str::<SecretBytes>("\"abc\"").is_err());
     }

@@ -191,14 +191,14 @@ impl Catalogue {
 mod tests {
     use super::*;
 
-    const TOLD: &str = r#"{"v":1,"tools":["cat"],"functions":[{"name":"env","title":"Environment",
+    const CATALOGUE: &str = r#"{"v":1,"tools":["cat"],"functions":[{"name":"env","title":"Environment",
         "sentence":"Prints it.","mode":"serializing","icon":"<svg/>","category":"machine","read_only_root":true,
         "memory":"16Mi","example":{"method":"GET"},"options":[{"name":"top","label":"Top","type":"text"}]},
         {"name":"python","title":"Python","sentence":"Runs it.","mode":"direct","hidden":true}]}"#;
 
     #[test]
     fn store_lists_visible_entries_for_every_platform() {
-        let catalogue: Catalogue = serde_json::from_str(TOLD).unwrap();
+        let catalogue: Catalogue = serde_json::from_str(CATALOGUE).unwrap();
         let store = serde_json::to_value(catalogue.store("http://bramble.local")).unwrap();
         assert_eq!(store["functions"].as_array().unwrap().len(), 1, "{store}");
         let entry = &store["functions"][0];

@@ -197,16 +197,16 @@ mod tests {
     #[test]
     fn every_template_file_is_embedded() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../functions/templates");
-        let mut there = Vec::new();
-        files_below(&root, &root, &mut there);
-        there.sort();
+        let mut on_disk = Vec::new();
+        files_below(&root, &root, &mut on_disk);
+        on_disk.sort();
         let files = TEMPLATES.iter().flat_map(|template| {
             let path = move |(path, _): &(&str, &str)| format!("{}/{path}", template.name);
             template.files.iter().map(path)
         });
-        let mut known: Vec<String> = files.collect();
-        known.sort();
-        assert_eq!(known, there);
+        let mut embedded: Vec<String> = files.collect();
+        embedded.sort();
+        assert_eq!(embedded, on_disk);
     }
 
     #[test]
@@ -278,9 +278,9 @@ mod tests {
     fn a_new_function_has_the_handler_that_its_runtime_looks_for() {
         for template in &TEMPLATES {
             let handler = template.runtime.map_or("Dockerfile", Runtime::handler);
-            let begins_with = format!("function/{handler}");
+            let handler_path = format!("function/{handler}");
             assert!(
-                template.files.iter().any(|(path, _)| *path == begins_with),
+                template.files.iter().any(|(path, _)| *path == handler_path),
                 "{}",
                 template.name
             );

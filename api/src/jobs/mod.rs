@@ -50,7 +50,7 @@ impl JobLimits {
     /// Returns a message with the valid range.
     pub fn check(self) -> Result<(), Message> {
         let time = Duration::from_secs(self.time_limit_s.into());
-        if time.is_zero() || time > crate::gateway::LONGEST {
+        if time.is_zero() || time > crate::gateway::MAX_TIMEOUT {
             return Err(message!(
                 "jobs.invalid-time-limit",
                 "the time limit for jobs must be between 1 second and 24 hours"

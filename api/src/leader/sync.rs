@@ -180,7 +180,7 @@ pub struct RejectedPeer {
     pub node: Option<NodeId>,
     /// The purpose of the connection.
     #[serde(default)]
-    pub wanted: Wanted,
+    pub wanted: PeerIntent,
     /// The reason, as a clause.
     #[serde(flatten, with = "i18n::why")]
     pub why: Message,
@@ -189,7 +189,7 @@ pub struct RejectedPeer {
 /// The purpose of a rejected connection.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Wanted {
+pub enum PeerIntent {
     /// To join the bramble.
     #[default]
     In,
@@ -208,7 +208,7 @@ pub struct ReplicaReport {
     /// The reason for the phase, or empty if none is needed.
     #[serde(flatten, with = "i18n::reason::or_empty")]
     pub reason: Message,
-    /// How often it was restarted after it died.
+    /// The number of restarts after a crash.
     #[serde(default)]
     pub restarts: u32,
     /// The replica's HTTP address, as seen from its own node.
@@ -329,7 +329,7 @@ impl FunctionCounters {
     clippy::large_enum_variant,
     reason = "one is made at a time, and sent at once; on 32 bits it is no large one"
 )]
-pub enum SyncAnswer {
+pub enum SyncResponse {
     /// The leader's orders.
     Orders(Orders),
     /// The responding node is not the leader.
@@ -341,7 +341,7 @@ pub enum SyncAnswer {
     NotAdmitted,
 }
 
-impl Versioned for SyncAnswer {
+impl Versioned for SyncResponse {
     const NAME: &'static str = "sync answer";
     const VERSION: u32 = 1;
 }

@@ -15,7 +15,7 @@ use crate::{
 
 /// The number of a node's processes that are recorded separately. A report from a process that has exited may still be
 /// in flight, and incarnations have no order. Reports live for seconds, so none arrives three restarts late.
-const PROCESSES_KEPT: usize = 3;
+const MAX_PROCESSES: usize = 3;
 
 /// The placeholder incarnation for the sum of a node's older processes.
 const EARLIER: u64 = 0;
@@ -46,12 +46,12 @@ pub struct FunctionTotals {
     /// Invocations that are no longer attributed to a node. Earlier releases fold old per-node counts into this.
     pub base: u64,
     /// The counts of each node's latest processes, the newest last.
-    pub nodes: BTreeMap<NodeId, Vec<Counted>>,
+    pub nodes: BTreeMap<NodeId, Vec<ProcessCount>>,
 }
 
 /// The invocation count of one process on a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Counted {
+pub struct ProcessCount {
     /// Identifies the process. 0 stands for the sum of all older processes.
     pub incarnation: u64,
     /// Number of invocations finished since the process started.
@@ -66,8 +66,8 @@ impl FunctionTotals {
 
     /// Returns the total number of invocations.
     pub fn total(&self) -> u64 {
-        let counted = self.nodes.values().flatten();
-        counted.fold(self.base, |sum, counted| sum.saturating_add(counted.total))
+        let process = self.nodes.values().flatten();
+        process.fold(self.base, |sum, process| sum.saturating_add(process.total))
     }
 
     /// Merges the count of the process `incarnation` of `node`. A total only grows, so an older report of the same
@@ -78,57 +78,57 @@ impl FunctionTotals {
         }
         let processes = self.nodes.entry(node).or_default();
         match find(processes, incarnation) {
-            Some(counted) => counted.total = counted.total.max(total),
-            None => processes.push(Counted { incarnation, total }),
+            Some(process) => process.total = process.total.max(total),
+            None => processes.push(ProcessCount { incarnation, total }),
         }
-        shorten(processes);
+        compact(processes);
     }
 
     /// Merges totals that another node has received, now or earlier.
-    pub fn join(&mut self, heard: &Self) {
+    pub fn merge(&mut self, other: &Self) {
         // The side with the larger sum of older processes is more recent.
-        let mut older = heard.nodes.clone();
-        let same_base = heard.base == self.base;
-        if heard.base > self.base {
-            self.base = heard.base;
+        let mut older = other.nodes.clone();
+        let same_base = other.base == self.base;
+        if other.base > self.base {
+            self.base = other.base;
             std::mem::swap(&mut self.nodes, &mut older);
         }
         for (node, mut processes) in older {
-            let ours = self.nodes.entry(node).or_default();
-            let same = same_base && earlier(&processes) == earlier(ours);
-            if same_base && earlier(&processes) > earlier(ours) {
-                std::mem::swap(ours, &mut processes);
+            let merged = self.nodes.entry(node).or_default();
+            let same_sum = same_base && earlier_total(&processes) == earlier_total(merged);
+            if same_base && earlier_total(&processes) > earlier_total(merged) {
+                std::mem::swap(merged, &mut processes);
             }
-            let first = usize::from(earlier(ours) > 0);
-            for counted in processes.into_iter().rev() {
-                match find(ours, counted.incarnation) {
-                    Some(known) => known.total = known.total.max(counted.total),
-                    None if same => ours.insert(first, counted),
+            let first = usize::from(earlier_total(merged) > 0);
+            for process in processes.into_iter().rev() {
+                match find(merged, process.incarnation) {
+                    Some(known) => known.total = known.total.max(process.total),
+                    None if same_sum => merged.insert(first, process),
                     // Already included in the sum of older processes.
                     None => {}
                 }
             }
-            shorten(ours);
+            compact(merged);
         }
         self.nodes.retain(|_, processes| !processes.is_empty());
     }
 }
 
-fn find(processes: &mut [Counted], incarnation: u64) -> Option<&mut Counted> {
+fn find(processes: &mut [ProcessCount], incarnation: u64) -> Option<&mut ProcessCount> {
     processes
         .iter_mut()
-        .find(|counted| counted.incarnation == incarnation)
+        .find(|process| process.incarnation == incarnation)
 }
 
 /// Returns the sum for the processes that are no longer recorded separately.
-fn earlier(processes: &[Counted]) -> u64 {
+fn earlier_total(processes: &[ProcessCount]) -> u64 {
     let first = processes.first().filter(|first| first.incarnation == EARLIER);
     first.map_or(0, |first| first.total)
 }
 
 /// Folds all but the newest [`MAX_PROCESSES`] processes into one entry.
-fn shorten(processes: &mut Vec<Counted>) {
-    while processes.len() > PROCESSES_KEPT + 1 {
+fn compact(processes: &mut Vec<ProcessCount>) {
+    while processes.len() > MAX_PROCESSES + 1 {
         let second = processes.remove(1);
         let first = &mut processes[0];
         first.total = first.total.saturating_add(second.total);
@@ -143,9 +143,9 @@ mod tests {
     const PI: NodeId = NodeId::from_number(1);
     const OTHER: NodeId = NodeId::from_number(2);
 
-    fn counted(all: &[(NodeId, u64, u64)]) -> FunctionTotals {
+    fn totals_from(reports: &[(NodeId, u64, u64)]) -> FunctionTotals {
         let mut totals = FunctionTotals::default();
-        for (node, incarnation, total) in all {
+        for (node, incarnation, total) in reports {
             totals.observe(*node, *incarnation, *total);
         }
         totals
@@ -165,25 +165,25 @@ mod tests {
 
     #[test]
     fn merging_totals_never_counts_twice() {
-        let mut mine = counted(&[(PI, 1, 10), (OTHER, 7, 5)]);
-        let theirs = counted(&[(PI, 1, 8), (PI, 2, 3), (OTHER, 7, 6)]);
+        let mut local = totals_from(&[(PI, 1, 10), (OTHER, 7, 5)]);
+        let remote = totals_from(&[(PI, 1, 8), (PI, 2, 3), (OTHER, 7, 6)]);
         for _ in 0..3 {
-            mine.join(&theirs);
-            assert_eq!(mine.total(), 10 + 3 + 6);
+            local.merge(&remote);
+            assert_eq!(local.total(), 10 + 3 + 6);
         }
-        let mut other_way_round = theirs;
-        other_way_round.join(&mine);
-        assert_eq!(other_way_round.total(), 19);
+        let mut reversed = remote;
+        reversed.merge(&local);
+        assert_eq!(reversed.total(), 19);
     }
 
     #[test]
     fn compacted_processes_are_not_counted_again() {
         let early: Vec<_> = (1..=4).map(|incarnation| (PI, incarnation, 10)).collect();
         let late: Vec<_> = (1..=9).map(|incarnation| (PI, incarnation, 10)).collect();
-        let (early, late) = (counted(&early), counted(&late));
+        let (early, late) = (totals_from(&early), totals_from(&late));
         let (mut one, mut two) = (early.clone(), late.clone());
-        one.join(&late);
-        two.join(&early);
+        one.merge(&late);
+        two.merge(&early);
         assert_eq!((one.total(), two.total()), (90, 90));
         one.observe(PI, 9, 12);
         assert_eq!(one.total(), 92);
@@ -191,14 +191,14 @@ mod tests {
 
     #[test]
     fn base_from_an_earlier_release_is_not_counted_again() {
-        let old = counted(&[(PI, 1, 10), (PI, 2, 10)]);
+        let old = totals_from(&[(PI, 1, 10), (PI, 2, 10)]);
         let new = FunctionTotals {
             base: 10,
-            ..counted(&[(PI, 2, 11)])
+            ..totals_from(&[(PI, 2, 11)])
         };
         let (mut one, mut two) = (old.clone(), new.clone());
-        one.join(&new);
-        two.join(&old);
+        one.merge(&new);
+        two.merge(&old);
         assert_eq!((one.total(), two.total()), (21, 21));
     }
 }

@@ -112,7 +112,7 @@ impl Devices {
     }
 
     /// Returns the devices that are in both sets.
-    pub fn both(&self, others: &Self) -> Self {
+    pub fn intersection(&self, others: &Self) -> Self {
         Self {
             known: &self.known & &others.known,
             unknown: &self.unknown & &others.unknown,
@@ -120,7 +120,7 @@ impl Devices {
     }
 
     /// Returns the devices that are in either set.
-    pub fn either(&self, others: &Self) -> Self {
+    pub fn union(&self, others: &Self) -> Self {
         Self {
             known: &self.known | &others.known,
             unknown: &self.unknown | &others.unknown,
@@ -128,12 +128,12 @@ impl Devices {
     }
 
     /// Formats the set as a command-line argument, such as `gpio,i2c`.
-    pub fn typed(&self) -> String {
+    pub fn to_argument(&self) -> String {
         self.joined(",")
     }
 
-    fn joined(&self, between: &str) -> String {
-        self.names().collect::<Vec<_>>().join(between)
+    fn joined(&self, separator: &str) -> String {
+        self.names().collect::<Vec<_>>().join(separator)
     }
 
     fn names<'a>(&'a self) -> impl Iterator<Item = &'a str> {
@@ -142,11 +142,11 @@ impl Devices {
     }
 
     /// Parses a comma-separated list that has already been validated. Unknown names are preserved.
-    pub fn named_in(text: &str) -> Self {
-        Self::named(words(text))
+    pub fn from_list(text: &str) -> Self {
+        Self::from_names(split_list(text))
     }
 
-    fn named<'a>(names: impl Iterator<Item = &'a str>) -> Self {
+    fn from_names<'a>(names: impl Iterator<Item = &'a str>) -> Self {
         let mut devices = Self::default();
         for name in names {
             match name.parse() {
@@ -172,11 +172,11 @@ impl FromStr for Devices {
     type Err = UnknownDevice;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        words(text).map(Device::from_str).collect()
+        split_list(text).map(Device::from_str).collect()
     }
 }
 
-fn words(text: &str) -> impl Iterator<Item = &str> {
+fn split_list(text: &str) -> impl Iterator<Item = &str> {
     text.split(',').map(str::trim).filter(|word| !word.is_empty())
 }
 
@@ -210,7 +210,7 @@ impl Serialize for Devices {
 impl<'de> Deserialize<'de> for Devices {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let names = Vec::<String>::deserialize(deserializer)?;
-        Ok(Self::named(names.iter().map(String::as_str)))
+        Ok(Self::from_names(names.iter().map(String::as_str)))
     }
 }
 
@@ -222,7 +222,7 @@ mod tests {
     fn device_lists_are_parsed_and_formatted() {
         let devices: Devices = " i2c,gpio ,gpio,".parse().unwrap();
         assert_eq!(devices.to_string(), "gpio, i2c");
-        assert_eq!(devices.typed(), "gpio,i2c");
+        assert_eq!(devices.to_argument(), "gpio,i2c");
         assert!("".parse::<Devices>().unwrap().is_empty());
         assert_eq!(
             "gpio,GPU".parse::<Devices>().unwrap_err().to_string(),
@@ -239,10 +239,10 @@ mod tests {
         let offered: Devices = serde_json::from_str(json).unwrap();
         assert_eq!(serde_json::to_string(&offered).unwrap(), json);
         assert!(offered.iter().eq([Device::Gpio]));
-        let requested = Devices::named_in("teleporter");
+        let requested = Devices::from_list("teleporter");
         assert!(requested.without(&offered).is_empty());
         assert_eq!(requested.without(&Devices::all()).to_string(), "teleporter");
-        assert_eq!(offered.both(&requested), requested);
-        assert_eq!(requested.either(&"gpio".parse().unwrap()), offered);
+        assert_eq!(offered.intersection(&requested), requested);
+        assert_eq!(requested.union(&"gpio".parse().unwrap()), offered);
     }
 }

@@ -240,7 +240,7 @@ pub struct NodeVitals {
     /// Problems with the replicas and software on this node, each with its fix.
     #[serde(flatten, with = "i18n::warnings")]
     pub warnings: BTreeSet<Message>,
-    /// Readings of its sensors.
+    /// Sensor readings.
     #[serde(default, skip_serializing_if = "Sensors::is_empty")]
     pub sensors: Sensors,
     /// The machine's problems, worst first.

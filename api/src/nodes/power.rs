@@ -27,7 +27,7 @@ impl PowerAction {
     }
 
     /// Returns the action that an exit code requests, if any.
-    pub fn of_exit_code(code: i32) -> Option<Self> {
+    pub fn from_exit_code(code: i32) -> Option<Self> {
         let all = [Self::Shutdown, Self::Reboot];
         all.into_iter()
             .find(|action| i32::from(action.exit_code()) == code)

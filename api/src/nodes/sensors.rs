@@ -73,7 +73,7 @@ impl Sensors {
     }
 
     /// Whether the machine has sensors, but none that can detect a weak power supply.
-    pub fn leave_power_open(&self) -> bool {
+    pub fn lacks_voltage_sensor(&self) -> bool {
         !self.is_empty() && self.under_voltage.is_none()
     }
 }

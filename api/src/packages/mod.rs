@@ -45,11 +45,16 @@ impl PythonFacts {
     /// Returns the name under which locks list the wheels for this Python, such as `3.13-aarch64-1a2b3c4d`. Stored locks
     /// depend on it, so it must not change.
     pub fn target(&self) -> String {
-        let mut rest = Sha256::new_with_prefix(self.glibc.to_string());
+        let mut hasher = Sha256::new_with_prefix(self.glibc.to_string());
         for (name, version) in &self.kit {
-            rest.update(format!("\n{name}=={version}"));
+            hasher.update(format!("\n{name}=={version}"));
         }
-        format!("{}-{}-{}", self.version, self.machine, hex(&rest.finalize()[..4]))
+        format!(
+            "{}-{}-{}",
+            self.version,
+            self.machine,
+            hex(&hasher.finalize()[..4])
+        )
     }
 }
 
@@ -105,7 +110,7 @@ mod tests {
     fn wheel_names_are_parsed_and_paths_are_rejected() {
         let name = wheel_name("Dice_Cup-1.0+x-2-cp313-abi3-manylinux_2_17_aarch64.manylinux2014_aarch64.whl");
         assert_eq!(name, Ok(("dice-cup".to_owned(), "1.0+x")));
-        for wrong in [
+        for invalid in [
             "",
             "dice.whl",
             "dice-1.0.tar.gz",
@@ -113,7 +118,7 @@ mod tests {
             "dice-1.0-py3-none-any (1).whl",
             "-1.0-py3-none-any.whl",
         ] {
-            assert!(wheel_name(wrong).is_err(), "{wrong}");
+            assert!(wheel_name(invalid).is_err(), "{invalid}");
         }
     }
 

@@ -32,15 +32,15 @@ impl Requirements {
     /// # Errors
     /// The first line that is refused, and the reason. The message does not quote a line that may contain a password.
     pub fn parse(text: &str) -> Result<Self, Message> {
-        let mut all = BTreeSet::new();
+        let mut requirements = BTreeSet::new();
         let lines = text.trim_start_matches('\u{feff}').lines();
         for (index, line) in lines.flat_map(|line| line.split('\r')).enumerate() {
-            let written = line.split('#').next().unwrap_or_default().trim();
-            if written.is_empty() {
+            let entry = line.split('#').next().unwrap_or_default().trim();
+            if entry.is_empty() {
                 continue;
             }
-            all.insert(requirement(written).map_err(|reason| at_line(index + 1, &reason))?);
-            if all.len() > MAX_REQUIREMENTS {
+            requirements.insert(normalise_requirement(entry).map_err(|reason| at_line(index + 1, &reason))?);
+            if requirements.len() > MAX_REQUIREMENTS {
                 let reason = message!(
                     "packages.too-many-requirements",
                     "the file lists more than {limit} packages; remove some",
@@ -49,7 +49,7 @@ impl Requirements {
                 return Err(at_line(index + 1, &reason));
             }
         }
-        Ok(Self(all))
+        Ok(Self(requirements))
     }
 
     /// Returns the requirements as pip reads them.
@@ -75,20 +75,20 @@ fn at_line(line: usize, reason: &Message) -> Message {
 }
 
 /// Returns the normal form of one line.
-fn requirement(written: &str) -> Result<String, Message> {
-    if written.split_whitespace().any(|word| word.starts_with('-')) || written.ends_with(" \\") {
+fn normalise_requirement(line: &str) -> Result<String, Message> {
+    if line.split_whitespace().any(|word| word.starts_with('-')) || line.ends_with(" \\") {
         return Err(message!(
             "packages.option-refused",
             "pip options are not supported; list only package names and versions"
         ));
     }
-    if written.contains(['@', ':']) && !written.contains(":\\") {
+    if line.contains(['@', ':']) && !line.contains(":\\") {
         return Err(message!(
             "packages.url-refused",
             "URLs are not supported; use the package's name, or ask an admin to upload its wheel"
         ));
     }
-    let (package, marker) = written.split_once(';').unwrap_or((written, ""));
+    let (package, marker) = line.split_once(';').unwrap_or((line, ""));
     let is_name = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
     let (name, rest) = package.split_at(package.find(|c| !is_name(c)).unwrap_or(package.len()));
     let rest: String = rest.split_whitespace().collect();
@@ -97,7 +97,7 @@ fn requirement(written: &str) -> Result<String, Message> {
             .iter()
             .any(|end| text.to_ascii_lowercase().ends_with(end))
     };
-    if written.contains(['/', '\\']) || written.starts_with('.') || is_archive(name) || is_archive(&rest) {
+    if line.contains(['/', '\\']) || line.starts_with('.') || is_archive(name) || is_archive(&rest) {
         return Err(message!(
             "packages.path-refused",
             "files and paths are not supported; use the package's name, or ask an admin to upload its wheel"
@@ -108,7 +108,7 @@ fn requirement(written: &str) -> Result<String, Message> {
     let bracketed = versions.strip_prefix('(').and_then(|rest| rest.strip_suffix(')'));
     let versions = bracketed.unwrap_or(versions);
     let is_alphanumeric = |c: char| c.is_ascii_alphanumeric();
-    let is_valid = written.len() <= MAX_LENGTH
+    let is_valid = line.len() <= MAX_LENGTH
         && name.starts_with(is_alphanumeric)
         && name.ends_with(is_alphanumeric)
         && extras.chars().all(|c| is_name(c) || c == ',')
@@ -120,7 +120,7 @@ fn requirement(written: &str) -> Result<String, Message> {
         return Err(message!(
             "packages.requirement-invalid",
             "invalid requirement `{text}`: write one package per line, such as cowsay or cowsay==6.1",
-            text = format!("{written:.60}")
+            text = format!("{line:.60}")
         ));
     }
     let mut normal = normalised(name);

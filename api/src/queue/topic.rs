@@ -228,8 +228,8 @@ mod tests {
     fn a_prefix_is_a_topic_without_wildcards() {
         let parsed = prefixes([" garden/ ", "class/ada", "garden"]).unwrap();
         assert_eq!(Vec::from_iter(parsed), ["class/ada", "garden"]);
-        for wrong in ["", "/", "#", "a/#", "a/+", "a/#/b", "$SYS", "a\nb", "a,b"] {
-            assert!(prefixes([wrong]).is_err(), "{wrong}");
+        for invalid in ["", "/", "#", "a/#", "a/+", "a/#/b", "$SYS", "a\nb", "a,b"] {
+            assert!(prefixes([invalid]).is_err(), "{invalid}");
         }
         let many: Vec<_> = (0..=MAX_PREFIXES).map(|number| number.to_string()).collect();
         assert!(prefixes(many.iter().map(String::as_str)).is_err());

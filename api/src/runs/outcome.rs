@@ -67,27 +67,27 @@ impl RunError {
     pub const KILLED: u16 = 137;
 
     /// Returns the error of a program that exited with `code`, unless it succeeded.
-    pub fn of_exit(code: u16, failure: Option<&FailureEvent>) -> Option<Self> {
+    pub fn from_exit(code: u16, failure: Option<&FailureEvent>) -> Option<Self> {
         match (code, failure) {
             (0, _) => None,
             (Self::KILLED, _) => Some(super::killed().into()),
-            (_, Some(failure)) => Some(Self::explained(failure)),
+            (_, Some(failure)) => Some(Self::from_event(failure)),
             (_, None) => {
                 Some(message!("runs.exit-code", "the program exited with status {code}", code).into())
             }
         }
     }
 
-    fn explained(FailureEvent { headers, body }: &FailureEvent) -> Self {
-        let place = headers.get("x-function-error");
-        let place = place.and_then(|place| place.rsplit_once(':'));
-        let rest = place.and_then(|(file, line)| body.strip_prefix(&format!("{file}, line {line}: ")));
+    fn from_event(FailureEvent { headers, body }: &FailureEvent) -> Self {
+        let location = headers.get("x-function-error");
+        let location = location.and_then(|location| location.rsplit_once(':'));
+        let rest = location.and_then(|(file, line)| body.strip_prefix(&format!("{file}, line {line}: ")));
         let id = headers.get("x-function-error-i18n");
         let id = id.and_then(|id| MessageId::from_header(id.as_bytes()));
         let error = Self {
             error: Message::from_parts(rest.unwrap_or(body), id),
-            file: place.map(|(file, _)| file.to_owned()),
-            line: place.and_then(|(_, line)| line.parse().ok()),
+            file: location.map(|(file, _)| file.to_owned()),
+            line: location.and_then(|(_, line)| line.parse().ok()),
         };
         error.shortened()
     }
@@ -137,8 +137,8 @@ mod tests {
     #[test]
     fn an_error_is_separated_from_its_file_and_line() {
         let event = failure(r#"{"id": "python.memory"}"#, "dice.py, line 3: no memory.\n");
-        assert_eq!(RunError::of_exit(0, Some(&event)), None);
-        let error = RunError::of_exit(1, Some(&event)).unwrap();
+        assert_eq!(RunError::from_exit(0, Some(&event)), None);
+        let error = RunError::from_exit(1, Some(&event)).unwrap();
         assert_eq!((error.file.as_deref(), error.line), (Some("dice.py"), Some(3)));
         assert_eq!(error.error.id().unwrap().id, "python.memory");
         assert_eq!(error.sentence().error, "No memory.");
@@ -151,7 +151,7 @@ mod tests {
             format!(r#"{{"id": "{long}"}}"#),
             r#"{"id": "a", "args": {"b": {"id": "c"}}}"#.to_owned(),
         ] {
-            let error = RunError::of_exit(1, Some(&failure(&id, &long))).unwrap();
+            let error = RunError::from_exit(1, Some(&failure(&id, &long))).unwrap();
             assert_eq!(error.error.chars().count(), MAX_ERROR_CHARS);
             assert_eq!(error.error.id(), None);
         }

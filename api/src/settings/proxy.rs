@@ -66,20 +66,20 @@ impl FromStr for Proxy {
             Some(_) => return Err("the address must start with http://, which also carries HTTPS requests"),
             None => text,
         };
-        let (credentials, place) = match rest.rsplit_once('@') {
-            Some((credentials, place)) => {
+        let (credentials, host_port) = match rest.rsplit_once('@') {
+            Some((credentials, host_port)) => {
                 let (user, password) = credentials.split_once(':').unwrap_or((credentials, ""));
-                (Some((decode(user), decode(password))), place)
+                (Some((decode(user), decode(password))), host_port)
             }
             None => (None, rest),
         };
-        let place = place.trim_end_matches('/');
-        if place.contains('/') {
+        let host_port = host_port.trim_end_matches('/');
+        if host_port.contains('/') {
             return Err(
                 "the address must not have a path, and PAC files are not supported: use the proxy's host and port",
             );
         }
-        let (host, port) = place.rsplit_once(':').ok_or(INVALID)?;
+        let (host, port) = host_port.rsplit_once(':').ok_or(INVALID)?;
         let port = port.parse().ok().filter(|port| *port != 0).ok_or(INVALID)?;
         let host = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
             Some(address) if address.parse::<IpAddr>().is_ok() => address,

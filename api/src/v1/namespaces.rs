@@ -125,14 +125,14 @@ mod tests {
     #[test]
     fn quota_round_trips_with_its_units() {
         let text = r#"{"functions":5,"memory":"1Gi","cpu":"500m"}"#;
-        let typed: Quota = serde_json::from_str(text).unwrap();
-        let quota = namespaces::Quota::from(typed);
+        let parsed: Quota = serde_json::from_str(text).unwrap();
+        let quota = namespaces::Quota::from(parsed);
         assert_eq!(
             (quota.memory, quota.replicas),
             (Some(Memory::from_mib(1024)), None)
         );
         assert_eq!(serde_json::to_string(&Quota::from(quota)).unwrap(), text);
-        let wrong = serde_json::from_str::<Quota>(r#"{"memory":"lots"}"#).unwrap_err();
-        assert!(wrong.to_string().contains("such as 128Mi"), "{wrong}");
+        let error = serde_json::from_str::<Quota>(r#"{"memory":"lots"}"#).unwrap_err();
+        assert!(error.to_string().contains("such as 128Mi"), "{error}");
     }
 }

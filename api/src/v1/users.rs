@@ -177,18 +177,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_deployer_of_all_namespaces_is_told_from_one_who_stays_as_they_are() {
+    fn null_namespaces_differ_from_omitted_namespaces() {
         let read = |text: &str| crate::encoding::any_case::from_slice::<UserChange>(text.as_bytes()).unwrap();
         assert_eq!(read("{}").namespaces, None);
         assert_eq!(read(r#"{"namespaces":null}"#).namespaces, Some(None));
         let some = Some(Some(BTreeSet::from(["lab".to_owned()])));
         assert_eq!(read(r#"{"namespaces":["lab"]}"#).namespaces, some);
-        let everywhere = UserChange {
+        let all_namespaces = UserChange {
             namespaces: Some(None),
             ..UserChange::default()
         };
         assert_eq!(
-            serde_json::to_string(&everywhere).unwrap(),
+            serde_json::to_string(&all_namespaces).unwrap(),
             r#"{"namespaces":null}"#
         );
     }

@@ -8,8 +8,8 @@ use api::{
         Build, Condition, Definition, File, Files, HealthCheck, Model, Mount, MountSource, Port, Project,
         Protocol, Restart, Service, Volume,
         sync::{
-            Answer, CopyPhase, CopyReport, Disk, LogsRequest, Order, Orders, Report, Route, ServicePhase,
-            ServiceReport, ServiceRoute, Task, VolumeUsage,
+            AppSyncResponse, CopyPhase, CopyReport, Disk, LogsRequest, Order, Orders, Report, Route,
+            ServicePhase, ServiceReport, ServiceRoute, Task, VolumeUsage,
         },
     },
     encoding::versioned::{decode, encode},
@@ -89,7 +89,7 @@ fn model() -> Model {
     }
 }
 
-fn answer() -> Answer {
+fn sync_response() -> AppSyncResponse {
     let node = NodeId::from_number(2);
     let tasks = [
         Task::Run { leased: true },
@@ -125,7 +125,7 @@ fn answer() -> Answer {
         services: [("db".to_owned(), service)].into(),
     };
     orders.routes.insert("shop".to_owned(), route);
-    Answer {
+    AppSyncResponse {
         digest: "0a1b".to_owned(),
         orders: Some(orders),
     }
@@ -144,7 +144,7 @@ fn a_definition_matches_its_golden_file_and_is_not_logged() {
         model: model(),
     };
     matches_golden("app-definition", &definition);
-    assert!(!format!("{definition:?} {:?}", answer()).contains("otter"));
+    assert!(!format!("{definition:?} {:?}", sync_response()).contains("otter"));
 }
 
 #[test]
@@ -215,7 +215,7 @@ fn app_messages_match_their_golden_files() {
         blocked_ports: [PORT].into(),
     };
     matches_golden("app-report", &report);
-    matches_golden("app-answer", &answer());
+    matches_golden("app-answer", &sync_response());
     let logs = LogsRequest {
         app: "shop".to_owned(),
         service: Some("db".to_owned()),
@@ -231,19 +231,19 @@ fn orders_with_the_nodes_names_match_their_golden_file() {
         node_names: ["window".to_owned()].into(),
         ..Orders::default()
     };
-    let answer = Answer {
+    let response = AppSyncResponse {
         digest: "0a1b".to_owned(),
         orders: Some(orders),
     };
-    matches_golden("app-answer-node-names", &answer);
+    matches_golden("app-answer-node-names", &response);
 }
 
 #[test]
 fn a_copy_with_an_unknown_task_is_kept() {
-    let newer = String::from_utf8(encode(&answer()))
+    let newer = String::from_utf8(encode(&sync_response()))
         .unwrap()
         .replace(r#""discard""#, r#""shrink""#);
-    let mut expected = answer();
+    let mut expected = sync_response();
     expected
         .orders
         .as_mut()
@@ -252,5 +252,5 @@ fn a_copy_with_an_unknown_task_is_kept() {
         .get_mut(&copy(7))
         .unwrap()
         .task = Task::Keep;
-    assert_eq!(decode::<Answer>(newer.as_bytes()).unwrap(), expected);
+    assert_eq!(decode::<AppSyncResponse>(newer.as_bytes()).unwrap(), expected);
 }

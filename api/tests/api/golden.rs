@@ -12,25 +12,25 @@ use api::{
     BoardDetails, Cpu, Device, FunctionName, FunctionSpec, Generation, Memory, NodeFacts, NodeId, NodeVitals,
     ReplicaId, Timestamp,
     backup::{Footer, Header, StickReport},
-    clocks::{ClockAnswer, ClockOrder, ClockOutcome, ClockReading, ClockSource},
+    clocks::{ClockOrder, ClockOutcome, ClockReading, ClockResponse, ClockSource},
     encoding::versioned::Versioned,
     functions::{
-        builds::{BuildNews, BuildOrder},
+        builds::{BuildEvent, BuildOrder},
         images::{
-            Cleaned, CredentialsAnswer, HeldImage, Holdings, ImageFacts, ImageOrigin, ImageSource,
+            Cleaned, CredentialsResponse, HeldImage, Holdings, ImageFacts, ImageOrigin, ImageSource,
             ImageVariant, Loaded, RegistryCredentials, UsedImages,
         },
         logs::LogsRequest,
         openfaas::FunctionDeployment,
         sandboxes::{Pool, SandboxKind},
-        secrets::{KeyAnswer, KeyRequest, OpenSecret, SecretBytes, SecretsAnswer, SecretsRequest},
-        source::{Runtime, Source, SourceAnswer, SourceRequest},
+        secrets::{DecryptedSecret, KeyRequest, KeyResponse, SecretBytes, SecretsRequest, SecretsResponse},
+        source::{Runtime, Source, SourceRequest, SourceResponse},
     },
     gateway::GatewaySettings,
     leader::{
         sync::{
-            DesiredReplica, FunctionCounters, FunctionRoute, LatestRoutes, Orders, Phase, RejectedPeer,
-            ReplicaReport, ReplicaUsage, RouteChanges, Routes, SyncAnswer, SyncRequest, Wanted,
+            DesiredReplica, FunctionCounters, FunctionRoute, LatestRoutes, Orders, PeerIntent, Phase,
+            RejectedPeer, ReplicaReport, ReplicaUsage, RouteChanges, Routes, SyncRequest, SyncResponse,
         },
         totals::{FunctionTotals, Totals},
     },
@@ -231,7 +231,7 @@ fn sync_requests_match_their_golden_files() {
         rejected_peers: vec![RejectedPeer {
             from: "192.168.1.66".parse().unwrap(),
             node: Some(NodeId::from_number(9)),
-            wanted: Wanted::In,
+            wanted: PeerIntent::In,
             why: "the join key is another".into(),
         }],
         update: None,
@@ -386,7 +386,7 @@ fn sync_responses_match_their_golden_files() {
         }),
         ..orders.clone()
     };
-    matches_golden("sync-answer-orders-update", &SyncAnswer::Orders(with_update));
+    matches_golden("sync-answer-orders-update", &SyncResponse::Orders(with_update));
     let mut with_totals = orders.clone();
     with_totals.totals = totals();
     for route in with_totals
@@ -396,7 +396,7 @@ fn sync_responses_match_their_golden_files() {
     {
         route.created = Some(created());
     }
-    matches_golden("sync-answer-orders-totals", &SyncAnswer::Orders(with_totals));
+    matches_golden("sync-answer-orders-totals", &SyncResponse::Orders(with_totals));
     let mut with_devices = orders.clone();
     for replica in with_devices.desired.iter_mut().flat_map(BTreeMap::values_mut) {
         replica.devices = [Device::Gpio].into_iter().collect();
@@ -405,12 +405,12 @@ fn sync_responses_match_their_golden_files() {
     for replica in with_source.desired.iter_mut().flat_map(BTreeMap::values_mut) {
         replica.source = Some(7);
     }
-    matches_golden("sync-answer-orders-source", &SyncAnswer::Orders(with_source));
+    matches_golden("sync-answer-orders-source", &SyncResponse::Orders(with_source));
     let mut with_egress = orders.clone();
     for replica in with_egress.desired.iter_mut().flat_map(BTreeMap::values_mut) {
         replica.egress = Some("internet,192.168.1.20".parse().unwrap());
     }
-    matches_golden("sync-answer-orders-egress", &SyncAnswer::Orders(with_egress));
+    matches_golden("sync-answer-orders-egress", &SyncResponse::Orders(with_egress));
     let mut with_limits = orders.clone();
     for route in with_limits
         .routes
@@ -419,7 +419,7 @@ fn sync_responses_match_their_golden_files() {
     {
         route.limits = BTreeMap::from([(ReplicaId(3), 4)]);
     }
-    matches_golden("sync-answer-orders-limits", &SyncAnswer::Orders(with_limits));
+    matches_golden("sync-answer-orders-limits", &SyncResponse::Orders(with_limits));
     let mut with_gateway = orders.clone();
     if let Some(routes) = &mut with_gateway.routes {
         routes.gateway = GatewaySettings {
@@ -432,7 +432,7 @@ fn sync_responses_match_their_golden_files() {
             (route.limit_s, route.public) = (Some(600), true);
         }
     }
-    matches_golden("sync-answer-orders-gateway", &SyncAnswer::Orders(with_gateway));
+    matches_golden("sync-answer-orders-gateway", &SyncResponse::Orders(with_gateway));
     let with_starts = Orders {
         urgent: [ReplicaId(7)].into(),
         pools: vec![Pool {
@@ -441,21 +441,21 @@ fn sync_responses_match_their_golden_files() {
         }],
         ..orders.clone()
     };
-    matches_golden("sync-answer-orders-starts", &SyncAnswer::Orders(with_starts));
+    matches_golden("sync-answer-orders-starts", &SyncResponse::Orders(with_starts));
     let with_apps = Orders {
         app_memory: Some(Memory::from_mib(256)),
         desired: None,
         routes: None,
         ..orders.clone()
     };
-    matches_golden("sync-answer-orders-app-memory", &SyncAnswer::Orders(with_apps));
+    matches_golden("sync-answer-orders-app-memory", &SyncResponse::Orders(with_apps));
     let with_jobs = Orders {
         job_callers: [name()].into(),
         desired: None,
         routes: None,
         ..orders.clone()
     };
-    matches_golden("sync-answer-orders-jobs", &SyncAnswer::Orders(with_jobs));
+    matches_golden("sync-answer-orders-jobs", &SyncResponse::Orders(with_jobs));
     let with_changes = Orders {
         accepts_brief: true,
         brief: true,
@@ -471,26 +471,26 @@ fn sync_responses_match_their_golden_files() {
         }),
         ..orders.clone()
     };
-    matches_golden("sync-answer-orders-changes", &SyncAnswer::Orders(with_changes));
+    matches_golden("sync-answer-orders-changes", &SyncResponse::Orders(with_changes));
     let with_power = Orders {
         power: Some(PowerAction::Reboot),
         ..orders.clone()
     };
-    matches_golden("sync-answer-orders-power", &SyncAnswer::Orders(with_power));
+    matches_golden("sync-answer-orders-power", &SyncResponse::Orders(with_power));
     let mut with_names = orders.clone();
     if let Some(routes) = &mut with_names.routes {
         routes.names = BTreeMap::from([(node, "window".to_owned())]);
     }
-    matches_golden("sync-answer-orders-names", &SyncAnswer::Orders(with_names));
-    matches_golden("sync-answer-orders", &SyncAnswer::Orders(orders));
-    matches_golden("sync-answer-orders-devices", &SyncAnswer::Orders(with_devices));
+    matches_golden("sync-answer-orders-names", &SyncResponse::Orders(with_names));
+    matches_golden("sync-answer-orders", &SyncResponse::Orders(orders));
+    matches_golden("sync-answer-orders-devices", &SyncResponse::Orders(with_devices));
     matches_golden(
         "sync-answer-not-leader",
-        &SyncAnswer::NotLeader {
+        &SyncResponse::NotLeader {
             leader: Some((node, "192.168.1.20:7443".parse().unwrap())),
         },
     );
-    matches_golden("sync-answer-not-admitted", &SyncAnswer::NotAdmitted);
+    matches_golden("sync-answer-not-admitted", &SyncResponse::NotAdmitted);
 }
 
 #[test]
@@ -504,11 +504,11 @@ fn log_secret_source_and_image_messages_match_their_golden_files() {
     };
     matches_golden("logs-request", &logs);
     matches_golden("secrets-request", &SecretsRequest { function: name() });
-    let secret = OpenSecret {
+    let secret = DecryptedSecret {
         version: 7,
         value: SecretBytes(vec![0, 1, 254, 255]),
     };
-    let secrets = SecretsAnswer {
+    let secrets = SecretsResponse {
         secrets: BTreeMap::from([("api-key".to_owned(), secret)]),
     };
     matches_golden("secrets-answer", &secrets);
@@ -518,19 +518,19 @@ fn log_secret_source_and_image_messages_match_their_golden_files() {
         runtime: Runtime::Python,
         files: BTreeMap::from([("handler.py".to_owned(), text)]),
     };
-    let mut answer = SourceAnswer {
+    let mut response = SourceResponse {
         data: Default::default(),
         version: 7,
         source,
         packages: None,
     };
-    matches_golden("source-answer", &answer);
-    answer.packages = Some([("3.13-aarch64-3d914f93".to_owned(), ["ab".repeat(32)].into())].into());
-    matches_golden("source-answer-packages", &answer);
-    answer
+    matches_golden("source-answer", &response);
+    response.packages = Some([("3.13-aarch64-3d914f93".to_owned(), ["ab".repeat(32)].into())].into());
+    matches_golden("source-answer-packages", &response);
+    response
         .data
         .insert("cat.png".to_owned(), api::functions::source::DataFile::of(b"cat"));
-    matches_golden("source-answer-data", &answer);
+    matches_golden("source-answer-data", &response);
     let changes = [
         ("new.db".to_owned(), Some(vec![0, 255])),
         ("old.db".to_owned(), None),
@@ -548,7 +548,7 @@ fn log_secret_source_and_image_messages_match_their_golden_files() {
     };
     matches_golden("kept-files", &kept);
     matches_golden("key-request", &KeyRequest {});
-    let key = KeyAnswer {
+    let key = KeyResponse {
         id: "AAECAwQFBgc".to_owned(),
         key: SecretBytes(vec![1; 4]),
     };
@@ -571,7 +571,7 @@ fn log_secret_source_and_image_messages_match_their_golden_files() {
         freed_bytes: 20_000_000,
     };
     matches_golden("cleaned-images", &cleaned);
-    let credentials = CredentialsAnswer {
+    let credentials = CredentialsResponse {
         credentials: Some(RegistryCredentials {
             username: "ada".to_owned(),
             password: "p".to_owned(),
@@ -590,10 +590,13 @@ fn build_messages_match_their_golden_files() {
     matches_golden("build-order", &order);
     matches_golden(
         "build-news-log",
-        &BuildNews::Log("Step 1/2 : FROM scratch".to_owned()),
+        &BuildEvent::Log("Step 1/2 : FROM scratch".to_owned()),
     );
-    matches_golden("build-news-built", &BuildNews::Built(held()));
-    matches_golden("build-news-failed", &BuildNews::Failed("there is no room".into()));
+    matches_golden("build-news-built", &BuildEvent::Built(held()));
+    matches_golden(
+        "build-news-failed",
+        &BuildEvent::Failed("there is no room".into()),
+    );
 }
 
 #[test]
@@ -634,7 +637,7 @@ fn clock_messages_keep_their_format() {
     };
     matches_golden("clock-order", &order);
     let outcome = ClockOutcome::AlreadySet;
-    matches_golden("clock-answer", &ClockAnswer { outcome });
+    matches_golden("clock-answer", &ClockResponse { outcome });
 }
 
 #[test]

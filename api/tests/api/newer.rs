@@ -5,11 +5,11 @@
 use api::{
     encoding::versioned::DecodeError,
     functions::{
-        images::{Cleaned, CredentialsAnswer, Loaded, UsedImages},
+        images::{Cleaned, CredentialsResponse, Loaded, UsedImages},
         logs::LogsRequest,
-        secrets::{KeyAnswer, KeyRequest, SecretsAnswer, SecretsRequest},
+        secrets::{KeyRequest, KeyResponse, SecretsRequest, SecretsResponse},
     },
-    leader::sync::{SyncAnswer, SyncRequest},
+    leader::sync::{SyncRequest, SyncResponse},
     nodes::join::Announcement,
 };
 use serde_json::{Value, json};
@@ -19,7 +19,7 @@ use crate::released::{add_unknown, containers, messages, read_back, unknown_valu
 const RELEASED: &str = include_str!("../released/4e2c220.json");
 
 /// The places where an unknown value may appear, and the default that replaces it. `None` removes the field.
-const OPEN: [(&str, &str, Option<&str>); 12] = [
+const EXTENSIBLE_ENUMS: [(&str, &str, Option<&str>); 12] = [
     ("announcement", "/standing/member/role", Some("node")),
     ("loaded-images", "/images/team~1hello:1/brought", None),
     (
@@ -49,17 +49,17 @@ fn read(name: &str, message: &Value) -> Result<Value, DecodeError> {
     match name {
         "announcement" | "announcement-candidate" => read_back::<Announcement>(message),
         "cleaned-images" => read_back::<Cleaned>(message),
-        "credentials-answer" => read_back::<CredentialsAnswer>(message),
-        "key-answer" => read_back::<KeyAnswer>(message),
+        "credentials-answer" => read_back::<CredentialsResponse>(message),
+        "key-answer" => read_back::<KeyResponse>(message),
         "key-request" => read_back::<KeyRequest>(message),
         "loaded-images" => read_back::<Loaded>(message),
         "logs-request" => read_back::<LogsRequest>(message),
-        "secrets-answer" => read_back::<SecretsAnswer>(message),
+        "secrets-answer" => read_back::<SecretsResponse>(message),
         "secrets-request" => read_back::<SecretsRequest>(message),
         "used-images" => read_back::<UsedImages>(message),
-        _ if name.starts_with("sync-answer") => read_back::<SyncAnswer>(message),
+        _ if name.starts_with("sync-answer") => read_back::<SyncResponse>(message),
         _ if name.starts_with("sync-request") => read_back::<SyncRequest>(message),
-        _ => panic!("of what type is {name}?"),
+        _ => panic!("unknown message type: {name}"),
     }
 }
 
@@ -74,11 +74,11 @@ fn released_messages_round_trip() {
 fn unknown_fields_items_and_entries_change_nothing() {
     for (name, message) in messages(RELEASED) {
         let mut newer = message.clone();
-        for way in containers(&message) {
-            let container = newer.pointer_mut(&way).unwrap();
-            let is_variant = container
-                .as_object()
-                .is_some_and(|it| it.len() == 1 && it.keys().all(|key| VARIANTS.contains(&key.as_str())));
+        for pointer in containers(&message) {
+            let container = newer.pointer_mut(&pointer).unwrap();
+            let is_variant = container.as_object().is_some_and(|object| {
+                object.len() == 1 && object.keys().all(|key| VARIANTS.contains(&key.as_str()))
+            });
             if !is_variant {
                 add_unknown(container);
             }
@@ -93,19 +93,19 @@ fn unknown_fields_items_and_entries_change_nothing() {
 #[test]
 fn unknown_value_becomes_the_default_and_the_rest_is_preserved() {
     let messages = messages(RELEASED);
-    for (name, way, counts_as) in OPEN {
+    for (name, pointer, fallback) in EXTENSIBLE_ENUMS {
         let mut expected = messages[name]["body"].clone();
-        let (container, field) = way.rsplit_once('/').unwrap();
+        let (container, field) = pointer.rsplit_once('/').unwrap();
         let fields = expected.pointer_mut(container).unwrap().as_object_mut().unwrap();
-        match counts_as {
+        match fallback {
             Some(known) => fields[field] = json!(known),
             None => _ = fields.remove(field).unwrap(),
         }
         for unknown in unknown_values() {
             let mut newer = messages[name].clone();
-            *newer["body"].pointer_mut(way).unwrap() = unknown;
-            let found = read(name, &newer).unwrap_or_else(|error| panic!("{name}{way}: {error}"));
-            assert_eq!(found["body"], expected, "{name}{way}");
+            *newer["body"].pointer_mut(pointer).unwrap() = unknown;
+            let found = read(name, &newer).unwrap_or_else(|error| panic!("{name}{pointer}: {error}"));
+            assert_eq!(found["body"], expected, "{name}{pointer}");
         }
     }
 }

@@ -41,11 +41,11 @@ pub(crate) fn containers(json: &Value) -> Vec<String> {
             .collect(),
         _ => return Vec::new(),
     };
-    let within = parts.into_iter().flat_map(|(name, part)| {
+    let nested = parts.into_iter().flat_map(|(name, part)| {
         let inner = containers(part).into_iter();
-        inner.map(move |way| format!("/{name}{way}"))
+        inner.map(move |pointer| format!("/{name}{pointer}"))
     });
-    std::iter::once(String::new()).chain(within).collect()
+    std::iter::once(String::new()).chain(nested).collect()
 }
 
 /// Adds an unknown field to an object, or an item that is unlike the others to a list.

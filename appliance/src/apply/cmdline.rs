@@ -3,7 +3,7 @@
 //! Most Raspberry Pi guides say to edit `cmdline.txt` at the top of the card, but a card with system slots has one in
 //! each slot's folder.
 
-use super::Found;
+use super::CardInput;
 
 /// The files that [`ignored`] examines.
 pub(super) const NAMES: [&str; 2] = ["config.txt", "cmdline.txt"];
@@ -17,9 +17,9 @@ const IMAGER: [&str; 4] = [
 ];
 
 /// Returns a complaint if the card has system slots and a user has written options to the wrong `cmdline.txt`.
-pub(super) fn ignored(found: &Found) -> Option<String> {
+pub(super) fn ignored(input: &CardInput) -> Option<String> {
     let [config, options] =
-        NAMES.map(|name| found.files.get(name).map(|bytes| String::from_utf8_lossy(bytes)));
+        NAMES.map(|name| input.files.get(name).map(|bytes| String::from_utf8_lossy(bytes)));
     let (config, options) = (config?, options?);
     let folder = config
         .lines()
@@ -36,13 +36,13 @@ pub(super) fn ignored(found: &Found) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use crate::apply::{Found, read};
+    use crate::apply::{CardInput, read};
 
     fn complaints(config: &str, options: &str) -> Vec<String> {
         let files = [("config.txt", config), ("cmdline.txt", options)];
-        let found = Found {
+        let found = CardInput {
             files: files.map(|(name, text)| (name.to_owned(), text.into())).into(),
-            ..Found::default()
+            ..CardInput::default()
         };
         read(&found).complaints
     }

@@ -7,7 +7,7 @@ use api::{
     text,
 };
 
-use super::{Found, MOST_BYTES, SettingsFile};
+use super::{CardInput, MAX_FILE_BYTES, SettingsFile};
 
 /// Returns whether this lower-case name may belong to a renamed `bramble.toml`.
 pub(super) fn is_copy(name: &str) -> bool {
@@ -17,7 +17,7 @@ pub(super) fn is_copy(name: &str) -> bool {
 }
 
 /// Returns why a file with this lower-case name is ignored, if its owner probably meant it to hold the settings.
-pub(super) fn why_ignored(name: &str) -> Option<String> {
+pub(super) fn ignore_reason(name: &str) -> Option<String> {
     // macOS and Word keep helper files with these prefixes.
     if !name.contains("bramble") || name.starts_with(['.', '~']) || name.contains("bramble-status") {
         return None;
@@ -34,39 +34,39 @@ pub(super) fn why_ignored(name: &str) -> Option<String> {
 
 /// Returns the name of the file to read, and lists the others in `report`. A copy is used only if the `primary` file
 /// has no settings and no other copy contradicts it.
-pub(super) fn choose<'a>(found: &'a Found, own: &'a str, report: &mut SettingsFile) -> &'a str {
+pub(super) fn choose<'a>(input: &'a CardInput, primary: &'a str, report: &mut SettingsFile) -> &'a str {
     let names = || {
-        found
+        input
             .files
             .keys()
-            .chain(found.unreadable.keys())
+            .chain(input.unreadable.keys())
             .map(String::as_str)
     };
-    report.oddities.extend(names().filter_map(why_ignored));
+    report.notices.extend(names().filter_map(ignore_reason));
     let copies: Vec<&str> = names().filter(|name| is_copy(name)).collect();
     let has_settings = |name: &str| {
-        found.unreadable.contains_key(name) || found.files.get(name).is_some_and(|bytes| !is_blank(bytes))
+        input.unreadable.contains_key(name) || input.files.get(name).is_some_and(|bytes| !is_blank(bytes))
     };
-    let is_same = |one: &str, other: &str| found.files.get(one) == found.files.get(other);
+    let is_same = |one: &str, other: &str| input.files.get(one) == input.files.get(other);
     let filled: Vec<&str> = copies.iter().copied().filter(|name| has_settings(name)).collect();
     let chosen = match filled.first() {
-        _ if has_settings(own) => own,
+        _ if has_settings(primary) => primary,
         Some(first) if filled.iter().all(|name| is_same(name, first)) => first,
         Some(_) => {
-            report.doubts.push(format!(
+            report.warnings.push(format!(
                 "the card has several different settings files ({}), so none is used: rename the right \
                  one to bramble.toml and remove the others",
                 filled.join(", ")
             ));
-            return own;
+            return primary;
         }
-        None if names().any(|name| name == own) => own,
-        None => copies.first().copied().unwrap_or(own),
+        None if names().any(|name| name == primary) => primary,
+        None => copies.first().copied().unwrap_or(primary),
     };
-    let used = if chosen == own { FILE_NAME } else { chosen };
+    let used = if chosen == primary { FILE_NAME } else { chosen };
     for name in copies {
-        if chosen == own || !is_same(name, chosen) {
-            report.oddities.push(format!(
+        if chosen == primary || !is_same(name, chosen) {
+            report.notices.push(format!(
                 "{name} is ignored because {used} is used instead: move your settings there and remove \
                  the other file"
             ));
@@ -78,12 +78,12 @@ pub(super) fn choose<'a>(found: &'a Found, own: &'a str, report: &mut SettingsFi
 /// Returns whether a file sets nothing, like the template on a new card.
 fn is_blank(bytes: &[u8]) -> bool {
     let is_unused = |line: &str| line.is_empty() || line.starts_with('#') || line == "[card]";
-    bytes.len() <= MOST_BYTES && text::decode(bytes).0.lines().map(str::trim).all(is_unused)
+    bytes.len() <= MAX_FILE_BYTES && text::decode(bytes).0.lines().map(str::trim).all(is_unused)
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::apply::{Found, Said, read, reads};
+    use crate::apply::{CardInput, ParsedCard, is_input_file, read};
 
     const TEMPLATE: &str = concat!(
         include_str!("../../../docs/reference/bramble.toml"),
@@ -91,13 +91,13 @@ mod tests {
     );
     const GARDEN: &str = "\u{feff}bramble = \"garden\"\r\n\r\n[card]\r\ncountry = \"GB\"\r\n";
 
-    fn card(files: &[(&str, &str)]) -> Said {
-        let files = files.iter().filter(|(name, _)| reads(name));
-        read(&Found {
+    fn card(files: &[(&str, &str)]) -> ParsedCard {
+        let files = files.iter().filter(|(name, _)| is_input_file(name));
+        read(&CardInput {
             files: files
                 .map(|(name, text)| ((*name).to_owned(), text.as_bytes().to_vec()))
                 .collect(),
-            ..Found::default()
+            ..CardInput::default()
         })
     }
 
@@ -114,14 +114,14 @@ mod tests {
             "bramble.toml.toml",
             "bramble.txt",
         ] {
-            for said in [
+            for parsed in [
                 card(&[("bramble.toml", TEMPLATE), (name, GARDEN)]),
                 card(&[(name, GARDEN)]),
             ] {
-                assert_eq!(said.node.bramble.as_deref(), Some("garden"), "{name}");
-                assert_eq!(said.card.country.as_deref(), Some("GB"), "{name}");
+                assert_eq!(parsed.node.bramble.as_deref(), Some("garden"), "{name}");
+                assert_eq!(parsed.card.country.as_deref(), Some("GB"), "{name}");
                 let notice = format!("{name}: the file should be called bramble.toml; it is used anyway");
-                assert_eq!(said.complaints, [notice]);
+                assert_eq!(parsed.complaints, [notice]);
             }
         }
     }
@@ -136,8 +136,8 @@ mod tests {
             "bramble.toml.bak",
             "bramble.toml.crdownload",
         ] {
-            let said = card(&[("bramble.toml", TEMPLATE), (name, GARDEN)]);
-            assert_eq!((said.node.bramble, said.complaints), (None, vec![]), "{name}");
+            let parsed = card(&[("bramble.toml", TEMPLATE), (name, GARDEN)]);
+            assert_eq!((parsed.node.bramble, parsed.complaints), (None, vec![]), "{name}");
         }
     }
 
@@ -155,9 +155,13 @@ mod tests {
             ("copy of bramble.toml", GARDEN, "rename it to bramble.toml"),
             ("kopie von bramble.toml.txt", GARDEN, "rename it to bramble.toml"),
         ] {
-            let said = card(&[("bramble.toml", TEMPLATE), (name, text)]);
-            assert_eq!((said.node.bramble, said.complaints.len()), (None, 1), "{name}");
-            let complaint = &said.complaints[0];
+            let parsed = card(&[("bramble.toml", TEMPLATE), (name, text)]);
+            assert_eq!(
+                (parsed.node.bramble, parsed.complaints.len()),
+                (None, 1),
+                "{name}"
+            );
+            let complaint = &parsed.complaints[0];
             assert!(
                 complaint.starts_with(name) && complaint.contains(cause),
                 "{complaint}"
@@ -167,13 +171,13 @@ mod tests {
 
     #[test]
     fn a_copy_never_overrides_settings_in_bramble_toml() {
-        let said = card(&[
+        let parsed = card(&[
             ("bramble.toml", "bramble = \"attic\""),
             ("bramble (1).toml", GARDEN),
         ]);
-        assert_eq!(said.node.bramble.as_deref(), Some("attic"));
-        assert_eq!(said.complaints.len(), 1);
-        assert!(said.complaints[0].starts_with("bramble (1).toml is ignored because bramble.toml is used"));
+        assert_eq!(parsed.node.bramble.as_deref(), Some("attic"));
+        assert_eq!(parsed.complaints.len(), 1);
+        assert!(parsed.complaints[0].starts_with("bramble (1).toml is ignored because bramble.toml is used"));
     }
 
     #[test]
@@ -186,8 +190,8 @@ mod tests {
             ])
         };
         assert_eq!(with(GARDEN).node.bramble.as_deref(), Some("garden"));
-        let said = with("bramble = \"attic\"");
-        assert_eq!((said.node.bramble, said.complaints.len()), (None, 1));
-        assert!(said.complaints[0].contains("(bramble (1).toml, bramble (2).toml), so none is used"));
+        let parsed = with("bramble = \"attic\"");
+        assert_eq!((parsed.node.bramble, parsed.complaints.len()), (None, 1));
+        assert!(parsed.complaints[0].contains("(bramble (1).toml, bramble (2).toml), so none is used"));
     }
 }

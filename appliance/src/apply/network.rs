@@ -8,7 +8,7 @@ use api::{
 };
 use sha1::{Digest, Sha1};
 
-use super::Found;
+use super::CardInput;
 use crate::card::{Card, Certificate, FixedAddress, Network, is_mac};
 
 /// The directory of additional certificate authorities. Docker's unit has the same path.
@@ -57,17 +57,21 @@ pub(super) fn assignments(card: &Card, serial: &str, names: &[&str]) -> Vec<Assi
 }
 
 /// Returns the paths and contents of the world-readable configuration files.
-pub(super) fn files(network: &Network, assignments: &[Assignment], found: &Found) -> Vec<(String, String)> {
+pub(super) fn files(
+    network: &Network,
+    assignments: &[Assignment],
+    input: &CardInput,
+) -> Vec<(String, String)> {
     let mut files = Vec::new();
     for name in ["80-bramble", "81-bramble-wifi"] {
-        let text = common(network, &found.serial, name == "81-bramble-wifi");
+        let text = common(network, &input.serial, name == "81-bramble-wifi");
         if !text.is_empty() {
             files.push((format!("run/systemd/network/{name}.network.d/50-card.conf"), text));
         }
     }
     for (number, assignment) in assignments.iter().enumerate() {
         let path = format!("run/systemd/network/20-fixed-{number:04}.network");
-        files.push((path, fixed(network, assignment, &found.serial)));
+        files.push((path, fixed(network, assignment, &input.serial)));
     }
     if !network.time_servers.is_empty() {
         files.push((
@@ -104,13 +108,13 @@ fn common(network: &Network, serial: &str, is_wifi: bool) -> String {
 /// Returns the configuration for a fixed address. It extends the default one, so that mDNS and the link-local address
 /// keep working. networkd checks that the address is free, so a copied card cannot take it from another Pi.
 fn fixed(network: &Network, Assignment { interface, address }: &Assignment, serial: &str) -> String {
-    let (usual, matched, metric) = match interface.as_str() {
+    let (base, matched, metric) = match interface.as_str() {
         "eth0" => (CABLE, "Name=eth0".to_owned(), 100),
         "wlan0" => (WIFI, "Name=wlan0".to_owned(), 600),
         mac => (CABLE, format!("Type=wlan\nMACAddress={mac}"), 100),
     };
     let mut text = format!(
-        "{usual}\n{}[Match]\n{matched}\n[Network]\nDHCP=no\n[Address]\nAddress={address}\n\
+        "{base}\n{}[Match]\n{matched}\n[Network]\nDHCP=no\n[Address]\nAddress={address}\n\
          DuplicateAddressDetection=ipv4\nRouteMetric={metric}\n",
         common(network, serial, interface == "wlan0")
     );

@@ -1,10 +1,10 @@
 //! Tests the configuration that results from a card's files.
 
 use super::*;
-use crate::card::values::A_KEY;
+use crate::card::values::TEST_KEY;
 
 fn card(files: &[(&str, &[u8])]) -> Applied {
-    apply(&Found {
+    apply(&CardInput {
         files: files
             .iter()
             .map(|(name, bytes)| ((*name).to_owned(), bytes.to_vec()))
@@ -13,7 +13,7 @@ fn card(files: &[(&str, &[u8])]) -> Applied {
         time_zones: ["Europe/London", "Europe/Berlin", "Etc/UTC"]
             .map(str::to_owned)
             .into(),
-        ..Found::default()
+        ..CardInput::default()
     })
 }
 
@@ -138,14 +138,14 @@ fn an_ignored_second_settings_file_is_reported() {
         ]
     );
     // The second file is also reported if `bramble.toml` is empty or too large.
-    let long = "#".repeat(MOST_BYTES + 1);
+    let long = "#".repeat(MAX_FILE_BYTES + 1);
     for first in ["", &long] {
         let both = card(&[("bramble.toml", first.as_bytes()), ("bramble.toml.txt", b"")]);
-        let told = both
+        let reported = both
             .complaints
             .iter()
-            .filter(|it| it.contains("is ignored because"));
-        assert_eq!(told.count(), 1, "{:?}", both.complaints);
+            .filter(|complaint| complaint.contains("is ignored because"));
+        assert_eq!(reported.count(), 1, "{:?}", both.complaints);
     }
 }
 
@@ -163,15 +163,15 @@ fn the_temporary_file_is_used_only_if_bramble_toml_is_missing() {
 #[test]
 fn an_unreadable_file_is_reported() {
     for name in ["bramble.toml", "custom.toml", "firstrun.sh"] {
-        let applied = apply(&Found {
+        let applied = apply(&CardInput {
             unreadable: [(name.to_owned(), "Input/output error".to_owned())].into(),
-            ..Found::default()
+            ..CardInput::default()
         });
-        let told =
+        let expected =
             format!("{name} cannot be read (Input/output error), so its settings are ignored: copy the file");
         assert_eq!(applied.complaints.len(), 1);
         assert!(
-            applied.complaints[0].starts_with(&told),
+            applied.complaints[0].starts_with(&expected),
             "{:?}",
             applied.complaints
         );
@@ -186,10 +186,10 @@ fn editor_backup_files_are_not_read() {
         "bramble.toml.new",
         "user-data",
     ] {
-        assert!(reads(name), "{name}");
+        assert!(is_input_file(name), "{name}");
     }
     for name in ["bramble.toml.bak", "bramble.toml~", "bramble"] {
-        assert!(!reads(name), "{name}");
+        assert!(!is_input_file(name), "{name}");
     }
 }
 
@@ -203,7 +203,7 @@ fn read_merges_bramble_toml_with_imager_files() {
         ),
         ("user-data", include_str!("../imager/tests/2.0/user-data")),
     ];
-    let said = read(&Found {
+    let parsed = read(&CardInput {
         files: files
             .map(|(name, text)| {
                 (
@@ -212,12 +212,12 @@ fn read_merges_bramble_toml_with_imager_files() {
                 )
             })
             .into(),
-        ..Found::default()
+        ..CardInput::default()
     });
-    assert_eq!(said.node.bramble.as_deref(), Some("garden"));
-    assert_eq!(said.for_node.trim_end(), "bramble = \"garden\"");
-    assert_eq!(said.card.country.as_deref(), Some("GB"));
-    assert!(!said.card.wifi.is_empty() && !said.card.ssh_keys.is_empty());
+    assert_eq!(parsed.node.bramble.as_deref(), Some("garden"));
+    assert_eq!(parsed.node_text.trim_end(), "bramble = \"garden\"");
+    assert_eq!(parsed.card.country.as_deref(), Some("GB"));
+    assert!(!parsed.card.wifi.is_empty() && !parsed.card.ssh_keys.is_empty());
 }
 
 #[test]
@@ -229,7 +229,7 @@ fn an_oversized_file_is_reported_and_ignored() {
                 "x".repeat(bytes)
             )
         };
-        let applied = card(&[(name, long(MOST_BYTES).as_bytes())]);
+        let applied = card(&[(name, long(MAX_FILE_BYTES).as_bytes())]);
         assert_eq!(applied.portal, "bramble");
         assert!(!applied.files.contains_key("run/bramble/wpa_supplicant.conf"));
         assert_eq!(
@@ -238,7 +238,7 @@ fn an_oversized_file_is_reported_and_ignored() {
                 "{name} is larger than 64 KiB and is ignored: remove everything except the settings"
             )]
         );
-        let used = card(&[(name, long(MOST_BYTES - 100).as_bytes())]);
+        let used = card(&[(name, long(MAX_FILE_BYTES - 100).as_bytes())]);
         assert!(used.portal == "long" || used.files.contains_key("run/bramble/wpa_supplicant.conf"));
     }
 }
@@ -256,7 +256,7 @@ fn a_long_problem_list_is_truncated_with_a_count() {
 }
 
 /// Returns a deterministic pseudo-random number generator.
-fn noise() -> impl FnMut() -> usize {
+fn seeded_rng() -> impl FnMut() -> usize {
     let mut seed = 1_u32;
     move || {
         seed = seed.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
@@ -265,10 +265,10 @@ fn noise() -> impl FnMut() -> usize {
 }
 
 /// Returns a valid sample of each settings file. The Wi-Fi keys are already hashed, because deriving them is slow.
-fn whole() -> Vec<(&'static str, String)> {
+fn sample_files() -> Vec<(&'static str, String)> {
     let key = "5f2a0e7d1a3d1ef16ab53d58a5c3c4ac0d9a9de26a1d0f1a0c5b6d7e8f901234";
     let bramble = format!(
-        "bramble = \"x\"\n[card]\nwifi = [{{ ssid = \"a\", password = \"@KEY@\" }}]\nssh_keys = [\"{A_KEY}\"]\n"
+        "bramble = \"x\"\n[card]\nwifi = [{{ ssid = \"a\", password = \"@KEY@\" }}]\nssh_keys = [\"{TEST_KEY}\"]\n"
     );
     [
         ("bramble.toml", bramble.as_str()),
@@ -291,8 +291,8 @@ fn whole() -> Vec<(&'static str, String)> {
 
 #[test]
 fn corrupt_files_still_produce_a_configuration() {
-    let mut next = noise();
-    for (name, text) in whole() {
+    let mut next = seeded_rng();
+    for (name, text) in sample_files() {
         for _ in 0..400 {
             let mut bytes = text.clone().into_bytes();
             for _ in 0..3 {
@@ -309,17 +309,17 @@ fn corrupt_files_still_produce_a_configuration() {
 
 #[test]
 fn random_bytes_in_any_settings_file_are_reported() {
-    let mut next = noise();
-    for (name, _) in whole() {
+    let mut next = seeded_rng();
+    for (name, _) in sample_files() {
         for length in [1, 30, 700, 4096] {
             // Use only non-ASCII bytes, because a `#` or whitespace could produce a valid empty file.
             let bytes: Vec<u8> = (0..length).map(|_| 128 | next().to_le_bytes()[0]).collect();
             let applied = card(&[(name, &bytes)]);
-            let told = applied
+            let is_reported = applied
                 .complaints
                 .iter()
                 .any(|complaint| complaint.contains(name.trim_end_matches(".txt")));
-            assert!(told, "{name}: {length}");
+            assert!(is_reported, "{name}: {length}");
             assert!(applied.files.contains_key("run/bramble/daemon.json"));
         }
     }
@@ -327,14 +327,14 @@ fn random_bytes_in_any_settings_file_are_reported() {
 
 #[test]
 fn error_messages_never_contain_secrets() {
-    let mut next = noise();
+    let mut next = seeded_rng();
     let text = "join_key = \"SECRET\"\nfirst_visit_code = \"SECRET\"\n[card]\nwifi = [{ ssid = \"a\", password = \"SECRET\" }]\nssh_keys = [\"SECRET\"]\naccess_point = { ssid = \"b\", password = \"SECRET\" }\n";
-    let imagers = "[wlan]\nssid = \"a\"\npassword = \"SECRET\"\n[ssh]\nauthorized_keys = [\"SECRET\"]\n";
+    let preseed = "[wlan]\nssid = \"a\"\npassword = \"SECRET\"\n[ssh]\nauthorized_keys = [\"SECRET\"]\n";
     let cloud = "wifis:\n  wlan0:\n    access-points:\n      \"a\":\n        password: \"SECRET\"\nssh_authorized_keys: [\"SECRET\"]\n";
     let script = "/imager_custom set_wlan 'a' 'SECRET' 'DE'\n/imager_custom enable_ssh -k 'SECRET'\n";
     for (name, text) in [
         ("bramble.toml", text),
-        ("custom.toml", imagers),
+        ("custom.toml", preseed),
         ("network-config", cloud),
         ("user-data", cloud),
         ("firstrun.sh", script),
@@ -346,8 +346,8 @@ fn error_messages_never_contain_secrets() {
                 let cut = next() % (bytes.len() + 1);
                 bytes.truncate(cut.max(bytes.len() / 2));
                 let applied = card(&[(name, &bytes)]);
-                let told = applied.complaints.join("\n");
-                assert!(!told.contains("hunter"), "{name}: {told}");
+                let messages = applied.complaints.join("\n");
+                assert!(!messages.contains("hunter"), "{name}: {messages}");
             }
         }
     }
@@ -371,7 +371,7 @@ fn card_settings_reach_the_system_files() {
             "[card]\nwifi = {{ ssid = 'A', identity = 'pi', password = 'secret', ca = 'system', server_name = 'a.example', {field} }}"
         )
     };
-    let keys = format!("[card]\nssh_keys = ['{A_KEY}']");
+    let keys = format!("[card]\nssh_keys = ['{TEST_KEY}']");
     for (settings, path, expected) in [
         ("node_name = 'window'", "run/bramble/hostname", "window\n"),
         (
@@ -402,7 +402,7 @@ fn card_settings_reach_the_system_files() {
         (&enterprise("method = 'peap'"), WIFI, "eap=PEAP\n"),
         (&enterprise("method = 'ttls'"), WIFI, "eap=TTLS\n"),
         (&enterprise("method = 'ttls-pap'"), WIFI, "auth=PAP "),
-        (&keys, "run/bramble/authorized_keys", A_KEY),
+        (&keys, "run/bramble/authorized_keys", TEST_KEY),
         (
             "[card]\ncontainer_addresses = '10.99.0.0/16'",
             "run/bramble/daemon.json",

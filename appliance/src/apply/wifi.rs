@@ -116,12 +116,12 @@ fn psk(wifi: &Wifi) -> String {
     if wifi.is_hashed() {
         password.to_owned()
     } else {
-        hex(&derived(password, &wifi.ssid))
+        hex(&derive_psk(password, &wifi.ssid))
     }
 }
 
 /// Derives a network's WPA2 key from its password (IEEE 802.11, annex J.4).
-fn derived(password: &str, ssid: &[u8]) -> [u8; 32] {
+fn derive_psk(password: &str, ssid: &[u8]) -> [u8; 32] {
     pbkdf2::pbkdf2_hmac_array::<sha1::Sha1, 32>(password.as_bytes(), ssid, 4096)
 }
 
@@ -144,7 +144,7 @@ mod tests {
                 "0dc0d6eb90555ed6419756b9a15ec3e3209b63df707dd508d14581f8982721af",
             ),
         ] {
-            assert_eq!(hex(&derived(password, ssid.as_bytes())), key);
+            assert_eq!(hex(&derive_psk(password, ssid.as_bytes())), key);
         }
     }
 
@@ -155,7 +155,7 @@ mod tests {
             wifi: vec![wifi],
             ..Card::default()
         };
-        let key = hex(&derived("ab\"cd ef#gh", b"a\"}\nb"));
+        let key = hex(&derive_psk("ab\"cd ef#gh", b"a\"}\nb"));
         assert_eq!(
             settings(&card),
             format!(
@@ -172,9 +172,9 @@ mod tests {
         let settings = format!("[card]\nwifi = {{ ssid = \"A\", {fields} }}\n");
         let files = [
             ("bramble.toml", settings.as_str()),
-            ("ca.pem", crate::card::A_CERTIFICATE),
+            ("ca.pem", crate::card::TEST_CERTIFICATE),
         ];
-        let mut applied = crate::apply::apply(&crate::apply::Found {
+        let mut applied = crate::apply::apply(&crate::apply::CardInput {
             files: files.map(|(name, text)| (name.to_owned(), text.into())).into(),
             ..Default::default()
         });

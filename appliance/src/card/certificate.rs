@@ -78,7 +78,7 @@ impl Certificate {
             None => Err(format!(
                 "{name} is missing or unreadable: copy it to the card, next to bramble.toml"
             )),
-            Some(bytes) if bytes.len() > crate::apply::MOST_BYTES => Err(format!(
+            Some(bytes) if bytes.len() > crate::apply::MAX_FILE_BYTES => Err(format!(
                 "{name} is larger than 64 KiB: keep only the certificates that you need"
             )),
             Some(bytes) => Self::from_bytes(bytes).map_err(|problem| format!("{name}: {problem}")),
@@ -125,7 +125,7 @@ fn element(der: &[u8], tag: u8) -> Option<(&[u8], &[u8])> {
 
 /// A self-signed certificate for tests. Its private key was not kept.
 #[cfg(test)]
-pub(crate) const A_CERTIFICATE: &str = "\
+pub(crate) const TEST_CERTIFICATE: &str = "\
 -----BEGIN CERTIFICATE-----
 MIIBcjCCARmgAwIBAgIUNlP/GYTVVS8VAgG5zsq26eAI5nkwCgYIKoZIzj0EAwIw
 DzENMAsGA1UEAwwEVGVzdDAeFw0yNjEyMjYxNjM0MjhaFw0zNjEyMjMxNjM0Mjha
@@ -144,19 +144,19 @@ mod tests {
 
     #[test]
     fn pem_der_and_windows_certificates_are_accepted() {
-        let encoded: String = A_CERTIFICATE
+        let encoded: String = TEST_CERTIFICATE
             .lines()
             .filter(|line| !line.starts_with('-'))
             .collect();
         let der = BASE64_STANDARD.decode(encoded).unwrap();
         let windows = format!(
             "\u{feff}Subject: School\r\n{}",
-            A_CERTIFICATE.replace('\n', "\r\n")
+            TEST_CERTIFICATE.replace('\n', "\r\n")
         );
-        for bytes in [A_CERTIFICATE.as_bytes(), &der, windows.as_bytes()] {
-            assert_eq!(Certificate::from_bytes(bytes).unwrap().as_str(), A_CERTIFICATE);
+        for bytes in [TEST_CERTIFICATE.as_bytes(), &der, windows.as_bytes()] {
+            assert_eq!(Certificate::from_bytes(bytes).unwrap().as_str(), TEST_CERTIFICATE);
         }
-        let chain = A_CERTIFICATE.repeat(2);
+        let chain = TEST_CERTIFICATE.repeat(2);
         assert_eq!(Certificate::parse(&chain), Ok(Certificate::Pem(chain)));
         for end in 0..der.len() {
             assert!(Certificate::from_bytes(&der[..end]).is_err(), "{end}");
@@ -166,7 +166,7 @@ mod tests {
     #[test]
     fn anything_but_a_complete_certificate_is_rejected() {
         for (text, fix) in [
-            (&A_CERTIFICATE[..200], "not a complete certificate"),
+            (&TEST_CERTIFICATE[..200], "not a complete certificate"),
             ("-----BEGIN PRIVATE KEY-----\nabcd", "private key"),
             ("../../etc/other.pem", "next to bramble.toml"),
             ("school.p7b", "next to bramble.toml"),

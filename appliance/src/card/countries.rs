@@ -25,8 +25,8 @@ mod tests {
         for country in ["AD", "DE", "GB", "US", "ZW"] {
             assert!(is_known(country), "{country}");
         }
-        for nonsense in ["XX", "UK", "00", "", "GB US"] {
-            assert!(!is_known(nonsense), "{nonsense}");
+        for invalid in ["XX", "UK", "00", "", "GB US"] {
+            assert!(!is_known(invalid), "{invalid}");
         }
         assert_eq!(COUNTRIES.split(' ').count(), 181);
         assert!(COUNTRIES.split(' ').all(|country| country.len() == 2));

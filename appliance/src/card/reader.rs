@@ -4,8 +4,8 @@ use std::{borrow::Cow, collections::BTreeMap};
 
 use api::settings::file::{
     SettingsProblem,
-    parts::{self, Begins},
-    sections::{self, Piece, read_string},
+    parts::{self, LineKind},
+    sections::{self, Section, read_string},
 };
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
@@ -25,16 +25,16 @@ const LISTS: [&str; 5] = [
 pub fn read(text: &str) -> (Card, Vec<SettingsProblem>) {
     let mut reader = Reader::default();
     let mut below_card = false;
-    for piece in sections::pieces(text, |begins| {
-        matches!(begins, Begins::CardHeader | Begins::CardKey)
+    for section in sections::sections(text, |kind| {
+        matches!(kind, LineKind::CardHeader | LineKind::CardKey)
     }) {
-        below_card |= piece.begins == Begins::CardHeader;
-        reader.piece(&piece, below_card || piece.begins != Begins::CardKey);
+        below_card |= section.kind == LineKind::CardHeader;
+        reader.section(&section, below_card || section.kind != LineKind::CardKey);
     }
     let conflicts = reader.card.network.conflicts(|key| reader.seen.contains_key(key));
     for (key, problem) in conflicts {
         let line = reader.seen.get(key).copied().unwrap_or_default();
-        reader.complain(line, format!("{key}: {problem}"));
+        reader.report(line, format!("{key}: {problem}"));
     }
     reader.complaints.sort_by_key(|complaint| complaint.line);
     (reader.card, reader.complaints)
@@ -49,64 +49,64 @@ struct Reader {
 }
 
 impl Reader {
-    fn complain(&mut self, line: usize, words: String) {
-        self.complaints.push(SettingsProblem { line, words });
+    fn report(&mut self, line: usize, message: String) {
+        self.complaints.push(SettingsProblem { line, message });
     }
 
-    fn piece(&mut self, piece: &Piece<'_>, at_home: bool) {
-        self.complaints.extend(piece.problem.clone());
-        for (key, value) in &piece.table {
+    fn section(&mut self, chunk: &Section<'_>, is_in_card_table: bool) {
+        self.complaints.extend(chunk.problem.clone());
+        for (key, value) in &chunk.table {
             match value.get_ref() {
-                DeValue::Table(entries) if parts::is_card(key.get_ref()) => self.entries(piece, entries),
+                DeValue::Table(entries) if parts::is_card(key.get_ref()) => self.entries(chunk, entries),
                 DeValue::Array(tables) if parts::is_card(key.get_ref()) => {
                     for table in tables {
                         if let DeValue::Table(entries) = table.get_ref() {
-                            self.entries(piece, entries);
+                            self.entries(chunk, entries);
                         }
                     }
                 }
                 _ => {
-                    if !at_home {
-                        let words = format!(
+                    if !is_in_card_table {
+                        let message = format!(
                             "`{}` belongs below the [card] line; it is applied anyway",
                             key.get_ref()
                         );
-                        self.complain(piece.line(key.span().start), words);
+                        self.report(chunk.line(key.span().start), message);
                     }
-                    self.entry(piece, key, value);
+                    self.entry(chunk, key, value);
                 }
             }
         }
     }
 
-    fn entries(&mut self, piece: &Piece<'_>, entries: &DeTable<'_>) {
+    fn entries(&mut self, section: &Section<'_>, entries: &DeTable<'_>) {
         for (key, value) in entries {
-            self.entry(piece, key, value);
+            self.entry(section, key, value);
         }
     }
 
-    fn entry(&mut self, piece: &Piece<'_>, key: &Spanned<Cow<'_, str>>, value: &Spanned<DeValue<'_>>) {
-        let line = piece.line(key.span().start);
+    fn entry(&mut self, section: &Section<'_>, key: &Spanned<Cow<'_, str>>, value: &Spanned<DeValue<'_>>) {
+        let line = section.line(key.span().start);
         let key = key.get_ref().as_ref();
         let is_list = LISTS.contains(&key);
         if is_list || key == "addresses" {
             self.seen.entry(key.to_owned()).or_insert(line);
         }
-        let good = match (key, value.get_ref()) {
+        let result = match (key, value.get_ref()) {
             (_, DeValue::Array(items)) if is_list => {
                 for item in items {
-                    if piece.is_complete(item)
-                        && let Err(words) = self.one_of_many(key, item.get_ref())
+                    if section.is_complete(item)
+                        && let Err(message) = self.add_item(key, item.get_ref())
                     {
-                        self.complain(piece.line(item.span().start), words);
+                        self.report(section.line(item.span().start), message);
                     }
                 }
                 Ok(())
             }
-            _ if !piece.is_complete(value) => Ok(()),
-            (_, value) if is_list => self.one_of_many(key, value),
+            _ if !section.is_complete(value) => Ok(()),
+            (_, value) if is_list => self.add_item(key, value),
             ("addresses", DeValue::Table(entries)) => {
-                self.addresses(piece, entries);
+                self.addresses(section, entries);
                 Ok(())
             }
             ("addresses", _) => {
@@ -116,24 +116,24 @@ impl Reader {
                 Some(first) => Err(sections::set_twice(key, *first)),
                 None => {
                     self.seen.insert(key.to_owned(), line);
-                    self.take(key, value)
+                    self.set_value(key, value)
                 }
             },
         };
-        if let Err(words) = good {
-            self.complain(line, words);
+        if let Err(message) = result {
+            self.report(line, message);
         }
     }
 
     /// Reads the entries in the order of the file, so that the first Pi keeps an address that is listed twice.
-    fn addresses(&mut self, piece: &Piece<'_>, entries: &DeTable<'_>) {
+    fn addresses(&mut self, section: &Section<'_>, entries: &DeTable<'_>) {
         let mut entries: Vec<_> = entries.iter().collect();
         entries.sort_by_key(|(pi, _)| pi.span().start);
         for (pi, address) in entries {
             let assigned = read_string(pi.get_ref(), address.get_ref())
                 .and_then(|address| self.card.network.assign(pi.get_ref(), &address));
             if let Err(problem) = assigned {
-                self.complain(piece.line(pi.span().start), format!("addresses: {problem}"));
+                self.report(section.line(pi.span().start), format!("addresses: {problem}"));
             }
         }
     }
@@ -144,7 +144,7 @@ impl Reader {
     }
 
     /// Adds one item to a list setting. A single item may be written without brackets.
-    fn one_of_many(&mut self, key: &str, value: &DeValue<'_>) -> Result<(), String> {
+    fn add_item(&mut self, key: &str, value: &DeValue<'_>) -> Result<(), String> {
         if key == "wifi" {
             self.card.wifi.push(wifi::read(key, value)?);
             return Ok(());
@@ -152,36 +152,36 @@ impl Reader {
         if key != "ssh_keys" {
             return self.network_setting(key, value);
         }
-        let (good, wrong) = values::ssh_keys(&read_string(key, value)?);
-        self.card.ssh_keys.extend(good);
-        if wrong.is_empty() {
+        let (keys, errors) = values::ssh_keys(&read_string(key, value)?);
+        self.card.ssh_keys.extend(keys);
+        if errors.is_empty() {
             Ok(())
         } else {
-            Err(wrong.join("; "))
+            Err(errors.join("; "))
         }
     }
 
-    fn take(&mut self, key: &str, value: &DeValue<'_>) -> Result<(), String> {
+    fn set_value(&mut self, key: &str, value: &DeValue<'_>) -> Result<(), String> {
         match key {
             "access_point" => {
-                let made = wifi::read(key, value)?;
-                if made.password.is_none() {
+                let network = wifi::read(key, value)?;
+                if network.password.is_none() {
                     return Err("access_point needs a password of at least 8 characters".to_owned());
                 }
-                self.card.access_point = Some(made);
+                self.card.access_point = Some(network);
             }
             "country" => self.card.country = Some(values::country(&read_string(key, value)?)?),
             "time_zone" => self.card.time_zone = Some(values::time_zone(&read_string(key, value)?)?),
             "container_addresses" => {
                 let text = read_string(key, value)?;
-                self.card.container_addresses = Some(values::block(&text).ok_or_else(|| {
+                self.card.container_addresses = Some(values::private_block(&text).ok_or_else(|| {
                     format!("container_addresses = \"{text}\" must be a private block such as 10.203.0.0/16")
                 })?);
             }
             "address" | "gateway" | "proxy" | "proxy_ca" => self.network_setting(key, value)?,
-            of_a_network if parts::NETWORK_KEYS.contains(&of_a_network) => {
+            wifi_key if parts::NETWORK_KEYS.contains(&wifi_key) => {
                 return Err(format!(
-                    "`{of_a_network}` must be part of a network: write wifi = [{{ ssid = \"…\", password = \
+                    "`{wifi_key}` must be part of a network: write wifi = [{{ ssid = \"…\", password = \
                      \"…\" }}]"
                 ));
             }

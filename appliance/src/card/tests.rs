@@ -2,18 +2,22 @@
 
 use api::settings::file::parts::split;
 
-use super::{values::A_KEY, *};
+use super::{values::TEST_KEY, *};
 
 const FULL: &str = "bramble = \"class-4b\"\n\n[card]\nwifi = [{ ssid = \"School\", password = \"long enough\" }]\ncountry = \"gb\"\ntime_zone = \"Europe/London\"\nssh_keys = [\"ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIK6bDBEguIbC1Z3HuVD+EJJO/k9lGuxifmHL/jPp1sfp teacher\"]\ncontainer_addresses = \"10.217.0.0/16\"\n";
 
 /// Parses a whole file, and returns the card settings, the card problems and the node problems.
-fn all(text: &str) -> (Card, Vec<String>, Vec<String>) {
+fn parse(text: &str) -> (Card, Vec<String>, Vec<String>) {
     let (node, card) = split(text);
     let (read, complaints) = read(&card);
-    let told = |complaints: Vec<api::settings::file::SettingsProblem>| {
+    let to_strings = |complaints: Vec<api::settings::file::SettingsProblem>| {
         complaints.iter().map(ToString::to_string).collect()
     };
-    (read, told(complaints), told(api::settings::file::read(&node).1))
+    (
+        read,
+        to_strings(complaints),
+        to_strings(api::settings::file::read(&node).1),
+    )
 }
 
 fn networks(card: &Card) -> Vec<&str> {
@@ -51,17 +55,17 @@ fn variants_of_the_card_header_are_accepted() {
         "[[card]]",
     ] {
         let text = format!("bramble = \"x1\"\n{header}\ncountry = \"DE\"\n");
-        let (card, of_card, of_node) = all(&text);
+        let (card, card_errors, node_errors) = parse(&text);
         assert_eq!(card.country.as_deref(), Some("DE"), "{header}");
-        assert_eq!((of_card, of_node), (Vec::new(), Vec::new()), "{header}");
+        assert_eq!((card_errors, node_errors), (Vec::new(), Vec::new()), "{header}");
     }
 }
 
 #[test]
 fn dotted_card_keys_and_subtables_are_card_settings() {
     let text = "bramble = \"x1\"\ncard.country = \"DE\"\n\n[[card.wifi]]\nssid = \"A\"\npassword = \"long enough\"\n\n[[card.wifi]] # at home\nssid = \"B\"\n\n[card.access_point]\nssid = \"Class\"\npassword = \"long enough\"\ntime_zone = \"Europe/Berlin\"\n";
-    let (card, of_card, of_node) = all(text);
-    assert_eq!((of_card, of_node), (Vec::new(), Vec::new()));
+    let (card, card_errors, node_errors) = parse(text);
+    assert_eq!((card_errors, node_errors), (Vec::new(), Vec::new()));
     assert_eq!(networks(&card), ["A", "B"]);
     assert_eq!(card.access_point.unwrap().ssid, b"Class");
     assert_eq!(card.country.as_deref(), Some("DE"));
@@ -72,29 +76,29 @@ fn dotted_card_keys_and_subtables_are_card_settings() {
 fn card_settings_above_the_header_are_applied_with_a_warning() {
     let text = "bramble = \"a1\"\ncountry = \"DE\"\nwifi = [\n  { ssid = \"S\", password = \"long enough\" },\n]\nportal = \"b\"\n";
     for below in ["", "\n[card]\ntime_zone = \"Europe/Berlin\"\n"] {
-        let (card, of_card, of_node) = all(&format!("{text}{below}"));
+        let (card, card_errors, node_errors) = parse(&format!("{text}{below}"));
         assert_eq!(
             (card.country.as_deref(), networks(&card)),
             (Some("DE"), vec!["S"])
         );
         assert_eq!(
-            of_card,
+            card_errors,
             [
                 "bramble.toml, line 2: `country` belongs below the [card] line; it is applied anyway",
                 "bramble.toml, line 3: `wifi` belongs below the [card] line; it is applied anyway",
             ]
         );
-        assert_eq!(of_node, [""; 0], "the node knows nothing of them");
+        assert_eq!(node_errors, [""; 0], "the node does not receive card settings");
     }
 }
 
 #[test]
 fn a_top_level_ssid_is_reported_with_the_correct_syntax() {
-    let (_, of_card, of_node) = all("ssid = \"School\"\npassword = \"correct horse\"\n");
-    assert_eq!(of_node, [""; 0]);
-    assert_eq!(of_card.len(), 2);
-    assert!(of_card[0].contains("line 1: `ssid` must be part of a network: write wifi = [{ ssid ="));
-    assert_eq!(networks(&all("[wifi]\nssid = \"School\"\n").0), ["School"]);
+    let (_, card_errors, node_errors) = parse("ssid = \"School\"\npassword = \"correct horse\"\n");
+    assert_eq!(node_errors, [""; 0]);
+    assert_eq!(card_errors.len(), 2);
+    assert!(card_errors[0].contains("line 1: `ssid` must be part of a network: write wifi = [{ ssid ="));
+    assert_eq!(networks(&parse("[wifi]\nssid = \"School\"\n").0), ["School"]);
 }
 
 #[test]
@@ -109,26 +113,28 @@ fn invalid_settings_are_reported_with_line_numbers() {
 #[test]
 fn an_invalid_list_item_does_not_discard_the_others() {
     let text = format!(
-        "[card]\nwifi = [\n  {{ ssid = \"A\", password = \"short\" }},\n  {{ ssid = \"B\", password = \"long enough\" }},\n]\nssh_keys = [\n  \"ssh-dss A\",\n  \"\",\n  \"{A_KEY}\",\n]\n"
+        "[card]\nwifi = [\n  {{ ssid = \"A\", password = \"short\" }},\n  {{ ssid = \"B\", password = \"long enough\" }},\n]\nssh_keys = [\n  \"ssh-dss A\",\n  \"\",\n  \"{TEST_KEY}\",\n]\n"
     );
-    let (card, of_card, _) = all(&text);
+    let (card, card_errors, _) = parse(&text);
     assert_eq!(networks(&card), ["B"]);
-    assert_eq!(card.ssh_keys, [A_KEY]);
-    assert_eq!(of_card.len(), 3, "{of_card:?}");
-    assert!(of_card[0].contains("line 3: wifi: the password must be 8"));
-    assert!(of_card[1].contains("line 7: ssh_keys: ") && of_card[2].contains("line 8: ssh_keys is empty"));
+    assert_eq!(card.ssh_keys, [TEST_KEY]);
+    assert_eq!(card_errors.len(), 3, "{card_errors:?}");
+    assert!(card_errors[0].contains("line 3: wifi: the password must be 8"));
+    assert!(
+        card_errors[1].contains("line 7: ssh_keys: ") && card_errors[2].contains("line 8: ssh_keys is empty")
+    );
 }
 
 #[test]
 fn a_multiline_string_can_hold_several_ssh_keys() {
-    let text = format!("[card]\nssh_keys = \"\"\"\n{A_KEY} a\n{A_KEY} b\n\"\"\"\n");
-    let (card, of_card, _) = all(&text);
-    assert_eq!((card.ssh_keys.len(), of_card), (2, Vec::new()));
+    let text = format!("[card]\nssh_keys = \"\"\"\n{TEST_KEY} a\n{TEST_KEY} b\n\"\"\"\n");
+    let (card, card_errors, _) = parse(&text);
+    assert_eq!((card.ssh_keys.len(), card_errors), (2, Vec::new()));
 }
 
 #[test]
 fn a_truncated_line_does_not_affect_other_settings() {
-    for half in [
+    for truncated in [
         "wifi = [{ ssid = \"Scho",
         "wifi = [{ ssid = \"A\", password = \"long eno",
         "wifi = [{ ssid = \"A\", password = \"long enough }]",
@@ -140,55 +146,55 @@ fn a_truncated_line_does_not_affect_other_settings() {
         "[card.wifi]\nssid = \"A\"\npassword = \"long eno",
         "wifi",
     ] {
-        let text = format!("[card]\ncountry = \"DE\"\n{half}\ntime_zone = \"Europe/Berlin\"\n");
-        let (card, of_card, _) = all(&text);
-        assert_eq!(card.country.as_deref(), Some("DE"), "{half}");
-        assert_eq!(card.time_zone.as_deref(), Some("Europe/Berlin"), "{half}");
+        let text = format!("[card]\ncountry = \"DE\"\n{truncated}\ntime_zone = \"Europe/Berlin\"\n");
+        let (card, card_errors, _) = parse(&text);
+        assert_eq!(card.country.as_deref(), Some("DE"), "{truncated}");
+        assert_eq!(card.time_zone.as_deref(), Some("Europe/Berlin"), "{truncated}");
         assert_eq!(
             networks(&card),
             [""; 0],
-            "no network without its password: {half}"
+            "no network without its password: {truncated}"
         );
-        assert_eq!(of_card.len(), 1, "{half}: {of_card:?}");
+        assert_eq!(card_errors.len(), 1, "{truncated}: {card_errors:?}");
     }
-    let (card, of_card, _) =
-        all("wifi = [{ ssid = \"A\", password = \"long enough\" }\n\n[card]\ncountry = \"DE\"\n");
+    let (card, card_errors, _) =
+        parse("wifi = [{ ssid = \"A\", password = \"long enough\" }\n\n[card]\ncountry = \"DE\"\n");
     assert_eq!(
         (networks(&card), card.country.as_deref()),
         (vec!["A"], Some("DE"))
     );
-    assert!(of_card[0].contains("this line is invalid"), "{of_card:?}");
+    assert!(card_errors[0].contains("this line is invalid"), "{card_errors:?}");
 }
 
 #[test]
 fn a_duplicate_setting_is_reported_and_the_first_value_wins() {
-    let (card, of_card, _) =
-        all("[card]\ncountry = \"DE\"\ntime_zone = \"Europe/Berlin\"\ncountry = \"GB\"\n");
+    let (card, card_errors, _) =
+        parse("[card]\ncountry = \"DE\"\ntime_zone = \"Europe/Berlin\"\ncountry = \"GB\"\n");
     assert_eq!(card.country.as_deref(), Some("DE"));
     assert_eq!(
-        of_card,
+        card_errors,
         ["bramble.toml, line 4: `country` is set twice; the value on line 2 is used: remove one of them"]
     );
 }
 
 #[test]
 fn an_empty_password_is_allowed_except_for_access_points() {
-    let (card, of_card, _) = all(
+    let (card, card_errors, _) = parse(
         "[card]\nwifi = { ssid = \"Guest\", password = \"\" }\naccess_point = { ssid = \"Class\", password = \"\" }\n",
     );
     assert_eq!((networks(&card), &card.wifi[0].password), (vec!["Guest"], &None));
     // Omitting the password must not create an open access point.
-    assert_eq!((&card.access_point, of_card.len()), (&None, 1));
+    assert_eq!((&card.access_point, card_errors.len()), (&None, 1));
     assert!(
-        of_card[0].contains("access_point needs a password"),
-        "{of_card:?}"
+        card_errors[0].contains("access_point needs a password"),
+        "{card_errors:?}"
     );
 }
 
 #[test]
 fn a_stray_backslash_in_wifi_settings_is_reported() {
     let network = |fields: &str| {
-        all(&format!(
+        parse(&format!(
             "[card]\nwifi = {{ ssid = 'School', {fields} }}\ncountry = 'GB'\n"
         ))
     };
@@ -220,7 +226,7 @@ fn a_password_never_becomes_part_of_a_network_name() {
         r#"ssid = "Lab’, pass = ‘maple123""#,
         r#"ssid = "Lab”, “maple123""#,
     ] {
-        let (card, problems, _) = all(&format!("[card]\nwifi = {{ {network} }}\n"));
+        let (card, problems, _) = parse(&format!("[card]\nwifi = {{ {network} }}\n"));
         assert!(card.wifi.is_empty(), "{network}");
         assert!(
             !problems.is_empty() && !format!("{problems:?}").contains("maple123"),
@@ -228,13 +234,13 @@ fn a_password_never_becomes_part_of_a_network_name() {
         );
     }
     for name in ["Anna’s, Ben’s", "Guest (password: welcome)", "the “best”, really"] {
-        let (card, problems, _) = all(&format!("[card]\nwifi = {{ ssid = \"{name}\" }}\n"));
+        let (card, problems, _) = parse(&format!("[card]\nwifi = {{ ssid = \"{name}\" }}\n"));
         assert_eq!((card.wifi[0].name().as_str(), problems.len()), (name, 0));
     }
 }
 
 #[test]
-fn passwords_are_not_printed() {
+fn debug_output_omits_passwords() {
     let (card, _) = read(&split(FULL).1);
     assert!(!format!("{card:?}").contains("long enough"));
 }

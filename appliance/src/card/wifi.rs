@@ -9,7 +9,7 @@ use toml::de::DeValue;
 use super::Certificate;
 
 /// The longest identity or password that RADIUS can carry, in bytes.
-const MOST_BYTES: usize = 253;
+const MAX_CREDENTIAL_BYTES: usize = 253;
 
 /// A Wi-Fi network.
 #[derive(Clone, PartialEq, Eq)]
@@ -100,9 +100,9 @@ impl EnterpriseFields {
             password,
             anonymous_identity.as_deref().unwrap_or_default(),
         ];
-        if texts.iter().any(|text| text.len() > MOST_BYTES) {
+        if texts.iter().any(|text| text.len() > MAX_CREDENTIAL_BYTES) {
             return Err(format!(
-                "an identity or password must not be longer than {MOST_BYTES} bytes"
+                "an identity or password must not be longer than {MAX_CREDENTIAL_BYTES} bytes"
             ));
         }
         if [texts[0], texts[2]]

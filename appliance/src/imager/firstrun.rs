@@ -5,38 +5,40 @@
 
 use api::text::unhex;
 
-use super::{Found, password, shell};
+use super::{ImagerSettings, password, shell};
 use crate::tree::Tree;
 
-pub(super) fn read(text: &str) -> Found {
+pub(super) fn read(text: &str) -> ImagerSettings {
     if !text.contains("firstrun.sh") && !text.contains("imager_custom") {
-        return Found::unreadable("it is not an Imager script, and scripts are never run".to_owned());
+        return ImagerSettings::unreadable(
+            "it is not an Imager script, and scripts are never run".to_owned(),
+        );
     }
-    let mut found = Found::default();
+    let mut found = ImagerSettings::default();
     if !text.lines().any(|line| line.trim() == "exit 0") {
-        found.wrong.push("the file is truncated".to_owned());
+        found.errors.push("the file is truncated".to_owned());
     }
     for (number, line) in text.lines().enumerate() {
         let Some((_, call)) = line.split_once("/imager_custom ") else {
             continue;
         };
         match shell::words(call) {
-            Some(words) => called(&mut found, &words),
-            None => found.wrong.push(format!("line {} cannot be read", number + 1)),
+            Some(words) => parse_call(&mut found, &words),
+            None => found.errors.push(format!("line {} cannot be read", number + 1)),
         }
     }
-    fallback(&mut found, text);
+    parse_fallback(&mut found, text);
     found
 }
 
-fn called(found: &mut Found, words: &[String]) {
+fn parse_call(found: &mut ImagerSettings, words: &[String]) {
     let Some((command, words)) = words.split_first() else {
         return;
     };
     let is_option = |word: &&String| matches!(word.as_str(), "-h" | "-k" | "-p" | "-d");
     let options = words.iter().take_while(is_option).count();
     let (options, words) = words.split_at(options);
-    let word = |at: usize| words.get(at).map(String::as_str);
+    let word = |index: usize| words.get(index).map(String::as_str);
     match command.as_str() {
         "set_wlan" => {
             // A missing password argument means that the line is truncated, not that the network is open.
@@ -59,13 +61,13 @@ fn called(found: &mut Found, words: &[String]) {
 }
 
 /// Fills in settings that no `imager_custom` call provided, from the files that the script would write.
-fn fallback(found: &mut Found, text: &str) {
-    if let Some(lines) = shell::written_to(text, "wpa_supplicant.conf") {
-        supplicant(found, &lines);
+fn parse_fallback(found: &mut ImagerSettings, text: &str) {
+    if let Some(lines) = shell::heredoc(text, "wpa_supplicant.conf") {
+        parse_supplicant(found, &lines);
     }
     if found.card.ssh_keys.is_empty() {
-        let keys = shell::written_to(text, "authorized_keys").map(|lines| lines.join("\n"));
-        if let Some(keys) = keys.or_else(|| printed(text)) {
+        let keys = shell::heredoc(text, "authorized_keys").map(|lines| lines.join("\n"));
+        if let Some(keys) = keys.or_else(|| printf_keys(text)) {
             found.ssh_keys(&Tree::Text(keys));
         }
     }
@@ -79,7 +81,7 @@ fn fallback(found: &mut Found, text: &str) {
 }
 
 /// Extracts SSH keys in the format of Imager 1.x: `install … <(printf "key\nkey") …/authorized_keys`.
-fn printed(text: &str) -> Option<String> {
+fn printf_keys(text: &str) -> Option<String> {
     let line = text
         .lines()
         .find(|line| line.contains("<(printf ") && line.contains("authorized_keys"))?;
@@ -88,7 +90,7 @@ fn printed(text: &str) -> Option<String> {
     Some(keys.replace("\\n", "\n"))
 }
 
-fn supplicant(found: &mut Found, lines: &[&str]) {
+fn parse_supplicant(found: &mut ImagerSettings, lines: &[&str]) {
     let value = |key: &str| {
         lines
             .iter()
@@ -100,24 +102,24 @@ fn supplicant(found: &mut Found, lines: &[&str]) {
     if !found.card.wifi.is_empty() {
         return;
     }
-    let bare = |text: &str| text.strip_prefix('"')?.strip_suffix('"').map(str::to_owned);
-    let Some(written) = value("ssid") else {
+    let unquote = |text: &str| text.strip_prefix('"')?.strip_suffix('"').map(str::to_owned);
+    let Some(raw_ssid) = value("ssid") else {
         return;
     };
-    let ssid = match bare(written) {
+    let ssid = match unquote(raw_ssid) {
         Some(quoted) => Some(quoted.replace("\\\"", "\"").replace("\\\\", "\\").into_bytes()),
         // Imager has added the `hex:` prefix since 2.0.10.
-        None => unhex(written.strip_prefix("hex:").unwrap_or(written)),
+        None => unhex(raw_ssid.strip_prefix("hex:").unwrap_or(raw_ssid)),
     };
     let given = match (value("key_mgmt"), value("psk")) {
         (Some("NONE"), _) | (_, Some("")) => Ok(None),
-        (None, Some(key)) => Ok(Some(bare(key).unwrap_or_else(|| key.to_owned()))),
+        (None, Some(key)) => Ok(Some(unquote(key).unwrap_or_else(|| key.to_owned()))),
         (Some(kinds), Some(key))
             if kinds
                 .split(' ')
                 .any(|kind| matches!(kind, "WPA-PSK" | "WPA-PSK-SHA256" | "SAE")) =>
         {
-            Ok(Some(bare(key).unwrap_or_else(|| key.to_owned())))
+            Ok(Some(unquote(key).unwrap_or_else(|| key.to_owned())))
         }
         (Some(kind), _) => Err(super::unknown_kind(kind)),
         (None, None) => Err("its password is missing".to_owned()),

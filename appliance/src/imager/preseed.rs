@@ -3,25 +3,25 @@
 use api::text::unhex;
 use toml::de::DeTable;
 
-use super::{Found, password};
+use super::{ImagerSettings, password};
 use crate::tree::Tree;
 
-pub(super) fn read(text: &str) -> Found {
+pub(super) fn read(text: &str) -> ImagerSettings {
     let (table, errors) = DeTable::parse_recoverable(text);
-    let mut found = Found::default();
+    let mut found = ImagerSettings::default();
     let starts: Vec<usize> = errors
         .iter()
         .map(|error| error.span().map_or(0, |span| span.start))
         .collect();
     if let Some(first) = starts.iter().min() {
         let line = text.get(..*first).unwrap_or(text).matches('\n').count() + 1;
-        found.wrong.push(format!("line {line} cannot be read"));
+        found.errors.push(format!("line {line} cannot be read"));
     }
     let headers: Vec<usize> = table.get_ref().values().map(|value| value.span().start).collect();
     // A syntax error discards its whole table, because partial settings could describe a different network.
     let part = |name: &str| {
         let Some(value) = table.get_ref().get(name) else {
-            return Tree::Nothing;
+            return Tree::Null;
         };
         let start = value.span().start;
         let end = headers
@@ -31,7 +31,7 @@ pub(super) fn read(text: &str) -> Found {
             .copied()
             .unwrap_or(usize::MAX);
         if starts.iter().any(|error| (start..end).contains(error)) {
-            Tree::Nothing
+            Tree::Null
         } else {
             value.get_ref().into()
         }
@@ -43,7 +43,7 @@ pub(super) fn read(text: &str) -> Found {
             Some(ssid) => Some(ssid),
             None => {
                 found
-                    .wrong
+                    .errors
                     .push("ssid_hex is not a valid hexadecimal name".to_owned());
                 None
             }
@@ -51,7 +51,7 @@ pub(super) fn read(text: &str) -> Found {
         _ => None,
     };
     if let Some(ssid) = ssid.filter(|ssid| !ssid.is_empty()) {
-        found.wifi(&ssid, key(&wlan), wlan.get("hidden").is_yes());
+        found.wifi(&ssid, wifi_password(&wlan), wlan.get("hidden").is_true());
     }
     found.country(wlan.get("country").text());
     found.time_zone(part("locale").get("timezone").text());
@@ -59,11 +59,11 @@ pub(super) fn read(text: &str) -> Found {
     found
 }
 
-fn key(wlan: &Tree) -> Result<Option<String>, String> {
-    let is_there = |name| *wlan.get(name) != Tree::Nothing;
+fn wifi_password(wlan: &Tree) -> Result<Option<String>, String> {
+    let is_set = |name| *wlan.get(name) != Tree::Null;
     match wlan.get("key_mgmt").text() {
         // Imager always writes `hidden` after the password, so a file with neither is truncated.
-        None if !is_there("password") && !is_there("hidden") => Err("its password is missing".to_owned()),
+        None if !is_set("password") && !is_set("hidden") => Err("its password is missing".to_owned()),
         None => password(wlan.get("password")),
         Some("none") => Ok(None),
         Some("wpa-psk" | "sae") => match password(wlan.get("password"))? {

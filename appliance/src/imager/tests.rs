@@ -1,7 +1,7 @@
 //! Tests the files written by each version of Raspberry Pi Imager.
 
 use super::*;
-use crate::card::values::A_KEY;
+use crate::card::values::TEST_KEY;
 
 /// A hashed Wi-Fi password, as Imager writes it.
 const KEY: &str = "5f2a0e7d1a3d1ef16ab53d58a5c3c4ac0d9a9de26a1d0f1a0c5b6d7e8f901234";
@@ -20,7 +20,7 @@ fn school(country: Option<&str>) -> Card {
         wifi: vec![Wifi::new(b"SchoolNet".to_vec(), Some(KEY.to_owned()), true).unwrap()],
         country: country.map(str::to_owned),
         time_zone: Some("Europe/Berlin".to_owned()),
-        ssh_keys: vec![format!("{A_KEY} me@pc")],
+        ssh_keys: vec![format!("{TEST_KEY} me@pc")],
         ..Card::default()
     }
 }
@@ -162,12 +162,12 @@ fn networks_without_a_password_are_open() {
 #[test]
 fn a_truncated_network_config_yields_no_open_network() {
     let whole = "network:\n  wifis:\n    wlan0:\n      access-points:\n        \"SchoolNet\":\n          password: \"otter paper\"\n";
-    let named = whole.find("\"SchoolNet\":").unwrap() + "\"SchoolNet\":".len();
+    let ssid_end = whole.find("\"SchoolNet\":").unwrap() + "\"SchoolNet\":".len();
     for end in 0..whole.trim_end().len() {
         let (card, complaints) = read(&[("network-config", &whole[..end])]);
         assert_eq!(card.wifi, [], "{}", &whole[..end]);
         assert!(
-            end < named || complaints.len() == 1,
+            end < ssid_end || complaints.len() == 1,
             "{complaints:?}: {}",
             &whole[..end]
         );
@@ -177,7 +177,7 @@ fn a_truncated_network_config_yields_no_open_network() {
 
 #[test]
 fn a_truncated_preseed_file_yields_no_open_network() {
-    for (name, rest, there) in [
+    for (name, rest, networks) in [
         ("rpi-preseed.toml", "", 0),
         ("custom.toml", "", 0),
         // Imager writes `hidden` after any password, so this file is complete.
@@ -187,10 +187,14 @@ fn a_truncated_preseed_file_yields_no_open_network() {
         let (card, complaints) = read(&[(name, &format!("[wlan]\nssid = \"Home\"\n{rest}"))]);
         assert_eq!(
             (card.wifi.len(), complaints.len()),
-            (there, 1 - there),
+            (networks, 1 - networks),
             "{name}: {rest}"
         );
-        assert!(complaints.iter().all(|it| it.contains("its password is missing")));
+        assert!(
+            complaints
+                .iter()
+                .all(|complaint| complaint.contains("its password is missing"))
+        );
     }
 }
 
@@ -236,7 +240,7 @@ fn unsupported_authentication_yields_no_open_network() {
 #[test]
 fn an_invalid_value_does_not_affect_other_settings() {
     let user = format!(
-        "#cloud-config\nuser: pi\nusers:\n  - default\n  - name: me\n    ssh_authorized_keys: {A_KEY} one\n  - name: you\n    ssh_authorized_keys:\n      - ssh-dss AAAA old\n      -\n      - no-port-forwarding {A_KEY} two\ntimezone: Europe/Paris\n"
+        "#cloud-config\nuser: pi\nusers:\n  - default\n  - name: me\n    ssh_authorized_keys: {TEST_KEY} one\n  - name: you\n    ssh_authorized_keys:\n      - ssh-dss AAAA old\n      -\n      - no-port-forwarding {TEST_KEY} two\ntimezone: Europe/Paris\n"
     );
     let (card, complaints) = read(&[("user-data", &user)]);
     assert_eq!(
@@ -251,7 +255,7 @@ fn an_invalid_value_does_not_affect_other_settings() {
     assert!(complaints[0].ends_with("flash the card again, or use bramble.toml"));
 
     let custom = format!(
-        "[ssh]\nauthorized_keys = [\"\", 3, \"{A_KEY} me\"]\n[wlan]\nssid = \"A\"\npassword = \"short\"\ncountry = \"gb\"\n[locale]\ntimezone = \"Moon\\n\"\n"
+        "[ssh]\nauthorized_keys = [\"\", 3, \"{TEST_KEY} me\"]\n[wlan]\nssid = \"A\"\npassword = \"short\"\ncountry = \"gb\"\n[locale]\ntimezone = \"Moon\\n\"\n"
     );
     let (card, complaints) = read(&[("custom.toml", &custom)]);
     assert_eq!((card.ssh_keys.len(), card.country.as_deref()), (1, Some("GB")));
@@ -261,18 +265,18 @@ fn an_invalid_value_does_not_affect_other_settings() {
 #[test]
 fn an_ssh_key_with_a_colon_in_its_comment_is_accepted() {
     let read_key = |written: &str| {
-        let user = format!("#cloud-config\nssh_authorized_keys:\n- {written}\n-\n- {A_KEY} last\n");
+        let user = format!("#cloud-config\nssh_authorized_keys:\n- {written}\n-\n- {TEST_KEY} last\n");
         let (mut card, complaints) = read(&[("user-data", &user)]);
-        assert_eq!(card.ssh_keys.pop(), Some(format!("{A_KEY} last")));
+        assert_eq!(card.ssh_keys.pop(), Some(format!("{TEST_KEY} last")));
         (card.ssh_keys, complaints)
     };
-    for words in ["me@laptop: home", "me@laptop: 3", "me@laptop:"] {
-        let key = format!("{A_KEY} {words}");
+    for comment in ["me@laptop: home", "me@laptop: 3", "me@laptop:"] {
+        let key = format!("{TEST_KEY} {comment}");
         assert_eq!(read_key(&key), (vec![key], Vec::new()));
     }
-    for none in ["[a, b]", "{ a: b, c: d }", "true"] {
-        let (keys, complaints) = read_key(none);
-        assert_eq!((keys.len(), complaints.len()), (0, 1), "{none}");
+    for invalid in ["[a, b]", "{ a: b, c: d }", "true"] {
+        let (keys, complaints) = read_key(invalid);
+        assert_eq!((keys.len(), complaints.len()), (0, 1), "{invalid}");
         assert!(
             complaints[0].contains("ssh_keys must be public keys"),
             "{complaints:?}"

@@ -34,7 +34,7 @@ pub enum Problem {
 pub fn assigned<'a>(assignments: &'a [Assignment], interface: &Interface) -> Option<&'a Assignment> {
     assignments
         .iter()
-        .find(|it| it.interface == interface.name || it.interface == interface.mac)
+        .find(|assignment| assignment.interface == interface.name || assignment.interface == interface.mac)
 }
 
 /// Compares the card's fixed addresses with the actual ones. Call it only if the card sets any.
@@ -44,13 +44,16 @@ pub fn check(
     addresses: &[Address],
     serial: &str,
 ) -> Option<Problem> {
-    let mut own = interfaces
+    let mut configured = interfaces
         .iter()
         .filter_map(|interface| Some((interface, assigned(assignments, interface)?.address.ip)))
         .peekable();
-    if own.peek().is_none() {
+    if configured.peek().is_none() {
         return Some(
-            match assignments.iter().find(|it| !crate::card::is_mac(&it.interface)) {
+            match assignments
+                .iter()
+                .find(|candidate| !crate::card::is_mac(&candidate.interface))
+            {
                 Some(assignment) => Problem::NoInterface(assignment.clone()),
                 None => Problem::NotListed {
                     serial: serial.to_owned(),
@@ -58,7 +61,8 @@ pub fn check(
             },
         );
     }
-    own.find(|(interface, ip)| interface.is_settled && addresses.iter().all(|address| address.ip != *ip))
+    configured
+        .find(|(interface, ip)| interface.is_settled && addresses.iter().all(|address| address.ip != *ip))
         .map(|(_, ip)| Problem::InUse(ip))
 }
 

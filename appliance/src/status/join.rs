@@ -139,7 +139,7 @@ pub fn unescape(mut text: &str) -> Vec<u8> {
 
 /// An access point from the scan results.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Seen {
+pub struct ScanResult {
     /// The network's name.
     pub ssid: Vec<u8>,
     /// The security flags, such as `[WPA2-PSK+SAE-CCMP][ESS]`.
@@ -154,7 +154,7 @@ pub enum Radio {
     /// No network is joined.
     Searching {
         /// The access points in range.
-        seen: Vec<Seen>,
+        seen: Vec<ScanResult>,
         /// Whether the chip and its driver support WPA3-Personal.
         supports_wpa3: bool,
     },
@@ -186,7 +186,7 @@ pub fn explain(
         Radio::Searching { seen, supports_wpa3 } => (seen, *supports_wpa3),
     };
     let reasons = networks.iter().filter_map(|wifi| {
-        let in_range: Vec<&Seen> = seen.iter().filter(|seen| seen.ssid == wifi.ssid).collect();
+        let in_range: Vec<&ScanResult> = seen.iter().filter(|seen| seen.ssid == wifi.ssid).collect();
         let mismatches: Option<Vec<&str>> = in_range
             .iter()
             .map(|seen| mismatch(wifi, &seen.flags, supports_wpa3))
@@ -215,8 +215,8 @@ pub fn explain(
     vec![line(&names.join(", "), &reason)]
 }
 
-fn not_found(networks: &[Wifi], has_country: bool, seen: &[Seen]) -> String {
-    let is_similar = |seen: &&Seen| {
+fn not_found(networks: &[Wifi], has_country: bool, seen: &[ScanResult]) -> String {
+    let is_similar = |seen: &&ScanResult| {
         let name = seen.ssid.trim_ascii();
         networks
             .iter()

@@ -19,12 +19,12 @@ use appliance::{
 };
 
 use super::supplicant::Supplicant;
-use crate::{serial, write_whole};
+use crate::{serial, write_atomically};
 
 const WIFI: &str = "wlan0";
 
 /// The time that a connected interface is given to get its address.
-const SETTLING: Duration = Duration::from_secs(30);
+const SETTLE_TIME: Duration = Duration::from_secs(30);
 
 /// The observations that are kept between checks.
 pub(super) struct Observer {
@@ -67,8 +67,8 @@ impl Observer {
             }
         }
         let wifi = Wifi {
-            joins: applied.wifi.iter().map(|wifi| wifi.name()).collect(),
-            makes: applied.access_point.clone(),
+            networks: applied.wifi.iter().map(|wifi| wifi.name()).collect(),
+            access_point: applied.access_point.clone(),
             works: wlan.is_some(),
             problems: join::explain(
                 &applied.wifi,
@@ -103,7 +103,7 @@ impl Observer {
         let mut interfaces = Vec::new();
         for entry in fs::read_dir("/sys/class/net").into_iter().flatten().flatten() {
             let name = entry.file_name().to_string_lossy().into_owned();
-            if !super::is_real(&name) {
+            if !super::is_physical(&name) {
                 continue;
             }
             let read = |file: &str| {
@@ -119,7 +119,7 @@ impl Observer {
             interfaces.push(Interface {
                 name,
                 mac: read("address"),
-                is_settled: since.is_some_and(|since| since.elapsed() >= SETTLING),
+                is_settled: since.is_some_and(|since| since.elapsed() >= SETTLE_TIME),
             });
         }
         interfaces
@@ -133,7 +133,7 @@ fn publish(path: &str, content: Option<String>) {
         return;
     }
     let written = match content {
-        Some(content) => write_whole(&path, &content),
+        Some(content) => write_atomically(&path, &content),
         None => fs::remove_file(&path),
     };
     if let Err(error) = written {

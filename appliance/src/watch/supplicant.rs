@@ -8,13 +8,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use appliance::status::join::{History, Radio, Seen, unescape};
+use appliance::status::join::{History, Radio, ScanResult, unescape};
 
 /// The time limit for a reply.
-const PATIENCE: Duration = Duration::from_secs(3);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The maximum number of access points or clients to list.
-const MOST: usize = 500;
+const MAX_ENTRIES: usize = 500;
 
 /// A connection that is opened again whenever `wpa_supplicant` restarts.
 pub(super) struct Supplicant {
@@ -35,10 +35,10 @@ impl Supplicant {
 
     /// Records events for `duration`. `wpa_supplicant` stops sending them to a client that does not read them.
     pub(super) fn listen(&mut self, duration: Duration) {
-        let end = Instant::now() + duration;
+        let deadline = Instant::now() + duration;
         // Replies that arrive after their time limit are discarded here.
-        while self.receive(end).is_ok() {}
-        thread::sleep(end.saturating_duration_since(Instant::now()));
+        while self.receive(deadline).is_ok() {}
+        thread::sleep(deadline.saturating_duration_since(Instant::now()));
     }
 
     /// Returns the state of a radio that joins networks.
@@ -52,8 +52,8 @@ impl Supplicant {
         // SCAN_RESULTS is cut off after 4 KiB, which is too little in a school. The mask selects ID, flags and name.
         let mut seen = Vec::new();
         let mut reply = self.request("BSS FIRST MASK=0x1801")?;
-        while let Some(id) = field(&reply, "id").filter(|_| seen.len() < MOST) {
-            seen.push(Seen {
+        while let Some(id) = field(&reply, "id").filter(|_| seen.len() < MAX_ENTRIES) {
+            seen.push(ScanResult {
                 ssid: unescape(field(&reply, "ssid").unwrap_or_default()),
                 flags: field(&reply, "flags").unwrap_or_default().to_owned(),
             });
@@ -67,7 +67,7 @@ impl Supplicant {
     pub(super) fn clients(&mut self) -> io::Result<usize> {
         let mut count = 0;
         let mut reply = self.request("STA-FIRST")?;
-        for _ in 0..MOST {
+        for _ in 0..MAX_ENTRIES {
             let (Some(mac), Some(flags)) = (reply.lines().next(), field(&reply, "flags")) else {
                 break;
             };
@@ -86,9 +86,9 @@ impl Supplicant {
             self.socket = None;
             return Err(error);
         }
-        let end = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + REPLY_TIMEOUT;
         loop {
-            if let Some(reply) = self.receive(end)? {
+            if let Some(reply) = self.receive(deadline)? {
                 return Ok(reply);
             }
         }
@@ -96,20 +96,20 @@ impl Supplicant {
 
     fn connect(&mut self) -> io::Result<()> {
         // Bind outside the control socket's directory, which `wpa_supplicant` creates and removes.
-        let own = self.path.parent().unwrap_or(&self.path).with_extension("client");
-        _ = fs::remove_file(&own);
-        let socket = UnixDatagram::bind(own)?;
-        socket.set_write_timeout(Some(PATIENCE))?;
+        let client_path = self.path.parent().unwrap_or(&self.path).with_extension("client");
+        _ = fs::remove_file(&client_path);
+        let socket = UnixDatagram::bind(client_path)?;
+        socket.set_write_timeout(Some(REPLY_TIMEOUT))?;
         socket.connect(&self.path)?;
         (self.socket, self.history) = (Some(socket), History::default());
         self.request("ATTACH").map(drop)
     }
 
     /// Waits until `deadline` for a message. Returns a reply, or records an event and returns `None`.
-    fn receive(&mut self, end: Instant) -> io::Result<Option<String>> {
+    fn receive(&mut self, deadline: Instant) -> io::Result<Option<String>> {
         let socket = self.socket.as_ref().ok_or(io::ErrorKind::NotConnected)?;
         // A timeout of zero is an error, which ends the wait.
-        socket.set_read_timeout(Some(end.saturating_duration_since(Instant::now())))?;
+        socket.set_read_timeout(Some(deadline.saturating_duration_since(Instant::now())))?;
         let mut bytes = [0; 4096];
         let length = socket.recv(&mut bytes)?;
         let message = String::from_utf8_lossy(&bytes[..length]);

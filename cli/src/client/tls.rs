@@ -18,7 +18,7 @@ pub(crate) enum Trust {
     /// The certificates that this computer trusts.
     System,
     /// Any certificate, at the user's request.
-    Everybody,
+    Any,
 }
 
 /// Returns the TLS settings. Loading the system's certificates takes time and megabytes, so it happens only
@@ -28,10 +28,10 @@ pub(super) fn config(needed: bool, trust: Trust) -> Result<ClientConfig, ClientE
     let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
         .with_safe_default_protocol_versions()
         .expect("ring supports the default protocol versions");
-    if trust == Trust::Everybody {
+    if trust == Trust::Any {
         return Ok(builder
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(NoQuestions(provider)))
+            .with_custom_certificate_verifier(Arc::new(AcceptAnyCertificate(provider)))
             .with_no_client_auth());
     }
     let roots = if needed {
@@ -44,9 +44,9 @@ pub(super) fn config(needed: bool, trust: Trust) -> Result<ClientConfig, ClientE
 
 /// Accepts any certificate. Signatures are still checked, so the peer must hold the certificate's key.
 #[derive(Debug)]
-struct NoQuestions(Arc<CryptoProvider>);
+struct AcceptAnyCertificate(Arc<CryptoProvider>);
 
-impl ServerCertVerifier for NoQuestions {
+impl ServerCertVerifier for AcceptAnyCertificate {
     fn verify_server_cert(
         &self,
         _: &CertificateDer<'_>,

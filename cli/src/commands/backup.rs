@@ -7,7 +7,7 @@ use std::{
 };
 
 use api::{
-    backup::ENDING,
+    backup::EXTENSION,
     v1::{
         BackupSettings, ChangeBackups, EXCLUDED_VOLUMES_HEADER, LastBackup, NewBackup, PASSPHRASE_HEADER,
         Restored, SKIPPED_APPS_HEADER,
@@ -31,7 +31,7 @@ use super::{
     output::{human, out::Out},
     passwords,
 };
-use crate::client::whole;
+use crate::client::full_body;
 
 const SETTINGS: &str = "/api/v1/backup/settings";
 
@@ -194,7 +194,7 @@ impl PassphraseArgs {
         }
         if let Some(file) = &self.passphrase_file {
             let bytes = fs::read(file).map_err(|error| unreadable(file, &error))?;
-            let (text, _) = api::text::letters(&bytes);
+            let (text, _) = api::text::decode_verbatim(&bytes);
             return Ok(text.trim().to_owned());
         }
         if self.passphrase_stdin {
@@ -218,10 +218,10 @@ impl PassphraseArgs {
 }
 
 fn unreadable(file: &Path, error: &io::Error) -> Failure {
-    let words = format!("cannot read {}: {error}", file.display());
+    let message = format!("cannot read {}: {error}", file.display());
     match error.kind() {
-        io::ErrorKind::NotFound => Failure::not_found(words),
-        _ => Failure::failed(words),
+        io::ErrorKind::NotFound => Failure::not_found(message),
+        _ => Failure::failed(message),
     }
 }
 
@@ -286,25 +286,25 @@ pub(crate) async fn backup(args: BackupArgs, out: &Out) -> Result<(), Failure> {
     let body = serde_json::to_vec(&request).expect("a string serialises to JSON");
     let json = HeaderValue::from_static("application/json");
     let headers = HeaderMap::from_iter([(header::CONTENT_TYPE, json)]);
-    let answer = api
-        .open(Method::POST, "/api/v1/backup", headers, whole(body))
+    let response = api
+        .open(Method::POST, "/api/v1/backup", headers, full_body(body))
         .await?;
-    if answer.status() == StatusCode::CONFLICT {
-        let Failure { exit, words } = api.refusal(answer).await;
-        return Err(Failure::new(exit, format!("{words} (--skip-unavailable-apps)")));
+    if response.status() == StatusCode::CONFLICT {
+        let Failure { exit, message } = api.refusal(response).await;
+        return Err(Failure::new(exit, format!("{message} (--skip-unavailable-apps)")));
     }
-    if !answer.status().is_success() {
-        return Err(api.refusal(answer).await);
+    if !response.status().is_success() {
+        return Err(api.refusal(response).await);
     }
     let is_folder = path.is_dir();
     let path = if is_folder {
-        path.join(name(answer.headers()).unwrap_or("bramble-backup.bramble"))
+        path.join(suggested_file_name(response.headers()).unwrap_or("bramble-backup.bramble"))
     } else {
         path
     };
-    let skipped = answer.headers().get(SKIPPED_APPS_HEADER).cloned();
-    let excluded = answer.headers().get(EXCLUDED_VOLUMES_HEADER).cloned();
-    let (path, length) = save(answer, &path, !is_folder, out).await?;
+    let skipped = response.headers().get(SKIPPED_APPS_HEADER).cloned();
+    let excluded = response.headers().get(EXCLUDED_VOLUMES_HEADER).cloned();
+    let (path, length) = save(response, &path, !is_folder, out).await?;
     out.line(format!("Saved: {} ({}).", path.display(), human::bytes(length)))?;
     if let Some(apps) = skipped.as_ref().and_then(|apps| apps.to_str().ok()) {
         out.note(format!(
@@ -315,12 +315,12 @@ pub(crate) async fn backup(args: BackupArgs, out: &Out) -> Result<(), Failure> {
         out.note(format!("The backup excludes these volumes: {volumes}."));
     }
     let settings: BackupSettings = api.get(SETTINGS).await?;
-    about(&settings).iter().for_each(|line| out.note(line));
+    backup_notes(&settings).iter().for_each(|line| out.note(line));
     Ok(())
 }
 
 /// Returns the file name that the bramble suggests.
-fn name(headers: &HeaderMap) -> Option<&str> {
+fn suggested_file_name(headers: &HeaderMap) -> Option<&str> {
     let disposition = headers.get(header::CONTENT_DISPOSITION)?.to_str().ok()?;
     let (_, name) = disposition.split_once("filename=\"")?;
     let name = name.strip_suffix('"')?;
@@ -328,7 +328,7 @@ fn name(headers: &HeaderMap) -> Option<&str> {
 }
 
 /// Moves `file` to `path`, or to the first free one of `NAME-2.bramble`, `NAME-3.bramble` and so on. Returns its path.
-fn persist_beside(mut file: NamedTempFile, path: &Path) -> io::Result<PathBuf> {
+fn persist_with_unique_name(mut file: NamedTempFile, path: &Path) -> io::Result<PathBuf> {
     let stem = path.file_stem().unwrap_or_default().to_string_lossy();
     let (mut candidate, mut number) = (path.to_owned(), 1_u64);
     while let Err(failed) = file.persist_noclobber(&candidate) {
@@ -339,14 +339,14 @@ fn persist_beside(mut file: NamedTempFile, path: &Path) -> io::Result<PathBuf> {
             break;
         }
         number += 1;
-        candidate.set_file_name(format!("{stem}-{number}{ENDING}"));
+        candidate.set_file_name(format!("{stem}-{number}{EXTENSION}"));
     }
     Ok(candidate)
 }
 
 /// Writes the file atomically, and returns its path and length.
 async fn save(
-    answer: Response<Incoming>,
+    response: Response<Incoming>,
     path: &Path,
     may_replace: bool,
     out: &Out,
@@ -354,30 +354,30 @@ async fn save(
     let unwritable = |error: io::Error| Failure::failed(format!("cannot write {}: {error}", path.display()));
     let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
     let mut file = NamedTempFile::new_in(folder.unwrap_or(Path::new("."))).map_err(unwritable)?;
-    let (mut body, mut length) = (answer.into_body(), 0);
+    let (mut body, mut length) = (response.into_body(), 0);
     while let Some(frame) = body.frame().await {
         let frame = frame.map_err(|error| {
-            out.progress_is_over();
+            out.clear_progress();
             Failure::failed(format!(
                 "the backup was interrupted and nothing was saved: {error}"
             ))
         })?;
-        let piece = frame.into_data().unwrap_or_default();
-        file.write_all(&piece).map_err(unwritable)?;
-        length += u64::try_from(piece.len()).unwrap_or(0);
+        let chunk = frame.into_data().unwrap_or_default();
+        file.write_all(&chunk).map_err(unwritable)?;
+        length += u64::try_from(chunk.len()).unwrap_or(0);
         out.progress(&format!("saving: {}", human::bytes(length)));
     }
-    out.progress_is_over();
+    out.clear_progress();
     file.as_file().sync_all().map_err(unwritable)?;
     if !may_replace {
-        return Ok((persist_beside(file, path).map_err(unwritable)?, length));
+        return Ok((persist_with_unique_name(file, path).map_err(unwritable)?, length));
     }
     file.persist(path).map_err(|error| unwritable(error.error))?;
     Ok((path.to_owned(), length))
 }
 
 /// Returns the notes to show after a backup.
-fn about(settings: &BackupSettings) -> Vec<String> {
+fn backup_notes(settings: &BackupSettings) -> Vec<String> {
     let images = if settings.images.is_empty() {
         None
     } else {
@@ -433,18 +433,20 @@ pub(crate) async fn restore(args: RestoreArgs, out: &Out) -> Result<(), Failure>
         ]);
         let body = StreamBody::new(image::file(args.file.clone(), None).map_ok(Frame::data));
         let path = args.path(confirmed);
-        let answer = api
+        let response = api
             .open(Method::POST, &path, headers, body.boxed_unsync())
             .await?;
-        if answer.status() == StatusCode::PRECONDITION_REQUIRED && !confirmed {
-            out.note(api.refusal(answer).await.words);
+        if response.status() == StatusCode::PRECONDITION_REQUIRED && !confirmed {
+            out.note(api.refusal(response).await.message);
             confirm(out)?;
             confirmed = true;
             continue;
         }
-        let restored = serde_json::from_slice(&api.content(answer).await?)
+        let restored = serde_json::from_slice(&api.content(response).await?)
             .map_err(|error| Failure::failed(format!("the bramble sent an unexpected response: {error}")))?;
-        return told(&restored).into_iter().try_for_each(|line| out.line(line));
+        return restore_summary(&restored)
+            .into_iter()
+            .try_for_each(|line| out.line(line));
     }
 }
 
@@ -466,7 +468,7 @@ pub(super) fn confirm(out: &Out) -> Result<(), Failure> {
     }
 }
 
-fn told(restored: &Restored) -> Vec<String> {
+fn restore_summary(restored: &Restored) -> Vec<String> {
     let Restored {
         bramble,
         made,
@@ -515,14 +517,15 @@ mod tests {
     use super::*;
 
     #[derive(Debug, clap::Parser)]
-    struct Line {
+    struct CommandLine {
         #[command(flatten)]
         args: BackupArgs,
     }
 
     #[test]
     fn invalid_backup_arguments_are_rejected() {
-        let parse = |line: &str| Line::try_parse_from(["backup"].into_iter().chain(line.split_whitespace()));
+        let parse =
+            |line: &str| CommandLine::try_parse_from(["backup"].into_iter().chain(line.split_whitespace()));
         assert!(parse("x.bramble").is_ok() && parse("--usb off").is_ok());
         assert!(parse("x --exclude a/b --exclude a/c").is_ok() && parse("--always-exclude a/b").is_ok());
         for line in [
@@ -543,7 +546,7 @@ mod tests {
         let name_of = |disposition: &'static str| {
             let value = HeaderValue::from_static(disposition);
             let headers = HeaderMap::from_iter([(header::CONTENT_DISPOSITION, value)]);
-            name(&headers).map(str::to_owned)
+            suggested_file_name(&headers).map(str::to_owned)
         };
         let usual = "attachment; filename=\"class-4b-2026-11-21.bramble\"";
         assert_eq!(name_of(usual).as_deref(), Some("class-4b-2026-11-21.bramble"));
@@ -559,7 +562,7 @@ mod tests {
 
     #[test]
     fn restore_summary_lists_added_unchanged_and_missing_items() {
-        let list = |words: &[&str]| -> Vec<String> { words.iter().map(|word| (*word).to_owned()).collect() };
+        let list = |items: &[&str]| -> Vec<String> { items.iter().map(|item| (*item).to_owned()).collect() };
         let mut restored = Restored {
             bramble: "class-4b".to_owned(),
             made: "2026-11-21T10:20:30Z".to_owned(),
@@ -569,7 +572,7 @@ mod tests {
             skipped_apps: list(&["shop"]),
             ..Restored::default()
         };
-        let lines = told(&restored);
+        let lines = restore_summary(&restored);
         assert_eq!(
             lines[0],
             "Restored from class-4b (2026-11-21T10:20:30Z): 2 functions, 1 user."
@@ -577,6 +580,6 @@ mod tests {
         assert!(lines[1].ends_with("user admin.") && lines[2].contains("team/till:1"));
         assert!(lines[3].starts_with("Warning") && lines[3].ends_with("shop."));
         restored.added.clear();
-        assert!(told(&restored)[0].contains("already exists"));
+        assert!(restore_summary(&restored)[0].contains("already exists"));
     }
 }

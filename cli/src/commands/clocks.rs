@@ -43,12 +43,12 @@ pub(crate) async fn clock(args: ClockArgs, out: &Out) -> Result<(), Failure> {
 async fn set(listing: &Listing, out: &Out) -> Result<(), Failure> {
     let api = listing.target.connect(None).await?;
     // Connect and authenticate first, so that the timestamp is not stale when it arrives.
-    api.get_answer("/api/v1/time-zone").await?;
+    api.get_response("/api/v1/time-zone").await?;
     let time = human::now().to_rfc3339();
-    let answer = api.send_json(Method::PUT, PATH, &SetClocks { time }).await?;
-    let results: Vec<ClockResult> = answer.json(PATH).map_err(|error| api.failure(error))?;
+    let response = api.send_json(Method::PUT, PATH, &SetClocks { time }).await?;
+    let results: Vec<ClockResult> = response.json(PATH).map_err(|error| api.failure(error))?;
     if listing.json {
-        out.json(&answer.body)?;
+        out.json(&response.body)?;
     } else {
         results.iter().try_for_each(|result| out.line(&result.text))?;
     }

@@ -22,7 +22,7 @@ use super::{
     failure::{Exit, Failure},
     output::out::Out,
 };
-use crate::{builtin, client::whole};
+use crate::{builtin, client::full_body};
 
 /// The default folder for a node's data.
 const STATE: &str = "/var/lib/bramble";
@@ -31,10 +31,10 @@ const STATE: &str = "/var/lib/bramble";
 const CARD_SETTINGS: &str = "/run/bramble/bramble.toml";
 
 /// The time limit for finding out whether the bramble has a leader.
-const GREETING_LIMIT: Duration = Duration::from_secs(20);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The time limit for one node's test. It exceeds the controller's limit.
-const TEST_LIMIT: Duration = Duration::from_secs(450);
+const TEST_TIMEOUT: Duration = Duration::from_secs(450);
 
 /// Arguments of `doctor`.
 #[derive(Args, Debug)]
@@ -211,16 +211,18 @@ async fn test_bramble(args: &DoctorArgs, out: &Out) -> Result<Results, Failure> 
 async fn find_leader(api: &Api) -> Result<(), Failure> {
     let request = async {
         let response = api
-            .open(Method::GET, "/api/v1/leader", HeaderMap::new(), whole(""))
+            .open(Method::GET, "/api/v1/leader", HeaderMap::new(), full_body(""))
             .await?;
         let is_unavailable = response.status().is_server_error();
         match api.content(response).await {
-            Err(failure) if is_unavailable => Err(Failure::new(Exit::Unreachable, failure.words)),
+            Err(failure) if is_unavailable => Err(Failure::new(Exit::Unreachable, failure.message)),
             other => other,
         }
     };
-    let silent = || Failure::new(Exit::Unreachable, format!("{} did not respond", api.base()));
-    let body = timeout(GREETING_LIMIT, request).await.map_err(|_| silent())??;
+    let timed_out = || Failure::new(Exit::Unreachable, format!("{} did not respond", api.base()));
+    let body = timeout(LEADER_TIMEOUT, request)
+        .await
+        .map_err(|_| timed_out())??;
     match serde_json::from_slice::<Leader>(&body) {
         Ok(_) => Ok(()),
         Err(_) => Err(Failure::new(
@@ -233,7 +235,7 @@ async fn find_leader(api: &Api) -> Result<(), Failure> {
 /// Falls back to testing this machine after a `failure` to use the bramble, unless the user selected other nodes.
 async fn fall_back(args: &DoctorArgs, failure: Failure, out: &Out) -> Result<Results, Failure> {
     let state = args.state.as_deref().unwrap_or(Path::new(STATE));
-    let is_meant = match &args.nodes[..] {
+    let selects_this_machine = match &args.nodes[..] {
         [] => !args.all,
         [name] => state.exists() && local_node(args, state).is_ok_and(|node| node.name() == *name),
         _ => false,
@@ -244,11 +246,11 @@ async fn fall_back(args: &DoctorArgs, failure: Failure, out: &Out) -> Result<Res
     if !is_useful {
         return Err(failure);
     }
-    if !is_meant {
+    if !selects_this_machine {
         let hint = "To test a Pi without the bramble, run `bramble doctor --local` on it.";
-        return Err(Failure::new(failure.exit, format!("{}\n{hint}", failure.words)));
+        return Err(Failure::new(failure.exit, format!("{}\n{hint}", failure.message)));
     }
-    out.note(format!("{}\nTesting this machine instead.", failure.words));
+    out.note(format!("{}\nTesting this machine instead.", failure.message));
     // The error itself names the gateway's address, so it is not part of the report.
     let untested = (failure.exit == Exit::Unreachable).then(|| Untested {
         node: None,
@@ -269,10 +271,12 @@ async fn test_node(
 ) -> Result<Result<Report, String>, Failure> {
     let path = format!("/api/v1/nodes/{name}/self-test");
     let request = async {
-        let response = api.open(Method::POST, &path, HeaderMap::new(), whole("")).await?;
+        let response = api
+            .open(Method::POST, &path, HeaderMap::new(), full_body(""))
+            .await?;
         Ok::<_, Failure>((response.status().as_u16(), api.content(response).await))
     };
-    let body = match timeout(TEST_LIMIT, request).await {
+    let body = match timeout(TEST_TIMEOUT, request).await {
         Ok(Ok((_, Ok(body)))) => body,
         Ok(Ok((401 | 403, Err(failure)))) => return Err(failure),
         Ok(Ok((404 | 405, Err(_)))) => {
@@ -281,7 +285,7 @@ async fn test_node(
                  --local` on a Pi that has been updated",
             ));
         }
-        Ok(Ok((_, Err(failure)))) => return Ok(Err(failure.words)),
+        Ok(Ok((_, Err(failure)))) => return Ok(Err(failure.message)),
         Ok(Err(_)) | Err(_) => return Ok(Err("the bramble stopped responding".to_owned())),
     };
     let Ok(report) = serde_json::from_slice::<Report>(&body) else {
@@ -290,13 +294,13 @@ async fn test_node(
     let Some(blinked) = ask_about_light(report.light_unconfirmed, name, args, out).await else {
         return Ok(Ok(report));
     };
-    let answer = api
+    let response = api
         .send_json(Method::PUT, &format!("{path}/light"), &LightAnswer { blinked })
         .await;
-    Ok(Ok(match answer {
-        Ok(answer) => answer.json(&path).unwrap_or(report),
+    Ok(Ok(match response {
+        Ok(response) => response.json(&path).unwrap_or(report),
         Err(failure) => {
-            out.note(format!("Your answer was not recorded: {}", failure.words));
+            out.note(format!("Your answer was not recorded: {}", failure.message));
             report
         }
     }))

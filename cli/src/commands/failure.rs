@@ -46,38 +46,38 @@ pub(crate) struct Failure {
     /// The exit code.
     pub(crate) exit: Exit,
     /// The error message, or an empty string if there is nothing to print.
-    pub(crate) words: String,
+    pub(crate) message: String,
 }
 
 impl Failure {
     /// The command was refused or failed.
-    pub(crate) fn failed(words: impl Into<String>) -> Self {
-        Self::new(Exit::Failed, words)
+    pub(crate) fn failed(message: impl Into<String>) -> Self {
+        Self::new(Exit::Failed, message)
     }
 
     /// The command line is invalid.
-    pub(crate) fn usage(words: impl Into<String>) -> Self {
-        Self::new(Exit::Usage, words)
+    pub(crate) fn usage(message: impl Into<String>) -> Self {
+        Self::new(Exit::Usage, message)
     }
 
     /// The item does not exist.
-    pub(crate) fn not_found(words: impl Into<String>) -> Self {
-        Self::new(Exit::NotFound, words)
+    pub(crate) fn not_found(message: impl Into<String>) -> Self {
+        Self::new(Exit::NotFound, message)
     }
 
     /// Creates a failure with the given exit code.
-    pub(crate) fn new(exit: Exit, words: impl Into<String>) -> Self {
+    pub(crate) fn new(exit: Exit, message: impl Into<String>) -> Self {
         Self {
             exit,
-            words: words.into(),
+            message: message.into(),
         }
     }
 
     /// Converts an error in a request to `base`. `signed_in` is whether credentials were sent.
-    pub(crate) fn of_client(error: ClientError, base: &str, signed_in: bool) -> Self {
+    pub(crate) fn from_client_error(error: ClientError, base: &str, signed_in: bool) -> Self {
         match error {
-            ClientError::Refused { status, words } => Self::of_status(status, &words, base, signed_in),
-            ClientError::Address { .. } => Self::usage(error.to_string()),
+            ClientError::Refused { status, message } => Self::from_status(status, &message, base, signed_in),
+            ClientError::InvalidUrl { .. } => Self::usage(error.to_string()),
             ClientError::Unreachable { ref source, .. } => {
                 let mut reason = source.to_string();
                 let mut inner = source.source();
@@ -87,23 +87,23 @@ impl Failure {
                 }
                 Self::new(
                     Exit::Unreachable,
-                    format!("{error} ({reason}). {}", cure(&reason)),
+                    format!("{error} ({reason}). {}", connection_hint(&reason)),
                 )
             }
-            ClientError::Silent { .. } => {
+            ClientError::Timeout { .. } => {
                 Self::new(Exit::Unreachable, format!("{error}. It may be overloaded."))
             }
-            ClientError::Strange { .. } => Self::failed(format!(
+            ClientError::UnexpectedResponse { .. } => Self::failed(format!(
                 "{error}. Check that it is a bramble and runs the same version as this program."
             )),
             ClientError::NoRoots => Self::failed(error.to_string()),
         }
     }
 
-    fn of_status(status: StatusCode, words: &str, base: &str, signed_in: bool) -> Self {
-        let words = match words {
+    fn from_status(status: StatusCode, message: &str, base: &str, signed_in: bool) -> Self {
+        let message = match message {
             "" => status.to_string(),
-            words => words.to_owned(),
+            message => message.to_owned(),
         };
         match status {
             StatusCode::UNAUTHORIZED if signed_in => Self::new(
@@ -115,16 +115,16 @@ impl Failure {
                 format!("Not signed in to {base}: run `bramble login -g {base}`."),
             ),
             StatusCode::FORBIDDEN => Self::failed(format!(
-                "Permission denied: {words}. Run `bramble login` to sign in as a different user."
+                "Permission denied: {message}. Run `bramble login` to sign in as a different user."
             )),
-            StatusCode::NOT_FOUND => Self::not_found(words),
-            _ => Self::failed(words),
+            StatusCode::NOT_FOUND => Self::not_found(message),
+            _ => Self::failed(message),
         }
     }
 }
 
 /// Suggests a fix for a connection that failed for `reason`.
-fn cure(reason: &str) -> &'static str {
+fn connection_hint(reason: &str) -> &'static str {
     if reason.contains("certificate") || reason.contains("UnknownIssuer") {
         "This computer does not trust the server's certificate. Use `--tls-no-verify` to accept it anyway."
     } else if reason.contains("lookup address") {
@@ -149,13 +149,13 @@ impl From<io::Error> for Failure {
 mod tests {
     use super::*;
 
-    fn of(status: u16, words: &str, signed_in: bool) -> Failure {
+    fn failure_for(status: u16, message: &str, signed_in: bool) -> Failure {
         let status = StatusCode::from_u16(status).unwrap();
         let error = ClientError::Refused {
             status,
-            words: words.to_owned(),
+            message: message.to_owned(),
         };
-        Failure::of_client(error, "http://bramble.local", signed_in)
+        Failure::from_client_error(error, "http://bramble.local", signed_in)
     }
 
     #[test]
@@ -198,16 +198,16 @@ mod tests {
             ),
             (500, "", true, Exit::Failed, "500 Internal Server Error"),
         ];
-        for (status, words, signed_in, exit, expected) in rows {
-            let failure = of(status, words, signed_in);
+        for (status, message, signed_in, exit, expected) in rows {
+            let failure = failure_for(status, message, signed_in);
             assert_eq!(failure.exit, exit, "{status}");
-            assert!(failure.words.contains(expected), "{}", failure.words);
+            assert!(failure.message.contains(expected), "{}", failure.message);
         }
     }
 
     #[test]
     fn broken_pipe_exits_without_a_message() {
         let failure = Failure::from(io::Error::from(io::ErrorKind::BrokenPipe));
-        assert_eq!((failure.exit, failure.words.as_str()), (Exit::BrokenPipe, ""));
+        assert_eq!((failure.exit, failure.message.as_str()), (Exit::BrokenPipe, ""));
     }
 }

@@ -19,7 +19,7 @@ use super::{
         table::{Column, Table},
     },
 };
-use crate::client::whole;
+use crate::client::full_body;
 
 /// Maximum number of bytes read from standard input. The bramble enforces a much lower limit and reports it.
 const MAX_INPUT: u64 = 128 << 10;
@@ -119,7 +119,7 @@ pub(crate) async fn run(command: KvCommand, out: &Out) -> Result<(), Failure> {
         }
         KvCommand::Export(function) => {
             let (api, path) = connect(&function, "kv-export").await?;
-            out.json(&api.get_answer(&path).await?.body)
+            out.json(&api.get_response(&path).await?.body)
         }
         KvCommand::Clear(args) => clear(args, out).await,
     }
@@ -140,7 +140,7 @@ impl KeyArgs {
 }
 
 async fn send(api: &Api, method: Method, path: &str, body: Bytes) -> Result<(), Failure> {
-    let response = api.open(method, path, HeaderMap::new(), whole(body)).await?;
+    let response = api.open(method, path, HeaderMap::new(), full_body(body)).await?;
     api.content(response).await.map(drop)
 }
 
@@ -148,7 +148,7 @@ async fn list(args: ListArgs, out: &Out) -> Result<(), Failure> {
     let search = utf8_percent_encode(args.search.as_deref().unwrap_or_default(), NON_ALPHANUMERIC);
     let (api, path) = connect(&args.function, &format!("kv-summary?search={search}")).await?;
     if args.json {
-        return out.json(&api.get_answer(&path).await?.body);
+        return out.json(&api.get_response(&path).await?.body);
     }
     let summary: KvSummary = api.get(&path).await?;
     if !summary.entries.is_empty() {

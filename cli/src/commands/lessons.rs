@@ -19,7 +19,7 @@ use super::{
         table::{Column, Table, plain},
     },
 };
-use crate::client::whole;
+use crate::client::full_body;
 
 const LESSONS: &str = "/api/v1/lessons";
 
@@ -97,18 +97,18 @@ impl ClassArgs {
     }
 }
 
-fn choose(mut classes: Vec<v1::Lesson>, typed: &str) -> Result<v1::Lesson, Failure> {
-    if let Some(index) = classes.iter().position(|class| class.code == typed) {
+fn choose(mut classes: Vec<v1::Lesson>, query: &str) -> Result<v1::Lesson, Failure> {
+    if let Some(index) = classes.iter().position(|class| class.code == query) {
         return Ok(classes.remove(index));
     }
-    classes.retain(|class| class.title.to_lowercase() == typed.to_lowercase());
+    classes.retain(|class| class.title.to_lowercase() == query.to_lowercase());
     match classes.len() {
         0 => Err(Failure::not_found(format!(
-            "class {typed} not found; see `bramble class list`"
+            "class {query} not found; see `bramble class list`"
         ))),
         1 => Ok(classes.remove(0)),
         _ => Err(Failure::usage(format!(
-            "several classes are called {typed}; use a code from `bramble class list`"
+            "several classes are called {query}; use a code from `bramble class list`"
         ))),
     }
 }
@@ -137,7 +137,10 @@ pub(crate) async fn run(command: ClassCommand, out: &Out) -> Result<(), Failure>
             let (api, path, title) = class.find().await?;
             let path = format!("{path}/export?format=zip");
             let archive = api
-                .content(api.open(Method::GET, &path, HeaderMap::new(), whole("")).await?)
+                .content(
+                    api.open(Method::GET, &path, HeaderMap::new(), full_body(""))
+                        .await?,
+                )
                 .await?;
             fs::File::create_new(&file)
                 .and_then(|mut file| file.write_all(&archive))
@@ -169,7 +172,12 @@ async fn list(listing: &Listing, out: &Out) -> Result<(), Failure> {
             (false, true) => "paused",
             (false, false) => "open",
         };
-        let tasks = class.tasks.iter().map(connect::of).collect::<Vec<_>>().join(" ");
+        let tasks = class
+            .tasks
+            .iter()
+            .map(connect::display_name)
+            .collect::<Vec<_>>()
+            .join(" ");
         table.row(
             [
                 &class.title,
@@ -204,10 +212,10 @@ async fn hand_out(class: &ClassArgs, task: &str, raise_quota: bool, out: &Out) -
         function,
         raise_quota,
     };
-    let answer = api
+    let response = api
         .send_json(Method::POST, &format!("{path}/copy"), &body)
         .await?;
-    let report: v1::Copied = answer.json(api.base()).map_err(|error| api.failure(error))?;
+    let report: v1::Copied = response.json(api.base()).map_err(|error| api.failure(error))?;
     out.line(format!(
         "Handed out {task} to {title}. Pupils with the starter code: {}.",
         report.copied
@@ -239,16 +247,19 @@ async fn import(file: &Path, name: Option<String>, target: &Target, out: &Out) -
         target.connect(None).await?,
         format!("/api/v1/tasks/import?name={name}"),
     );
-    let answer = api
+    let body = api
         .content(
-            api.open(Method::POST, &path, HeaderMap::new(), whole(archive))
+            api.open(Method::POST, &path, HeaderMap::new(), full_body(archive))
                 .await?,
         )
         .await?;
-    let task: v1::Task = serde_json::from_slice(&answer)
+    let task: v1::Task = serde_json::from_slice(&body)
         .map_err(|error| Failure::failed(format!("unexpected response: {error}")))?;
     if let Some(problem) = task.problem {
         out.note(plain(&format!("Fix this before you hand it out: {problem}")));
     }
-    out.line(format!("Imported the task {}.", connect::of(&task.function)))
+    out.line(format!(
+        "Imported the task {}.",
+        connect::display_name(&task.function)
+    ))
 }

@@ -176,19 +176,19 @@ cancel the shutdown with `bramble nodes uncordon NODE`.")]
 
 /// Runs a command, prints any error and returns the exit code. `parser` is the top-level parser, used for completions.
 pub(crate) async fn run(command: Command, parser: clap::Command) -> ExitCode {
-    let out = Out::of_process();
-    match carry_out(command, parser, &out).await {
+    let out = Out::detect();
+    match dispatch(command, parser, &out).await {
         Ok(()) => ExitCode::SUCCESS,
-        Err(Failure { exit, words }) => {
-            if !words.is_empty() {
-                out.note(format!("bramble: {words}"));
+        Err(Failure { exit, message }) => {
+            if !message.is_empty() {
+                out.note(format!("bramble: {message}"));
             }
             ExitCode::from(exit.code())
         }
     }
 }
 
-async fn carry_out(command: Command, parser: clap::Command, out: &Out) -> Result<(), Failure> {
+async fn dispatch(command: Command, parser: clap::Command, out: &Out) -> Result<(), Failure> {
     match command {
         Command::Login(args) => access::login::login(args, out).await,
         Command::Logout(args) => access::login::logout(args, out).await,

@@ -18,7 +18,7 @@ use super::{
         table::{Column, Table},
     },
 };
-use crate::client::whole;
+use crate::client::full_body;
 
 const WHEELS: &str = "/api/v1/packages/wheels";
 const INDEX: &str = "/api/v1/packages/index";
@@ -136,7 +136,7 @@ async fn list(args: ListArgs, out: &Out) -> Result<(), Failure> {
 }
 
 /// Returns the API path of the wheel named `file`.
-fn path_of(file: &str) -> Result<String, Failure> {
+fn wheel_path(file: &str) -> Result<String, Failure> {
     wheel_name(file).map_err(|error| Failure::usage(error.to_string()))?;
     Ok(format!("{WHEELS}/{file}"))
 }
@@ -145,7 +145,7 @@ async fn upload(args: UploadArgs, out: &Out) -> Result<(), Failure> {
     let api = args.target.connect(None).await?;
     for path in &args.files {
         let file = path.file_name().unwrap_or_default().to_string_lossy();
-        let address = path_of(&file)?;
+        let address = wheel_path(&file)?;
         let unreadable = |error| Failure::not_found(format!("cannot read {}: {error}", path.display()));
         if path.metadata().map_err(unreadable)?.len() > MAX_WHEEL_BYTES {
             let limit = MAX_WHEEL_BYTES >> 20;
@@ -153,7 +153,7 @@ async fn upload(args: UploadArgs, out: &Out) -> Result<(), Failure> {
                 "{file} is larger than {limit} MiB; build an image for a package of this size"
             )));
         }
-        let body = whole(fs::read(path).map_err(unreadable)?);
+        let body = full_body(fs::read(path).map_err(unreadable)?);
         api.content(api.open(Method::PUT, &address, HeaderMap::new(), body).await?)
             .await?;
         out.line(format!("Uploaded: {file}."))?;
@@ -164,7 +164,7 @@ async fn upload(args: UploadArgs, out: &Out) -> Result<(), Failure> {
 async fn remove(args: RemoveArgs, out: &Out) -> Result<(), Failure> {
     let api = args.target.connect(None).await?;
     for file in &args.files {
-        api.send_json(Method::DELETE, &path_of(file)?, &()).await?;
+        api.send_json(Method::DELETE, &wheel_path(file)?, &()).await?;
         out.line(format!("Removed: {file}."))?;
     }
     Ok(())

@@ -16,7 +16,7 @@ pub(crate) fn from_stdin() -> Result<String, Failure> {
     let mut bytes = Vec::new();
     let read = io::stdin().take(MAX_PASSWORD_BYTES).read_to_end(&mut bytes);
     read.map_err(|error| unreadable(&error))?;
-    let (text, _) = api::text::letters(&bytes);
+    let (text, _) = api::text::decode_verbatim(&bytes);
     Ok(text.trim_end_matches(['\r', '\n']).to_owned())
 }
 
@@ -31,7 +31,7 @@ pub(crate) fn ask(question: &str) -> Result<String, Failure> {
 }
 
 /// Reads a new password. It must be typed twice, unless it comes from standard input.
-pub(crate) fn choose(user: &str, stdin: bool) -> Result<String, Failure> {
+pub(crate) fn read_new(user: &str, stdin: bool) -> Result<String, Failure> {
     if stdin {
         return from_stdin();
     }

@@ -20,7 +20,7 @@ use super::{
 };
 
 /// How long a call waits for its key. Open functions can be called even if no controller responds.
-const KEY_LIMIT: Duration = Duration::from_secs(5);
+const CALL_KEY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Arguments of `protect`.
 #[derive(Args, Debug)]
@@ -60,7 +60,7 @@ pub(crate) async fn protect(args: ProtectArgs, out: &Out) -> Result<(), Failure>
         }
     }
     annotate(&api, &name, annotations).await?;
-    let name = connect::of(&name);
+    let name = connect::display_name(&name);
     out.line(format!("Protected: {name}."))?;
     out.note(format!(
         "Create a token for it with `bramble token create NAME --function {name}`."
@@ -83,7 +83,7 @@ pub(crate) async fn unprotect(args: UnprotectArgs, out: &Out) -> Result<(), Fail
     annotate(&api, &name, json!({AUTH: null, ALLOW: null, ALLOW_FROM: null})).await?;
     out.line(format!(
         "Anyone on the network can now call {}.",
-        connect::of(&name)
+        connect::display_name(&name)
     ))
 }
 
@@ -122,7 +122,7 @@ async fn annotate(api: &Api, name: &FunctionName, annotations: Value) -> Result<
         .await
     {
         Ok(_) => Ok(()),
-        Err(failure) => Err(api.with_nearest(failure, name).await),
+        Err(failure) => Err(api.with_suggestion(failure, name).await),
     }
 }
 
@@ -137,10 +137,13 @@ pub(super) async fn call_key(function: &Named) -> Option<HeaderValue> {
     let request = NewCallKey {
         function: function.parse().ok()?,
     };
-    let response = timeout(KEY_LIMIT, api.send_json(Method::POST, CALL_KEYS_PATH, &request))
-        .await
-        .ok()?
-        .ok()?;
+    let response = timeout(
+        CALL_KEY_TIMEOUT,
+        api.send_json(Method::POST, CALL_KEYS_PATH, &request),
+    )
+    .await
+    .ok()?
+    .ok()?;
     serde_json::from_slice::<CallKey>(&response.body)
         .ok()?
         .key?

@@ -120,7 +120,7 @@ impl SelectArgs {
 }
 
 /// Returns the path of the calls that match these filters.
-fn filtered(function: Option<&str>, namespace: Option<&str>, failed: bool, all: bool) -> String {
+fn filtered_path(function: Option<&str>, namespace: Option<&str>, failed: bool, all: bool) -> String {
     let filters = [
         ("function", function),
         ("namespace", namespace),
@@ -172,8 +172,8 @@ async fn retry(args: SelectArgs, out: &Out) -> Result<(), Failure> {
         RetriedCalls { retried: 1 }
     } else {
         let path = format!("{PATH}/retry");
-        let answer = api.send_json(Method::POST, &path, &selection).await?;
-        answer.json(&path).map_err(|error| api.failure(error))?
+        let response = api.send_json(Method::POST, &path, &selection).await?;
+        response.json(&path).map_err(|error| api.failure(error))?
     };
     match args.numbers[..] {
         [number] if retried == 1 => out.line(format!("Call {number} will be retried."))?,
@@ -195,7 +195,7 @@ async fn delete(args: SelectArgs, out: &Out) -> Result<(), Failure> {
         Some(_) => (Method::POST, format!("{PATH}/delete")),
         None => (
             Method::DELETE,
-            filtered(
+            filtered_path(
                 args.function.as_deref(),
                 args.namespace.as_deref(),
                 args.failed,
@@ -203,14 +203,14 @@ async fn delete(args: SelectArgs, out: &Out) -> Result<(), Failure> {
             ),
         ),
     };
-    let answer = api.send_json(method, &path, &selection).await?;
-    let DeletedCalls { deleted } = answer.json(&path).map_err(|error| api.failure(error))?;
+    let response = api.send_json(method, &path, &selection).await?;
+    let DeletedCalls { deleted } = response.json(&path).map_err(|error| api.failure(error))?;
     out.line(format!("Deleted: {}.", calls(deleted)))?;
     check_all_found(&selection, deleted, "left the queue")
 }
 
 async fn list(args: ListArgs, out: &Out) -> Result<(), Failure> {
-    let path = filtered(args.function.as_deref(), None, args.failed, false);
+    let path = filtered_path(args.function.as_deref(), None, args.failed, false);
     let Some(calls) = args.listing.get::<Vec<QueuedCall>>(&path, out).await? else {
         return Ok(());
     };
@@ -222,9 +222,9 @@ async fn list(args: ListArgs, out: &Out) -> Result<(), Failure> {
         Column::new("CALL").right(),
         Column::new("FUNCTION"),
         Column::new("STATE"),
-        Column::new("QUEUED").spare(1),
-        Column::new("ATTEMPTS").right().spare(3),
-        Column::new("NEXT").spare(2),
+        Column::new("QUEUED").drop_priority(1),
+        Column::new("ATTEMPTS").right().drop_priority(3),
+        Column::new("NEXT").drop_priority(2),
         Column::new("REASON").flexible(),
     ]);
     for call in &calls {

@@ -31,15 +31,15 @@ use super::{
     output::{human, out::Out},
     terminal::{self, Attachment, RawMode},
 };
-use crate::client::whole;
+use crate::client::full_body;
 
 const LIMITS: &str = "/api/v1/run-limits";
 
 /// How long a connection may be idle before it is considered broken. This client also sends at least this often.
-const SILENCE: Duration = Duration::from_secs(15);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A run that has been unreachable for this long has certainly ended.
-const PATIENCE: Duration = Duration::from_secs(120);
+const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(120);
 
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
@@ -92,7 +92,7 @@ pub(crate) async fn run(args: RunArgs, out: &Out) -> Result<(), Failure> {
     };
     let path = format!("/api/v1/functions/{}/{}/runs", name.namespace(), name.name());
     let response = api
-        .send_json_slowly(Method::POST, &path, &request, PATIENCE)
+        .send_json_with_extra_time(Method::POST, &path, &request, UNREACHABLE_TIMEOUT)
         .await?;
     let started: StartedRun = response.json(&path).map_err(|error| api.failure(error))?;
     let console = Console {
@@ -100,19 +100,19 @@ pub(crate) async fn run(args: RunArgs, out: &Out) -> Result<(), Failure> {
         path: format!("{path}/{}", started.id),
     };
 
-    let mut seen = Seen::default();
-    let result = console.attach(has_terminal, &mut seen).await;
+    let mut received = Received::default();
+    let result = console.attach(has_terminal, &mut received).await;
     if result.is_err() {
         console.stop().await;
     }
     let RunExit { exit, .. } = result?;
-    if let Some(explanation) = &seen.explanation {
+    if let Some(explanation) = &received.explanation {
         out.note(explanation.trim_end());
     }
-    if seen.has_graphics {
+    if received.has_graphics {
         out.note("Run this program in the portal to see its pictures or simulated pins.");
     }
-    let lost = seen
+    let lost = received
         .has_gap
         .then(|| "some output was lost while the connection was down".to_owned());
     let problem = exit.error.map(|error| error.text.into()).or(lost);
@@ -127,15 +127,15 @@ pub(crate) async fn run(args: RunArgs, out: &Out) -> Result<(), Failure> {
 
 /// A summary of the frames received so far.
 #[derive(Default)]
-struct Seen {
+struct Received {
     frames: u64,
     has_gap: bool,
     has_graphics: bool,
     explanation: Option<String>,
 }
 
-impl Seen {
-    fn event(&mut self, json: &[u8]) {
+impl Received {
+    fn record_event(&mut self, json: &[u8]) {
         let event: serde_json::Value = serde_json::from_slice(json).unwrap_or_default();
         match event["type"].as_str() {
             Some("failure") => self.explanation = event["body"].as_str().map(str::to_owned),
@@ -151,10 +151,10 @@ struct Console {
 }
 
 impl Console {
-    async fn attach(&self, terminal: bool, seen: &mut Seen) -> Result<RunExit, Failure> {
+    async fn attach(&self, terminal: bool, received: &mut Received) -> Result<RunExit, Failure> {
         let _raw = terminal.then(RawMode::enter);
-        let (writer, reader) = tokio::io::duplex(terminal::PIECE);
-        let mut output = pin!(self.receive(seen));
+        let (writer, reader) = tokio::io::duplex(terminal::CHUNK_SIZE);
+        let mut output = pin!(self.receive(received));
         tokio::select! {
             biased;
             () = interrupted() => {}
@@ -170,7 +170,7 @@ impl Console {
     }
 
     async fn stop(&self) {
-        _ = timeout(SILENCE / 3, self.request(Method::DELETE, "", Bytes::new())).await;
+        _ = timeout(IDLE_TIMEOUT / 3, self.request(Method::DELETE, "", Bytes::new())).await;
     }
 
     /// Retries a request until it succeeds or is permanently rejected.
@@ -184,8 +184,8 @@ impl Console {
         loop {
             let sent = self
                 .api
-                .open(method.clone(), &path, HeaderMap::new(), whole(body.clone()));
-            match timeout(SILENCE, sent).await {
+                .open(method.clone(), &path, HeaderMap::new(), full_body(body.clone()));
+            match timeout(IDLE_TIMEOUT, sent).await {
                 Ok(Ok(response)) if response.status().is_success() => return Ok(response),
                 Ok(Ok(response)) if !response.status().is_server_error() => {
                     return Err(self.api.refusal(response).await);
@@ -199,7 +199,7 @@ impl Console {
     async fn send(&self, input: tokio::io::DuplexStream, terminal: bool) -> Result<Infallible, Failure> {
         let (mut frames, mut sequence) = (frames::read(input), 0_u64);
         loop {
-            let body = match timeout(SILENCE, frames.next()).await {
+            let body = match timeout(IDLE_TIMEOUT, frames.next()).await {
                 Ok(Some(Ok((Kind::Input, keys)))) if terminal && keys.contains(&QUIT_KEY) => {
                     self.stop().await;
                     continue;
@@ -214,26 +214,33 @@ impl Console {
     }
 
     /// Prints the output until the run ends, and reconnects as needed.
-    async fn receive(&self, seen: &mut Seen) -> Result<RunExit, Failure> {
+    async fn receive(&self, received: &mut Received) -> Result<RunExit, Failure> {
         loop {
-            let query = format!("?from={}", seen.frames);
-            let response = timeout(PATIENCE, self.request(Method::GET, &query, Bytes::new())).await;
+            let query = format!("?from={}", received.frames);
+            let response = timeout(
+                UNREACHABLE_TIMEOUT,
+                self.request(Method::GET, &query, Bytes::new()),
+            )
+            .await;
             let body = response
-                .map_err(|_| terminal::lost())??
+                .map_err(|_| terminal::connection_lost())??
                 .into_body()
                 .into_data_stream();
             let mut frames = frames::read(StreamReader::new(body.map_err(io::Error::other)));
-            while let Ok(Some(Ok((kind, payload)))) = timeout(SILENCE, frames.next()).await {
+            while let Ok(Some(Ok((kind, payload)))) = timeout(IDLE_TIMEOUT, frames.next()).await {
                 match kind {
-                    Kind::Exit => return serde_json::from_slice(&payload).map_err(|_| terminal::lost()),
-                    Kind::Position => {
-                        let position = serde_json::from_slice(&payload).map_err(|_| terminal::lost())?;
-                        seen.has_gap |= std::mem::replace(&mut seen.frames, position) != position;
+                    Kind::Exit => {
+                        return serde_json::from_slice(&payload).map_err(|_| terminal::connection_lost());
                     }
-                    Kind::Event => seen.event(&payload),
+                    Kind::Position => {
+                        let position =
+                            serde_json::from_slice(&payload).map_err(|_| terminal::connection_lost())?;
+                        received.has_gap |= std::mem::replace(&mut received.frames, position) != position;
+                    }
+                    Kind::Event => received.record_event(&payload),
                     _ => terminal::print(kind, &payload).await?,
                 }
-                seen.frames += u64::from(matches!(kind, Kind::Output | Kind::Errors | Kind::Event));
+                received.frames += u64::from(matches!(kind, Kind::Output | Kind::Errors | Kind::Event));
             }
             sleep(RETRY_PAUSE).await;
         }
@@ -242,8 +249,8 @@ impl Console {
 
 async fn interrupted() {
     tokio::select! {
-        () = terminal::signalled(SignalKind::interrupt()) => {}
-        () = terminal::signalled(SignalKind::terminate()) => {}
-        () = terminal::signalled(SignalKind::hangup()) => {}
+        () = terminal::wait_for_signal(SignalKind::interrupt()) => {}
+        () = terminal::wait_for_signal(SignalKind::terminate()) => {}
+        () = terminal::wait_for_signal(SignalKind::hangup()) => {}
     }
 }

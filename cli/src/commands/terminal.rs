@@ -20,10 +20,10 @@ use super::{
     connection::connect::Api,
     failure::{Exit, Failure},
 };
-use crate::client::whole;
+use crate::client::full_body;
 
 /// Maximum number of bytes per read from standard input.
-pub(super) const PIECE: usize = 60 << 10;
+pub(super) const CHUNK_SIZE: usize = 60 << 10;
 
 /// Selects which local streams are attached to the process. Output is always attached.
 #[derive(Clone, Copy, Debug)]
@@ -51,17 +51,19 @@ pub(super) async fn attach(
     let json = serde_json::to_vec(request).map_err(|error| Failure::failed(error.to_string()))?;
     let mut headers = frames::upgrade_headers();
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
-    let response = api.open(Method::POST, path, headers, whole(json)).await?;
+    let response = api.open(Method::POST, path, headers, full_body(json)).await?;
     let exit = match response.status() {
         StatusCode::SWITCHING_PROTOCOLS => {
-            let connection = hyper::upgrade::on(response).await.map_err(|_| lost())?;
+            let connection = hyper::upgrade::on(response)
+                .await
+                .map_err(|_| connection_lost())?;
             let (reader, writer) = tokio::io::split(TokioIo::new(connection));
             let _raw = (attachment.terminal && attachment.stdin).then(RawMode::enter);
             tokio::select! {
                 exit = receive(reader) => exit?,
                 failure = send(writer, attachment) => return Err(failure),
                 // Handle SIGTERM so that the terminal mode is restored on exit.
-                () = signalled(SignalKind::terminate()) => return Err(Failure::new(Exit::Process(143), "")),
+                () = wait_for_signal(SignalKind::terminate()) => return Err(Failure::new(Exit::Process(143), "")),
             }
         }
         // A proxy has dropped the upgrade, which a process without input does not need.
@@ -71,21 +73,21 @@ pub(super) async fn attach(
         }
         _ => return Err(api.refusal(response).await),
     };
-    let words = exit.error.map(|error| error.text).unwrap_or_default();
+    let message = exit.error.map(|error| error.text).unwrap_or_default();
     match u8::try_from(exit.code).unwrap_or(u8::MAX) {
         0 => Ok(()),
-        code => Err(Failure::new(Exit::Process(code), words)),
+        code => Err(Failure::new(Exit::Process(code), message)),
     }
 }
 
-pub(super) fn lost() -> Failure {
+pub(super) fn connection_lost() -> Failure {
     Failure::new(
         Exit::Unreachable,
         "the connection was lost before the command had finished; check what it had done by then",
     )
 }
 
-pub(super) async fn signalled(kind: SignalKind) {
+pub(super) async fn wait_for_signal(kind: SignalKind) {
     match signal(kind) {
         Ok(mut signals) => _ = signals.recv().await,
         Err(_) => pending().await,
@@ -97,11 +99,11 @@ async fn receive(reader: impl AsyncRead + Unpin) -> Result<streams::Exit, Failur
     let mut frames = frames::read(reader);
     while let Some(Ok((kind, payload))) = frames.next().await {
         if kind == Kind::Exit {
-            return serde_json::from_slice(&payload).map_err(|_| lost());
+            return serde_json::from_slice(&payload).map_err(|_| connection_lost());
         }
         print(kind, &payload).await?;
     }
-    Err(lost())
+    Err(connection_lost())
 }
 
 /// Prints a frame if it holds output.
@@ -117,7 +119,7 @@ pub(super) async fn print(kind: Kind, payload: &[u8]) -> io::Result<()> {
 
 /// Sends input and terminal resize events. Returns only if standard input cannot be read.
 pub(super) async fn send(mut writer: impl AsyncWrite + Unpin, attachment: Attachment) -> Failure {
-    let (mut stdin, mut is_open, mut buffer) = (tokio::io::stdin(), attachment.stdin, vec![0; PIECE]);
+    let (mut stdin, mut is_open, mut buffer) = (tokio::io::stdin(), attachment.stdin, vec![0; CHUNK_SIZE]);
     let mut resizes = signal(SignalKind::window_change())
         .ok()
         .filter(|_| attachment.terminal);

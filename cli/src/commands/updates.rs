@@ -18,19 +18,19 @@ use super::{
         table::{Column, Table},
     },
 };
-use crate::client::whole;
+use crate::client::full_body;
 
 /// The API's path for updates.
 const PATH: &str = "/api/v1/updates";
 
 /// Polling interval during an update.
-const PERIOD: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long to retry an unresponsive node, which may itself be updating.
-const SILENT_FOR: Duration = Duration::from_secs(120);
+const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// How long to retry during a system update, which may take two reboots and a failed trial.
-const SILENT_FOR_SYSTEM: Duration = Duration::from_secs(30 * 60);
+const SYSTEM_UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
 /// Arguments of `update`.
 #[derive(Args, Debug)]
@@ -79,7 +79,7 @@ pub(crate) struct UpdateArgs {
 pub(crate) async fn update(args: UpdateArgs, out: &Out) -> Result<(), Failure> {
     let api = args.target.connect(None).await?;
     if args.stop {
-        ask(&api, Method::DELETE, PATH, Vec::new()).await?;
+        request(&api, Method::DELETE, PATH, Vec::new()).await?;
         return out.line("Stopped: no more nodes will be updated.");
     }
     if let Some(address) = args.address {
@@ -89,7 +89,7 @@ pub(crate) async fn update(args: UpdateArgs, out: &Out) -> Result<(), Failure> {
             .await?;
         return out.line("Saved.");
     }
-    let answer = match args.from {
+    let response = match args.from {
         Some(from) if from.starts_with("http://") || from.starts_with("https://") => {
             fetch(&api, Some(from)).await?
         }
@@ -102,44 +102,44 @@ pub(crate) async fn update(args: UpdateArgs, out: &Out) -> Result<(), Failure> {
             upload(&api, PATH, update, Some(length), Some(length), out).await?
         }
         None if args.fetch => fetch(&api, None).await?,
-        None if args.from_stick => ask(&api, Method::POST, &format!("{PATH}/stick"), Vec::new()).await?,
+        None if args.from_stick => request(&api, Method::POST, &format!("{PATH}/stick"), Vec::new()).await?,
         None => return show(&api, args.json, out).await,
     };
-    let StartedUpdate { version, system } = read(&answer)?;
+    let StartedUpdate { version, system } = parse_response(&response)?;
     let Some(architecture) = system else {
         out.note(format!("Updating all nodes to version {version}."));
-        return follow(&api, SILENT_FOR, out).await;
+        return follow(&api, UNREACHABLE_TIMEOUT, out).await;
     };
     out.note(format!(
         "Installing system {version} ({architecture}). The nodes reboot one at a time."
     ));
-    follow(&api, SILENT_FOR_SYSTEM, out).await
+    follow(&api, SYSTEM_UNREACHABLE_TIMEOUT, out).await
 }
 
 /// Asks the bramble to download an update file.
 async fn fetch(api: &Api, address: Option<String>) -> Result<Bytes, Failure> {
     let body = serde_json::to_vec(&UpdateAddress { address });
     let body = body.map_err(|error| Failure::failed(error.to_string()))?;
-    ask(api, Method::POST, &format!("{PATH}/fetch"), body).await
+    request(api, Method::POST, &format!("{PATH}/fetch"), body).await
 }
 
 /// Sends a request without a timeout, because it may take minutes.
-async fn ask(api: &Api, method: Method, path: &str, body: Vec<u8>) -> Result<Bytes, Failure> {
-    let answer = api.open(method, path, HeaderMap::new(), whole(body)).await?;
-    api.content(answer).await
+async fn request(api: &Api, method: Method, path: &str, body: Vec<u8>) -> Result<Bytes, Failure> {
+    let response = api.open(method, path, HeaderMap::new(), full_body(body)).await?;
+    api.content(response).await
 }
 
-fn read<T: DeserializeOwned>(answer: &[u8]) -> Result<T, Failure> {
-    serde_json::from_slice(answer)
+fn parse_response<T: DeserializeOwned>(response: &[u8]) -> Result<T, Failure> {
+    serde_json::from_slice(response)
         .map_err(|error| Failure::failed(format!("the bramble sent an unexpected response: {error}")))
 }
 
 async fn show(api: &Api, json: bool, out: &Out) -> Result<(), Failure> {
-    let answer = api.get_answer(PATH).await?.body;
+    let response = api.get_response(PATH).await?.body;
     if json {
-        return out.json(&answer);
+        return out.json(&response);
     }
-    let updates: Updates = read(&answer)?;
+    let updates: Updates = parse_response(&response)?;
     let mut table = Table::new([
         Column::new("NAME").flexible(),
         Column::new("VERSION"),
@@ -169,29 +169,29 @@ async fn show(api: &Api, json: bool, out: &Out) -> Result<(), Failure> {
 }
 
 /// Shows the progress of the update until it finishes.
-async fn follow(api: &Api, patience: Duration, out: &Out) -> Result<(), Failure> {
-    let mut heard = Instant::now();
+async fn follow(api: &Api, timeout: Duration, out: &Out) -> Result<(), Failure> {
+    let mut last_response = Instant::now();
     loop {
         match api.get::<Updates>(PATH).await {
             Ok(updates) => {
-                heard = Instant::now();
-                let words = updates.sentences.join(" ");
+                last_response = Instant::now();
+                let message = updates.sentences.join(" ");
                 if updates.phase == UpdatePhase::Running {
-                    out.progress(&words);
+                    out.progress(&message);
                 } else {
-                    out.progress_is_over();
+                    out.clear_progress();
                     return match updates.phase {
-                        UpdatePhase::Stopped => Err(Failure::failed(words)),
-                        _ => out.line(words),
+                        UpdatePhase::Stopped => Err(Failure::failed(message)),
+                        _ => out.line(message),
                     };
                 }
             }
-            Err(failure) if heard.elapsed() > patience => {
-                out.progress_is_over();
+            Err(failure) if last_response.elapsed() > timeout => {
+                out.clear_progress();
                 return Err(failure);
             }
             Err(_) => {}
         }
-        sleep(PERIOD).await;
+        sleep(POLL_INTERVAL).await;
     }
 }

@@ -41,7 +41,7 @@ pub(crate) struct CompletionsArgs {
 pub(crate) async fn version(args: VersionArgs, out: &Out) -> Result<(), Failure> {
     let (system, arch) = (std::env::consts::OS, std::env::consts::ARCH);
     if args.json {
-        return as_json(&args, out).await;
+        return print_json(&args, out).await;
     }
     out.line(format!("bramble {} ({system}/{arch})", env!("CARGO_PKG_VERSION")))?;
     if args.client {
@@ -59,15 +59,15 @@ pub(crate) async fn version(args: VersionArgs, out: &Out) -> Result<(), Failure>
         )),
         // The gateway's version is optional, so the command still succeeds.
         Err(failure) => {
-            out.note(format!("gateway {}: {}", api.base(), failure.words));
+            out.note(format!("gateway {}: {}", api.base(), failure.message));
             Ok(())
         }
     }
 }
 
 /// Prints the versions as JSON. `gateway` is omitted if it was not requested or does not respond.
-async fn as_json(args: &VersionArgs, out: &Out) -> Result<(), Failure> {
-    let mut told = json!({
+async fn print_json(args: &VersionArgs, out: &Out) -> Result<(), Failure> {
+    let mut versions = json!({
         "version": env!("CARGO_PKG_VERSION"),
         "platform": format!("{}/{}", std::env::consts::OS, std::env::consts::ARCH),
     });
@@ -75,7 +75,7 @@ async fn as_json(args: &VersionArgs, out: &Out) -> Result<(), Failure> {
         let api = args.target.connect(None).await?;
         match api.get::<GatewayInfo>("/system/info").await {
             Ok(info) => {
-                told["gateway"] = json!({
+                versions["gateway"] = json!({
                     "url": api.base().to_string(),
                     "version": info.version.release,
                     "provider": info.provider.provider,
@@ -83,10 +83,10 @@ async fn as_json(args: &VersionArgs, out: &Out) -> Result<(), Failure> {
                     "arch": info.arch,
                 });
             }
-            Err(failure) => out.note(format!("gateway {}: {}", api.base(), failure.words)),
+            Err(failure) => out.note(format!("gateway {}: {}", api.base(), failure.message)),
         }
     }
-    out.line(told.to_string())
+    out.line(versions.to_string())
 }
 
 /// Prints a shell completion script.

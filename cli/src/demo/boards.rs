@@ -48,10 +48,10 @@ const LARGER: [Board; 6] = [
 ];
 
 /// Returns the board for the virtual Pi at the zero-based `index`.
-pub(super) fn lent_to(index: usize) -> Board {
+pub(super) fn for_index(index: usize) -> Board {
     match index.checked_sub(CLASSROOM.len()) {
         None => CLASSROOM[index],
-        Some(beyond) => LARGER[beyond % LARGER.len()],
+        Some(offset) => LARGER[offset % LARGER.len()],
     }
 }
 
@@ -61,15 +61,15 @@ mod tests {
 
     #[test]
     fn first_four_nodes_use_the_1_gib_classroom_boards() {
-        let shorts: Vec<_> = (0..4).map(|i| lent_to(i).short).collect();
-        assert_eq!(shorts, ["pi-3b-plus", "pi-3b", "pi-3b-plus", "pi-2b"]);
-        assert!((0..4).all(|i| lent_to(i).memory == Memory::from_mib(1024)));
+        let names: Vec<_> = (0..4).map(|i| for_index(i).short).collect();
+        assert_eq!(names, ["pi-3b-plus", "pi-3b", "pi-3b-plus", "pi-2b"]);
+        assert!((0..4).all(|i| for_index(i).memory == Memory::from_mib(1024)));
     }
 
     #[test]
     fn further_nodes_cycle_through_the_larger_boards() {
-        assert_eq!(lent_to(4).short, "pi-4b");
-        assert_eq!(lent_to(5).short, "pi-5");
-        assert_eq!(lent_to(4 + 6), lent_to(4));
+        assert_eq!(for_index(4).short, "pi-4b");
+        assert_eq!(for_index(5).short, "pi-5");
+        assert_eq!(for_index(4 + 6), for_index(4));
     }
 }

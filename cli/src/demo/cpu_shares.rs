@@ -78,12 +78,12 @@ impl CpuShares {
 /// Describes the shares for the demo's first lines of output.
 pub(super) fn describe(shares: &[Cpu]) -> String {
     let percent = |share: &Cpu| format!("{}%", f64::from(share.millis()) / 10.0);
-    let all: Vec<String> = shares.iter().map(percent).collect();
-    match all.as_slice() {
+    let percentages: Vec<String> = shares.iter().map(percent).collect();
+    match percentages.as_slice() {
         [first, rest @ ..] if rest.iter().all(|other| other == first) => {
             format!("capped at {first} of a core per Pi")
         }
-        _ => format!("capped at {} of a core", all.join(", ")),
+        _ => format!("capped at {} of a core", percentages.join(", ")),
     }
 }
 

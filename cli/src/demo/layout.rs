@@ -27,14 +27,14 @@ pub(super) struct Layout {
 impl Layout {
     /// Opens the folder `root`, creating it if necessary.
     pub(super) fn create(root: &Path) -> Result<Self> {
-        let doing = || format!("failed to create the folder {}", root.display());
+        let context = || format!("failed to create the folder {}", root.display());
         fs::DirBuilder::new()
             .recursive(true)
             .mode(0o700)
             .create(root.join("nodes"))
-            .with_context(doing)?;
+            .with_context(context)?;
         Ok(Self {
-            root: root.canonicalize().with_context(doing)?,
+            root: root.canonicalize().with_context(context)?,
         })
     }
 
@@ -62,10 +62,12 @@ impl Layout {
     }
 
     /// Finds a node's folder by the node's current or original name.
-    pub(super) fn node_called(&self, name: &str) -> Option<NodeFolder> {
-        let is_meant = |own: &String| own == name || self.node(own).given_name().as_deref() == Some(name);
-        let own = self.node_names().ok()?.into_iter().find(is_meant)?;
-        Some(self.node(&own))
+    pub(super) fn find_node(&self, name: &str) -> Option<NodeFolder> {
+        let is_match = |original: &String| {
+            original == name || self.node(original).current_name().as_deref() == Some(name)
+        };
+        let original = self.node_names().ok()?.into_iter().find(is_match)?;
+        Some(self.node(&original))
     }
 
     /// Returns the names of all nodes, in order of creation.
@@ -115,7 +117,7 @@ impl NodeFolder {
     }
 
     /// Returns the node's current name in the bramble, if the node has recorded it.
-    pub(super) fn given_name(&self) -> Option<String> {
+    pub(super) fn current_name(&self) -> Option<String> {
         let name = fs::read_to_string(self.file("name")).ok()?;
         Some(name.trim_end().to_owned())
     }
@@ -144,7 +146,7 @@ impl NodeFolder {
     }
 
     /// Removes the files of a process that has exited.
-    pub(super) fn forget_process(&self) {
+    pub(super) fn remove_process_files(&self) {
         for name in ["pid", "http"] {
             _ = fs::remove_file(self.file(name));
         }
@@ -172,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn private_files_are_private() {
+    fn private_files_have_mode_0600() {
         use std::os::unix::fs::PermissionsExt;
         let folder = tempfile::tempdir().unwrap();
         let layout = Layout::create(folder.path()).unwrap();

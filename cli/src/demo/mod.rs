@@ -33,16 +33,16 @@ use cpu_shares::CpuShares;
 use layout::Layout;
 pub(crate) use plugs::plugs_in;
 use power::PowerStrip;
-use supervisor::{VirtualPi, Wiring};
+use supervisor::{SupervisorConfig, VirtualPi};
 
 /// The name of the user that the demo creates.
 const USER: &str = "admin";
 
 /// How long to wait for all nodes before reporting a problem.
-const READY_PATIENCE: Duration = Duration::from_secs(60);
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How long to wait for controllers once all nodes are up. A user may have excluded some.
-const VOTERS_PATIENCE: Duration = Duration::from_secs(15);
+const VOTERS_TIMEOUT: Duration = Duration::from_secs(15);
 
 #[derive(Debug, Args)]
 #[command(
@@ -118,8 +118,8 @@ fn controllers(text: &str) -> Result<u8, String> {
 
 pub(crate) async fn run(args: DemoArgs) -> Result<()> {
     match args.plug {
-        Some(Plug::Unplug(plug)) => plugs::move_plug(plug, true).await,
-        Some(Plug::Plug(plug)) => plugs::move_plug(plug, false).await,
+        Some(Plug::Unplug(plug)) => plugs::switch_power(plug, true).await,
+        Some(Plug::Plug(plug)) => plugs::switch_power(plug, false).await,
         None => start(args).await,
     }
 }
@@ -140,7 +140,7 @@ async fn start(args: DemoArgs) -> Result<()> {
         listener.local_addr().context("failed to read an address")?
     );
 
-    let encrypted = match args.https {
+    let https_listener = match args.https {
         Some(address) => {
             let listener = TcpListener::bind(address).await;
             Some(listener.with_context(|| {
@@ -151,7 +151,7 @@ async fn start(args: DemoArgs) -> Result<()> {
     };
 
     let docker_socket = std::env::var("DOCKER_HOST").ok().or_else(context_socket);
-    let (engine, words) = choose_engine(args.engine, docker_socket.as_deref()).await?;
+    let (engine, engine_description) = choose_engine(args.engine, docker_socket.as_deref()).await?;
     let power = match engine {
         EngineKind::Docker => PowerStrip::with_docker(docker_socket.as_deref()).await?,
         _ => PowerStrip::without_docker(),
@@ -187,7 +187,7 @@ async fn start(args: DemoArgs) -> Result<()> {
     println!("Portal: {portal}");
     println!("User: {USER}");
     println!("Password: {password}");
-    println!("Engine: {words}");
+    println!("Engine: {engine_description}");
     match &caps {
         Ok(caps) => println!("CPU: {}", cpu_shares::describe(&caps.shares)),
         Err(reason) => {
@@ -195,29 +195,29 @@ async fn start(args: DemoArgs) -> Result<()> {
         }
     }
     // A failure to register is harmless, because `--data` can always locate the demo.
-    let notice = registry::Notice::put_up(layout.path());
+    let registration = registry::Registration::create(layout.path());
 
     let stop = CancellationToken::new();
-    let wiring = Wiring {
+    let config = SupervisorConfig {
         demo: layout.path().to_owned(),
         power: power.clone(),
         password: password.clone(),
         is_capped: caps.is_ok(),
     };
-    let mut running = JoinSet::new();
+    let mut supervisors = JoinSet::new();
     for node in nodes.clone() {
-        let (wiring, stop) = (wiring.clone(), stop.clone());
-        running.spawn(supervisor::supervise(node, wiring, stop, |sentence| {
-            println!("{sentence}")
+        let (config, stop) = (config.clone(), stop.clone());
+        supervisors.spawn(supervisor::supervise(node, config, stop, |message| {
+            println!("{message}")
         }));
     }
-    let front = tokio::spawn(proxy::serve(
+    let proxy_task = tokio::spawn(proxy::serve(
         listener,
         nodes.iter().map(|n| n.http).collect(),
         stop.clone(),
     ));
 
-    if let Some(listener) = encrypted {
+    if let Some(listener) = https_listener {
         let ports = nodes.iter().filter_map(|node| node.https).collect();
         tokio::spawn(proxy::serve(listener, ports, stop.clone()));
     }
@@ -226,7 +226,7 @@ async fn start(args: DemoArgs) -> Result<()> {
     let show = async {
         wait_until_ready(&client, &nodes, args.controllers).await?;
         if args.tour {
-            tour::walk(&client, &layout, &nodes, &portal).await?;
+            tour::run(&client, &layout, &nodes, &portal).await?;
             if !std::io::stdout().is_terminal() {
                 return Ok(());
             }
@@ -236,20 +236,20 @@ async fn start(args: DemoArgs) -> Result<()> {
     };
     let outcome: Result<()> = tokio::select! {
         outcome = show => outcome,
-        failed = first_failure(&mut running) => failed,
-        () = asked_to_end() => Ok(()),
+        failed = first_failure(&mut supervisors) => failed,
+        () = shutdown_signal() => Ok(()),
     };
 
     println!("Stopping the demo …");
     stop.cancel();
-    while let Some(ended) = running.join_next().await {
-        ended.context("a node supervisor crashed")??;
+    while let Some(result) = supervisors.join_next().await {
+        result.context("a node supervisor crashed")??;
     }
-    _ = front.await;
+    _ = proxy_task.await;
     for node in &nodes {
         power.clear(node.id).await?;
     }
-    drop(notice);
+    drop(registration);
     outcome
 }
 
@@ -293,51 +293,51 @@ async fn docker_version(socket: Option<&str>) -> Result<String> {
 
 /// Returns how many controllers should vote when `up` nodes are up: always an odd number.
 fn voters(wanted: Option<u8>, up: usize) -> usize {
-    let fitting = wanted.map_or_else(|| node::fitting_controllers(up), usize::from);
-    fitting.min(up).saturating_sub(1) | 1
+    let target = wanted.map_or_else(|| node::fitting_controllers(up), usize::from);
+    target.min(up).saturating_sub(1) | 1
 }
 
 /// Waits until every plugged-in node is up and, if there are enough, the bramble can survive the loss of any
 /// one. Also returns if too many are unplugged to elect a leader.
 async fn wait_until_ready(client: &ApiClient, nodes: &[VirtualPi], controllers: Option<u8>) -> Result<()> {
-    let began = Instant::now();
+    let started = Instant::now();
     let (mut all_up_since, mut leaderless_since) = (None, None);
     let mut seen = 0;
-    let mut told = controllers.is_none();
+    let mut is_count_set = controllers.is_none();
     loop {
         let wanted = nodes.iter().filter(|node| !node.folder.is_unplugged()).count();
-        let leads = client.get::<api::v1::Leader>("/api/v1/leader").await.is_ok();
-        if leads && let Ok(list) = client.get::<Vec<api::v1::Node>>("/api/v1/nodes").await {
+        let has_leader = client.get::<api::v1::Leader>("/api/v1/leader").await.is_ok();
+        if has_leader && let Ok(list) = client.get::<Vec<api::v1::Node>>("/api/v1/nodes").await {
             leaderless_since = None;
-            if !told {
-                told = set_controller_count(client, controllers).await;
+            if !is_count_set {
+                is_count_set = set_controller_count(client, controllers).await;
             }
             let up = list
                 .iter()
                 .filter(|node| matches!(node.phase, api::v1::NodePhase::Up | api::v1::NodePhase::Cordoned))
                 .count();
-            let vote = list.iter().filter(|node| node.votes == Some(true)).count();
-            let should_vote = voters(controllers, up);
+            let voting = list.iter().filter(|node| node.votes == Some(true)).count();
+            let expected_voters = voters(controllers, up);
             if up > seen {
                 println!("{up} of {wanted} nodes are up.");
                 seen = up;
             }
-            if up >= wanted && told && all_answer(nodes).await {
+            if up >= wanted && is_count_set && all_reach_leader(nodes).await {
                 let since = *all_up_since.get_or_insert_with(Instant::now);
-                if vote == should_vote || since.elapsed() > VOTERS_PATIENCE {
-                    println!("Ready after {:.1} s.", began.elapsed().as_secs_f64());
-                    if vote < should_vote {
+                if voting == expected_voters || since.elapsed() > VOTERS_TIMEOUT {
+                    println!("Ready after {:.1} s.", started.elapsed().as_secs_f64());
+                    if voting < expected_voters {
                         println!(
-                            "Only {vote} of {should_vote} controllers are voting so far: see `bramble \
+                            "Only {voting} of {expected_voters} controllers are voting so far: see `bramble \
                              nodes`."
                         );
                     }
                     return Ok(());
                 }
             }
-        } else if !leads && wanted < nodes.len() {
+        } else if !has_leader && wanted < nodes.len() {
             let since = *leaderless_since.get_or_insert_with(Instant::now);
-            if since.elapsed() > VOTERS_PATIENCE {
+            if since.elapsed() > VOTERS_TIMEOUT {
                 println!(
                     "Too many nodes are unplugged to elect a leader, so no changes can be made. Plug one \
                      back in with `bramble demo plug NAME`."
@@ -345,7 +345,7 @@ async fn wait_until_ready(client: &ApiClient, nodes: &[VirtualPi], controllers: 
                 return Ok(());
             }
         }
-        if began.elapsed() > READY_PATIENCE {
+        if started.elapsed() > READY_TIMEOUT {
             bail!(
                 "only {seen} of {wanted} nodes came up; their logs are in {}",
                 nodes
@@ -358,13 +358,13 @@ async fn wait_until_ready(client: &ApiClient, nodes: &[VirtualPi], controllers: 
 }
 
 /// Whether every node that is plugged in reaches the leader.
-async fn all_answer(nodes: &[VirtualPi]) -> bool {
+async fn all_reach_leader(nodes: &[VirtualPi]) -> bool {
     for node in nodes.iter().filter(|node| !node.folder.is_unplugged()) {
         let Ok(client) = ApiClient::new(&format!("http://{}", node.http), USER, "") else {
             return false;
         };
-        let answer = client.send(http::Method::GET, "/api/v1/leader", "").await;
-        if !answer.is_ok_and(|answer| answer.status.is_success()) {
+        let response = client.send(http::Method::GET, "/api/v1/leader", "").await;
+        if !response.is_ok_and(|response| response.status.is_success()) {
             return false;
         }
     }
@@ -374,20 +374,20 @@ async fn all_answer(nodes: &[VirtualPi]) -> bool {
 /// Sets the number of controllers; returns whether that was accepted.
 async fn set_controller_count(client: &ApiClient, count: Option<u8>) -> bool {
     let body = serde_json::json!({"count": count}).to_string();
-    let answer = client.send(http::Method::PUT, "/api/v1/controllers", body).await;
-    answer.is_ok_and(|answer| answer.status.is_success())
+    let response = client.send(http::Method::PUT, "/api/v1/controllers", body).await;
+    response.is_ok_and(|response| response.status.is_success())
 }
 
 /// Waits until a supervisor fails. They exit normally only when the demo stops.
-async fn first_failure(running: &mut JoinSet<Result<()>>) -> Result<()> {
-    while let Some(ended) = running.join_next().await {
-        ended.context("a node supervisor crashed")??;
+async fn first_failure(supervisors: &mut JoinSet<Result<()>>) -> Result<()> {
+    while let Some(result) = supervisors.join_next().await {
+        result.context("a node supervisor crashed")??;
     }
     std::future::pending().await
 }
 
 /// Waits for Ctrl-C or a termination signal.
-async fn asked_to_end() {
+async fn shutdown_signal() {
     let signal = |kind| tokio::signal::unix::signal(kind).expect("signal handlers can be installed");
     let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt()), signal(SignalKind::terminate()));
     let mut hangup = signal(SignalKind::hangup());

@@ -19,7 +19,7 @@ use super::{
 };
 
 /// How long the running demo may take to react.
-const PATIENCE: Duration = Duration::from_secs(15);
+const TIMEOUT: Duration = Duration::from_secs(15);
 
 #[derive(Debug, Args)]
 pub(super) struct PlugArgs {
@@ -31,12 +31,12 @@ pub(super) struct PlugArgs {
 }
 
 /// Unplugs or plugs in the named node, and waits until the running demo has reacted.
-pub(super) async fn move_plug(args: PlugArgs, unplugged: bool) -> Result<()> {
+pub(super) async fn switch_power(args: PlugArgs, unplugged: bool) -> Result<()> {
     let layout = match args.data {
         Some(folder) => Layout::open(folder)?,
-        None => the_one_that_runs()?,
+        None => find_running_demo()?,
     };
-    let Some(node) = layout.node_called(&args.name) else {
+    let Some(node) = layout.find_node(&args.name) else {
         bail!(
             "node {} does not exist; the nodes are: {}",
             args.name,
@@ -46,19 +46,19 @@ pub(super) async fn move_plug(args: PlugArgs, unplugged: bool) -> Result<()> {
     set(&node, unplugged)
         .await
         .with_context(|| format!("failed to switch the power of {}", args.name))?;
-    let is = if unplugged {
+    let state = if unplugged {
         "unplugged"
     } else {
         "plugged in again"
     };
-    println!("{} is {is}.", args.name);
+    println!("{} is {state}.", args.name);
     Ok(())
 }
 
 /// Unplugs or plugs in `node`, and waits until its process has stopped or started.
 pub(super) async fn set(node: &NodeFolder, unplugged: bool) -> Result<()> {
     node.set_unplugged(unplugged)?;
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while node.is_running() == unplugged {
         if Instant::now() > deadline {
             bail!("the demo is not responding; check that it is still running");
@@ -74,18 +74,18 @@ pub(crate) fn plugs_in(folder: PathBuf) -> Result<Arc<dyn Plugs>> {
 }
 
 impl Plugs for Layout {
-    fn is_in(&self, node: &str) -> bool {
-        self.node_called(node).is_some_and(|node| !node.is_unplugged())
+    fn is_plugged_in(&self, node: &str) -> bool {
+        self.find_node(node).is_some_and(|node| !node.is_unplugged())
     }
 
     fn set(&self, node: &str, pulled: bool) -> io::Result<()> {
-        let node = self.node_called(node).ok_or(io::ErrorKind::NotFound)?;
+        let node = self.find_node(node).ok_or(io::ErrorKind::NotFound)?;
         node.set_unplugged(pulled)
     }
 }
 
 /// Finds the running demo. If there are several, prompts the user to choose, or fails without a terminal.
-fn the_one_that_runs() -> Result<Layout> {
+fn find_running_demo() -> Result<Layout> {
     let mut demos: Vec<Layout> = registry::running()
         .into_iter()
         .filter_map(|folder| Layout::open(folder).ok())
@@ -107,14 +107,14 @@ fn the_one_that_runs() -> Result<Layout> {
                 list(&demos, |number| format!("{number}  "))
             );
             io::stdout().flush()?;
-            let mut answer = String::new();
-            io::stdin().read_line(&mut answer)?;
-            let number = answer.trim().parse::<usize>().ok();
+            let mut input = String::new();
+            io::stdin().read_line(&mut input)?;
+            let number = input.trim().parse::<usize>().ok();
             match number.filter(|number| (1..=count).contains(number)) {
                 Some(number) => Ok(demos.swap_remove(number - 1)),
                 None => bail!(
                     "{:?} is not one of the listed numbers; nothing was changed",
-                    answer.trim()
+                    input.trim()
                 ),
             }
         }
@@ -122,10 +122,10 @@ fn the_one_that_runs() -> Result<Layout> {
 }
 
 /// Lists each demo's folder and nodes on one line. `prefix` formats the start of the line from the demo's number.
-fn list(demos: &[Layout], before: impl Fn(usize) -> String) -> String {
+fn list(demos: &[Layout], prefix: impl Fn(usize) -> String) -> String {
     let line = |(index, demo): (usize, &Layout)| {
         let nodes = demo.node_names().unwrap_or_default().join(", ");
-        format!("  {}{}  ({nodes})", before(index + 1), demo.path().display())
+        format!("  {}{}  ({nodes})", prefix(index + 1), demo.path().display())
     };
     demos.iter().enumerate().map(line).collect::<Vec<_>>().join("\n")
 }

@@ -39,25 +39,25 @@ pub(super) fn password(layout: &Layout) -> Result<String> {
         layout.write_private("password", &chosen)?;
         return Ok(chosen);
     }
-    if let Ok(kept) = fs::read_to_string(layout.file("password")) {
-        return Ok(kept);
+    if let Ok(stored) = fs::read_to_string(layout.file("password")) {
+        return Ok(stored);
     }
-    let password = random()?;
+    let password = random_secret()?;
     layout.write_private("password", &password)?;
     Ok(password)
 }
 
 /// Loads or creates the join key that all nodes share.
 fn join_key(layout: &Layout) -> Result<String> {
-    if let Ok(kept) = fs::read_to_string(layout.file("join-key")) {
-        return Ok(kept);
+    if let Ok(stored) = fs::read_to_string(layout.file("join-key")) {
+        return Ok(stored);
     }
-    let key = random()?;
+    let key = random_secret()?;
     layout.write_private("join-key", &key)?;
     Ok(key)
 }
 
-fn random() -> Result<String> {
+fn random_secret() -> Result<String> {
     let mut bytes = [0; 12];
     getrandom::fill(&mut bytes).map_err(|error| anyhow::anyhow!("failed to generate a password: {error}"))?;
     Ok(base64::engine::general_purpose::URL_SAFE_NO_PAD.encode(bytes))
@@ -73,24 +73,24 @@ pub(super) fn nodes(
 ) -> Result<(Vec<VirtualPi>, Vec<Reserved>)> {
     let mut names = layout.node_names()?;
     while names.len() < count {
-        names.push(mint_node(layout, names.len())?);
+        names.push(create_node(layout, names.len())?);
     }
     layout.set_node_names(&names)?;
     names.truncate(count);
 
-    let (mut given, mut reserved) = (Vec::new(), Vec::new());
+    let (mut assigned, mut reserved) = (Vec::new(), Vec::new());
     for name in names {
         let folder = layout.node(&name);
         let key = NodeKey::load(&folder.file("identity"))
             .with_context(|| format!("failed to read the key of {name}"))?;
-        let kept: Option<Addresses> = fs::read_to_string(folder.file("addresses.toml"))
+        let stored: Option<Addresses> = fs::read_to_string(folder.file("addresses.toml"))
             .ok()
             .and_then(|text| toml::from_str(&text).ok());
-        let (http, http_held) = Reserved::address(kept.map(|kept| kept.http))?;
-        let (node_port, node_port_held) = Reserved::address(kept.map(|kept| kept.node_port))?;
-        let (metrics, metrics_held) = Reserved::address(kept.and_then(|kept| kept.metrics))?;
-        let (https, https_held) = Reserved::address(kept.and_then(|kept| kept.https))?;
-        reserved.extend([http_held, node_port_held, metrics_held, https_held]);
+        let (http, http_guard) = Reserved::address(stored.map(|stored| stored.http))?;
+        let (node_port, node_port_guard) = Reserved::address(stored.map(|stored| stored.node_port))?;
+        let (metrics, metrics_guard) = Reserved::address(stored.and_then(|stored| stored.metrics))?;
+        let (https, https_guard) = Reserved::address(stored.and_then(|stored| stored.https))?;
+        reserved.extend([http_guard, node_port_guard, metrics_guard, https_guard]);
         let addresses = Addresses {
             http,
             node_port,
@@ -99,14 +99,14 @@ pub(super) fn nodes(
         };
         let text = toml::to_string(&addresses).context("failed to write addresses as TOML")?;
         fs::write(folder.file("addresses.toml"), text).context("failed to save a node's addresses")?;
-        given.push((name, key.id(), folder, addresses));
+        assigned.push((name, key.id(), folder, addresses));
     }
 
-    let peers: Vec<String> = given
+    let peers: Vec<String> = assigned
         .iter()
         .map(|(.., addresses)| addresses.node_port.to_string())
         .collect();
-    let settings = Card {
+    let settings = CardSettings {
         join_key: join_key(layout)?,
         peers,
         engine,
@@ -115,7 +115,7 @@ pub(super) fn nodes(
     let settings = toml::to_string(&settings).context("failed to write settings as TOML")?;
     layout.write_private(api::settings::file::FILE_NAME, &settings)?;
     let virtual_pi = |(index, (name, id, folder, addresses)): (usize, (String, NodeId, _, Addresses))| {
-        let board = boards::lent_to(index);
+        let board = boards::for_index(index);
         VirtualPi {
             name,
             id,
@@ -134,12 +134,15 @@ pub(super) fn nodes(
             folder,
         }
     };
-    Ok((given.into_iter().enumerate().map(virtual_pi).collect(), reserved))
+    Ok((
+        assigned.into_iter().enumerate().map(virtual_pi).collect(),
+        reserved,
+    ))
 }
 
 /// The settings on every card of the demo, as bramble.toml.
 #[derive(Serialize)]
-struct Card {
+struct CardSettings {
     join_key: String,
     peers: Vec<String>,
     engine: EngineKind,
@@ -148,16 +151,16 @@ struct Card {
 }
 
 /// Generates a node's key and returns the node's name, which combines the board with the end of the id.
-fn mint_node(layout: &Layout, index: usize) -> Result<String> {
+fn create_node(layout: &Layout, index: usize) -> Result<String> {
     let key = NodeKey::generate().context("failed to generate a node's key")?;
-    let name = name_of(index, key.id());
+    let name = node_name(index, key.id());
     key.save(&layout.node(&name).file("identity"))
         .context("failed to save a node's key")?;
     Ok(name)
 }
 
-fn name_of(index: usize, id: NodeId) -> String {
-    format!("{}-{}", boards::lent_to(index).short, id.tail())
+fn node_name(index: usize, id: NodeId) -> String {
+    format!("{}-{}", boards::for_index(index).short, id.tail())
 }
 
 /// Reserves an address by binding it without listening. The node can still bind it and listen.
@@ -165,15 +168,15 @@ pub(super) struct Reserved(#[expect(dead_code, reason = "held, and never used")]
 
 impl Reserved {
     /// Reserves `preferred` if it is still free, and otherwise any free loopback address.
-    fn address(kept: Option<SocketAddr>) -> Result<(SocketAddr, Self)> {
+    fn address(preferred: Option<SocketAddr>) -> Result<(SocketAddr, Self)> {
         let bind = |address| {
             let socket = TcpSocket::new_v4()?;
             socket.set_reuseaddr(true)?;
             socket.bind(address)?;
             Ok::<_, io::Error>((socket.local_addr()?, Self(socket)))
         };
-        if let Some(kept) = kept
-            && let Ok(reserved) = bind(kept)
+        if let Some(preferred) = preferred
+            && let Ok(reserved) = bind(preferred)
         {
             return Ok(reserved);
         }
@@ -213,9 +216,9 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let layout = Layout::create(folder.path()).unwrap();
         let (nodes, _) = nodes(&layout, 3, EngineKind::Process, None).unwrap();
-        let (settings, complaints) =
+        let (settings, problems) =
             api::settings::file::read(&fs::read_to_string(&nodes[0].settings).unwrap());
-        assert_eq!(complaints, []);
+        assert_eq!(problems, []);
         assert_eq!(settings.peers.len(), 3);
         assert!(settings.join_key.unwrap().len() >= 16);
         assert!(nodes.iter().all(|node| node.settings == nodes[0].settings));

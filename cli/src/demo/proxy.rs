@@ -12,7 +12,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 /// How long a new connection may wait for a running node. A node starts in about a second and restarts in a few.
-const PATIENCE: Duration = Duration::from_secs(15);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Passes connections from `listener` to the first of `nodes` that accepts them, until `stop`.
 pub(super) async fn serve(listener: TcpListener, nodes: Vec<SocketAddr>, stop: CancellationToken) {
@@ -24,7 +24,7 @@ pub(super) async fn serve(listener: TcpListener, nodes: Vec<SocketAddr>, stop: C
         };
         match accepted {
             Ok((client, _)) => {
-                tokio::spawn(hand_over(client, Arc::clone(&nodes), stop.clone()));
+                tokio::spawn(forward(client, Arc::clone(&nodes), stop.clone()));
             }
             // Accept errors are transient, such as a lack of file descriptors or a client that has disconnected.
             Err(_) => sleep(Duration::from_millis(50)).await,
@@ -32,7 +32,7 @@ pub(super) async fn serve(listener: TcpListener, nodes: Vec<SocketAddr>, stop: C
     }
 }
 
-async fn hand_over(mut client: TcpStream, nodes: Arc<[SocketAddr]>, stop: CancellationToken) {
+async fn forward(mut client: TcpStream, nodes: Arc<[SocketAddr]>, stop: CancellationToken) {
     let Some(mut node) = connect_to_any(&nodes).await else {
         return;
     };
@@ -46,7 +46,7 @@ async fn hand_over(mut client: TcpStream, nodes: Arc<[SocketAddr]>, stop: Cancel
 }
 
 async fn connect_to_any(nodes: &[SocketAddr]) -> Option<TcpStream> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + CONNECT_TIMEOUT;
     while Instant::now() < deadline {
         for node in nodes {
             if let Ok(Ok(stream)) = timeout(Duration::from_secs(1), TcpStream::connect(node)).await {

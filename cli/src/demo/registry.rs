@@ -17,17 +17,20 @@ use tempfile::NamedTempFile;
 
 /// Marks a demo as running until it is dropped.
 #[derive(Debug)]
-pub(super) struct Notice(#[expect(dead_code, reason = "dropping it removes the file")] NamedTempFile);
+pub(super) struct Registration(#[expect(dead_code, reason = "dropping it removes the file")] NamedTempFile);
 
-impl Notice {
+impl Registration {
     /// Registers the demo in `folder`.
-    pub(super) fn put_up(folder: &Path) -> io::Result<Self> {
-        Self::put_up_in(&board(), folder)
+    pub(super) fn create(folder: &Path) -> io::Result<Self> {
+        Self::create_in(&registry_dir(), folder)
     }
 
-    fn put_up_in(board: &Path, folder: &Path) -> io::Result<Self> {
-        fs::DirBuilder::new().recursive(true).mode(0o700).create(board)?;
-        let mut file = NamedTempFile::new_in(board)?;
+    fn create_in(registry: &Path, folder: &Path) -> io::Result<Self> {
+        fs::DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(registry)?;
+        let mut file = NamedTempFile::new_in(registry)?;
         // Lock the file before writing to it. Readers ignore it while it is empty.
         file.as_file().lock()?;
         file.write_all(folder.as_os_str().as_bytes())?;
@@ -37,34 +40,34 @@ impl Notice {
 
 /// Returns the folders of this user's running demos.
 pub(super) fn running() -> Vec<PathBuf> {
-    running_by(&board())
+    running_in(&registry_dir())
 }
 
-fn running_by(board: &Path) -> Vec<PathBuf> {
+fn running_in(registry: &Path) -> Vec<PathBuf> {
     // The registry may be in a world-writable folder, where another user could have created it.
-    let is_ours = |found: &fs::Metadata| found.uid() == rustix::process::getuid().as_raw();
-    if !fs::metadata(board).is_ok_and(|found| is_ours(&found)) {
+    let is_ours = |metadata: &fs::Metadata| metadata.uid() == rustix::process::getuid().as_raw();
+    if !fs::metadata(registry).is_ok_and(|metadata| is_ours(&metadata)) {
         return Vec::new();
     }
-    let notices = fs::read_dir(board).into_iter().flatten().flatten();
-    let mut folders: Vec<PathBuf> = notices.filter_map(|notice| read(&notice.path())).collect();
+    let entries = fs::read_dir(registry).into_iter().flatten().flatten();
+    let mut folders: Vec<PathBuf> = entries.filter_map(|entry| read(&entry.path())).collect();
     folders.sort();
     folders
 }
 
-fn read(notice: &Path) -> Option<PathBuf> {
-    let folder = fs::read(notice).ok().filter(|folder| !folder.is_empty())?;
-    match File::open(notice).ok()?.try_lock_shared() {
+fn read(path: &Path) -> Option<PathBuf> {
+    let folder = fs::read(path).ok().filter(|folder| !folder.is_empty())?;
+    match File::open(path).ok()?.try_lock_shared() {
         Err(TryLockError::WouldBlock) => Some(std::ffi::OsString::from_vec(folder).into()),
         _ => {
             // The demo has exited. If the file cannot be removed, it is skipped again next time.
-            _ = fs::remove_file(notice);
+            _ = fs::remove_file(path);
             None
         }
     }
 }
 
-fn board() -> PathBuf {
+fn registry_dir() -> PathBuf {
     std::env::var_os("XDG_RUNTIME_DIR").map_or_else(
         || std::env::temp_dir().join(format!("bramble-demos-of-{}", rustix::process::getuid().as_raw())),
         |folder| PathBuf::from(folder).join("bramble-demos"),
@@ -78,19 +81,19 @@ mod tests {
     #[test]
     fn only_running_demos_are_listed() {
         let folder = tempfile::tempdir().unwrap();
-        let board = folder.path().join("demos");
-        assert_eq!(running_by(&board), [] as [PathBuf; 0]);
-        let first = Notice::put_up_in(&board, Path::new("/tmp/a")).unwrap();
-        let second = Notice::put_up_in(&board, Path::new("/tmp/b")).unwrap();
-        assert_eq!(running_by(&board), [Path::new("/tmp/a"), Path::new("/tmp/b")]);
+        let registry = folder.path().join("demos");
+        assert_eq!(running_in(&registry), [] as [PathBuf; 0]);
+        let first = Registration::create_in(&registry, Path::new("/tmp/a")).unwrap();
+        let second = Registration::create_in(&registry, Path::new("/tmp/b")).unwrap();
+        assert_eq!(running_in(&registry), [Path::new("/tmp/a"), Path::new("/tmp/b")]);
         drop(first);
-        assert_eq!(running_by(&board), [Path::new("/tmp/b")]);
+        assert_eq!(running_in(&registry), [Path::new("/tmp/b")]);
         drop(second);
-        assert_eq!(running_by(&board), [] as [PathBuf; 0]);
+        assert_eq!(running_in(&registry), [] as [PathBuf; 0]);
 
         // Simulate the file left by a demo that was killed.
-        fs::write(board.join("left"), "/tmp/c").unwrap();
-        assert_eq!(running_by(&board), [] as [PathBuf; 0]);
-        assert!(!board.join("left").exists());
+        fs::write(registry.join("left"), "/tmp/c").unwrap();
+        assert_eq!(running_in(&registry), [] as [PathBuf; 0]);
+        assert!(!registry.join("left").exists());
     }
 }

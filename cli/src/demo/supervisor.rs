@@ -28,7 +28,7 @@ use node::VirtualBoard;
 const RESTART_PAUSE: Duration = Duration::from_secs(3);
 
 /// Time between two passes.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How long a node may take to stop gracefully.
 const STOP_GRACE: Duration = Duration::from_secs(10);
@@ -37,7 +37,7 @@ const STOP_GRACE: Duration = Duration::from_secs(10);
 /// takes 19 MiB, which the process would otherwise hold permanently. A node has few threads, so it needs few
 /// arenas. The 1 MiB upload buffer is retained, because releasing and reallocating it slows uploads by a
 /// fifth.
-const ALLOCATOR: [(&str, &str); 3] = [
+const ALLOCATOR_ENV: [(&str, &str); 3] = [
     ("MALLOC_MMAP_THRESHOLD_", "262144"),
     ("MALLOC_TRIM_THRESHOLD_", "1048576"),
     ("MALLOC_ARENA_MAX", "2"),
@@ -68,7 +68,7 @@ pub(super) struct VirtualPi {
 
 /// Settings shared by all node processes.
 #[derive(Clone, Debug)]
-pub(super) struct Wiring {
+pub(super) struct SupervisorConfig {
     /// The demo's folder, which the projector needs in order to unplug nodes.
     pub(super) demo: PathBuf,
     /// Stops the containers of an unplugged node.
@@ -84,11 +84,11 @@ pub(super) struct Wiring {
 /// `report` receives a message for each notable event.
 pub(super) async fn supervise(
     pi: VirtualPi,
-    wiring: Wiring,
+    config: SupervisorConfig,
     stop: CancellationToken,
-    say: impl Fn(String),
+    report: impl Fn(String),
 ) -> Result<()> {
-    pi.folder.forget_process();
+    pi.folder.remove_process_files();
     let mut child: Option<Child> = None;
     let mut not_before = Instant::now();
     let mut was_unplugged = false;
@@ -96,31 +96,31 @@ pub(super) async fn supervise(
         let unplugged = pi.folder.is_unplugged();
         if let Some(running) = &mut child {
             if unplugged || stop.is_cancelled() {
-                end(running, unplugged).await;
+                stop_node(running, unplugged).await;
                 if unplugged {
-                    wiring.power.cut(pi.id).await?;
+                    config.power.cut(pi.id).await?;
                 }
-                pi.folder.forget_process();
+                pi.folder.remove_process_files();
                 child = None;
             } else if let Some(status) = running.try_wait().context("failed to check a node")? {
-                pi.folder.forget_process();
+                pi.folder.remove_process_files();
                 child = None;
                 not_before = Instant::now() + RESTART_PAUSE;
-                match status.code().and_then(PowerAction::of_exit_code) {
+                match status.code().and_then(PowerAction::from_exit_code) {
                     Some(action) => {
-                        wiring.power.cut(pi.id).await?;
-                        say(go_off(&pi, action)?);
+                        config.power.cut(pi.id).await?;
+                        report(apply_power_action(&pi, action)?);
                         was_unplugged = action == PowerAction::Shutdown;
                         continue;
                     }
-                    None => say(death(&pi, status)),
+                    None => report(crash_message(&pi, status)),
                 }
             }
         } else if !unplugged && !stop.is_cancelled() && Instant::now() >= not_before {
-            child = Some(start(&pi, &wiring)?);
+            child = Some(start(&pi, &config)?);
         }
         if unplugged != was_unplugged {
-            say(format!(
+            report(format!(
                 "{} is {}.",
                 pi.name,
                 if unplugged {
@@ -136,14 +136,14 @@ pub(super) async fn supervise(
         }
         tokio::select! {
             () = stop.cancelled(), if child.is_some() => {}
-            () = sleep(LOOK) => {}
+            () = sleep(POLL_INTERVAL) => {}
         }
     }
 }
 
 /// Reboots or shuts down a virtual Pi at its node's request, and returns the message to print. After a
 /// shutdown it stays off until it is plugged in again.
-fn go_off(pi: &VirtualPi, action: PowerAction) -> Result<String> {
+fn apply_power_action(pi: &VirtualPi, action: PowerAction) -> Result<String> {
     Ok(match action {
         PowerAction::Reboot => format!("{} is rebooting.", pi.name),
         PowerAction::Shutdown => {
@@ -157,27 +157,27 @@ fn go_off(pi: &VirtualPi, action: PowerAction) -> Result<String> {
 }
 
 /// Returns the message for a node that exited unexpectedly.
-fn death(pi: &VirtualPi, status: ExitStatus) -> String {
-    let how = match status.signal() {
+fn crash_message(pi: &VirtualPi, status: ExitStatus) -> String {
+    let cause = match status.signal() {
         Some(signal) => format!("signal {signal}"),
-        None => last_words(&pi.folder.file("log")).unwrap_or_else(|| status.to_string()),
+        None => fatal_error(&pi.folder.file("log")).unwrap_or_else(|| status.to_string()),
     };
     format!(
-        "{} exited unexpectedly ({how}); restarting in {} s.",
+        "{} exited unexpectedly ({cause}); restarting in {} s.",
         pi.name,
         RESTART_PAUSE.as_secs()
     )
 }
 
 /// Returns a node's fatal error: the last line of its log, unless that is an ordinary log event.
-fn last_words(log: &Path) -> Option<String> {
+fn fatal_error(log: &Path) -> Option<String> {
     let text = fs::read(log).ok()?;
     let text = String::from_utf8_lossy(&text);
     let line = text.lines().next_back()?;
     Some(line.strip_prefix("bramble: ")?.to_owned())
 }
 
-fn start(pi: &VirtualPi, wiring: &Wiring) -> Result<Child> {
+fn start(pi: &VirtualPi, config: &SupervisorConfig) -> Result<Child> {
     let program = std::env::current_exe().context("failed to find this program")?;
     let log_path = pi.folder.file("log");
     let log = fs::File::options()
@@ -202,7 +202,7 @@ fn start(pi: &VirtualPi, wiring: &Wiring) -> Result<Child> {
         .args(["--node-port", &pi.node_port.to_string()])
         .args(["--virtual-board", &board])
         .arg("--demo")
-        .arg(&wiring.demo)
+        .arg(&config.demo)
         // The computer's own lights do not belong to the virtual Pis.
         .args(["--light", "none"])
         // The demo holds the other end of this pipe, so its nodes exit if it is killed.
@@ -219,8 +219,8 @@ fn start(pi: &VirtualPi, wiring: &Wiring) -> Result<Child> {
         // Passed as a variable, because earlier versions of this program would reject the flag.
         command.env("BRAMBLE_HTTPS_PORT", address.port().to_string());
     }
-    command.envs(ALLOCATOR);
-    if wiring.is_capped {
+    command.envs(ALLOCATOR_ENV);
+    if config.is_capped {
         command.env("BRAMBLE_DEMO_CPU", "capped");
     } else {
         command.env_remove("BRAMBLE_DEMO_CPU");
@@ -229,7 +229,7 @@ fn start(pi: &VirtualPi, wiring: &Wiring) -> Result<Child> {
     if machine.is_dir() {
         command.arg("--root").arg(machine);
     }
-    command.env("BRAMBLE_ADMIN_PASSWORD", &wiring.password);
+    command.env("BRAMBLE_ADMIN_PASSWORD", &config.password);
     let child = command
         .spawn()
         .with_context(|| format!("failed to start {}", pi.name))?;
@@ -242,8 +242,8 @@ fn start(pi: &VirtualPi, wiring: &Wiring) -> Result<Child> {
 }
 
 /// Stops a node: immediately if its plug is pulled, otherwise gracefully.
-async fn end(child: &mut Child, pulled: bool) {
-    if !pulled
+async fn stop_node(child: &mut Child, unplugged: bool) {
+    if !unplugged
         && let Some(pid) = child
             .id()
             .and_then(|id| i32::try_from(id).ok())

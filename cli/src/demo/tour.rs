@@ -14,10 +14,10 @@ use super::{layout::Layout, plugs, supervisor::VirtualPi};
 use crate::client::ApiClient;
 
 /// How long a step may take before the tour reports a failure.
-const PATIENCE: Duration = Duration::from_secs(90);
+const STEP_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Shows deploying, invoking, scaling, and what happens when a Pi is unplugged.
-pub(super) async fn walk(
+pub(super) async fn run(
     client: &ApiClient,
     layout: &Layout,
     nodes: &[VirtualPi],
@@ -28,12 +28,12 @@ pub(super) async fn walk(
     tour.step("Deploy a function", r#"curl -u "$USER:$PASSWORD" "$PORTAL/system/functions" -d '{"service":"sh","image":"bramble/sh:latest","envProcess":"cat | rev | tr a-z A-Z"}'"#);
     let deployment =
         json!({"service": "sh", "image": "bramble/sh:latest", "envProcess": "cat | rev | tr a-z A-Z"});
-    let known = client
+    let exists = client
         .send(Method::GET, "/system/function/sh", "")
         .await?
         .status
         .is_success();
-    let method = if known { Method::PUT } else { Method::POST };
+    let method = if exists { Method::PUT } else { Method::POST };
     client
         .send_json(method, "/system/functions", &deployment)
         .await
@@ -63,13 +63,13 @@ pub(super) async fn walk(
         .await
         .context("failed to unplug the Pi")?;
     println!("Invocations keep working while the bramble detects the failure:");
-    let began = Instant::now();
+    let started = Instant::now();
     tour.invoke().await?;
     tour.wait_until_gone_from(&victim.name).await?;
     tour.wait_for_ready(6).await?;
     println!(
         "All replicas are running on other nodes after {:.1} s.",
-        began.elapsed().as_secs_f64()
+        started.elapsed().as_secs_f64()
     );
     tour.show_placements().await?;
 
@@ -103,17 +103,17 @@ impl Tour<'_> {
     }
 
     /// Polls the function until `condition` holds.
-    async fn wait(&self, for_what: &str, mut content: impl FnMut(&v1::Function) -> bool) -> Result<()> {
-        let deadline = Instant::now() + PATIENCE;
+    async fn wait(&self, description: &str, mut condition: impl FnMut(&v1::Function) -> bool) -> Result<()> {
+        let deadline = Instant::now() + STEP_TIMEOUT;
         loop {
             // Errors are retried, because the leader may be restarting.
             let function = self.function().await;
-            if function.as_ref().is_ok_and(&mut content) {
+            if function.as_ref().is_ok_and(&mut condition) {
                 return Ok(());
             }
             if Instant::now() > deadline {
                 let sentences = function.map_or_else(|error| format!("{error:#}"), |f| f.sentences.join(" "));
-                bail!("timed out waiting for {for_what}: {sentences}");
+                bail!("timed out waiting for {description}: {sentences}");
             }
             sleep(Duration::from_millis(100)).await;
         }
@@ -140,7 +140,7 @@ impl Tour<'_> {
     }
 
     async fn wait_until_up(&self, node: &str) -> Result<()> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + STEP_TIMEOUT;
         loop {
             let nodes = self
                 .client
@@ -162,23 +162,23 @@ impl Tour<'_> {
     }
 
     async fn invoke(&self) -> Result<()> {
-        let began = Instant::now();
-        let answer = self
+        let started = Instant::now();
+        let response = self
             .client
             .send(Method::POST, "/function/sh", "elbmarb olleh")
             .await?;
-        if !answer.status.is_success() {
+        if !response.status.is_success() {
             bail!(
                 "the function returned {}: {}",
-                answer.status,
-                answer.text().trim()
+                response.status,
+                response.text().trim()
             );
         }
-        let node = answer.node.as_deref().unwrap_or("a node");
+        let node = response.node.as_deref().unwrap_or("a node");
         println!(
             "{}   (from {node}, {:.0} ms)",
-            answer.text().trim(),
-            began.elapsed().as_secs_f64() * 1000.0
+            response.text().trim(),
+            started.elapsed().as_secs_f64() * 1000.0
         );
         Ok(())
     }
@@ -202,10 +202,10 @@ impl Tour<'_> {
     /// Picks a node to unplug. It must run a replica and must not be the leader, which may be the only controller.
     async fn pick_victim<'n>(&self, nodes: &'n [VirtualPi]) -> Result<Option<&'n VirtualPi>> {
         let function = self.function().await?;
-        let known: Vec<v1::Node> = self.client.get("/api/v1/nodes").await?;
-        let leads = |name: &str| known.iter().any(|node| node.leader && node.name == name);
+        let members: Vec<v1::Node> = self.client.get("/api/v1/nodes").await?;
+        let is_leader = |name: &str| members.iter().any(|node| node.leader && node.name == name);
         Ok(nodes
             .iter()
-            .find(|node| !leads(&node.name) && function.placements.iter().any(|p| p.node == node.name)))
+            .find(|node| !is_leader(&node.name) && function.placements.iter().any(|p| p.node == node.name)))
     }
 }

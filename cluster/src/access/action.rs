@@ -131,7 +131,7 @@ impl FeatureAction for AccessAction {
                 name,
                 password_hash,
             } => {
-                change.take_card_password(node, name, password_hash);
+                change.apply_card_password(node, name, password_hash);
                 Ok(())
             }
             Self::RemoveUser { name } => change.remove_user(&name),
@@ -214,11 +214,11 @@ impl FeatureAction for AccessAction {
 impl AccessAction {
     /// Whether the action affects only the user's own account. All users may change their own password and manage
     /// their own sessions and tokens.
-    pub(super) fn is_own(&self, state: &State, name: &str, who: &User) -> bool {
+    pub(super) fn is_own(&self, state: &State, name: &str, account: &User) -> bool {
         match self {
             Self::SaveUser {
                 name: other, user, ..
-            } => other == name && (user.role, &user.namespaces) == (who.role, &who.namespaces),
+            } => other == name && (user.role, &user.namespaces) == (account.role, &account.namespaces),
             Self::OpenSession { user, .. } => user == name,
             Self::CloseSessions { ids } => {
                 let mut sessions = ids.iter().filter_map(|id| state.sessions().get(id));

@@ -40,21 +40,21 @@ impl Change<'_> {
 
     /// Ignores a password that was used before. The node reads its card at every start, even after the password has
     /// been changed again.
-    pub(crate) fn take_card_password(&mut self, node: NodeId, name: String, password_hash: String) {
-        if self.state.has_taken(&password_hash) {
+    pub(crate) fn apply_card_password(&mut self, node: NodeId, name: String, password_hash: String) {
+        if self.state.is_card_password_used(&password_hash) {
             return;
         }
-        let taken = &mut self.state.card_passwords;
-        if taken.len() >= MAX_CARD_PASSWORDS {
-            taken.remove(0);
+        let used = &mut self.state.card_passwords;
+        if used.len() >= MAX_CARD_PASSWORDS {
+            used.remove(0);
         }
-        taken.push(SessionId::from_token(&password_hash));
-        let place = self.state.node_name(node);
+        used.push(SessionId::from_token(&password_hash));
+        let node_name = self.state.node_name(node);
         let text = message!(
             "access.password-from-card",
             "The password for {name} was reset from the SD card of {node}.",
             name,
-            node = place
+            node = node_name
         );
         self.put_user(name, password_hash, Role::Admin);
         self.record(None, Some(node), text);
@@ -128,13 +128,13 @@ impl Change<'_> {
 
     /// Whether `user` has no more rights than a pupil.
     pub(crate) fn has_only_pupil_rights(&self, user: &User) -> bool {
-        let of_pupil = |name: &String| {
+        let belongs_to_pupil = |name: &String| {
             let namespace = self.state.namespaces.get(name);
             namespace.is_some_and(|namespace| namespace.pupil.is_some())
         };
         match (user.role, &user.namespaces) {
             (Role::Admin, _) | (Role::Deployer, None) => false,
-            (Role::Deployer, Some(namespaces)) => namespaces.iter().all(of_pupil),
+            (Role::Deployer, Some(namespaces)) => namespaces.iter().all(belongs_to_pupil),
             (Role::Invoker | Role::Viewer, _) => true,
         }
     }
@@ -237,12 +237,12 @@ impl Change<'_> {
         if !self.state.users.contains_key(&token.user) {
             return Err(Refusal::NoSuchUser(token.user));
         }
-        let its = self
+        let user_tokens = self
             .state
             .tokens
             .values()
             .filter(|other| other.user == token.user);
-        if its.count() >= MAX_TOKENS {
+        if user_tokens.count() >= MAX_TOKENS {
             return Err(too_many(limit::TOKENS, MAX_TOKENS));
         }
         let text = message!(

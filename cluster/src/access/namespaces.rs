@@ -76,8 +76,8 @@ impl Namespace {
     }
 
     /// Returns the widest egress that any of its functions can have.
-    pub(crate) fn most_egress(&self) -> Egress {
-        self.egress.either(&self.egress_allowed)
+    pub(crate) fn max_egress(&self) -> Egress {
+        self.egress.union(&self.egress_allowed)
     }
 }
 
@@ -107,7 +107,7 @@ impl State {
     pub fn egress_limit(&self, spec: &FunctionSpec) -> Option<Egress> {
         let namespace = self.namespace(spec.name.namespace())?;
         let egress = match spec.egress() {
-            Some(asked) => asked.both(&namespace.most_egress()),
+            Some(requested) => requested.intersection(&namespace.max_egress()),
             None => namespace.egress.clone(),
         };
         (!egress.is_all()).then_some(egress)

@@ -25,7 +25,7 @@ pub enum Denied {
         needed: &'static [Role],
     },
     /// The user can make changes only in certain namespaces.
-    Elsewhere {
+    OutOfScope {
         /// The namespaces that the user can change.
         own: BTreeSet<String>,
         /// The namespace that the user tried to change, or `None` if the change affects the whole bramble.
@@ -62,7 +62,7 @@ impl ToMessage for Denied {
                 needed = any_of(needed),
                 role
             ),
-            Self::Elsewhere { own, namespace } => elsewhere(own, namespace.as_deref()),
+            Self::OutOfScope { own, namespace } => out_of_scope_message(own, namespace.as_deref()),
             Self::Paused {
                 lesson,
                 is_closed: true,
@@ -109,7 +109,7 @@ fn any_of(roles: &[Role]) -> Message {
 }
 
 /// Returns the message of [`Denied::OutOfScope`].
-fn elsewhere(own: &BTreeSet<String>, namespace: Option<&str>) -> Message {
+fn out_of_scope_message(own: &BTreeSet<String>, namespace: Option<&str>) -> Message {
     let own = own.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
     match (namespace, own.is_empty()) {
         (Some(namespace), true) => message!(
@@ -140,11 +140,11 @@ fn elsewhere(own: &BTreeSet<String>, namespace: Option<&str>) -> Message {
 /// # Errors
 /// [`Denied`] with the reason.
 pub fn check(state: &State, user: &str, action: &Action) -> Result<(), Denied> {
-    let who = known(state, user)?;
+    let account = find_user(state, user)?;
     if matches!(action, Action::Access(AccessAction::PutToken { .. })) && !may_use_tokens(state, user) {
         return Err(Denied::Token);
     }
-    if matches!(action, Action::Access(action) if action.is_own(state, user, who)) {
+    if matches!(action, Action::Access(action) if action.is_own(state, user, account)) {
         return Ok(());
     }
     let Requirement {
@@ -154,20 +154,20 @@ pub fn check(state: &State, user: &str, action: &Action) -> Result<(), Denied> {
     } = action.requirement(state);
     let allowed = match namespaces {
         None => allows(state, user, permission, None),
-        Some(namespaces) if namespaces.is_empty() => has_role(who, permission),
+        Some(namespaces) if namespaces.is_empty() => check_role(account, permission),
         Some(namespaces) => namespaces
             .into_iter()
             .try_for_each(|namespace| allows(state, user, permission, Some(namespace))),
     };
     allowed?;
     deploys
-        .filter(|_| who.namespaces.is_some())
-        .map_or(Ok(()), |spec| stays_in_lesson(state, spec))
+        .filter(|_| account.namespaces.is_some())
+        .map_or(Ok(()), |spec| check_pupil_deployment(state, spec))
 }
 
 /// Keeps pupils from making a function public, giving it devices or subscribing it to MQTT topics, because anyone with
 /// the lesson's code can become a pupil. Anything that a teacher has already set is allowed.
-fn stays_in_lesson(state: &State, spec: &FunctionSpec) -> Result<(), Denied> {
+fn check_pupil_deployment(state: &State, spec: &FunctionSpec) -> Result<(), Denied> {
     let namespace = state.namespace(spec.name.namespace());
     if namespace.is_none_or(|namespace| namespace.pupil.is_none()) {
         return Ok(());
@@ -196,13 +196,13 @@ pub fn allows(
     permission: Permission,
     namespace: Option<&str>,
 ) -> Result<(), Denied> {
-    let who = known(state, user)?;
-    has_role(who, permission)?;
-    let Some(own) = &who.namespaces else {
+    let account = find_user(state, user)?;
+    check_role(account, permission)?;
+    let Some(own) = &account.namespaces else {
         return Ok(());
     };
     if !namespace.is_some_and(|namespace| own.contains(namespace)) {
-        return Err(Denied::Elsewhere {
+        return Err(Denied::OutOfScope {
             own: own.clone(),
             namespace: namespace.map(str::to_owned),
         });
@@ -228,17 +228,17 @@ pub fn may_use_tokens(state: &State, user: &str) -> bool {
     class.is_none_or(|class| !class.is_closed && !class.is_private)
 }
 
-fn known<'a>(state: &'a State, user: &str) -> Result<&'a User, Denied> {
+fn find_user<'a>(state: &'a State, user: &str) -> Result<&'a User, Denied> {
     let found = state.users().get(user);
     found.ok_or_else(|| Denied::Removed(user.to_owned()))
 }
 
-fn has_role(who: &User, permission: Permission) -> Result<(), Denied> {
+fn check_role(user: &User, permission: Permission) -> Result<(), Denied> {
     let denied = Denied::Role {
-        role: who.role,
+        role: user.role,
         needed: permission.roles(),
     };
-    who.role.may(permission).then_some(()).ok_or(denied)
+    user.role.may(permission).then_some(()).ok_or(denied)
 }
 
 #[cfg(test)]

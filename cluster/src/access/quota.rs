@@ -10,15 +10,15 @@ use api::{Cpu, FunctionSpec, Memory, Message, Quota, functions::spec::Resources,
 use crate::state::State;
 
 /// A namespace's usage: functions, replicas, requested memory and requested CPU.
-type Taken = [u64; 4];
+type Usage = [u64; 4];
 
 /// The minimum charge per replica, so that requesting nothing does not allow unlimited replicas. No runtime requests
 /// less.
-const LEAST: (Memory, Cpu) = (Memory::from_mib(16), Cpu::from_millis(10));
+const MIN_CHARGE: (Memory, Cpu) = (Memory::from_mib(16), Cpu::from_millis(10));
 
 /// The most memory that a replica can use without requesting it, if the namespace has a memory quota. It is the limit
 /// of a replica that runs source code, of which each pupil can have ten.
-const UNCOUNTED: Memory = Memory::from_mib(128);
+const MAX_UNREQUESTED_MEMORY: Memory = Memory::from_mib(128);
 
 fn set_memory(amounts: &mut Option<Resources>, memory: Memory) {
     let written = &mut amounts.get_or_insert_default().memory;
@@ -27,17 +27,17 @@ fn set_memory(amounts: &mut Option<Resources>, memory: Memory) {
     }
 }
 
-fn taken(spec: &FunctionSpec, replicas: u32) -> Taken {
+fn function_usage(spec: &FunctionSpec, replicas: u32) -> Usage {
     let (memory, cpu) = (
-        spec.memory_request().max(LEAST.0),
-        spec.cpu_request().max(LEAST.1),
+        spec.memory_request().max(MIN_CHARGE.0),
+        spec.cpu_request().max(MIN_CHARGE.1),
     );
     let replicas = u64::from(replicas);
     let memory = replicas.saturating_mul(memory.bytes());
     [1, replicas, memory, replicas * u64::from(cpu.millis())]
 }
 
-fn plus(sum: Taken, more: Taken) -> Taken {
+fn add_usage(sum: Usage, more: Usage) -> Usage {
     std::array::from_fn(|kind| sum[kind].saturating_add(more[kind]))
 }
 
@@ -77,15 +77,15 @@ fn describe(kind: usize, amount: u64) -> Message {
 }
 
 impl State {
-    fn taken(&self, namespace: &str) -> Taken {
+    fn namespace_usage(&self, namespace: &str) -> Usage {
         self.functions_in(namespace).fold([0; 4], |sum, (_, function)| {
-            plus(sum, taken(&function.spec, function.wanted))
+            add_usage(sum, function_usage(&function.spec, function.wanted))
         })
     }
 
     /// Returns the usage of `namespace`, as a quota with every field set.
     pub fn used(&self, namespace: &str) -> Quota {
-        let [functions, replicas, memory, millis] = self.taken(namespace);
+        let [functions, replicas, memory, millis] = self.namespace_usage(namespace);
         let count = |number| Some(u32::try_from(number).unwrap_or(u32::MAX));
         Quota {
             functions: count(functions),
@@ -97,15 +97,15 @@ impl State {
 
     /// Adjusts `spec` for a namespace with a memory quota. The quota covers only requests, so a replica with a high
     /// limit must request all of it, and no replica can use a whole node's memory.
-    pub(crate) fn bounded(&self, mut spec: Arc<FunctionSpec>) -> Arc<FunctionSpec> {
+    pub(crate) fn with_memory_bounds(&self, mut spec: Arc<FunctionSpec>) -> Arc<FunctionSpec> {
         let namespace = self.namespaces.get(spec.name.namespace());
         if namespace.is_none_or(|namespace| namespace.quota.memory.is_none()) {
             return spec;
         }
         let request = spec.memory_request();
         let (limit, request) = match spec.memory_limit() {
-            None => (request.max(UNCOUNTED), request),
-            Some(limit) if limit > UNCOUNTED => (limit, limit),
+            None => (request.max(MAX_UNREQUESTED_MEMORY), request),
+            Some(limit) if limit > MAX_UNREQUESTED_MEMORY => (limit, limit),
             Some(_) => return spec,
         };
         let bounded = Arc::make_mut(&mut spec);
@@ -116,15 +116,15 @@ impl State {
 
     /// Returns a message if a function with this spec and number of replicas would exceed its namespace's quota. A
     /// function may always keep its current usage, even after the quota was lowered.
-    pub(crate) fn exceeded(&self, spec: &FunctionSpec, replicas: u32) -> Option<Message> {
+    pub(crate) fn quota_violation(&self, spec: &FunctionSpec, replicas: u32) -> Option<Message> {
         let name = spec.name.namespace();
         let namespace = self.namespaces.get(name)?;
         if namespace.quota == Quota::default() {
             return None;
         }
         let before = self.function(&spec.name);
-        let before = before.map_or([0; 4], |function| taken(&function.spec, function.wanted));
-        let (after, all) = (taken(spec, replicas), self.taken(name));
+        let before = before.map_or([0; 4], |function| function_usage(&function.spec, function.wanted));
+        let (after, all) = (function_usage(spec, replicas), self.namespace_usage(name));
         let mut limits = limits_of(&namespace.quota).into_iter().enumerate();
         let exceeded = limits.find_map(|(kind, limit)| {
             let sum = all[kind].saturating_sub(before[kind]).saturating_add(after[kind]);
@@ -152,26 +152,29 @@ impl State {
 
     /// Returns the maximum number of replicas that the namespace's quota allows for this function. It leaves room
     /// to wake a pupil's sleeping functions.
-    pub(crate) fn most_replicas(&self, spec: &FunctionSpec, wanted: u32) -> u32 {
+    pub(crate) fn max_replicas(&self, spec: &FunctionSpec, wanted: u32) -> u32 {
         let name = spec.name.namespace();
         let quota = self.namespaces.get(name).map(|namespace| namespace.quota);
         let Some(quota) = quota.filter(|quota| *quota != Quota::default()) else {
             return u32::MAX;
         };
-        let (own, each) = (taken(spec, wanted), taken(spec, 1));
+        let (own, per_replica) = (function_usage(spec, wanted), function_usage(spec, 1));
         let asleep = self
             .functions_in(name)
             .filter(|(_, function)| function.wanted == 0 && self.is_in_lesson(name));
-        let all = asleep.fold(self.taken(name), |sum, (_, function)| {
-            plus(sum, taken(&function.spec, function.replicas_when_woken()))
+        let all = asleep.fold(self.namespace_usage(name), |sum, (_, function)| {
+            add_usage(
+                sum,
+                function_usage(&function.spec, function.replicas_when_woken()),
+            )
         });
-        let most = limits_of(&quota).into_iter().enumerate().skip(1);
-        let most = most.filter_map(|(kind, limit)| {
+        let max = limits_of(&quota).into_iter().enumerate().skip(1);
+        let max = max.filter_map(|(kind, limit)| {
             let others = all[kind].saturating_sub(own[kind]);
-            limit?.saturating_sub(others).checked_div(each[kind])
+            limit?.saturating_sub(others).checked_div(per_replica[kind])
         });
-        most.min()
-            .map_or(u32::MAX, |most| u32::try_from(most).unwrap_or(u32::MAX))
+        max.min()
+            .map_or(u32::MAX, |max| u32::try_from(max).unwrap_or(u32::MAX))
     }
 }
 

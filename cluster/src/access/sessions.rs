@@ -20,15 +20,15 @@ use crate::{
 };
 
 /// The idle time after which a session expires: one school day.
-pub const IDLE: Duration = Duration::from_secs(8 * 3600);
+pub const IDLE_TIMEOUT: Duration = Duration::from_secs(8 * 3600);
 
 /// The age at which a session no longer gets a full [`IDLE_TIMEOUT`] from a new leader. Without this limit, sessions
 /// would never expire on a bramble that is switched off after each lesson.
-const OLD: Duration = Duration::from_secs(7 * 24 * 3600);
+const OLD_SESSION_AGE: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// How long a new leader waits for a session older than [`OLD_SESSION_AGE`] to be used. An open page reconnects within
 /// seconds.
-const RECONNECT: Duration = Duration::from_secs(300);
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The maximum number of sessions, enough for several classes with two devices per pupil. [`SessionActivity`] chooses
 /// which one to evict.
@@ -58,7 +58,7 @@ impl State {
 
 /// When each session was last used.
 #[derive(Clone, Debug)]
-pub struct Uses {
+pub struct SessionActivity {
     /// The start of this record, which is treated as the last use of all older sessions.
     since: Moment,
     at: BTreeMap<SessionId, Moment>,
@@ -73,7 +73,7 @@ pub fn signed_in(state: &State, id: SessionId) -> Option<&str> {
     is_known.then_some(&session.user)
 }
 
-impl Uses {
+impl SessionActivity {
     /// Creates the record for a leader elected at `now`.
     pub(crate) fn new(now: Moment) -> Self {
         Self {
@@ -110,11 +110,11 @@ impl Uses {
         for session in state.sessions().values() {
             *counts.entry(&session.user).or_default() += 1;
         }
-        let longest = state.sessions().iter().min_by_key(|(id, session)| {
+        let evicted = state.sessions().iter().min_by_key(|(id, session)| {
             let count = counts.get(session.user.as_str()).copied();
             (Reverse(count), self.last_used(**id))
         });
-        longest.into_iter().map(|(id, _)| *id).collect()
+        evicted.into_iter().map(|(id, _)| *id).collect()
     }
 
     /// Returns the action that closes expired sessions, so that the next leader does not accept them again.
@@ -123,8 +123,10 @@ impl Uses {
     /// sign-in.
     pub fn close_expired(&mut self, state: &State, now: Moment, wall: Timestamp) -> Option<AccessAction> {
         let sessions = state.sessions().iter().filter(|(id, session)| {
-            let is_old = session.at.is_some_and(|opened| has_passed(opened, OLD, wall));
-            let is_unused = !self.at.contains_key(id) && now.since(self.since) >= RECONNECT;
+            let is_old = session
+                .at
+                .is_some_and(|opened| has_passed(opened, OLD_SESSION_AGE, wall));
+            let is_unused = !self.at.contains_key(id) && now.since(self.since) >= RECONNECT_TIMEOUT;
             (is_old && is_unused) || self.is_idle(**id, now)
         });
         let expired: BTreeSet<_> = sessions.map(|(id, _)| *id).collect();
@@ -139,7 +141,7 @@ impl Uses {
 
     /// Whether the session `id` has expired at `now`.
     pub fn is_idle(&self, id: SessionId, now: Moment) -> bool {
-        now.since(self.last_used(id)) >= IDLE
+        now.since(self.last_used(id)) >= IDLE_TIMEOUT
     }
 }
 
@@ -179,7 +181,7 @@ mod tests {
     #[test]
     fn a_session_belongs_to_its_user_until_it_is_closed() {
         let world = world();
-        let mut uses = Uses::new(hour(0));
+        let mut uses = SessionActivity::new(hour(0));
         assert_eq!(uses.user(&world.state, id("token"), hour(0)), Some("admin"));
         assert_eq!(uses.user(&world.state, id("made-up"), hour(0)), None);
         let world = world.does(AccessAction::CloseSessions {
@@ -191,7 +193,7 @@ mod tests {
     #[test]
     fn active_sessions_stay_valid_and_idle_ones_expire() {
         let world = open(world(), "away");
-        let mut uses = Uses::new(hour(0));
+        let mut uses = SessionActivity::new(hour(0));
         for now in 0..24 {
             assert_eq!(uses.user(&world.state, id("token"), hour(now)), Some("admin"));
         }
@@ -202,17 +204,17 @@ mod tests {
     #[test]
     fn a_new_leader_keeps_sessions_and_measures_idle_time_from_its_election() {
         let world = world();
-        let mut uses = Uses::new(hour(100));
+        let mut uses = SessionActivity::new(hour(100));
         assert_eq!(uses.make_room(&world.state, hour(107)), BTreeSet::new());
         assert_eq!(uses.user(&world.state, id("token"), hour(107)), Some("admin"));
-        let mut uses = Uses::new(hour(100));
+        let mut uses = SessionActivity::new(hour(100));
         assert_eq!(uses.user(&world.state, id("token"), hour(108)), None);
     }
 
     #[test]
     fn a_session_opened_long_after_the_election_is_not_idle() {
         let world = world();
-        let mut uses = Uses::new(hour(0));
+        let mut uses = SessionActivity::new(hour(0));
         uses.opened(id("token"), hour(50));
         assert_eq!(uses.user(&world.state, id("token"), hour(50)), Some("admin"));
     }
@@ -220,7 +222,7 @@ mod tests {
     #[test]
     fn sessions_do_not_grow_without_bound() {
         let mut world = world();
-        let mut uses = Uses::new(hour(0));
+        let mut uses = SessionActivity::new(hour(0));
         for number in 1..MAX_SESSIONS {
             world = open(world, &number.to_string());
             uses.opened(id(&number.to_string()), hour(1));
@@ -240,7 +242,7 @@ mod tests {
     #[test]
     fn a_user_who_opens_many_sessions_does_not_sign_others_out() {
         let mut world = world().user("zoe", Role::Viewer, None);
-        let mut uses = Uses::new(hour(0));
+        let mut uses = SessionActivity::new(hour(0));
         for number in 1..MAX_SESSIONS {
             world = world.does(AccessAction::OpenSession {
                 id: id(&number.to_string()),
@@ -251,6 +253,9 @@ mod tests {
         }
         let ended = uses.make_room(&world.state, hour(2));
         assert_eq!(ended.len(), 1);
-        assert!(!ended.contains(&id("token")), "the admin's is the oldest");
+        assert!(
+            !ended.contains(&id("token")),
+            "the admin's session is kept, although it is the oldest"
+        );
     }
 }

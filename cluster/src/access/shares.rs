@@ -61,8 +61,8 @@ pub const fn pool(resource: Resource) -> u64 {
 /// Returns the share of `namespace`. Only the logs of `openfaas-fn` have no limit by default, which is `u64::MAX`.
 pub fn share(state: &State, namespace: &str, resource: Resource) -> u64 {
     let stored = state.namespaces.get(namespace);
-    let set = stored.and_then(|stored| stored.shares.get(&resource).copied());
-    set.unwrap_or_else(|| match (Tier::of(state, namespace), resource) {
+    let custom = stored.and_then(|stored| stored.shares.get(&resource).copied());
+    custom.unwrap_or_else(|| match (Tier::of(state, namespace), resource) {
         (Tier::Default, Resource::Logs) => u64::MAX,
         (Tier::Default, _) => pool(resource),
         (Tier::Ordinary, _) => pool(resource) / 4,

@@ -51,8 +51,8 @@ fn ordered(world: &World) -> Vec<DesiredReplica> {
 
 #[test]
 fn restrictions_of_a_function_reach_nodes_and_gateways_in_every_namespace() {
-    type Holds = fn(&DesiredReplica, &FunctionRoute) -> bool;
-    let cases: [(&str, Holds); 12] = [
+    type Predicate = fn(&DesiredReplica, &FunctionRoute) -> bool;
+    let cases: [(&str, Predicate); 12] = [
         (r#""annotations":{"bramble.egress":"none"}"#, |replica, _| {
             replica.egress == "none".parse().ok()
         }),
@@ -194,7 +194,7 @@ fn quotas_apply_in_every_namespace() {
         ] {
             let first = format!("one.{namespace}");
             let world = changed(namespace, |settings| settings.quota = quota);
-            let deployment = world.state.counted(put(&first, Expect::Any));
+            let deployment = world.state.adjust_for_quota(put(&first, Expect::Any));
             let mut world = world.does(deployment).settled();
             let limit = ordered(&world)[0].spec.memory_limit();
             assert_eq!(

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use crate::{state::State, time::CLOCK_IS_SET_FROM};
 
 /// The allowed clock difference between leaders, so that a new token remains valid after an election.
-const DIFFERENCE: Duration = Duration::from_secs(24 * 3600);
+const MAX_CLOCK_SKEW: Duration = Duration::from_secs(24 * 3600);
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
@@ -50,18 +50,18 @@ impl State {
 
 /// The reason why a token is currently not valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Unusable {
+pub enum InvalidToken {
     /// The token has expired.
-    Ended,
+    Expired,
     /// The expiry cannot be checked, because the clock shows a time before the token was created.
-    NoTime,
+    ClockBehind,
 }
 
-impl ToMessage for Unusable {
+impl ToMessage for InvalidToken {
     fn message(&self) -> Message {
         match self {
-            Self::Ended => message!("access.token-expired", "this token has expired: create a new one"),
-            Self::NoTime => message!(
+            Self::Expired => message!("access.token-expired", "this token has expired: create a new one"),
+            Self::ClockBehind => message!(
                 "access.token-needs-clock",
                 "this token's expiry date cannot be checked, because the leader's clock shows a time before its creation: ask an admin to set the clock under Settings or with `bramble clock --set`, or create a new token if the clock is correct"
             ),
@@ -69,22 +69,22 @@ impl ToMessage for Unusable {
     }
 }
 
-impl fmt::Display for Unusable {
+impl fmt::Display for InvalidToken {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.message())
     }
 }
 
-impl Error for Unusable {}
+impl Error for InvalidToken {}
 
 /// Checks whether `token` is valid at `now`.
 ///
 /// # Errors
 /// [`InvalidToken`] with the reason.
-pub fn check(token: &Token, now: Timestamp) -> Result<(), Unusable> {
+pub fn check(token: &Token, now: Timestamp) -> Result<(), InvalidToken> {
     match token.expires {
-        Some(end) if now >= end => Err(Unusable::Ended),
-        Some(_) if now.after(DIFFERENCE) < token.created => Err(Unusable::NoTime),
+        Some(end) if now >= end => Err(InvalidToken::Expired),
+        Some(_) if now.after(MAX_CLOCK_SKEW) < token.created => Err(InvalidToken::ClockBehind),
         _ => Ok(()),
     }
 }
@@ -102,12 +102,15 @@ pub fn displaced(state: &State, user: &str, now: Timestamp) -> Option<SessionId>
 
 /// Returns the period in which [`check`] accepts a token that expires.
 pub(crate) fn validity(token: &Token) -> Option<(Timestamp, Timestamp)> {
-    let start = token.created.millis().saturating_sub(DIFFERENCE.as_secs() * 1000);
+    let start = token
+        .created
+        .millis()
+        .saturating_sub(MAX_CLOCK_SKEW.as_secs() * 1000);
     Some((Timestamp::from_millis(start), token.expires?))
 }
 
 /// Returns the expiry time of a token that is valid for `days` from `now`, or `None` if the clock is not set.
-pub fn end(now: Timestamp, days: u32) -> Option<Timestamp> {
+pub fn expiry_after(now: Timestamp, days: u32) -> Option<Timestamp> {
     (now >= CLOCK_IS_SET_FROM).then(|| now.after(DAY * days))
 }
 
@@ -125,7 +128,7 @@ mod tests {
             user: "zoe".to_owned(),
             name: "ci".to_owned(),
             created,
-            expires: days.map(|days| end(created, days).unwrap()),
+            expires: days.map(|days| expiry_after(created, days).unwrap()),
             functions: [].into(),
         }
     }
@@ -134,16 +137,22 @@ mod tests {
     fn a_token_is_valid_until_it_expires() {
         let token = token(Some(30));
         assert_eq!(check(&token, at("2026-12-31T11:59:59Z")), Ok(()));
-        assert_eq!(check(&token, at("2026-12-31T12:00:00Z")), Err(Unusable::Ended));
-        assert_eq!(check(&token, at("2080-01-01T00:00:00Z")), Err(Unusable::Ended));
+        assert_eq!(
+            check(&token, at("2026-12-31T12:00:00Z")),
+            Err(InvalidToken::Expired)
+        );
+        assert_eq!(
+            check(&token, at("2080-01-01T00:00:00Z")),
+            Err(InvalidToken::Expired)
+        );
     }
 
     #[test]
     fn expiring_tokens_are_rejected_while_the_clock_is_not_set() {
         let long_ago = at("1970-01-01T00:01:00Z");
-        assert_eq!(check(&token(Some(30)), long_ago), Err(Unusable::NoTime));
+        assert_eq!(check(&token(Some(30)), long_ago), Err(InvalidToken::ClockBehind));
         assert_eq!(check(&token(None), long_ago), Ok(()));
-        assert_eq!(end(long_ago, 30), None);
+        assert_eq!(expiry_after(long_ago, 30), None);
     }
 
     #[test]

@@ -45,7 +45,7 @@ impl State {
     }
 
     /// Whether a reset password with this hash has already been used.
-    pub fn has_taken(&self, password_hash: &str) -> bool {
+    pub fn is_card_password_used(&self, password_hash: &str) -> bool {
         self.card_passwords
             .contains(&SessionId::from_token(password_hash))
     }

@@ -33,25 +33,28 @@ pub fn is_private_function(state: &State, name: &FunctionName) -> bool {
     is_private_namespace(state, name.namespace())
         || state
             .function(name)
-            .is_some_and(|function| function.holds_answer())
+            .is_some_and(|function| function.has_model_answer())
 }
 
 /// Whether `user` may change functions in `namespace`, or could if their class were not paused.
-pub fn looks_after(state: &State, user: &str, namespace: &str) -> bool {
-    state.users().get(user).is_some_and(|who| {
-        who.role.may(Permission::ChangeFunctions)
-            && who.namespaces.as_ref().is_none_or(|own| own.contains(namespace))
+pub fn manages_namespace(state: &State, user: &str, namespace: &str) -> bool {
+    state.users().get(user).is_some_and(|account| {
+        account.role.may(Permission::ChangeFunctions)
+            && account
+                .namespaces
+                .as_ref()
+                .is_none_or(|own| own.contains(namespace))
     })
 }
 
 /// Whether `user` may see inside `namespace`.
 pub fn may_view_namespace(state: &State, user: &str, namespace: &str) -> bool {
-    looks_after(state, user, namespace) || !is_private_namespace(state, namespace)
+    manages_namespace(state, user, namespace) || !is_private_namespace(state, namespace)
 }
 
 /// Whether `user` may see inside the function `name`, which need not exist any more.
 pub fn may_view_function(state: &State, user: &str, name: &FunctionName) -> bool {
-    looks_after(state, user, name.namespace()) || !is_private_function(state, name)
+    manages_namespace(state, user, name.namespace()) || !is_private_function(state, name)
 }
 
 /// Whether `user` may see inside the function that a list calls `name`. Other entries, such as apps, are not restricted.
@@ -80,10 +83,10 @@ impl Audience {
     pub fn includes(&self, state: &State, user: &str) -> bool {
         match self {
             Self::Everyone => true,
-            Self::Owners(namespace) => looks_after(state, user, namespace),
+            Self::Owners(namespace) => manages_namespace(state, user, namespace),
             Self::Class(code) => state.pupil(user).is_some_and(|pupil| pupil.lesson == *code),
             Self::Staff => allows(state, user, Permission::ChangeFunctions, None).is_ok(),
-            Self::NotPupils => state.users().get(user).is_some_and(|who| !who.is_pupil()),
+            Self::NotPupils => state.users().get(user).is_some_and(|account| !account.is_pupil()),
         }
     }
 }

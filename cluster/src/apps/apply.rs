@@ -507,12 +507,12 @@ impl Change<'_> {
             if ports::hosts(self.state, &namespace).is_subset(&known) {
                 continue;
             }
-            let its = self
+            let functions = self
                 .state
                 .functions
                 .iter()
                 .filter(|(function, _)| function.namespace() == namespace);
-            let renewed: Vec<_> = its
+            let renewed: Vec<_> = functions
                 .map(|(name, function)| (name.clone(), Arc::new(self.renewed(function))))
                 .collect();
             self.state.functions.extend(renewed);
@@ -559,12 +559,12 @@ impl Change<'_> {
 
     /// Ends the standby copies on a node that has left the bramble, so that nobody relies on them.
     pub(crate) fn end_standbys_on(&mut self, node: NodeId) {
-        let is_there = |app: &App| {
+        let has_standby_on_node = |app: &App| {
             app.standby
                 .as_ref()
                 .is_some_and(|standby| standby.place.node == node)
         };
-        let apps = self.state.apps.iter().filter(|(_, app)| is_there(app));
+        let apps = self.state.apps.iter().filter(|(_, app)| has_standby_on_node(app));
         for name in Vec::from_iter(apps.map(|(name, _)| name.to_owned())) {
             // This is never refused for an existing app.
             _ = self.change_app(&name, AppChange::NoStandby);

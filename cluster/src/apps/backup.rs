@@ -101,8 +101,8 @@ pub fn check_exclusion(
 /// with its service and index.
 pub fn release_taken_ports(state: &State, name: &str, model: &mut Model) -> Vec<(String, usize, Port)> {
     let mut released = Vec::new();
-    for (service, its) in &mut model.services {
-        for (index, port) in its.ports.iter_mut().enumerate() {
+    for (service, config) in &mut model.services {
+        for (index, port) in config.ports.iter_mut().enumerate() {
             if ports::owner(state, port.published, port.protocol).is_some_and(|owner| owner != name) {
                 released.push((service.clone(), index, *port));
                 port.published = 0;
@@ -121,20 +121,22 @@ impl Change<'_> {
 
     pub(crate) fn exclude_volume(&mut self, name: &str, volume: &str, excluded: bool) -> Result<(), Refusal> {
         let always = &mut self.exclusions(name)?.always;
-        let event = match excluded {
-            true if always.insert(volume.to_owned()) => message!(
+        let event = if excluded && always.insert(volume.to_owned()) {
+            message!(
                 "apps.volume-excluded",
                 "Backups now exclude the volume {volume} of app {name}.",
                 volume,
                 name
-            ),
-            false if always.remove(volume) => message!(
+            )
+        } else if !excluded && always.remove(volume) {
+            message!(
                 "apps.volume-included",
                 "Backups include the volume {volume} of app {name} again.",
                 volume,
                 name
-            ),
-            _ => return Ok(()),
+            )
+        } else {
+            return Ok(());
         };
         self.record(None, None, event);
         Ok(())

@@ -91,8 +91,8 @@ impl Apps {
 
     /// Returns the app that would use this copy after a rollback.
     fn rolls_back_to(&self, generation: Generation) -> Option<&str> {
-        let is_its = |app: &App| app.updates.earlier_copy() == Some(generation);
-        self.iter().find(|(_, app)| is_its(app)).map(|(name, _)| name)
+        let owns_copy = |app: &App| app.updates.earlier_copy() == Some(generation);
+        self.iter().find(|(_, app)| owns_copy(app)).map(|(name, _)| name)
     }
 
     /// Whether any app has data about updates, which 0.7 would lose.
@@ -227,7 +227,7 @@ impl Outline {
         };
         for (name, service) in &model.services {
             outline.memory = outline.memory.saturating_add(service.memory_request());
-            outline.devices = outline.devices.either(&service.devices);
+            outline.devices = outline.devices.union(&service.devices);
             let service = ServiceOutline {
                 image: service.image.clone(),
                 platform: service.platform.clone(),
@@ -370,7 +370,7 @@ pub enum Fate {
 pub struct AppReports {
     reports: BTreeMap<NodeId, Report>,
     /// When this leader was elected. Its predecessors granted no lease after that.
-    began: Moment,
+    elected_at: Moment,
     /// When each node was last sent orders. Removed nodes stay, because their leases do.
     leases: BTreeMap<NodeId, Moment>,
 }
@@ -379,19 +379,19 @@ impl AppReports {
     pub(crate) fn new(now: Moment) -> Self {
         Self {
             reports: BTreeMap::new(),
-            began: now,
+            elected_at: now,
             leases: BTreeMap::new(),
         }
     }
 
     /// Records that `node` is being sent orders, which renews its lease.
-    pub fn note_lease(&mut self, node: NodeId, now: Moment) {
+    pub fn renew_lease(&mut self, node: NodeId, now: Moment) {
         self.leases.insert(node, now);
     }
 
     /// Returns the time since the last possible renewal of the lease of `node`.
     fn lease_age(&self, node: NodeId, now: Moment) -> Duration {
-        now.since(self.leases.get(&node).copied().unwrap_or(self.began))
+        now.since(self.leases.get(&node).copied().unwrap_or(self.elected_at))
     }
 
     /// Stores the report of `node`, and forgets removed nodes.

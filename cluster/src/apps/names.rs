@@ -33,7 +33,8 @@ fn publisher(nodes: Nodes<'_>) -> Option<(&str, u16)> {
 /// Returns the app's web interface if it has one, and the reason if that has no name.
 pub(super) fn web(nodes: Nodes<'_>, name: &str, app: &App) -> (Option<AppWeb>, Option<Message>) {
     let services = app.outline.services.iter();
-    let Some((service, port)) = web_port(name, services.map(|(service, its)| (service, &its.ports))) else {
+    let Some((service, port)) = web_port(name, services.map(|(service, outline)| (service, &outline.ports)))
+    else {
         return (None, None);
     };
     let url = publisher(nodes).map(|(bramble, http_port)| {
@@ -58,6 +59,6 @@ pub fn owner<'a>(nodes: Nodes<'a>, name: &str) -> Option<&'a str> {
         .state
         .apps
         .iter()
-        .find(|(app, _)| local_name(app, bramble, |_| false).is_ok_and(|its| its == name))?;
+        .find(|(app, _)| local_name(app, bramble, |_| false).is_ok_and(|host| host == name))?;
     web(nodes, app_name, app).0?.url.map(|_| app_name)
 }

@@ -33,7 +33,7 @@ pub fn orders(state: &State, node: NodeId) -> Orders {
                 };
                 order.devices = state
                     .node(node)
-                    .map(|node| node.devices_allowed.both(&app.outline.devices))
+                    .map(|node| node.devices_allowed.intersection(&app.outline.devices))
                     .unwrap_or_default();
             }
             order

@@ -83,17 +83,17 @@ impl<'a> Nodes<'a> {
     /// # Errors
     /// Returns the reason, with the node's name.
     pub fn check(self, needs: Needs<'_>, place: &Place) -> Result<(), Message> {
-        self.named(place.node, |node| match closed(node) {
+        self.check_node(place.node, |node| match closed(node) {
             Some(reason) => Err(reason.message()),
             None => self
-                .runs(needs, place.node, node)
-                .and_then(|()| self.has_space(needs, place, node)),
+                .check_can_run(needs, place.node, node)
+                .and_then(|()| self.check_disk_space(needs, place, node)),
         })
     }
 
     /// Checks that `place` has room for the app's images and volumes.
     pub(super) fn check_space(self, needs: Needs<'_>, place: &Place) -> Result<(), Message> {
-        self.named(place.node, |node| self.has_space(needs, place, node))
+        self.check_node(place.node, |node| self.check_disk_space(needs, place, node))
     }
 
     /// Checks that the app can run on the node where its volumes already are.
@@ -101,10 +101,10 @@ impl<'a> Nodes<'a> {
     /// # Errors
     /// Returns the reason, with the node's name.
     pub fn check_home(self, needs: Needs<'_>, id: NodeId) -> Result<(), Message> {
-        self.named(id, |node| self.runs(needs, id, node))
+        self.check_node(id, |node| self.check_can_run(needs, id, node))
     }
 
-    fn named(self, id: NodeId, check: impl FnOnce(&Node) -> Result<(), Message>) -> Result<(), Message> {
+    fn check_node(self, id: NodeId, check: impl FnOnce(&Node) -> Result<(), Message>) -> Result<(), Message> {
         let node = self
             .state
             .node(id)
@@ -112,7 +112,7 @@ impl<'a> Nodes<'a> {
         check(node).map_err(|reason| Message::join(": ", [node.facts.name.as_str().into(), reason]))
     }
 
-    fn runs(self, needs: Needs<'_>, id: NodeId, node: &Node) -> Result<(), Message> {
+    fn check_can_run(self, needs: Needs<'_>, id: NodeId, node: &Node) -> Result<(), Message> {
         let facts = &node.facts;
         if Release::of(&facts.version) < Release::V0_7 {
             return Err(message!(
@@ -141,7 +141,7 @@ impl<'a> Nodes<'a> {
         let devices = needs
             .outline
             .devices
-            .without(&facts.devices.both(&node.devices_allowed));
+            .without(&facts.devices.intersection(&node.devices_allowed));
         if !devices.is_empty() {
             return Err(message!(
                 "apps.lacks-devices",
@@ -178,7 +178,7 @@ impl<'a> Nodes<'a> {
             .saturating_sub(requested.saturating_sub(own.unwrap_or_default()))
     }
 
-    fn has_space(self, needs: Needs<'_>, place: &Place, node: &Node) -> Result<(), Message> {
+    fn check_disk_space(self, needs: Needs<'_>, place: &Place, node: &Node) -> Result<(), Message> {
         if self.reports.failed_cards().contains(&place.node) {
             return Err(message!("apps.card-failed", "its card has failed"));
         }
@@ -186,12 +186,12 @@ impl<'a> Nodes<'a> {
         let absent = needs
             .images
             .values()
-            .filter(|facts| !held.iter().any(|image| facts.is(image)));
+            .filter(|facts| !held.iter().any(|image| facts.matches(image)));
         let variants = absent.filter_map(|facts| facts.variant_for(&node.facts.platforms));
         let mut on_card = variants.fold(CARD_RESERVE, |sum, (_, variant)| {
             sum.saturating_add(variant.size_bytes)
         });
-        let enough = |needed: u64, free: u64| {
+        let check_fits = |needed: u64, free: u64| {
             if needed <= free {
                 Ok(())
             } else {
@@ -214,7 +214,7 @@ impl<'a> Nodes<'a> {
                         id
                     )
                 };
-                enough(needs.bytes, free.ok_or_else(unusable)?)?;
+                check_fits(needs.bytes, free.ok_or_else(unusable)?)?;
             }
             None => on_card = on_card.saturating_add(needs.bytes),
         }
@@ -223,6 +223,6 @@ impl<'a> Nodes<'a> {
             .reports
             .vitals(place.node)
             .filter(|vitals| vitals.disk_total_bytes > 0);
-        vitals.map_or(Ok(()), |vitals| enough(on_card, vitals.disk_free_bytes))
+        vitals.map_or(Ok(()), |vitals| check_fits(on_card, vitals.disk_free_bytes))
     }
 }

@@ -23,7 +23,7 @@ pub(super) const RETRY_AFTER: Duration = Duration::from_secs(600);
 
 /// How long a node must have been silent before its apps may continue elsewhere. By then, its lease has ended and it has
 /// killed their containers, even if its process was restarted just before that.
-pub const FENCE: Duration = LEASE.saturating_mul(2);
+pub const FENCE_DELAY: Duration = LEASE.saturating_mul(2);
 
 /// Returns the actions to propose. Each carries a precondition, so it is refused if the app has changed in the
 /// meantime.
@@ -31,11 +31,11 @@ pub fn plan(nodes: Nodes<'_>, now: Timestamp) -> Vec<AppAction> {
     let apps = &nodes.state.apps;
     let changes = apps
         .iter()
-        .filter_map(|(name, app)| Some((name, next(nodes, name, app, now)?)));
+        .filter_map(|(name, app)| Some((name, next_change(nodes, name, app, now)?)));
     // Start at most one transfer per pass, because each reduces the space available to the next.
-    let mut has_begun = false;
+    let mut has_started = false;
     let changes = changes.filter(|(_, change)| {
-        !matches!(change, AppChange::Move(_) | AppChange::Copy) || !std::mem::replace(&mut has_begun, true)
+        !matches!(change, AppChange::Move(_) | AppChange::Copy) || !std::mem::replace(&mut has_started, true)
     });
     let mut actions: Vec<_> = changes
         .map(|(name, change)| AppAction::change(name, change))
@@ -56,7 +56,7 @@ pub fn plan(nodes: Nodes<'_>, now: Timestamp) -> Vec<AppAction> {
     actions
 }
 
-fn next(nodes: Nodes<'_>, name: &str, app: &App, now: Timestamp) -> Option<AppChange> {
+fn next_change(nodes: Nodes<'_>, name: &str, app: &App, now: Timestamp) -> Option<AppChange> {
     let is_present = nodes
         .apps
         .copy(&app.home)
@@ -232,12 +232,12 @@ pub fn recover(nodes: Nodes<'_>, app: &App, now: Moment) -> Result<AppChange, Me
         ));
     }
     let silence = nodes.apps.lease_age(app.home.node, now);
-    if silence < FENCE {
+    if silence < FENCE_DELAY {
         return Err(message!(
             "apps.fence-pending",
             "the app may still be running on {node}; try again in {seconds} seconds",
             node,
-            seconds = FENCE.saturating_sub(silence).as_secs() + 1
+            seconds = FENCE_DELAY.saturating_sub(silence).as_secs() + 1
         ));
     }
     let is_present = nodes

@@ -16,30 +16,31 @@ use super::{App, Outline};
 use crate::state::State;
 
 /// The ports for services that leave the choice to Bramble. They are below those that Linux picks for outgoing connections.
-const AUTOMATIC: RangeInclusive<u16> = 30000..=32767;
+const AUTOMATIC_PORTS: RangeInclusive<u16> = 30000..=32767;
 
 /// Returns an error that names the owner if `port` is not available to the app `name`.
 fn check_port(state: &State, name: &str, port: Port) -> Result<(), Message> {
     let Port {
         published, protocol, ..
     } = port;
-    let between_nodes = state.nodes().values().map(|node| node.facts.address.port());
-    let mut configured = between_nodes.chain(state.gateway().public_port);
+    let peer_ports = state.nodes().values().map(|node| node.facts.address.port());
+    let mut configured = peer_ports.chain(state.gateway().public_port);
     if port.is_reserved() || (protocol == Protocol::Tcp && configured.any(|own| own == published)) {
         return Err(port.used_by_bramble());
     }
     match owner(state, published, protocol).filter(|owner| *owner != name) {
-        Some(owner) => Err(taken(published, protocol, owner)),
+        Some(owner) => Err(port_taken_error(published, protocol, owner)),
         None => Ok(()),
     }
 }
 
 /// Checks that no app publishes this TCP port.
 pub(super) fn check_unpublished(state: &State, port: u16) -> Result<(), Message> {
-    owner(state, port, Protocol::Tcp).map_or(Ok(()), |owner| Err(taken(port, Protocol::Tcp, owner)))
+    owner(state, port, Protocol::Tcp)
+        .map_or(Ok(()), |owner| Err(port_taken_error(port, Protocol::Tcp, owner)))
 }
 
-fn taken(published: u16, protocol: Protocol, owner: &str) -> Message {
+fn port_taken_error(published: u16, protocol: Protocol, owner: &str) -> Message {
     message!(
         "apps.port-taken",
         "port {published}/{protocol} is already used by the app {owner}; choose another port",
@@ -86,7 +87,7 @@ pub fn assign(state: &State, name: &str, outline: &mut Outline) {
     if let Some(app) = state.apps.get(name) {
         reclaim(state, name, outline, &published(app));
     }
-    fill(state, name, outline, |_, _| AUTOMATIC);
+    fill(state, name, outline, |_, _| AUTOMATIC_PORTS);
 }
 
 /// Gives unassigned ports the numbers that they had `before`, if those are free.
@@ -114,12 +115,24 @@ fn fill<I: IntoIterator<Item = u16>>(
         .ports()
         .map(|port| (port.published, port.protocol))
         .collect();
-    for (service, its) in &mut outline.services {
-        for port in its.ports.iter_mut().filter(|port| port.published == 0) {
-            let open = *port;
-            let chosen = candidates(service, open).into_iter().find(|&published| {
-                !taken.contains(&(published, open.protocol))
-                    && check_port(state, name, Port { published, ..open }).is_ok()
+    for (service, service_outline) in &mut outline.services {
+        for port in service_outline
+            .ports
+            .iter_mut()
+            .filter(|port| port.published == 0)
+        {
+            let unassigned = *port;
+            let chosen = candidates(service, unassigned).into_iter().find(|&published| {
+                !taken.contains(&(published, unassigned.protocol))
+                    && check_port(
+                        state,
+                        name,
+                        Port {
+                            published,
+                            ..unassigned
+                        },
+                    )
+                    .is_ok()
             });
             port.published = chosen.unwrap_or_default();
             taken.insert((port.published, port.protocol));

@@ -16,7 +16,7 @@ use super::{
 use crate::{nodes::NodePhase, state::versions::Release, time::has_passed};
 
 /// The daily writes that wear out a typical card within a few years.
-const HEAVY_WRITES: u64 = 1 << 30;
+const HEAVY_DAILY_WRITE_BYTES: u64 = 1 << 30;
 
 /// Returns all apps, kept volumes and disks.
 pub fn list(nodes: Nodes<'_>, now: Timestamp) -> v1::Apps {
@@ -39,7 +39,7 @@ pub fn list(nodes: Nodes<'_>, now: Timestamp) -> v1::Apps {
         apps: state
             .apps
             .iter()
-            .map(|(name, its)| app(nodes, name, its, now))
+            .map(|(name, stored)| app(nodes, name, stored, now))
             .collect(),
         kept: kept.collect(),
         disks: disks.filter(|(_, disks)| !disks.is_empty()).collect(),
@@ -101,7 +101,7 @@ pub fn app(nodes: Nodes<'_>, name: &str, app: &App, now: Timestamp) -> v1::App {
         warnings,
         web: super::names::web(nodes, name, app).0,
         volumes,
-        transfer: app.transfer.as_ref().map(|its| transfer(nodes, app, its)),
+        transfer: app.transfer.as_ref().map(|pending| transfer(nodes, app, pending)),
         transfer_error: failure.map(|failure| failure.reason.clone()),
         updates: update::view::updates(nodes, app, now),
         notes: Vec::new(),
@@ -124,15 +124,15 @@ fn services(nodes: Nodes<'_>, name: &str, app: &App, report: Option<&CopyReport>
     };
     let report = report.filter(|report| !should_run || report.version == app.version);
     let services = app.outline.services.iter().map(|(service, outline)| {
-        let its = report.and_then(|report| report.services.get(service));
+        let reported = report.and_then(|report| report.services.get(service));
         v1::AppService {
             name: service.clone(),
             image: outline.image.clone(),
             host: ports::host(name, service),
             ports: outline.ports.clone(),
-            status: its.map_or(unreported, |its| its.phase),
-            reason: its.and_then(|its| its.reason.clone()),
-            restarts: its.map_or(0, |its| its.restarts),
+            status: reported.map_or(unreported, |reported| reported.phase),
+            reason: reported.and_then(|reported| reported.reason.clone()),
+            restarts: reported.map_or(0, |reported| reported.restarts),
         }
     });
     services.collect()
@@ -155,8 +155,8 @@ fn status(
                 ),
             );
         }
-        Some(its)
-            if its.phase == NodePhase::Down
+        Some(home)
+            if home.phase == NodePhase::Down
                 && app.standby.as_ref().is_some_and(|standby| standby.copy.is_some()) =>
         {
             return (
@@ -168,7 +168,7 @@ fn status(
                 ),
             );
         }
-        Some(its) if its.phase == NodePhase::Down => {
+        Some(home) if home.phase == NodePhase::Down => {
             return (
                 AppPhase::Offline,
                 message!(
@@ -235,11 +235,11 @@ fn status(
             reason
         ))
     };
-    let with = |phase| services.iter().filter(move |service| service.status == phase);
-    if let Some(failing) = with(ServicePhase::Failing).next() {
+    let in_phase = |phase| services.iter().filter(move |service| service.status == phase);
+    if let Some(failing) = in_phase(ServicePhase::Failing).next() {
         return (AppPhase::Failing, explained(failing).unwrap_or_default());
     }
-    if with(ServicePhase::Completed).count() == services.len() {
+    if in_phase(ServicePhase::Completed).count() == services.len() {
         return (
             AppPhase::Stopped,
             message!(
@@ -256,7 +256,7 @@ fn status(
             message!("apps.status-running", "Running on {node}.", node),
         );
     }
-    let waiting = with(ServicePhase::Starting).find_map(explained);
+    let waiting = in_phase(ServicePhase::Starting).find_map(explained);
     (
         AppPhase::Starting,
         waiting.unwrap_or_else(|| message!("apps.status-starting", "Starting on {node}.", node)),
@@ -269,7 +269,7 @@ fn warnings(nodes: Nodes<'_>, name: &str, app: &App, volumes: &[v1::AppVolume]) 
         .iter()
         .filter_map(|volume| volume.daily_write_bytes)
         .fold(0, u64::saturating_add);
-    if app.home.disk.is_none() && writes >= HEAVY_WRITES {
+    if app.home.disk.is_none() && writes >= HEAVY_DAILY_WRITE_BYTES {
         warnings.push(message!(
             "apps.card-wear",
             "This app writes about {gigabytes} GiB a day, which wears out the SD card. Move it to a USB disk.",

@@ -28,7 +28,7 @@ pub enum BackupAction {
     },
     /// Add an event about a backup or a USB stick to the activity list.
     NoteBackup {
-        /// A sentence.
+        /// The event's text.
         #[serde(flatten, with = "i18n::text")]
         text: Message,
         /// The node with the USB stick, if the event concerns one.

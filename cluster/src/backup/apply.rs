@@ -6,7 +6,7 @@ use api::{Message, NodeId, Revision, queue::events::EventKind};
 
 use crate::{
     access::users::User,
-    backup::{Item, KeptFunction, is_there},
+    backup::{Item, SavedFunction, already_exists},
     functions::{
         Function,
         secrets::Secret,
@@ -39,7 +39,7 @@ impl Change<'_> {
     }
 
     fn add(&mut self, item: Item, backup: Revision) -> Result<(), Refusal> {
-        if is_there(self.state, &item) {
+        if already_exists(self.state, &item) {
             return Ok(());
         }
         match item {
@@ -87,37 +87,37 @@ impl Change<'_> {
         Ok(())
     }
 
-    fn add_function(&mut self, mut kept: KeptFunction) -> Result<(), Refusal> {
-        let name = kept.spec.name.clone();
+    fn add_function(&mut self, mut saved: SavedFunction) -> Result<(), Refusal> {
+        let name = saved.spec.name.clone();
         self.check_namespace(name.namespace())?;
         // A restore leaves an existing namespace unchanged, so protect the function itself if its namespace is
         // unprotected.
-        if kept.auth_required && !self.state.requires_auth(name.namespace()) {
-            Arc::make_mut(&mut kept.spec).require_auth();
+        if saved.auth_required && !self.state.requires_auth(name.namespace()) {
+            Arc::make_mut(&mut saved.spec).require_auth();
         }
-        let code = kept.earlier_sources.bytes().saturating_add(bytes(&kept.source));
+        let code = saved.earlier_sources.bytes().saturating_add(bytes(&saved.source));
         if code.saturating_add(source::total_bytes(self.state, &name)) > self.limits.total(source::MAX_BYTES)
         {
             return Err(Refusal::NoRoomForSource);
         }
         let keys = Keys {
             revision: self.revision,
-            values: kept.keys,
+            values: saved.keys,
         };
         let others = self.state.kv.iter();
         let others = others.filter(|(other, _)| !self.state.is_in_closed_class(other.namespace()));
-        let all: usize = others.map(|(_, keys)| keys.bytes()).sum();
-        let most = self.limits.total(kv::MAX_RESTORED);
-        if all + keys.bytes() > most {
-            return Err(too_many(limit::KEY_VALUE_MB, most >> 20));
+        let used_bytes: usize = others.map(|(_, keys)| keys.bytes()).sum();
+        let max_bytes = self.limits.total(kv::MAX_RESTORED);
+        if used_bytes + keys.bytes() > max_bytes {
+            return Err(too_many(limit::KEY_VALUE_MB, max_bytes >> 20));
         }
         if !keys.values.is_empty() {
             self.state.kv.insert(name.clone(), Arc::new(keys));
         }
         let function = Function {
-            spec: kept.spec,
+            spec: saved.spec,
             version: self.revision,
-            wanted: kept.wanted,
+            wanted: saved.wanted,
             scaled_by_load: false,
             // Totals and schedules start again.
             created: self.at,
@@ -126,8 +126,8 @@ impl Change<'_> {
             older: BTreeMap::new(),
             older_images: BTreeMap::new(),
             older_egress: BTreeMap::new(),
-            source: kept.source,
-            earlier_sources: kept.earlier_sources,
+            source: saved.source,
+            earlier_sources: saved.earlier_sources,
             older_sources: BTreeMap::new(),
         };
         self.state.functions.insert(name, Arc::new(function));

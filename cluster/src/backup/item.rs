@@ -79,11 +79,11 @@ pub enum Item {
         lock: Arc<Lock>,
     },
     /// A function.
-    Function(Box<KeptFunction>),
+    Function(Box<SavedFunction>),
     /// A function that has or had data files. Earlier releases refuse this name instead of losing the files.
-    FunctionWithData(Box<KeptFunction>),
+    FunctionWithData(Box<SavedFunction>),
     /// A protected function. Earlier releases refuse this name instead of opening it to everyone.
-    ProtectedFunction(Box<KeptFunction>),
+    ProtectedFunction(Box<SavedFunction>),
     /// A namespace that protects all of its functions. Earlier releases refuse this name too.
     ProtectedNamespace {
         /// The namespace's name.
@@ -109,7 +109,7 @@ pub enum Item {
 
 /// A function and its data.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct KeptFunction {
+pub struct SavedFunction {
     /// The function's spec.
     pub spec: Arc<FunctionSpec>,
     /// The desired number of replicas.

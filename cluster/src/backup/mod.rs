@@ -18,7 +18,7 @@ use api::{FunctionName, Message, Revision, ToMessage, functions::images::ImageSo
 
 pub use action::BackupAction;
 pub use exclusions::Exclusions;
-pub use item::{Item, KeptFunction};
+pub use item::{Item, SavedFunction};
 
 use crate::{lessons::Pupil, settings::SavedSetting, state::State};
 
@@ -105,7 +105,7 @@ pub fn items(state: &State) -> Vec<Item> {
         } else {
             Item::Function
         };
-        item(Box::new(KeptFunction {
+        item(Box::new(SavedFunction {
             spec: Arc::clone(&function.spec),
             auth_required: state.requires_auth(name.namespace()),
             // The load may be different by the time of the restore.
@@ -122,9 +122,9 @@ pub fn items(state: &State) -> Vec<Item> {
                 .unwrap_or_default(),
         }))
     });
-    let made = namespaces.chain(lessons).chain(users).chain(secrets);
+    let user_data = namespaces.chain(lessons).chain(users).chain(secrets);
     settings
-        .chain(made)
+        .chain(user_data)
         .chain(packages(state))
         .chain(functions)
         .collect()
@@ -153,19 +153,19 @@ fn packages(state: &State) -> Vec<Item> {
 /// Returns the images in use that were built or pushed manually. A backup only lists them, because they are large and
 /// can be pushed again.
 pub fn images(state: &State) -> BTreeSet<String> {
-    let by_hand = |source: &ImageSource| matches!(source, ImageSource::Engine(_) | ImageSource::Pushed(_));
+    let is_manual = |source: &ImageSource| matches!(source, ImageSource::Engine(_) | ImageSource::Pushed(_));
     let functions = state.functions.values();
-    let theirs = functions.filter(|function| {
+    let manual = functions.filter(|function| {
         function
             .image
             .as_ref()
-            .is_some_and(|facts| by_hand(&facts.source))
+            .is_some_and(|facts| is_manual(&facts.source))
     });
-    theirs.map(|function| function.spec.image.clone()).collect()
+    manual.map(|function| function.spec.image.clone()).collect()
 }
 
 /// Whether `state` already has an item with this name, which a restore leaves unchanged.
-pub fn is_there(state: &State, item: &Item) -> bool {
+pub fn already_exists(state: &State, item: &Item) -> bool {
     match item {
         Item::Setting(setting) => setting.is_set_in(state),
         Item::Namespace { name, .. }
@@ -219,7 +219,7 @@ pub struct Changes {
 
 /// Describes the effects of restoring `items` to `state`.
 pub fn changes<'a>(state: &State, items: impl Iterator<Item = &'a Item>) -> Changes {
-    let (there, missing): (Vec<&Item>, Vec<&Item>) = items.partition(|item| is_there(state, item));
+    let (existing, missing): (Vec<&Item>, Vec<&Item>) = items.partition(|item| already_exists(state, item));
     let count = |kind: usize| missing.iter().filter(|item| item.kind() == kind).count();
     let added = KINDS
         .iter()
@@ -230,7 +230,7 @@ pub fn changes<'a>(state: &State, items: impl Iterator<Item = &'a Item>) -> Chan
         });
     Changes {
         added: added.collect(),
-        kept: there.iter().map(ToMessage::message).collect(),
+        kept: existing.iter().map(ToMessage::message).collect(),
     }
 }
 

@@ -138,16 +138,16 @@ fn a_restore_adds_everything_and_keeps_the_existing_admin() {
     assert_eq!(preview.kept, ["user admin"]);
 
     let restored = fresh.does(restore(&full));
-    let but_admin = |state: &State| {
+    let without_admin = |state: &State| {
         let mut items = items(state);
         items.retain(|item| !matches!(item, Item::User { name, .. } if name == "admin"));
         items
     };
-    assert_eq!(but_admin(&restored.state), but_admin(&full));
+    assert_eq!(without_admin(&restored.state), without_admin(&full));
     assert_eq!(restored.state.users()["admin"].password_hash, "new hash");
     assert!(restored.state.lesson_of("zoe").unwrap().is_paused);
     let restored = restored.settled();
-    assert_eq!(restored.spread("dice").len(), 1, "it runs");
+    assert_eq!(restored.spread("dice").len(), 1, "the restored function runs");
 }
 
 #[test]
@@ -157,7 +157,10 @@ fn versions_of_source_code_stay_in_order() {
     let function = world.state.function(&name("dice")).unwrap();
     let versions: Vec<u64> = function.sources().map(|source| source.version).collect();
     assert_eq!(versions.len(), 4);
-    assert!(versions.is_sorted_by(|one, next| one < next), "{versions:?}");
+    assert!(
+        versions.is_sorted_by(|previous, next| previous < next),
+        "{versions:?}"
+    );
 }
 
 #[test]
@@ -183,13 +186,13 @@ fn queued_calls_are_restored_with_their_functions_even_after_an_interruption() {
     let due = |world: &World| with_calls(&world.state, revision, all.iter());
     let own = bramble().deployed(r#"dice,"image":"team/dice:1""#);
     assert_eq!(due(&own), [name("till.shop")].into());
-    let cut_off = own.does(restore(&full));
-    assert_eq!(due(&cut_off), [name("till.shop")].into());
-    let other_backup = with_calls(&cut_off.state, Revision(1), all.iter());
+    let interrupted = own.does(restore(&full));
+    assert_eq!(due(&interrupted), [name("till.shop")].into());
+    let other_backup = with_calls(&interrupted.state, Revision(1), all.iter());
     assert!(other_backup.is_empty(), "{other_backup:?}");
     let items = Vec::new();
-    let ended = cut_off.does(BackupAction::Restore { revision, items });
-    assert!(due(&ended).is_empty());
+    let finished = interrupted.does(BackupAction::Restore { revision, items });
+    assert!(due(&finished).is_empty());
 }
 
 #[test]
@@ -228,7 +231,7 @@ fn a_backup_lists_manually_pushed_images() {
     let found = |source: ImageSource| ImageFacts {
         source,
         problem: None,
-        ..ImageFacts::nowhere(String::new(), Timestamp::default())
+        ..ImageFacts::not_found(String::new(), Timestamp::default())
     };
     let pushed = ImageSource::Pushed("pi-4b-7f2a".to_owned());
     let world = bramble()

@@ -178,10 +178,10 @@ impl FeatureAction for FunctionAction {
     fn requirement<'a>(&'a self, state: &'a State) -> Requirement<'a> {
         match self {
             Self::PutFunction { spec, .. } | Self::DeploySource { spec, .. } => {
-                to_control(spec).deploying(spec)
+                change_requirement(spec).deploying(spec)
             }
             Self::ChangeSource { name, .. } | Self::ChangeFiles { name, .. } => match state.function(name) {
-                Some(function) => to_control(&function.spec),
+                Some(function) => change_requirement(&function.spec),
                 None => Requirement::functions_in([name.namespace()]),
             },
             Self::RemoveFunction { name } | Self::PinImage { function: name, .. } => {
@@ -246,7 +246,7 @@ impl FeatureAction for FunctionAction {
 
 /// Returns the permission needed to change a function's behaviour. A function that reads a global secret affects the
 /// whole bramble.
-fn to_control(spec: &FunctionSpec) -> Requirement<'_> {
+fn change_requirement(spec: &FunctionSpec) -> Requirement<'_> {
     let namespace = spec.name.namespace();
     if spec.secrets.iter().any(|secret| is_global(namespace, secret)) {
         Requirement::global(Permission::ChangeFunctions)
@@ -257,12 +257,12 @@ fn to_control(spec: &FunctionSpec) -> Requirement<'_> {
 
 impl State {
     /// Adjusts a deployment's memory request and limit so that its namespace's quota covers them. Other actions are unchanged.
-    pub fn counted(&self, mut action: Action) -> Action {
+    pub fn adjust_for_quota(&self, mut action: Action) -> Action {
         if let Action::Function(
             FunctionAction::PutFunction { spec, .. } | FunctionAction::DeploySource { spec, .. },
         ) = &mut action
         {
-            *spec = self.bounded(Arc::clone(spec));
+            *spec = self.with_memory_bounds(Arc::clone(spec));
         }
         action
     }

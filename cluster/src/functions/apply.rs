@@ -69,7 +69,7 @@ impl Change<'_> {
                 }
             }
         };
-        if let Some(sentence) = self.state.exceeded(&function.spec, function.wanted) {
+        if let Some(sentence) = self.state.quota_violation(&function.spec, function.wanted) {
             return Err(Refusal::Quota(sentence));
         }
         let (image, is_public) = (function.spec.image.clone(), function.spec.is_public());
@@ -137,8 +137,8 @@ impl Change<'_> {
             queue.fired.remove(name);
             queue.restoring.remove(name);
         }
-        let its: Vec<_> = self.state.replicas_of(name).map(|(id, _)| id).collect();
-        for id in its {
+        let replicas: Vec<_> = self.state.replicas_of(name).map(|(id, _)| id).collect();
+        for id in replicas {
             self.drain(id);
         }
         self.route_changed(name);
@@ -154,9 +154,9 @@ impl Change<'_> {
         let function = function.ok_or_else(|| Refusal::NoSuchFunction(name.clone()))?;
         let wanted = match replicas {
             0 => 0,
-            some => clamp(&function.spec, some.max(function.spec.scale_min().unwrap_or(1))),
+            count => clamp(&function.spec, count.max(function.spec.scale_min().unwrap_or(1))),
         };
-        if let Some(sentence) = self.state.exceeded(&function.spec, wanted) {
+        if let Some(sentence) = self.state.quota_violation(&function.spec, wanted) {
             return Err(Refusal::Quota(sentence));
         }
         let function = self
@@ -203,7 +203,7 @@ impl Change<'_> {
         renewed
             .older_sources
             .extend(source.map(|source| (version, source)));
-        renewed.keep_older(|version| has_version(self.state, &function.spec.name, version));
+        renewed.retain_older(|version| has_version(self.state, &function.spec.name, version));
         renewed.version = self.revision;
         renewed
     }
@@ -216,7 +216,7 @@ impl Change<'_> {
         let used = |version: u64| has_version(self.state, name, version);
         if function.older.keys().any(|version| !used(*version)) {
             let mut function = Arc::clone(function);
-            Arc::make_mut(&mut function).keep_older(used);
+            Arc::make_mut(&mut function).retain_older(used);
             self.state.functions.insert(name.clone(), function);
         }
     }

@@ -57,7 +57,7 @@ pub struct Function {
 
 impl Function {
     /// Drops the data of older versions that are not `used`.
-    pub(crate) fn keep_older(&mut self, used: impl Fn(u64) -> bool) {
+    pub(crate) fn retain_older(&mut self, used: impl Fn(u64) -> bool) {
         self.older.retain(|version, _| used(*version));
         self.older_images.retain(|version, _| used(*version));
         self.older_sources.retain(|version, _| used(*version));
@@ -100,7 +100,7 @@ impl Function {
     }
 
     /// Whether the function is a task, or any stored version contains a task's model answer or checks.
-    pub(crate) fn holds_answer(&self) -> bool {
+    pub(crate) fn has_model_answer(&self) -> bool {
         // Only pupils' functions are compressed, and their copies of a task never have these files.
         let earlier = self.earlier_sources.uncompressed().iter();
         let mut sources = earlier.chain(&self.source).map(|version| &*version.source);
@@ -172,9 +172,9 @@ impl State {
         if let Some(suspension) = self.full_suspension(&function.spec.name) {
             return Some(suspension.message());
         }
-        let sleeps = function.wanted == 0;
-        sleeps
-            .then(|| self.exceeded(&function.spec, function.replicas_when_woken()))
+        let is_asleep = function.wanted == 0;
+        is_asleep
+            .then(|| self.quota_violation(&function.spec, function.replicas_when_woken()))
             .flatten()
     }
 

@@ -39,46 +39,46 @@ pub use list::{copies, list};
 
 /// The result of resolving an image name without contacting a registry.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Meaning {
+pub enum Resolution {
     /// The name refers to this image.
     Found(ImageFacts),
     /// Query the registry, and use `fallback` if it is unreachable.
-    Ask {
+    QueryRegistry {
         /// The image to look up.
         reference: Reference,
         /// The image that nodes fetched under this name before.
-        otherwise: Option<ImageFacts>,
+        fallback: Option<ImageFacts>,
         /// Whether the result may be premature, because some nodes that are up have not reported their images yet.
         early: bool,
     },
     /// There is no such image, for this reason.
-    Nothing(Message),
+    NotFound(Message),
 }
 
 /// One image on one node.
 #[derive(Clone, Copy, Debug)]
-struct Found<'a> {
+struct NodeImage<'a> {
     node: NodeId,
     image: &'a HeldImage,
 }
 
 /// Returns all images on nodes that are up.
-fn everywhere<'a>(state: &'a State, reports: &'a Reports) -> impl Iterator<Item = Found<'a>> {
+fn node_images<'a>(state: &'a State, reports: &'a Reports) -> impl Iterator<Item = NodeImage<'a>> {
     let up = state
         .nodes()
         .iter()
         .filter(|(_, node)| node.phase == NodePhase::Up);
     up.flat_map(|(id, _)| {
         let held = reports.held(*id).unwrap_or_default();
-        held.iter().map(|image| Found { node: *id, image })
+        held.iter().map(|image| NodeImage { node: *id, image })
     })
 }
 
 /// Resolves the name `image` as of this moment.
-pub fn meaning(state: &State, reports: &Reports, image: &str, now: Timestamp) -> Meaning {
+pub fn resolve_name(state: &State, reports: &Reports, image: &str, now: Timestamp) -> Resolution {
     let reference: Reference = match image.parse() {
         Ok(reference) => reference,
-        Err(error) => return Meaning::Nothing(error.message()),
+        Err(error) => return Resolution::NotFound(error.message()),
     };
     let name = reference.to_string();
     let up = || {
@@ -88,20 +88,20 @@ pub fn meaning(state: &State, reports: &Reports, image: &str, now: Timestamp) ->
             .filter(|(_, node)| node.phase == NodePhase::Up)
     };
     let early = up().any(|(id, _)| reports.held(*id).is_none());
-    let here: Vec<Found<'_>> = everywhere(state, reports)
-        .filter(|found| is_called(found.image, &reference))
+    let matching: Vec<NodeImage<'_>> = node_images(state, reports)
+        .filter(|found| matches_reference(found.image, &reference))
         .collect();
-    let (fetched, own): (Vec<_>, Vec<_>) = here
+    let (fetched, local): (Vec<_>, Vec<_>) = matching
         .into_iter()
-        .partition(|found| fetched_as(found.image, &reference).is_some());
+        .partition(|found| registry_digest(found.image, &reference).is_some());
     let pushed = state.pushed_images().get(&name);
-    if let Some(pushed) = pushed.filter(|pushed| !has_successor(reports, pushed, &own)) {
-        if early || everywhere(state, reports).any(|found| pushed.is(found.image)) {
+    if let Some(pushed) = pushed.filter(|pushed| !has_successor(reports, pushed, &local)) {
+        if early || node_images(state, reports).any(|found| pushed.matches(found.image)) {
             let mut facts = pushed.as_ref().clone();
             facts.resolved_at = now;
-            return Meaning::Found(facts);
+            return Resolution::Found(facts);
         }
-        return Meaning::Nothing(match &pushed.source {
+        return Resolution::NotFound(match &pushed.source {
             ImageSource::Pushed(node) => message!(
                 "images.holder-offline",
                 "image {name} was pushed to {node}, but no online node has it any more; plug in {node}, rebuild the image, or push it again with `bramble image push`",
@@ -115,44 +115,45 @@ pub fn meaning(state: &State, reports: &Reports, image: &str, now: Timestamp) ->
             ),
         });
     }
-    if let Some(newest) = newest(&own) {
+    if let Some(newest) = newest(&local) {
         let digest = newest.image.id.clone();
-        return Meaning::Found(facts_of(state, &own, digest, newest.node, now));
+        return Resolution::Found(facts_of(state, &local, digest, newest.node, now));
     }
-    let otherwise = newest(&fetched).and_then(|best| {
-        let digest = fetched_as(best.image, &reference)?;
+    let fallback = newest(&fetched).and_then(|best| {
+        let digest = registry_digest(best.image, &reference)?;
         let same: Vec<_> = fetched
             .iter()
-            .filter(|found| fetched_as(found.image, &reference) == Some(digest))
+            .filter(|found| registry_digest(found.image, &reference) == Some(digest))
             .copied()
             .collect();
         Some(facts_of(state, &same, digest.to_owned(), best.node, now))
     });
-    Meaning::Ask {
+    Resolution::QueryRegistry {
         reference,
-        otherwise,
+        fallback,
         early,
     }
 }
 
 /// Whether any image in `local`, which are the nodes' images with the same name as `pushed`, was built after the push.
-fn has_successor(reports: &Reports, pushed: &ImageFacts, own: &[Found<'_>]) -> bool {
-    let mut others = own.iter().filter(|found| !pushed.is(found.image));
-    let sent_at = i64::try_from(pushed.resolved_at.millis() / 1000).unwrap_or(i64::MAX);
+fn has_successor(reports: &Reports, pushed: &ImageFacts, local: &[NodeImage<'_>]) -> bool {
+    let mut others = local.iter().filter(|found| !pushed.matches(found.image));
+    let pushed_at = i64::try_from(pushed.resolved_at.millis() / 1000).unwrap_or(i64::MAX);
     // The node that received the push now uses the name for another image. That image may be older, because a build can
     // reuse its cache.
-    let took_it = |node: NodeId| {
+    let received_push = |node: NodeId| {
         let held = reports.held(node).unwrap_or_default();
-        let is_it = |image: &HeldImage| image.brought == Some(ImageOrigin::Pushed) && pushed.is(image);
-        held.iter().any(is_it)
+        let is_pushed_image =
+            |image: &HeldImage| image.brought == Some(ImageOrigin::Pushed) && pushed.matches(image);
+        held.iter().any(is_pushed_image)
     };
     // An earlier push would look newer than this one if the leader's clock was behind.
-    let is_newer = |image: &HeldImage| image.brought.is_none() && image.created > sent_at;
-    others.any(|other| is_newer(other.image) || took_it(other.node))
+    let is_newer = |image: &HeldImage| image.brought.is_none() && image.created > pushed_at;
+    others.any(|other| is_newer(other.image) || received_push(other.node))
 }
 
 /// Whether `reference` resolves to `held` on a node.
-fn is_called(held: &HeldImage, reference: &Reference) -> bool {
+fn matches_reference(held: &HeldImage, reference: &Reference) -> bool {
     let name = reference.to_string();
     match reference.digest() {
         Some(digest) => held.id == digest || held.digests.contains(&name),
@@ -161,30 +162,36 @@ fn is_called(held: &HeldImage, reference: &Reference) -> bool {
 }
 
 /// Returns the digest under which `held` was fetched from the registry of `reference`.
-fn fetched_as<'a>(held: &'a HeldImage, reference: &Reference) -> Option<&'a str> {
+fn registry_digest<'a>(held: &'a HeldImage, reference: &Reference) -> Option<&'a str> {
     let name = reference.familiar_name();
     let split = held.digests.iter().filter_map(|text| text.split_once('@'));
     split
-        .filter(|(its, _)| *its == name)
+        .filter(|(repository, _)| *repository == name)
         .map(|(_, digest)| digest)
         .next()
 }
 
 /// Returns the most recently built image. Ties go to the greatest id, so that the result is deterministic.
-fn newest<'a>(found: &[Found<'a>]) -> Option<Found<'a>> {
-    let order = |found: &&Found<'a>| (found.image.created, found.image.id.clone(), found.node);
+fn newest<'a>(found: &[NodeImage<'a>]) -> Option<NodeImage<'a>> {
+    let order = |found: &&NodeImage<'a>| (found.image.created, found.image.id.clone(), found.node);
     found.iter().max_by_key(order).copied()
 }
 
-fn facts_of(state: &State, found: &[Found<'_>], digest: String, node: NodeId, now: Timestamp) -> ImageFacts {
+fn facts_of(
+    state: &State,
+    found: &[NodeImage<'_>],
+    digest: String,
+    node: NodeId,
+    now: Timestamp,
+) -> ImageFacts {
     let platforms: BTreeSet<&Platform> = found.iter().map(|found| &found.image.platform).collect();
     let variants = platforms.into_iter().filter_map(|platform| {
-        let its: Vec<_> = found
+        let matching: Vec<_> = found
             .iter()
             .filter(|found| found.image.platform == *platform)
             .copied()
             .collect();
-        Some((platform.clone(), variant(newest(&its)?.image)))
+        Some((platform.clone(), variant(newest(&matching)?.image)))
     });
     ImageFacts {
         digest,
@@ -195,7 +202,7 @@ fn facts_of(state: &State, found: &[Found<'_>], digest: String, node: NodeId, no
     }
 }
 
-/// The facts of an image that some node holds.
+/// Describes a node's image as a platform variant.
 pub fn variant(image: &HeldImage) -> ImageVariant {
     ImageVariant {
         ids: [image.id.clone()].into(),
@@ -227,10 +234,10 @@ pub fn holders(
     facts: &ImageFacts,
     platform: &Platform,
 ) -> BTreeSet<NodeId> {
-    let of_platform = || everywhere(state, reports).filter(|found| found.image.platform == *platform);
+    let of_platform = || node_images(state, reports).filter(|found| found.image.platform == *platform);
     // Copies in another kind of store have another id, so they are compared by content.
     let contents: BTreeSet<&str> = of_platform()
-        .filter(|found| facts.is(found.image))
+        .filter(|found| facts.matches(found.image))
         .map(|found| found.image.content.as_str())
         .collect();
     of_platform()
@@ -242,11 +249,11 @@ pub fn holders(
 /// Whether to use exactly the image that a backup records for the name `image`: a node holds it, or it came from a registry
 /// and nobody has supplied a replacement.
 pub fn can_be_restored(state: &State, reports: &Reports, image: &str, saved: &ImageFacts) -> bool {
-    everywhere(state, reports).any(|found| saved.is(found.image))
+    node_images(state, reports).any(|found| saved.matches(found.image))
         || (saved.source == ImageSource::Registry
             && !matches!(
-                meaning(state, reports, image, saved.resolved_at),
-                Meaning::Found(_)
+                resolve_name(state, reports, image, saved.resolved_at),
+                Resolution::Found(_)
             ))
 }
 
@@ -254,19 +261,19 @@ pub fn can_be_restored(state: &State, reports: &Reports, image: &str, saved: &Im
 /// hold the images that it lacks.
 pub fn add_image_holders(orders: &mut Orders, state: &State, reports: &Reports, node: NodeId) {
     orders.holdings = reports.holdings_version(node);
-    let Some(its) = state.node(node) else { return };
+    let Some(member) = state.node(node) else { return };
     let replicas = state
         .replicas_on(node)
         .filter(|(_, replica)| !replica.is_draining());
     let of_replicas =
         replicas.filter_map(|(_, replica)| state.function(&replica.function)?.image_of(replica.version));
     for facts in of_replicas.chain(state.apps().images_for(node)) {
-        let Some((platform, _)) = facts.variant_for(&its.facts.platforms) else {
+        let Some((platform, _)) = facts.variant_for(&member.facts.platforms) else {
             continue;
         };
         let mut held = reports.held(node).unwrap_or_default().iter();
-        let has_it = held.any(|image| image.platform == *platform && facts.is(image));
-        if has_it || orders.holders.contains_key(&facts.digest) {
+        let has_image = held.any(|image| image.platform == *platform && facts.matches(image));
+        if has_image || orders.holders.contains_key(&facts.digest) {
             continue;
         }
         let holders = holders(state, reports, facts, platform);
@@ -278,7 +285,7 @@ pub fn add_image_holders(orders: &mut Orders, state: &State, reports: &Reports, 
 
 /// Returns actions that record what nodes have learned about pinned images since the lookup: the content by which
 /// copies are compared, and the memory page size that their programs need.
-pub fn learned(state: &State, reports: &Reports) -> Vec<Action> {
+pub fn fact_updates(state: &State, reports: &Reports) -> Vec<Action> {
     let mut actions = Vec::new();
     for (name, function) in state.functions() {
         let Some(facts) = function.image.as_ref().filter(|facts| facts.problem.is_none()) else {
@@ -289,8 +296,8 @@ pub fn learned(state: &State, reports: &Reports) -> Vec<Action> {
             continue;
         }
         let mut known = facts.as_ref().clone();
-        for found in everywhere(state, reports) {
-            if !facts.is(found.image) {
+        for found in node_images(state, reports) {
+            if !facts.matches(found.image) {
                 continue;
             }
             if let Some(variant) = known.variants.get_mut(&found.image.platform) {
@@ -345,17 +352,17 @@ fn with_docker(state: &State) -> Result<Vec<(NodeId, &Node)>, Message> {
             "no Pi runs Docker, which is needed to build and store images: install Docker on a Pi, or use the built-in functions"
         ));
     }
-    let able: Vec<_> = docker
+    let available: Vec<_> = docker
         .filter(|(_, node)| node.phase == NodePhase::Up && !node.cordoned && node.power.is_none())
         .map(|(id, node)| (*id, node.as_ref()))
         .collect();
-    if able.is_empty() {
+    if available.is_empty() {
         return Err(message!(
             "images.no-docker-available",
             "every node with Docker is offline or cordoned: plug one in, or uncordon one"
         ));
     }
-    Ok(able)
+    Ok(available)
 }
 
 /// Chooses the Docker node with the most free disk space to receive an image. `size` is the archive's size in bytes, if
@@ -364,15 +371,15 @@ fn with_docker(state: &State) -> Result<Vec<(NodeId, &Node)>, Message> {
 /// # Errors
 /// A message with the cause and the fix, if no node is suitable.
 pub fn place_for(state: &State, reports: &Reports, size: Option<u64>) -> Result<NodeId, Message> {
-    let able = with_docker(state)?.into_iter();
-    let free = able.map(|(id, node)| {
+    let available = with_docker(state)?.into_iter();
+    let free = available.map(|(id, node)| {
         // Only the leader knows the free space, so the receiving node checks again.
         let free = reports
             .vitals(id)
             .map_or(u64::MAX, |vitals| vitals.disk_free_bytes);
         (free, std::cmp::Reverse(id), node)
     });
-    let (free, std::cmp::Reverse(node), its) = free
+    let (free, std::cmp::Reverse(node), member) = free
         .max_by_key(|(free, id, _)| (*free, *id))
         .expect("`with_docker` returns at least one node");
     let needed = space_to_load(size.unwrap_or_default());
@@ -382,7 +389,7 @@ pub fn place_for(state: &State, reports: &Reports, size: Option<u64>) -> Result<
             "no node has enough disk space: unpacking this image needs {needed} MB, and the most available is {free} MB on {node}; remove images with `bramble image remove`, or use a larger SD card",
             needed = needed / 1_000_000,
             free = free / 1_000_000,
-            node = its.facts.name
+            node = member.facts.name
         ));
     }
     Ok(node)

@@ -129,10 +129,10 @@ pub fn granted(state: &State, node: NodeId, function: &api::FunctionName) -> Vec
     let Some(found) = state.function(function) else {
         return Vec::new();
     };
-    let its = state
+    let replicas = state
         .replicas_of(function)
         .filter(|(_, replica)| replica.node == node && !replica.is_draining());
-    let specs = its.filter_map(|(_, replica)| found.spec_of(replica.version));
+    let specs = replicas.filter_map(|(_, replica)| found.spec_of(replica.version));
     let mut names: Vec<_> = specs
         .flat_map(|spec| {
             spec.secrets

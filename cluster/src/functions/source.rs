@@ -98,22 +98,22 @@ pub(crate) fn retained_versions(new: &Source, function: &Function) -> Vec<Arc<So
         .iter()
         .rfind(|saved| saved.by_run)
         .map(|saved| saved.version);
-    let worthwhile = versions
+    let eligible = versions
         .iter()
         .rev()
         .filter(|saved| !saved.by_run || Some(saved.version) == last_run);
-    let newest = worthwhile.take(MAX_VERSIONS - 1);
+    let newest = eligible.take(MAX_VERSIONS - 1);
     let fitting = newest.take_while(|version| {
         let rest = room.checked_sub(version.source.bytes());
         room = rest.unwrap_or_default();
         rest.is_some()
     });
-    let mut kept: Vec<_> = fitting.cloned().collect();
-    kept.reverse();
-    for version in kept.iter_mut().filter(|version| !version.data.is_empty()) {
+    let mut retained: Vec<_> = fitting.cloned().collect();
+    retained.reverse();
+    for version in retained.iter_mut().filter(|version| !version.data.is_empty()) {
         Arc::make_mut(version).data.clear();
     }
-    kept
+    retained
 }
 
 /// Returns the total size of these versions, in bytes.
@@ -134,11 +134,11 @@ pub(crate) fn total_bytes(state: &State, except: &FunctionName) -> usize {
 /// long as its image is unchanged.
 pub fn is_missing(state: &State, spec: &FunctionSpec) -> bool {
     let keeps = |function: &Function| function.source.is_some() && function.spec.image == spec.image;
-    Runtime::of_image(&spec.image).is_some() && !state.function(&spec.name).is_some_and(keeps)
+    Runtime::from_image(&spec.image).is_some() && !state.function(&spec.name).is_some_and(keeps)
 }
 
 /// Returns the error for deploying `image` when its source code [`is_missing`].
-pub fn needed_by(image: &str) -> Message {
+pub fn missing_source_error(image: &str) -> Message {
     message!(
         "source.required",
         "{image} needs source code: write the function in the portal, or send `source` instead of an image",
@@ -153,9 +153,10 @@ pub fn granted<'a>(
     function: &FunctionName,
 ) -> Option<&'a Arc<SourceVersion>> {
     let found = state.function(function)?;
-    let its = state.replicas_of(function);
-    let here = its.filter(|(_, replica)| replica.node == node && !replica.is_draining());
-    here.filter_map(|(_, replica)| found.source_of(replica.version))
+    let replicas = state.replicas_of(function);
+    let local = replicas.filter(|(_, replica)| replica.node == node && !replica.is_draining());
+    local
+        .filter_map(|(_, replica)| found.source_of(replica.version))
         .max_by_key(|version| version.version)
 }
 
@@ -163,7 +164,7 @@ pub fn granted<'a>(
 pub fn changes(before: Option<&Source>, after: &Source) -> String {
     let sources = before.into_iter().chain([after]);
     let names: BTreeSet<&String> = sources.flat_map(|source| source.files.keys()).collect();
-    let of_file = |name: &String| {
+    let diff_file = |name: &String| {
         let old = before.and_then(|source| source.files.get(name));
         let new = after.files.get(name);
         let side = |letter: char, text: Option<&String>| match text {
@@ -175,7 +176,7 @@ pub fn changes(before: Option<&Source>, after: &Source) -> String {
             .header(&side('a', old), &side('b', new))
             .to_string()
     };
-    names.into_iter().map(of_file).collect()
+    names.into_iter().map(diff_file).collect()
 }
 
 pub(crate) mod apply;

@@ -13,7 +13,7 @@ use crate::state::State;
 const OWNER_WORDS: [&str; 3] = [" by ", " von ", " in "];
 
 /// The maximum number of functions that an error lists.
-const LISTED: usize = 5;
+const MAX_LISTED: usize = 5;
 
 /// A function, and the path and query to call it with.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,14 +39,14 @@ impl Callee {
 }
 
 /// One way to parse the name that the caller passed.
-struct Reading<'a> {
+struct Candidate<'a> {
     name: &'a str,
     /// A namespace or a pupil's name.
     owner: &'a str,
     rest: &'a str,
 }
 
-impl Reading<'_> {
+impl Candidate<'_> {
     fn in_namespace(&self, namespace: &str) -> Option<Callee> {
         Some(Callee {
             function: FunctionName::new(&self.name.trim().to_lowercase(), namespace).ok()?,
@@ -61,35 +61,37 @@ fn split_before<'a>(text: &'a str, marks: &[char]) -> (&'a str, &'a str) {
 }
 
 /// Returns the possible ways to parse `input` for a caller in the namespace `own`, with the preferred one first.
-fn readings<'a>(written: &'a str, own: &'a str) -> Vec<Reading<'a>> {
-    let written = written.trim();
-    let is_address = split_before(written, &['?']).0.contains("/function/");
-    let address = written.split_once("/function/").filter(|_| is_address);
-    let (first, rest) = split_before(address.map_or(written, |(_, after)| after), &['/', '?']);
-    let reading = |(name, owner)| Reading { name, owner, rest };
+fn candidates<'a>(input: &'a str, own: &'a str) -> Vec<Candidate<'a>> {
+    let input = input.trim();
+    let is_address = split_before(input, &['?']).0.contains("/function/");
+    let address = input.split_once("/function/").filter(|_| is_address);
+    let (first, rest) = split_before(address.map_or(input, |(_, after)| after), &['/', '?']);
+    let candidate = |(name, owner)| Candidate { name, owner, rest };
     if is_address {
-        return vec![reading(
+        return vec![candidate(
             first.split_once('.').unwrap_or((first, DEFAULT_NAMESPACE)),
         )];
     }
     let mut owners = OWNER_WORDS.into_iter().chain(["."]);
     let owned = owners.find_map(|word| first.split_once(word));
-    let mut readings = vec![reading(owned.unwrap_or((first, own)))];
+    let mut candidates = vec![candidate(owned.unwrap_or((first, own)))];
     if let Some(after) = rest.strip_prefix('/').filter(|_| !first.is_empty()) {
         let (name, rest) = split_before(after, &['/', '?']);
         let owner = first;
-        readings.push(Reading { name, owner, rest });
+        candidates.push(Candidate { name, owner, rest });
     }
     if owned.is_none() {
-        readings.push(reading((first, DEFAULT_NAMESPACE)));
+        candidates.push(candidate((first, DEFAULT_NAMESPACE)));
     }
-    readings
+    candidates
 }
 
 /// Finds the callee if its owner is omitted or is a namespace. Any node can do this, even without a leader.
-pub fn by_namespace(written: &str, own: &str, exists: impl Fn(&FunctionName) -> bool) -> Option<Callee> {
-    let readings = readings(written, own);
-    let mut callees = readings.iter().filter_map(|it| it.in_namespace(it.owner));
+pub fn by_namespace(input: &str, own: &str, exists: impl Fn(&FunctionName) -> bool) -> Option<Callee> {
+    let candidates = candidates(input, own);
+    let mut callees = candidates
+        .iter()
+        .filter_map(|candidate| candidate.in_namespace(candidate.owner));
     callees.find(|callee| exists(&callee.function))
 }
 
@@ -98,14 +100,14 @@ pub fn by_namespace(written: &str, own: &str, exists: impl Fn(&FunctionName) -> 
 ///
 /// # Errors
 /// A message if no function matches, or if several do.
-pub fn find(state: &State, written: &str, own: &str) -> Result<Callee, Message> {
+pub fn find(state: &State, input: &str, own: &str) -> Result<Callee, Message> {
     let exists = |function: &FunctionName| state.function(function).is_some();
-    if let Some(callee) = by_namespace(written, own, exists) {
+    if let Some(callee) = by_namespace(input, own, exists) {
         return Ok(callee);
     }
     let lesson_of = |namespace: &str| Some(&state.namespaces.get(namespace)?.pupil.as_ref()?.lesson);
     let lesson = lesson_of(own);
-    let readings = readings(written, own);
+    let candidates = candidates(input, own);
     let namespaces = state.namespaces.iter();
     let owners = namespaces.map(|(namespace, stored)| (namespace, stored.pupil.as_ref()));
     // A pupil's call matches only classmates, even if another lesson has a pupil of the same name.
@@ -117,33 +119,33 @@ pub fn find(state: &State, written: &str, own: &str) -> Result<Callee, Message> 
         .collect();
     let mut found = Vec::new();
     for (namespace, pupil) in owners {
-        let is_meant = |reading: &&Reading| {
-            let owner = simplified(reading.owner);
+        let matches_owner = |candidate: &&Candidate| {
+            let owner = simplified(candidate.owner);
             match pupil {
                 // A renamed pupil's namespace may spell the name of a classmate.
                 Some(pupil) if names.contains(&owner) => simplified(&pupil.name) == owner,
                 _ => simplified(namespace) == owner,
             }
         };
-        let callees = readings.iter().filter(is_meant);
-        let mut callees = callees.filter_map(|reading| reading.in_namespace(namespace));
+        let callees = candidates.iter().filter(matches_owner);
+        let mut callees = callees.filter_map(|candidate| candidate.in_namespace(namespace));
         found.extend(callees.find(|callee| exists(&callee.function)));
     }
     let is_open = |callee: &Callee| !state.is_in_closed_class(callee.function.namespace());
     if found.iter().any(is_open) {
         found.retain(is_open);
     }
-    let name = split_before(written.trim(), &['/', '?']).0;
-    let is_bare = readings.len() > 1 && readings[0].name == name;
+    let name = split_before(input.trim(), &['/', '?']).0;
+    let is_bare = candidates.len() > 1 && candidates[0].name == name;
     if found.is_empty()
         && is_bare
         && let Some(lesson) = lesson
     {
         let classmates = state.pupils(lesson);
-        let callees = classmates.filter_map(|(namespace, _)| readings[0].in_namespace(namespace));
+        let callees = classmates.filter_map(|(namespace, _)| candidates[0].in_namespace(namespace));
         found.extend(callees.filter(|callee| exists(&callee.function)));
     }
-    let shown: String = split_before(written.trim(), &['?']).0.chars().take(100).collect();
+    let shown: String = split_before(input.trim(), &['?']).0.chars().take(100).collect();
     match found.as_slice() {
         [callee] => Ok(callee.clone()),
         [] => Err(message!(
@@ -153,7 +155,7 @@ pub fn find(state: &State, written: &str, own: &str) -> Result<Callee, Message> 
             name = shown
         )),
         several => {
-            let names = several.iter().take(LISTED);
+            let names = several.iter().take(MAX_LISTED);
             let names: Vec<_> = names.map(|callee| callee.function.to_string()).collect();
             Err(message!(
                 "helpers.callee-ambiguous",

@@ -11,11 +11,11 @@ pub const DEADLINE: &str = "x-bramble-deadline";
 /// The start time and deadlines of one call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stamp {
-    began: u64,
+    started: u64,
     /// The deadline if the call starts no job.
-    own_end: u64,
+    deadline: u64,
     /// The deadline if the call waits for jobs for the maximum time.
-    latest_end: u64,
+    extended_deadline: u64,
 }
 
 impl Stamp {
@@ -23,9 +23,9 @@ impl Stamp {
     pub fn parse(header: &str) -> Option<Self> {
         let mut times = header.split_whitespace().map(|time| time.parse().ok());
         Some(Self {
-            began: times.next()??,
-            own_end: times.next()??,
-            latest_end: times.next()??,
+            started: times.next()??,
+            deadline: times.next()??,
+            extended_deadline: times.next()??,
         })
     }
 
@@ -33,11 +33,11 @@ impl Stamp {
     ///
     /// # Errors
     /// A message if the deadline has passed.
-    pub fn left(self, now: u64, last_job: Option<u64>) -> Result<u64, Message> {
-        let end = if last_job >= Some(self.began) {
-            self.latest_end
+    pub fn remaining_ms(self, now: u64, last_job: Option<u64>) -> Result<u64, Message> {
+        let end = if last_job >= Some(self.started) {
+            self.extended_deadline
         } else {
-            self.own_end
+            self.deadline
         };
         match end.saturating_sub(now) {
             0 => Err(message!(
@@ -63,7 +63,7 @@ mod tests {
             (110, Some(100), Some(600)),
             (710, Some(709), None),
         ] {
-            assert_eq!(stamp.left(now, last_job).ok(), left);
+            assert_eq!(stamp.remaining_ms(now, last_job).ok(), left);
         }
         assert_eq!(["", "1 2", "1 2 x"].map(Stamp::parse), [None; 3]);
     }

@@ -28,7 +28,7 @@ const UNIT_BYTES: usize = 16 << 10;
 const BURST: Duration = Duration::from_secs(10);
 
 /// How long the depth of a message is remembered, and for how many messages.
-const REMEMBERED: (Duration, usize) = (Duration::from_secs(30), 4096);
+const DEPTH_RETENTION: (Duration, usize) = (Duration::from_secs(30), 4096);
 
 /// Why a message is not published.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,7 +38,7 @@ pub enum Refused {
     /// The namespace may not publish to the topic.
     Forbidden(Message),
     /// The namespace has used up its share.
-    TooOften {
+    RateLimited {
         /// The namespace.
         namespace: String,
         /// Its share, in messages per second.
@@ -50,7 +50,7 @@ impl ToMessage for Refused {
     fn message(&self) -> Message {
         match self {
             Self::Topic(reason) | Self::Forbidden(reason) => reason.clone(),
-            Self::TooOften { namespace, rate } => message!(
+            Self::RateLimited { namespace, rate } => message!(
                 "helpers.too-many-messages",
                 "namespace {namespace} has used up its share of messages per second (mqtt_messages={rate}); publish \
                  less often, or ask an admin about its share",
@@ -117,12 +117,12 @@ impl Published {
         let rate = share(state, namespace, Resource::MqttMessages);
         let namespace = namespace.to_owned();
         if rate == 0 || busy_until.since(now) >= BURST {
-            return Err(Refused::TooOften { namespace, rate });
+            return Err(Refused::RateLimited { namespace, rate });
         }
         let units = 1 + (message.payload.len() / UNIT_BYTES) as u64;
         let cost = Duration::from_micros(units * 1_000_000 / rate);
         self.busy_until.insert(namespace, busy_until.after(cost));
-        if self.depths.len() >= REMEMBERED.1 {
+        if self.depths.len() >= DEPTH_RETENTION.1 {
             self.depths.pop_front();
         }
         self.depths.push_back((now, message.digest(), depth));
@@ -132,7 +132,7 @@ impl Published {
     /// Returns the depth of the received message with this digest, if a function has just published it.
     pub fn depth(&self, digest: u64, now: Moment) -> Option<u8> {
         let recent = self.depths.iter().rev();
-        let mut recent = recent.take_while(|(at, ..)| now.since(*at) < REMEMBERED.0);
+        let mut recent = recent.take_while(|(at, ..)| now.since(*at) < DEPTH_RETENTION.0);
         recent.find_map(|(_, known, depth)| (*known == digest).then_some(*depth))
     }
 }

@@ -27,7 +27,7 @@ pub(super) struct Claim<'a> {
     pub(super) max_for_account: u32,
 }
 
-pub(super) fn on(cores: &Cores, node: &NodeId) -> u32 {
+pub(super) fn count_on(cores: &Cores, node: &NodeId) -> u32 {
     cores.get(node).copied().unwrap_or(0)
 }
 
@@ -45,7 +45,7 @@ pub(super) fn share(mut free: Cores, claims: &[Claim<'_>]) -> Vec<Cores> {
     let mut open: Vec<usize> = (0..claims.len()).collect();
     while let Some(&next) = open
         .iter()
-        .min_by_key(|at| (by_account[&*claims[**at].account], total(&shares[**at])))
+        .min_by_key(|index| (by_account[&*claims[**index].account], total(&shares[**index])))
     {
         let (claim, own) = (&claims[next], &mut shares[next]);
         let account = by_account.entry(&claim.account).or_default();
@@ -56,16 +56,24 @@ pub(super) fn share(mut free: Cores, claims: &[Claim<'_>]) -> Vec<Cores> {
         let is_confined = claim.max_nodes < nodes;
         let best = free
             .iter_mut()
-            .filter(|(node, free)| may_grow && **free > 0 && on(function, node) < on(&claim.possible, node))
+            .filter(|(node, free)| {
+                may_grow && **free > 0 && count_on(function, node) < count_on(&claim.possible, node)
+            })
             .filter(|(node, _)| own.len() < claim.max_nodes || own.contains_key(node))
             .min_by_key(|(node, free)| {
-                let is_move = on(own, node) >= on(claim.current, node);
-                let is_start = on(function, node) >= on(&claim.existing, node);
+                let is_move = count_on(own, node) >= count_on(claim.current, node);
+                let is_start = count_on(function, node) >= count_on(&claim.existing, node);
                 let is_crowded = is_confined && confined.contains(*node) && !own.contains_key(node);
-                (is_move, is_crowded, is_start, on(own, node), Reverse(**free))
+                (
+                    is_move,
+                    is_crowded,
+                    is_start,
+                    count_on(own, node),
+                    Reverse(**free),
+                )
             });
         let Some((node, free)) = best else {
-            open.retain(|at| *at != next);
+            open.retain(|index| *index != next);
             continue;
         };
         confined.extend(is_confined.then_some(*node));

@@ -9,9 +9,9 @@ use api::{FunctionName, FunctionSpec, NodeId, ids::DEFAULT_NAMESPACE, jobs::JobL
 
 use super::{
     Entry,
-    cores::{Claim, Cores, on, share, total},
+    cores::{Claim, Cores, count_on, share, total},
     growth::pays_off,
-    rights::{account, most_for_account},
+    rights::{account, max_for_account},
 };
 use crate::{
     functions::Function,
@@ -20,7 +20,7 @@ use crate::{
         Replica, capacity,
         schedule::{Draft, PlacementRequest},
         sleep::free,
-        workers::most_workers,
+        workers::max_workers,
     },
     state::State,
     time::Moment,
@@ -33,7 +33,7 @@ const LINGER: Duration = Duration::from_secs(30);
 const HANDOVER: Duration = Duration::from_secs(8);
 
 /// How long jobs do without extra workers after an ordinary call needed their memory.
-const YIELD: Duration = Duration::from_secs(5);
+const YIELD_DURATION: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Debug)]
 struct Crew {
@@ -109,7 +109,7 @@ impl Crews {
     }
 
     /// Whether `node` has workers, and would have room for a replica of `spec` without them.
-    pub(crate) fn are_in_the_way(&self, state: &State, node: NodeId, spec: &FunctionSpec) -> bool {
+    pub(crate) fn block_placement(&self, state: &State, node: NodeId, spec: &FunctionSpec) -> bool {
         let is_worker = |replica: &Replica| {
             self.all
                 .get(&replica.function)
@@ -120,8 +120,8 @@ impl Crews {
     }
 
     /// Gives up the extra workers for a while, because an ordinary call needs their memory.
-    pub fn give_way(&mut self, now: Moment) {
-        self.yields_until = now.after(YIELD);
+    pub fn release_workers(&mut self, now: Moment) {
+        self.yields_until = now.after(YIELD_DURATION);
     }
 
     /// Shares the cores among the `running` jobs, and adjusts the crews to match.
@@ -144,8 +144,12 @@ impl Crews {
             .filter_map(|job| claim(draft, &cores, job))
             .collect();
 
-        let lacks_room =
-            |claim: &Claim<'_>| claim.possible.iter().any(|(node, most)| *most < on(&cores, node));
+        let lacks_room = |claim: &Claim<'_>| {
+            claim
+                .possible
+                .iter()
+                .any(|(node, max)| *max < count_on(&cores, node))
+        };
         let has_new_limits = std::mem::replace(&mut self.limits, state.job_limits()) != self.limits;
         let must_shrink = yields || has_new_limits || claims.iter().any(lacks_room);
         let active: BTreeSet<_> = claims.iter().map(|claim| claim.function).collect();
@@ -167,16 +171,16 @@ impl Crews {
         let mut needed: BTreeMap<FunctionName, Cores> = BTreeMap::new();
         for (job, share) in running.into_iter().zip(shares) {
             let sum = needed.entry(job.ticket.function.clone()).or_default();
-            let cores = worth_using(state, job, share, sum);
+            let cores = cores_to_use(state, job, share, sum);
             for (node, count) in &cores {
                 *sum.entry(*node).or_default() += count;
             }
             job.cores = cores;
         }
         for (name, mut cores) in needed {
-            let kept = self.all.remove(&name).map(|crew| crew.cores);
-            for (node, count) in kept.unwrap_or_default() {
-                cores.insert(node, count.max(on(&cores, &node)));
+            let previous = self.all.remove(&name).map(|crew| crew.cores);
+            for (node, count) in previous.unwrap_or_default() {
+                cores.insert(node, count.max(count_on(&cores, &node)));
             }
             if let Some(function) = state.function(&name) {
                 self.all
@@ -188,11 +192,13 @@ impl Crews {
 
 /// Returns a job's whole `share` if it should start workers, and otherwise the part that already has replicas. Earlier
 /// jobs of its function have `taken` some of those.
-fn worth_using(state: &State, job: &Entry, share: Cores, taken: &Cores) -> Cores {
+fn cores_to_use(state: &State, job: &Entry, share: Cores, taken: &Cores) -> Cores {
     let existing = existing(state, &job.ticket.function);
     let mut staffed = share.clone();
     staffed.retain(|node, count| {
-        *count = on(&existing, node).saturating_sub(on(taken, node)).min(*count);
+        *count = count_on(&existing, node)
+            .saturating_sub(count_on(taken, node))
+            .min(*count);
         *count > 0
     });
     let grows = !job.is_in_rush && pays_off(job.progress, total(&staffed), total(&share));
@@ -208,13 +214,13 @@ fn claim<'a>(draft: &Draft<'_>, cores: &Cores, job: &'a Entry) -> Option<Claim<'
     let (state, ticket) = (draft.state, &job.ticket);
     let function = state.function(&ticket.function)?;
     let existing = existing(state, &ticket.function);
-    let can_grow = total(&existing) < most_workers(function);
+    let can_grow = total(&existing) < max_workers(function);
     let possible = cores.iter().filter_map(|(node, cores)| {
-        let there = on(&existing, node);
+        let count = count_on(&existing, node);
         match draft.worker_refusal(*node, PlacementRequest::of(function)) {
             None if can_grow => Some((*node, *cores)),
-            Some(reason) if reason.is_temporary() => Some((*node, there)),
-            _ => (there > 0).then_some((*node, there)),
+            Some(reason) if reason.is_temporary() => Some((*node, count)),
+            _ => (count > 0).then_some((*node, count)),
         }
     });
     Some(Claim {
@@ -229,7 +235,7 @@ fn claim<'a>(draft: &Draft<'_>, cores: &Cores, job: &'a Entry) -> Option<Claim<'
             .total
             .and_then(|items| items.max(1).try_into().ok())
             .unwrap_or(u32::MAX),
-        max_for_function: most_workers(function),
-        max_for_account: most_for_account(state, &ticket.starter, function),
+        max_for_function: max_workers(function),
+        max_for_account: max_for_account(state, &ticket.starter, function),
     })
 }

@@ -41,16 +41,16 @@ const MAX_RUNNING_PER_ACCOUNT: usize = 4;
 const MAX_RUNNING_BY_DEFAULT_NAMESPACE: usize = 32;
 
 /// The number of finished jobs that are remembered.
-const RECENT: usize = 32;
+const MAX_FINISHED: usize = 32;
 
 /// The number of watched jobs, newest first, whose results are kept.
-const WITH_RESULTS: usize = 4;
+const MAX_WITH_RESULTS: usize = 4;
 
 /// The silence after which a job's coordinator is presumed lost.
-const SILENCE: Duration = Duration::from_secs(8);
+const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// How long a new job waits for a worker on each of its nodes. Otherwise a short job would finish on the first one.
-const LINE_UP_MS: u64 = 2000;
+const WORKER_WAIT_MS: u64 = 2000;
 
 /// How long a job with a limit on nodes waits for those that were chosen, before it accepts another.
 const CHOSEN_NODES_MS: u64 = 20_000;
@@ -59,7 +59,7 @@ const CHOSEN_NODES_MS: u64 = 20_000;
 struct Entry {
     ticket: Ticket,
     coordinator: NodeId,
-    heard: Moment,
+    last_report: Moment,
     progress: JobProgress,
     cancelled_by: Option<String>,
     is_in_rush: bool,
@@ -127,13 +127,13 @@ impl Jobs {
     }
 
     /// Returns the position of a job, which is added if it is new.
-    fn enter(&mut self, ticket: &Ticket, coordinator: NodeId, cores: Cores, now: Moment) -> usize {
+    fn find_or_insert(&mut self, ticket: &Ticket, coordinator: NodeId, cores: Cores, now: Moment) -> usize {
         let known = self.entries.iter().position(|job| job.ticket.id == ticket.id);
         known.unwrap_or_else(|| {
             self.entries.push(Entry {
                 ticket: ticket.clone(),
                 coordinator,
-                heard: now,
+                last_report: now,
                 progress: JobProgress::default(),
                 cancelled_by: None,
                 is_in_rush: false,
@@ -156,7 +156,7 @@ impl Jobs {
         coordinator: NodeId,
         now: Moment,
     ) -> Result<(), JobFailure> {
-        if let Some(obstacle) = rights::obstacle(state, ticket) {
+        if let Some(obstacle) = rights::blocking_failure(state, ticket) {
             return Err(obstacle);
         }
         let account = |ticket: &Ticket| rights::account(state, &ticket.starter);
@@ -186,7 +186,7 @@ impl Jobs {
             );
             return Err(JobFailure::new(429, message));
         }
-        self.enter(ticket, coordinator, Cores::new(), now);
+        self.find_or_insert(ticket, coordinator, Cores::new(), now);
         Ok(())
     }
 
@@ -196,19 +196,19 @@ impl Jobs {
             return;
         }
         for job in &mut self.entries {
-            if job.is_running() && now.since(job.heard) > SILENCE {
+            if job.is_running() && now.since(job.last_report) > COORDINATOR_TIMEOUT {
                 job.progress.state = JobState::Failed;
             }
         }
-        let excess = (self.entries.len() - self.running().count()).saturating_sub(RECENT);
+        let excess = (self.entries.len() - self.running().count()).saturating_sub(MAX_FINISHED);
         let ended = self.entries.extract_if(.., |job| !job.is_running());
         ended.take(excess).for_each(drop);
         let watched = self.entries.iter_mut().filter(|job| job.ticket.watch.is_some());
-        for job in watched.rev().skip(WITH_RESULTS) {
+        for job in watched.rev().skip(MAX_WITH_RESULTS) {
             job.spans.iter_mut().for_each(|span| span.result = None);
         }
-        for at in 0..self.entries.len() {
-            self.entries[at].is_in_rush = growth::is_in_rush(&self.entries[at], &self.entries, now);
+        for index in 0..self.entries.len() {
+            self.entries[index].is_in_rush = growth::is_in_rush(&self.entries[index], &self.entries, now);
         }
         let running = self.entries.iter_mut().filter(|job| job.is_running());
         self.crews
@@ -218,15 +218,15 @@ impl Jobs {
     /// Records a coordinator's report, and returns what its job may do next.
     pub fn report(&mut self, state: &State, from: NodeId, report: Report, now: Moment) -> Grant {
         let cores = report.nodes.iter().map(|node| (*node, 1)).collect();
-        let at = self.enter(&report.ticket, from, cores, now);
-        let job = &mut self.entries[at];
-        (job.heard, job.progress) = (now, report.progress);
+        let index = self.find_or_insert(&report.ticket, from, cores, now);
+        let job = &mut self.entries[index];
+        (job.last_report, job.progress) = (now, report.progress);
         if let Some(known) = job.spans.len().checked_sub(report.first_span) {
             job.spans.extend(report.spans.into_iter().skip(known));
             job.spans.truncate(MAX_SPANS);
         }
-        self.entries[at].workers = self.workers(state, at);
-        let job = &self.entries[at];
+        self.entries[index].workers = self.workers(state, index);
+        let job = &self.entries[index];
         let cancelled = job.cancelled_by.as_ref().map(|user| {
             JobFailure::new(
                 409,
@@ -244,13 +244,13 @@ impl Jobs {
                 .chain(state.removed().iter().copied())
                 .collect(),
             spans: job.spans.len(),
-            stop: cancelled.or_else(|| rights::obstacle(state, &job.ticket)),
+            stop: cancelled.or_else(|| rights::blocking_failure(state, &job.ticket)),
         }
     }
 
     /// Returns the ready replicas on the cores of the job at `index`, alternating between the nodes.
-    fn workers(&self, state: &State, at: usize) -> Vec<Worker> {
-        let job = &self.entries[at];
+    fn workers(&self, state: &State, index: usize) -> Vec<Worker> {
+        let job = &self.entries[index];
         let name = &job.ticket.function;
         let serving: Vec<_> = state
             .replicas_of(name)
@@ -260,20 +260,24 @@ impl Jobs {
                 replica,
             })
             .collect();
-        let earlier = self.entries[..at].iter();
+        let earlier = self.entries[..index].iter();
         let earlier = earlier.filter(|other| other.is_running() && other.ticket.function == *name);
         let mut workers = BTreeSet::new();
         for (node, count) in &job.cores {
-            let taken: u32 = earlier.clone().map(|other| cores::on(&other.cores, node)).sum();
-            let there = serving.iter().filter(|worker| worker.node == *node);
-            workers.extend((0..*count).zip(there.skip(taken as usize)));
+            let taken: u32 = earlier
+                .clone()
+                .map(|other| cores::count_on(&other.cores, node))
+                .sum();
+            let on_node = serving.iter().filter(|worker| worker.node == *node);
+            workers.extend((0..*count).zip(on_node.skip(taken as usize)));
         }
         let lacks_a_node = workers.iter().filter(|(lane, _)| *lane == 0).count() < job.cores.len();
-        if lacks_a_node && job.workers.is_empty() && job.progress.ms < LINE_UP_MS {
+        if lacks_a_node && job.workers.is_empty() && job.progress.ms < WORKER_WAIT_MS {
             return Vec::new();
         }
-        let is_choosy = job.ticket.nodes.is_some() && lacks_a_node && job.progress.ms < CHOSEN_NODES_MS;
-        if workers.is_empty() && !is_choosy {
+        let awaits_chosen_nodes =
+            job.ticket.nodes.is_some() && lacks_a_node && job.progress.ms < CHOSEN_NODES_MS;
+        if workers.is_empty() && !awaits_chosen_nodes {
             // Every job makes progress, even if it has to share a core. That rules out deadlocks between nested jobs.
             return serving
                 .iter()
@@ -340,7 +344,7 @@ impl Jobs {
     pub fn cancel(&mut self, state: &State, user: &str, id: &str) -> bool {
         let found = self.find(state, user, id);
         found
-            .inspect(|at| self.entries[*at].cancelled_by = Some(user.to_owned()))
+            .inspect(|index| self.entries[*index].cancelled_by = Some(user.to_owned()))
             .is_some()
     }
 }

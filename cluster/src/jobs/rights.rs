@@ -38,16 +38,16 @@ pub(super) fn account(state: &State, starter: &Starter) -> String {
 
 /// Returns how many workers of `function` its quota and the admin's limit allow. Another namespace's quota is not
 /// available to a confined `starter`.
-pub(super) fn most_for_account(state: &State, starter: &Starter, function: &Function) -> u32 {
+pub(super) fn max_for_account(state: &State, starter: &Starter, function: &Function) -> u32 {
     let own = match home(state, starter) {
         Some(namespace) if namespace != function.spec.name.namespace() => function.wanted,
-        _ => state.most_replicas(&function.spec, function.wanted),
+        _ => state.max_replicas(&function.spec, function.wanted),
     };
     own.max(1).saturating_add(state.job_limits().borrowed_workers)
 }
 
 /// Returns the reason why a job cannot start or continue.
-pub(super) fn obstacle(state: &State, ticket: &Ticket) -> Option<JobFailure> {
+pub(super) fn blocking_failure(state: &State, ticket: &Ticket) -> Option<JobFailure> {
     let Some(function) = state.function(&ticket.function) else {
         let message = message!(
             "jobs.no-function",

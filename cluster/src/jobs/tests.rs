@@ -161,7 +161,7 @@ fn workers_are_capped_by_node_limit_max_scale_and_devices() {
     }
     let world = four_nodes().deployed(r#"python,"annotations":{"bramble.devices":"gpio"}"#);
     assert_eq!(
-        crate::placement::workers::most_workers(world.state.function(&name("python")).unwrap()),
+        crate::placement::workers::max_workers(world.state.function(&name("python")).unwrap()),
         1
     );
 }
@@ -203,16 +203,18 @@ fn more_jobs_do_not_give_a_pupil_more_cores_and_the_fifth_is_refused() {
 
 /// Returns a class in which the jobs of `f0`, `f1` and so on have arrived a quarter of a second apart.
 fn rush(jobs: usize) -> Class {
-    let deploy = |world: World, at| world.deployed(&format!(r#"f{at},"image":"bramble/python""#));
+    let deploy = |world: World, index| world.deployed(&format!(r#"f{index},"image":"bramble/python""#));
     let class = Class::new((0..jobs).fold(four_nodes(), deploy));
-    (0..jobs).fold(class, |class, at| class.admit(&format!("f{at}"), None).ticks(1))
+    (0..jobs).fold(class, |class, index| {
+        class.admit(&format!("f{index}"), None).ticks(1)
+    })
 }
 
 #[test]
 fn later_jobs_in_a_burst_run_without_starting_workers() {
     let class = rush(30);
     assert_eq!(class.workers(), [1; 30]);
-    assert!((1..30).all(|at| class.replicas(&format!("f{at}")) == 1));
+    assert!((1..30).all(|index| class.replicas(&format!("f{index}")) == 1));
 }
 
 #[test]

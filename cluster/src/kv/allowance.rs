@@ -12,7 +12,7 @@ use crate::time::Moment;
 const BYTES_PER_SECOND: u64 = 4 << 10;
 
 /// How far ahead of the rate a function can write. This allows a burst of 4 MB.
-const AHEAD: Duration = Duration::from_secs(1024);
+const BURST_WINDOW: Duration = Duration::from_secs(1024);
 
 /// A write rate limit for each function. Writes above the rate become a debt that is paid off over time.
 #[derive(Debug, Default)]
@@ -25,7 +25,7 @@ impl Allowances {
     /// Returns how long `function` must wait before writing, or `None` if it can write now.
     pub fn wait(&self, function: &FunctionName, now: Moment) -> Option<Duration> {
         let debt = self.paid_off.get(function)?.since(now);
-        debt.checked_sub(AHEAD).filter(|wait| !wait.is_zero())
+        debt.checked_sub(BURST_WINDOW).filter(|wait| !wait.is_zero())
     }
 
     /// Records the writes made at `now`.

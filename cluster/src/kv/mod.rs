@@ -37,14 +37,14 @@ pub const MAX_KEY: usize = 200;
 pub const MAX_VALUE: usize = 64 << 10;
 
 /// The maximum size of one function's data, in bytes, including keys.
-pub const MAX_OF_FUNCTION: usize = 1 << 20;
+pub const MAX_FUNCTION_BYTES: usize = 1 << 20;
 
 /// The maximum size of the store, in bytes, after a plain [`crate::BackupAction::Restore`]. Writes are limited by
 /// [`crate::access::shares`].
 pub(crate) const MAX_RESTORED: usize = 8 << 20;
 
 /// The overhead charged per entry, so that empty values are limited too.
-const PER_ENTRY: usize = 64;
+const ENTRY_OVERHEAD: usize = 64;
 
 /// One function's stored data.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -67,7 +67,7 @@ impl Keys {
 
 /// Returns the size charged for an entry.
 fn size(key: &str, value: &Value) -> usize {
-    key.len() + value.0.len() + PER_ENTRY
+    key.len() + value.0.len() + ENTRY_OVERHEAD
 }
 
 /// The changes to one function's data.
@@ -82,7 +82,7 @@ pub struct KeyChanges {
 impl KeyChanges {
     /// Returns the size of these changes in the log, in bytes.
     fn bytes(&self) -> usize {
-        let deleted = |key: &str| key.len() + PER_ENTRY;
+        let deleted = |key: &str| key.len() + ENTRY_OVERHEAD;
         let values = self.values.iter();
         let bytes = values.map(|(key, value)| value.as_ref().map_or(deleted(key), |value| size(key, value)));
         bytes.sum()

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, error::Error, fmt, time::Duration};
 
 use api::{FunctionName, Message, ToMessage, message};
 
-use super::{Allowances, KeyChanges, Keys, MAX_OF_FUNCTION, Value, size};
+use super::{Allowances, KeyChanges, Keys, MAX_FUNCTION_BYTES, Value, size};
 use crate::{
     access::shares::{Exhausted, Resource, Usage},
     state::State,
@@ -28,7 +28,7 @@ pub struct Write {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Condition {
     /// The value has one of these tags, as `If-Match` lists them; `*` is any value.
-    Is(String),
+    Matches(String),
     /// There is no value.
     Absent,
 }
@@ -50,7 +50,7 @@ pub enum Refused {
     /// The condition does not hold.
     Changed,
     /// The value to add to is not an integer.
-    NoNumber,
+    NotAnInteger,
     /// The sum does not fit in 64 bits.
     TooLarge,
     /// The function has reached its storage limit.
@@ -58,7 +58,7 @@ pub enum Refused {
     /// The function's namespace has used up its share.
     Share(Exhausted),
     /// The function has written too much recently, and can write again after this delay.
-    TooOften(Duration),
+    RateLimited(Duration),
     /// The function was removed.
     Removed,
 }
@@ -70,7 +70,7 @@ impl ToMessage for Refused {
                 "kv.value-changed",
                 "the value has changed: read it again, then retry"
             ),
-            Self::NoNumber => message!(
+            Self::NotAnInteger => message!(
                 "kv.not-an-integer",
                 "cannot add to a value that is not an integer: replace it with an integer, or delete it to start from 0"
             ),
@@ -81,10 +81,10 @@ impl ToMessage for Refused {
             Self::Full => message!(
                 "kv.function-full",
                 "this would exceed the limit of {size} MB per function: delete keys that the function no longer needs",
-                size = MAX_OF_FUNCTION >> 20
+                size = MAX_FUNCTION_BYTES >> 20
             ),
             Self::Share(exhausted) => exhausted.message(),
-            Self::TooOften(wait) => message!(
+            Self::RateLimited(wait) => message!(
                 "kv.too-many-writes",
                 "this function writes so much that it would wear out the SD cards: wait {seconds} s, then write less data or write less often",
                 seconds = wait.as_secs() + 1
@@ -111,34 +111,34 @@ pub struct Plan {
     /// The changes for [`crate::KvAction::WriteKeys`], which may be empty.
     pub functions: BTreeMap<FunctionName, KeyChanges>,
     /// The response to each write once the changes are applied. For an addition, it contains the sum.
-    pub answers: Vec<Result<Option<i64>, Refused>>,
+    pub responses: Vec<Result<Option<i64>, Refused>>,
 }
 
 /// Computes the result of performing `writes` in order.
 pub fn plan(state: &State, allowances: &Allowances, writes: &[Write], now: Moment) -> Plan {
     let mut usage = Usage::of(state, Resource::KeyValue);
     let mut drafts = BTreeMap::new();
-    let answers = writes.iter().map(|write| {
+    let responses = writes.iter().map(|write| {
         let function = &write.function;
         if state.function(function).is_none() {
             return Err(Refused::Removed);
         }
         if let Some(wait) = allowances.wait(function, now) {
-            return Err(Refused::TooOften(wait));
+            return Err(Refused::RateLimited(wait));
         }
         let draft = drafts
             .entry(function)
             .or_insert_with(|| Draft::new(state.keys(function)));
-        draft.make(write, &mut usage)
+        draft.apply(write, &mut usage)
     });
-    let answers = answers.collect();
+    let responses = responses.collect();
     let functions = drafts
         .into_iter()
         .map(|(name, draft)| (name.clone(), draft.changes()));
     let functions = functions
         .filter(|(_, changes)| !changes.values.is_empty())
         .collect();
-    Plan { functions, answers }
+    Plan { functions, responses }
 }
 
 /// A function's data partway through a batch.
@@ -164,12 +164,12 @@ impl<'a> Draft<'a> {
         }
     }
 
-    fn make(&mut self, write: &'a Write, usage: &mut Usage) -> Result<Option<i64>, Refused> {
+    fn apply(&mut self, write: &'a Write, usage: &mut Usage) -> Result<Option<i64>, Refused> {
         let value = self.value(&write.key);
         let holds = match &write.condition {
             None => true,
             Some(Condition::Absent) => value.is_none(),
-            Some(Condition::Is(tags)) => value.is_some_and(|value| {
+            Some(Condition::Matches(tags)) => value.is_some_and(|value| {
                 let tag = value.tag();
                 tags.split(',')
                     .any(|listed| ["*", tag.as_str()].contains(&listed.trim()))
@@ -182,16 +182,18 @@ impl<'a> Draft<'a> {
             Change::Put(new) => (Some(new.clone()), None),
             Change::Delete => (None, None),
             Change::Add(number) => {
-                let before = value.map_or(Some(0), Value::number).ok_or(Refused::NoNumber)?;
+                let before = value
+                    .map_or(Some(0), Value::number)
+                    .ok_or(Refused::NotAnInteger)?;
                 let sum = before.checked_add(*number).ok_or(Refused::TooLarge)?;
                 (Some(Value::from(sum.to_string().as_bytes())), Some(sum))
             }
         };
         let bytes = |value: Option<&Value>| value.map_or(0, |value| size(&write.key, value));
         let (freed, taken) = (bytes(value), bytes(new.as_ref()));
-        let own = self.bytes - freed + taken;
+        let new_total = self.bytes - freed + taken;
         // A write that does not increase the size is always allowed.
-        if taken > freed && own > MAX_OF_FUNCTION {
+        if taken > freed && new_total > MAX_FUNCTION_BYTES {
             return Err(Refused::Full);
         }
         let namespace = write.function.namespace();
@@ -199,7 +201,7 @@ impl<'a> Draft<'a> {
         usage.check(namespace, growth).map_err(Refused::Share)?;
         usage.release(namespace, freed as u64);
         usage.add(namespace, taken as u64);
-        self.bytes = own;
+        self.bytes = new_total;
         self.written.insert(&write.key, new);
         Ok(sum)
     }

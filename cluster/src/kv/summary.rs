@@ -2,14 +2,14 @@
 
 use api::{FunctionName, v1};
 
-use super::{Keys, MAX_OF_FUNCTION, Value};
+use super::{Keys, MAX_FUNCTION_BYTES, Value};
 use crate::{
     access::shares::{Resource, Usage},
     state::State,
 };
 
 /// The length of a preview, in characters.
-const PREVIEW: usize = 120;
+const PREVIEW_CHARS: usize = 120;
 
 /// Summarises the data of `function`. Lists up to `limit` entries whose key or text contains `search`, ignoring case,
 /// after skipping `offset` matches.
@@ -32,7 +32,7 @@ pub fn summary(
     let room = Usage::of(state, Resource::KeyValue).room(function.namespace());
     v1::KvSummary {
         used_bytes,
-        limit_bytes: used_bytes.saturating_add(room).min(MAX_OF_FUNCTION as u64),
+        limit_bytes: used_bytes.saturating_add(room).min(MAX_FUNCTION_BYTES as u64),
         keys: keys.map_or(0, |keys| keys.values.len()),
         matches: matches.len(),
         entries: page.map(|(key, value)| preview(key, value)).collect(),
@@ -40,7 +40,7 @@ pub fn summary(
 }
 
 fn preview(key: &str, value: &Value) -> v1::KvPreview {
-    let shorten = |text: &str| match text.char_indices().nth(PREVIEW) {
+    let shorten = |text: &str| match text.char_indices().nth(PREVIEW_CHARS) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text.to_owned(),
     };
@@ -57,10 +57,13 @@ mod tests {
 
     #[test]
     fn a_preview_ends_between_characters_and_omits_binary_data() {
-        let of = |bytes: &[u8]| preview("key", &bytes.into()).preview;
-        let longest = "ä".repeat(PREVIEW);
-        assert_eq!(of(longest.as_bytes()), Some(longest.clone()));
-        assert_eq!(of(format!("{longest}ä").as_bytes()), Some(format!("{longest}…")));
-        assert_eq!(of(b"\x89PNG"), None);
+        let preview_of = |bytes: &[u8]| preview("key", &bytes.into()).preview;
+        let longest = "ä".repeat(PREVIEW_CHARS);
+        assert_eq!(preview_of(longest.as_bytes()), Some(longest.clone()));
+        assert_eq!(
+            preview_of(format!("{longest}ä").as_bytes()),
+            Some(format!("{longest}…"))
+        );
+        assert_eq!(preview_of(b"\x89PNG"), None);
     }
 }

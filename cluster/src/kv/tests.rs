@@ -34,16 +34,16 @@ fn world() -> World {
 }
 
 /// Performs `writes` as one batch, and returns the responses.
-fn make(world: &mut World, writes: &[Write]) -> Vec<Result<Option<i64>, Refused>> {
-    let Plan { functions, answers } = plan(&world.state, &Allowances::default(), writes, moment(0));
+fn apply_batch(world: &mut World, writes: &[Write]) -> Vec<Result<Option<i64>, Refused>> {
+    let Plan { functions, responses } = plan(&world.state, &Allowances::default(), writes, moment(0));
     if !functions.is_empty() {
         let outcome = world.apply(KvAction::WriteKeys { functions });
         assert!(matches!(outcome, Outcome::Applied(_)), "{outcome}");
     }
-    answers
+    responses
 }
 
-fn kept(world: &World, function: &str) -> BTreeMap<String, String> {
+fn stored(world: &World, function: &str) -> BTreeMap<String, String> {
     let keys = world.state.keys(&name(function));
     let values = keys.into_iter().flat_map(|keys| &keys.values);
     let text = |value: &Value| String::from_utf8(value.bytes().to_vec()).unwrap();
@@ -53,16 +53,16 @@ fn kept(world: &World, function: &str) -> BTreeMap<String, String> {
 #[test]
 fn each_function_has_its_own_keys_until_it_is_removed() {
     let mut world = world();
-    let answers = make(
+    let responses = apply_batch(
         &mut world,
         &[put("a", "x", "1"), put("b", "x", "2"), put("b", "y", "")],
     );
-    assert_eq!(answers, [Ok(None), Ok(None), Ok(None)]);
-    assert_eq!(kept(&world, "a"), [("x".to_owned(), "1".to_owned())].into());
+    assert_eq!(responses, [Ok(None), Ok(None), Ok(None)]);
+    assert_eq!(stored(&world, "a"), [("x".to_owned(), "1".to_owned())].into());
     let mut world = world.deployed("b");
-    assert_eq!(kept(&world, "b").len(), 2, "a redeployment keeps them");
+    assert_eq!(stored(&world, "b").len(), 2, "a redeployment keeps them");
     world.apply(FunctionAction::RemoveFunction { name: name("b") });
-    assert!(kept(&world.deployed("b"), "b").is_empty());
+    assert!(stored(&world.deployed("b"), "b").is_empty());
 }
 
 #[test]
@@ -73,17 +73,17 @@ fn a_condition_sees_earlier_writes_in_the_same_batch() {
         ..put("a", "x", "1")
     };
     assert_eq!(
-        make(&mut world, &[new(), new()]),
+        apply_batch(&mut world, &[new(), new()]),
         [Ok(None), Err(Refused::Changed)]
     );
     let tag = Value::from(b"1".as_slice()).tag();
     let as_read = |value: &str| Write {
-        condition: Some(Condition::Is(format!("\"other\", {tag}"))),
+        condition: Some(Condition::Matches(format!("\"other\", {tag}"))),
         ..put("a", "x", value)
     };
-    let answers = make(&mut world, &[as_read("2"), as_read("3")]);
-    assert_eq!(answers, [Ok(None), Err(Refused::Changed)]);
-    assert_eq!(kept(&world, "a")["x"], "2");
+    let responses = apply_batch(&mut world, &[as_read("2"), as_read("3")]);
+    assert_eq!(responses, [Ok(None), Err(Refused::Changed)]);
+    assert_eq!(stored(&world, "a")["x"], "2");
 }
 
 #[test]
@@ -99,19 +99,19 @@ fn adding_to_a_non_integer_or_overflowing_is_refused() {
     ];
     let expected = [
         Ok(None),
-        Err(Refused::NoNumber),
+        Err(Refused::NotAnInteger),
         Ok(None),
         Err(Refused::TooLarge),
         Ok(Some(-2)),
         Ok(Some(3)),
     ];
-    assert_eq!(make(&mut world, &writes), expected);
+    assert_eq!(apply_batch(&mut world, &writes), expected);
 }
 
 #[test]
 fn unchanged_values_are_not_written() {
     let mut world = world();
-    make(&mut world, &[put("a", "x", "1")]);
+    apply_batch(&mut world, &[put("a", "x", "1")]);
     let same = [
         put("a", "x", "2"),
         put("a", "x", "1"),
@@ -130,10 +130,10 @@ fn a_plan_is_refused_after_a_concurrent_write() {
         Action::Kv(KvAction::WriteKeys { functions })
     };
     let late = planned(&world);
-    make(&mut world, &[add("b", "x", 1)]);
+    apply_batch(&mut world, &[add("b", "x", 1)]);
     let stale = Outcome::Refused(Refusal::Stale(Stale::Function(name("b"))));
     assert_eq!(world.apply(late), stale);
-    assert!(kept(&world, "a").is_empty());
+    assert!(stored(&world, "a").is_empty());
     let late = planned(&world);
     world.apply(KvAction::DeleteKeys {
         name: name("b"),
@@ -151,11 +151,11 @@ fn only_the_function_that_writes_too_much_is_rate_limited() {
         let writes = [put(function, "x", &large)];
         let plan = plan(&state, &allowances, &writes, moment(ms));
         allowances.charge(&plan.functions, moment(ms));
-        plan.answers[0].clone()
+        plan.responses[0].clone()
     };
     let at_once = (0..100).take_while(|_| write_at(0, "a").is_ok()).count();
     assert_eq!(at_once, 64, "4 MB");
-    let Err(Refused::TooOften(wait)) = write_at(0, "a") else {
+    let Err(Refused::RateLimited(wait)) = write_at(0, "a") else {
         panic!("the write was not rate limited")
     };
     assert!(wait < Duration::from_secs(17), "{wait:?}");
@@ -170,7 +170,7 @@ fn frequent_counter_updates_are_not_rate_limited() {
     let mut world = world();
     for ms in (0..3_600_000).step_by(200) {
         let plan = plan(&world.state, &allowances, &[add("a", "visits", 20)], moment(ms));
-        assert!(plan.answers[0].is_ok(), "after {ms} ms");
+        assert!(plan.responses[0].is_ok(), "after {ms} ms");
         allowances.charge(&plan.functions, moment(ms));
         world.apply(KvAction::WriteKeys {
             functions: plan.functions,
@@ -185,9 +185,9 @@ fn writes() -> impl Strategy<Value = Vec<Write>> {
         1 => Just(Change::Delete),
         3 => any::<i8>().prop_map(|number| Change::Add(number.into())),
     ];
-    let one = (prop_oneof![Just("a"), Just("b")], 0..40_u8, change);
+    let single_write = (prop_oneof![Just("a"), Just("b")], 0..40_u8, change);
     proptest::collection::vec(
-        one.prop_map(|(function, key, change)| write(function, &key.to_string(), change)),
+        single_write.prop_map(|(function, key, change)| write(function, &key.to_string(), change)),
         0..120,
     )
 }
@@ -197,9 +197,9 @@ proptest! {
     fn no_function_ever_exceeds_its_storage_limit(writes in writes(), together in 1..50_usize) {
         let mut world = world();
         for writes in writes.chunks(together) {
-            make(&mut world, writes);
+            apply_batch(&mut world, writes);
             for keys in world.state.kv.values() {
-                prop_assert!(keys.bytes() <= MAX_OF_FUNCTION);
+                prop_assert!(keys.bytes() <= MAX_FUNCTION_BYTES);
             }
         }
     }
@@ -207,11 +207,11 @@ proptest! {
     #[test]
     fn batched_writes_have_the_same_results_as_individual_writes(writes in writes()) {
         let (mut gathered, mut single) = (world(), world());
-        let answers = make(&mut gathered, &writes);
-        let one_by_one: Vec<_> = writes.iter().flat_map(|write| make(&mut single, std::slice::from_ref(write))).collect();
-        prop_assert_eq!(answers, one_by_one);
+        let responses = apply_batch(&mut gathered, &writes);
+        let one_by_one: Vec<_> = writes.iter().flat_map(|write| apply_batch(&mut single, std::slice::from_ref(write))).collect();
+        prop_assert_eq!(responses, one_by_one);
         for function in ["a", "b"] {
-            prop_assert_eq!(kept(&gathered, function), kept(&single, function));
+            prop_assert_eq!(stored(&gathered, function), stored(&single, function));
         }
     }
 
@@ -222,17 +222,17 @@ proptest! {
         let mut world = world();
         for numbers in numbers.chunks(together) {
             let writes: Vec<_> = numbers.iter().map(|number| add("a", "x", (*number).into())).collect();
-            make(&mut world, &writes);
+            apply_batch(&mut world, &writes);
         }
         let sum: i64 = numbers.iter().map(|number| i64::from(*number)).sum();
-        prop_assert_eq!(&kept(&world, "a")["x"], &sum.to_string());
+        prop_assert_eq!(&stored(&world, "a")["x"], &sum.to_string());
     }
 }
 
 #[test]
 fn the_default_namespace_holds_eight_megabytes() {
-    const MAX_OF_ALL: usize = 8 << 20;
-    let functions = (0..=MAX_OF_ALL / MAX_OF_FUNCTION).map(|number| format!("f{number}"));
+    const MAX_TOTAL_BYTES: usize = 8 << 20;
+    let functions = (0..=MAX_TOTAL_BYTES / MAX_FUNCTION_BYTES).map(|number| format!("f{number}"));
     let functions: Vec<String> = functions.collect();
     let mut world = functions
         .iter()
@@ -240,20 +240,20 @@ fn the_default_namespace_holds_eight_megabytes() {
     let value = "x".repeat(MAX_VALUE);
     let mut last = Vec::new();
     for function in &functions {
-        let keys = 0..MAX_OF_FUNCTION / (MAX_VALUE + 100);
+        let keys = 0..MAX_FUNCTION_BYTES / (MAX_VALUE + 100);
         let writes: Vec<_> = keys.map(|key| put(function, &key.to_string(), &value)).collect();
-        last = make(&mut world, &writes);
+        last = apply_batch(&mut world, &writes);
     }
     let bytes: usize = world.state.kv.values().map(|keys| keys.bytes()).sum();
     assert!(
-        bytes <= MAX_OF_ALL
+        bytes <= MAX_TOTAL_BYTES
             && matches!(last.last(), Some(Err(Refused::Share(_))))
-            && bytes > MAX_OF_ALL - MAX_VALUE - 100,
+            && bytes > MAX_TOTAL_BYTES - MAX_VALUE - 100,
         "{bytes}"
     );
     world.apply(FunctionAction::RemoveFunction {
         name: name(&functions[0]),
     });
     let again = [put(functions.last().unwrap(), "again", &value)];
-    assert_eq!(make(&mut world, &again), [Ok(None)]);
+    assert_eq!(apply_batch(&mut world, &again), [Ok(None)]);
 }

@@ -128,27 +128,27 @@ impl<'a> Check<'a> {
         let namespace = name.namespace();
         let all = source::total_bytes(self.state, name) as u64;
         // The source code of the other functions in this namespace, with and without their earlier versions.
-        let (mut nearby, mut current) = (0, 0);
+        let (mut with_history, mut current) = (0, 0);
         for (_, function) in self
             .state
             .functions_in(namespace)
             .filter(|(other, _)| *other != name)
         {
-            nearby += function.source_bytes() as u64;
+            with_history += function.source_bytes() as u64;
             current += bytes(&function.source) as u64;
         }
         let function = self.state.function(name);
-        let used = nearby + function.map_or(0, |function| function.source_bytes()) as u64;
+        let used = with_history + function.map_or(0, |function| function.source_bytes()) as u64;
         let usage = self.usage(Resource::Source);
         usage.check(namespace, (current + new.bytes() as u64).saturating_sub(used))?;
 
         let room = usage.room(namespace);
         self.claim(Resource::Source, namespace, room.min(new.bytes() as u64));
-        let kept = function.map_or(0, |function| bytes(&retained_versions(new, function)));
-        let own = (kept + new.bytes()) as u64;
-        let fits = nearby + own <= used + room && all + own <= source::MAX_BYTES as u64;
+        let retained = function.map_or(0, |function| bytes(&retained_versions(new, function)));
+        let own = (retained + new.bytes()) as u64;
+        let fits = with_history + own <= used + room && all + own <= source::MAX_BYTES as u64;
         // `apply` will see the pending changes too, so the budget includes them.
-        let most = share(self.state, namespace, Resource::Source).max(used);
-        Ok((!fits).then_some(most.min(usage.used(namespace) + room)))
+        let limit = share(self.state, namespace, Resource::Source).max(used);
+        Ok((!fits).then_some(limit.min(usage.used(namespace) + room)))
     }
 }

@@ -11,8 +11,8 @@ use crate::{
     leader::memory::LeaderMemory,
     nodes::{
         Node, NodePhase,
-        autopilot::{ControllerCandidate, ControllerPreference, Membership, Patience},
-        power::{RETURN, has_successor},
+        autopilot::{ControllerCandidate, ControllerPreference, EligibilityTimers, Membership},
+        power::{BOOT_GRACE_PERIOD, has_successor},
     },
     state::{State, versions::Release},
     time::Moment,
@@ -25,7 +25,7 @@ pub fn candidates(
     state: &State,
     memory: &LeaderMemory,
     membership: &Membership,
-    patience: &mut Patience,
+    timers: &mut EligibilityTimers,
     now: Moment,
 ) -> Vec<ControllerCandidate> {
     let has_successor = has_successor(state);
@@ -38,11 +38,11 @@ pub fn candidates(
             (*id, is_down.then(|| silent_for(*id)))
         })
         .collect();
-    patience.look(membership, &silence, now);
+    timers.update(membership, &silence, now);
     let nodes = state.nodes().iter();
     nodes
         .map(|(id, node)| {
-            let candidate = candidate(*id, node, memory, patience, silent_for(*id), now);
+            let candidate = candidate(*id, node, memory, timers, silent_for(*id), now);
             if has_successor && node.is_leaving() {
                 ControllerCandidate {
                     preference: ControllerPreference::Excluded,
@@ -59,8 +59,8 @@ pub fn candidates(
 /// update, is expected to report soon and is not treated as absent.
 fn absence(id: NodeId, state: &State, memory: &LeaderMemory, leader: NodeId, now: Moment) -> Duration {
     let silence = memory.liveness.silence(id, now);
-    let is_updated = silence < RETURN && updates::order(state, id).is_some();
-    if is_updated || memory.may_start(id, leader, now) {
+    let is_updated = silence < BOOT_GRACE_PERIOD && updates::order(state, id).is_some();
+    if is_updated || memory.may_be_booting(id, leader, now) {
         Duration::ZERO
     } else {
         silence
@@ -71,7 +71,7 @@ fn candidate(
     id: NodeId,
     node: &Node,
     memory: &LeaderMemory,
-    patience: &Patience,
+    timers: &EligibilityTimers,
     silent_for: Duration,
     now: Moment,
 ) -> ControllerCandidate {
@@ -91,10 +91,15 @@ fn candidate(
         fsync_p99: fsync(|card| card.write_p99_us),
         preference: node.preference,
         // An old version that could not read the log cannot do so later either.
-        set_aside: patience.is_set_aside(id, now)
-            || patience.has_failed(id) && Release::of(&node.facts.version) < Release::V0_6,
-        returned: patience.has_just_returned(id, now) || vitals.is_none(),
-        fails: vitals.is_some_and(|vitals| vitals.problems.iter().any(|it| it.code == CONTROLLER_STOPPED)),
+        set_aside: timers.is_set_aside(id, now)
+            || timers.has_failed(id) && Release::of(&node.facts.version) < Release::V0_6,
+        returned: timers.has_just_returned(id, now) || vitals.is_none(),
+        is_failing: vitals.is_some_and(|vitals| {
+            vitals
+                .problems
+                .iter()
+                .any(|problem| problem.code == CONTROLLER_STOPPED)
+        }),
     }
 }
 
@@ -123,8 +128,8 @@ mod tests {
             caught_up: [].into(),
             leader: pi(1),
         };
-        let mut patience = Patience::default();
-        candidates(&world.state, memory, &membership, &mut patience, moment(now))
+        let mut timers = EligibilityTimers::default();
+        candidates(&world.state, memory, &membership, &mut timers, moment(now))
     }
 
     /// Returns the first node as a candidate.
@@ -133,7 +138,7 @@ mod tests {
     }
 
     /// Returns the only node as a candidate, `later` milliseconds after it last reported these sensors.
-    fn heard(sensors: Sensors, later: u64) -> ControllerCandidate {
+    fn candidate_after_report(sensors: Sensors, later: u64) -> ControllerCandidate {
         let world = bramble().nodes(1);
         let mut memory = LeaderMemory::new(&world.state, moment(0));
         let mut request = report(&world.state, 1);
@@ -211,22 +216,22 @@ mod tests {
             throttled: Some(true),
             ..Sensors::default()
         };
-        let weak = Sensors {
+        let under_voltage = Sensors {
             under_voltage: Some(true),
             ..Sensors::default()
         };
-        let well = Sensors {
+        let healthy = Sensors {
             throttled: Some(false),
             under_voltage: Some(false),
             ..Sensors::default()
         };
         let minutes = |minutes: u64| minutes * 60_000;
-        for sensors in [&throttled, &weak] {
-            assert!(heard(sensors.clone(), 0).throttled);
-            assert!(heard(sensors.clone(), minutes(9)).throttled);
-            assert!(!heard(sensors.clone(), minutes(11)).throttled);
+        for sensors in [&throttled, &under_voltage] {
+            assert!(candidate_after_report(sensors.clone(), 0).throttled);
+            assert!(candidate_after_report(sensors.clone(), minutes(9)).throttled);
+            assert!(!candidate_after_report(sensors.clone(), minutes(11)).throttled);
         }
-        assert!(!heard(well, 0).throttled);
+        assert!(!candidate_after_report(healthy, 0).throttled);
     }
 
     #[test]

@@ -22,7 +22,7 @@ use crate::{
 
 /// The time that a node has to hand over its work, which allows for large images on Wi-Fi. After that, it powers off
 /// regardless.
-const PATIENCE: Duration = Duration::from_secs(300);
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The leader's record of nodes that are handing over their work. A new leader restarts their timers.
 #[derive(Clone, Debug, Default)]
@@ -69,7 +69,7 @@ impl Departures {
             let since = *self.since.entry(id).or_insert(now);
             let waits = busy.contains(&id)
                 || (node.controller && (has_successor || others_go_first || apps_go_first));
-            if !waits || now.since(since) >= PATIENCE {
+            if !waits || now.since(since) >= HANDOVER_TIMEOUT {
                 due.push(id);
             }
         }
@@ -94,7 +94,7 @@ fn busy(state: &State, plan: &Plan) -> BTreeSet<NodeId> {
     let is_arriving = |replica: &&Arc<Replica>| {
         let node = state.node(replica.node);
         replica.phase == Phase::Starting
-            && node.is_some_and(|node| node.phase == NodePhase::Up && !node.is_emptied())
+            && node.is_some_and(|node| node.phase == NodePhase::Up && !node.is_evacuating())
     };
     let arriving = replicas().filter(is_arriving).map(|replica| &replica.function);
     let moving: BTreeSet<&FunctionName> = planned.flatten().chain(arriving).collect();
@@ -110,13 +110,13 @@ mod tests {
     use crate::testing::{World, bramble, moment, pi};
 
     /// Returns the nodes that are due to power off after `seconds` without any reports.
-    fn turn(world: &World, departures: &mut Departures, seconds: u64) -> Vec<NodeId> {
-        let (heard, now) = (Liveness::new(moment(0)), moment(seconds * 1000));
+    fn due_nodes(world: &World, departures: &mut Departures, seconds: u64) -> Vec<NodeId> {
+        let (liveness, now) = (Liveness::new(moment(0)), moment(seconds * 1000));
         let due = departures.decide(
             &world.state,
             &world.plan(),
             &AppReports::new(now),
-            &heard,
+            &liveness,
             pi(1),
             now,
         );
@@ -135,21 +135,25 @@ mod tests {
         let mut departures = Departures::default();
         let world = bramble().nodes(2).deployed("env").scaled("env", 2).settled();
         let world = world.ordered_off(&[2]);
-        assert_eq!(turn(&world, &mut departures, 0), [], "a replacement is planned");
+        assert_eq!(
+            due_nodes(&world, &mut departures, 0),
+            [],
+            "a replacement is planned"
+        );
         let world = world.planned();
         assert_eq!(
-            turn(&world, &mut departures, 1),
+            due_nodes(&world, &mut departures, 1),
             [],
             "the replacement is starting"
         );
         let world = world.reported(Phase::Ready).planned();
         assert_eq!(
-            turn(&world, &mut departures, 2),
+            due_nodes(&world, &mut departures, 2),
             [],
             "the old replica is draining"
         );
         let world = world.reported(Phase::Ready);
-        assert_eq!(turn(&world, &mut departures, 3), [pi(2)]);
+        assert_eq!(due_nodes(&world, &mut departures, 3), [pi(2)]);
         assert_eq!(world.spread("env"), [(1, 2)]);
     }
 
@@ -158,7 +162,7 @@ mod tests {
         let large = r#"env,"requests":{"memory":"64Mi"}"#;
         let world = bramble().node(1, 10).node(2, 500).deployed(large).settled();
         let world = world.ordered_off(&[2]);
-        assert_eq!(turn(&world, &mut Departures::default(), 0), [pi(2)]);
+        assert_eq!(due_nodes(&world, &mut Departures::default(), 0), [pi(2)]);
     }
 
     #[test]
@@ -167,24 +171,28 @@ mod tests {
         let world = bramble().nodes(3).deployed("env").scaled("env", 3).settled();
         let world = world.ordered_off(&[1, 2, 3]);
         assert_eq!(world.plan().actions, []);
-        assert_eq!(turn(&world, &mut departures, 0), [pi(2), pi(3)]);
+        assert_eq!(due_nodes(&world, &mut departures, 0), [pi(2), pi(3)]);
         let world = world.down(2).down(3);
         assert_eq!(world.plan().actions, []);
-        assert_eq!(turn(&world, &mut departures, 4), [], "the others may still be on");
-        assert_eq!(turn(&world, &mut departures, 5), [pi(1)]);
+        assert_eq!(
+            due_nodes(&world, &mut departures, 4),
+            [],
+            "the others may still be on"
+        );
+        assert_eq!(due_nodes(&world, &mut departures, 5), [pi(1)]);
     }
 
     #[test]
     fn a_controller_powers_off_once_it_is_demoted_or_after_five_minutes() {
         let mut departures = Departures::default();
         let world = bramble().nodes(2).ordered_off(&[1]);
-        assert_eq!(turn(&world, &mut departures, 0), []);
-        assert_eq!(turn(&world, &mut departures, 299), []);
-        assert_eq!(turn(&world, &mut departures, 300), [pi(1)]);
+        assert_eq!(due_nodes(&world, &mut departures, 0), []);
+        assert_eq!(due_nodes(&world, &mut departures, 299), []);
+        assert_eq!(due_nodes(&world, &mut departures, 300), [pi(1)]);
         let world = world.does(NodeAction::SetController {
             id: pi(1),
             controller: false,
         });
-        assert_eq!(turn(&world, &mut Departures::default(), 0), [pi(1)]);
+        assert_eq!(due_nodes(&world, &mut Departures::default(), 0), [pi(1)]);
     }
 }

@@ -16,21 +16,21 @@ use api::{
 };
 
 use crate::{
-    leader::rates::{Ended, Rates},
+    leader::rates::{FinishedCalls, Rates},
     nodes::{Node, NodePhase},
     state::State,
     time::Moment,
 };
 
 /// Time between two samples.
-const EVERY: Duration = Duration::from_secs(10);
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The number of samples in an hour.
-const KEPT: usize = 360;
+const MAX_SAMPLES: usize = 360;
 
 /// The maximum number of runs of equal samples in a copy, which keeps it to a few megabytes. That covers a whole hour
 /// of 100 busy functions and 10 nodes.
-const MOST_RUNS: usize = 40_000;
+const MAX_RUNS: usize = 40_000;
 
 /// The samples of one function or node, the newest last; `None` where nothing is known.
 type Series<T> = VecDeque<Option<T>>;
@@ -45,15 +45,15 @@ pub struct History {
     /// The number of intervals so far.
     intervals: u64,
     /// All functions together.
-    overall: (Ended, Series<FunctionSample>),
+    overall: (FinishedCalls, Series<FunctionSample>),
     /// Each function's samples, and its finished calls as of the last sample.
-    functions: BTreeMap<FunctionName, (Ended, Series<FunctionSample>)>,
+    functions: BTreeMap<FunctionName, (FinishedCalls, Series<FunctionSample>)>,
     nodes: BTreeMap<NodeId, Series<NodeSample>>,
 }
 
 impl History {
     /// Takes samples if they are due. `vitals` returns a node's last reported vitals.
-    pub(crate) fn look<'a>(
+    pub(crate) fn sample<'a>(
         &mut self,
         state: &State,
         rates: &Rates,
@@ -61,13 +61,17 @@ impl History {
         now: Moment,
     ) {
         let since = *self.since.get_or_insert(now);
-        let due = now.since(since).as_secs() / EVERY.as_secs();
+        let due = now.since(since).as_secs() / SAMPLE_INTERVAL.as_secs();
         if due == 0 {
             return;
         }
         // An interval that was not fully observed leaves a gap, and the next one starts now.
         let is_whole = !std::mem::take(&mut self.was_interrupted) && due == 1;
-        self.since = Some(if is_whole { since.after(EVERY) } else { now });
+        self.since = Some(if is_whole {
+            since.after(SAMPLE_INTERVAL)
+        } else {
+            now
+        });
         self.intervals = self.intervals.saturating_add(due);
         let (mut all_ready, mut all_wanted) = (0, 0_u32);
         // A school's closed classes have thousands of functions, and nothing to graph.
@@ -106,16 +110,18 @@ impl History {
     pub fn copy(&self, after: u64) -> Option<HistoryCopy> {
         // The receiver can be ahead only if this process has restarted.
         let after = if after > self.intervals { 0 } else { after };
-        let new = usize::try_from(self.intervals - after).unwrap_or(KEPT);
-        let most = MOST_RUNS / (1 + self.functions.len() + self.nodes.len());
+        let new = usize::try_from(self.intervals - after).unwrap_or(MAX_SAMPLES);
+        let max_runs = MAX_RUNS / (1 + self.functions.len() + self.nodes.len());
         let (functions, nodes) = (self.functions.iter(), self.nodes.iter());
-        let functions = functions.map(|(name, (_, series))| (name.clone(), runs(series, new, most)));
+        let functions = functions.map(|(name, (_, series))| (name.clone(), runs(series, new, max_runs)));
         (new > 0).then(|| HistoryCopy {
             after,
             until: self.intervals,
-            overall: runs(&self.overall.1, new, most),
+            overall: runs(&self.overall.1, new, max_runs),
             functions: functions.collect(),
-            nodes: nodes.map(|(id, series)| (*id, runs(series, new, most))).collect(),
+            nodes: nodes
+                .map(|(id, series)| (*id, runs(series, new, max_runs)))
+                .collect(),
         })
     }
 
@@ -139,17 +145,17 @@ impl History {
 
     /// Returns the last hour's samples for all functions combined.
     pub fn overall(&self) -> v1::History<FunctionSample> {
-        answer(Some(&self.overall.1))
+        to_response(Some(&self.overall.1))
     }
 
     /// Returns the last hour's samples for a function.
     pub fn function(&self, name: &FunctionName) -> v1::History<FunctionSample> {
-        answer(self.functions.get(name).map(|(_, series)| series))
+        to_response(self.functions.get(name).map(|(_, series)| series))
     }
 
     /// Returns the last hour's samples for a node.
     pub fn node(&self, id: NodeId) -> v1::History<NodeSample> {
-        answer(self.nodes.get(&id))
+        to_response(self.nodes.get(&id))
     }
 }
 
@@ -157,10 +163,10 @@ impl History {
 /// gap.
 fn push<T>(series: &mut Series<T>, due: u64, sample: Option<T>) {
     // Automatic growth would allocate more than the series can ever hold.
-    series.reserve_exact(KEPT - series.len());
-    let missed = (1..due).take(KEPT).map(|_| None);
+    series.reserve_exact(MAX_SAMPLES - series.len());
+    let missed = (1..due).take(MAX_SAMPLES).map(|_| None);
     for sample in missed.chain([sample]) {
-        if series.len() == KEPT {
+        if series.len() == MAX_SAMPLES {
             series.pop_front();
         }
         if sample.is_some() || !series.is_empty() {
@@ -170,10 +176,10 @@ fn push<T>(series: &mut Series<T>, due: u64, sample: Option<T>) {
 }
 
 /// Run-length encodes the last `new` samples, dropping the oldest if they need more than `max_runs` runs.
-fn runs<T: Copy + PartialEq>(series: &Series<T>, new: usize, most: usize) -> Runs<T> {
+fn runs<T: Copy + PartialEq>(series: &Series<T>, new: usize, max_runs: usize) -> Runs<T> {
     let mut runs = Runs::new();
     for sample in series.iter().rev().take(new) {
-        let is_full = runs.len() == most;
+        let is_full = runs.len() == max_runs;
         match runs.last_mut() {
             Some((times, last)) if last == sample => *times += 1,
             _ if is_full => break,
@@ -190,28 +196,28 @@ fn extend<T: Copy>(series: &mut Series<T>, new: u64, runs: Runs<T>) {
         series.clear();
     }
     for (times, sample) in runs {
-        (0..times).take(KEPT).for_each(|_| push(series, 1, sample));
+        (0..times).take(MAX_SAMPLES).for_each(|_| push(series, 1, sample));
     }
 }
 
-fn answer<T: Copy>(series: Option<&Series<T>>) -> v1::History<T> {
+fn to_response<T: Copy>(series: Option<&Series<T>>) -> v1::History<T> {
     v1::History {
-        every_seconds: EVERY.as_secs(),
+        every_seconds: SAMPLE_INTERVAL.as_secs(),
         samples: series.into_iter().flatten().copied().collect(),
     }
 }
 
-fn function_sample(ended: &Ended, ready: usize, wanted: u32) -> FunctionSample {
-    let per_second = |count: u64| count as f32 / EVERY.as_secs_f32();
-    let within = |part| {
-        let duration = quantile(&ended.durations, part)?;
+fn function_sample(ended: &FinishedCalls, ready: usize, wanted: u32) -> FunctionSample {
+    let per_second = |count: u64| count as f32 / SAMPLE_INTERVAL.as_secs_f32();
+    let quantile_ms = |fraction| {
+        let duration = quantile(&ended.durations, fraction)?;
         u16::try_from(duration.as_millis()).ok()
     };
     FunctionSample {
         rate: per_second(ended.all),
         error_rate: per_second(ended.failed),
-        median_ms: within(0.5),
-        p95_ms: within(0.95),
+        median_ms: quantile_ms(0.5),
+        p95_ms: quantile_ms(0.95),
         ready: count(ready),
         wanted: u16::try_from(wanted).unwrap_or(u16::MAX),
     }
@@ -354,7 +360,7 @@ mod tests {
         memory.pass(&world.state, pi(1), moment(1_000_000_000));
         let (_, function) = &memory.history.functions[&name("env")];
         let node = &memory.history.nodes[&pi(1)];
-        assert_eq!((function.len(), node.len()), (KEPT, KEPT));
+        assert_eq!((function.len(), node.len()), (MAX_SAMPLES, MAX_SAMPLES));
         let bytes = 100 * function.capacity() * size_of::<Option<FunctionSample>>()
             + 12 * node.capacity() * size_of::<Option<NodeSample>>();
         assert!(bytes < 900_000, "{bytes}");

@@ -11,10 +11,10 @@ use api::{
 use crate::{leader::memory::LeaderMemory, placement::Replica, state::State};
 
 /// The maximum time for which one request makes a board identify itself.
-pub const LONGEST_IDENTIFY: Duration = Duration::from_secs(3600);
+pub const MAX_IDENTIFY_DURATION: Duration = Duration::from_secs(3600);
 
 /// A lower rate, in calls per second, is treated as idle, because the last call was several seconds ago.
-const CALLS: f64 = 0.1;
+const MIN_WORKING_RATE: f64 = 0.1;
 
 /// The leader's local time.
 #[derive(Clone, Copy, Debug)]
@@ -58,31 +58,31 @@ pub fn add_light(orders: &mut Orders, state: &State, memory: &mut LeaderMemory, 
 
 /// Returns what the status light of `node` should show.
 pub fn light(state: &State, memory: &LeaderMemory, node: NodeId, now: Now) -> Light {
-    let mut its: Vec<&Replica> = state
+    let mut replicas: Vec<&Replica> = state
         .replicas_on(node)
         .map(|(_, replica)| replica)
         .filter(|replica| !replica.is_draining())
         .collect();
     // Sorted by function, so that the strips of all nodes look alike.
-    its.sort_by(|a, b| a.function.cmp(&b.function));
+    replicas.sort_by(|a, b| a.function.cmp(&b.function));
     // A job's calls are not spread over all replicas, so each of its workers counts as one call per second instead.
-    let ordinary: Vec<_> = its
+    let ordinary: Vec<_> = replicas
         .iter()
         .copied()
         .filter(|replica| !memory.jobs.crews.contains(&replica.function))
         .collect();
     let calls_per_second = calls_per_second(state, memory, &ordinary) + memory.jobs.workers_on(node) as f64;
-    let says = light_signal(state, memory, node, &its, calls_per_second, now.wall);
+    let signal = light_signal(state, memory, node, &replicas, calls_per_second, now.wall);
     Light {
         // A leader without followers is itself cut off.
         says: if memory.standstill {
-            says.max(LightSignal::CutOff)
+            signal.max(LightSignal::CutOff)
         } else {
-            says
+            signal
         },
         calls_per_second,
         brightness: state.lights().brightness_at(now.minute_of_day),
-        replicas: its
+        replicas: replicas
             .iter()
             .filter_map(|replica| {
                 Some(ReplicaLight {
@@ -109,11 +109,11 @@ fn light_signal(
     state: &State,
     memory: &LeaderMemory,
     node: NodeId,
-    its: &[&Replica],
+    replicas: &[&Replica],
     calls_per_second: f64,
     wall: Timestamp,
 ) -> LightSignal {
-    if identifies(state, node, wall) {
+    if is_identifying(state, node, wall) {
         return LightSignal::Identify;
     }
     if state.node(node).is_some_and(|node| node.power.is_some()) {
@@ -126,10 +126,10 @@ fn light_signal(
     if let Some(warning) = problems.iter().filter_map(|problem| problem.light).max() {
         return warning;
     }
-    if its.iter().any(|replica| replica.phase == Phase::Starting) {
+    if replicas.iter().any(|replica| replica.phase == Phase::Starting) {
         return LightSignal::Starting;
     }
-    match (state.leader() == Some(node), calls_per_second >= CALLS) {
+    match (state.leader() == Some(node), calls_per_second >= MIN_WORKING_RATE) {
         (true, true) => LightSignal::LeaderWorking,
         (true, false) => LightSignal::Leader,
         (false, true) => LightSignal::Working,
@@ -138,20 +138,23 @@ fn light_signal(
 }
 
 /// Whether a user asked `node` to identify itself. The time limit holds even if the clock has been set since.
-fn identifies(state: &State, node: NodeId, wall: Timestamp) -> bool {
+fn is_identifying(state: &State, node: NodeId, wall: Timestamp) -> bool {
     let until = state.identify_until(node);
-    until.is_some_and(|until| wall < until && until.since(wall) <= LONGEST_IDENTIFY)
+    until.is_some_and(|until| wall < until && until.since(wall) <= MAX_IDENTIFY_DURATION)
 }
 
 /// Estimates the calls per second that these replicas serve, assuming that a function's ready replicas take equal
 /// shares.
-fn calls_per_second(state: &State, memory: &LeaderMemory, its: &[&Replica]) -> f64 {
+fn calls_per_second(state: &State, memory: &LeaderMemory, replicas: &[&Replica]) -> f64 {
     let share = |replica: &&Replica| {
         let rate = memory.rates.rate(&replica.function);
         (rate > 0.0 && state.is_serving(replica))
             .then(|| rate / memory.serving.of(state, &replica.function).max(1) as f64)
     };
-    its.iter().filter_map(share).fold(0.0, |sum, share| sum + share)
+    replicas
+        .iter()
+        .filter_map(share)
+        .fold(0.0, |sum, share| sum + share)
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use api::{
 
 use crate::{
     Action, Observed, PlacementAction,
-    access::sessions::Uses,
+    access::sessions::SessionActivity,
     apps::{AppReports, place::Nodes},
     functions::{Function, images},
     jobs::Jobs,
@@ -31,17 +31,17 @@ use crate::{
         NodePhase,
         autopilot::Membership,
         liveness::Liveness,
-        power::{RETURN, overdue_order},
+        power::{BOOT_GRACE_PERIOD, overdue_order},
         reports::Reports,
     },
     placement::{
         FunctionPrecondition,
         autoscale::{Autoscaler, Load, decision},
         occupancy::{OccupancyRecord, occupancy},
-        plan::{Rebalancer, drain_unwelcome_guests, plan},
+        plan::{Rebalancer, drain_ineligible_guests, plan},
         sandboxes::pools,
         schedule::{Draft, Reason},
-        sleep::{Calls, Idle},
+        sleep::{Calls, IdleTracker},
         workers::Workers,
     },
     state::{
@@ -52,13 +52,13 @@ use crate::{
 };
 
 /// A leader with less uptime than this, in seconds, may have been switched on together with all other nodes.
-pub(crate) const JUST_ON_S: u64 = 120;
+pub(crate) const RECENT_BOOT_S: u64 = 120;
 
 /// The time between searches for data about removed nodes, functions and replicas.
-const SWEEP_EVERY: Duration = Duration::from_secs(1);
+const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long a call waits for idle functions to free memory before job workers are released.
-const BEFORE_WORKERS_YIELD: Duration = Duration::from_secs(1);
+const WORKER_YIELD_DELAY: Duration = Duration::from_secs(1);
 
 /// The leader's memory.
 #[derive(Clone, Debug)]
@@ -84,7 +84,7 @@ pub struct LeaderMemory {
     /// The latest reports about apps.
     pub apps: AppReports,
     autoscaler: Autoscaler,
-    idle: Idle,
+    idle: IdleTracker,
     /// The sandboxes that nodes should keep, and the revision for which they were chosen.
     pools: (Revision, Vec<Pool>),
     /// Since when calls have been waiting for each function.
@@ -94,8 +94,8 @@ pub struct LeaderMemory {
     rebalancer: Rebalancer,
     departures: Departures,
     /// When each portal session was last used.
-    pub sessions: Uses,
-    heard: BTreeMap<NodeId, Workload>,
+    pub sessions: SessionActivity,
+    workloads: BTreeMap<NodeId, Workload>,
     lights: BTreeMap<NodeId, Light>,
     pub(super) serving: lights::ServingCounts,
     /// When data about removed items was last dropped.
@@ -139,14 +139,14 @@ impl LeaderMemory {
             jobs: Jobs::new(state, now),
             apps: AppReports::new(now),
             autoscaler: Autoscaler::default(),
-            idle: Idle::default(),
+            idle: IdleTracker::default(),
             pools: (state.revision(), pools(state)),
             waiting_since: BTreeMap::new(),
             urgent: BTreeMap::new(),
             rebalancer: Rebalancer::default(),
             departures: Departures::default(),
-            sessions: Uses::new(now),
-            heard: BTreeMap::new(),
+            sessions: SessionActivity::new(now),
+            workloads: BTreeMap::new(),
             lights: BTreeMap::new(),
             serving: lights::ServingCounts::default(),
             swept: now,
@@ -162,7 +162,7 @@ impl LeaderMemory {
 
     /// Resets the memory after an election, except for counters and history.
     pub fn renew(&mut self, state: &State, now: Moment) {
-        let totals = self.totals.news(state);
+        let totals = self.totals.unsaved(state);
         self.history.interrupt();
         *self = Self {
             rates: std::mem::take(&mut self.rates),
@@ -184,7 +184,7 @@ impl LeaderMemory {
     pub(crate) fn record_report(&mut self, state: &State, from: NodeId, request: &SyncRequest, now: Moment) {
         let is_same_start = self.reports.incarnation(from) == Some(request.incarnation);
         let known = self
-            .heard
+            .workloads
             .remove(&from)
             .filter(|_| is_same_start)
             .unwrap_or_default();
@@ -197,7 +197,7 @@ impl LeaderMemory {
             },
             replicas: request.replicas.clone().unwrap_or_default(),
         };
-        self.heard.insert(from, workload);
+        self.workloads.insert(from, workload);
         self.reports.record(from, request, now);
         self.liveness.record_contact(from, now);
         self.totals.merge(state, &request.totals);
@@ -220,8 +220,8 @@ impl LeaderMemory {
             return Vec::new();
         }
         let vitals = |node: NodeId| self.reports.vitals(node);
-        self.history.look(state, &self.rates, vitals, now);
-        let mut actions = self.liveness.losses(state, now);
+        self.history.sample(state, &self.rates, vitals, now);
+        let mut actions = self.liveness.mark_down_actions(state, now);
         actions.extend(self.totals.due(state, now));
         self.forget_served(state);
         self.jobs.update(state, &self.reports, now);
@@ -234,7 +234,10 @@ impl LeaderMemory {
                 (name, since.unwrap_or(now))
             })
             .collect();
-        let records = self.heard.iter().map(|(id, heard)| (*id, &heard.occupancy));
+        let records = self
+            .workloads
+            .iter()
+            .map(|(id, workload)| (*id, &workload.occupancy));
         let observed = Observed {
             leader,
             waiting: self.waiting_since.clone(),
@@ -242,7 +245,7 @@ impl LeaderMemory {
             failed_cards: self.reports.failed_cards(),
             moving: self.rebalancer.moving().cloned(),
             occupancy: occupancy(state, &records.collect()),
-            all_start: self.all_start(now),
+            nodes_booting: self.is_newly_elected(now),
             workers: self.workers(),
         };
         let plan = plan(state, &observed);
@@ -251,15 +254,15 @@ impl LeaderMemory {
             let would_help = |node| {
                 state
                     .function(name)
-                    .is_some_and(|function| self.jobs.crews.are_in_the_way(state, node, &function.spec))
+                    .is_some_and(|function| self.jobs.crews.block_placement(state, node, &function.spec))
             };
-            now.since(*since) >= BEFORE_WORKERS_YIELD
+            now.since(*since) >= WORKER_YIELD_DELAY
                 && reasons.any(|(node, reason)| {
                     (reason.is_temporary() || *reason == Reason::ShortOfMemory) && would_help(*node)
                 })
         };
         if observed.waiting.iter().any(is_starved) {
-            self.jobs.crews.give_way(now);
+            self.jobs.crews.release_workers(now);
         }
         let liveness = &self.liveness;
         actions.extend(
@@ -284,7 +287,7 @@ impl LeaderMemory {
             );
             if self.pools.0 != state.revision() {
                 self.pools = (state.revision(), pools(state));
-                actions.extend(drain_unwelcome_guests(state));
+                actions.extend(drain_ineligible_guests(state));
             }
         }
         if is_due
@@ -309,7 +312,7 @@ impl LeaderMemory {
         actions.extend(plan.actions);
         // This visits every function that has been called, which would delay the starts.
         if is_due || observed.waiting.is_empty() {
-            actions.extend(self.failures.judge(state, now));
+            actions.extend(self.failures.evaluate(state, now));
         }
         let actions = actions.into_iter();
         actions.map(|action| with_preconditions(state, action)).collect()
@@ -327,9 +330,9 @@ impl LeaderMemory {
     /// Returns the replicas that jobs need.
     fn workers(&self) -> BTreeMap<FunctionName, Workers> {
         let with_busy = |(name, counts)| {
-            let counters = self.heard.values().flat_map(|heard| &heard.counters);
-            let its = counters.filter(|counters| counters.function == name);
-            let busy = its
+            let counters = self.workloads.values().flat_map(|workload| &workload.counters);
+            let matching = counters.filter(|counters| counters.function == name);
+            let busy = matching
                 .flat_map(|counters| counters.replicas.keys().copied())
                 .collect();
             (name, Workers { counts, busy })
@@ -338,25 +341,25 @@ impl LeaderMemory {
     }
 
     /// Whether this leader was only just elected, in which case other nodes may still be starting.
-    fn all_start(&self, now: Moment) -> bool {
-        now.since(self.reports.began) < RETURN
+    fn is_newly_elected(&self, now: Moment) -> bool {
+        now.since(self.reports.term_started) < BOOT_GRACE_PERIOD
     }
 
     /// Whether `node` may still be starting after a bramble-wide power cut. That is the case if `leader`, which owns
     /// this memory, has only just booted and has not heard from it yet.
-    pub(crate) fn may_start(&self, node: NodeId, leader: NodeId, now: Moment) -> bool {
+    pub(crate) fn may_be_booting(&self, node: NodeId, leader: NodeId, now: Moment) -> bool {
         // Machines report zero if their uptime is unknown.
-        let is_just_on = |vitals: &NodeVitals| (1..JUST_ON_S).contains(&vitals.uptime_s);
-        self.all_start(now)
+        let has_just_booted = |vitals: &NodeVitals| (1..RECENT_BOOT_S).contains(&vitals.uptime_s);
+        self.is_newly_elected(now)
             && self.reports.vitals(node).is_none()
-            && self.reports.vitals(leader).is_some_and(is_just_on)
+            && self.reports.vitals(leader).is_some_and(has_just_booted)
     }
 
     /// Adds what only the leader knows to the orders for the node `to`: invocation totals, image holders, the status
     /// light signal, urgent replicas, sandboxes, and a power order that can no longer be committed.
     pub fn complete(&mut self, orders: &mut Orders, state: &State, to: NodeId, now: lights::Now) {
         if !orders.brief && totals::are_sent_to(state, to) {
-            orders.totals = self.totals.news(state);
+            orders.totals = self.totals.unsaved(state);
         }
         orders.urgent = self.urgent.get(&to).cloned().unwrap_or_default();
         // These orders may contain a replica that no pass has seen yet.
@@ -378,13 +381,13 @@ impl LeaderMemory {
         let (nodes, functions) = self.sizes;
         self.sizes = (state.nodes().len(), state.functions().len());
         let has_changed = self.sizes.0 != nodes || self.sizes.1 < functions;
-        if !has_changed && now.since(self.swept) < SWEEP_EVERY {
+        if !has_changed && now.since(self.swept) < SWEEP_INTERVAL {
             return;
         }
         self.swept = now;
         let mut names = BTreeSet::new();
         self.has_name_clash = !state.nodes().values().all(|node| names.insert(&node.facts.name));
-        self.heard.retain(|id, _| state.node(*id).is_some());
+        self.workloads.retain(|id, _| state.node(*id).is_some());
         self.lights.retain(|id, _| state.node(*id).is_some());
         self.sticks_seen.retain(|id, _| state.node(*id).is_some());
         self.reports.forget_removed(state);
@@ -431,7 +434,7 @@ impl LeaderMemory {
 
     /// Returns the last report from `node` about `replica`.
     pub fn report(&self, node: NodeId, replica: ReplicaId) -> Option<&ReplicaReport> {
-        self.heard.get(&node)?.replicas.get(&replica)
+        self.workloads.get(&node)?.replicas.get(&replica)
     }
 
     /// Stops counting calls as waiting once their function has a serving replica. They are sent to that replica, and
@@ -442,7 +445,11 @@ impl LeaderMemory {
                 .replicas_of(name)
                 .any(|(_, replica)| state.is_serving(replica))
         };
-        for counters in self.heard.values_mut().flat_map(|heard| &mut heard.counters) {
+        for counters in self
+            .workloads
+            .values_mut()
+            .flat_map(|workload| &mut workload.counters)
+        {
             if counters.waiting > 0 && is_served(&counters.function) {
                 counters.waiting = 0;
             }
@@ -461,7 +468,7 @@ impl LeaderMemory {
     }
 
     /// Whether `node` has an urgent replica that it did not know about when it sent `request`.
-    pub fn has_urgent_news(&self, node: NodeId, request: &SyncRequest) -> bool {
+    pub fn has_new_urgent_replicas(&self, node: NodeId, request: &SyncRequest) -> bool {
         let both = self.urgent.get(&node).zip(request.urgent.as_ref());
         both.is_some_and(|(urgent, known)| !urgent.is_subset(known))
     }
@@ -469,18 +476,18 @@ impl LeaderMemory {
     /// Returns the current load of every active function, based on the reports of nodes that are up.
     fn loads(&self, state: &State) -> BTreeMap<FunctionName, Load> {
         let mut loads: BTreeMap<FunctionName, Load> = BTreeMap::new();
-        for (id, heard) in &self.heard {
+        for (id, workload) in &self.workloads {
             if state.node(*id).is_none_or(|node| node.phase == NodePhase::Down) {
                 continue;
             }
-            for counters in &heard.counters {
+            for counters in &workload.counters {
                 let load = loads.entry(counters.function.clone()).or_default();
                 let under_way = counters.in_flight.saturating_add(counters.waiting);
                 load.in_flight = load.in_flight.saturating_add(under_way);
             }
         }
         for (name, load) in &mut loads {
-            load.per_second = self.rates.lasting_rate(name);
+            load.per_second = self.rates.sustained_rate(name);
         }
         for (name, used) in usage::of_functions(state, self) {
             loads.entry(name).or_default().cpu = used.cpu;
@@ -498,14 +505,14 @@ impl LeaderMemory {
     /// Returns each function's calls, summed over all nodes.
     fn calls(&self, state: &State) -> BTreeMap<FunctionName, Calls> {
         let mut calls: BTreeMap<FunctionName, Calls> = BTreeMap::new();
-        for (id, heard) in &self.heard {
+        for (id, workload) in &self.workloads {
             let is_up = state.node(*id).is_some_and(|node| node.phase == NodePhase::Up);
-            for counters in &heard.counters {
+            for counters in &workload.counters {
                 let sum = calls.entry(counters.function.clone()).or_default();
                 sum.started = sum.started.saturating_add(counters.started);
                 let under_way = counters.in_flight.saturating_add(counters.waiting);
                 // The last report of a node that is down is out of date.
-                sum.under_way = sum.under_way.saturating_add(if is_up { under_way } else { 0 });
+                sum.in_flight = sum.in_flight.saturating_add(if is_up { under_way } else { 0 });
             }
         }
         calls
@@ -514,11 +521,11 @@ impl LeaderMemory {
     /// Returns the number of calls waiting for a replica of each function, on nodes that are up.
     pub fn waiting(&self, state: &State) -> BTreeMap<FunctionName, u32> {
         let mut waiting: BTreeMap<FunctionName, u32> = BTreeMap::new();
-        for (id, heard) in &self.heard {
+        for (id, workload) in &self.workloads {
             if state.node(*id).is_none_or(|node| node.phase == NodePhase::Down) {
                 continue;
             }
-            for counters in heard.counters.iter().filter(|counters| counters.waiting > 0) {
+            for counters in workload.counters.iter().filter(|counters| counters.waiting > 0) {
                 let sum = waiting.entry(counters.function.clone()).or_default();
                 *sum = sum.saturating_add(counters.waiting);
             }
@@ -528,12 +535,12 @@ impl LeaderMemory {
 
     /// Returns the finished calls to the function `name` by HTTP status, as counted by the running processes of all
     /// nodes.
-    pub fn ended_by_code(&self, name: &FunctionName, function: &Function) -> BTreeMap<u16, u64> {
+    pub fn finished_by_status(&self, name: &FunctionName, function: &Function) -> BTreeMap<u16, u64> {
         let mut by_code: BTreeMap<u16, u64> = BTreeMap::new();
-        let counters = self.heard.values().flat_map(|heard| &heard.counters);
-        let its =
+        let counters = self.workloads.values().flat_map(|workload| &workload.counters);
+        let is_match =
             |counters: &&FunctionCounters| counters.function == *name && counters.is_since(function.created);
-        for counters in counters.filter(its) {
+        for counters in counters.filter(is_match) {
             for (code, ended) in &counters.finished {
                 let sum = by_code.entry(*code).or_default();
                 *sum = sum.saturating_add(*ended);

@@ -18,11 +18,11 @@ use crate::{state::State, time::Moment};
 const WINDOW: Duration = Duration::from_secs(5);
 
 /// Time between two samples.
-const LOOK_EVERY: Duration = Duration::from_millis(900);
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(900);
 
 /// A function's finished calls.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Ended {
+pub(crate) struct FinishedCalls {
     /// The total number.
     pub(crate) all: u64,
     /// The number that failed.
@@ -31,49 +31,49 @@ pub(crate) struct Ended {
     pub(crate) durations: [u64; BUCKETS.len() + 1],
 }
 
-impl Ended {
+impl FinishedCalls {
     fn of(counters: &FunctionCounters) -> Self {
         let mut ended = Self {
             all: counters.ended(),
             failed: counters.failed(),
             ..Self::default()
         };
-        let each = ended.durations.iter_mut().zip(&counters.durations);
-        each.for_each(|(own, counted)| *own = *counted);
+        let buckets = ended.durations.iter_mut().zip(&counters.durations);
+        buckets.for_each(|(own, counted)| *own = *counted);
         ended
     }
 
     /// Combines each count with the corresponding one in `other`.
-    fn with(&self, other: &Self, combine: impl Fn(u64, u64) -> u64) -> Self {
+    fn zip_with(&self, other: &Self, combine: impl Fn(u64, u64) -> u64) -> Self {
         Self {
             all: combine(self.all, other.all),
             failed: combine(self.failed, other.failed),
-            durations: std::array::from_fn(|at| combine(self.durations[at], other.durations[at])),
+            durations: std::array::from_fn(|index| combine(self.durations[index], other.durations[index])),
         }
     }
 
     /// Returns the calls that have finished since `earlier`.
     pub(crate) fn since(&self, earlier: &Self) -> Self {
-        self.with(earlier, u64::saturating_sub)
+        self.zip_with(earlier, u64::saturating_sub)
     }
 }
 
 /// Finished calls, by function name and creation time.
-type Counted = BTreeMap<(FunctionName, Option<Timestamp>), Ended>;
+type CallCounts = BTreeMap<(FunctionName, Option<Timestamp>), FinishedCalls>;
 
 /// The calls that finished in the last few seconds.
 #[derive(Clone, Debug, Default)]
 pub struct Rates {
     /// The last report of each node: its time, the process that counted, and the counts.
-    heard: BTreeMap<NodeId, (Moment, u64, Counted)>,
+    last_reports: BTreeMap<NodeId, (Moment, u64, CallCounts)>,
     /// Calls that ended under this leader. The counters in a node's first report are excluded, because they may be
     /// old.
-    ended: BTreeMap<FunctionName, Ended>,
+    ended: BTreeMap<FunctionName, FinishedCalls>,
     /// The finished calls to all functions combined, including removed ones.
-    pub(crate) overall: Ended,
-    looks: VecDeque<(Moment, BTreeMap<FunctionName, u64>)>,
+    pub(crate) overall: FinishedCalls,
+    samples: VecDeque<(Moment, BTreeMap<FunctionName, u64>)>,
     /// The value of `overall` at each of the `samples`.
-    overall_looks: VecDeque<Ended>,
+    overall_samples: VecDeque<FinishedCalls>,
 }
 
 impl Rates {
@@ -86,11 +86,11 @@ impl Rates {
         now: Moment,
     ) {
         // Calls made during a long silence do not belong to the current rate.
-        let last = self.heard.remove(&node);
+        let last = self.last_reports.remove(&node);
         let last = last.filter(|(at, process, _)| *process == incarnation && now.since(*at) < WINDOW);
         let is_known = last.is_some();
-        let before = last.map_or_else(Counted::new, |(_, _, counted)| counted);
-        let mut counted = Counted::new();
+        let before = last.map_or_else(CallCounts::new, |(_, _, counted)| counted);
+        let mut counted = CallCounts::new();
         for counters in counters {
             let function = (counters.function.clone(), counters.created);
             // Before its update, a node may not have reported the function's creation time.
@@ -98,46 +98,50 @@ impl Rates {
             let last = last.or_else(|| before.get(&(counters.function.clone(), None)));
             let last = last.copied().unwrap_or_default();
             // A report that arrives out of order does not reduce the counts.
-            let now = Some(Ended::of(counters)).filter(|now| now.all >= last.all);
+            let now = Some(FinishedCalls::of(counters)).filter(|now| now.all >= last.all);
             let now = now.unwrap_or(last);
             if is_known {
                 let ended = self.ended.entry(counters.function.clone()).or_default();
                 let new = now.since(&last);
-                *ended = ended.with(&new, u64::saturating_add);
-                self.overall = self.overall.with(&new, u64::saturating_add);
+                *ended = ended.zip_with(&new, u64::saturating_add);
+                self.overall = self.overall.zip_with(&new, u64::saturating_add);
             }
             counted.insert(function, now);
         }
-        self.heard.insert(node, (now, incarnation, counted));
-        self.look(now);
+        self.last_reports.insert(node, (now, incarnation, counted));
+        self.sample(now);
     }
 
     /// Takes a sample if one is due.
-    fn look(&mut self, now: Moment) {
-        if let Some((last, _)) = self.looks.back()
-            && now.since(*last) < LOOK_EVERY
+    fn sample(&mut self, now: Moment) {
+        if let Some((last, _)) = self.samples.back()
+            && now.since(*last) < SAMPLE_INTERVAL
         {
             return;
         }
         let ended = self.ended.iter().map(|(name, ended)| (name.clone(), ended.all));
-        self.looks.push_back((now, ended.collect()));
-        self.overall_looks.push_back(self.overall);
+        self.samples.push_back((now, ended.collect()));
+        self.overall_samples.push_back(self.overall);
         // A sample as old as the window is kept for comparison.
-        while self.looks.get(1).is_some_and(|(at, _)| now.since(*at) >= WINDOW) {
-            self.looks.pop_front();
-            self.overall_looks.pop_front();
+        while self
+            .samples
+            .get(1)
+            .is_some_and(|(at, _)| now.since(*at) >= WINDOW)
+        {
+            self.samples.pop_front();
+            self.overall_samples.pop_front();
         }
     }
 
     /// Forgets nodes and functions that are no longer in the bramble.
     pub(crate) fn forget_removed(&mut self, state: &State) {
-        self.heard.retain(|node, _| state.node(*node).is_some());
+        self.last_reports.retain(|node, _| state.node(*node).is_some());
         self.ended
             .retain(|function, _| state.function(function).is_some());
     }
 
     /// Returns the calls to `function` that finished under this leader.
-    pub(crate) fn ended(&self, function: &FunctionName) -> Ended {
+    pub(crate) fn ended(&self, function: &FunctionName) -> FinishedCalls {
         self.ended.get(function).copied().unwrap_or_default()
     }
 
@@ -149,7 +153,10 @@ impl Rates {
         may_fail: impl Fn(&FunctionName) -> bool,
         now: Moment,
     ) -> Option<(u64, u64)> {
-        let (_, _, counted) = self.heard.get(&node).filter(|(at, ..)| now.since(*at) < WINDOW)?;
+        let (_, _, counted) = self
+            .last_reports
+            .get(&node)
+            .filter(|(at, ..)| now.since(*at) < WINDOW)?;
         let all = counted.values().map(|ended| ended.all);
         let failed = counted
             .iter()
@@ -163,29 +170,29 @@ impl Rates {
 
     /// Returns the estimated median duration of the recent calls to all functions, if there were any.
     pub fn median(&self) -> Option<Duration> {
-        let recent = self.overall_looks.back()?.since(self.overall_looks.front()?);
+        let recent = self.overall_samples.back()?.since(self.overall_samples.front()?);
         quantile(&recent.durations, 0.5)
     }
 
     /// Returns the recent rate of finished calls to `function`, per second. It is zero until there are two samples to
     /// compare.
     pub fn rate(&self, function: &FunctionName) -> f64 {
-        let (Some((first, before)), Some((last, after))) = (self.looks.front(), self.looks.back()) else {
+        let (Some((first, before)), Some((last, after))) = (self.samples.front(), self.samples.back()) else {
             return 0.0;
         };
         let seconds = last.since(*first).as_secs_f64();
         if seconds <= 0.0 {
             return 0.0;
         }
-        let ended = |look: &BTreeMap<_, _>| look.get(function).copied().unwrap_or_default();
+        let ended = |sample: &BTreeMap<_, _>| sample.get(function).copied().unwrap_or_default();
         ended(after).saturating_sub(ended(before)) as f64 / seconds
     }
 }
 
 impl Rates {
     /// Returns the rate averaged over the whole window, so that a short burst does not look like a high rate.
-    pub(crate) fn lasting_rate(&self, function: &FunctionName) -> f64 {
-        let (Some((first, _)), Some((last, _))) = (self.looks.front(), self.looks.back()) else {
+    pub(crate) fn sustained_rate(&self, function: &FunctionName) -> f64 {
+        let (Some((first, _)), Some((last, _))) = (self.samples.front(), self.samples.back()) else {
             return 0.0;
         };
         let seconds = last.since(*first).as_secs_f64();
@@ -275,9 +282,9 @@ mod tests {
     fn frequent_reports_store_few_samples() {
         let mut rates = Rates::default();
         (0..100_000).for_each(|ms| rates.record(node(1), 1, &[], at(ms)));
-        assert!(rates.looks.len() <= 8, "{}", rates.looks.len());
+        assert!(rates.samples.len() <= 8, "{}", rates.samples.len());
         rates.record(node(1), 1, &counted(7), at(100_000));
         rates.forget_removed(&State::default());
-        assert!(rates.heard.is_empty() && rates.ended.is_empty());
+        assert!(rates.last_reports.is_empty() && rates.ended.is_empty());
     }
 }

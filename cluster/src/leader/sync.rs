@@ -57,7 +57,7 @@ pub fn receive(
     }
     memory.sweep(state, now);
     // A new leader does not repeat earlier notices.
-    let was_heard = memory.reports.incarnation(from).is_some();
+    let has_reported = memory.reports.incarnation(from).is_some();
     let on_stick = memory.reports.updates_on_stick(from).to_vec();
     memory.record_report(state, from, request, now);
     let mut facts = Box::new(request.facts.clone());
@@ -94,7 +94,7 @@ pub fn receive(
         }));
     }
     actions.extend(phases(state, from, node, request));
-    if was_heard && memory.reports.updates_on_stick(from) != on_stick {
+    if has_reported && memory.reports.updates_on_stick(from) != on_stick {
         actions.extend(updates::note_stick(state, &memory.reports, from));
     }
     Ok(actions)
@@ -147,50 +147,51 @@ fn change(replica: &Replica, report: Option<&ReplicaReport>) -> Option<PhaseChan
 /// Returns the replicas that `node` should run.
 pub fn desired(state: &State, node: NodeId) -> BTreeMap<ReplicaId, DesiredReplica> {
     let allowed = state.node(node).map(|node| &node.devices_allowed);
-    let its = state
+    let replicas = state
         .replicas_on(node)
         .filter(|(_, replica)| !replica.is_draining());
-    its.filter_map(|(id, replica)| {
-        let function = state.function(&replica.function)?;
-        let mut spec = function.spec_of(replica.version)?.as_ref().clone();
-        if state.idle_limit(&spec).is_some() {
-            spec.let_sleep();
-        }
-        spec.raise_memory_limit();
-        match share(state, spec.name.namespace(), Resource::Logs) {
-            u64::MAX => spec.labels.remove(LOG_SHARE_LABEL),
-            share => spec.labels.insert(LOG_SHARE_LABEL.to_owned(), share.to_string()),
-        };
-        match Vec::from_iter(ports::hosts(state, spec.name.namespace())).join(",") {
-            hosts if hosts.is_empty() => spec.labels.remove(HOSTS_LABEL),
-            hosts => spec.labels.insert(HOSTS_LABEL.to_owned(), hosts),
-        };
-        let desired = DesiredReplica {
-            version: replica.version,
-            image: function.image_of(replica.version).cloned(),
-            secrets: versions(state, function, replica.version),
-            devices: allowed
-                .map(|allowed| spec.devices().both(allowed))
-                .unwrap_or_default(),
-            source: function.source_of(replica.version).map(|source| source.version),
-            egress: state.egress_of(function, replica.version),
-            spec,
-        };
-        Some((id, desired))
-    })
-    .collect()
+    replicas
+        .filter_map(|(id, replica)| {
+            let function = state.function(&replica.function)?;
+            let mut spec = function.spec_of(replica.version)?.as_ref().clone();
+            if state.idle_limit(&spec).is_some() {
+                spec.allow_sleep();
+            }
+            spec.raise_memory_limit();
+            match share(state, spec.name.namespace(), Resource::Logs) {
+                u64::MAX => spec.labels.remove(LOG_SHARE_LABEL),
+                share => spec.labels.insert(LOG_SHARE_LABEL.to_owned(), share.to_string()),
+            };
+            match Vec::from_iter(ports::hosts(state, spec.name.namespace())).join(",") {
+                hosts if hosts.is_empty() => spec.labels.remove(HOSTS_LABEL),
+                hosts => spec.labels.insert(HOSTS_LABEL.to_owned(), hosts),
+            };
+            let desired = DesiredReplica {
+                version: replica.version,
+                image: function.image_of(replica.version).cloned(),
+                secrets: versions(state, function, replica.version),
+                devices: allowed
+                    .map(|allowed| spec.devices().intersection(allowed))
+                    .unwrap_or_default(),
+                source: function.source_of(replica.version).map(|source| source.version),
+                egress: state.egress_of(function, replica.version),
+                spec,
+            };
+            Some((id, desired))
+        })
+        .collect()
 }
 
 /// Returns the response to `request` if anything changed for `from`. On `None`, which includes a node that is not
 /// admitted yet, the caller holds the request.
-pub fn answer(state: &State, from: NodeId, request: &SyncRequest) -> Option<Orders> {
+pub fn orders_if_changed(state: &State, from: NodeId, request: &SyncRequest) -> Option<Orders> {
     let orders = orders_now(state, from, request)?;
-    let news = orders.desired.is_some()
+    let has_changes = orders.desired.is_some()
         || orders.routes.is_some()
         || orders.route_changes.is_some()
         || orders.dissolved.is_some()
         || orders.power.is_some();
-    news.then_some(orders)
+    has_changes.then_some(orders)
 }
 
 /// Returns the response to `request` even if nothing has changed, or `None` if the node is not admitted yet. It omits
@@ -198,7 +199,7 @@ pub fn answer(state: &State, from: NodeId, request: &SyncRequest) -> Option<Orde
 /// leader knows.
 pub fn orders_now(state: &State, from: NodeId, request: &SyncRequest) -> Option<Orders> {
     let generation = state.generation(from)?;
-    let news = request.generation.is_none_or(|seen| seen < generation);
+    let is_outdated = request.generation.is_none_or(|seen| seen < generation);
     let rerouted = request.routes.is_none_or(|seen| seen < state.routes_revision());
     let known = request
         .routes
@@ -206,7 +207,7 @@ pub fn orders_now(state: &State, from: NodeId, request: &SyncRequest) -> Option<
     let route_changes = known.and_then(|known| route_changes(state, known));
     let mut orders = Orders {
         generation,
-        desired: news.then(|| desired(state, from)),
+        desired: is_outdated.then(|| desired(state, from)),
         routes: (rerouted && route_changes.is_none()).then(|| routes(state)),
         route_changes,
         light: Light::default(),

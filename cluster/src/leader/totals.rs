@@ -26,7 +26,7 @@ use crate::{
 
 /// The time between checkpoints while there are calls. A commit writes about 8 KB to an SD card, so even a bramble that
 /// is never idle writes only about 1 MB a day for this.
-pub const CHECKPOINT_EVERY: Duration = Duration::from_secs(600);
+pub const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(600);
 
 /// The number of nodes that get a copy of the newest totals, in addition to the controllers.
 const COPIES: usize = 32;
@@ -61,17 +61,17 @@ impl LiveTotals {
     }
 
     /// Merges the totals that another node has received.
-    pub fn merge(&mut self, state: &State, heard: &Totals) {
-        for (name, totals) in &heard.0 {
+    pub fn merge(&mut self, state: &State, received: &Totals) {
+        for (name, totals) in &received.0 {
             self.join(state, name, totals);
         }
     }
 
-    fn join(&mut self, state: &State, name: &FunctionName, heard: &FunctionTotals) {
+    fn join(&mut self, state: &State, name: &FunctionName, received: &FunctionTotals) {
         if let Some(function) = state.function(name)
-            && heard.is_since(function.created)
+            && received.is_since(function.created)
         {
-            self.of(name, function).join(heard);
+            self.totals_mut(name, function).merge(received);
         }
     }
 
@@ -82,14 +82,14 @@ impl LiveTotals {
                 && counted.is_since(function.created)
                 && counted.ended() > 0
             {
-                self.of(&counted.function, function)
+                self.totals_mut(&counted.function, function)
                     .observe(node, incarnation, counted.ended());
             }
         }
     }
 
     /// Returns the totals of `function`, resetting them if they belong to an earlier function with the same name.
-    fn of(&mut self, name: &FunctionName, function: &Function) -> &mut FunctionTotals {
+    fn totals_mut(&mut self, name: &FunctionName, function: &Function) -> &mut FunctionTotals {
         let created = Some(function.created);
         let totals = self.functions.entry(name.clone()).or_default();
         if totals.created != created {
@@ -109,13 +109,13 @@ impl LiveTotals {
         };
         let checkpoint = state.totals().get(name).map(Arc::as_ref);
         let known = self.functions.get(name).into_iter().chain(checkpoint);
-        let its = known.filter(|totals| totals.is_since(function.created));
-        its.map(FunctionTotals::total).max().unwrap_or(0)
+        let current = known.filter(|totals| totals.is_since(function.created));
+        current.map(FunctionTotals::total).max().unwrap_or(0)
     }
 
     /// Returns a checkpoint if [`CHECKPOINT_INTERVAL`] has passed and any totals have changed.
     pub fn due(&mut self, state: &State, now: Moment) -> Option<Action> {
-        if now.since(self.checkpointed) < CHECKPOINT_EVERY {
+        if now.since(self.checkpointed) < CHECKPOINT_INTERVAL {
             return None;
         }
         self.checkpointed = now;
@@ -124,12 +124,12 @@ impl LiveTotals {
 
     /// Returns a checkpoint of the changes since the one in `state`, for use before a planned shutdown.
     pub fn checkpoint(&self, state: &State) -> Option<Action> {
-        let Totals(totals) = self.news(state);
+        let Totals(totals) = self.unsaved(state);
         (!totals.is_empty()).then_some(Action::Leader(LeaderAction::CheckpointTotals { totals }))
     }
 
     /// Returns the totals that have changed since the checkpoint in `state`.
-    pub fn news(&self, state: &State) -> Totals {
+    pub fn unsaved(&self, state: &State) -> Totals {
         let is_new = |name: &FunctionName, totals: &FunctionTotals| {
             let function = state.function(name);
             function.is_some_and(|function| totals.is_since(function.created))

@@ -53,7 +53,7 @@ pub struct UsageTotals {
     /// The last reported CPU time of each replica. For a replica that was already running at its node's first report,
     /// it is `None` until it has been measured.
     replicas: BTreeMap<ReplicaId, Option<Duration>>,
-    heard: BTreeMap<NodeId, Moment>,
+    last_report: BTreeMap<NodeId, Moment>,
 }
 
 impl UsageTotals {
@@ -70,7 +70,7 @@ impl UsageTotals {
         reports: &BTreeMap<ReplicaId, ReplicaReport>,
         now: Moment,
     ) {
-        let last = self.heard.insert(node, now);
+        let last = self.last_report.insert(node, now);
         // It is unknown whether replicas ran during a longer silence.
         let seconds = last.map_or(Duration::ZERO, |last| now.since(last).min(SILENCE));
         for (id, report) in reports {
@@ -93,7 +93,7 @@ impl UsageTotals {
     pub(crate) fn forget_removed(&mut self, state: &State) {
         self.functions.retain(|name, _| state.function(name).is_some());
         self.replicas.retain(|id, _| state.replica(*id).is_some());
-        self.heard.retain(|node, _| state.node(*node).is_some());
+        self.last_report.retain(|node, _| state.node(*node).is_some());
     }
 }
 
@@ -108,7 +108,7 @@ mod tests {
     };
 
     /// Reports this CPU time for each replica on Pi 1. `None` means that it has not been measured yet.
-    fn hear(world: &World, memory: &mut LeaderMemory, second: u64, cpu_time_ms: Option<u64>) {
+    fn report_usage(world: &World, memory: &mut LeaderMemory, second: u64, cpu_time_ms: Option<u64>) {
         let mut request = report(&world.state, 1);
         for replica in request.replicas.iter_mut().flat_map(BTreeMap::values_mut) {
             replica.usage = cpu_time_ms.map(|cpu_time_ms| ReplicaUsage {
@@ -128,16 +128,16 @@ mod tests {
     fn usage_is_accumulated_from_the_start_of_the_leaders_term() {
         let world = bramble().nodes(1).deployed("env").settled();
         let mut memory = LeaderMemory::new(&world.state, moment(0));
-        hear(&world, &mut memory, 0, None);
-        hear(&world, &mut memory, 1, Some(90_000));
+        report_usage(&world, &mut memory, 0, None);
+        report_usage(&world, &mut memory, 1, Some(90_000));
         assert_eq!(used_ms(&memory), 0, "earlier usage is excluded");
-        hear(&world, &mut memory, 2, Some(90_500));
-        hear(&world, &mut memory, 3, Some(90_500));
+        report_usage(&world, &mut memory, 2, Some(90_500));
+        report_usage(&world, &mut memory, 3, Some(90_500));
         assert_eq!(used_ms(&memory), 500);
-        hear(&world, &mut memory, 4, Some(40));
+        report_usage(&world, &mut memory, 4, Some(40));
         assert_eq!(used_ms(&memory), 540, "it was restarted");
         let world = world.scaled("env", 2).settled();
-        hear(&world, &mut memory, 5, Some(40));
+        report_usage(&world, &mut memory, 5, Some(40));
         assert_eq!(used_ms(&memory), 580, "a new replica's start-up is included");
         let gigabyte_seconds = memory.usage.of(&name("env")).gigabyte_seconds;
         assert!((gigabyte_seconds - 0.3).abs() < 1e-9, "{gigabyte_seconds}");
@@ -147,7 +147,7 @@ mod tests {
     fn replicas_on_an_unreachable_node_have_no_known_usage() {
         let world = bramble().nodes(1).deployed("env").scaled("env", 2).settled();
         let mut memory = LeaderMemory::new(&world.state, moment(0));
-        hear(&world, &mut memory, 0, Some(0));
+        report_usage(&world, &mut memory, 0, Some(0));
         let both = Amounts {
             memory: Memory::from_bytes(100_000_000),
             cpu: Cpu::from_millis(400),

@@ -44,9 +44,9 @@ impl Change<'_> {
             .state
             .pupils(&code)
             .find(|(_, other)| other.name == pupil.name)
-            .map(|(its, _)| its.to_owned());
-        let returns = match same {
-            Some(its) if its != namespace || self.state.users.contains_key(&its) => {
+            .map(|(existing, _)| existing.to_owned());
+        let is_returning = match same {
+            Some(existing) if existing != namespace || self.state.users.contains_key(&existing) => {
                 return Err(Refusal::AlreadyJoined(pupil.name));
             }
             same => same.is_some(),
@@ -54,7 +54,7 @@ impl Change<'_> {
         if lesson.is_closed {
             return Err(Refusal::ClassClosed(lesson.title.clone()));
         }
-        if lesson.is_joining_closed && !returns {
+        if lesson.is_joining_closed && !is_returning {
             return Err(Refusal::JoiningClosed(lesson.title.clone()));
         }
         if self.state.users.contains_key(&namespace) {
@@ -67,7 +67,7 @@ impl Change<'_> {
             name = pupil.name,
             title = lesson.title
         );
-        if !returns {
+        if !is_returning {
             if self.state.namespace(&namespace).is_some() {
                 return Err(Refusal::NamespaceExists(namespace));
             }

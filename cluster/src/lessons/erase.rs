@@ -31,9 +31,12 @@ fn mentions(event: &Event, namespace: &str) -> bool {
         .filter(|word| !word.is_empty());
     let words = words.map(|word| word.trim_end_matches('.'));
     let is_mention = |(before, word): (&str, &str)| {
-        let is_function = |part: &str| part.split_once('.').is_some_and(|(_, its)| its == namespace);
-        let is_secret = word.split_once('/').is_some_and(|(its, _)| its == namespace);
-        let is_named = word == namespace && BEFORE_NAME.iter().any(|it| it.eq_ignore_ascii_case(before));
+        let is_function = |part: &str| part.split_once('.').is_some_and(|(_, owner)| owner == namespace);
+        let is_secret = word.split_once('/').is_some_and(|(owner, _)| owner == namespace);
+        let is_named = word == namespace
+            && BEFORE_NAME
+                .iter()
+                .any(|prefix| prefix.eq_ignore_ascii_case(before));
         is_named || is_secret || word.split('/').any(is_function)
     };
     event
@@ -77,14 +80,14 @@ impl Change<'_> {
     /// Removes a pupil's namespace, with everything that is in it or names it. A user with a password remains only if
     /// an admin has given them rights elsewhere.
     pub(crate) fn erase(&mut self, namespace: &str) {
-        let is_its = |function: &FunctionName| function.namespace() == namespace;
-        self.forget_joining(namespace);
+        let in_namespace = |function: &FunctionName| function.namespace() == namespace;
+        self.remove_join_events(namespace);
         // Nodes stop replicas that are missing from their orders. Draining ones would keep the name in the state.
         let replicas = self
             .state
             .replicas
             .iter()
-            .filter(|(_, replica)| is_its(&replica.function));
+            .filter(|(_, replica)| in_namespace(&replica.function));
         for id in replicas.map(|(id, _)| *id).collect::<Vec<_>>() {
             self.forget_replica(id);
         }
@@ -92,7 +95,7 @@ impl Change<'_> {
             .state
             .queue
             .calls()
-            .filter(|(_, call, _)| is_its(&call.function));
+            .filter(|(_, call, _)| in_namespace(&call.function));
         let calls: BTreeSet<u64> = calls.map(|(number, ..)| number).collect();
         self.settle_calls(&calls, BTreeMap::new());
         self.delete_namespace(namespace);
@@ -115,7 +118,7 @@ impl Change<'_> {
 
     /// Removes the join events of the pupil in `namespace`, but not those of a pupil with the same name in another
     /// class.
-    pub(crate) fn forget_joining(&mut self, namespace: &str) {
+    pub(crate) fn remove_join_events(&mut self, namespace: &str) {
         let Some(stored) = self.state.namespaces.get(namespace).map(Arc::clone) else {
             return;
         };
@@ -125,12 +128,12 @@ impl Change<'_> {
             .lesson_of(namespace)
             .map(|class| format!("{}.", class.title));
         self.state.activity.retain(|event| {
-            let Some((who, class)) = event.text.split_once(JOINED) else {
+            let Some((pupil_name, class)) = event.text.split_once(JOINED) else {
                 return true;
             };
             // The time identifies the first join event, even if the class has been renamed.
-            let is_first = event.time == stored.created && name.is_none_or(|name| name == who);
-            !is_first && (name, title.as_deref()) != (Some(who), Some(class))
+            let is_first = event.time == stored.created && name.is_none_or(|name| name == pupil_name);
+            !is_first && (name, title.as_deref()) != (Some(pupil_name), Some(class))
         });
     }
 }

@@ -56,7 +56,7 @@ impl Change<'_> {
         if self.state.pupils(code).any(is_taken) {
             return Err(Refusal::AlreadyJoined(name));
         }
-        self.forget_joining(namespace);
+        self.remove_join_events(namespace);
         self.with_pupil(namespace, |pupil| pupil.name = name);
         let text = message!("lessons.pupil-renamed", "A pupil in {title} was renamed.", title);
         self.record(None, None, text);

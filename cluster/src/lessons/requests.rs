@@ -33,7 +33,7 @@ pub struct Request {
 #[derive(Clone, Debug)]
 struct Entry {
     request: Request,
-    heard: Moment,
+    last_seen: Moment,
     is_refused: bool,
 }
 
@@ -52,11 +52,11 @@ pub struct Requests(BTreeMap<String, Entry>);
 
 impl Requests {
     /// Adds or renews a request. If the pupil has too many, the least recently renewed one is dropped.
-    pub fn ask(&mut self, state: &State, request: Request, now: Moment) -> Reply {
+    pub fn submit(&mut self, state: &State, request: Request, now: Moment) -> Reply {
         self.sweep(state, now);
         let id = SessionId::from_token(&format!("{} {}", request.namespace, request.device)).to_string();
         if let Some(entry) = self.0.get_mut(&id) {
-            entry.heard = now;
+            entry.last_seen = now;
             if !entry.is_refused {
                 return Reply::Wait;
             }
@@ -68,7 +68,7 @@ impl Requests {
             .iter()
             .filter(|(_, other)| other.request.namespace == request.namespace);
         if others.clone().count() >= MAX_PER_PUPIL
-            && let Some((oldest, _)) = others.min_by_key(|(_, other)| other.heard)
+            && let Some((oldest, _)) = others.min_by_key(|(_, other)| other.last_seen)
         {
             let oldest = oldest.clone();
             self.0.remove(&oldest);
@@ -77,7 +77,7 @@ impl Requests {
             id,
             Entry {
                 request,
-                heard: now,
+                last_seen: now,
                 is_refused: false,
             },
         );
@@ -131,14 +131,21 @@ impl Requests {
 
     /// Drops the requests that have expired, have been approved, or no longer need a decision.
     fn sweep(&mut self, state: &State, now: Moment) {
-        self.0.retain(|_, Entry { request, heard, .. }| {
-            let pupil = state
-                .pupil(&request.namespace)
-                .filter(|pupil| pupil.lesson == request.code);
-            let class = state.lessons().get(&request.code);
-            now.since(*heard) < EXPIRY
-                && pupil.is_some_and(|pupil| !pupil.devices.contains(&request.device))
-                && class.is_some_and(|class| class.is_private && !class.is_closed)
-        });
+        self.0.retain(
+            |_,
+             Entry {
+                 request,
+                 last_seen: heard,
+                 ..
+             }| {
+                let pupil = state
+                    .pupil(&request.namespace)
+                    .filter(|pupil| pupil.lesson == request.code);
+                let class = state.lessons().get(&request.code);
+                now.since(*heard) < EXPIRY
+                    && pupil.is_some_and(|pupil| !pupil.devices.contains(&request.device))
+                    && class.is_some_and(|class| class.is_private && !class.is_closed)
+            },
+        );
     }
 }

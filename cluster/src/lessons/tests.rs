@@ -190,5 +190,5 @@ fn autoscaling_leaves_enough_quota_to_wake_a_pupils_other_functions() {
         .deployed("quiz.zoe")
         .scaled("quiz.zoe", 0);
     let dice = world.state.function(&name("dice.zoe")).unwrap();
-    assert_eq!(world.state.most_replicas(&dice.spec, 1), 3);
+    assert_eq!(world.state.max_replicas(&dice.spec, 1), 3);
 }

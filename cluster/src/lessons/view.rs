@@ -25,7 +25,7 @@ pub fn all(state: &State) -> Vec<v1::Lesson> {
         tasks: lesson.tasks.clone(),
         pupils: state
             .pupils(code)
-            .map(|(namespace, its)| (namespace.to_owned(), pupil(its)))
+            .map(|(namespace, stored)| (namespace.to_owned(), pupil(stored)))
             .collect(),
     };
     lessons.into_iter().map(lesson).collect()

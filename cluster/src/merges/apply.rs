@@ -12,7 +12,7 @@ use crate::{
 
 impl Merge {
     /// Whether the merge still moves everything, drops nothing new, and overwrites nothing.
-    fn still_holds(&self, state: &State) -> bool {
+    fn is_still_valid(&self, state: &State) -> bool {
         let moves = |name: &FunctionName| self.functions.iter().any(|(old, _)| old == name);
         let is_possible = |(old, new): &(FunctionName, Option<FunctionName>)| {
             state.function(old).is_some_and(|function| match new {
@@ -43,7 +43,7 @@ impl Change<'_> {
         self.check_namespace(&merge.from)?;
         let source = self.state.pupil(&merge.from).cloned();
         let is_elsewhere = source.as_ref().is_some_and(|pupil| pupil.lesson != code);
-        if is_elsewhere || merge.from == merge.into || !merge.still_holds(self.state) {
+        if is_elsewhere || merge.from == merge.into || !merge.is_still_valid(self.state) {
             return Err(Refusal::MergeOutdated);
         }
         for (old, new) in &merge.functions {

@@ -31,7 +31,7 @@ pub fn all(state: &State) -> Vec<v1::Leftover> {
 /// Whether the namespace `name` holds the work of a pupil whose lesson has ended.
 pub fn is_leftover(state: &State, name: &str) -> bool {
     state.namespaces.get(name).is_some_and(|namespace| {
-        looks_like_a_pupils(namespace)
+        has_pupil_settings(namespace)
             && name != api::ids::DEFAULT_NAMESPACE
             && !is_in_use(state, name)
             && was_written_by_its_pupil(state, name)
@@ -40,7 +40,7 @@ pub fn is_leftover(state: &State, name: &str) -> bool {
 }
 
 /// Whether `namespace` has the settings that a lesson creates: all four quota limits, and no labels or annotations.
-pub(crate) fn looks_like_a_pupils(namespace: &Namespace) -> bool {
+pub(crate) fn has_pupil_settings(namespace: &Namespace) -> bool {
     let quota = &namespace.quota;
     namespace.pupil.is_none()
         && namespace.labels.is_empty()

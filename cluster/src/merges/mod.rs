@@ -113,15 +113,15 @@ fn moves(state: &State, from: &str, into: &str) -> Vec<(FunctionName, Option<Fun
                 let task = class.tasks.iter().find(|task| task.name() == old.name());
                 state.function(task?)
             });
-            let mut aside = || Some(named(&numbered(old.name(), &mut used)));
-            if is_spare(state, incoming, own, task) {
+            let mut numbered_name = || Some(named(&numbered(old.name(), &mut used)));
+            if is_redundant(state, incoming, own, task) {
                 new = None;
-            } else if is_spare(state, own, incoming, task) {
+            } else if is_redundant(state, own, incoming, task) {
                 moves.push((own.spec.name.clone(), None));
             } else if is_edited(state, incoming) && !is_edited(state, own) {
-                moves.push((own.spec.name.clone(), aside()));
+                moves.push((own.spec.name.clone(), numbered_name()));
             } else {
-                new = aside();
+                new = numbered_name();
             }
         }
         moves.push((old.clone(), new));
@@ -146,18 +146,23 @@ fn is_edited(state: &State, function: &Function) -> bool {
 
 /// Whether `copy` is untouched, and its code, files and settings all survive in `other` or in the `task`. A teacher may
 /// have changed it while helping the pupil.
-fn is_spare(state: &State, copy: &Function, other: &Function, task: Option<&Function>) -> bool {
-    let kept: Vec<_> = [other]
+fn is_redundant(state: &State, copy: &Function, other: &Function, task: Option<&Function>) -> bool {
+    let retained: Vec<_> = [other]
         .into_iter()
         .chain(task)
         .flat_map(Function::sources)
         .collect();
     let survives = copy.sources().all(|version| {
         // A copy of a task lacks the teacher's files.
-        let has_text = |(path, text)| kept.iter().any(|kept| kept.source.files.get(path) == Some(text));
+        let has_text = |(path, text)| {
+            retained
+                .iter()
+                .any(|retained| retained.source.files.get(path) == Some(text))
+        };
         let has_data = |(path, file)| {
-            kept.iter()
-                .any(|kept| kept.data_files().get(&path) == Some(&file))
+            retained
+                .iter()
+                .any(|retained| retained.data_files().get(&path) == Some(&file))
         };
         version.source.files.iter().all(has_text) && version.data_files().into_iter().all(has_data)
     });
@@ -176,5 +181,5 @@ fn has_settings_of(state: &State, copy: &Function, model: &Function) -> bool {
         spec.secrets.clear();
     }
     spec.name = copy.spec.name.clone();
-    *state.bounded(Arc::new(spec)) == *copy.spec
+    *state.with_memory_bounds(Arc::new(spec)) == *copy.spec
 }

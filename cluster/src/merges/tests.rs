@@ -76,7 +76,7 @@ fn work(world: &World) -> Vec<String> {
     let describe = |(name, function): (&FunctionName, &Arc<Function>)| {
         let texts: Vec<_> = function
             .sources()
-            .map(|it| it.source.files["handler.py"].clone())
+            .map(|version| version.source.files["handler.py"].clone())
             .collect();
         format!("{name}: {}", texts.join(", "))
     };
@@ -232,8 +232,13 @@ fn only_pupils_work_counts_as_left_over_even_without_events() {
     }
     world = saved(world.namespace("tools", limited()), "admin", "f.tools", "code");
     world = saved(world, "vera", "f.shared", "hers");
-    let listed =
-        |world: &World| Vec::from_iter(leftovers::all(&world.state).into_iter().map(|it| it.namespace));
+    let listed = |world: &World| {
+        Vec::from_iter(
+            leftovers::all(&world.state)
+                .into_iter()
+                .map(|leftover| leftover.namespace),
+        )
+    };
     assert_eq!(listed(&world), [""; 0]);
 
     let end = LessonAction::EndLesson {

@@ -14,7 +14,7 @@ use crate::{
 };
 
 /// The highest number in an automatic name. A device that claims every name must not cause endless writes.
-const LAST_NUMBER: u32 = 30;
+const MAX_NUMBER: u32 = 30;
 
 /// The longest label of a host name.
 const MAX_LENGTH: usize = 63;
@@ -54,10 +54,10 @@ fn next_name(state: &State, report: &NameReport) -> Option<LocalName> {
         let stem = &report.card[..report.card.len().min(MAX_LENGTH - suffix.len())];
         format!("{stem}{suffix}")
     };
-    let first = (2..=LAST_NUMBER)
+    let first = (2..=MAX_NUMBER)
         .find(|number| numbered(*number) == taken)
         .map_or(2, |number| number + 1);
-    let name = (first..=LAST_NUMBER)
+    let name = (first..=MAX_NUMBER)
         .map(numbered)
         .find(|name| !is_node_name(state, name))?;
     Some(LocalName {

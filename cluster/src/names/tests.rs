@@ -94,7 +94,7 @@ fn an_admin_can_choose_a_free_valid_name_once_every_node_is_updated() {
     ] {
         let result = chosen_name(state, typed);
         assert!(
-            matches!(&result, Err(RenameError::Conflict(why)) if why.contains(expected)),
+            matches!(&result, Err(RenameError::Conflict(reason)) if reason.contains(expected)),
             "{result:?}"
         );
     }

@@ -53,7 +53,7 @@ pub enum NodeAction {
         /// The function that the event is about. Earlier releases record the event without it.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         function: Option<FunctionName>,
-        /// A sentence, such as which node was rejected and why.
+        /// The event's text, such as which node was rejected and why.
         #[serde(flatten, with = "i18n::text")]
         text: Message,
     },

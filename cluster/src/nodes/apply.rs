@@ -152,7 +152,7 @@ impl Change<'_> {
         if let Some(name) = &node.given_name {
             facts.name.clone_from(name);
         }
-        let placing = |f: &NodeFacts| {
+        let placement_facts = |f: &NodeFacts| {
             (
                 f.memory,
                 f.cpu,
@@ -162,7 +162,7 @@ impl Change<'_> {
                 f.devices.clone(),
             )
         };
-        if placing(&node.facts) != placing(&facts) {
+        if placement_facts(&node.facts) != placement_facts(&facts) {
             node.epoch = self.revision;
         }
         let moved = node.facts.address != facts.address;
@@ -218,8 +218,8 @@ impl Change<'_> {
     }
 
     fn forget_phases(&mut self, node: NodeId) {
-        let its: Vec<_> = self.state.replicas_on(node).map(|(id, _)| id).collect();
-        for id in its {
+        let replicas: Vec<_> = self.state.replicas_on(node).map(|(id, _)| id).collect();
+        for id in replicas {
             let Some(replica) = self
                 .state
                 .replicas
@@ -242,7 +242,7 @@ impl Change<'_> {
     pub(crate) fn cordon(&mut self, id: NodeId, cordoned: bool) -> Result<(), Refusal> {
         let revision = self.revision;
         let node = self.node(id)?;
-        if node.cordoned == cordoned && (cordoned || !node.is_emptied()) {
+        if node.cordoned == cordoned && (cordoned || !node.is_evacuating()) {
             return Ok(());
         }
         let name = node.facts.name.clone();
@@ -272,24 +272,24 @@ impl Change<'_> {
     /// cordoned, which of its devices functions may use, and the apps on its USB disks.
     pub(crate) fn replace_node(&mut self, id: NodeId, old: NodeId) -> Result<(), Refusal> {
         self.node(id)?;
-        let was = self.node(old)?.clone();
-        if id == old || was.phase == NodePhase::Up {
-            return Err(Refusal::StillThere(was.facts.name));
+        let old_node = self.node(old)?.clone();
+        if id == old || old_node.phase == NodePhase::Up {
+            return Err(Refusal::StillThere(old_node.facts.name));
         }
         self.hand_over_disks(old, id);
         self.delete_node(old);
         let revision = self.revision;
         let node = self.node(id)?;
-        node.facts.name.clone_from(&was.facts.name);
-        node.given_name = Some(was.facts.name.clone());
-        node.preference = was.preference;
-        node.cordoned |= was.cordoned;
-        node.devices_allowed = was.devices_allowed;
+        node.facts.name.clone_from(&old_node.facts.name);
+        node.given_name = Some(old_node.facts.name.clone());
+        node.preference = old_node.preference;
+        node.cordoned |= old_node.cordoned;
+        node.devices_allowed = old_node.devices_allowed;
         node.epoch = revision;
         let text = message!(
             "nodes.replaced",
             "{name} rejoined with a new SD card.",
-            name = was.facts.name
+            name = old_node.facts.name
         );
         self.record(None, Some(id), text);
         Ok(())
@@ -314,8 +314,8 @@ impl Change<'_> {
         if self.state.leader == Some(id) {
             self.state.leader = None;
         }
-        let its: Vec<_> = self.state.replicas_on(id).map(|(id, _)| id).collect();
-        for id in its {
+        let replicas: Vec<_> = self.state.replicas_on(id).map(|(id, _)| id).collect();
+        for id in replicas {
             self.forget_replica(id);
         }
         self.routes_changed();

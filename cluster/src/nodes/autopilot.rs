@@ -32,20 +32,20 @@ use api::{Memory, NodeId};
 use serde::{Deserialize, Serialize};
 
 pub use progress::{Position, Progress};
-pub use timers::{LEARNING, Patience};
+pub use timers::{EligibilityTimers, LEARNER_TIMEOUT};
 
-use choice::{choose, copy_keeper, fitting_now, make_odd};
+use choice::{choose, make_odd, standby_learner, target_count};
 
 /// The silence after which a controller is replaced or the voters shrink. It is longer than a node needs to report
 /// again after a ten-second network or process outage, and short enough to finish before the next node is unplugged
 /// half a minute later.
-pub const GONE: Duration = Duration::from_secs(16);
+pub const ABSENCE_TIMEOUT: Duration = Duration::from_secs(16);
 
 /// The silence of a voter after which the voters shrink temporarily, if its replacement is not ready.
-const OVERDUE: Duration = Duration::from_secs(22);
+const SHRINK_TIMEOUT: Duration = Duration::from_secs(22);
 
 /// Uptime beyond this does not improve a node's rank.
-const STEADY: Duration = Duration::from_secs(600);
+const STABLE_UPTIME: Duration = Duration::from_secs(600);
 
 /// A card whose median time for small writes exceeds this slows down every change.
 pub const SLOW_CARD: Duration = Duration::from_millis(50);
@@ -54,13 +54,13 @@ pub const SLOW_CARD: Duration = Duration::from_millis(50);
 pub const STALLING_CARD: Duration = Duration::from_millis(200);
 
 /// Cards that finish 99 of 100 small writes within this time rank equally.
-const SWIFT_CARD: Duration = Duration::from_micros(12_500);
+const FAST_CARD: Duration = Duration::from_micros(12_500);
 
 /// The write latency assumed for a card without measurements.
-const ORDINARY_CARD: Duration = Duration::from_millis(50);
+const AVERAGE_CARD: Duration = Duration::from_millis(50);
 
 /// The preferred amount of memory for a controller.
-const ROOMY: Memory = Memory::from_mib(1500);
+const PREFERRED_MEMORY: Memory = Memory::from_mib(1500);
 
 /// A user's preference for a node as a controller.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -128,7 +128,7 @@ pub struct ControllerCandidate {
     /// and may already be gone.
     pub returned: bool,
     /// Whether its controller should be running but is not, for example because its card is full.
-    pub fails: bool,
+    pub is_failing: bool,
     /// The user's preference.
     pub preference: ControllerPreference,
 }
@@ -140,11 +140,11 @@ impl ControllerCandidate {
             && self.preference != ControllerPreference::Excluded
             && !self.set_aside
             && !self.returned
-            && !self.fails
+            && !self.is_failing
     }
 
     fn is_gone(&self) -> bool {
-        !self.up && self.silent_for >= GONE
+        !self.up && self.silent_for >= ABSENCE_TIMEOUT
     }
 
     pub(crate) fn has_slow_card(&self) -> bool {
@@ -155,8 +155,8 @@ impl ControllerCandidate {
     /// Returns a coarse class of write latency: 0 up to 12.5 ms, plus one per doubling. Cards of the same model
     /// usually share a class. An unmeasured card is treated as average.
     fn card_class(&self) -> u32 {
-        let fsync = self.fsync_p99.or(self.fsync_p50).unwrap_or(ORDINARY_CARD);
-        let times = fsync.as_micros().div_ceil(SWIFT_CARD.as_micros());
+        let fsync = self.fsync_p99.or(self.fsync_p50).unwrap_or(AVERAGE_CARD);
+        let times = fsync.as_micros().div_ceil(FAST_CARD.as_micros());
         u128::BITS - times.saturating_sub(1).leading_zeros()
     }
 
@@ -168,8 +168,8 @@ impl ControllerCandidate {
             self.wired == Some(false),
             self.has_slow_card(),
             self.card_class(),
-            self.memory < ROOMY,
-            Reverse(self.up_for.min(STEADY).as_secs() / 60),
+            self.memory < PREFERRED_MEMORY,
+            Reverse(self.up_for.min(STABLE_UPTIME).as_secs() / 60),
             Reverse(self.memory),
             self.id,
         )
@@ -203,8 +203,9 @@ impl Membership {
 
     /// Whether `nodes` can elect a leader, which means that every quorum includes one of them.
     pub fn is_majority(&self, nodes: &BTreeSet<NodeId>) -> bool {
-        let half = |voters: &BTreeSet<NodeId>| nodes.intersection(voters).count() * 2 > voters.len();
-        half(&self.voters) && self.voters_before.as_ref().is_none_or(half)
+        let is_majority_of =
+            |voters: &BTreeSet<NodeId>| nodes.intersection(voters).count() * 2 > voters.len();
+        is_majority_of(&self.voters) && self.voters_before.as_ref().is_none_or(is_majority_of)
     }
 }
 
@@ -224,7 +225,7 @@ pub enum MembershipStep {
 }
 
 /// Returns the default number of controllers for this many nodes.
-pub const fn fitting(nodes: usize) -> usize {
+pub const fn controller_count_for(nodes: usize) -> usize {
     match nodes {
         0..=2 => 1,
         3..=8 => 3,
@@ -251,10 +252,10 @@ pub fn step(
         };
     }
     let wanted = wanted
-        .map_or_else(|| fitting_now(candidates, membership), usize::from)
+        .map_or_else(|| target_count(candidates, membership), usize::from)
         .max(1);
     let target = choose(candidates, membership, wanted);
-    let copy = copy_keeper(candidates, membership, &target);
+    let copy = standby_learner(candidates, membership, &target);
 
     // Remove learners that are not to become voters.
     let mut learners = membership.learners.iter();
@@ -304,13 +305,13 @@ fn until_caught_up(
     target: &BTreeSet<NodeId>,
 ) -> MembershipStep {
     let voters = &membership.voters;
-    let its = || {
+    let voting = || {
         candidates
             .iter()
             .filter(|candidate| voters.contains(&candidate.id))
     };
-    let is_overdue = its().any(|voter| !voter.up && voter.silent_for >= OVERDUE);
-    let up: BTreeSet<NodeId> = its().filter(|voter| voter.up).map(|voter| voter.id).collect();
+    let is_overdue = voting().any(|voter| !voter.up && voter.silent_for >= SHRINK_TIMEOUT);
+    let up: BTreeSet<NodeId> = voting().filter(|voter| voter.up).map(|voter| voter.id).collect();
     let is_majority = |count: usize| count * 2 > voters.len();
     let mut rest: BTreeSet<NodeId> = up.intersection(target).copied().collect();
     if !is_overdue

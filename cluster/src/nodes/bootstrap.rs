@@ -45,7 +45,7 @@ use seen::Seen;
 
 /// The maximum number of remembered candidates and members, which is twice the largest tested bramble. Forged ones
 /// beyond that are ignored.
-pub const MAX_IN_SIGHT: usize = 256;
+pub const MAX_SEEN_NODES: usize = 256;
 
 /// The next step.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -82,7 +82,7 @@ pub struct Decision {
 
 /// The result of a join request. There is no variant for admission, because that ends this phase.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum JoinResult {
     /// The peer is also a candidate, with the same key or also without one, and has not founded a bramble yet.
     NotYet,
     /// We are on the list of nodes that a user can admit, and the connection stays open. If it closes without
@@ -176,7 +176,7 @@ impl Bootstrap {
     }
 
     /// Records a newly discovered node, or a changed announcement.
-    pub fn sighted(&mut self, sighting: &Sighting, now: Moment) {
+    pub fn record_sighting(&mut self, sighting: &Sighting, now: Moment) {
         let node = sighting.announcement.node;
         if node == self.me {
             return;
@@ -186,7 +186,7 @@ impl Bootstrap {
         self.expects_others |= self.key.is_none() || key == self.key;
         if let Some(seen) = self.seen.get_mut(&node) {
             seen.record_announcement(standing, &sighting.addresses, now);
-        } else if self.seen.len() < MAX_IN_SIGHT || self.evict_unverified() {
+        } else if self.seen.len() < MAX_SEEN_NODES || self.evict_unverified() {
             let seen = Seen::new(standing, sighting.addresses.clone(), now);
             self.seen.insert(node, seen);
         }
@@ -200,7 +200,7 @@ impl Bootstrap {
     /// Records a join request from a candidate that proved it has our key, or that is keyless like us. `sighting`
     /// holds its announcement and address, and `vote` is whether it votes for this node as founder.
     pub fn join_requested(&mut self, sighting: &Sighting, vote: bool, now: Moment) {
-        self.sighted(sighting, now);
+        self.record_sighting(sighting, now);
         if let Some(seen) = self.seen.get_mut(&sighting.announcement.node) {
             seen.mark_verified();
             seen.voted = Some(now).filter(|_| vote);
@@ -209,59 +209,59 @@ impl Bootstrap {
     }
 
     /// Records the result of the join request to `node`.
-    pub fn answered(&mut self, node: NodeId, answer: &Answer, now: Moment) {
+    pub fn record_result(&mut self, node: NodeId, result: &JoinResult, now: Moment) {
         self.waiting_at.retain(|_, at| *at != node);
         let others = self.seen.len();
         let Some(seen) = self.seen.get_mut(&node) else {
             return;
         };
-        seen.asking = false;
-        match answer {
-            Answer::NotYet => {
+        seen.request_in_flight = false;
+        match result {
+            JoinResult::NotYet => {
                 seen.mark_verified();
-                if !seen.asked_for {
+                if !seen.vote_sent {
                     self.voted = self.voted.filter(|(founder, _)| *founder != node);
                 }
                 seen.next_try = now.after(self.timings.join_interval_among(others));
             }
-            Answer::Waiting { bramble } => {
+            JoinResult::Waiting { bramble } => {
                 seen.mark_verified();
                 self.waiting_at.insert(*bramble, node);
             }
-            Answer::Elsewhere(controllers) => {
+            JoinResult::Elsewhere(controllers) => {
                 seen.mark_verified();
-                seen.next_try = now.after(self.timings.again_after_refusal);
+                seen.next_try = now.after(self.timings.rejection_backoff);
                 let standing = seen.standing;
-                self.learn(standing, controllers, now);
+                self.record_controllers(standing, controllers, now);
             }
-            Answer::Busy => {
+            JoinResult::Busy => {
                 seen.mark_verified();
                 seen.next_try = now.after(self.timings.join_interval_among(others));
             }
-            Answer::Refused => {
+            JoinResult::Refused => {
                 seen.mark_verified();
-                seen.next_try = now.after(self.timings.again_after_refusal);
+                seen.next_try = now.after(self.timings.rejection_backoff);
             }
-            Answer::Unreachable => {
+            JoinResult::Unreachable => {
                 let since = *seen.failing_since.get_or_insert(now);
                 seen.next_try = now.after(self.timings.join_interval_among(others));
-                let patience = match seen.standing {
-                    Standing::Candidate { .. } if seen.verified => self.timings.promised,
+                let timeout = match seen.standing {
+                    Standing::Candidate { .. } if seen.verified => self.timings.voted_candidate_timeout,
                     Standing::Candidate { .. } => self.timings.candidate_timeout,
                     Standing::Member { .. } => self.timings.bramble_timeout,
                 };
-                if now.since(since) >= patience {
-                    seen.shun_until(now.after(self.timings.ignore_unreachable));
+                if now.since(since) >= timeout {
+                    seen.ignore_until(now.after(self.timings.ignore_unreachable));
                 }
             }
-            Answer::Distrusted => seen.shun_until(now.after(self.timings.ignore_unverified)),
+            JoinResult::Distrusted => seen.ignore_until(now.after(self.timings.ignore_unverified)),
         }
     }
 
     /// Returns the step to take now. A [`BootstrapStep::Join`] is returned once, and the same node is not contacted
     /// again until it has a result.
     pub fn decide(&mut self, now: Moment) -> Decision {
-        self.seen.values_mut().for_each(|seen| seen.forgive(now));
+        self.seen.values_mut().for_each(|seen| seen.expire_ignore(now));
         let Some(link_since) = self.link_since else {
             return Decision {
                 step: BootstrapStep::Sleep,
@@ -285,7 +285,7 @@ impl Bootstrap {
         self.seen.iter().filter_map(|(id, seen)| match seen.standing {
             Standing::Member {
                 bramble, key, role, ..
-            } if (self.key.is_none() || key == self.key) && !seen.is_shunned() => {
+            } if (self.key.is_none() || key == self.key) && !seen.is_ignored() => {
                 Some((*id, bramble, role, seen))
             }
             _ => None,
@@ -311,14 +311,16 @@ impl Bootstrap {
             .hosts()
             .filter(|(_, bramble, ..)| match self.key {
                 Some(_) => best.is_some_and(|best| best.bramble == *bramble),
-                None => !self.waiting_at.contains_key(bramble) && !self.is_asking_at(*bramble),
+                None => !self.waiting_at.contains_key(bramble) && !self.has_request_in_flight(*bramble),
             })
-            .filter(|(_, _, _, seen)| !seen.asking && !seen.addresses.is_empty())
+            .filter(|(_, _, _, seen)| !seen.request_in_flight && !seen.addresses.is_empty())
             // Choose the node that can be contacted soonest. Ties go to the one most likely to decide.
             .min_by_key(|(id, _, role, seen)| (seen.next_try.max(now), *role, *id))
             .map(|(id, _, _, seen)| (id, seen.next_try));
         match target {
-            Some((node, due)) if due <= now && !self.keyed_and_asking() => self.join(node, false, now),
+            Some((node, due)) if due <= now && !self.has_keyed_request_in_flight() => {
+                self.join(node, false, now)
+            }
             Some((_, due)) if due > now => Decision {
                 step: self.waiting(),
                 until: Some(due),
@@ -332,12 +334,13 @@ impl Bootstrap {
 
     /// Whether a node with a key already has a join request in flight. One is enough, since the first bramble that
     /// proves the key admits it.
-    fn keyed_and_asking(&self) -> bool {
-        self.key.is_some() && self.hosts().any(|(_, _, _, seen)| seen.asking)
+    fn has_keyed_request_in_flight(&self) -> bool {
+        self.key.is_some() && self.hosts().any(|(_, _, _, seen)| seen.request_in_flight)
     }
 
-    fn is_asking_at(&self, bramble: BrambleId) -> bool {
-        self.hosts().any(|(_, of, _, seen)| of == bramble && seen.asking)
+    fn has_request_in_flight(&self, bramble: BrambleId) -> bool {
+        self.hosts()
+            .any(|(_, id, _, seen)| id == bramble && seen.request_in_flight)
     }
 
     fn waiting(&self) -> BootstrapStep {
@@ -352,8 +355,8 @@ impl Bootstrap {
 
     fn join(&mut self, node: NodeId, vote: bool, now: Moment) -> Decision {
         let seen = self.seen.get_mut(&node).expect("the node was chosen from `seen`");
-        seen.asking = true;
-        seen.asked_for = vote;
+        seen.request_in_flight = true;
+        seen.vote_sent = vote;
         if vote {
             self.voted = Some((node, now));
         }
@@ -387,14 +390,14 @@ impl Bootstrap {
         let ours = self.standing();
         let rivals = self.seen.iter().filter(|(_, seen)| {
             seen.standing == ours
-                && !seen.is_shunned()
+                && !seen.is_ignored()
                 && !seen.addresses.is_empty()
                 && (seen.verified || trusts_unverified)
         });
         let (mut others, mut votes) = (0, 0);
         let mut lowest = None;
         let mut newest = link_since;
-        let fresh = self.timings.fresh_among(self.seen.len());
+        let fresh = self.timings.vote_lifetime_among(self.seen.len());
         let mut votes_until = None;
         for (id, seen) in rivals {
             others += 1;
@@ -411,22 +414,24 @@ impl Bootstrap {
             let bound = self.bound_to(lower, now);
             let recipient = bound.unwrap_or(lower);
             let seen = &self.seen[&recipient];
-            return match seen.asking {
-                true => sleep(now.after(self.timings.join_interval)),
-                false if seen.next_try <= now => self.join(recipient, bound.is_none(), now),
-                false => sleep(seen.next_try),
+            return if seen.request_in_flight {
+                sleep(now.after(self.timings.join_interval))
+            } else if seen.next_try <= now {
+                self.join(recipient, bound.is_none(), now)
+            } else {
+                sleep(seen.next_try)
             };
         }
         let window = link_since.after(self.timings.discovery);
         let settled = newest.after(self.timings.settle);
         // Nodes that boot one after another over several minutes do not delay the founding.
-        let looked = settled.max(window).min(window.after(self.timings.discovery));
+        let discovery_end = settled.max(window).min(window.after(self.timings.discovery));
         let outranked = self.outranked.unwrap_or(link_since).max(link_since);
         let ready = if others > 0 && votes == others {
-            looked
+            discovery_end
         } else if (1 + votes) * 2 > 1 + others && others > 0 {
             // A candidate that does not vote may be bound by its vote for a node that is not visible from here.
-            looked.max(outranked.after(self.timings.promised))
+            discovery_end.max(outranked.after(self.timings.voted_candidate_timeout))
         } else {
             let voted = self.last_join_request.filter(|_| votes == 0);
             outranked
@@ -448,14 +453,14 @@ impl Bootstrap {
         let (founder, voted) = self.voted?;
         let seen = self.seen.get(&founder)?;
         let may_found = founder != lowest
-            && now.since(voted) < self.timings.promised
+            && now.since(voted) < self.timings.voted_candidate_timeout
             && matches!(seen.standing, Standing::Candidate { .. })
-            && !seen.is_shunned();
+            && !seen.is_ignored();
         may_found.then_some(founder)
     }
 
     /// Records the controller addresses that a member reported.
-    fn learn(&mut self, sender: Standing, controllers: &[(NodeId, SocketAddr)], now: Moment) {
+    fn record_controllers(&mut self, sender: Standing, controllers: &[(NodeId, SocketAddr)], now: Moment) {
         let Standing::Member {
             bramble,
             key,
@@ -472,7 +477,7 @@ impl Bootstrap {
                 .seen
                 .get(node)
                 .is_some_and(|seen| matches!(seen.standing, Standing::Member { .. }));
-            if *node != self.me && !known && self.seen.len() < MAX_IN_SIGHT {
+            if *node != self.me && !known && self.seen.len() < MAX_SEEN_NODES {
                 let standing = Standing::Member {
                     bramble,
                     key,
@@ -487,13 +492,13 @@ impl Bootstrap {
 
     /// Makes room for one more visible node. Returns `false` if all remembered nodes are verified.
     fn evict_unverified(&mut self) -> bool {
-        let least = self
+        let oldest = self
             .seen
             .iter()
-            .filter(|(_, seen)| !seen.verified && !seen.asking)
+            .filter(|(_, seen)| !seen.verified && !seen.request_in_flight)
             .min_by_key(|(_, seen)| seen.first)
             .map(|(id, _)| *id);
-        least.is_some_and(|id| self.seen.remove(&id).is_some())
+        oldest.is_some_and(|id| self.seen.remove(&id).is_some())
     }
 }
 

@@ -13,12 +13,12 @@ use crate::{
 
 /// The maximum time between checks or reports. A longer gap means that the leader itself was paused and may have
 /// missed reports.
-pub const LOOK_EVERY: Duration = Duration::from_millis(1500);
+pub const MAX_CHECK_INTERVAL: Duration = Duration::from_millis(1500);
 
 /// The time of each node's last report to the leader. Not replicated.
 #[derive(Clone, Debug)]
 pub struct Liveness {
-    heard: BTreeMap<NodeId, Moment>,
+    last_contact: BTreeMap<NodeId, Moment>,
     elected: Moment,
     /// Silence is measured from this moment at the earliest.
     listening_since: Moment,
@@ -32,7 +32,7 @@ impl Liveness {
     /// Creates the tracker for a new leader. Each node gets a full timeout before it is marked down.
     pub fn new(now: Moment) -> Self {
         Self {
-            heard: BTreeMap::new(),
+            last_contact: BTreeMap::new(),
             elected: now,
             listening_since: now,
             awake: now,
@@ -43,7 +43,7 @@ impl Liveness {
     /// Records that `node` reported.
     pub fn record_contact(&mut self, node: NodeId, now: Moment) {
         self.note_awake(now);
-        self.heard.insert(node, now);
+        self.last_contact.insert(node, now);
     }
 
     /// Records that quorum is lost. Agents may be trying the lost controllers, so each node gets a full timeout afterwards.
@@ -54,7 +54,7 @@ impl Liveness {
     /// Reports show that the leader is awake, just as checks do. Checks wait for the leader's card, which may stall
     /// while reports still arrive.
     fn note_awake(&mut self, now: Moment) {
-        if now.since(self.awake) > LOOK_EVERY {
+        if now.since(self.awake) > MAX_CHECK_INTERVAL {
             self.listening_since = now;
         }
         self.awake = now;
@@ -62,20 +62,20 @@ impl Liveness {
 
     /// Returns how long `node` has been silent while this leader was awake.
     pub fn silence(&self, node: NodeId, now: Moment) -> Duration {
-        let heard = self.heard.get(&node).copied().unwrap_or_default();
-        now.since(heard.max(self.listening_since))
+        let last_contact = self.last_contact.get(&node).copied().unwrap_or_default();
+        now.since(last_contact.max(self.listening_since))
     }
 
     /// Like [`Self::silence`], but makes no allowance for gaps between the leader's checks.
     pub fn since_report(&self, node: NodeId, now: Moment) -> Duration {
-        now.since(self.heard.get(&node).copied().unwrap_or(self.elected))
+        now.since(self.last_contact.get(&node).copied().unwrap_or(self.elected))
     }
 
     /// Returns the nodes that have been silent for too long and are not marked down yet. Call this at least every
     /// [`MAX_CHECK_INTERVAL`].
     pub fn overdue(&mut self, state: &State, now: Moment) -> Vec<NodeId> {
         self.note_awake(now);
-        self.heard.retain(|id, _| state.node(*id).is_some());
+        self.last_contact.retain(|id, _| state.node(*id).is_some());
         let up = state
             .nodes()
             .iter()
@@ -86,7 +86,7 @@ impl Liveness {
     }
 
     /// Returns the actions that mark [`overdue`](Self::overdue) nodes as down.
-    pub fn losses(&mut self, state: &State, now: Moment) -> Vec<Action> {
+    pub fn mark_down_actions(&mut self, state: &State, now: Moment) -> Vec<Action> {
         let lost = self.overdue(state, now).into_iter();
         lost.map(|id| {
             Action::Node(NodeAction::MarkNode {
@@ -112,16 +112,16 @@ mod tests {
     }
 
     /// Checks twice a second until `until`, while the `reporting` nodes report, and returns the overdue nodes.
-    fn look(
+    fn run_checks(
         liveness: &mut Liveness,
         state: &State,
         from: u64,
         until: u64,
-        speaking: &[NodeId],
+        reporting: &[NodeId],
     ) -> Vec<NodeId> {
         let mut overdue = Vec::new();
         for ms in (from..=until).step_by(500) {
-            speaking
+            reporting
                 .iter()
                 .for_each(|node| liveness.record_contact(*node, at(ms)));
             overdue = liveness.overdue(state, at(ms));
@@ -133,38 +133,44 @@ mod tests {
     fn nodes_get_a_full_timeout_after_a_loss_of_quorum() {
         let state = bramble().nodes(2).build();
         let mut liveness = Liveness::new(at(0));
-        look(&mut liveness, &state, 0, 60_000, &[]);
+        run_checks(&mut liveness, &state, 0, 60_000, &[]);
         liveness.record_standstill(at(60_000));
-        assert_eq!(look(&mut liveness, &state, 60_000, 64_500, &[]), []);
-        assert_eq!(look(&mut liveness, &state, 65_000, 65_000, &[pi(1)]), [pi(2)]);
+        assert_eq!(run_checks(&mut liveness, &state, 60_000, 64_500, &[]), []);
+        assert_eq!(
+            run_checks(&mut liveness, &state, 65_000, 65_000, &[pi(1)]),
+            [pi(2)]
+        );
     }
 
     #[test]
     fn new_leader_gives_every_node_a_full_timeout() {
         let state = bramble().nodes(2).build();
         let mut liveness = Liveness::new(at(60_000));
-        assert_eq!(look(&mut liveness, &state, 60_000, 64_500, &[]), []);
-        assert_eq!(look(&mut liveness, &state, 65_000, 65_000, &[]), [pi(1), pi(2)]);
+        assert_eq!(run_checks(&mut liveness, &state, 60_000, 64_500, &[]), []);
+        assert_eq!(
+            run_checks(&mut liveness, &state, 65_000, 65_000, &[]),
+            [pi(1), pi(2)]
+        );
     }
 
     #[test]
     fn only_the_silent_node_is_overdue() {
         let state = bramble().nodes(2).build();
         let mut liveness = Liveness::new(at(0));
-        assert_eq!(look(&mut liveness, &state, 0, 9_000, &[pi(2)]), [pi(1)]);
+        assert_eq!(run_checks(&mut liveness, &state, 0, 9_000, &[pi(2)]), [pi(1)]);
     }
 
     #[test]
     fn brief_silence_does_not_make_a_node_overdue() {
         let state = bramble().nodes(1).build();
         let mut liveness = Liveness::new(at(0));
-        look(&mut liveness, &state, 0, 10_000, &[pi(1)]);
-        assert_eq!(look(&mut liveness, &state, 10_500, 14_500, &[]), []);
-        assert_eq!(look(&mut liveness, &state, 15_000, 30_000, &[pi(1)]), []);
+        run_checks(&mut liveness, &state, 0, 10_000, &[pi(1)]);
+        assert_eq!(run_checks(&mut liveness, &state, 10_500, 14_500, &[]), []);
+        assert_eq!(run_checks(&mut liveness, &state, 15_000, 30_000, &[pi(1)]), []);
     }
 
     /// Returns everything that the leader, Pi 1, writes in half a minute during which Pi 2 is silent for `silence_ms`.
-    fn written_in_a_blip(mut world: World, silence_ms: u64) -> Vec<Action> {
+    fn writes_during_outage(mut world: World, silence_ms: u64) -> Vec<Action> {
         let mut memory = LeaderMemory::new(&world.state, at(0));
         let mut written = Vec::new();
         for ms in (0..30_000).step_by(500) {
@@ -185,14 +191,14 @@ mod tests {
     #[test]
     fn a_ten_second_outage_writes_only_down_up_and_the_new_placement() {
         let busy = || bramble().nodes(2).deployed("env").scaled("env", 2).settled();
-        assert_eq!(written_in_a_blip(busy(), 4500), []);
+        assert_eq!(writes_during_outage(busy(), 4500), []);
 
         let [down, up] = [NodePhase::Down, NodePhase::Up]
             .map(|phase| Action::Node(NodeAction::MarkNode { id: pi(2), phase }));
         let idle = bramble().nodes(2).deployed("env").settled();
-        assert_eq!(written_in_a_blip(idle, 10_000), [down.clone(), up.clone()]);
+        assert_eq!(writes_during_outage(idle, 10_000), [down.clone(), up.clone()]);
 
-        let written = written_in_a_blip(busy(), 10_000);
+        let written = writes_during_outage(busy(), 10_000);
         assert!(
             matches!(&written[..], [first, Action::Placement(PlacementAction::Assign { .. }), last] if (first, last) == (&down, &up)),
             "{written:?}"
@@ -203,17 +209,17 @@ mod tests {
     fn a_node_that_is_marked_down_is_not_reported_again() {
         let state = bramble().nodes(1).down(1).build();
         let mut liveness = Liveness::new(at(0));
-        assert_eq!(look(&mut liveness, &state, 0, 20_000, &[]), []);
+        assert_eq!(run_checks(&mut liveness, &state, 0, 20_000, &[]), []);
     }
 
     #[test]
     fn a_leader_that_was_paused_marks_no_node_as_down() {
         let state = bramble().nodes(1).build();
         let mut liveness = Liveness::new(at(0));
-        look(&mut liveness, &state, 0, 1_000, &[pi(1)]);
+        run_checks(&mut liveness, &state, 0, 1_000, &[pi(1)]);
         assert_eq!(liveness.overdue(&state, at(60_000)), []);
-        assert_eq!(look(&mut liveness, &state, 60_500, 64_500, &[]), []);
-        assert_eq!(look(&mut liveness, &state, 65_000, 65_000, &[]), [pi(1)]);
+        assert_eq!(run_checks(&mut liveness, &state, 60_500, 64_500, &[]), []);
+        assert_eq!(run_checks(&mut liveness, &state, 65_000, 65_000, &[]), [pi(1)]);
     }
 
     #[test]

@@ -24,13 +24,13 @@ impl State {
             let holders = others.filter(|(_, node)| node.facts.name == wanted);
             holders.map(|(other, _)| *other).min()
         };
-        let is_of = |longer: &str| {
+        let is_derived_name = |longer: &str| {
             let rest = longer.strip_prefix(name);
             rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
         };
         // Of two nodes admitted at the same moment, the one with the lower id keeps the name.
         if let Some(node) = self.node(id)
-            && is_of(&node.facts.name)
+            && is_derived_name(&node.facts.name)
             && holders(&node.facts.name).is_none_or(|other| other > id)
         {
             return node.facts.name.clone();

@@ -59,7 +59,7 @@ pub struct Node {
 
 impl Node {
     /// Whether the node's replicas should move to other nodes that have room.
-    pub fn is_emptied(&self) -> bool {
+    pub fn is_evacuating(&self) -> bool {
         self.drained || self.power.is_some()
     }
 

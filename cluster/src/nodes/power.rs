@@ -20,7 +20,7 @@ use crate::{
 /// The time that nodes have to boot, since some Pis are slower than others. For this long, a new leader leaves replicas
 /// on nodes that were shut down, and controllers on nodes that are starting. Replicas that could run elsewhere have
 /// already moved, unless all nodes were shut down together.
-pub(crate) const RETURN: Duration = Duration::from_secs(60);
+pub(crate) const BOOT_GRACE_PERIOD: Duration = Duration::from_secs(60);
 
 /// An order to shut down or reboot. It applies to one run of the node's process, so a Pi that is switched on again
 /// stays on.
@@ -34,14 +34,14 @@ pub struct PowerOrder {
 
 /// The reason why a node cannot be shut down or rebooted.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum CannotOrder {
+pub enum PowerOrderError {
     /// The node runs a version that is too old.
     Outdated(String),
     /// The node is not reporting.
     Silent(String),
 }
 
-impl ToMessage for CannotOrder {
+impl ToMessage for PowerOrderError {
     fn message(&self) -> Message {
         match self {
             Self::Outdated(name) => message!(
@@ -58,13 +58,13 @@ impl ToMessage for CannotOrder {
     }
 }
 
-impl fmt::Display for CannotOrder {
+impl fmt::Display for PowerOrderError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.message())
     }
 }
 
-impl std::error::Error for CannotOrder {}
+impl std::error::Error for PowerOrderError {}
 
 /// Returns the action that shuts down or reboots `node`, or all nodes that are up if it is `None`.
 ///
@@ -75,20 +75,20 @@ pub fn order(
     reports: &Reports,
     node: Option<NodeId>,
     action: PowerAction,
-) -> Result<Action, CannotOrder> {
-    let is_target = |(id, its): &(&NodeId, &Arc<Node>)| match node {
+) -> Result<Action, PowerOrderError> {
+    let is_target = |(id, target): &(&NodeId, &Arc<Node>)| match node {
         Some(node) => node == **id,
-        None => its.phase == NodePhase::Up,
+        None => target.phase == NodePhase::Up,
     };
-    let targets = state.nodes().iter().filter(is_target).map(|(id, its)| {
-        let name = || its.facts.name.clone();
-        if Release::of(&its.facts.version) < Release::V0_6 {
-            return Err(CannotOrder::Outdated(name()));
+    let targets = state.nodes().iter().filter(is_target).map(|(id, target)| {
+        let name = || target.facts.name.clone();
+        if Release::of(&target.facts.version) < Release::V0_6 {
+            return Err(PowerOrderError::Outdated(name()));
         }
-        let incarnation = reports.incarnation(*id).filter(|_| its.phase == NodePhase::Up);
+        let incarnation = reports.incarnation(*id).filter(|_| target.phase == NodePhase::Up);
         incarnation
             .map(|incarnation| (*id, incarnation))
-            .ok_or_else(|| CannotOrder::Silent(name()))
+            .ok_or_else(|| PowerOrderError::Silent(name()))
     });
     let nodes = targets.collect::<Result<_, _>>()?;
     Ok(Action::Node(NodeAction::Power { action, nodes }))

@@ -12,7 +12,7 @@ impl State {
     /// board, has reported before and is now down.
     ///
     /// Serial numbers can be forged, so a user must confirm the match.
-    pub fn formerly(&self, id: NodeId, facts: &NodeFacts) -> Option<(NodeId, &Node)> {
+    pub fn find_predecessor(&self, id: NodeId, facts: &NodeFacts) -> Option<(NodeId, &Node)> {
         let serial = facts.serial.as_ref()?;
         self.nodes()
             .iter()
@@ -37,28 +37,28 @@ mod tests {
         world.node_with(number, 924, |facts| facts.serial = Some(serial.to_owned()))
     }
 
-    fn formerly(world: &World, number: u128, serial: Option<&str>) -> Option<NodeId> {
+    fn predecessor(world: &World, number: u128, serial: Option<&str>) -> Option<NodeId> {
         let mut facts = facts(number, 924);
         facts.serial = serial.map(str::to_owned);
-        Some(world.state.formerly(pi(number), &facts)?.0)
+        Some(world.state.find_predecessor(pi(number), &facts)?.0)
     }
 
     #[test]
     fn a_new_node_matches_an_offline_node_with_the_same_serial_number() {
         let world = with_serial(with_serial(bramble(), 1, "10000000aa"), 2, "10000000bb").node(3, 700);
-        assert_eq!(formerly(&world, 9, Some("10000000bb")), None, "it is up");
+        assert_eq!(predecessor(&world, 9, Some("10000000bb")), None, "it is up");
         let world = world.down(2).down(3);
-        assert_eq!(formerly(&world, 9, Some("10000000bb")), Some(pi(2)));
-        assert_eq!(formerly(&world, 2, Some("10000000bb")), None, "not itself");
-        assert_eq!(formerly(&world, 9, Some("10000000cc")), None);
+        assert_eq!(predecessor(&world, 9, Some("10000000bb")), Some(pi(2)));
+        assert_eq!(predecessor(&world, 2, Some("10000000bb")), None, "not itself");
+        assert_eq!(predecessor(&world, 9, Some("10000000cc")), None);
         assert_eq!(
-            formerly(&world, 9, None),
+            predecessor(&world, 9, None),
             None,
             "machines without serial numbers never match"
         );
         let world = with_serial(world, 4, "10000000bb").down(4);
         assert_eq!(
-            formerly(&world, 9, Some("10000000bb")),
+            predecessor(&world, 9, Some("10000000bb")),
             Some(pi(4)),
             "the last one"
         );
@@ -75,8 +75,8 @@ mod tests {
             controller: false,
             awaited: true,
         });
-        assert_eq!(formerly(&world, 2, Some("10000000bb")), None);
-        assert_eq!(formerly(&world.down(2), 3, Some("10000000bb")), Some(pi(2)));
+        assert_eq!(predecessor(&world, 2, Some("10000000bb")), None);
+        assert_eq!(predecessor(&world.down(2), 3, Some("10000000bb")), Some(pi(2)));
     }
 
     #[test]

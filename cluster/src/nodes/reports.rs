@@ -20,15 +20,15 @@ use api::{
 use crate::{state::State, time::Moment};
 
 /// How long a node is considered strained after it was undervolted or too hot, because that may recur.
-const STRAINED: Duration = Duration::from_secs(600);
+const STRAIN_PERIOD: Duration = Duration::from_secs(600);
 
 /// The latest report of each node.
 #[derive(Clone, Debug)]
 pub struct Reports {
     /// The start of this leader's term.
-    pub(crate) began: Moment,
-    heard: BTreeMap<NodeId, NodeReport>,
-    holdings_heard: u64,
+    pub(crate) term_started: Moment,
+    latest: BTreeMap<NodeId, NodeReport>,
+    holdings_changes: u64,
     /// The last time that each node was undervolted or too hot.
     strained: BTreeMap<NodeId, Moment>,
 }
@@ -49,34 +49,34 @@ struct NodeReport {
 impl Reports {
     pub(crate) fn new(now: Moment) -> Self {
         Self {
-            began: now,
-            heard: BTreeMap::new(),
-            holdings_heard: 0,
+            term_started: now,
+            latest: BTreeMap::new(),
+            holdings_changes: 0,
             strained: BTreeMap::new(),
         }
     }
 
     /// Stores the report of the node `from`.
     pub(crate) fn record(&mut self, from: NodeId, request: &SyncRequest, now: Moment) {
-        let known = self.heard.get(&from);
-        let same_start = known.filter(|heard| heard.incarnation == request.incarnation);
+        let previous = self.latest.get(&from);
+        let same_incarnation = previous.filter(|report| report.incarnation == request.incarnation);
         let holdings = match &request.holdings.images {
             Some(images) => {
-                self.holdings_heard += 1;
+                self.holdings_changes += 1;
                 Some((request.holdings.version, images.as_slice().into()))
             }
-            None => known.and_then(|heard| heard.holdings.clone()),
+            None => previous.and_then(|report| report.holdings.clone()),
         };
         let on_stick = request.update_on_stick.iter().chain(&request.systems_on_stick);
-        let heard = NodeReport {
+        let report = NodeReport {
             incarnation: request.incarnation,
-            since: same_start.map_or(now, |heard| heard.since),
+            since: same_incarnation.map_or(now, |report| report.since),
             vitals: request.vitals.clone(),
             holdings,
             update: request.update.clone(),
             updates_on_stick: on_stick.filter_map(|id| id.parse().ok()).collect(),
         };
-        self.heard.insert(from, heard);
+        self.latest.insert(from, report);
         if is_strained(&request.vitals.sensors) {
             self.strained.insert(from, now);
         }
@@ -84,62 +84,66 @@ impl Reports {
 
     /// Drops the reports of nodes that were removed.
     pub(crate) fn forget_removed(&mut self, state: &State) {
-        self.heard.retain(|id, _| state.node(*id).is_some());
+        self.latest.retain(|id, _| state.node(*id).is_some());
         self.strained.retain(|id, _| state.node(*id).is_some());
     }
 
     /// Stores the images that `node` listed when it was asked for them.
     pub fn record_images(&mut self, node: NodeId, holdings: Holdings) {
-        if let (Some(heard), Some(images)) = (self.heard.get_mut(&node), holdings.images) {
-            heard.holdings = Some((holdings.version, images.into()));
-            self.holdings_heard += 1;
+        if let (Some(report), Some(images)) = (self.latest.get_mut(&node), holdings.images) {
+            report.holdings = Some((holdings.version, images.into()));
+            self.holdings_changes += 1;
         }
     }
 
     /// Returns the [`SyncRequest::incarnation`] of the process that last reported from `node`.
     pub fn incarnation(&self, node: NodeId) -> Option<u64> {
-        self.heard.get(&node).map(|heard| heard.incarnation)
+        self.latest.get(&node).map(|report| report.incarnation)
     }
 
     /// Returns the time of the first report from the node's current process, or the start of this leader's term if
     /// there is none.
     pub(crate) fn reports_since(&self, node: NodeId) -> Moment {
-        self.heard.get(&node).map_or(self.began, |heard| heard.since)
+        self.latest
+            .get(&node)
+            .map_or(self.term_started, |report| report.since)
     }
 
     /// The vitals from the last report of `node`.
     pub fn vitals(&self, node: NodeId) -> Option<&NodeVitals> {
-        self.heard.get(&node).map(|heard| &heard.vitals)
+        self.latest.get(&node).map(|report| &report.vitals)
     }
 
     /// Returns the node's latest report about an update.
     pub(crate) fn update_report(&self, node: NodeId) -> Option<&UpdateReport> {
-        self.heard.get(&node)?.update.as_ref()
+        self.latest.get(&node)?.update.as_ref()
     }
 
     /// Returns the newest update of each kind on the USB sticks in `node`.
     pub(crate) fn updates_on_stick(&self, node: NodeId) -> &[UpdateId] {
-        self.heard.get(&node).map_or(&[], |heard| &heard.updates_on_stick)
+        self.latest
+            .get(&node)
+            .map_or(&[], |report| &report.updates_on_stick)
     }
 
     /// The nodes that take no new replicas because they are short of memory.
     pub fn short_of_memory(&self) -> BTreeSet<NodeId> {
-        let heard = self.heard.iter();
-        heard
-            .filter(|(_, heard)| heard.vitals.shortage == Shortage::Lasting)
+        let report = self.latest.iter();
+        report
+            .filter(|(_, report)| report.vitals.shortage == Shortage::Lasting)
             .map(|(id, _)| *id)
             .collect()
     }
 
     /// Returns the nodes that report that their cards are no longer writable.
     pub fn failed_cards(&self) -> BTreeSet<NodeId> {
-        let has_failed = |heard: &NodeReport| {
-            let mut problems = heard.vitals.problems.iter();
+        let has_failed = |report: &NodeReport| {
+            let mut problems = report.vitals.problems.iter();
             problems.any(|problem| problem.code == CARD_READ_ONLY)
         };
-        let heard = self.heard.iter();
-        heard
-            .filter(|(_, heard)| has_failed(heard))
+        let report = self.latest.iter();
+        report
+            .filter(|(_, report)| has_failed(report))
             .map(|(id, _)| *id)
             .collect()
     }
@@ -147,22 +151,22 @@ impl Reports {
     /// Whether `node` is undervolted or too hot, or was so shortly before `now`.
     pub fn was_strained(&self, node: NodeId, now: Moment) -> bool {
         let strained = self.strained.get(&node);
-        strained.is_some_and(|strained| now.since(*strained) < STRAINED)
+        strained.is_some_and(|strained| now.since(*strained) < STRAIN_PERIOD)
     }
 
     /// Returns the version of the node's last reported image list.
     pub fn holdings_version(&self, node: NodeId) -> Option<u64> {
-        Some(self.heard.get(&node)?.holdings.as_ref()?.0)
+        Some(self.latest.get(&node)?.holdings.as_ref()?.0)
     }
 
     /// How often nodes reported a changed image list.
-    pub fn holdings_heard(&self) -> u64 {
-        self.holdings_heard
+    pub fn holdings_changes(&self) -> u64 {
+        self.holdings_changes
     }
 
     /// The images on `node`; `None` until it has reported them.
     pub fn held(&self, node: NodeId) -> Option<&[HeldImage]> {
-        Some(&self.heard.get(&node)?.holdings.as_ref()?.1)
+        Some(&self.latest.get(&node)?.holdings.as_ref()?.1)
     }
 }
 

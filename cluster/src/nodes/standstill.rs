@@ -6,51 +6,55 @@ use std::{collections::BTreeSet, fmt, sync::Arc, time::Duration};
 use api::{Message, NodeId, ToMessage, leader::sync::Phase, message};
 
 use crate::{
-    nodes::{NodePhase, autopilot::Membership, liveness::LOOK_EVERY},
+    nodes::{NodePhase, autopilot::Membership, liveness::MAX_CHECK_INTERVAL},
     state::State,
     time::Moment,
 };
 
 /// The silence after which a node is shown as down and a leader is presumed lost.
-pub const UNHEARD: Duration = Duration::from_secs(3);
+pub const SILENCE_THRESHOLD: Duration = Duration::from_secs(3);
 
 /// The time without a leader after which a standstill is declared, if too many controllers are silent.
-const CERTAIN: Duration = Duration::from_millis(500);
+const NO_QUORUM_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The time without a leader after which a standstill is declared, if enough controllers are up. An election takes
 /// several seconds on slow cards.
-const ELECTION: Duration = Duration::from_secs(10);
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A longer standstill may need intervention, because a Pi that was plugged back in would have started by then.
-const LONG: Duration = Duration::from_secs(60);
+const LONG_STANDSTILL: Duration = Duration::from_secs(60);
 
 /// Distinguishes a standstill from an election. Each controller polls it several times per second.
 #[derive(Clone, Copy, Debug)]
 pub struct StandstillWatch {
     /// The last time that there was a leader.
-    led: Moment,
-    looked: Moment,
+    leader_seen: Moment,
+    last_poll: Moment,
 }
 
 impl StandstillWatch {
     /// Creates the watch for a controller that starts at `now`.
     pub fn new(now: Moment) -> Self {
         Self {
-            led: now,
-            looked: now,
+            leader_seen: now,
+            last_poll: now,
         }
     }
 
     /// Returns the start of the standstill, if there is one. `has_leader` is whether this controller has a leader, and
     /// `too_few` whether too few controllers respond to elect one.
-    pub fn look(&mut self, is_led: bool, too_few: bool, now: Moment) -> Option<Moment> {
+    pub fn poll(&mut self, has_leader: bool, too_few: bool, now: Moment) -> Option<Moment> {
         // After a longer gap, this controller was itself paused and may have missed the leader.
-        if is_led || now.since(self.looked) > LOOK_EVERY {
-            self.led = now;
+        if has_leader || now.since(self.last_poll) > MAX_CHECK_INTERVAL {
+            self.leader_seen = now;
         }
-        self.looked = now;
-        let patience = if too_few { CERTAIN } else { ELECTION };
-        (now.since(self.led) >= patience).then_some(self.led)
+        self.last_poll = now;
+        let timeout = if too_few {
+            NO_QUORUM_TIMEOUT
+        } else {
+            ELECTION_TIMEOUT
+        };
+        (now.since(self.leader_seen) >= timeout).then_some(self.leader_seen)
     }
 }
 
@@ -60,18 +64,18 @@ pub struct Standstill {
     /// Whether too many controllers are silent. Otherwise their nodes respond, but the controllers have a fault.
     pub too_few: bool,
     /// The names of the silent controllers, where known.
-    pub missed: Vec<String>,
+    pub missing: Vec<String>,
     /// Whether the standstill has lasted long enough to suggest recovery.
     pub is_long: bool,
 }
 
 impl Standstill {
     /// Describes a standstill that has lasted for `duration`.
-    pub fn new(too_few: bool, missed: Vec<String>, ago: Duration) -> Self {
+    pub fn new(too_few: bool, missing: Vec<String>, duration: Duration) -> Self {
         Self {
             too_few,
-            missed,
-            is_long: ago >= LONG,
+            missing,
+            is_long: duration >= LONG_STANDSTILL,
         }
     }
 }
@@ -89,11 +93,11 @@ impl ToMessage for Standstill {
                 "The bramble currently has no leader, so changes are not possible. Functions keep running. Check the Pis' warnings for the cause."
             )
         }];
-        if !self.missed.is_empty() {
+        if !self.missing.is_empty() {
             sentences.push(message!(
                 "quorum.missing",
                 "Missing: {names}.",
-                names = self.missed.join(", ")
+                names = self.missing.join(", ")
             ));
         }
         if self.is_long {
@@ -113,46 +117,46 @@ impl fmt::Display for Standstill {
 }
 
 /// Returns the silent voters, and whether there are too many of them to elect a leader.
-pub fn missed(members: &Membership, is_silent: impl Fn(&NodeId) -> bool) -> (BTreeSet<NodeId>, bool) {
+pub fn silent_voters(members: &Membership, is_silent: impl Fn(&NodeId) -> bool) -> (BTreeSet<NodeId>, bool) {
     let voters = members.voters_before.iter().chain([&members.voters]).flatten();
-    let (missed, there): (BTreeSet<NodeId>, BTreeSet<NodeId>) = voters.copied().partition(is_silent);
-    let too_few = !missed.is_empty() && !members.is_majority(&there);
+    let (missed, responding): (BTreeSet<NodeId>, BTreeSet<NodeId>) = voters.copied().partition(is_silent);
+    let too_few = !missed.is_empty() && !members.is_majority(&responding);
     (missed, too_few)
 }
 
 /// Returns the nodes that are silent but still up in `state`.
-pub fn unheard(state: &State, silence: impl Fn(NodeId) -> Duration) -> BTreeSet<NodeId> {
+pub fn silent_nodes(state: &State, silence: impl Fn(NodeId) -> Duration) -> BTreeSet<NodeId> {
     let up = state
         .nodes()
         .iter()
         .filter(|(_, node)| node.phase == NodePhase::Up);
     up.map(|(id, _)| *id)
-        .filter(|id| silence(*id) >= UNHEARD)
+        .filter(|id| silence(*id) >= SILENCE_THRESHOLD)
         .collect()
 }
 
 impl State {
     /// Returns the state for display only. The `silent` nodes are down and their replicas stopped, even if that is not
     /// committed yet, and there is no leader unless `has_leader`.
-    pub fn as_seen(self: &Arc<Self>, silent: &BTreeSet<NodeId>, is_led: bool) -> Arc<Self> {
-        if silent.is_empty() && is_led {
+    pub fn for_display(self: &Arc<Self>, silent: &BTreeSet<NodeId>, has_leader: bool) -> Arc<Self> {
+        if silent.is_empty() && has_leader {
             return Arc::clone(self);
         }
-        let mut seen = Self::clone(self);
-        if !is_led {
-            seen.leader = None;
+        let mut view = Self::clone(self);
+        if !has_leader {
+            view.leader = None;
         }
         for id in silent {
-            if let Some(node) = seen.nodes.get_mut(id) {
+            if let Some(node) = view.nodes.get_mut(id) {
                 Arc::make_mut(node).phase = NodePhase::Down;
             }
         }
-        for replica in seen.replicas.values_mut() {
+        for replica in view.replicas.values_mut() {
             if silent.contains(&replica.node) && !replica.is_draining() {
                 Arc::make_mut(replica).phase = Phase::Stopped;
             }
         }
-        Arc::new(seen)
+        Arc::new(view)
     }
 }
 
@@ -169,31 +173,35 @@ mod tests {
 
     /// Polls four times a second for up to a minute. Returns the time at which a standstill is detected, in
     /// milliseconds.
-    fn seen(is_led: impl Fn(u64) -> bool, too_few: bool) -> Option<u64> {
+    fn detected_at(has_leader: impl Fn(u64) -> bool, too_few: bool) -> Option<u64> {
         let mut watch = StandstillWatch::new(moment(0));
         (0..60_000)
             .step_by(250)
-            .find(|ms| watch.look(is_led(*ms), too_few, moment(*ms)).is_some())
+            .find(|ms| watch.poll(has_leader(*ms), too_few, moment(*ms)).is_some())
     }
 
     #[test]
     fn an_election_is_not_a_standstill_but_a_lost_majority_is() {
-        assert_eq!(seen(|ms| ms != 5_000, true), None, "a single poll is not enough");
-        assert_eq!(seen(|ms| ms < 5_000, true), Some(5_250));
         assert_eq!(
-            seen(|ms| !(5_000..9_000).contains(&ms), false),
+            detected_at(|ms| ms != 5_000, true),
+            None,
+            "a single poll is not enough"
+        );
+        assert_eq!(detected_at(|ms| ms < 5_000, true), Some(5_250));
+        assert_eq!(
+            detected_at(|ms| !(5_000..9_000).contains(&ms), false),
             None,
             "slow cards"
         );
-        assert_eq!(seen(|ms| ms < 5_000, false), Some(14_750));
+        assert_eq!(detected_at(|ms| ms < 5_000, false), Some(14_750));
     }
 
     #[test]
     fn a_controller_that_was_paused_does_not_report_a_standstill() {
         let mut watch = StandstillWatch::new(moment(0));
-        assert_eq!(watch.look(false, true, moment(60_000)), None);
-        assert_eq!(watch.look(false, true, moment(60_250)), None);
-        assert_eq!(watch.look(false, true, moment(60_500)), Some(moment(60_000)));
+        assert_eq!(watch.poll(false, true, moment(60_000)), None);
+        assert_eq!(watch.poll(false, true, moment(60_250)), None);
+        assert_eq!(watch.poll(false, true, moment(60_500)), Some(moment(60_000)));
     }
 
     #[test]
@@ -205,28 +213,29 @@ mod tests {
             caught_up: BTreeSet::new(),
             leader: pi(1),
         };
-        let of = |members: &Membership, silent: &[u128]| {
-            let (missed, too_few) = missed(members, |id| silent.iter().any(|number| pi(*number) == *id));
-            (missed.len(), too_few)
+        let check = |members: &Membership, silent: &[u128]| {
+            let (missing, too_few) =
+                silent_voters(members, |id| silent.iter().any(|number| pi(*number) == *id));
+            (missing.len(), too_few)
         };
         let three = members(&[1, 2, 3], None);
-        assert_eq!(of(&three, &[]), (0, false));
-        assert_eq!(of(&three, &[2, 4]), (1, false), "the fourth has no vote");
-        assert_eq!(of(&three, &[2, 3]), (2, true));
-        assert_eq!(of(&members(&[1, 2], None), &[2]), (1, true));
+        assert_eq!(check(&three, &[]), (0, false));
+        assert_eq!(check(&three, &[2, 4]), (1, false), "the fourth has no vote");
+        assert_eq!(check(&three, &[2, 3]), (2, true));
+        assert_eq!(check(&members(&[1, 2], None), &[2]), (1, true));
         assert_eq!(
-            of(&members(&[], None), &[1]),
+            check(&members(&[], None), &[1]),
             (0, false),
             "there are no voters yet"
         );
-        assert_eq!(of(&members(&[1], Some(&[1, 2, 3])), &[2, 3]), (2, true));
+        assert_eq!(check(&members(&[1], Some(&[1, 2, 3])), &[2, 3]), (2, true));
     }
 
     #[test]
     fn the_message_lists_missing_nodes_and_suggests_recovery_after_a_minute() {
-        let text = |too_few, missed: &[&str], seconds| {
-            let missed = missed.iter().map(|name| (*name).to_owned()).collect();
-            Standstill::new(too_few, missed, Duration::from_secs(seconds)).to_string()
+        let text = |too_few, missing: &[&str], seconds| {
+            let missing = missing.iter().map(|name| (*name).to_owned()).collect();
+            Standstill::new(too_few, missing, Duration::from_secs(seconds)).to_string()
         };
         assert_eq!(
             text(true, &["desk", "window"], 5),
@@ -244,12 +253,12 @@ mod tests {
         let world = bramble().nodes(3).deployed("env").scaled("env", 3).settled();
         let state = Arc::new(world.state);
         let silence = |id| Duration::from_millis(if id == pi(3) { 3_000 } else { 2_999 });
-        let silent = unheard(&state, silence);
+        let silent = silent_nodes(&state, silence);
         assert_eq!(silent, [pi(3)].into());
 
         let mut memory = LeaderMemory::new(&state, moment(0));
         memory.standstill = true;
-        let seen = state.as_seen(&silent, false);
+        let seen = state.for_display(&silent, false);
         let nodes = views::nodes(&seen, &memory);
         let phases: Vec<_> = nodes.iter().map(|node| node.phase).collect();
         assert_eq!(
@@ -266,12 +275,12 @@ mod tests {
         );
 
         let all: BTreeSet<NodeId> = [1, 2, 3].map(pi).into();
-        let summary = views::function_summaries(&state.as_seen(&all, false), &memory).remove(0);
+        let summary = views::function_summaries(&state.for_display(&all, false), &memory).remove(0);
         assert_eq!(
             summary.status,
             v1::FunctionPhase::Waiting,
             "no replica can start without a leader"
         );
-        assert!(Arc::ptr_eq(&state, &state.as_seen(&BTreeSet::new(), true)));
+        assert!(Arc::ptr_eq(&state, &state.for_display(&BTreeSet::new(), true)));
     }
 }

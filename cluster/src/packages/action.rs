@@ -62,7 +62,7 @@ pub enum PackageAction {
     NotePackages {
         /// The function.
         function: FunctionName,
-        /// A sentence.
+        /// The text of the event.
         #[serde(flatten, with = "i18n::text")]
         text: Message,
     },
@@ -210,7 +210,7 @@ impl Change<'_> {
         let others = self.wheels_where(|other| other.package() == package && other.file != wheel.file);
         self.state.packages.wheels.insert(sha256, wheel);
         self.drop_unused_locks(|key, lock| {
-            evict.contains(key) || lock.wheels().any(|one| others.contains(one))
+            evict.contains(key) || lock.wheels().any(|hash| others.contains(hash))
         });
         self.record(None, None, text);
     }
@@ -222,7 +222,7 @@ impl Change<'_> {
             .packages
             .wheels
             .retain(|sha256, _| !named.contains(sha256));
-        self.drop_unused_locks(|_, lock| lock.wheels().any(|one| named.contains(one)));
+        self.drop_unused_locks(|_, lock| lock.wheels().any(|hash| named.contains(hash)));
         let text = message!("packages.removed", "The wheel {file} was removed.", file);
         self.record(None, None, text);
         Ok(())
@@ -262,12 +262,12 @@ impl Change<'_> {
     }
 
     /// Removes the unused locks that match `predicate`, and the downloaded wheels that no remaining lock lists.
-    fn drop_unused_locks(&mut self, which: impl Fn(&str, &Lock) -> bool) {
+    fn drop_unused_locks(&mut self, predicate: impl Fn(&str, &Lock) -> bool) {
         let unused = self.state.unused_locks();
         let packages = &mut self.state.packages;
         packages
             .locks
-            .retain(|key, lock| !(unused.contains(key) && which(key, lock)));
+            .retain(|key, lock| !(unused.contains(key) && predicate(key, lock)));
         let listed: BTreeSet<&String> = packages.locks.values().flat_map(|lock| lock.wheels()).collect();
         packages
             .wheels

@@ -28,7 +28,7 @@ const RESERVE: u64 = DOWNLOAD_POOL / 4;
 const FIRST_DOWNLOADS: u64 = 16 << 20;
 
 /// The minimum storage charged for a wheel, which limits the number of wheels.
-const SMALLEST_WHEEL: u64 = 256 << 10;
+const MIN_WHEEL_BYTES: u64 = 256 << 10;
 
 /// The storage charged for a lock, and again for each wheel in it. This limits the size of the replicated state.
 const LOCK_ENTRY: u64 = 32 << 10;
@@ -61,7 +61,7 @@ fn totals<'a>(namespace: &str, amounts: impl Iterator<Item = (&'a str, u64)>) ->
 fn stored(state: &State, namespace: &str) -> (u64, u64) {
     let wheels = state.packages.wheels.values().map(|wheel| {
         // Nodes store wheels unpacked.
-        let bytes = wheel.bytes.max(wheel.unpacked_bytes / 4).max(SMALLEST_WHEEL);
+        let bytes = wheel.bytes.max(wheel.unpacked_bytes / 4).max(MIN_WHEEL_BYTES);
         (
             wheel.downloaded_for.as_deref().unwrap_or(DEFAULT_NAMESPACE),
             bytes,

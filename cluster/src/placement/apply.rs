@@ -44,11 +44,11 @@ impl Change<'_> {
     pub(crate) fn check_unchanged(
         &self,
         name: &FunctionName,
-        relied: FunctionPrecondition,
+        expected: FunctionPrecondition,
         scaled_by_load: bool,
     ) -> Result<(), Refusal> {
         let holds = |function: &Arc<Function>| {
-            FunctionPrecondition::of(function) == relied && function.scaled_by_load == scaled_by_load
+            FunctionPrecondition::of(function) == expected && function.scaled_by_load == scaled_by_load
         };
         if self.state.functions.get(name).is_some_and(holds) {
             Ok(())
@@ -63,18 +63,18 @@ impl Change<'_> {
         place: &[Placement],
         drain: &BTreeSet<ReplicaId>,
     ) -> Result<(), Stale> {
-        for (name, relied) in &relies_on.functions {
+        for (name, expected) in &relies_on.functions {
             let function = self.state.functions.get(name);
-            if function.is_none_or(|function| FunctionPrecondition::of(function) != *relied) {
+            if function.is_none_or(|function| FunctionPrecondition::of(function) != *expected) {
                 return Err(Stale::Function(name.clone()));
             }
         }
-        for (id, relied) in &relies_on.nodes {
+        for (id, expected) in &relies_on.nodes {
             if self
                 .state
                 .nodes
                 .get(id)
-                .is_none_or(|node| node.epoch != relied.epoch)
+                .is_none_or(|node| node.epoch != expected.epoch)
             {
                 return Err(Stale::Node(*id));
             }
@@ -89,25 +89,25 @@ impl Change<'_> {
         if !place.iter().all(relied_on) || !drained.filter(|r| !r.is_draining()).all(drains_relied_on) {
             return Err(Stale::Unfounded);
         }
-        self.has_room(relies_on, place)
+        self.check_room(relies_on, place)
     }
 
     /// Checks that the new replicas fit on their nodes. Draining replicas count, because they hold their memory until
     /// their node reports them gone.
-    fn has_room(&self, relies_on: &Preconditions, place: &[Placement]) -> Result<(), Stale> {
-        let mut asked: BTreeMap<NodeId, (Memory, Cpu)> = BTreeMap::new();
+    fn check_room(&self, relies_on: &Preconditions, place: &[Placement]) -> Result<(), Stale> {
+        let mut requested: BTreeMap<NodeId, (Memory, Cpu)> = BTreeMap::new();
         let nodes: BTreeSet<NodeId> = place.iter().map(|placement| placement.node).collect();
-        let there = nodes.into_iter().flat_map(|node| self.state.replicas_on(node));
-        let requests = there
+        let existing = nodes.into_iter().flat_map(|node| self.state.replicas_on(node));
+        let requests = existing
             .map(|(_, r)| (r.node, r.memory, r.cpu))
             .chain(place.iter().map(|p| (p.node, p.memory, p.cpu)));
         for (node, memory, cpu) in requests {
-            let sum = asked.entry(node).or_default();
+            let sum = requested.entry(node).or_default();
             *sum = (sum.0.saturating_add(memory), sum.1.saturating_add(cpu));
         }
-        for (node, (memory, cpu)) in asked {
-            let relied = relies_on.nodes.get(&node).ok_or(Stale::Unfounded)?;
-            if memory > relied.memory || cpu > relied.cpu {
+        for (node, (memory, cpu)) in requested {
+            let limits = relies_on.nodes.get(&node).ok_or(Stale::Unfounded)?;
+            if memory > limits.memory || cpu > limits.cpu {
                 return Err(Stale::Room(node));
             }
         }

@@ -36,7 +36,7 @@ use crate::{
 };
 
 /// The time between two load samples. Nodes report their load once a second.
-const LOOK_EVERY: Duration = Duration::from_millis(900);
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(900);
 
 /// The total load of one function across all nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -66,9 +66,9 @@ impl Load {
 /// Each function's recommendations from the last few minutes.
 #[derive(Clone, Debug, Default)]
 pub struct Autoscaler {
-    looked: Option<Moment>,
+    last_sample: Option<Moment>,
     /// The newest version of any function at the last sample.
-    newest: u64,
+    newest_version: u64,
     histories: BTreeMap<FunctionName, History>,
 }
 
@@ -84,7 +84,9 @@ impl Autoscaler {
     /// Whether a scaling decision is due. That happens once a second, and immediately after a deployment that may have
     /// set fewer replicas than the load needs.
     pub fn is_due(&self, state: &State, now: Moment) -> bool {
-        let is_early = self.looked.is_some_and(|looked| now.since(looked) < LOOK_EVERY);
+        let is_early = self
+            .last_sample
+            .is_some_and(|sampled| now.since(sampled) < SAMPLE_INTERVAL);
         let is_short = |name: &FunctionName, function: &Function| {
             let last = self
                 .histories
@@ -94,7 +96,8 @@ impl Autoscaler {
         };
         let mut functions = state.functions().iter();
         !is_early
-            || functions.any(|(name, function)| function.version > self.newest && is_short(name, function))
+            || functions
+                .any(|(name, function)| function.version > self.newest_version && is_short(name, function))
     }
 
     /// Returns the actions for the current load. `draft` determines how many replicas fit.
@@ -105,7 +108,7 @@ impl Autoscaler {
         now: Moment,
     ) -> Vec<Action> {
         let state = draft.state;
-        (self.looked, self.newest) = (Some(now), newest(state));
+        (self.last_sample, self.newest_version) = (Some(now), newest_version(state));
         self.histories.retain(|name, _| state.function(name).is_some());
         let functions = state.functions().iter();
         functions
@@ -117,7 +120,7 @@ impl Autoscaler {
                 };
                 let load = loads.get(name).copied().unwrap_or_default();
                 let history = self.histories.entry(name.clone()).or_default();
-                let (replicas, reason) = history.look(&mut draft, function, &policy, load, now)?;
+                let (replicas, reason) = history.evaluate(&mut draft, function, &policy, load, now)?;
                 Some(Action::Placement(PlacementAction::scale(
                     name.clone(),
                     replicas,
@@ -138,24 +141,24 @@ pub fn decision(state: &State, action: &Action) -> Option<(FunctionName, &'stati
     else {
         return None;
     };
-    let word = match (state.function(name)?.wanted, *replicas) {
+    let kind = match (state.function(name)?.wanted, *replicas) {
         (0, _) => "wake",
         (_, 0) => "sleep",
         (before, now) if now > before => "up",
         _ => "down",
     };
-    Some((name.clone(), word))
+    Some((name.clone(), kind))
 }
 
 /// Returns the newest version of any function.
-fn newest(state: &State) -> u64 {
+fn newest_version(state: &State) -> u64 {
     let versions = state.functions().values().map(|function| function.version);
     versions.max().unwrap_or_default()
 }
 
 impl History {
     /// Returns the new number of replicas and the reason, or `None` if it is unchanged.
-    fn look(
+    fn evaluate(
         &mut self,
         draft: &mut Draft<'_>,
         function: &Function,
@@ -163,22 +166,22 @@ impl History {
         load: Load,
         now: Moment,
     ) -> Option<(u32, Message)> {
-        let lasting = Load {
+        let sustained = Load {
             in_flight: load
                 .in_flight
                 .min(std::mem::replace(&mut self.in_flight, load.in_flight)),
             ..load
         };
-        let (recommended, reason) = policy.recommend(lasting);
+        let (recommended, reason) = policy.recommend(sustained);
         self.recommended
-            .push_back((now, policy.recommend(lasting.with_headroom()).0));
+            .push_back((now, policy.recommend(sustained.with_headroom()).0));
         let is_covered = |(at, _): &(Moment, u32)| now.since(*at) >= policy.window;
         // One entry as old as the window is retained, to show that the whole window is known.
         while self.recommended.get(1).is_some_and(is_covered) {
             self.recommended.pop_front();
         }
         if recommended > function.wanted {
-            let allowed = recommended.min(draft.state.most_replicas(&function.spec, function.wanted));
+            let allowed = recommended.min(draft.state.max_replicas(&function.spec, function.wanted));
             let fitting = fitting(draft, function, allowed);
             let reason = if fitting < allowed {
                 message!(
@@ -202,18 +205,18 @@ impl History {
         if !function.scaled_by_load || !self.recommended.front().is_some_and(is_covered) {
             return None;
         }
-        let most = self.recommended.iter().map(|(_, number)| *number).max()?;
-        (most < function.wanted).then(|| {
+        let peak = self.recommended.iter().map(|(_, number)| *number).max()?;
+        (peak < function.wanted).then(|| {
             let seconds = policy.window.as_secs();
             (
-                most,
+                peak,
                 message!(
                     "scaling.load-dropped",
                     [
                         "1 replica would have been enough for the last {seconds} s",
                         "{count} replicas would have been enough for the last {seconds} s"
                     ],
-                    count = most,
+                    count = peak,
                     seconds
                 ),
             )

@@ -26,7 +26,7 @@ use crate::{
     access::permissions,
     access::visibility::{Private, may_view_namespace},
     functions::{
-        images::{Meaning, meaning},
+        images::{Resolution, resolve_name},
         secrets::SecretName,
         source,
     },
@@ -34,7 +34,7 @@ use crate::{
     placement::schedule::{Draft, PlacementRequest},
     state::command::Expect,
 };
-use room::{Nodes, most};
+use room::{Nodes, max_fitting};
 
 /// Predicts the result of each deployment in `question`, as if `user` made them in order.
 pub fn fit(state: &State, reports: &Reports, user: &str, question: &FitQuestion) -> Vec<Fit> {
@@ -46,7 +46,11 @@ pub fn fit(state: &State, reports: &Reports, user: &str, question: &FitQuestion)
         user,
         question,
     };
-    question.functions.iter().map(|one| trial.fit(one)).collect()
+    question
+        .functions
+        .iter()
+        .map(|deployment| trial.fit(deployment))
+        .collect()
 }
 
 fn with_problem(fit: Fit, problem: &impl ToMessage) -> Fit {
@@ -67,14 +71,14 @@ struct Trial<'a> {
 }
 
 impl Trial<'_> {
-    fn fit(&mut self, written: &FunctionDeployment) -> Fit {
-        let namespace = match written.namespace.as_str() {
+    fn fit(&mut self, submitted: &FunctionDeployment) -> Fit {
+        let namespace = match submitted.namespace.as_str() {
             "" => DEFAULT_NAMESPACE,
             named => named,
         };
         let mut fit = Fit {
-            name: names::judge(self.before, &written.service, namespace),
-            free_name: names::free(self.before, &written.service, namespace),
+            name: names::classify(self.before, &submitted.service, namespace),
+            free_name: names::suggest(self.before, &submitted.service, namespace),
             problem: None,
             missing_secrets: Vec::new(),
             room: None,
@@ -86,12 +90,12 @@ impl Trial<'_> {
             return with_problem(fit, &Private);
         }
         let replaces = fit.name == NameIs::Taken && !self.question.new;
-        if replaces && let Some(room) = self.as_deployed(written) {
+        if replaces && let Some(room) = self.as_deployed(submitted) {
             fit.room = Some(room);
             return fit;
         }
         // Report the other problems even if the name is invalid.
-        let mut deployment = written.clone();
+        let mut deployment = submitted.clone();
         if !replaces {
             deployment.service.clone_from(&fit.free_name);
         }
@@ -102,10 +106,10 @@ impl Trial<'_> {
         let is_missing = |secret: &String| self.state.secret(&SecretName::new(namespace, secret)).is_none();
         fit.missing_secrets = spec.secrets.extract_if(.., is_missing).collect();
         let lacks_source = deployment.source.is_none() && source::is_missing(&self.state, &spec);
-        let spec = self.state.bounded(Arc::new(spec));
+        let spec = self.state.with_memory_bounds(Arc::new(spec));
         let (image, image_known) = self.image(&spec);
         let problem = if lacks_source {
-            Some(source::needed_by(&spec.image))
+            Some(source::missing_source_error(&spec.image))
         } else {
             self.deploy(&spec).err()
         };
@@ -127,14 +131,14 @@ impl Trial<'_> {
     }
 
     /// Returns the room for an existing function, if `submitted` contains only its name.
-    fn as_deployed(&self, written: &FunctionDeployment) -> Option<Room> {
-        let named = FunctionDeployment {
-            service: written.service.clone(),
-            namespace: written.namespace.clone(),
+    fn as_deployed(&self, submitted: &FunctionDeployment) -> Option<Room> {
+        let name_only = FunctionDeployment {
+            service: submitted.service.clone(),
+            namespace: submitted.namespace.clone(),
             ..FunctionDeployment::default()
         };
-        let name = FunctionName::new(&named.service, &named.namespace).ok()?;
-        let function = self.state.function(&name).filter(|_| *written == named)?;
+        let name = FunctionName::new(&name_only.service, &name_only.namespace).ok()?;
+        let function = self.state.function(&name).filter(|_| *submitted == name_only)?;
         let (image, image_known) = match function.image.as_deref() {
             Some(pinned) => (Some(pinned.clone()), true),
             None => self.image(&function.spec),
@@ -167,11 +171,11 @@ impl Trial<'_> {
             return (None, true);
         }
         let at = Timestamp::default();
-        let known = match meaning(&self.state, self.reports, &spec.image, at) {
-            Meaning::Found(facts) => Some(facts),
-            Meaning::Nothing(problem) => Some(ImageFacts::nowhere(problem, at)),
+        let known = match resolve_name(&self.state, self.reports, &spec.image, at) {
+            Resolution::Found(facts) => Some(facts),
+            Resolution::NotFound(problem) => Some(ImageFacts::not_found(problem, at)),
             // Nodes fetch only their own platform's variant, whereas a function has the registry's full response.
-            Meaning::Ask { .. } => {
+            Resolution::QueryRegistry { .. } => {
                 let functions = self.state.functions().values();
                 let mut same =
                     functions.filter(|other| other.spec.image == spec.image && !other.lacks_image());
@@ -195,13 +199,19 @@ impl Trial<'_> {
 
     /// Computes how many replicas fit. `is_unchanged` is whether the function's current replicas already match
     /// `request`.
-    fn room(&self, request: PlacementRequest<'_>, wanted: u32, stays: bool, image_known: bool) -> Room {
+    fn room(
+        &self,
+        request: PlacementRequest<'_>,
+        wanted: u32,
+        is_unchanged: bool,
+        image_known: bool,
+    ) -> Room {
         let spec = request.spec;
-        let nodes = self.nodes.room(request, stays);
+        let nodes = self.nodes.room(request, is_unchanged);
         let on_nodes = nodes
             .iter()
             .fold(0, |sum: u32, node| sum.saturating_add(node.most));
-        let by_quota = most(|replicas| self.state.exceeded(spec, replicas).is_none());
+        let by_quota = max_fitting(|replicas| self.state.quota_violation(spec, replicas).is_none());
         let by_label = spec.scale_max().unwrap_or(MAX_REPLICAS);
         let (most, limit) = (on_nodes.min(MAX_REPLICAS), RoomLimit::Nodes)
             .min((by_quota, RoomLimit::Quota))
@@ -209,7 +219,7 @@ impl Trial<'_> {
         let replicas = match self.question.replicas {
             None => wanted.into(),
             Some(0) => 0,
-            Some(asked) => asked.max(spec.scale_min().unwrap_or(1).into()),
+            Some(requested) => requested.max(spec.scale_min().unwrap_or(1).into()),
         };
         Room {
             replicas,

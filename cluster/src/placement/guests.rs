@@ -80,8 +80,8 @@ fn may_be_guest(state: &State, function: &Function, spec: &FunctionSpec) -> bool
 
 /// Returns the memory that apps have reserved on `node`.
 pub(crate) fn app_memory(state: &State, node: NodeId) -> Memory {
-    let there = state.apps().reservations().filter(|(home, _)| *home == node);
-    there
+    let on_node = state.apps().reservations().filter(|(home, _)| *home == node);
+    on_node
         .map(|(_, memory)| memory)
         .fold(Memory::ZERO, Memory::saturating_add)
 }
@@ -104,7 +104,7 @@ fn takes_guests(state: &State, node: NodeId) -> bool {
 }
 
 /// Returns the guests that no longer qualify, or whose node could no longer run them.
-pub(super) fn unwelcome(state: &State) -> impl Iterator<Item = (ReplicaId, &Function)> {
+pub(super) fn ineligible(state: &State) -> impl Iterator<Item = (ReplicaId, &Function)> {
     let mut rooms = BTreeMap::new();
     let guests = state
         .replicas()
@@ -156,7 +156,7 @@ impl<'a> Host<'a> {
         *self.namespaces.entry(namespace).or_default() += 1;
     }
 
-    fn has_place_for(&self, namespace: &str) -> bool {
+    fn has_slot_for(&self, namespace: &str) -> bool {
         let has_few = self
             .namespaces
             .get(namespace)
@@ -210,7 +210,7 @@ impl<'a> Hosts<'a> {
                     && !draft.is_short_of_memory(**node)
                     && takes_guests(state, **node)
                     && request.fits(host.shared)
-                    && host.has_place_for(namespace)
+                    && host.has_slot_for(namespace)
             })
         });
         let suitable: Vec<_> = suitable.collect();
@@ -239,7 +239,7 @@ impl<'a> Hosts<'a> {
 mod tests {
     use super::*;
     use crate::{
-        placement::plan::drain_unwelcome_guests,
+        placement::plan::drain_ineligible_guests,
         testing::{World, bramble, name, pi},
     };
 
@@ -278,7 +278,7 @@ mod tests {
             let world = deploy(deploy(world, "a", 500, first_sleeps), "b", 500, second_sleeps);
             assert_eq!(guests(&world) == ["b"], is_guest);
             assert_eq!(world.plan().refusals.contains_key(&name("b")), !is_guest);
-            assert_eq!(drain_unwelcome_guests(&world.state), []);
+            assert_eq!(drain_ineligible_guests(&world.state), []);
         }
     }
 
@@ -287,7 +287,7 @@ mod tests {
         let world = deploy(deploy(bramble().current_node(1), "a", 500, true), "b", 500, true);
         let world = deploy(world.scaled("a", 0).settled(), "awake", 500, false);
         assert_eq!(guests(&world), ["b"]);
-        let world = drain_unwelcome_guests(&world.state)
+        let world = drain_ineligible_guests(&world.state)
             .into_iter()
             .fold(world, World::does)
             .settled();
@@ -299,7 +299,7 @@ mod tests {
         let world = bramble().current_node(1);
         let mut host = Host::of(&world.state, pi(1));
         for namespace in ["first", "second"] {
-            while host.has_place_for(namespace) {
+            while host.has_slot_for(namespace) {
                 host.add(namespace);
             }
         }

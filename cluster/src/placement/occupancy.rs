@@ -13,7 +13,7 @@ use crate::{state::State, time::Moment};
 
 /// The delay until a node's free memory reflects a new replica. It is measured every three seconds and reported every
 /// second.
-const MEASURED: Duration = Duration::from_secs(5);
+const MEASUREMENT_DELAY: Duration = Duration::from_secs(5);
 
 /// The memory of one node, as it last reported.
 #[derive(Clone, Debug, Default)]
@@ -47,7 +47,7 @@ impl OccupancyRecord {
 
     fn is_measured(&self, replica: ReplicaId) -> bool {
         let started = self.started.get(&replica);
-        started.is_some_and(|started| self.reported.since(*started) >= MEASURED)
+        started.is_some_and(|started| self.reported.since(*started) >= MEASUREMENT_DELAY)
     }
 }
 
@@ -122,7 +122,7 @@ mod tests {
 
     #[test]
     fn an_update_relies_on_free_memory_only_once_it_reflects_the_newest_replicas() {
-        for (later_mib, then) in [(120, (1, 0)), (56, (0, 1))] {
+        for (later_mib, expected) in [(120, (1, 0)), (56, (0, 1))] {
             let world = bramble()
                 .node(1, 100)
                 .deployed(&env(64))
@@ -133,7 +133,7 @@ mod tests {
             report.vitals.memory_available = Memory::from_mib(120);
             assert_eq!(changes(&world, &mut memory, &report, 0), (0, 0));
             report.vitals.memory_available = Memory::from_mib(later_mib);
-            assert_eq!(changes(&world, &mut memory, &report, 5000), then);
+            assert_eq!(changes(&world, &mut memory, &report, 5000), expected);
         }
     }
 }

@@ -48,7 +48,7 @@ pub struct Observed {
     /// The memory of each node that has reported it.
     pub occupancy: BTreeMap<NodeId, Occupancy>,
     /// Whether the leader was only just elected, in which case nodes that were shut down may still be starting.
-    pub all_start: bool,
+    pub nodes_booting: bool,
     /// The replicas that jobs need.
     pub workers: BTreeMap<FunctionName, Workers>,
 }
@@ -81,12 +81,12 @@ pub fn plan(state: &State, observed: &Observed) -> Plan {
         .with_short_of_memory(observed.short_of_memory.clone())
         .with_failed_cards(observed.failed_cards.clone())
         .with_occupancy(observed.occupancy.clone())
-        .while_all_start(observed.all_start);
+        .with_nodes_booting(observed.nodes_booting);
     // Most functions of a large bramble are asleep or have one healthy replica, and need no rollout.
     let stays = |id: ReplicaId, replica: &Replica, function: &Function| {
         replica.version == function.version
             && state.is_serving(replica)
-            && state.node(replica.node).is_some_and(|node| !node.is_emptied())
+            && state.node(replica.node).is_some_and(|node| !node.is_evacuating())
             && !observed.failed_cards.contains(&replica.node)
             && !evicted.contains(&id)
             && !observed.workers.contains_key(&replica.function)
@@ -116,34 +116,34 @@ pub fn plan(state: &State, observed: &Observed) -> Plan {
         .filter(|(name, _)| !observed.waiting.contains_key(name));
     let mut hosts = Hosts::default();
     for (name, function) in called.chain(others) {
-        let its: Vec<_> = state.replicas_of(name).collect();
+        let replicas: Vec<_> = state.replicas_of(name).collect();
         let is_moving = observed.moving.as_ref() == Some(name);
-        let done = rollout::Rollout::new(name, function, &its, &evicted, &mut draft).next_step(
+        let step = rollout::Rollout::new(name, function, &replicas, &evicted, &mut draft).next_step(
             is_moving,
             observed.workers.get(name),
             &mut hosts,
         );
-        plan.actions.extend(done.assign);
-        if !done.refusals.is_empty() {
-            if observed.waiting.contains_key(name) && its.is_empty() {
-                hold_room(&mut draft, function, &done.refusals);
+        plan.actions.extend(step.assign);
+        if !step.refusals.is_empty() {
+            if observed.waiting.contains_key(name) && replicas.is_empty() {
+                reserve_room(&mut draft, function, &step.refusals);
             }
-            plan.refusals.insert(name.clone(), done.refusals);
+            plan.refusals.insert(name.clone(), step.refusals);
         }
     }
     plan
 }
 
 /// Drains the guests that cannot stay. Checking them all is too slow for every plan.
-pub(crate) fn drain_unwelcome_guests(state: &State) -> Vec<Action> {
+pub(crate) fn drain_ineligible_guests(state: &State) -> Vec<Action> {
     let draft = Draft::new(state);
-    guests::unwelcome(state)
+    guests::ineligible(state)
         .map(|(id, function)| rollout::assign(&draft, &function.spec.name, function, Vec::new(), [id].into()))
         .collect()
 }
 
 /// Reserves the room that is being freed for a called `function`, so that smaller ones do not take it bit by bit.
-fn hold_room(draft: &mut Draft<'_>, function: &Function, refusals: &BTreeMap<NodeId, Reason>) {
+fn reserve_room(draft: &mut Draft<'_>, function: &Function, refusals: &BTreeMap<NodeId, Reason>) {
     let possible = refusals
         .iter()
         .filter(|(node, reason)| reason.is_temporary() && can_make_room(draft.state, **node, &function.spec));
@@ -181,25 +181,25 @@ fn evicted(state: &State) -> BTreeSet<ReplicaId> {
         if node.phase == NodePhase::Down || requested.fits(room) {
             continue;
         }
-        let mut its: Vec<_> = state
+        let mut replicas: Vec<_> = state
             .replicas_on(*node_id)
             .filter(|(_, replica)| {
                 !replica.is_draining() && !replica.is_guest() && is_replaced(state, replica) != Some(false)
             })
             .collect();
-        its.sort_by_key(|(id, replica)| (is_replaced(state, replica), *id));
-        let of_apps = capacity::Amounts {
+        replicas.sort_by_key(|(id, replica)| (is_replaced(state, replica), *id));
+        let app_requests = capacity::Amounts {
             memory: guests::app_memory(state, *node_id),
             ..Default::default()
         };
-        let mut kept = its.iter().fold(of_apps, |sum, (_, replica)| {
+        let mut remaining = replicas.iter().fold(app_requests, |sum, (_, replica)| {
             sum.plus(capacity::request_of(replica))
         });
-        for (id, replica) in its.iter().rev() {
-            if kept.fits(room) {
+        for (id, replica) in replicas.iter().rev() {
+            if remaining.fits(room) {
                 break;
             }
-            kept = kept.minus(capacity::request_of(replica));
+            remaining = remaining.minus(capacity::request_of(replica));
             evicted.insert(*id);
         }
     }
@@ -215,6 +215,6 @@ fn is_replaced(state: &State, replica: &Replica) -> Option<bool> {
     };
     let on_node = state.replicas_on(replica.node).map(|(_, other)| other);
     let mut newer = on_node.filter(is_current).peekable();
-    let is_there = replica.version != current && newer.peek().is_some();
-    is_there.then(|| newer.all(|other| other.phase == Phase::Ready))
+    let has_newer = replica.version != current && newer.peek().is_some();
+    has_newer.then(|| newer.all(|other| other.phase == Phase::Ready))
 }

@@ -170,7 +170,7 @@ mod tests {
 
     #[test]
     fn each_replica_has_the_concurrency_limit_of_its_own_version() {
-        let limited = |most: u32| format!(r#"env,"envVars":{{"max_inflight":"{most}"}}"#);
+        let limited = |limit: u32| format!(r#"env,"envVars":{{"max_inflight":"{limit}"}}"#);
         let world = bramble()
             .nodes(2)
             .deployed(&limited(4))

@@ -82,7 +82,7 @@ pub struct Draft<'a> {
     short_of_memory: BTreeSet<NodeId>,
     failed_cards: BTreeSet<NodeId>,
     occupancy: BTreeMap<NodeId, Occupancy>,
-    all_start: bool,
+    nodes_booting: bool,
 }
 
 impl<'a> Draft<'a> {
@@ -94,7 +94,7 @@ impl<'a> Draft<'a> {
             short_of_memory: BTreeSet::new(),
             failed_cards: BTreeSet::new(),
             occupancy: BTreeMap::new(),
-            all_start: false,
+            nodes_booting: false,
         }
     }
 
@@ -127,30 +127,33 @@ impl<'a> Draft<'a> {
     }
 
     /// Sets whether nodes that were shut down may be about to start.
-    pub fn while_all_start(self, all_start: bool) -> Self {
-        Self { all_start, ..self }
+    pub fn with_nodes_booting(self, nodes_booting: bool) -> Self {
+        Self {
+            nodes_booting,
+            ..self
+        }
     }
 
     /// Whether `node` is off but may be about to start, in which case its replicas wait for it.
     pub fn is_expected(&self, node: &Node) -> bool {
-        self.all_start && node.power.is_some() && node.phase == NodePhase::Down
+        self.nodes_booting && node.power.is_some() && node.phase == NodePhase::Down
     }
 
     /// Whether `node` currently has `memory` available, plus a tenth of its total. This may be more than its requests
     /// suggest.
     pub fn has_available(&self, node: NodeId, memory: Memory) -> bool {
-        let all = self.state.node(node).map(|node| node.facts.memory);
-        let spare = Memory::from_bytes(all.unwrap_or_default().bytes() / 10);
+        let total = self.state.node(node).map(|node| node.facts.memory);
+        let spare = Memory::from_bytes(total.unwrap_or_default().bytes() / 10);
         self.occupancy
             .get(&node)
-            .is_some_and(|its| its.available >= memory.saturating_add(spare))
+            .is_some_and(|occupancy| occupancy.available >= memory.saturating_add(spare))
     }
 
     /// Returns the memory that new and planned replicas on `node` may still consume.
     pub fn unmeasured(&self, node: NodeId) -> Memory {
         self.occupancy
             .get(&node)
-            .map(|its| its.unmeasured)
+            .map(|occupancy| occupancy.unmeasured)
             .unwrap_or_default()
     }
 
@@ -180,8 +183,8 @@ impl<'a> Draft<'a> {
     pub fn add(&mut self, node: NodeId, request: Amounts) {
         let sum = self.requested.entry(node).or_default();
         *sum = sum.plus(request);
-        if let Some(its) = self.occupancy.get_mut(&node) {
-            its.unmeasured = its.unmeasured.saturating_add(request.memory);
+        if let Some(occupancy) = self.occupancy.get_mut(&node) {
+            occupancy.unmeasured = occupancy.unmeasured.saturating_add(request.memory);
         }
     }
 
@@ -252,7 +255,7 @@ impl<'a> Draft<'a> {
     /// Returns a reason if the node cannot take one more worker for a job. Workers leave room for an ordinary replica.
     pub(crate) fn worker_refusal(&self, id: NodeId, request: PlacementRequest<'_>) -> Option<Reason> {
         let Some(node) = self.state.node(id) else {
-            return Some(Reason::OutOfReach);
+            return Some(Reason::Unreachable);
         };
         let mut with_spare = capacity::request(request.spec);
         with_spare.memory = with_spare.memory.saturating_add(DEFAULT_MEMORY_REQUEST);
@@ -311,7 +314,7 @@ pub fn closed(node: &Node) -> Option<Reason> {
         Node {
             phase: NodePhase::Down,
             ..
-        } => Some(Reason::OutOfReach),
+        } => Some(Reason::Unreachable),
         Node { cordoned: true, .. } => Some(Reason::Cordoned),
         _ => None,
     }
@@ -335,7 +338,7 @@ pub fn unfit(node: &Node, request: PlacementRequest<'_>) -> Option<Reason> {
             image: spec.image.clone(),
         });
     }
-    if Runtime::of_image(&spec.image).is_some() && Release::of(&facts.version) < Release::V0_6 {
+    if Runtime::from_image(&spec.image).is_some() && Release::of(&facts.version) < Release::V0_6 {
         return Some(Reason::Outdated {
             version: facts.version.clone(),
         });
@@ -379,12 +382,12 @@ fn no_devices(node: &Node, request: PlacementRequest<'_>) -> Option<Reason> {
 
 /// Returns a reason if the replica requests devices that no admin has allowed on `node`.
 pub fn forbidden(node: &Node, request: PlacementRequest<'_>) -> Option<Reason> {
-    let asked = request.spec.devices();
-    let refused = asked.without(&node.devices_allowed);
+    let requested = request.spec.devices();
+    let refused = requested.without(&node.devices_allowed);
     (!refused.is_empty()).then(|| Reason::DevicesNotAllowed {
         node: node.facts.name.clone(),
         refused,
-        wanted: asked.either(&node.devices_allowed),
+        wanted: requested.union(&node.devices_allowed),
     })
 }
 
@@ -411,19 +414,19 @@ pub(super) fn meets(node: &Node, constraint: &Constraint) -> bool {
 
 /// Returns a reason if `node`, whose replicas already request `requested`, has no room for `wanted` as well.
 pub fn no_room(node: &Node, requested: Amounts, wanted: Amounts) -> Option<Reason> {
-    let of = capacity::for_replicas(&node.facts);
-    let free = of.minus(requested);
+    let total = capacity::for_replicas(&node.facts);
+    let free = total.minus(requested);
     if wanted.memory > free.memory {
         return Some(Reason::Memory {
             wanted: wanted.memory,
             free: free.memory,
-            of: of.memory,
+            total: total.memory,
         });
     }
     (wanted.cpu > free.cpu).then_some(Reason::Cpu {
         wanted: wanted.cpu,
         free: free.cpu,
-        of: of.cpu,
+        total: total.cpu,
     })
 }
 

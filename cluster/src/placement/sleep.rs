@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// The idle time after which a function sleeps if other functions need its memory.
-const IDLE: Duration = Duration::from_secs(60);
+const CROWDED_IDLE_LIMIT: Duration = Duration::from_secs(60);
 
 /// A function's call counts, summed over all gateways.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -27,15 +27,15 @@ pub struct Calls {
     /// The number of calls that have started.
     pub started: u64,
     /// The number of calls in flight.
-    pub under_way: u32,
+    pub in_flight: u32,
 }
 
 /// Tracks how long each function that may sleep has been idle.
 #[derive(Clone, Debug, Default)]
-pub struct Idle(BTreeMap<FunctionName, Quiet>);
+pub struct IdleTracker(BTreeMap<FunctionName, IdleRecord>);
 
 #[derive(Clone, Debug)]
-struct Quiet {
+struct IdleRecord {
     since: Moment,
     started: u64,
     version: u64,
@@ -68,7 +68,7 @@ fn evict(name: &FunctionName, idle: Duration) -> Action {
     PlacementAction::scale(name.clone(), 0, reason).into()
 }
 
-impl Idle {
+impl IdleTracker {
     /// Returns the actions that put idle functions to sleep. `is_crowded` is whether other functions lack room.
     pub fn decide(
         &mut self,
@@ -87,31 +87,31 @@ impl Idle {
                 continue;
             };
             let calls = calls.get(name).copied().unwrap_or_default();
-            let seen = Quiet {
+            let current = IdleRecord {
                 since: now,
                 started: calls.started,
                 version: function.version,
                 wanted: function.wanted,
             };
-            let quiet = self.0.entry(name.clone()).or_insert_with(|| seen.clone());
+            let record = self.0.entry(name.clone()).or_insert_with(|| current.clone());
             // A starting replica is not idle, because its image may take a long time to arrive.
-            let starts = state
+            let is_starting = state
                 .replicas_of(name)
                 .any(|(_, replica)| replica.phase == Phase::Starting);
-            let is_used = starts
-                || calls.under_way > 0
-                || quiet.started != seen.started
-                || quiet.version != seen.version
+            let is_used = is_starting
+                || calls.in_flight > 0
+                || record.started != current.started
+                || record.version != current.version
                 // A user has scaled the function up.
-                || quiet.wanted < seen.wanted;
-            let since = if is_used { now } else { quiet.since };
-            *quiet = Quiet { since, ..seen };
+                || record.wanted < current.wanted;
+            let since = if is_used { now } else { record.since };
+            *record = IdleRecord { since, ..current };
             let idle = now.since(since);
             if idle >= limit {
                 let seconds = idle.as_secs();
                 let reason = message!("scaling.idle", "it has not been called for {seconds} s", seconds);
                 actions.push(PlacementAction::scale(name.clone(), 0, reason).into());
-            } else if is_crowded && idle >= IDLE {
+            } else if is_crowded && idle >= CROWDED_IDLE_LIMIT {
                 actions.push(evict(name, idle));
             }
         }
@@ -136,7 +136,7 @@ mod tests {
 
     /// Returns the reason for sleeping, if any, after `seconds` and `started` calls.
     fn decide(
-        idle: &mut Idle,
+        idle: &mut IdleTracker,
         world: &World,
         seconds: u64,
         started: u64,
@@ -144,7 +144,7 @@ mod tests {
     ) -> Option<String> {
         let calls = Calls {
             started,
-            under_way: 0,
+            in_flight: 0,
         };
         let calls = [(name("env"), calls)].into();
         let actions = idle.decide(&world.state, &calls, is_crowded, moment(seconds * 1000));
@@ -158,7 +158,7 @@ mod tests {
 
     #[test]
     fn a_function_sleeps_after_the_idle_time_in_its_label() {
-        let (mut idle, world) = (Idle::default(), deployed(MAY_SLEEP));
+        let (mut idle, world) = (IdleTracker::default(), deployed(MAY_SLEEP));
         assert_eq!(decide(&mut idle, &world, 0, 1, false), None);
         assert_eq!(decide(&mut idle, &world, 299, 1, false), None);
         assert_eq!(decide(&mut idle, &world, 300, 2, false), None, "it was called");
@@ -169,7 +169,7 @@ mod tests {
 
     #[test]
     fn a_function_sleeps_earlier_if_others_need_its_memory() {
-        let (mut idle, world) = (Idle::default(), deployed(MAY_SLEEP));
+        let (mut idle, world) = (IdleTracker::default(), deployed(MAY_SLEEP));
         assert_eq!(decide(&mut idle, &world, 0, 1, true), None);
         let reason = decide(&mut idle, &world, 60, 1, true).unwrap();
         assert!(reason.ends_with("other functions need its memory"), "{reason}");
@@ -178,27 +178,27 @@ mod tests {
     #[test]
     fn a_function_without_the_label_follows_the_sleep_setting() {
         let set = SettingsAction::SetSleep { after_s: Some(60) };
-        let (mut idle, world) = (Idle::default(), deployed("env").does(set.clone()));
+        let (mut idle, world) = (IdleTracker::default(), deployed("env").does(set.clone()));
         assert_eq!(decide(&mut idle, &world, 0, 1, false), None);
         assert_eq!(decide(&mut idle, &world, 59, 1, false), None);
         assert!(decide(&mut idle, &world, 60, 1, false).is_some());
 
         let opts_out = r#"env,"labels":{"com.openfaas.scale.zero":"false"}"#;
-        let (mut idle, world) = (Idle::default(), deployed(opts_out).does(set));
+        let (mut idle, world) = (IdleTracker::default(), deployed(opts_out).does(set));
         assert_eq!(decide(&mut idle, &world, 0, 1, true), None);
         assert_eq!(decide(&mut idle, &world, 1_000_000, 1, true), None);
     }
 
     #[test]
     fn unlabelled_and_busy_functions_stay_awake() {
-        let (mut idle, world) = (Idle::default(), deployed("env"));
+        let (mut idle, world) = (IdleTracker::default(), deployed("env"));
         assert_eq!(decide(&mut idle, &world, 0, 1, true), None);
         assert_eq!(decide(&mut idle, &world, 1_000_000, 1, true), None);
 
-        let (mut idle, world) = (Idle::default(), deployed(MAY_SLEEP));
+        let (mut idle, world) = (IdleTracker::default(), deployed(MAY_SLEEP));
         let calls = Calls {
             started: 1,
-            under_way: 1,
+            in_flight: 1,
         };
         for seconds in [0, 1_000_000] {
             let calls = [(name("env"), calls)].into();

@@ -35,7 +35,7 @@ impl Workers {
 }
 
 /// Returns the maximum number of replicas that jobs may give `function`.
-pub(crate) fn most_workers(function: &Function) -> u32 {
+pub(crate) fn max_workers(function: &Function) -> u32 {
     let explicit = function.spec.scale_max();
     explicit.unwrap_or(match Mobility::of(&function.spec) {
         Mobility::Free => u32::MAX,

@@ -175,12 +175,12 @@ impl Problems {
 
     /// Returns the mutes that a backup includes. Mutes of node problems are omitted, because another bramble has other
     /// nodes.
-    pub(crate) fn lasting_mutes(&self) -> Option<Vec<Mute>> {
-        let lasting = self
+    pub(crate) fn permanent_mutes(&self) -> Option<Vec<Mute>> {
+        let permanent = self
             .muted
             .values()
             .filter(|mute| mute.always && mute.problem.node.is_none());
-        Some(lasting.cloned().collect::<Vec<_>>()).filter(|mutes| !mutes.is_empty())
+        Some(permanent.cloned().collect::<Vec<_>>()).filter(|mutes| !mutes.is_empty())
     }
 }
 

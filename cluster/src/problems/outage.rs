@@ -139,11 +139,11 @@ pub fn problem(state: &State, witness: NodeId, standstill: &Standstill) -> Probl
         "{node} cannot reach a leader. Running functions keep working, but nothing can be changed, and schedules and queued calls wait.",
         node = state.node_name(witness)
     );
-    let missing = (!standstill.missed.is_empty()).then(|| {
+    let missing = (!standstill.missing.is_empty()).then(|| {
         message!(
             "quorum.missing",
             "Missing: {names}.",
-            names = standstill.missed.join(", ")
+            names = standstill.missing.join(", ")
         )
     });
     let texts = [

@@ -40,7 +40,7 @@ impl Leader {
         }
     }
 
-    fn sees(&mut self, ids: &str, seconds: u64) -> &mut Self {
+    fn observe(&mut self, ids: &str, seconds: u64) -> &mut Self {
         let mut survey = Survey::default();
         for id in ids.split_whitespace() {
             survey.add(problem(id), Onset::After(Duration::from_secs(10)));
@@ -72,17 +72,25 @@ impl Leader {
 #[test]
 fn brief_problems_are_ignored_and_simultaneous_ones_share_a_message() {
     let mut leader = Leader::new();
-    leader.sees("a", 8).sees("", 200).sees("a", 8).sees("", 200);
+    leader
+        .observe("a", 8)
+        .observe("", 200)
+        .observe("a", 8)
+        .observe("", 200);
     assert!(leader.sent.is_empty());
-    leader.sees("a", 4).sees("a b", 60).sees("b", 4).sees("", 60);
+    leader
+        .observe("a", 4)
+        .observe("a b", 60)
+        .observe("b", 4)
+        .observe("", 60);
     assert_eq!(leader.sent, ["+a,b", "-a,b"]);
 }
 
 #[test]
 fn a_lasting_problem_causes_no_further_writes() {
     let mut leader = Leader::new();
-    let revision = leader.sees("a", 20).world.state.revision();
-    assert_eq!(leader.sees("a", 7200).world.state.revision(), revision);
+    let revision = leader.observe("a", 20).world.state.revision();
+    assert_eq!(leader.observe("a", 7200).world.state.revision(), revision);
 }
 
 #[test]
@@ -92,10 +100,10 @@ fn problem_that_recurs_while_offline_is_reported_once() {
         ..Leader::new()
     };
     for _ in 0..5 {
-        leader.sees("a", 20).sees("", 2000);
+        leader.observe("a", 20).observe("", 2000);
     }
     leader.is_online = true;
-    assert_eq!(leader.sees("", 20).sent, ["+a", "-a"]);
+    assert_eq!(leader.observe("", 20).sent, ["+a", "-a"]);
 }
 
 #[test]
@@ -109,11 +117,14 @@ fn a_mute_ends_with_its_problem_unless_it_is_permanent() {
             }),
         });
     }
-    assert_eq!(leader.sees("a b", 20).sees("", 20).sees("a b", 20).sent, ["+a"]);
+    assert_eq!(
+        leader.observe("a b", 20).observe("", 20).observe("a b", 20).sent,
+        ["+a"]
+    );
     leader
         .world
         .apply(ProblemAction::UnmuteProblem { key: "b".to_owned() });
-    assert_eq!(leader.sees("a b", 2).sent, ["+a", "+b"]);
+    assert_eq!(leader.observe("a b", 2).sent, ["+a", "+b"]);
 }
 
 #[test]
@@ -127,7 +138,7 @@ fn failing_functions_cannot_crowd_out_other_problems_or_fill_the_state() {
             .map(|number| format!("function:f{round}-{number}.noisy"))
             .collect();
         let ids = format!("{} function:z.quiet node", ids.join(" "));
-        let recorded = leader.sees(&ids, 24).world.state.problems();
+        let recorded = leader.observe(&ids, 24).world.state.problems();
         assert!(recorded.open.contains_key("node") && recorded.open.contains_key("function:z.quiet"));
         assert!(recorded.open.len() <= MAX_PROBLEMS && recorded.outbox.len() <= MAX_NOTICES);
     }
@@ -149,7 +160,7 @@ fn outage_is_recorded_once_and_never_from_an_isolated_node() {
             outage: outage.clone(),
             witness: pi(witness),
         });
-        assert_eq!(leader.sees("", 10).sent.len(), messages);
+        assert_eq!(leader.observe("", 10).sent.len(), messages);
     }
 }
 
@@ -190,7 +201,7 @@ proptest! {
     fn a_flapping_problem_is_reported_without_a_flood(present in 2..100_u64, absent in 2..110_u64) {
         let mut leader = Leader::new();
         for _ in 0..50 {
-            leader.sees("a", present).sees("", absent);
+            leader.observe("a", present).observe("", absent);
         }
         prop_assert!((1..=5).contains(&leader.sent.len()), "{:?}", leader.sent);
     }
@@ -205,9 +216,9 @@ proptest! {
                 leader.tracker = Tracker::default();
             }
             leader.is_online = is_online;
-            leader.sees(if is_present { "a" } else { "" }, seconds);
+            leader.observe(if is_present { "a" } else { "" }, seconds);
         }
         leader.is_online = true;
-        prop_assert!(leader.sees("", 1900).sent.chunks(2).all(|pair| pair == ["+a", "-a"]));
+        prop_assert!(leader.observe("", 1900).sent.chunks(2).all(|pair| pair == ["+a", "-a"]));
     }
 }

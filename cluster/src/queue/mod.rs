@@ -30,8 +30,8 @@ use serde::{Deserialize, Serialize};
 use crate::state::State;
 
 pub use action::QueueAction;
-pub use dispatcher::{Attempts, CallbackSlot, Dispatcher, Figures};
-pub use retry::{Answer, RetryPolicy, Verdict};
+pub use dispatcher::{Attempts, CallbackSlot, Dispatcher, QueueStats};
+pub use retry::{AttemptResponse, RetryPolicy, Verdict};
 pub use settled::Settled;
 
 /// The queued calls.
@@ -116,8 +116,8 @@ impl Queue {
     /// Returns the call `number`, with its batch and its index in the batch's file.
     pub fn call(&self, number: u64) -> Option<(&QueuedCall, &CallBatch, usize)> {
         let (first, batch) = self.batches.range(..=number).next_back()?;
-        let place = usize::try_from(number - first).ok()?;
-        Some((batch.calls.get(&number)?, batch, place))
+        let index = usize::try_from(number - first).ok()?;
+        Some((batch.calls.get(&number)?, batch, index))
     }
 
     /// The names of all files with requests.

@@ -6,18 +6,18 @@ use std::{collections::BTreeSet, time::Duration};
 use api::{FunctionSpec, Message, message, text::duration};
 
 /// The statuses that are retried by default. They mean that the function or its node was busy or broken.
-const CODES: [u16; 6] = [408, 429, 500, 502, 503, 504];
+const DEFAULT_CODES: [u16; 6] = [408, 429, 500, 502, 503, 504];
 
-const ATTEMPTS: u32 = 10;
-const MIN_WAIT: Duration = Duration::from_secs(10);
-const MAX_WAIT: Duration = Duration::from_secs(120);
+const DEFAULT_ATTEMPTS: u32 = 10;
+const DEFAULT_MIN_WAIT: Duration = Duration::from_secs(10);
+const DEFAULT_MAX_WAIT: Duration = Duration::from_secs(120);
 
 /// The longest delay that a response can request.
-const LONGEST_WAIT: Duration = Duration::from_secs(3600);
+const MAX_RETRY_AFTER: Duration = Duration::from_secs(3600);
 
 /// A function's response to a queued call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Answer {
+pub struct AttemptResponse {
     /// The HTTP status.
     pub status: u16,
     /// Whether the gateway responded instead of the function.
@@ -32,9 +32,9 @@ pub enum Verdict {
     /// The call is done, and its response is final.
     Done,
     /// The call is retried after this delay.
-    Again(Duration),
+    Retry(Duration),
     /// The call failed permanently, for this reason.
-    GivenUp(Message),
+    Failed(Message),
 }
 
 /// How a function's failed calls are retried.
@@ -59,34 +59,34 @@ impl RetryPolicy {
             let codes = text.split(',').filter_map(|code| code.trim().parse().ok());
             codes.collect::<BTreeSet<u16>>()
         });
-        let max_wait = wait("max_wait").unwrap_or(MAX_WAIT);
-        let min_wait = wait("min_wait").unwrap_or(MIN_WAIT.min(max_wait));
+        let max_wait = wait("max_wait").unwrap_or(DEFAULT_MAX_WAIT);
+        let min_wait = wait("min_wait").unwrap_or(DEFAULT_MIN_WAIT.min(max_wait));
         Self {
-            attempts: attempts.unwrap_or(ATTEMPTS).max(1),
-            codes: codes.unwrap_or_else(|| CODES.into()),
+            attempts: attempts.unwrap_or(DEFAULT_ATTEMPTS).max(1),
+            codes: codes.unwrap_or_else(|| DEFAULT_CODES.into()),
             min_wait,
             max_wait: max_wait.max(min_wait),
         }
     }
 
     /// Returns the verdict for the response to attempt number `attempts`.
-    pub fn judge(&self, answer: Answer, attempts: u32) -> Verdict {
-        if !answer.by_gateway && !self.codes.contains(&answer.status) {
+    pub fn evaluate(&self, response: AttemptResponse, attempts: u32) -> Verdict {
+        if !response.by_gateway && !self.codes.contains(&response.status) {
             return Verdict::Done;
         }
         if attempts >= self.attempts {
-            return Verdict::GivenUp(message!(
+            return Verdict::Failed(message!(
                 "queue.attempts-exhausted",
                 [
                     "it failed with status {status}",
                     "it failed {count} times, most recently with status {status}"
                 ],
                 count = attempts,
-                status = answer.status
+                status = response.status
             ));
         }
         let doubled = self.min_wait.saturating_mul(1 << (attempts - 1).min(16));
-        let asked = answer.retry_after.unwrap_or_default().min(LONGEST_WAIT);
-        Verdict::Again(doubled.min(self.max_wait).max(asked))
+        let requested = response.retry_after.unwrap_or_default().min(MAX_RETRY_AFTER);
+        Verdict::Retry(doubled.min(self.max_wait).max(requested))
     }
 }

@@ -74,10 +74,10 @@ fn displaced(state: &State, account: &str, new: usize) -> Vec<u64> {
         .collect();
     let mut count = (failed.len() + new) as u64;
     let mut bytes: u64 = failed.iter().map(|(_, bytes)| bytes).sum();
-    let most = share(state, account, Resource::QueuedCalls).div_ceil(10);
-    let most_bytes = share(state, account, Resource::QueuedBytes) / 2;
+    let max_count = share(state, account, Resource::QueuedCalls).div_ceil(10);
+    let max_bytes = share(state, account, Resource::QueuedBytes) / 2;
     let displaced = failed.into_iter().take(new).take_while(|(_, size)| {
-        let is_crowded = count > most || bytes > most_bytes;
+        let is_crowded = count > max_count || bytes > max_bytes;
         (count, bytes) = (count - 1, bytes - size);
         is_crowded
     });

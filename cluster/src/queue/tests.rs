@@ -7,12 +7,12 @@ use crate::{
     testing::{World, bramble, moment, name, spec},
 };
 
-const BUSY: Answer = Answer {
+const BUSY: AttemptResponse = AttemptResponse {
     status: 503,
     by_gateway: false,
     retry_after: None,
 };
-const FINE: Answer = Answer { status: 200, ..BUSY };
+const OK: AttemptResponse = AttemptResponse { status: 200, ..BUSY };
 
 fn queued(functions: &[&str]) -> Action {
     let call = |function: &&str| QueuedCall::new(format!("call of {function}"), name(function));
@@ -44,14 +44,16 @@ impl Leader {
         self.dispatcher.next(&self.world.state, moment(self.now))
     }
 
-    fn answer(&mut self, number: u64, answer: Answer) -> Verdict {
+    fn finish(&mut self, number: u64, response: AttemptResponse) -> Verdict {
         let state = &self.world.state;
-        let verdict = self.dispatcher.answered(state, number, answer, moment(self.now));
+        let verdict = self
+            .dispatcher
+            .record_response(state, number, response, moment(self.now));
         let mut settled = Settled::default();
         match &verdict {
             Verdict::Done => _ = settled.done.insert(number),
-            Verdict::GivenUp(reason) => _ = settled.failed.insert(number, reason.clone()),
-            Verdict::Again(_) => return verdict,
+            Verdict::Failed(reason) => _ = settled.failed.insert(number, reason.clone()),
+            Verdict::Retry(_) => return verdict,
         }
         self.world.apply(settled.action(&self.world.state));
         self.dispatcher.settled(&settled);
@@ -64,15 +66,15 @@ fn calls_run_in_order_and_each_function_has_its_own_queue() {
     let mut leader = Leader::new(bramble().does(queued(&["slow", "slow", "quick"])));
     assert_eq!(leader.next(), [2, 0], "one each, since no replica serves yet");
     assert!(leader.next().is_empty());
-    leader.answer(2, FINE);
+    leader.finish(2, OK);
     assert!(leader.next().is_empty());
-    leader.answer(0, FINE);
+    leader.finish(0, OK);
     assert_eq!(leader.next(), [1]);
     leader.world.apply(queued(&["slow"]));
     assert!(leader.next().is_empty());
-    leader.answer(1, FINE);
+    leader.finish(1, OK);
     assert_eq!(leader.next(), [3]);
-    leader.answer(3, FINE);
+    leader.finish(3, OK);
     assert_eq!(leader.world.state.queue().calls().count(), 0);
     assert_eq!(
         leader.world.state.queue().files().count(),
@@ -87,7 +89,7 @@ fn four_calls_run_at_once_for_each_replica() {
     let mut leader = Leader::new(world.does(queued(&["env"; 10])));
     assert_eq!(leader.next(), Vec::from_iter(0..8));
     assert!(leader.next().is_empty());
-    leader.answer(3, FINE);
+    leader.finish(3, OK);
     assert_eq!(leader.next(), [8]);
 }
 
@@ -117,11 +119,11 @@ fn a_failing_call_is_retried_with_backoff_and_then_becomes_a_dead_letter() {
     let mut pauses = Vec::new();
     loop {
         assert_eq!(leader.next(), [0]);
-        match leader.answer(0, BUSY) {
-            Verdict::Again(pause) => {
+        match leader.finish(0, BUSY) {
+            Verdict::Retry(pause) => {
                 assert!(leader.next().is_empty(), "it is too early");
                 assert_eq!(
-                    leader.dispatcher.wakes_at(),
+                    leader.dispatcher.next_retry(),
                     Some(moment(leader.now).after(pause))
                 );
                 leader.now += u64::try_from(pause.as_millis()).unwrap();
@@ -129,7 +131,7 @@ fn a_failing_call_is_retried_with_backoff_and_then_becomes_a_dead_letter() {
             }
             verdict => {
                 let reason = "it failed 10 times, most recently with status 503";
-                assert_eq!(verdict, Verdict::GivenUp(reason.into()));
+                assert_eq!(verdict, Verdict::Failed(reason.into()));
                 break;
             }
         }
@@ -141,7 +143,7 @@ fn a_failing_call_is_retried_with_backoff_and_then_becomes_a_dead_letter() {
 
     leader.world.apply(QueueAction::RetryCalls { calls: [0].into() });
     assert_eq!(leader.next(), [0], "a user retried it");
-    leader.answer(0, FINE);
+    leader.finish(0, OK);
     assert_eq!(leader.world.state.queue().calls().count(), 0);
 }
 
@@ -149,7 +151,7 @@ fn a_failing_call_is_retried_with_backoff_and_then_becomes_a_dead_letter() {
 fn a_new_leader_restarts_running_calls_but_not_finished_ones() {
     let mut leader = Leader::new(bramble().does(queued(&["a", "b", "c"])));
     assert_eq!(leader.next(), [0, 1, 2]);
-    leader.answer(1, FINE);
+    leader.finish(1, OK);
     let mut successor = Leader::new(leader.world);
     assert_eq!(successor.next(), [0, 2]);
 }
@@ -160,10 +162,10 @@ fn a_deleted_call_is_neither_started_nor_retried() {
     assert_eq!(leader.next(), [0]);
     let (done, failed) = ([0, 1].into(), BTreeMap::new());
     leader.world.apply(QueueAction::settle(done, failed));
-    leader.answer(0, BUSY);
+    leader.finish(0, BUSY);
     leader.now += 60_000;
     assert!(leader.next().is_empty());
-    assert_eq!(leader.dispatcher.wakes_at(), None);
+    assert_eq!(leader.dispatcher.next_retry(), None);
 }
 
 #[test]
@@ -175,14 +177,14 @@ fn retry_delay_can_be_skipped_and_dead_letters_keep_their_attempt_count() {
         (count, next)
     };
     assert_eq!(leader.next(), [0, 1]);
-    leader.answer(0, BUSY);
-    leader.answer(1, BUSY);
+    leader.finish(0, BUSY);
+    leader.finish(1, BUSY);
     assert_eq!(attempts(&leader), (1, Some(moment(10_000))));
     for count in 1..10 {
         leader.dispatcher.end_delays(&[0].into());
         assert_eq!(attempts(&leader), (count, None));
         assert_eq!(leader.next(), [0], "the other call still waits");
-        leader.answer(0, BUSY);
+        leader.finish(0, BUSY);
     }
     assert_eq!(attempts(&leader), (10, None));
     let mut successor = Leader::new(leader.world);
@@ -196,20 +198,20 @@ fn retry_delay_can_be_skipped_and_dead_letters_keep_their_attempt_count() {
 #[test]
 fn the_calls_of_a_function_are_counted() {
     let mut leader = Leader::new(bramble().deployed("env").does(queued(&["env", "env"])));
-    (0..2).for_each(|_| leader.dispatcher.accepted(&name("env")));
-    let counted = |leader: &Leader, settled, running| {
+    (0..2).for_each(|_| leader.dispatcher.record_accepted(&name("env")));
+    let assert_counts = |leader: &Leader, settled, running| {
         let accepted = 2;
-        let figures = Figures {
+        let expected = QueueStats {
             accepted,
             settled,
             running,
         };
-        assert_eq!(leader.dispatcher.figures(&name("env")), figures);
+        assert_eq!(leader.dispatcher.stats(&name("env")), expected);
     };
     assert_eq!(leader.next(), [0]);
-    counted(&leader, 0, 1);
-    leader.answer(0, FINE);
-    counted(&leader, 1, 0);
+    assert_counts(&leader, 0, 1);
+    leader.finish(0, OK);
+    assert_counts(&leader, 1, 0);
 }
 
 #[test]
@@ -219,22 +221,25 @@ fn annotations_set_the_retry_policy() {
             "com.openfaas.retry.min_wait":"1s","com.openfaas.retry.max_wait":"1m"}"#,
     );
     let policy = RetryPolicy::of(Some(&spec));
-    let judge = |status, attempts| policy.judge(Answer { status, ..FINE }, attempts);
-    assert_eq!(judge(503, 1), Verdict::Done);
-    assert_eq!(judge(418, 1), Verdict::Again(Duration::from_secs(1)));
-    assert_eq!(judge(418, 2), Verdict::Again(Duration::from_secs(2)));
-    assert!(matches!(judge(418, 3), Verdict::GivenUp(_)));
-    let asks = Answer {
+    let verdict = |status, attempts| policy.evaluate(AttemptResponse { status, ..OK }, attempts);
+    assert_eq!(verdict(503, 1), Verdict::Done);
+    assert_eq!(verdict(418, 1), Verdict::Retry(Duration::from_secs(1)));
+    assert_eq!(verdict(418, 2), Verdict::Retry(Duration::from_secs(2)));
+    assert!(matches!(verdict(418, 3), Verdict::Failed(_)));
+    let with_retry_after = AttemptResponse {
         status: 500,
         retry_after: Some(Duration::from_secs(30)),
-        ..FINE
+        ..OK
     };
-    assert_eq!(policy.judge(asks, 1), Verdict::Again(Duration::from_secs(30)));
-    let unreachable = Answer {
+    assert_eq!(
+        policy.evaluate(with_retry_after, 1),
+        Verdict::Retry(Duration::from_secs(30))
+    );
+    let unreachable = AttemptResponse {
         by_gateway: true,
-        ..FINE
+        ..OK
     };
-    assert!(matches!(policy.judge(unreachable, 1), Verdict::Again(_)));
+    assert!(matches!(policy.evaluate(unreachable, 1), Verdict::Retry(_)));
 }
 
 #[test]
@@ -246,11 +251,11 @@ fn oldest_dead_letter_is_dropped_at_the_limit() {
         failed: range.map(|number| (number, "no".into())).collect(),
         ..Settled::default()
     };
-    let most = MAX_FAILED as u64;
-    world.apply(all(0..most).action(&world.state));
-    world.apply(all(most..most + 1).action(&world.state));
+    let limit = MAX_FAILED as u64;
+    world.apply(all(0..limit).action(&world.state));
+    world.apply(all(limit..limit + 1).action(&world.state));
     assert_eq!(world.state.queue().calls().count(), MAX_FAILED);
-    assert!(world.state.queue().call(0).is_none() && world.state.queue().call(most).is_some());
+    assert!(world.state.queue().call(0).is_none() && world.state.queue().call(limit).is_some());
 }
 
 #[test]
@@ -277,28 +282,28 @@ fn new_dead_letter_displaces_only_one_from_its_own_namespace() {
 fn a_call_to_a_missing_function_fails_permanently_after_half_a_minute() {
     let mut leader = Leader::new(bramble().does(queued(&["gone"])));
     assert_eq!(leader.next(), [0]);
-    let unknown = Answer {
+    let unknown = AttemptResponse {
         status: 404,
         by_gateway: true,
         retry_after: None,
     };
     for seconds in [10, 20] {
         assert_eq!(
-            leader.answer(0, unknown),
-            Verdict::Again(Duration::from_secs(seconds))
+            leader.finish(0, unknown),
+            Verdict::Retry(Duration::from_secs(seconds))
         );
         leader.now += seconds * 1000;
         assert_eq!(leader.next(), [0]);
     }
     assert_eq!(
-        leader.answer(0, unknown),
-        Verdict::GivenUp("the function does not exist".into())
+        leader.finish(0, unknown),
+        Verdict::Failed("the function does not exist".into())
     );
 }
 
 #[test]
 fn undelivered_results_block_only_their_own_function() {
-    for (hanging, bytes, most) in [("env", 0, 64), ("env", 4 << 20, 8), ("env.ada", 0, 4)] {
+    for (hanging, bytes, expected) in [("env", 0, 64), ("env", 4 << 20, 8), ("env.ada", 0, 4)] {
         let world = bramble().class(&["ada", "ben"]).does(queued(&vec![hanging; 200]));
         let mut leader = Leader::new(world);
         let mut slots = Vec::new();
@@ -306,13 +311,13 @@ fn undelivered_results_block_only_their_own_function() {
             let Leader {
                 world, dispatcher, ..
             } = &mut leader;
-            dispatcher.answered(&world.state, number, FINE, moment(0));
-            slots.extend(dispatcher.calls_back(&world.state, number, bytes));
+            dispatcher.record_response(&world.state, number, OK, moment(0));
+            slots.extend(dispatcher.reserve_callback(&world.state, number, bytes));
         }
-        assert_eq!(slots.len(), most, "{hanging}");
+        assert_eq!(slots.len(), expected, "{hanging}");
         leader.world.apply(queued(&["other", "other.ada", "other.ben"]));
         assert_eq!(leader.next().len(), 3, "{hanging}");
-        leader.dispatcher.called_back(&slots[0]);
+        leader.dispatcher.release_callback(&slots[0]);
         assert_eq!(leader.next().len(), 1, "{hanging}");
     }
 }
@@ -387,8 +392,8 @@ fn retry_delays_stay_between_min_wait_and_max_wait() {
         let spec = spec(&format!(r#"env,"annotations":{{{}}}"#, annotations.join(",")));
         let policy = RetryPolicy::of(Some(&spec));
         assert_eq!(
-            [1, 2, 3, 4, 5].map(|attempt| policy.judge(BUSY, attempt)),
-            expected.map(|seconds| Verdict::Again(Duration::from_secs(seconds))),
+            [1, 2, 3, 4, 5].map(|attempt| policy.evaluate(BUSY, attempt)),
+            expected.map(|seconds| Verdict::Retry(Duration::from_secs(seconds))),
             "{waits:?}"
         );
     }

@@ -38,7 +38,7 @@ pub(crate) fn has_broker(state: &State) -> bool {
 }
 
 /// Whether any function has a topic to subscribe to.
-pub fn are_wanted(state: &State) -> bool {
+pub fn has_subscribers(state: &State) -> bool {
     let mut functions = state.functions().values();
     functions.any(|function| filters(&function.spec).next().is_some())
 }

@@ -16,11 +16,11 @@ pub use preview::preview;
 pub use status::{Clock, Memory, trigger};
 
 /// The maximum delay of a run. A new leader is elected within seconds.
-const LATE: Duration = Duration::from_secs(60);
+const MAX_DELAY: Duration = Duration::from_secs(60);
 
 /// For times of day, how far the clock must be behind the last run to be treated as set back. After a power cut it may
 /// be a few minutes slow, which must not cause a second run.
-const SET_BACK: Duration = Duration::from_secs(24 * 3600);
+const SET_BACK_THRESHOLD: Duration = Duration::from_secs(24 * 3600);
 
 impl State {
     /// Whether the state has trigger data that controllers before 0.7 would lose.
@@ -46,12 +46,12 @@ pub fn due(state: &State, memory: &Memory, now: Timestamp, zone: &str) -> Due {
         let Some(schedule) = function.spec.schedule().filter(|_| !state.is_suspended(name)) else {
             continue;
         };
-        let (last, after) = since(state, memory, name, function, now);
+        let (last, after) = reference_times(state, memory, name, function, now);
         let mut next = schedule.next_after(last, after, zone);
         if let Some(time) = next.filter(|next| *next <= now) {
             let following = |time| schedule.next_after(time, after.map(|_| time), zone);
             // Intervals count from the due time, so that delays do not add up. After an outage they restart from now.
-            let is_on_time = now < time.after(LATE) && following(time).is_none_or(|next| next > now);
+            let is_on_time = now < time.after(MAX_DELAY) && following(time).is_none_or(|next| next > now);
             let time = if is_on_time { time } else { now };
             due.runs.push((name.clone(), time));
             next = following(time);
@@ -63,7 +63,7 @@ pub fn due(state: &State, memory: &Memory, now: Timestamp, zone: &str) -> Due {
 
 /// Returns the reference times for a function's next run: one for intervals, and one for times of day. The second is
 /// `None` while the clock is not set.
-fn since(
+fn reference_times(
     state: &State,
     memory: &Memory,
     name: &FunctionName,
@@ -74,12 +74,13 @@ fn since(
     let last = state.queue().fired(name).unwrap_or(function.updated);
     // A skipped run replaces the last one, unless the clock was set back in between.
     let skipped = memory.runs(state, name).and_then(|runs| runs.skipped);
-    let skipped = skipped.filter(|skipped| *skipped <= now && (*skipped > last || last > now.after(LATE)));
+    let skipped =
+        skipped.filter(|skipped| *skipped <= now && (*skipped > last || last > now.after(MAX_DELAY)));
     let last = skipped.unwrap_or(last);
-    let earliest = Timestamp::from_millis(now.millis().saturating_sub(LATE.as_secs() * 1000));
+    let earliest = Timestamp::from_millis(now.millis().saturating_sub(MAX_DELAY.as_secs() * 1000));
     let annotations = &function.spec.annotations;
     let missed_runs = annotations.get(MISSED_RUNS);
-    let after = if last > now.after(SET_BACK) {
+    let after = if last > now.after(SET_BACK_THRESHOLD) {
         earliest
     } else if missed_runs.is_some_and(|choice| choice.trim() == "once") {
         // Times before the deployment are not missed runs.
@@ -89,7 +90,7 @@ fn since(
         last.max(earliest)
     };
     // If the clock was set back, waiting for the old time could take years.
-    let is_ahead = last > now.after(LATE);
+    let is_ahead = last > now.after(MAX_DELAY);
     let last = if is_ahead { Timestamp::default() } else { last };
     (last, (now >= CLOCK_IS_SET_FROM).then_some(after))
 }

@@ -33,7 +33,7 @@ impl ActiveRuns {
     /// # Errors
     /// If the user already has the maximum number of runs.
     pub fn admit(&mut self, state: &State, key: &RunKey, now: Moment) -> Result<(), Message> {
-        self.0.retain(|_, heard| now.since(*heard) < LEASE);
+        self.0.retain(|_, last_report| now.since(*last_report) < LEASE);
         let is_admin = allows(state, &key.user, Permission::Teach, None).is_ok();
         let limit = if is_admin { ADMIN_SHARE } else { USER_SHARE };
         if self.0.keys().filter(|other| other.user == key.user).count() >= limit {
@@ -96,7 +96,7 @@ fn eviction(state: &State, report: &Report) -> Option<Message> {
             "the program was stopped because its function was reconfigured, moved, switched off or deleted"
         ));
     };
-    state.node(replica.node)?.is_emptied().then(|| {
+    state.node(replica.node)?.is_evacuating().then(|| {
         message!(
             "runs.node-leaving",
             "the program was stopped because {name} is being drained or switched off; run it again",
@@ -116,7 +116,7 @@ pub fn choose(state: &State, name: &FunctionName) -> Result<Option<(ReplicaId, N
         let is_ready = Some(replica.version) == version && state.is_serving(replica);
         let Some(node) = state
             .node(replica.node)
-            .filter(|node| is_ready && !node.is_emptied())
+            .filter(|node| is_ready && !node.is_evacuating())
         else {
             continue;
         };

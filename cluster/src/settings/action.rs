@@ -88,7 +88,7 @@ impl FeatureAction for SettingsAction {
             Self::SetPortalName { name } => change.set_portal_name(name),
             Self::SetTimeZone { zone } => change.set_time_zone(zone),
             Self::SetShowCode { code } => change.set_show_code(code),
-            Self::ChangeHttps { change: how } => change.change_https(how),
+            Self::ChangeHttps { change: https_change } => change.change_https(https_change),
             Self::SetJobLimits { limits } => change.set_job_limits(limits),
             Self::SetRunLimits { limits } => change.set_run_limits(limits),
             Self::SetLocalName { name } => change.set_local_name(name),

@@ -88,7 +88,7 @@ impl State {
     }
 
     /// The name that the portal shows until a user sets one: the name on the SD cards, or `Bramble`.
-    pub fn usual_name(&self) -> &str {
+    pub fn default_portal_name(&self) -> &str {
         match self.name.as_str() {
             "" | DEFAULT_NAME => "Bramble",
             name => name,
@@ -97,7 +97,7 @@ impl State {
 
     /// The name that the portal shows.
     pub fn shown_name(&self) -> &str {
-        self.portal_name().unwrap_or_else(|| self.usual_name())
+        self.portal_name().unwrap_or_else(|| self.default_portal_name())
     }
 
     /// The `.local` name that replaces the one on the SD cards.

@@ -67,7 +67,7 @@ impl SavedSetting {
             settings.https.given.map(Self::Certificate),
             (!super::is_default(&settings.job_limits)).then_some(Self::JobLimits(settings.job_limits)),
             (!super::is_default(&settings.run_limits)).then_some(Self::RunLimits(settings.run_limits)),
-            state.problems.lasting_mutes().map(Self::MutedProblems),
+            state.problems.permanent_mutes().map(Self::MutedProblems),
             state.problems.receiver.clone().map(Self::Receiver),
             state.problems.heartbeat.clone().map(Self::Heartbeat),
         ];

@@ -153,14 +153,14 @@ impl Action {
 
     /// Returns the first release whose controllers can read the whole action.
     pub(crate) fn first_release(&self) -> Release {
-        let of_fields = if self.needs_version_3() {
+        let fields_release = if self.needs_version_3() {
             Release::V0_8
         } else if self.needs_version_2() {
             Release::V0_7
         } else {
             Release::V0_1
         };
-        self.feature().first_release().max(of_fields)
+        self.feature().first_release().max(fields_release)
     }
 
     pub(crate) fn requirement<'a>(&'a self, state: &'a State) -> Requirement<'a> {

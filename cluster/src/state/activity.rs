@@ -13,7 +13,7 @@ use crate::state::{State, apply::Change, command::Actor, message_ids::stored};
 pub const MAX_EVENTS: usize = 400;
 
 /// The period during which a repeated event is not recorded.
-pub(crate) const QUIET: Duration = Duration::from_secs(600);
+pub(crate) const REPEAT_WINDOW: Duration = Duration::from_secs(600);
 
 /// An entry of the activity list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -36,9 +36,9 @@ impl State {
             at: command.at,
             actor: &command.actor,
             revision,
-            limits: Limits::Released,
+            limits: Limits::Legacy,
         };
-        match change.checked(command.action) {
+        match change.apply_checked(command.action) {
             Ok(()) => {
                 if let Some(before) = grantees {
                     change.revoke_removed(&before);
@@ -70,7 +70,7 @@ pub(crate) struct Change<'a> {
 #[derive(Clone, Copy)]
 pub(crate) enum Limits {
     /// The total limits of version 0.6. They must not change, because the results of its commands depend on them.
-    Released,
+    Legacy,
     /// The limits for a command wrapped in [`crate::LeaderAction::Admitted`].
     Admitted { source_bytes: Option<u64> },
 }
@@ -78,17 +78,17 @@ pub(crate) enum Limits {
 impl Limits {
     /// Returns the total limit that applies, given the `legacy` limit of 0.6. All shares add up to less, even on top of
     /// data from an older release.
-    pub(crate) const fn total(self, released: usize) -> usize {
+    pub(crate) const fn total(self, legacy: usize) -> usize {
         match self {
-            Self::Released => released,
-            Self::Admitted { .. } => 4 * released,
+            Self::Legacy => legacy,
+            Self::Admitted { .. } => 4 * legacy,
         }
     }
 }
 
 impl Change<'_> {
     /// Applies `action`, but refuses users' changes once the bramble has dissolved, because they would be lost.
-    fn checked(&mut self, action: Action) -> Result<(), Refusal> {
+    fn apply_checked(&mut self, action: Action) -> Result<(), Refusal> {
         match (self.actor, self.state.dissolved) {
             (Actor::User(_), Some(into)) => Err(Refusal::Dissolved(into)),
             _ => action.apply(self),

@@ -14,10 +14,10 @@ pub(crate) const PUPILS: &str = "pupils in one lesson";
 pub(crate) const KEY_VALUE_MB: &str = "MB in the key-value store";
 
 /// Returns the refusal for the limit `name`, whose value is `max`.
-pub(crate) fn too_many(name: &str, most: usize) -> Refusal {
+pub(crate) fn too_many(name: &str, max: usize) -> Refusal {
     Refusal::TooMany {
         what: name.to_owned(),
-        most: u32::try_from(most).unwrap_or(u32::MAX),
+        most: u32::try_from(max).unwrap_or(u32::MAX),
     }
 }
 

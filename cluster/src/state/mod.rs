@@ -132,13 +132,13 @@ impl Versioned for State {
     fn version(&self) -> u32 {
         let has_source =
             |function: &Arc<Function>| function.source.is_some() || !function.earlier_sources.is_empty();
-        let has_people = !self.tokens.is_empty()
+        let has_access_data = !self.tokens.is_empty()
             || !self.card_passwords.is_empty()
             || !self.namespaces.is_empty()
             || !self.lessons.is_empty()
             || self.users.values().any(|user| user.namespaces.is_some());
         let exclusions = self.apps.exclusions_version();
-        let has_orders = self.nodes.values().any(|node| node.is_emptied());
+        let has_orders = self.nodes.values().any(|node| node.is_evacuating());
         let mut namespaces = self.namespaces.values();
         let version = if self.apps.have_updates()
             || self.problems.is_configured()
@@ -158,7 +158,7 @@ impl Versioned for State {
             6
         } else if has_orders || !self.updates.is_unused() {
             4
-        } else if has_people || !self.kv.is_empty() || self.functions.values().any(has_source) {
+        } else if has_access_data || !self.kv.is_empty() || self.functions.values().any(has_source) {
             3
         } else if !is_unused(&self.queue) {
             2

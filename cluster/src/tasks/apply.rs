@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use api::{FunctionName, FunctionSpec, message};
 
-use super::{Delivery, Holding, MAX_TASKS};
+use super::{CopyState, Delivery, MAX_TASKS};
 use crate::{
     functions::{
         Function,
@@ -85,7 +85,7 @@ impl Change<'_> {
 
     /// Gives the pupils a copy, unless that would replace their work. Pupils who have had a copy before are skipped
     /// unless `redeliver` is set.
-    pub(super) fn deliver_task(&mut self, delivery: &Delivery, again: bool) {
+    pub(super) fn deliver_task(&mut self, delivery: &Delivery, redeliver: bool) {
         let Some(starter) = self.state.task(&delivery.task).map(|task| task.starter()) else {
             return;
         };
@@ -94,27 +94,27 @@ impl Change<'_> {
         for pupil in &delivery.pupils {
             let lesson = self.state.lesson_of(pupil);
             let is_owed = lesson.is_some_and(|lesson| lesson.tasks.contains(&delivery.task))
-                && (again
+                && (redeliver
                     || self
                         .state
                         .pupil(pupil)
-                        .is_some_and(|its| !its.tasks.contains(name)));
+                        .is_some_and(|record| !record.tasks.contains(name)));
             let Some(task) = self.state.task(&delivery.task).filter(|_| is_owed) else {
                 continue;
             };
             let spec = self.state.copy_spec(task, pupil);
-            let copied = match self.state.holding(task, pupil) {
-                Holding::Nothing => self.create_copy(spec, &starter),
-                Holding::Starter => self.update_copy(spec, &starter),
-                Holding::Edited | Holding::Unrelated => continue,
+            let copied = match self.state.copy_state(task, pupil) {
+                CopyState::Missing => self.create_copy(spec, &starter),
+                CopyState::Starter => self.update_copy(spec, &starter),
+                CopyState::Edited | CopyState::Unrelated => continue,
             };
-            if let (Ok(()), Some(pupil)) = (copied, self.receiver(pupil)) {
+            if let (Ok(()), Some(pupil)) = (copied, self.recipient_mut(pupil)) {
                 pupil.tasks.insert(name.to_owned());
             }
         }
     }
 
-    fn receiver(&mut self, namespace: &str) -> Option<&mut Pupil> {
+    fn recipient_mut(&mut self, namespace: &str) -> Option<&mut Pupil> {
         Arc::make_mut(self.state.namespaces.get_mut(namespace)?)
             .pupil
             .as_mut()
@@ -123,7 +123,7 @@ impl Change<'_> {
     /// Creates a pupil's copy. It starts asleep, so it needs no container until the pupil runs it.
     fn create_copy(&mut self, spec: Arc<FunctionSpec>, starter: &SourceVersion) -> Result<(), Refusal> {
         self.check_egress(&spec)?;
-        if let Some(reason) = self.state.exceeded(&spec, 0) {
+        if let Some(reason) = self.state.quota_violation(&spec, 0) {
             return Err(Refusal::Quota(reason));
         }
         let mut source = SourceVersion::new(

@@ -36,8 +36,8 @@ pub struct Task<'a> {
 
 /// The state of a pupil's function that has a task's name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Holding {
-    Nothing,
+enum CopyState {
+    Missing,
     /// The starter code of some version of the task.
     Starter,
     /// A copy that someone has worked on.
@@ -107,25 +107,25 @@ impl State {
         let mut spec = self.spec_for_copy(task.spec, task.copy_name(pupil));
         spec.annotations.remove(api::functions::spec::TASK);
         spec.secrets.clear();
-        self.bounded(Arc::new(spec))
+        self.with_memory_bounds(Arc::new(spec))
     }
 
     /// Returns the state of a pupil's copy of `task`. `apply` relies on this, so changing it requires a new action.
-    fn holding(&self, task: Task<'_>, pupil: &str) -> Holding {
+    fn copy_state(&self, task: Task<'_>, pupil: &str) -> CopyState {
         let name = task.name.name();
         let (Some(copy), Some(pupil)) = (self.function(&task.copy_name(pupil)), self.pupil(pupil)) else {
-            return Holding::Nothing;
+            return CopyState::Missing;
         };
         let is_starter = copy.source.as_ref().is_some_and(|copy| {
             let mut versions = task.function.sources().rev();
             versions.any(|version| tasks::starter(&version.source) == *copy.source)
         });
         if is_starter && pupil.drafts.iter().all(|draft| draft.function != name) {
-            Holding::Starter
+            CopyState::Starter
         } else if pupil.tasks.contains(name) {
-            Holding::Edited
+            CopyState::Edited
         } else {
-            Holding::Unrelated
+            CopyState::Unrelated
         }
     }
 }

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use api::{Message, Timestamp, ToMessage, message, v1};
 
-use super::{Delivery, Holding, Task, TaskAction};
+use super::{CopyState, Delivery, Task, TaskAction};
 use crate::{
     Actor, Command, FunctionAction,
     functions::{
@@ -40,15 +40,15 @@ pub fn hand_out(
         quota: quota.map(|functions| functions.saturating_add(QUOTA_STEP)),
     };
     let mut trial = state.clone();
-    try_out(&mut trial, action(Vec::new()))?;
+    apply_to_trial(&mut trial, action(Vec::new()))?;
 
     let (mut pupils, mut report) = (Vec::new(), v1::Copied::default());
     for (namespace, pupil) in state.pupils(code) {
         let name = pupil.name.clone();
-        match state.holding(task, namespace) {
-            Holding::Edited => report.kept.push(name),
-            Holding::Unrelated => report.unrelated.push(name),
-            Holding::Nothing | Holding::Starter => match try_copy(&mut trial, task, namespace) {
+        match state.copy_state(task, namespace) {
+            CopyState::Edited => report.kept.push(name),
+            CopyState::Unrelated => report.unrelated.push(name),
+            CopyState::Missing | CopyState::Starter => match try_copy(&mut trial, task, namespace) {
                 Ok(()) => pupils.push(namespace.to_owned()),
                 Err(reason) => _ = report.refused.insert(name, reason),
             },
@@ -60,7 +60,7 @@ pub fn hand_out(
 
 /// Returns the action that gives pupils the tasks that they have not had yet, if any of them has room. Closed classes wait until
 /// they are open.
-pub fn owed(state: &State) -> Option<TaskAction> {
+pub fn pending_deliveries(state: &State) -> Option<TaskAction> {
     let (mut trial, mut deliveries) = (None, Vec::new());
     for (code, lesson) in state.lessons() {
         if lesson.is_closed || lesson.tasks.is_empty() {
@@ -74,8 +74,8 @@ pub fn owed(state: &State) -> Option<TaskAction> {
                 if pupil.tasks.contains(task.name.name())
                     || full.contains(namespace)
                     || !matches!(
-                        state.holding(task, namespace),
-                        Holding::Nothing | Holding::Starter
+                        state.copy_state(task, namespace),
+                        CopyState::Missing | CopyState::Starter
                     )
                 {
                     continue;
@@ -96,7 +96,7 @@ pub fn owed(state: &State) -> Option<TaskAction> {
     (!deliveries.is_empty()).then_some(TaskAction::DeliverTasks { deliveries })
 }
 
-fn try_out(trial: &mut State, action: TaskAction) -> Result<(), Refusal> {
+fn apply_to_trial(trial: &mut State, action: TaskAction) -> Result<(), Refusal> {
     let command = Command::by_bramble(Timestamp::default(), action);
     trial.apply(command).into_result().map(drop)
 }
@@ -120,7 +120,7 @@ fn try_copy(trial: &mut State, task: Task<'_>, pupil: &str) -> Result<(), Messag
             limit
         ));
     }
-    let allowed = trial.namespace(pupil).map(|namespace| namespace.most_egress());
+    let allowed = trial.namespace(pupil).map(|namespace| namespace.max_egress());
     if let Some((asked, allowed)) = spec.egress().zip(allowed)
         && !allowed.allows(&asked)
     {
@@ -148,11 +148,11 @@ fn try_copy(trial: &mut State, task: Task<'_>, pupil: &str) -> Result<(), Messag
         task: task.name.clone(),
         pupils: vec![pupil.to_owned()],
     }];
-    try_out(trial, TaskAction::DeliverTasks { deliveries }).map_err(|refusal| refusal.message())?;
+    apply_to_trial(trial, TaskAction::DeliverTasks { deliveries }).map_err(|refusal| refusal.message())?;
     // Without this check, a copy that `apply` skips for another reason would be proposed again and again.
     if trial
         .pupil(pupil)
-        .is_some_and(|its| its.tasks.contains(name.name()))
+        .is_some_and(|record| record.tasks.contains(name.name()))
     {
         Ok(())
     } else {

@@ -79,9 +79,9 @@ fn hand_out(world: &mut World, function: &str, raise_quota: bool) -> Result<v1::
 }
 
 fn catch_up(world: World) -> World {
-    let owed = plan::owed(&world.state).unwrap();
-    let world = world.does(owed);
-    assert_eq!(plan::owed(&world.state), None);
+    let action = plan::pending_deliveries(&world.state).unwrap();
+    let world = world.does(action);
+    assert_eq!(plan::pending_deliveries(&world.state), None);
     world
 }
 
@@ -131,7 +131,7 @@ fn handing_out_again_replaces_only_untouched_copies() {
     assert_eq!((report.copied, report.kept), (2, vec!["ben".to_owned()]));
     let codes = ["ada", "ben", "cleo", "dora"].map(|pupil| code_of(&world, &format!("greet.{pupil}")));
     assert_eq!(codes, ["second", "edited", "second", "hers"]);
-    assert_eq!(plan::owed(&world.state), None);
+    assert_eq!(plan::pending_deliveries(&world.state), None);
     assert_eq!(
         code_of(&catch_up(world.does(remove("greet.dora"))), "greet.dora"),
         "second"
@@ -145,14 +145,14 @@ fn pupil_who_joins_late_gets_every_task_once() {
         hand_out(&mut world, function, false).unwrap();
     }
     let world = world.does(join("ada"));
-    let repeated = plan::owed(&world.state).unwrap();
+    let repeated = plan::pending_deliveries(&world.state).unwrap();
     let world = catch_up(world);
     assert_eq!(
         (code_of(&world, "greet.ada"), code_of(&world, "count.ada")),
         ("first", "one")
     );
     let world = world.does(remove("greet.ada")).does(repeated);
-    assert_eq!(plan::owed(&world.state), None);
+    assert_eq!(plan::pending_deliveries(&world.state), None);
     assert!(world.state.function(&name("greet.ada")).is_none());
 }
 
@@ -164,7 +164,7 @@ fn a_full_quota_delays_a_task_until_there_is_room() {
     }
     let report = hand_out(&mut world, "greet", false).unwrap();
     assert!(report.refused["ada"].contains("raise the class's quota"));
-    assert_eq!(plan::owed(&world.state), None);
+    assert_eq!(plan::pending_deliveries(&world.state), None);
     let mut world = catch_up(world.does(remove("a.ada")));
     assert_eq!(code_of(&world, "greet.ada"), "first");
     assert_eq!(hand_out(&mut world, "greet", true).unwrap().copied, 2);

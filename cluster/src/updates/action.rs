@@ -24,7 +24,9 @@ pub enum UpdateAction {
 impl FeatureAction for UpdateAction {
     fn apply(self, change: &mut Change<'_>) -> Result<(), Refusal> {
         match self {
-            Self::ChangeUpdate { change: how } => change.change_update(how),
+            Self::ChangeUpdate {
+                change: update_change,
+            } => change.change_update(update_change),
         }
     }
 

@@ -46,7 +46,7 @@ const MAX_HOLDERS: usize = 4;
 
 /// How long a node's turn can wait for functions after the previous node has restarted. If all of a function's replicas
 /// have ended up on the next node, they are spread out again after a quiet minute.
-const SETTLE: Duration = Duration::from_secs(180);
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// The replicated data about updates.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -67,7 +67,7 @@ impl State {
 
     /// Whether the node `id` is installing an update, during which it restarts.
     pub(crate) fn is_updating(&self, id: NodeId) -> bool {
-        let update = self.updates.wanted().filter(|update| update.turn == Some(id));
+        let update = self.updates.active().filter(|update| update.turn == Some(id));
         update
             .zip(self.node(id))
             .is_some_and(|(update, node)| !update.is_done_on(node))
@@ -86,7 +86,7 @@ impl Updates {
     }
 
     /// Returns the latest update unless it was stopped. Nodes with an older version receive it.
-    fn wanted(&self) -> Option<&Update> {
+    fn active(&self) -> Option<&Update> {
         self.latest.as_ref().filter(|update| update.stopped.is_none())
     }
 }
@@ -212,17 +212,17 @@ pub enum UpdateStep {
 }
 
 /// Returns the node's version. A node reports a new version only after its trial.
-fn runs(node: &Node) -> Version {
-    Version::of(&node.facts.version)
+fn running_version(node: &Node) -> Version {
+    Version::parse_or_zero(&node.facts.version)
 }
 
 /// Returns the version that an update of this kind would replace on `node`, or `None` if it does not apply to the node.
 fn installed(node: &Node, system: Option<Architecture>) -> Option<Version> {
     let Some(architecture) = system else {
-        return Some(runs(node));
+        return Some(running_version(node));
     };
     let facts = node.facts.system.as_ref()?;
-    (facts.architecture == architecture.name()).then(|| Version::of(&facts.version))
+    (facts.architecture == architecture.name()).then(|| Version::parse_or_zero(&facts.version))
 }
 
 fn is_up(state: &State, id: NodeId) -> bool {
@@ -259,7 +259,7 @@ fn progress(name: &str, report: &UpdateReport) -> Message {
 
 /// Returns the leader's next step at `now`.
 pub fn step(state: &State, reports: &Reports, members: &Membership, now: Moment) -> UpdateStep {
-    let Some(update) = state.updates().wanted() else {
+    let Some(update) = state.updates().active() else {
         return UpdateStep::Nothing;
     };
     let number = update.number;
@@ -301,7 +301,7 @@ pub fn step(state: &State, reports: &Reports, members: &Membership, now: Moment)
         return UpdateStep::Nothing;
     };
     if let Some((before, _)) = turn
-        && now.since(reports.reports_since(before)) < SETTLE
+        && now.since(reports.reports_since(before)) < SETTLE_TIMEOUT
         && let Some(function) = unserved_without(state, id)
     {
         return UpdateStep::Wait(message!(
@@ -393,9 +393,9 @@ pub fn check(state: &State, id: UpdateId) -> Result<(), Message> {
 
 /// Returns whether an update can be installed, and is newer than any pending update of its kind.
 fn is_newer(state: &State, id: UpdateId) -> bool {
-    let wanted = state.updates().wanted();
+    let active = state.updates().active();
     check(state, id).is_ok()
-        && wanted.is_none_or(|update| update.system != id.system || update.version < id.version)
+        && active.is_none_or(|update| update.system != id.system || update.version < id.version)
 }
 
 /// Returns the newest useful update on any USB stick, and the node with that stick. A system update takes precedence over
@@ -435,15 +435,15 @@ pub(crate) fn note_stick(state: &State, reports: &Reports, node: NodeId) -> Opti
 pub(crate) fn order(state: &State, to: NodeId) -> Option<UpdateOrder> {
     let update = state
         .updates()
-        .wanted()
+        .active()
         .filter(|update| update.turn == Some(to))?;
     state.node(to).filter(|node| !update.is_done_on(node))?;
-    let has_it = |(id, node): &(&NodeId, &std::sync::Arc<Node>)| {
+    let has_file = |(id, node): &(&NodeId, &std::sync::Arc<Node>)| {
         **id != update.source
             && node.phase == NodePhase::Up
             && installed(node, update.system) == Some(update.version)
     };
-    let others = state.nodes().iter().filter(has_it).map(|(id, _)| *id);
+    let others = state.nodes().iter().filter(has_file).map(|(id, _)| *id);
     let holders = std::iter::once(update.source).chain(others);
     Some(UpdateOrder {
         number: update.number,

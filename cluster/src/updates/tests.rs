@@ -43,7 +43,7 @@ fn start(text: &str) -> Action {
 }
 
 /// Changes the version that Pi `number` runs.
-fn runs_now(world: World, number: u128, version: &str) -> World {
+fn with_version(world: World, number: u128, version: &str) -> World {
     let mut facts = world.state.node(pi(number)).unwrap().facts.clone();
     version.clone_into(&mut facts.version);
     world.does(NodeAction::UpdateFacts {
@@ -63,12 +63,18 @@ fn next_at(world: &World, members: &Membership, ms: u64) -> UpdateStep {
 }
 
 /// Returns the next step after Pi `number` has sent this update report.
-fn after(world: &World, members: &Membership, number: u128, words: &str, failed: bool) -> UpdateStep {
+fn next_after_report(
+    world: &World,
+    members: &Membership,
+    number: u128,
+    text: &str,
+    failed: bool,
+) -> UpdateStep {
     let mut memory = LeaderMemory::new(&world.state, moment(0));
     let mut request = report(&world.state, number);
     request.update = Some(UpdateReport {
         number: world.state.updates().latest.as_ref().unwrap().number,
-        words: words.into(),
+        words: text.into(),
         failed,
         needs_reboot: false,
     });
@@ -100,13 +106,13 @@ fn nodes_update_one_at_a_time_with_controllers_later_and_the_leader_last() {
                 );
                 let number = (1..=5).find(|number| pi(*number) == node).unwrap();
                 turns.push(number);
-                world = runs_now(world, number, "0.7.0");
+                world = with_version(world, number, "0.7.0");
             }
             UpdateStep::HandOver(successor) => {
                 assert_eq!(turns, [4, 5, 2, 3], "all other nodes went first");
                 members.leader = successor;
             }
-            UpdateStep::Wait(words) => panic!("{words}"),
+            UpdateStep::Wait(message) => panic!("{message}"),
             UpdateStep::Reboot(order) => panic!("{order}"),
             UpdateStep::Nothing => break,
         }
@@ -117,7 +123,7 @@ fn nodes_update_one_at_a_time_with_controllers_later_and_the_leader_last() {
 #[test]
 fn the_only_controller_updates_without_a_handover() {
     let (world, members) = world(2, 1);
-    let world = runs_now(world, 2, "0.7.0");
+    let world = with_version(world, 2, "0.7.0");
     let UpdateStep::Propose(UpdateChange::Turn { node, .. }) = next(&world, &members) else {
         panic!("{:?}", next(&world, &members));
     };
@@ -131,11 +137,11 @@ fn the_first_rollback_stops_the_update_and_its_reason_is_shown() {
         panic!("expected a node's turn");
     };
     let world = world.does(UpdateAction::ChangeUpdate { change: turn });
-    let UpdateStep::Wait(words) = after(&world, &members, 2, "fetches the file", false) else {
+    let UpdateStep::Wait(message) = next_after_report(&world, &members, 2, "fetches the file", false) else {
         panic!("expected the update to continue");
     };
-    assert!(words.ends_with(" fetches the file."), "{words}");
-    let UpdateStep::Propose(stop) = after(&world, &members, 2, "went back to 0.6.0", true) else {
+    assert!(message.ends_with(" fetches the file."), "{message}");
+    let UpdateStep::Propose(stop) = next_after_report(&world, &members, 2, "went back to 0.6.0", true) else {
         panic!("expected the update to stop");
     };
     let world = world.does(UpdateAction::ChangeUpdate { change: stop });
@@ -161,17 +167,17 @@ fn the_first_rollback_stops_the_update_and_its_reason_is_shown() {
 fn a_controller_restarts_only_if_a_majority_stays_up() {
     let (world, members) = world(3, 3);
     let world = world.down(3);
-    let UpdateStep::Wait(words) = next(&world, &members) else {
+    let UpdateStep::Wait(message) = next(&world, &members) else {
         panic!("{:?}", next(&world, &members));
     };
-    assert!(words.contains("more than half"), "{words}");
+    assert!(message.contains("more than half"), "{message}");
     assert!(matches!(next(&world.up(3), &members), UpdateStep::Propose(_)));
 }
 
 #[test]
 fn an_offline_node_is_updated_when_it_returns() {
     let (world, members) = world(2, 1);
-    let world = runs_now(world.down(2), 1, "0.7.0");
+    let world = with_version(world.down(2), 1, "0.7.0");
     assert_eq!(next(&world, &members), UpdateStep::Nothing);
     let memory = LeaderMemory::new(&world.state, moment(0));
     let shown = view(&world.state, &memory.reports, &members, moment(0));
@@ -187,7 +193,7 @@ fn an_offline_node_is_updated_when_it_returns() {
 #[test]
 fn a_node_that_cannot_update_itself_is_skipped_and_reported() {
     let (world, members) = world(2, 1);
-    let world = runs_now(runs_now(world, 1, "0.7.0"), 2, "0.1.0");
+    let world = with_version(with_version(world, 1, "0.7.0"), 2, "0.1.0");
     assert_eq!(next(&world, &members), UpdateStep::Nothing);
     let memory = LeaderMemory::new(&world.state, moment(0));
     let shown = view(&world.state, &memory.reports, &members, moment(0)).sentences;
@@ -200,13 +206,13 @@ fn a_node_that_cannot_update_itself_is_skipped_and_reported() {
 #[test]
 fn an_older_or_identical_version_is_refused() {
     let (world, _) = world(2, 1);
-    let world = runs_now(world, 1, "0.7.0");
+    let world = with_version(world, 1, "0.7.0");
     let check = |text| check(&world.state, version(text).into());
     assert!(check("0.6.9").unwrap_err().contains("choose a newer file"));
     // One node has not been updated yet.
     assert_eq!(check("0.7.0"), Ok(()));
     assert_eq!(check("0.8.0"), Ok(()));
-    let world = runs_now(world, 2, "0.7.0");
+    let world = with_version(world, 2, "0.7.0");
     assert!(
         super::check(&world.state, version("0.7.0").into())
             .unwrap_err()
@@ -220,17 +226,17 @@ fn the_next_node_waits_a_limited_time_for_functions_to_be_ready_again() {
     let world = world.deployed("env").scaled("env", 2).deployed("alone").settled();
     assert_eq!(world.spread("env"), [(1, 1), (2, 1)]);
     let UpdateStep::Propose(turn) = next(&world, &members) else {
-        panic!("the first node does not wait");
+        panic!("expected the first node to start without waiting");
     };
     let world = world.does(UpdateAction::ChangeUpdate { change: turn });
     // The node was silent for so long that its replica must become ready again.
-    let world = runs_now(world.down(2).up(2), 2, "0.7.0");
-    let UpdateStep::Wait(words) = next(&world, &members) else {
+    let world = with_version(world.down(2).up(2), 2, "0.7.0");
+    let UpdateStep::Wait(message) = next(&world, &members) else {
         panic!("{:?}", next(&world, &members));
     };
     assert!(
-        words.contains("is waiting until env.openfaas-fn is also ready"),
-        "{words}"
+        message.contains("is waiting until env.openfaas-fn is also ready"),
+        "{message}"
     );
     let is_next = |step: UpdateStep| matches!(step, UpdateStep::Propose(UpdateChange::Turn { node, .. }) if node == pi(1));
     assert!(is_next(next_at(&world, &members, 180_000)));

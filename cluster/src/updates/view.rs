@@ -39,7 +39,7 @@ pub fn view(state: &State, reports: &Reports, members: &Membership, now: Moment)
         version: latest.map(|update| update.version.to_string()),
         system: latest
             .and_then(|update| update.system)
-            .map(|it| it.name().to_owned()),
+            .map(|architecture| architecture.name().to_owned()),
         phase,
         sentences,
         nodes: nodes.collect(),
@@ -76,8 +76,8 @@ fn sentences(state: &State, update: &Update, next: &UpdateStep) -> Vec<Message> 
             count
         ),
     }];
-    if let UpdateStep::Wait(words) = next {
-        sentences.push(words.clone());
+    if let UpdateStep::Wait(status) = next {
+        sentences.push(status.clone());
     }
     if let Some(reason) = &update.stopped {
         sentences.push(message!(
@@ -102,8 +102,8 @@ fn sentences(state: &State, update: &Update, next: &UpdateStep) -> Vec<Message> 
             ));
         }
     }
-    let list = |is_meant: &dyn Fn(&Node) -> bool| {
-        let nodes = skipped.iter().filter(|(_, node)| is_meant(node));
+    let list = |predicate: &dyn Fn(&Node) -> bool| {
+        let nodes = skipped.iter().filter(|(_, node)| predicate(node));
         let names: Vec<&str> = nodes.map(|(_, node)| node.facts.name.as_str()).collect();
         (!names.is_empty()).then(|| (names.len(), names.join(", ")))
     };

@@ -213,7 +213,7 @@ fn free(size: u64) -> Message {
 fn power(sensors: &Sensors) -> Option<Message> {
     let Some(is_weak) = sensors.under_voltage else {
         return sensors
-            .leave_power_open()
+            .lacks_voltage_sensor()
             .then(|| message!("facts.power-not-measured", "not measured"));
     };
     Some(match sensors.under_voltage_ago_s.map(Duration::from_secs) {
@@ -298,7 +298,7 @@ mod tests {
             .collect()
     }
 
-    fn words<'a>(facts: &'a [(String, String)], title: &str) -> Option<&'a str> {
+    fn value<'a>(facts: &'a [(String, String)], title: &str) -> Option<&'a str> {
         facts
             .iter()
             .find(|(known, _)| known == title)
@@ -333,12 +333,12 @@ mod tests {
             node.cores = 4;
         });
         assert_eq!(
-            words(&facts, "Board"),
+            value(&facts, "Board"),
             Some("Raspberry Pi 3 Model B Plus, version 1.3, revision a020d3")
         );
-        assert_eq!(words(&facts, "Serial number"), Some("00000000abcdef12"));
-        assert_eq!(words(&facts, "Processor"), Some("BCM2837, 4 cores"));
-        assert_eq!(words(&facts, "Memory"), Some("1 GiB installed, 924 MiB usable"));
+        assert_eq!(value(&facts, "Serial number"), Some("00000000abcdef12"));
+        assert_eq!(value(&facts, "Processor"), Some("BCM2837, 4 cores"));
+        assert_eq!(value(&facts, "Memory"), Some("1 GiB installed, 924 MiB usable"));
     }
 
     #[test]
@@ -352,16 +352,16 @@ mod tests {
                     ..Sensors::default()
                 });
             });
-            words(&facts, "Power supply").map(str::to_owned)
+            value(&facts, "Power supply").map(str::to_owned)
         };
         assert_eq!(power(None, None, false), None);
-        let of_a_machine = facts_with(|node| {
+        let without_power_sensor = facts_with(|node| {
             node.sensors = Some(Sensors {
                 clock_set: Some(true),
                 ..Sensors::default()
             });
         });
-        assert_eq!(words(&of_a_machine, "Power supply"), Some("not measured"));
+        assert_eq!(value(&without_power_sensor, "Power supply"), Some("not measured"));
         assert_eq!(power(Some(false), None, false).unwrap(), "OK");
         assert_eq!(power(Some(true), Some(0), false).unwrap(), "currently too weak");
         assert_eq!(
@@ -395,15 +395,15 @@ mod tests {
             });
         });
         assert_eq!(
-            words(&facts, "SD card"),
+            value(&facts, "SD card"),
             Some("SanDisk SC16G, 15 GiB, manufactured 09/2023, serial number 0x12345678")
         );
         assert_eq!(
-            words(&facts, "Data written"),
+            value(&facts, "Data written"),
             Some("3 MiB since boot, 2 GiB in total")
         );
         assert_eq!(
-            words(&facts, "Write latency"),
+            value(&facts, "Write latency"),
             Some("typically 4.2 ms for a small write, 90 ms for the slowest 1%")
         );
     }
@@ -411,14 +411,14 @@ mod tests {
     #[test]
     fn a_node_without_reports_shows_only_static_facts() {
         let facts = facts_with(|node| node.sensors = None);
-        assert!(words(&facts, "Board").is_some() && words(&facts, "Image platforms").is_some());
-        assert_eq!(words(&facts, "Power supply"), None);
-        assert_eq!(words(&facts, "Uptime"), None);
+        assert!(value(&facts, "Board").is_some() && value(&facts, "Image platforms").is_some());
+        assert_eq!(value(&facts, "Power supply"), None);
+        assert_eq!(value(&facts, "Uptime"), None);
     }
 
     #[test]
     fn network_facts_include_speed_and_signal_strength() {
-        let of = |up, wireless, speed_mbit, signal_dbm| {
+        let describe = |up, wireless, speed_mbit, signal_dbm| {
             link(&Link {
                 name: "eth0".to_owned(),
                 up,
@@ -427,8 +427,11 @@ mod tests {
                 signal_dbm,
             })
         };
-        assert_eq!(of(true, false, Some(100), None), "eth0: wired, 100 Mbit/s");
-        assert_eq!(of(true, true, None, Some(-61)), "eth0: Wi-Fi, signal -61 dBm");
-        assert_eq!(of(false, true, None, None), "eth0: not connected");
+        assert_eq!(describe(true, false, Some(100), None), "eth0: wired, 100 Mbit/s");
+        assert_eq!(
+            describe(true, true, None, Some(-61)),
+            "eth0: Wi-Fi, signal -61 dBm"
+        );
+        assert_eq!(describe(false, true, None, None), "eth0: not connected");
     }
 }

@@ -18,8 +18,8 @@ use crate::{
 /// Returns advice if the function's settings do not suit its image. There is none until a node holds the image.
 pub(super) fn advice(state: &State, memory: &LeaderMemory, function: &Function) -> Option<Message> {
     let name = &function.spec.image;
-    let is_its_image = |held: &&HeldImage| match &function.image {
-        Some(facts) => facts.is(held),
+    let is_function_image = |held: &&HeldImage| match &function.image {
+        Some(facts) => facts.matches(held),
         // The image has not been looked up yet, just after a deployment.
         None => held.names.contains(name) || held.names.contains(&format!("{name}:latest")),
     };
@@ -29,7 +29,7 @@ pub(super) fn advice(state: &State, memory: &LeaderMemory, function: &Function) 
         let nodes = state.nodes().iter();
         let nodes = nodes.filter(|(_, node)| Release::of(&node.facts.version) >= Release::V0_8);
         let mut held = nodes.filter_map(|(id, _)| memory.reports.held(*id)).flatten();
-        held.find(is_its_image)?.health_check
+        held.find(is_function_image)?.health_check
     };
     match (function.spec.health_check_choice(), kind) {
         (None, Some(HealthCheckKind::Custom)) => Some(message!(

@@ -47,11 +47,12 @@ const EVENTS_SHOWN: usize = 50;
 
 /// Returns the status of each function in `namespace`, sorted by name.
 pub fn function_statuses(state: &State, memory: &LeaderMemory, namespace: &str) -> Vec<FunctionStatus> {
-    let its = state
+    let functions = state
         .functions()
         .iter()
         .filter(|(name, _)| name.namespace() == namespace);
-    its.map(|(name, function)| status(state, memory, name, function))
+    functions
+        .map(|(name, function)| status(state, memory, name, function))
         .collect()
 }
 
@@ -98,7 +99,7 @@ pub fn function(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Op
             source: report.and_then(|report| report.source),
         }
     });
-    let about = state
+    let events = state
         .activity()
         .rev()
         .filter(|event| event.function.as_ref() == Some(name));
@@ -111,12 +112,15 @@ pub fn function(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Op
         placements: placements.collect(),
         refusals: refusals(state, memory, name, function),
         sentences: sentences(state, memory, name),
-        why: why::why(state, memory, name, function),
+        why: why::diagnosis(state, memory, name, function),
         failing: memory.failures.failing(name, function).is_some(),
         error: last_error(memory, name, function),
         error_response: None,
-        events: about.take(EVENTS_SHOWN).map(|one| event(state, one)).collect(),
-        invocations_by_code: memory.ended_by_code(name, function),
+        events: events
+            .take(EVENTS_SHOWN)
+            .map(|entry| event(state, entry))
+            .collect(),
+        invocations_by_code: memory.finished_by_status(name, function),
         trigger: None,
         source: function.source.as_ref().map(|current| v1::SourceInUse {
             runtime: current.source.runtime,
@@ -211,7 +215,7 @@ fn refusals(
 const LASTING_FAILURE: Duration = Duration::from_secs(15);
 
 /// How long an update may take to stop replicas that are in its way.
-const UPDATES: Duration = Duration::from_secs(2);
+const UPDATE_GRACE_PERIOD: Duration = Duration::from_secs(2);
 
 /// Returns a message if no replica of the function `name` is likely to serve soon. `wall` is the leader's clock.
 pub fn problem(
@@ -235,18 +239,18 @@ pub fn problem(
         return None;
     }
     if placed(state, name, function) == 0 {
-        let is_looked_up = function.lacks_image() && function.image.is_none();
+        let is_lookup_pending = function.lacks_image() && function.image.is_none();
         let refused = unplaceable(state, memory, name, function);
         let mut all = state.replicas().values();
         let gets_room = all.any(|replica| replica.is_draining() && is_up(replica.node))
-            || !has_passed(function.updated, UPDATES, wall);
+            || !has_passed(function.updated, UPDATE_GRACE_PERIOD, wall);
         let is_soon = refused.iter().any(|(node, reason)| {
             reason.is_temporary()
                 && (gets_room
                     || can_make_room(state, *node, &function.spec)
-                    || memory.jobs.crews.are_in_the_way(state, *node, &function.spec))
+                    || memory.jobs.crews.block_placement(state, *node, &function.spec))
         });
-        if is_looked_up || refused.is_empty() || is_soon {
+        if is_lookup_pending || refused.is_empty() || is_soon {
             return None;
         }
     }
@@ -254,7 +258,7 @@ pub fn problem(
 }
 
 /// The ids of the messages that reveal nothing about a function's code or output.
-const HARMLESS: [&str; 4] = [
+const PUBLIC_MESSAGE_IDS: [&str; 4] = [
     "status.blocked",
     "status.ready",
     "status.unplaceable",
@@ -266,7 +270,11 @@ fn status_for_callers(state: &State, memory: &LeaderMemory, name: &FunctionName)
     let mut sentences = sentences(state, memory, name);
     let all = sentences.len();
     if is_private_function(state, name) {
-        sentences.retain(|sentence| sentence.id().is_some_and(|id| HARMLESS.contains(&&*id.id)));
+        sentences.retain(|sentence| {
+            sentence
+                .id()
+                .is_some_and(|id| PUBLIC_MESSAGE_IDS.contains(&&*id.id))
+        });
     }
     if sentences.len() < all {
         sentences.push(message!(
@@ -278,7 +286,7 @@ fn status_for_callers(state: &State, memory: &LeaderMemory, name: &FunctionName)
 }
 
 /// The number of ignored settings that a function's status mentions.
-const MOST_WARNINGS: usize = 5;
+const MAX_WARNINGS: usize = 5;
 
 /// Returns the status of the function `name`, as sentences for users.
 pub fn sentences(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Vec<Message> {
@@ -384,18 +392,18 @@ pub fn sentences(state: &State, memory: &LeaderMemory, name: &FunctionName) -> V
         ));
     }
     // These come last, because a summary shows only the first problem.
-    sentences.extend(function.spec.ignored_settings().into_iter().take(MOST_WARNINGS));
+    sentences.extend(function.spec.ignored_settings().into_iter().take(MAX_WARNINGS));
     sentences
 }
 
 /// Explains the lack of room: in one sentence if all nodes lack memory, otherwise per node.
 fn no_room(state: &State, refusals: &BTreeMap<NodeId, Reason>) -> Message {
-    let lack = |reason: &Reason| match reason {
+    let shortage = |reason: &Reason| match reason {
         Reason::Memory { wanted, free, .. } => Some((*free, *wanted)),
         _ => None,
     };
-    let lacks: Option<Vec<_>> = refusals.values().map(lack).collect();
-    if let Some((free, wanted)) = lacks.into_iter().flatten().max() {
+    let shortages: Option<Vec<_>> = refusals.values().map(shortage).collect();
+    if let Some((free, wanted)) = shortages.into_iter().flatten().max() {
         return message!(
             "status.not-enough-memory",
             "No Pi has {wanted} of memory free; the most available is {free}. Request less memory, or run fewer replicas.",
@@ -403,7 +411,7 @@ fn no_room(state: &State, refusals: &BTreeMap<NodeId, Reason>) -> Message {
             free
         );
     }
-    let each = |(node, reason): (&NodeId, &Reason)| {
+    let describe = |(node, reason): (&NodeId, &Reason)| {
         message!(
             "status.node-reason",
             "{node}: {reason}",
@@ -414,7 +422,7 @@ fn no_room(state: &State, refusals: &BTreeMap<NodeId, Reason>) -> Message {
     message!(
         "status.node-reasons",
         "{reasons}.",
-        reasons = Message::join("; ", refusals.iter().map(each))
+        reasons = Message::join("; ", refusals.iter().map(describe))
     )
 }
 
@@ -471,7 +479,7 @@ pub fn nodes(state: &State, memory: &LeaderMemory) -> Vec<v1::Node> {
             problems,
             sensors: vitals.map(|vitals| vitals.sensors.clone()),
             replaces: state
-                .formerly(*id, facts)
+                .find_predecessor(*id, facts)
                 .filter(|_| node.phase == NodePhase::Up)
                 .map(|(_, old)| old.facts.name.clone()),
             light: light(state, memory, *id).filter(|_| node.phase == NodePhase::Up),
@@ -507,7 +515,7 @@ fn warnings(problems: &[Warning], vitals: Option<&NodeVitals>) -> Vec<Message> {
 
 /// Returns the activity list, newest first.
 pub fn events(state: &State) -> Vec<v1::Event> {
-    state.activity().rev().map(|one| event(state, one)).collect()
+    state.activity().rev().map(|entry| event(state, entry)).collect()
 }
 
 fn event(state: &State, event: &Event) -> v1::Event {

@@ -14,7 +14,7 @@ use crate::{
 };
 
 /// The features whose events never name a pupil.
-const IMPERSONAL: [&str; 8] = [
+const FEATURES_WITHOUT_PUPILS: [&str; 8] = [
     "apps", "backup", "clocks", "images", "nodes", "problems", "settings", "updates",
 ];
 
@@ -115,7 +115,7 @@ pub fn events(state: &State) -> Vec<Restricted<v1::Event>> {
 /// side of privacy.
 fn may_name_pupil(event: &Event) -> bool {
     let feature = event.text.id().and_then(|id| id.id.split('.').next());
-    event.node.is_none() && !feature.is_some_and(|feature| IMPERSONAL.contains(&feature))
+    event.node.is_none() && !feature.is_some_and(|feature| FEATURES_WITHOUT_PUPILS.contains(&feature))
 }
 
 /// Lists the classes without their codes, because seeing the pupils must not allow a user to join as one. Pupils get

@@ -15,7 +15,7 @@ use crate::{
     functions::Function,
     leader::{memory::LeaderMemory, usage},
     lessons::view::owner,
-    merges::leftovers::looks_like_a_pupils,
+    merges::leftovers::has_pupil_settings,
     placement::Replica,
     state::State,
     time::Moment,
@@ -23,7 +23,7 @@ use crate::{
 
 /// The maximum number of replicas listed for one Pi, which is enough for a class's 300 functions on three Pis. The rest
 /// are only counted.
-const MOST_REPLICAS: usize = 120;
+const MAX_REPLICAS_SHOWN: usize = 120;
 
 /// The number of samples in the graphs: five minutes.
 const SAMPLES: usize = 30;
@@ -151,11 +151,11 @@ impl<'a> Scene<'a> {
         }
         let pi = |node: &'a v1::Node| {
             let calls = memory.reports.vitals(node.id).map(|vitals| &vitals.calls);
-            let its = state.replicas_on(node.id);
-            let mut its = its.filter(|(_, replica)| functions.contains_key(&replica.function));
-            let drawn = its
+            let replicas = state.replicas_on(node.id);
+            let mut replicas = replicas.filter(|(_, replica)| functions.contains_key(&replica.function));
+            let drawn = replicas
                 .by_ref()
-                .take(MOST_REPLICAS)
+                .take(MAX_REPLICAS_SHOWN)
                 .map(|(id, replica)| ShownReplica {
                     id,
                     function: replica.function.to_string(),
@@ -163,7 +163,8 @@ impl<'a> Scene<'a> {
                     calls: calls.and_then(|calls| calls.get(&id)).copied().unwrap_or(0),
                 });
             let used = millicores.get(&node.id).copied().unwrap_or(0);
-            let may_fail = |name: &FunctionName| state.function(name).is_some() && !is_pupils(state, name);
+            let may_fail =
+                |name: &FunctionName| state.function(name).is_some() && !belongs_to_pupil(state, name);
             let finished = memory.rates.finished_at(node.id, may_fail, now);
             Pi {
                 name: &node.name,
@@ -173,7 +174,7 @@ impl<'a> Scene<'a> {
                 controller: node.controller,
                 keep_on: node.keep_on,
                 replicas: drawn.collect(),
-                more: its.count(),
+                more: replicas.count(),
                 calls: calls.map(|calls| calls.values().copied().fold(0, u64::saturating_add)),
                 cpu_percent: (used / 10 / u64::from(node.cores.max(1))).min(100),
                 gateway: finished.map(|(all, failed)| Finished {
@@ -215,7 +216,7 @@ impl<'a> Scene<'a> {
             median_ms: own_median
                 .map(u128::from)
                 .or_else(|| Some(memory.rates.median()?.as_millis())),
-            samples: samples.iter().map(|one| one.map(sample)).collect(),
+            samples: samples.iter().map(|entry| entry.map(sample)).collect(),
         }
     }
 
@@ -230,9 +231,9 @@ impl<'a> Scene<'a> {
 }
 
 /// Whether a function may be a pupil's, which includes work that was kept when its class was deleted.
-fn is_pupils(state: &State, name: &FunctionName) -> bool {
+fn belongs_to_pupil(state: &State, name: &FunctionName) -> bool {
     let namespace = state.namespaces.get(name.namespace());
-    namespace.is_some_and(|namespace| namespace.pupil.is_some() || looks_like_a_pupils(namespace))
+    namespace.is_some_and(|namespace| namespace.pupil.is_some() || has_pupil_settings(namespace))
 }
 
 /// Returns the function that "Send traffic" calls, if it has had traffic lately.
@@ -253,11 +254,11 @@ fn functions_for<'a>(state: &'a State, code: Option<&str>) -> BTreeMap<&'a Funct
         let is_shown = match &namespace.pupil {
             Some(pupil) => Some(pupil.lesson.as_str()) == code && !state.is_in_closed_class(&name),
             // Work that a deleted class left behind still has its pupil's name.
-            None => name == DEFAULT_NAMESPACE || !looks_like_a_pupils(&namespace),
+            None => name == DEFAULT_NAMESPACE || !has_pupil_settings(&namespace),
         };
         if is_shown {
-            let its = state.functions_in(state.account(&name));
-            functions.extend(its.map(|(name, function)| (name, function.as_ref())));
+            let in_namespace = state.functions_in(state.account(&name));
+            functions.extend(in_namespace.map(|(name, function)| (name, function.as_ref())));
         }
     }
     functions
@@ -265,7 +266,7 @@ fn functions_for<'a>(state: &'a State, code: Option<&str>) -> BTreeMap<&'a Funct
 
 /// A pupil's replica always looks ready, because one that never starts or never sleeps would give away an error.
 fn shown_phase(state: &State, replica: &Replica) -> Phase {
-    if is_pupils(state, &replica.function) && !replica.is_draining() {
+    if belongs_to_pupil(state, &replica.function) && !replica.is_draining() {
         Phase::Ready
     } else {
         replica.phase
@@ -280,7 +281,7 @@ fn shown_function<'a>(
 ) -> ShownFunction<'a> {
     let pupil = owner(state, name.namespace());
     let replicas = || state.replicas_of(name).map(|(_, replica)| replica);
-    let (failing, ready, wanted) = if is_pupils(state, name) {
+    let (failing, ready, wanted) = if belongs_to_pupil(state, name) {
         let placed = replicas().filter(|replica| !replica.is_draining()).count();
         (false, placed, placed)
     } else {

@@ -36,9 +36,12 @@ pub fn function_summaries_where<'a>(
     }
     let used = usage::of_functions(state, memory);
     let summary = |name: &FunctionName, function: &Function| {
-        let its = replicas.get(name).map(Vec::as_slice).unwrap_or_default();
-        let ready = its.iter().filter(|replica| state.is_serving(replica)).count();
-        let phase = phase(state, memory, name, function, its, count(ready));
+        let own_replicas = replicas.get(name).map(Vec::as_slice).unwrap_or_default();
+        let ready = own_replicas
+            .iter()
+            .filter(|replica| state.is_serving(replica))
+            .count();
+        let phase = phase(state, memory, name, function, own_replicas, count(ready));
         // If no replica can run, that is the cause of any failed calls.
         let has_other_cause = matches!(phase, v1::FunctionPhase::Failing | v1::FunctionPhase::Waiting);
         let failing = memory.failures.failing(name, function);
@@ -48,14 +51,17 @@ pub fn function_summaries_where<'a>(
         };
         v1::FunctionSummary {
             function: FunctionStatus {
-                usage: used.get(name).map(roughly),
+                usage: used.get(name).map(rounded_usage),
                 ..status(state, memory, name, function)
             },
             status: phase,
             sentence,
             ready: count(ready),
-            nodes: its.iter().map(|replica| state.node_name(replica.node)).collect(),
-            placements: its
+            nodes: own_replicas
+                .iter()
+                .map(|replica| state.node_name(replica.node))
+                .collect(),
+            placements: own_replicas
                 .iter()
                 .map(|replica| v1::ReplicaAt {
                     node: state.node_name(replica.node),
@@ -75,7 +81,7 @@ pub fn function_summaries_where<'a>(
 }
 
 /// Rounds the usage, so that live pages are not updated for every small change.
-fn roughly(used: &Amounts) -> FunctionUsage {
+fn rounded_usage(used: &Amounts) -> FunctionUsage {
     FunctionUsage::new(
         Cpu::from_millis(used.cpu.millis() / 10 * 10),
         Memory::from_bytes(used.memory.bytes() >> 20 << 20),

@@ -8,7 +8,7 @@ use crate::{
     testing::{World, bramble, counters, moment, name, pi, report},
 };
 
-fn heard(world: &World) -> LeaderMemory {
+fn leader_memory(world: &World) -> LeaderMemory {
     let mut memory = LeaderMemory::new(&world.state, moment(0));
     for number in 1..=world.state.nodes().len() as u128 {
         let mut request = report(&world.state, number);
@@ -38,18 +38,21 @@ fn a_function_shows_its_desired_and_ready_replicas_and_its_call_count() {
         .settled()
         .scaled("env", 3)
         .planned();
-    let status = function_status(&world.state, &heard(&world), &name("env")).unwrap();
+    let status = function_status(&world.state, &leader_memory(&world), &name("env")).unwrap();
     assert_eq!((status.replicas, status.available_replicas), (3, 1));
     assert_eq!(status.invocation_count, 42.0);
     assert_eq!(
-        function_status(&world.state, &heard(&world), &name("other")),
+        function_status(&world.state, &leader_memory(&world), &name("other")),
         None
     );
     assert_eq!(
-        function_statuses(&world.state, &heard(&world), "openfaas-fn"),
+        function_statuses(&world.state, &leader_memory(&world), "openfaas-fn"),
         [status]
     );
-    assert_eq!(function_statuses(&world.state, &heard(&world), "elsewhere"), []);
+    assert_eq!(
+        function_statuses(&world.state, &leader_memory(&world), "elsewhere"),
+        []
+    );
 }
 
 #[test]
@@ -61,7 +64,7 @@ fn unplaced_replicas_are_explained_for_each_node() {
         .deployed("env")
         .scaled("env", 6)
         .settled();
-    let view = function(&world.state, &heard(&world), &name("env")).unwrap();
+    let view = function(&world.state, &leader_memory(&world), &name("env")).unwrap();
     assert_eq!(view.placements.len(), 1);
     assert_eq!(view.refusals[0].node, "pi-3b-plus-0001");
     assert_eq!(
@@ -82,7 +85,7 @@ fn unplaced_replicas_are_explained_for_each_node() {
 fn a_lack_of_memory_on_all_nodes_is_reported_once() {
     let world = bramble().node(1, 100).node(2, 90).deployed("env");
     let world = world.scaled("env", 3).settled();
-    let view = function(&world.state, &heard(&world), &name("env")).unwrap();
+    let view = function(&world.state, &leader_memory(&world), &name("env")).unwrap();
     assert_eq!(
         view.sentences[1],
         "1 replica cannot be placed. No Pi has 64 MiB of memory free; the most available is 36 MiB. Request less memory, or run fewer replicas."
@@ -93,7 +96,7 @@ fn a_lack_of_memory_on_all_nodes_is_reported_once() {
 #[test]
 fn there_are_no_refusals_if_all_replicas_are_placed() {
     let world = bramble().nodes(2).deployed("env").scaled("env", 2).settled();
-    let view = function(&world.state, &heard(&world), &name("env")).unwrap();
+    let view = function(&world.state, &leader_memory(&world), &name("env")).unwrap();
     assert_eq!(view.refusals, []);
     assert_eq!(view.sentences, ["2 of 2 replicas are ready."]);
     assert_eq!(view.placements[0].address.as_deref(), Some("172.18.0.2:8080"));
@@ -103,7 +106,7 @@ fn there_are_no_refusals_if_all_replicas_are_placed() {
 #[test]
 fn a_function_shows_the_total_usage_of_its_replicas() {
     let world = bramble().nodes(2).deployed("env").scaled("env", 2).settled();
-    let memory = heard(&world);
+    let memory = leader_memory(&world);
     let exactly = FunctionUsage::new(Cpu::from_millis(114), Memory::from_bytes(40_000_000));
     let view = function(&world.state, &memory, &name("env")).unwrap();
     assert_eq!(view.status.usage, Some(exactly));
@@ -119,7 +122,7 @@ fn memory_limit_below_the_docker_minimum_is_raised_and_reported() {
     let function = r#"env,"limits":{"memory":"5Mi"}"#;
     let world = bramble().nodes(1).deployed(function).settled();
     assert_eq!(
-        sentences(&world.state, &heard(&world), &name("env"))[1],
+        sentences(&world.state, &leader_memory(&world), &name("env"))[1],
         "Its memory limit is raised from 5 MiB to 6 MiB, the minimum that Docker allows."
     );
     // Older agents do not raise the limit themselves.
@@ -137,7 +140,7 @@ fn status_includes_the_reason_for_a_failing_replica() {
         gone: [].into(),
     });
     assert_eq!(
-        sentences(&world.state, &heard(&world), &name("env")),
+        sentences(&world.state, &leader_memory(&world), &name("env")),
         [
             "0 of 1 replica is ready.",
             "A replica is failing on pi-3b-plus-0001: ran out of memory (limit 16 MiB)."
@@ -149,7 +152,7 @@ fn status_includes_the_reason_for_a_failing_replica() {
 fn scaled_to_zero_status_mentions_the_next_call() {
     let world = bramble().nodes(1).deployed("env").scaled("env", 0).settled();
     assert_eq!(
-        sentences(&world.state, &heard(&world), &name("env")),
+        sentences(&world.state, &leader_memory(&world), &name("env")),
         ["It is scaled to zero. The next call starts a replica."]
     );
 }
@@ -158,7 +161,7 @@ fn scaled_to_zero_status_mentions_the_next_call() {
 fn status_reports_a_bramble_without_nodes() {
     let world = bramble().deployed("env");
     assert_eq!(
-        sentences(&world.state, &heard(&world), &name("env"))[1],
+        sentences(&world.state, &leader_memory(&world), &name("env"))[1],
         "No replica can be placed, because the bramble has no Pis."
     );
 }
@@ -175,7 +178,7 @@ fn nodes_show_their_facts_and_status() {
             id: pi(3),
             preference: crate::nodes::autopilot::ControllerPreference::Excluded,
         });
-    let nodes = nodes(&world.state, &heard(&world));
+    let nodes = nodes(&world.state, &leader_memory(&world));
     assert_eq!(nodes[0].name, "pi-3b-plus-0001");
     assert!(nodes[0].leader && nodes[0].controller);
     assert_eq!(
@@ -193,7 +196,7 @@ fn nodes_show_their_facts_and_status() {
 #[test]
 fn a_node_that_is_needed_for_quorum_is_marked_keep_on() {
     let needed = |world: &World, voters: &[u128]| -> Vec<bool> {
-        let mut memory = heard(world);
+        let mut memory = leader_memory(world);
         memory.note_voters(&Membership {
             voters: voters.iter().copied().map(pi).collect(),
             voters_before: None,
@@ -224,7 +227,7 @@ fn the_newest_event_comes_first() {
 #[test]
 fn a_summary_shows_the_phase_of_a_function() {
     use v1::FunctionPhase::{PartlyReady, Ready, ScaledToZero, Waiting};
-    let summary = |world: &World| function_summaries(&world.state, &heard(world)).remove(0);
+    let summary = |world: &World| function_summaries(&world.state, &leader_memory(world)).remove(0);
 
     let ready = summary(&bramble().nodes(2).deployed("env").scaled("env", 2).settled());
     assert_eq!((ready.status, ready.ready), (Ready, 2));
@@ -253,7 +256,9 @@ fn diagnosis_names_the_problem_and_a_fix() {
         .scaled("env", 2)
         .settled()
         .down(2);
-    let why = function(&world.state, &heard(&world), &name("env")).unwrap().why;
+    let why = function(&world.state, &leader_memory(&world), &name("env"))
+        .unwrap()
+        .why;
     assert!(why[0].starts_with("1 of 2"), "{why:?}");
     assert!(
         why.iter()
@@ -265,7 +270,9 @@ fn diagnosis_names_the_problem_and_a_fix() {
 #[test]
 fn diagnosis_explains_autoscaling_but_not_manual_scaling() {
     let mentions = |world: &World, ending: &str| {
-        let why = function(&world.state, &heard(world), &name("env")).unwrap().why;
+        let why = function(&world.state, &leader_memory(world), &name("env"))
+            .unwrap()
+            .why;
         why.iter().any(|why| why.ends_with(ending))
     };
     let scale =
@@ -291,13 +298,13 @@ fn diagnosis_explains_autoscaling_but_not_manual_scaling() {
 /// Returns the problem reported to a waiting call of `env`, a minute after the last change.
 fn problem_of_env(world: &World) -> Option<String> {
     let wall = Timestamp::from_millis(10_000_000);
-    problem(&world.state, &heard(world), &name("env"), wall).map(String::from)
+    problem(&world.state, &leader_memory(world), &name("env"), wall).map(String::from)
 }
 
 #[test]
 fn problem_is_reported_if_the_only_eligible_node_is_down() {
-    let only_there = r#"env,"constraints":["kubernetes.io/hostname=pi-3b-plus-0002"]"#;
-    let world = bramble().nodes(2).deployed(only_there).planned();
+    let pinned = r#"env,"constraints":["kubernetes.io/hostname=pi-3b-plus-0002"]"#;
+    let world = bramble().nodes(2).deployed(pinned).planned();
     assert_eq!(problem_of_env(&world), None, "it is starting");
     let world = world.reported(Phase::Ready).down(2).planned();
     let text = problem_of_env(&world).unwrap();
@@ -360,7 +367,7 @@ fn events_show_their_function_and_the_current_name_of_their_node() {
 #[test]
 fn every_sentence_reason_and_event_of_a_function_has_an_id() {
     let world = bramble().nodes(2).deployed("env").scaled("env", 5000).settled();
-    let memory = heard(&world);
+    let memory = leader_memory(&world);
     let shown = function(&world.state, &memory, &name("env")).unwrap();
 
     assert!(
@@ -370,7 +377,7 @@ fn every_sentence_reason_and_event_of_a_function_has_an_id() {
             .chain(&shown.why)
             .all(|it| it.id().is_some())
     );
-    assert!(!shown.refusals.is_empty() && shown.refusals.iter().all(|it| it.reason.id().is_some()));
+    assert!(!shown.refusals.is_empty() && shown.refusals.iter().all(|refusal| refusal.reason.id().is_some()));
     assert!(events(&world.state).iter().all(|event| event.text.id().is_some()));
     assert!(
         function_summaries(&world.state, &memory)[0]
@@ -420,7 +427,7 @@ fn misspelt_and_misplaced_settings_are_reported() {
             .current_node(1)
             .deployed(&format!("env,{fields}"))
             .settled();
-        let sentences = sentences(&world.state, &heard(&world), &name("env"));
+        let sentences = sentences(&world.state, &leader_memory(&world), &name("env"));
         let warnings: Vec<_> = sentences[1..].iter().map(ToString::to_string).collect();
         assert_eq!(warnings, expected, "{fields}");
     }

@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// Describes a function's status, the state of each replica, and possible fixes.
-pub(super) fn why(
+pub(super) fn diagnosis(
     state: &State,
     memory: &LeaderMemory,
     name: &FunctionName,
@@ -23,9 +23,9 @@ pub(super) fn why(
     why.extend(health_check::advice(state, memory, function));
     for (id, replica) in state.replicas_of(name) {
         let node = state.node_name(replica.node);
-        let because = reason(state, replica, memory.report(replica.node, id));
+        let cause = reason(state, replica, memory.report(replica.node, id));
         match replica.phase {
-            Phase::Starting if because.is_empty() => why.push(message!(
+            Phase::Starting if cause.is_empty() => why.push(message!(
                 "status.replica-starting",
                 "Replica {id} is starting on {node}.",
                 id,
@@ -36,7 +36,7 @@ pub(super) fn why(
                 "Replica {id} is starting on {node}: {reason}.",
                 id,
                 node,
-                reason = because
+                reason = cause
             )),
             Phase::Draining => why.push(message!(
                 "status.replica-draining",
@@ -97,7 +97,7 @@ pub(super) fn why(
             names = down.join(", ")
         ));
     }
-    let ended = memory.ended_by_code(name, function);
+    let ended = memory.finished_by_status(name, function);
     let failed: u64 = ended
         .iter()
         .filter(|(code, _)| **code >= 500)

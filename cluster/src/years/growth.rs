@@ -29,7 +29,7 @@ impl Simulation {
                 .iter()
                 .map(|name| counters(name, WEEKLY_CALLS, 0))
                 .collect();
-            self.memory.apps.note_lease(pi(node), self.uptime);
+            self.memory.apps.renew_lease(pi(node), self.uptime);
             self.memory
                 .apps
                 .record(&self.world.state, pi(node), Default::default());
@@ -130,7 +130,7 @@ fn counters_pass_32_bits_and_stay_exact_in_javascript() {
         by: "admin".to_owned(),
         at: bramble.wall,
         after: 0,
-        luck: u8::MAX,
+        tie_breaker: u8::MAX,
     };
     for _ in 0..1826 {
         bramble.world.state.recover(&recovery);

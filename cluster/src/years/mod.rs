@@ -140,10 +140,10 @@ impl Simulation {
         };
         let kv::Plan {
             functions,
-            mut answers,
+            responses: mut results,
         } = kv::plan(self.state(), &kv::Allowances::default(), &[write], self.uptime);
         self.apply(KvAction::WriteKeys { functions });
-        answers.remove(0).unwrap().unwrap()
+        results.remove(0).unwrap().unwrap()
     }
 
     fn new_id(&self) -> SessionId {
@@ -176,7 +176,7 @@ impl Simulation {
             .into_iter()
             .collect();
         self.apply(AccessAction::RemoveTokens { ids });
-        let expires = days.and_then(|days| tokens::end(self.wall, days));
+        let expires = days.and_then(|days| tokens::expiry_after(self.wall, days));
         let token = json!({"user": "admin", "name": "script", "created": self.wall, "expires": expires});
         let (id, token) = (self.new_id(), serde_json::from_value(token).unwrap());
         self.apply(AccessAction::PutToken { id, token });

@@ -15,7 +15,7 @@ use api::{
 };
 use cluster::{
     Moment,
-    nodes::bootstrap::{Answer, Bootstrap, BootstrapStep, BootstrapTimings, Meeting, SeenBramble, meet},
+    nodes::bootstrap::{Bootstrap, BootstrapStep, BootstrapTimings, JoinResult, Meeting, SeenBramble, meet},
 };
 
 const fn seconds(seconds: u64) -> Duration {
@@ -30,10 +30,10 @@ const TIMINGS: BootstrapTimings = BootstrapTimings {
     solo_founding_delay: seconds(8),
     join_interval: seconds(1),
     candidate_timeout: seconds(2),
-    promised: seconds(9),
+    voted_candidate_timeout: seconds(9),
     ignore_unreachable: seconds(5),
     bramble_timeout: seconds(3),
-    again_after_refusal: seconds(2),
+    rejection_backoff: seconds(2),
     ignore_unverified: seconds(60),
     orphan_timeout: seconds(1_000),
     young_orphan_timeout: seconds(1_000),
@@ -45,7 +45,7 @@ const KEY: KeyTag = KeyTag::from_bytes([7; 8]);
 
 /// The limits of an exploration.
 #[derive(Clone, Copy)]
-struct Scene {
+struct Scenario {
     nodes: usize,
     key: Option<KeyTag>,
     timings: BootstrapTimings,
@@ -54,14 +54,14 @@ struct Scene {
     /// The step at which all remaining nodes boot.
     all_booted_by: u64,
     /// The maximum number of steps by which an announcement is delayed, for each listener separately.
-    unheard: u64,
+    max_delay: u64,
     /// How often one node's cable may fail without its link going down, and for how long.
     cuts: u8,
-    cut_at_most: u64,
+    cut_steps: u64,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-enum Life {
+enum NodeState {
     Off,
     Candidate(Box<Bootstrap>),
     Member { bramble: BrambleId, founder: bool },
@@ -70,9 +70,9 @@ enum Life {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 struct World {
     at: u64,
-    lives: Vec<Life>,
+    nodes: Vec<NodeState>,
     /// The last announcement that each node received from every other, and how long a newer one has been pending.
-    heard: Vec<Vec<(Option<Standing>, u64)>>,
+    received: Vec<Vec<(Option<Standing>, u64)>>,
     /// Until when each node is cut off.
     cut_until: Vec<u64>,
     cuts: u8,
@@ -126,13 +126,13 @@ fn address(node: usize) -> SocketAddr {
 }
 
 impl World {
-    fn new(scene: &Scene) -> Self {
+    fn new(scenario: &Scenario) -> Self {
         Self {
             at: 0,
-            lives: vec![Life::Off; scene.nodes],
-            heard: vec![vec![(None, 0); scene.nodes]; scene.nodes],
-            cut_until: vec![0; scene.nodes],
-            cuts: scene.cuts,
+            nodes: vec![NodeState::Off; scenario.nodes],
+            received: vec![vec![(None, 0); scenario.nodes]; scenario.nodes],
+            cut_until: vec![0; scenario.nodes],
+            cuts: scenario.cuts,
             founded: Vec::new(),
             failed: Vec::new(),
             dissolved: BTreeSet::new(),
@@ -147,13 +147,13 @@ impl World {
         self.cut_until[a] <= self.at && self.cut_until[b] <= self.at
     }
 
-    fn standing(&self, node: usize, scene: &Scene) -> Option<Standing> {
-        match &self.lives[node] {
-            Life::Off => None,
-            Life::Candidate(candidate) => Some(candidate.standing()),
-            Life::Member { bramble, founder } => Some(Standing::Member {
+    fn standing(&self, node: usize, scenario: &Scenario) -> Option<Standing> {
+        match &self.nodes[node] {
+            NodeState::Off => None,
+            NodeState::Candidate(candidate) => Some(candidate.standing()),
+            NodeState::Member { bramble, founder } => Some(Standing::Member {
                 bramble: *bramble,
-                key: scene.key,
+                key: scenario.key,
                 role: if *founder { Role::Controller } else { Role::Node },
                 modified_by_user: false,
                 young: None,
@@ -174,75 +174,80 @@ impl World {
         }
     }
 
-    fn boot(&mut self, node: usize, scene: &Scene) {
-        let mut candidate = Bootstrap::new(id(node), scene.key, scene.timings);
+    fn boot(&mut self, node: usize, scenario: &Scenario) {
+        let mut candidate = Bootstrap::new(id(node), scenario.key, scenario.timings);
         candidate.link(true, self.now());
         // A new process has received no announcements, and the others must discover it again.
-        self.heard[node].fill((None, 0));
-        self.lives[node] = Life::Candidate(Box::new(candidate));
+        self.received[node].fill((None, 0));
+        self.nodes[node] = NodeState::Candidate(Box::new(candidate));
     }
 
     /// Simulates one second. `choices` decides every event that may happen in it.
-    fn step(&mut self, scene: &Scene, choices: &mut Choices) {
+    fn step(&mut self, scenario: &Scenario, choices: &mut Choices) {
         self.at += 1;
-        let busy = self.at <= scene.steps;
-        for node in 0..scene.nodes {
-            if self.lives[node] == Life::Off && (self.at >= scene.all_booted_by || choices.choose()) {
-                self.boot(node, scene);
+        let busy = self.at <= scenario.steps;
+        for node in 0..scenario.nodes {
+            if self.nodes[node] == NodeState::Off && (self.at >= scenario.all_booted_by || choices.choose()) {
+                self.boot(node, scenario);
             }
         }
         if busy && self.cuts > 0 {
-            for node in 0..scene.nodes {
-                if self.cuts > 0 && self.lives[node] != Life::Off && choices.choose() {
+            for node in 0..scenario.nodes {
+                if self.cuts > 0 && self.nodes[node] != NodeState::Off && choices.choose() {
                     self.cuts -= 1;
                     self.failed.push((self.at, node));
-                    self.cut_until[node] = self.at + scene.cut_at_most;
+                    self.cut_until[node] = self.at + scenario.cut_steps;
                 }
             }
         }
-        self.hear(scene, choices);
-        let backwards = scene.nodes > 1 && busy && choices.choose();
-        for place in 0..scene.nodes {
-            let node = if backwards { scene.nodes - 1 - place } else { place };
-            self.act(node, scene);
+        self.deliver_announcements(scenario, choices);
+        let backwards = scenario.nodes > 1 && busy && choices.choose();
+        for position in 0..scenario.nodes {
+            let node = if backwards {
+                scenario.nodes - 1 - position
+            } else {
+                position
+            };
+            self.act(node, scenario);
         }
-        self.meet(scene);
+        self.meet(scenario);
     }
 
-    fn hear(&mut self, scene: &Scene, choices: &mut Choices) {
-        for listener in 0..scene.nodes {
-            for speaker in 0..scene.nodes {
-                let announced = self.standing(speaker, scene);
-                let (heard, waiting) = self.heard[listener][speaker];
-                if listener == speaker || announced == heard || self.lives[listener] == Life::Off {
+    fn deliver_announcements(&mut self, scenario: &Scenario, choices: &mut Choices) {
+        for listener in 0..scenario.nodes {
+            for sender in 0..scenario.nodes {
+                let announced = self.standing(sender, scenario);
+                let (received, waiting) = self.received[listener][sender];
+                if listener == sender || announced == received || self.nodes[listener] == NodeState::Off {
                     continue;
                 }
                 // The last announcement of a disconnected node stays in effect.
-                if !self.connected(listener, speaker) {
+                if !self.connected(listener, sender) {
                     continue;
                 }
-                if self.at <= scene.steps && waiting < scene.unheard && choices.choose() {
-                    self.heard[listener][speaker].1 += 1;
+                if self.at <= scenario.steps && waiting < scenario.max_delay && choices.choose() {
+                    self.received[listener][sender].1 += 1;
                     continue;
                 }
-                self.heard[listener][speaker] = (announced, 0);
+                self.received[listener][sender] = (announced, 0);
                 let (now, announced) = (
                     self.now(),
-                    announced.map(|announced| self.sighting(speaker, announced)),
+                    announced.map(|announced| self.sighting(sender, announced)),
                 );
-                if let (Life::Candidate(candidate), Some(announced)) = (&mut self.lives[listener], announced)
+                if let (NodeState::Candidate(candidate), Some(announced)) =
+                    (&mut self.nodes[listener], announced)
                 {
-                    candidate.sighted(&announced, now);
+                    candidate.record_sighting(&announced, now);
                 }
             }
         }
     }
 
     /// Carries out all steps of a candidate in this second.
-    fn act(&mut self, node: usize, scene: &Scene) {
+    fn act(&mut self, node: usize, scenario: &Scenario) {
         let now = self.now();
         for _ in 0..10 {
-            let Life::Candidate(candidate) = &mut self.lives[node] else {
+            let NodeState::Candidate(candidate) = &mut self.nodes[node] else {
                 return;
             };
             match candidate.decide(now).step {
@@ -250,7 +255,7 @@ impl World {
                 BootstrapStep::Wait { at } => {
                     // The user presses Admit.
                     let bramble = *at.first().unwrap();
-                    self.lives[node] = Life::Member {
+                    self.nodes[node] = NodeState::Member {
                         bramble,
                         founder: false,
                     };
@@ -259,7 +264,7 @@ impl World {
                 BootstrapStep::Found => {
                     let bramble = BrambleId::from_number(1_000 - self.founded.len() as u128);
                     self.founded.push((self.at, node));
-                    self.lives[node] = Life::Member {
+                    self.nodes[node] = NodeState::Member {
                         bramble,
                         founder: true,
                     };
@@ -269,19 +274,19 @@ impl World {
                     node: target, vote, ..
                 } => {
                     let target = number(target);
-                    let answer = self.request_join(node, target, vote, scene);
-                    let Life::Candidate(candidate) = &mut self.lives[node] else {
+                    let response = self.request_join(node, target, vote, scenario);
+                    let NodeState::Candidate(candidate) = &mut self.nodes[node] else {
                         return;
                     };
-                    match answer {
+                    match response {
                         Ok(bramble) => {
-                            self.lives[node] = Life::Member {
+                            self.nodes[node] = NodeState::Member {
                                 bramble,
                                 founder: false,
                             };
                             return;
                         }
-                        Err(answer) => candidate.answered(id(target), &answer, now),
+                        Err(response) => candidate.record_result(id(target), &response, now),
                     }
                 }
             }
@@ -294,27 +299,27 @@ impl World {
         node: usize,
         target: usize,
         vote: bool,
-        scene: &Scene,
-    ) -> Result<BrambleId, Answer> {
+        scenario: &Scenario,
+    ) -> Result<BrambleId, JoinResult> {
         let now = self.now();
         if !self.connected(node, target) {
-            return Err(Answer::Unreachable);
+            return Err(JoinResult::Unreachable);
         }
-        let visitor = self.sighting(node, self.standing(node, scene).unwrap());
-        match &mut self.lives[target] {
-            Life::Off => Err(Answer::Unreachable),
-            Life::Candidate(other) => {
+        let visitor = self.sighting(node, self.standing(node, scenario).unwrap());
+        match &mut self.nodes[target] {
+            NodeState::Off => Err(JoinResult::Unreachable),
+            NodeState::Candidate(other) => {
                 other.join_requested(&visitor, vote, now);
-                Err(Answer::NotYet)
+                Err(JoinResult::NotYet)
             }
-            Life::Member { bramble, founder } if *founder => match scene.key {
+            NodeState::Member { bramble, founder } if *founder => match scenario.key {
                 Some(_) => Ok(*bramble),
-                None => Err(Answer::Waiting { bramble: *bramble }),
+                None => Err(JoinResult::Waiting { bramble: *bramble }),
             },
-            Life::Member { bramble, .. } => {
+            NodeState::Member { bramble, .. } => {
                 let bramble = *bramble;
                 let founder = self.founder_of(bramble);
-                Err(Answer::Elsewhere(
+                Err(JoinResult::Elsewhere(
                     founder
                         .map(|founder| (id(founder), address(founder)))
                         .into_iter()
@@ -325,65 +330,68 @@ impl World {
     }
 
     fn founder_of(&self, wanted: BrambleId) -> Option<usize> {
-        self.lives
-            .iter()
-            .position(|life| matches!(life, Life::Member { bramble, founder: true } if *bramble == wanted))
+        self.nodes.iter().position(
+            |state| matches!(state, NodeState::Member { bramble, founder: true } if *bramble == wanted),
+        )
     }
 
     /// Lets founders that have discovered each other's brambles decide which one remains.
-    fn meet(&mut self, scene: &Scene) {
-        for ours in 0..scene.nodes {
+    fn meet(&mut self, scenario: &Scenario) {
+        for node in 0..scenario.nodes {
             let Some(
                 standing @ Standing::Member {
                     bramble,
                     role: Role::Controller,
                     ..
                 },
-            ) = self.standing(ours, scene)
+            ) = self.standing(node, scenario)
             else {
                 continue;
             };
-            let mine = SeenBramble::of(&standing).unwrap();
-            let dissolves = (0..scene.nodes).any(|other| {
-                let theirs = self.heard[ours][other].0.as_ref().and_then(SeenBramble::of);
-                let there = self.connected(ours, other)
-                    && theirs.is_some_and(|theirs| self.founder_of(theirs.bramble).is_some());
-                there && theirs.is_some_and(|theirs| meet(mine, theirs) == Meeting::Dissolve)
+            let local = SeenBramble::of(&standing).unwrap();
+            let dissolves = (0..scenario.nodes).any(|other| {
+                let remote = self.received[node][other].0.as_ref().and_then(SeenBramble::of);
+                let is_reachable = self.connected(node, other)
+                    && remote.is_some_and(|remote| self.founder_of(remote.bramble).is_some());
+                is_reachable && remote.is_some_and(|remote| meet(local, remote) == Meeting::Dissolve)
             });
             if dissolves {
                 self.dissolved.insert(bramble);
             }
         }
         // A node restarts as a candidate once it learns that its bramble has dissolved.
-        for node in 0..scene.nodes {
-            if let Life::Member { bramble, founder } = self.lives[node]
+        for node in 0..scenario.nodes {
+            if let NodeState::Member { bramble, founder } = self.nodes[node]
                 && self.dissolved.contains(&bramble)
                 && (founder || self.cut_until[node] <= self.at)
             {
-                self.boot(node, scene);
+                self.boot(node, scenario);
             }
         }
     }
 
     /// The brambles that have members.
     fn brambles(&self) -> BTreeSet<BrambleId> {
-        let members = self.lives.iter().filter_map(|life| match life {
-            Life::Member { bramble, .. } => Some(*bramble),
+        let members = self.nodes.iter().filter_map(|state| match state {
+            NodeState::Member { bramble, .. } => Some(*bramble),
             _ => None,
         });
         members.collect()
     }
 
     /// Leaves the network undisturbed until every node is in a bramble; returns an error if that does not happen.
-    fn converge(mut self, scene: &Scene) -> Result<World, String> {
+    fn converge(mut self, scenario: &Scenario) -> Result<World, String> {
         for _ in 0..60 {
-            self.step(scene, &mut Choices::default());
-            let all = self.lives.iter().all(|life| matches!(life, Life::Member { .. }));
+            self.step(scenario, &mut Choices::default());
+            let all = self
+                .nodes
+                .iter()
+                .all(|state| matches!(state, NodeState::Member { .. }));
             if all && self.brambles().len() == 1 {
                 return Ok(self);
             }
         }
-        Err(format!("after a minute of peace: {self:#?}"))
+        Err(format!("not converged after a minute without faults: {self:#?}"))
     }
 }
 
@@ -392,26 +400,26 @@ struct Explored {
     /// The largest number of brambles founded on one path.
     founded: usize,
     /// The events on that path.
-    how: String,
+    trace: String,
 }
 
 /// Visits every state that can be reached in `scenario`.
-fn explore(scene: &Scene) -> Result<Explored, String> {
-    let start = World::new(scene);
+fn explore(scenario: &Scenario) -> Result<Explored, String> {
+    let start = World::new(scenario);
     let mut explored = Explored {
         states: 0,
         founded: 0,
-        how: String::new(),
+        trace: String::new(),
     };
     let mut seen = BTreeSet::from([start.clone()]);
     let mut todo = VecDeque::from([start]);
     while let Some(world) = todo.pop_front() {
         explored.states += 1;
-        if world.at == scene.steps {
-            let end = world.converge(scene)?;
+        if world.at == scenario.steps {
+            let end = world.converge(scenario)?;
             if end.founded.len() > explored.founded {
                 explored.founded = end.founded.len();
-                explored.how = format!(
+                explored.trace = format!(
                     "founded {:?}, cut off {:?} (second, node)",
                     end.founded, end.failed
                 );
@@ -421,7 +429,7 @@ fn explore(scene: &Scene) -> Result<Explored, String> {
         let mut choices = Choices::default();
         loop {
             let mut next = world.clone();
-            next.step(scene, &mut choices);
+            next.step(scenario, &mut choices);
             if seen.insert(next.clone()) {
                 todo.push_back(next);
             }
@@ -434,21 +442,21 @@ fn explore(scene: &Scene) -> Result<Explored, String> {
     Ok(explored)
 }
 
-const SCENE: Scene = Scene {
+const BASE_SCENARIO: Scenario = Scenario {
     nodes: 2,
     key: Some(KEY),
     timings: TIMINGS,
     steps: 9,
     all_booted_by: 6,
-    unheard: 2,
+    max_delay: 2,
     cuts: 0,
-    cut_at_most: 0,
+    cut_steps: 0,
 };
 
 #[test]
 fn two_nodes_form_one_bramble_in_any_boot_and_discovery_order() {
     for key in [Some(KEY), None] {
-        let explored = explore(&Scene { key, ..SCENE }).unwrap();
+        let explored = explore(&Scenario { key, ..BASE_SCENARIO }).unwrap();
         assert_eq!(explored.founded, 1);
         assert!(explored.states > 200, "{}", explored.states);
     }
@@ -457,62 +465,62 @@ fn two_nodes_form_one_bramble_in_any_boot_and_discovery_order() {
 #[test]
 fn three_nodes_form_one_bramble_in_any_boot_and_discovery_order() {
     for key in [Some(KEY), None] {
-        let scene = Scene {
+        let scenario = Scenario {
             nodes: 3,
             key,
             steps: 8,
             all_booted_by: 3,
-            unheard: 1,
-            ..SCENE
+            max_delay: 1,
+            ..BASE_SCENARIO
         };
-        assert_eq!(explore(&scene).unwrap().founded, 1);
+        assert_eq!(explore(&scenario).unwrap().founded, 1);
     }
 }
 
 #[test]
 fn four_nodes_form_one_bramble_in_any_boot_order() {
-    let scene = Scene {
+    let scenario = Scenario {
         nodes: 4,
         steps: 9,
         all_booted_by: 7,
-        unheard: 0,
-        ..SCENE
+        max_delay: 0,
+        ..BASE_SCENARIO
     };
-    assert_eq!(explore(&scene).unwrap().founded, 1);
+    assert_eq!(explore(&scenario).unwrap().founded, 1);
 }
 
 #[test]
 fn brief_cable_fault_during_founding_creates_no_second_bramble() {
     for nodes in [2, 3, 4] {
-        let scene = Scene {
+        let scenario = Scenario {
             nodes,
             steps: 9,
             all_booted_by: 3,
-            unheard: 0,
+            max_delay: 0,
             cuts: 1,
-            cut_at_most: 6,
-            ..SCENE
+            cut_steps: 6,
+            ..BASE_SCENARIO
         };
-        let explored = explore(&scene).unwrap();
-        assert_eq!(explored.founded, 1, "{nodes} nodes: {}", explored.how);
+        let explored = explore(&scenario).unwrap();
+        assert_eq!(explored.founded, 1, "{nodes} nodes: {}", explored.trace);
     }
 }
 
 #[test]
 fn brambles_founded_during_long_cable_faults_merge_into_one() {
-    let scene = Scene {
+    let scenario = Scenario {
         nodes: 3,
         steps: 8,
         all_booted_by: 2,
-        unheard: 0,
+        max_delay: 0,
         cuts: 2,
-        cut_at_most: 20,
-        ..SCENE
+        cut_steps: 20,
+        ..BASE_SCENARIO
     };
-    let explored = explore(&scene).unwrap();
+    let explored = explore(&scenario).unwrap();
     assert!(
         explored.founded >= 2,
-        "the scene is too easy: {}",
+        "expected at least two brambles, got {}",
         explored.founded
     );
 }
@@ -520,38 +528,38 @@ fn brambles_founded_during_long_cable_faults_merge_into_one() {
 #[test]
 fn nodes_that_found_early_behind_blocked_ports_end_up_in_one_bramble() {
     for key in [Some(KEY), None] {
-        let scene = Scene {
+        let scenario = Scenario {
             nodes: 3,
             key,
             steps: 4,
             all_booted_by: 2,
-            unheard: 0,
+            max_delay: 0,
             cuts: 3,
-            cut_at_most: 12,
+            cut_steps: 12,
             timings: BootstrapTimings {
                 lone_founding_delay: TIMINGS.discovery,
                 ..TIMINGS
             },
         };
-        assert!(explore(&scene).unwrap().founded >= 3);
+        assert!(explore(&scenario).unwrap().founded >= 3);
     }
 }
 
 /// Checks that the explorer finds bugs, such as a founder that does not wait for the others' votes.
 #[test]
 fn explorer_detects_a_founder_that_does_not_wait_for_votes() {
-    let scene = Scene {
+    let scenario = Scenario {
         steps: 9,
         all_booted_by: 3,
-        unheard: 0,
+        max_delay: 0,
         cuts: 1,
-        cut_at_most: 6,
+        cut_steps: 6,
         timings: BootstrapTimings {
             lone_founding_delay: TIMINGS.discovery,
             solo_founding_delay: TIMINGS.discovery,
             ..TIMINGS
         },
-        ..SCENE
+        ..BASE_SCENARIO
     };
-    assert!(explore(&scene).unwrap().founded > 1);
+    assert!(explore(&scenario).unwrap().founded > 1);
 }

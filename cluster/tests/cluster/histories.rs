@@ -137,7 +137,7 @@ struct History {
     log: Vec<Command>,
     /// Every version of the routes so far.
     routes: Vec<Routes>,
-    under_way: Vec<Planned>,
+    pending: Vec<Planned>,
     seen: BTreeSet<ReplicaId>,
 }
 
@@ -251,13 +251,13 @@ impl History {
                     if matches!(action, Action::Placement(PlacementAction::ScaleFunction { .. })) {
                         assumed.apply(Command::by_bramble(Timestamp::default(), action.clone()));
                     }
-                    self.under_way.push(Planned { action, state });
+                    self.pending.push(Planned { action, state });
                 }
             }
             Event::Arrive { which } => {
-                if !self.under_way.is_empty() {
-                    let planned = self.under_way.remove(usize::from(which) % self.under_way.len());
-                    self.arrives(planned);
+                if !self.pending.is_empty() {
+                    let planned = self.pending.remove(usize::from(which) % self.pending.len());
+                    self.apply_plan(planned);
                 }
             }
             Event::Report { node, phases, gone } => self.report(node_id(node), &phases, gone),
@@ -276,20 +276,24 @@ impl History {
         plan(&self.state, &observed).actions
     }
 
-    fn arrives(&mut self, planned: Planned) {
+    fn apply_plan(&mut self, planned: Planned) {
         let outdated = planned.is_outdated(&self.state);
-        let was = self.state.clone();
+        let before = self.state.clone();
         let outcome = self.apply(planned.action.clone());
         match outcome {
             Outcome::Applied(_) => assert!(!outdated, "a stale plan was applied: {}", planned.action),
             Outcome::Refused(Refusal::Stale(Stale::Node(id))) => {
                 // A node that went down and came back looks the same, but has a new epoch, which makes the plan stale.
                 let epoch = |state: &State| state.node(id).map(|node| node.epoch);
-                assert_ne!(epoch(&planned.state), epoch(&was), "refused without reason");
+                assert_ne!(epoch(&planned.state), epoch(&before), "refused without reason");
             }
             Outcome::Refused(Refusal::Stale(Stale::Room(id))) => {
-                let asked = |state: &State| capacity::requested(state).get(&id).copied();
-                assert_ne!(asked(&planned.state), asked(&was), "refused without reason");
+                let requested = |state: &State| capacity::requested(state).get(&id).copied();
+                assert_ne!(
+                    requested(&planned.state),
+                    requested(&before),
+                    "refused without reason"
+                );
             }
             Outcome::Refused(_) => assert!(
                 outdated || !matches!(planned.action, Action::Placement(PlacementAction::Assign { .. }))
@@ -298,12 +302,12 @@ impl History {
     }
 
     fn report(&mut self, node: NodeId, phases: &[u8], gone: bool) {
-        let its: Vec<_> = self
+        let replicas: Vec<_> = self
             .state
             .replicas_on(node)
             .map(|(id, r)| (id, r.is_draining()))
             .collect();
-        let running = its.iter().filter(|(_, draining)| !draining);
+        let running = replicas.iter().filter(|(_, draining)| !draining);
         let changes = running.zip(phases).map(|((id, _), phase)| {
             let phase = match phase % 4 {
                 0 => Phase::Failing,
@@ -313,7 +317,7 @@ impl History {
             let change = PhaseChange::new(phase, "", 0);
             (*id, change)
         });
-        let draining = its.iter().filter(|(_, draining)| *draining && gone);
+        let draining = replicas.iter().filter(|(_, draining)| *draining && gone);
         let action = PlacementAction::ReplicaPhases {
             node,
             changes: changes.collect(),
@@ -407,16 +411,16 @@ proptest! {
         for event in events {
             history.run(event);
         }
-        let mut again = State::default();
+        let mut replayed = State::default();
         let cut = cut.index(history.log.len() + 1);
-        for (at, command) in history.log.iter().enumerate() {
-            if at == cut {
-                again = decode(&encode(&again)).unwrap();
+        for (index, command) in history.log.iter().enumerate() {
+            if index == cut {
+                replayed = decode(&encode(&replayed)).unwrap();
             }
-            again.apply(decode(&encode(command)).unwrap());
+            replayed.apply(decode(&encode(command)).unwrap());
         }
-        prop_assert_eq!(encode(&again), encode(&history.state));
-        prop_assert_eq!(again, history.state);
+        prop_assert_eq!(encode(&replayed), encode(&history.state));
+        prop_assert_eq!(replayed, history.state);
     }
 
     #[test]

@@ -56,7 +56,7 @@ fn files(folder: &str) -> Vec<(String, Value)> {
 fn golden(name: &str) -> Value {
     files("golden")
         .into_iter()
-        .find(|(its, _)| its == name)
+        .find(|(file_name, _)| file_name == name)
         .unwrap()
         .1
 }

@@ -15,7 +15,7 @@ use crate::{
 const RELEASED: &str = include_str!("../released/4e2c220.json");
 
 /// Enum values to which a newer version may add variants.
-const OPEN: [(&str, &str); 12] = [
+const EXTENSIBLE_ENUMS: [(&str, &str); 12] = [
     ("command-admit-node", "/action/admit_node/facts/engine"),
     ("command-found", "/action"),
     ("command-found", "/actor"),
@@ -52,10 +52,10 @@ fn released_commands_and_states_round_trip() {
 /// Whether `pointer` leads to an object with fields: the message itself, a state, a command, or the body of its action.
 fn has_fields(message: &Value, pointer: &str) -> bool {
     let is_object = message["body"].as_object().is_some_and(|body| body.len() > 1);
-    let of_action = pointer
+    let is_action_body = pointer
         .strip_prefix("/body/action/")
         .is_some_and(|rest| !rest.contains('/'));
-    pointer.is_empty() || (pointer == "/body" && is_object) || of_action
+    pointer.is_empty() || (pointer == "/body" && is_object) || is_action_body
 }
 
 #[test]
@@ -75,7 +75,7 @@ fn unknown_fields_are_ignored_and_unknown_entries_are_refused() {
 #[test]
 fn an_unknown_value_asks_for_an_update() {
     let messages = messages(RELEASED);
-    for (name, pointer) in OPEN {
+    for (name, pointer) in EXTENSIBLE_ENUMS {
         for unknown in unknown_values() {
             let mut newer = messages[name].clone();
             *newer["body"]
@@ -272,8 +272,8 @@ fn replicated_data_unknown_to_a_release_is_listed_as_new() {
 #[test]
 fn a_refusal_for_an_unknown_reason_is_still_a_refusal() {
     for unknown in unknown_values() {
-        let answer = json!({"v": 1, "body": {"refused": unknown}});
+        let response = json!({"v": 1, "body": {"refused": unknown}});
         let known = json!({"v": 1, "body": {"refused": "unknown"}});
-        assert_eq!(read_back::<Outcome>(&answer).unwrap(), known);
+        assert_eq!(read_back::<Outcome>(&response).unwrap(), known);
     }
 }

@@ -106,13 +106,13 @@ fn build(reader: &mut Reader, at: &Node) -> Build {
 /// Reads a path on the user's computer, which is relative to `folder`.
 fn local_path(reader: &mut Reader, at: &Node, folder: &str) -> String {
     let path = paths::normalise(reader.text(at).unwrap_or_default());
-    let whole = paths::normalise(&format!("{folder}/{path}"));
+    let full_path = paths::normalise(&format!("{folder}/{path}"));
     if path.starts_with('/') {
         if paths::is_system(&path) {
             reader.outside(at, true);
         }
-    } else if paths::is_inside(&whole) {
-        reader.stays_inside(at, &whole);
+    } else if paths::is_inside(&full_path) {
+        reader.stays_inside(at, &full_path);
     }
     path
 }

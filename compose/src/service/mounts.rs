@@ -26,9 +26,9 @@ pub(super) fn volumes(reader: &mut Reader, scope: &mut Scope, name: &str, at: &N
             no_copy: false,
         };
         let read = if item.is_map() {
-            long(reader, item, &mut request, service)
+            parse_long_syntax(reader, item, &mut request, service)
         } else {
-            short(reader, item, &mut request)
+            parse_short_syntax(reader, item, &mut request)
         };
         // As in Compose, the last entry for a target wins.
         if let Some(earlier) = read.and_then(|()| requests.insert(request.target.clone(), request)) {
@@ -38,7 +38,7 @@ pub(super) fn volumes(reader: &mut Reader, scope: &mut Scope, name: &str, at: &N
     scope.volumes.requests.extend(requests.into_values());
 }
 
-fn short(reader: &mut Reader, at: &Node, request: &mut Request) -> Option<()> {
+fn parse_short_syntax(reader: &mut Reader, at: &Node, request: &mut Request) -> Option<()> {
     const EXAMPLE: &str = "./data:/data:ro";
     let text = reader.parsed(at, EXAMPLE, Some)?;
     // A Windows path such as C:\data is a host folder like any other.
@@ -80,7 +80,12 @@ fn short(reader: &mut Reader, at: &Node, request: &mut Request) -> Option<()> {
     Some(())
 }
 
-fn long(reader: &mut Reader, at: &Node, request: &mut Request, service: &mut Service) -> Option<()> {
+fn parse_long_syntax(
+    reader: &mut Reader,
+    at: &Node,
+    request: &mut Request,
+    service: &mut Service,
+) -> Option<()> {
     let (mut source, mut options) = (None, Vec::new());
     for (key, node) in reader.settings(at) {
         match key {
@@ -212,7 +217,7 @@ fn file(reader: &mut Reader, scope: &Scope, section: &str, at: &Node) -> Option<
 
 /// Reads the top-level definition of a secret or config.
 fn content(reader: &mut Reader, at: &Node) -> Option<File> {
-    let of_text = |text: String| File {
+    let file_from_text = |text: String| File {
         content: text.into_bytes(),
         ..File::default()
     };
@@ -220,12 +225,12 @@ fn content(reader: &mut Reader, at: &Node) -> Option<File> {
     for (key, node) in reader.settings(at) {
         match key {
             "file" => sources.push(reader.file(node, true).cloned()),
-            "content" => sources.push(reader.text(node).map(str::to_owned).map(of_text)),
+            "content" => sources.push(reader.text(node).map(str::to_owned).map(file_from_text)),
             "environment" => sources.push(
                 reader
                     .text(node)
                     .and_then(|name| reader.expand(node, &format!("${{{name}}}"), 0))
-                    .map(of_text),
+                    .map(file_from_text),
             ),
             "name" | "labels" => reader.no_effect(node),
             "external" if !node.is_map() && !reader.flag(node) => {}

@@ -32,9 +32,9 @@ pub(super) fn read(reader: &mut Reader, scope: &mut Scope, at: &Node) -> Vec<Por
     let mut ports = Vec::new();
     for item in reader.list(at) {
         let entry = if item.is_map() {
-            long(reader, item)
+            parse_long_syntax(reader, item)
         } else {
-            reader.parsed(item, "8000:80", |text| Some(short(text)))
+            reader.parsed(item, "8000:80", |text| Some(parse_short_syntax(text)))
         };
         for mut port in entry
             .and_then(|entry| expand(reader, item, &entry))
@@ -68,7 +68,7 @@ pub(super) fn read(reader: &mut Reader, scope: &mut Scope, at: &Node) -> Vec<Por
     ports
 }
 
-fn short(text: &str) -> Entry<'_> {
+fn parse_short_syntax(text: &str) -> Entry<'_> {
     let (text, protocol) = text.split_once('/').unwrap_or((text, ""));
     let mut parts = text.rsplitn(3, ':');
     let mut next = || parts.next().unwrap_or_default();
@@ -80,7 +80,7 @@ fn short(text: &str) -> Entry<'_> {
     }
 }
 
-fn long<'a>(reader: &mut Reader, at: &'a Node) -> Option<Entry<'a>> {
+fn parse_long_syntax<'a>(reader: &mut Reader, at: &'a Node) -> Option<Entry<'a>> {
     let mut entry = Entry::default();
     for (key, node) in reader.settings(at) {
         match key {

@@ -129,7 +129,7 @@ fn device(reader: &mut Reader, at: &Node, service: &mut Service) -> Option<()> {
             kind
         ),
     );
-    service.devices = service.devices.either(&[kind].into_iter().collect());
+    service.devices = service.devices.union(&[kind].into_iter().collect());
     let target = reader.target(at, parts.last()?)?;
     if target != source || source.starts_with("/dev/serial") {
         service.device_paths.insert(target, source);

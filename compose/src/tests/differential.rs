@@ -51,12 +51,12 @@ fn assert_same(project: &Project) -> Value {
         compose: canonical.to_string(),
         ..project.clone()
     };
-    let [ours, theirs] = [project, &expanded].map(model);
-    assert!(ours.services.keys().eq(theirs.services.keys()));
-    for (name, service) in &ours.services {
-        assert_eq!(service, &theirs.services[name], "{name}");
+    let [actual, expected] = [project, &expanded].map(model);
+    assert!(actual.services.keys().eq(expected.services.keys()));
+    for (name, service) in &actual.services {
+        assert_eq!(service, &expected.services[name], "{name}");
     }
-    assert_eq!(ours.volumes, theirs.volumes);
+    assert_eq!(actual.volumes, expected.volumes);
     canonical
 }
 
@@ -64,13 +64,13 @@ fn assert_same(project: &Project) -> Value {
 #[ignore = "needs docker-compose, which scripts/tool installs"]
 fn docker_compose_reads_our_files_the_same_way() {
     let project = project(COMPOSE, &FILES);
-    let (theirs, ours) = (assert_same(&project), model(&project));
-    for (name, service) in &ours.services {
-        let text = theirs["services"][name].to_string().replace("$$", "$");
-        let theirs: Value = serde_json::from_str(&text).unwrap();
-        assert_eq!(theirs["command"], json!(service.command), "{name}");
+    let (expected, actual) = (assert_same(&project), model(&project));
+    for (name, service) in &actual.services {
+        let text = expected["services"][name].to_string().replace("$$", "$");
+        let expected: Value = serde_json::from_str(&text).unwrap();
+        assert_eq!(expected["command"], json!(service.command), "{name}");
         assert_eq!(
-            theirs.get("environment").unwrap_or(&json!({})),
+            expected.get("environment").unwrap_or(&json!({})),
             &json!(service.environment),
             "{name}"
         );

@@ -54,7 +54,7 @@ fn expansion_is_bounded_on_a_small_stack() {
 
 #[test]
 fn a_damaged_file_gives_findings_or_a_valid_model() {
-    const PIECES: [&str; 16] = [
+    const FRAGMENTS: [&str; 16] = [
         "$", "${", "}", ":", "../", "/", "é", "\n", " ", "- ", "*", "&", "'", "[", "0", "~",
     ];
     let mut accepted = 0;
@@ -65,7 +65,7 @@ fn a_damaged_file_gives_findings_or_a_valid_model() {
             let start = random.usize(..chars.len() - 3);
             chars.splice(
                 start..start + random.usize(..3),
-                PIECES[random.usize(..PIECES.len())].chars(),
+                FRAGMENTS[random.usize(..FRAGMENTS.len())].chars(),
             );
         }
         println!("seed {seed}");

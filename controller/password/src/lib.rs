@@ -10,10 +10,10 @@ use api::{Message, ToMessage, message};
 use argon2::{Algorithm, Argon2, Params, PasswordHasher, PasswordVerifier, Version};
 
 /// The minimum password length, in characters.
-pub const SHORTEST: usize = 8;
+pub const MIN_LENGTH: usize = 8;
 
 /// The maximum password length, in bytes.
-pub const LONGEST: usize = 1024;
+pub const MAX_LENGTH: usize = 1024;
 
 /// The argon2id parameters, which follow OWASP's recommendation.
 const MEMORY_KIB: u32 = 19 * 1024;
@@ -27,25 +27,25 @@ const KEY_PASSES: u32 = 8;
 /// Why a password is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", self.message())]
-pub enum Refusal {
+pub enum LengthError {
     /// The password is too short, and so too easy to guess.
-    Short,
+    TooShort,
     /// The password is too long, probably because a file was supplied by mistake.
-    Long,
+    TooLong,
 }
 
-impl ToMessage for Refusal {
+impl ToMessage for LengthError {
     fn message(&self) -> Message {
         match self {
-            Self::Short => message!(
+            Self::TooShort => message!(
                 "password.too-short",
                 "the password needs at least {limit} characters",
-                limit = SHORTEST
+                limit = MIN_LENGTH
             ),
-            Self::Long => message!(
+            Self::TooLong => message!(
                 "password.too-long",
                 "the password is longer than {limit} bytes",
-                limit = LONGEST
+                limit = MAX_LENGTH
             ),
         }
     }
@@ -66,12 +66,12 @@ impl ToMessage for HashError {
 ///
 /// # Errors
 /// Returns a [`LengthError`] if it is too short or too long.
-pub fn check(password: &str) -> Result<(), Refusal> {
-    if password.chars().count() < SHORTEST {
-        return Err(Refusal::Short);
+pub fn check(password: &str) -> Result<(), LengthError> {
+    if password.chars().count() < MIN_LENGTH {
+        return Err(LengthError::TooShort);
     }
-    if password.len() > LONGEST {
-        return Err(Refusal::Long);
+    if password.len() > MAX_LENGTH {
+        return Err(LengthError::TooLong);
     }
     Ok(())
 }
@@ -100,7 +100,7 @@ pub fn hash_with_salt(password: &str, salt: &[u8; 32]) -> Result<String, HashErr
 }
 
 /// Returns whether `password` matches `hash`. Takes as long as [`hash()`].
-pub fn is(password: &str, hash: &str) -> bool {
+pub fn verify(password: &str, hash: &str) -> bool {
     argon2().verify_password(password.as_bytes(), hash).is_ok()
 }
 
@@ -111,9 +111,9 @@ pub fn is(password: &str, hash: &str) -> bool {
 /// [`HashError`] if memory runs out.
 pub fn key(passphrase: &str, salt: &[u8; 16]) -> Result<[u8; 32], HashError> {
     let mut key = [0; 32];
-    let made =
+    let result =
         argon2_with(KEY_MEMORY_KIB, KEY_PASSES).hash_password_into(passphrase.as_bytes(), salt, &mut key);
-    made.map(|()| key).map_err(|_| HashError)
+    result.map(|()| key).map_err(|_| HashError)
 }
 
 /// Derives the key of an age file from `passphrase`. Uses 2^`cost` KiB of memory.
@@ -124,8 +124,8 @@ pub fn age_key(passphrase: &str, salt: &[u8; 16], cost: u8) -> Result<[u8; 32], 
     let salt = [&b"age-encryption.org/v1/scrypt"[..], salt].concat();
     let params = scrypt::Params::new(cost, 8, 1).map_err(|_| HashError)?;
     let mut key = [0; 32];
-    let made = scrypt::scrypt(passphrase.as_bytes(), &salt, &params, &mut key);
-    made.map(|()| key).map_err(|_| HashError)
+    let result = scrypt::scrypt(passphrase.as_bytes(), &salt, &params, &mut key);
+    result.map(|()| key).map_err(|_| HashError)
 }
 
 fn argon2() -> Argon2<'static> {
@@ -147,7 +147,7 @@ mod tests {
         let (one, two) = (hash("s3cret").unwrap(), hash("s3cret").unwrap());
         assert!(one.starts_with("$argon2id$") && !one.contains("s3cret"));
         assert_ne!(one, two);
-        assert!(is("s3cret", &one) && is("s3cret", &two) && !is("S3cret", &one));
+        assert!(verify("s3cret", &one) && verify("s3cret", &two) && !verify("S3cret", &one));
     }
 
     #[test]
@@ -155,12 +155,12 @@ mod tests {
         let with_salt = |salt| hash_with_salt("s3cret", &[salt; 32]).unwrap();
         assert_eq!(with_salt(1), with_salt(1));
         assert_ne!(with_salt(1), with_salt(2));
-        assert!(is("s3cret", &with_salt(1)));
+        assert!(verify("s3cret", &with_salt(1)));
     }
 
     #[test]
     fn a_passphrase_always_derives_the_same_key() {
-        let salt = std::array::from_fn(|at| u8::try_from(at).unwrap());
+        let salt = std::array::from_fn(|index| u8::try_from(index).unwrap());
         let digits: String = key("otter paper violet engine", &salt)
             .unwrap()
             .iter()
@@ -175,8 +175,8 @@ mod tests {
 
     #[test]
     fn passwords_that_are_too_short_or_too_long_are_rejected() {
-        assert_eq!(check("1234567"), Err(Refusal::Short));
+        assert_eq!(check("1234567"), Err(LengthError::TooShort));
         assert_eq!(check("schlüssel"), Ok(()));
-        assert_eq!(check(&"x".repeat(1025)), Err(Refusal::Long));
+        assert_eq!(check(&"x".repeat(1025)), Err(LengthError::TooLong));
     }
 }

@@ -12,10 +12,10 @@ mod raft_support;
 
 use std::time::{Duration, Instant};
 
-use raft_support::{Counting, Tell, alone_on, size_of};
+use raft_support::{CountingDisk, Increment, dir_size, start_single_on};
 
 /// Pads each command to about the size of one that places a replica.
-const BALLAST: usize = 150;
+const PADDING_BYTES: usize = 150;
 const COMMITS: u64 = 2000;
 
 /// Returns the numeric value of `name` in `/proc/self/<file>`, without converting its unit.
@@ -41,21 +41,21 @@ fn main() {
         .unwrap();
     let resident = proc_self("status", "RssAnon");
     runtime.block_on(async {
-        let disk = Counting::new(dir.path());
-        let raft = alone_on(disk.clone()).await;
+        let disk = CountingDisk::new(dir.path());
+        let raft = start_single_on(disk.clone()).await;
         println!("memory of one idle member: {} KiB", proc_self("status", "RssAnon").saturating_sub(resident));
-        for at_once in [1, 16] {
+        for concurrency in [1, 16] {
             let before = (disk.counts(), proc_self("io", "write_bytes"), Instant::now());
-            let proposers: Vec<_> = (0..at_once)
+            let proposers: Vec<_> = (0..concurrency)
                 .map(|proposer| {
                     let raft = raft.clone();
                     tokio::spawn(async move {
                         let mut slowest = Duration::ZERO;
-                        for number in 0..COMMITS / at_once {
-                            let command = Tell { number: (proposer + number) % 300, ballast: "x".repeat(BALLAST) };
-                            let asked = Instant::now();
+                        for number in 0..COMMITS / concurrency {
+                            let command = Increment { number: (proposer + number) % 300, ballast: "x".repeat(PADDING_BYTES) };
+                            let started = Instant::now();
                             raft.propose(command).await.unwrap();
-                            slowest = slowest.max(asked.elapsed());
+                            slowest = slowest.max(started.elapsed());
                         }
                         slowest
                     })
@@ -66,11 +66,11 @@ fn main() {
                 slowest = slowest.max(proposer.await.unwrap());
             }
             let took = before.2.elapsed();
-            let commits = COMMITS / at_once * at_once;
+            let commits = COMMITS / concurrency * concurrency;
             let [_, bytes, syncs] = disk.counts();
             let per_commit = |now: u64, then: u64| (now - then) as f64 / commits as f64;
             println!(
-                "{at_once:>2} at once: {:>6.0} commits/s, slowest {slowest:?}; per commit {:.0} bytes asked for, \
+                "{concurrency:>2} at once: {:>6.0} commits/s, slowest {slowest:?}; per commit {:.0} bytes asked for, \
                  {:.0} bytes written by the kernel, {:.3} syncs",
                 commits as f64 / took.as_secs_f64(),
                 per_commit(bytes, before.0[1]),
@@ -78,7 +78,7 @@ fn main() {
                 per_commit(syncs, before.0[2]),
             );
         }
-        println!("store after {} commits: {} KiB", 2 * COMMITS, size_of(dir.path()) / 1024);
+        println!("store after {} commits: {} KiB", 2 * COMMITS, dir_size(dir.path()) / 1024);
         raft.shutdown().await;
     });
 }

@@ -16,10 +16,10 @@ mod raft_support;
 
 use std::time::Duration;
 
-use raft::{Timings, log::sim::Pace};
+use raft::{Timings, log::sim::Latency};
 use raft_support::lan::{Bramble, Loss};
 
-const SLOW: Pace = Pace {
+const SLOW: Latency = Latency {
     usual: Duration::from_millis(100),
     stall: Duration::from_millis(800),
     stall_one_in: 20,
@@ -40,7 +40,7 @@ fn timings() -> Timings {
     }
 }
 
-fn paused() -> tokio::runtime::Runtime {
+fn paused_runtime() -> tokio::runtime::Runtime {
     tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .start_paused(true)
@@ -58,35 +58,38 @@ fn main() {
         (5, Loss::Killed, None, "fast"),
         (5, Loss::Killed, Some(SLOW), "slow"),
     ] {
-        let mut took = paused().block_on(async {
-            let mut bramble = Bramble::of(members, timings(), pace, 1).await;
-            let mut took = Vec::new();
+        let mut durations = paused_runtime().block_on(async {
+            let mut bramble = Bramble::new(members, timings(), pace, 1).await;
+            let mut durations = Vec::new();
             for _ in 0..losses {
-                took.push(bramble.failover(loss).await);
+                durations.push(bramble.failover(loss).await);
             }
-            took
+            durations
         });
-        took.sort();
-        let at = |percent: usize| took[(took.len() - 1) * percent / 100].as_millis();
+        durations.sort();
+        let percentile = |percent: usize| durations[(durations.len() - 1) * percent / 100].as_millis();
         println!(
             "{members} controllers, {cards} cards, leader {loss:?} {losses} times: least {} ms, half within {} ms, \
              90 % {} ms, 99 % {} ms, worst {} ms; {} over 2 s",
-            at(0),
-            at(50),
-            at(90),
-            at(99),
-            at(100),
-            took.iter().filter(|took| **took > Duration::from_secs(2)).count(),
+            percentile(0),
+            percentile(50),
+            percentile(90),
+            percentile(99),
+            percentile(100),
+            durations
+                .iter()
+                .filter(|durations| **durations > Duration::from_secs(2))
+                .count(),
         );
     }
-    paused().block_on(async {
-        let bramble = Bramble::of(3, timings(), Some(SLOW), 1).await;
+    paused_runtime().block_on(async {
+        let bramble = Bramble::new(3, timings(), Some(SLOW), 1).await;
         let leader = bramble.settled().await;
-        let before = (bramble.leaderships(), bramble.elections());
+        let before = (bramble.leaderships(), bramble.vote_requests());
         let commands = bramble.write_for(leader, Duration::from_secs(3600)).await;
         println!(
             "an hour of slow cards: {commands} commands, {} calls for a vote, the leader {}",
-            bramble.elections() - before.1,
+            bramble.vote_requests() - before.1,
             if bramble.leaderships() == before.0 {
                 "stayed"
             } else {

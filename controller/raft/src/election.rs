@@ -35,12 +35,12 @@ use tokio::{
 use super::{
     log::LogStore,
     machine::MachineStore,
-    network::{Peer, Peers, VoteAnswer, VoteRequest, call},
+    network::{Peer, Peers, VoteOutcome, VoteRequest, call},
     types::{Machine, Types},
 };
 
 /// How long a candidate waits for a voter's card. Both the sync in progress and the sync of the vote may stall.
-const VOTE_PATIENCE: Duration = Duration::from_secs(2);
+const VOTE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A member's election state.
 pub(crate) struct Elections<M: Machine> {
@@ -50,11 +50,11 @@ pub(crate) struct Elections<M: Machine> {
     grace: Duration,
     /// Provides the set of voters. It is set once Raft is running.
     metrics: OnceLock<WatchReceiverOf<Types<M>, RaftMetrics<Types<M>>>>,
-    stands: AtomicBool,
+    enabled: AtomicBool,
     /// The highest vote received from a candidate or leader.
     rival: watch::Sender<Option<LeaderIdOf<Types<M>>>>,
     /// When this member last finished voting for a candidate.
-    voted: Mutex<Option<Instant>>,
+    voted_at: Mutex<Option<Instant>>,
 }
 
 impl<M: Machine> Elections<M> {
@@ -64,30 +64,30 @@ impl<M: Machine> Elections<M> {
             peers,
             grace,
             metrics: OnceLock::new(),
-            stands: AtomicBool::new(false),
+            enabled: AtomicBool::new(false),
             rival: watch::Sender::default(),
-            voted: Mutex::default(),
+            voted_at: Mutex::default(),
         }
     }
 
     /// Starts reading the voters from `raft`.
-    pub(crate) fn follow(&self, raft: &Raft<Types<M>, MachineStore<M>>) {
+    pub(crate) fn attach(&self, raft: &Raft<Types<M>, MachineStore<M>>) {
         self.metrics.get_or_init(|| raft.metrics());
     }
 
     /// Lets this member stand for election from now on.
-    pub(crate) fn stand(&self, raft: &Raft<Types<M>, MachineStore<M>>) {
-        self.stands.store(true, Ordering::Relaxed);
+    pub(crate) fn enable(&self, raft: &Raft<Types<M>, MachineStore<M>>) {
+        self.enabled.store(true, Ordering::Relaxed);
         raft.runtime_config().elect(true);
     }
 
     /// Whether this member may stand for election.
-    pub(crate) fn stands(&self) -> bool {
-        self.stands.load(Ordering::Relaxed)
+    pub(crate) fn is_enabled(&self) -> bool {
+        self.enabled.load(Ordering::Relaxed)
     }
 
     /// Records the vote in a call before Raft receives it, so that two candidates do not wait for each other.
-    pub(crate) fn called_with(&self, vote: &VoteOf<Types<M>>) {
+    pub(crate) fn observe_vote(&self, vote: &VoteOf<Types<M>>) {
         self.rival.send_if_modified(|rival| {
             let is_higher = *rival < Some(vote.leader_id);
             if is_higher {
@@ -99,12 +99,12 @@ impl<M: Machine> Elections<M> {
 
     /// If this member has just voted, waits for that election to finish so that it does not help to start another.
     /// Returns whether it waited.
-    pub(crate) async fn let_finish(&self) -> bool {
-        let voted = *self.voted.lock();
-        let Some(left) = voted.and_then(|voted| self.grace.checked_sub(voted.elapsed())) else {
+    pub(crate) async fn wait_for_current(&self) -> bool {
+        let voted_at = *self.voted_at.lock();
+        let Some(remaining) = voted_at.and_then(|voted_at| self.grace.checked_sub(voted_at.elapsed())) else {
             return false;
         };
-        sleep(left).await;
+        sleep(remaining).await;
         true
     }
 
@@ -118,7 +118,7 @@ impl<M: Machine> Elections<M> {
 
     /// Sends early vote requests if this member is the candidate in `vote`. Returns once a majority has stored the
     /// vote, or once that seems unlikely.
-    async fn ask_ahead(&self, vote: VoteOf<Types<M>>, last: Option<LogIdOf<Types<M>>>) {
+    async fn request_votes_early(&self, vote: VoteOf<Types<M>>, last: Option<LogIdOf<Types<M>>>) {
         if vote.leader_id.node_id != self.id {
             return;
         }
@@ -130,13 +130,13 @@ impl<M: Machine> Elections<M> {
             .copied()
             .filter(|id| *id != self.id)
             .collect();
-        let mut asked = FuturesUnordered::new();
+        let mut requests = FuturesUnordered::new();
         for id in others {
-            asked.push(async move {
+            requests.push(async move {
                 let peer = Peer::new(Arc::clone(&self.peers), id);
                 (
                     id,
-                    peer.ask::<_, VoteAnswer<M>>(call::VOTE, request, VOTE_PATIENCE)
+                    peer.request::<_, VoteOutcome<M>>(call::VOTE, request, VOTE_TIMEOUT)
                         .await,
                 )
             });
@@ -147,12 +147,12 @@ impl<M: Machine> Elections<M> {
             .iter()
             .any(|voters| voters.intersection(&granted).count() * 2 <= voters.len())
         {
-            let answer = tokio::select! {
-                answer = asked.next() => answer,
+            let response = tokio::select! {
+                response = requests.next() => response,
                 _ = rival.wait_for(|rival| *rival > Some(vote.leader_id)) => return,
             };
-            match answer {
-                Some((id, Ok(answer))) if answer.0.vote_granted => _ = granted.insert(id),
+            match response {
+                Some((id, Ok(response))) if response.0.vote_granted => _ = granted.insert(id),
                 Some((_, Err(_))) => {}
                 Some((_, Ok(_))) | None => return,
             }
@@ -173,9 +173,11 @@ impl<M: Machine> RaftLogStorage<Types<M>> for VotingLog<M> {
         if vote.committed {
             return self.log.save_vote(vote).await;
         }
-        let asking = self.elections.ask_ahead(*vote, self.log.memory().last);
-        let (saved, ()) = join(self.log.save_vote(vote), asking).await;
-        *self.elections.voted.lock() = Some(Instant::now());
+        let early_requests = self
+            .elections
+            .request_votes_early(*vote, self.log.metadata().last);
+        let (saved, ()) = join(self.log.save_vote(vote), early_requests).await;
+        *self.elections.voted_at.lock() = Some(Instant::now());
         saved
     }
 

@@ -31,8 +31,8 @@ pub use handle::{
     Survey, Timings,
 };
 pub use network::{BoxFuture, Peers, call};
-pub use recovery::begin_alone;
-pub use succession::{Store, begin_successor, others_have_it};
+pub use recovery::recover_as_sole_voter;
+pub use succession::{StoreCondition, create_successor, has_other_voters};
 pub use types::{ApplyResult, Enveloped, Machine, Member, MemberId, Types};
 
 /// The bramble's own replicated state.

@@ -15,7 +15,7 @@ use openraft::{
 };
 
 use super::{
-    log::{Disk, Memory, Recovered, StoreError, Wal},
+    log::{Disk, LogMetadata, Recovered, StoreError, Wal},
     machine::Snapshots,
     types::{Machine, Types},
 };
@@ -36,19 +36,24 @@ pub(super) fn era(term: u64) -> u64 {
 ///
 /// # Errors
 /// [`StoreError`] if the old store is damaged, or either disk reports an error.
-pub fn begin_alone<M: Machine>(
+pub fn recover_as_sole_voter<M: Machine>(
     node: NodeId,
-    last: Arc<dyn Disk>,
-    next: Arc<dyn Disk>,
+    old_disk: Arc<dyn Disk>,
+    new_disk: Arc<dyn Disk>,
     change: impl FnOnce(&mut M) -> u64,
 ) -> Result<(), StoreError> {
-    let (_, Recovered { memory, entries, .. }) = Wal::<Types<M>>::open(Arc::clone(&last))?;
-    let needed = memory.purged.map_or(0, |id| id.index + 1);
-    let (_, stored) = Snapshots::<M>::open(last, needed)?;
+    let (
+        _,
+        Recovered {
+            metadata, entries, ..
+        },
+    ) = Wal::<Types<M>>::open(Arc::clone(&old_disk))?;
+    let needed = metadata.purged.map_or(0, |id| id.index + 1);
+    let (_, stored) = Snapshots::<M>::open(old_disk, needed)?;
     let (snapshot, mut state) = stored.map_or_else(Default::default, |stored| (stored.meta, stored.state));
-    let contained = snapshot.last_log_id.map(|id| id.index);
+    let snapshot_index = snapshot.last_log_id.map(|id| id.index);
     for (index, entry) in entries {
-        if Some(index) > contained
+        if Some(index) > snapshot_index
             && let EntryPayload::Normal(command) = entry.payload
         {
             state.apply(command.0);
@@ -57,24 +62,24 @@ pub fn begin_alone<M: Machine>(
     let term = change(&mut state) << ELECTION_BITS;
 
     let leader = LeaderIdOf::<Types<M>>::new(term, node);
-    let before = memory.last.map(|id| id.index).max(contained);
-    let begins = Some(LogId::new(leader, before.map_or(0, |index| index + 1)));
-    let alone = Membership::new_with_defaults(vec![BTreeSet::from([node])], [node]);
+    let last_index = metadata.last.map(|id| id.index).max(snapshot_index);
+    let first_id = Some(LogId::new(leader, last_index.map_or(0, |index| index + 1)));
+    let membership = Membership::new_with_defaults(vec![BTreeSet::from([node])], [node]);
     let meta = SnapshotMetaOf::<Types<M>> {
-        last_log_id: begins,
-        last_membership: StoredMembership::new(begins, alone),
+        last_log_id: first_id,
+        last_membership: StoredMembership::new(first_id, membership),
     };
-    let (snapshots, _) = Snapshots::<M>::open(Arc::clone(&next), 0)?;
+    let (snapshots, _) = Snapshots::<M>::open(Arc::clone(&new_disk), 0)?;
     snapshots.save(&meta, &state)?;
-    let memory = Memory {
+    let metadata = LogMetadata {
         vote: Some(Vote {
             leader_id: leader,
             committed: true,
         }),
-        purged: begins,
-        last: begins,
-        committed: begins,
+        purged: first_id,
+        last: first_id,
+        committed: first_id,
         acknowledged: None,
     };
-    Wal::<Types<M>>::begin(next, memory).map(drop)
+    Wal::<Types<M>>::create(new_disk, metadata).map(drop)
 }

@@ -19,19 +19,19 @@ use openraft::{
 };
 
 use super::{
-    log::{Batch, Disk, Memory, Record, StoreError, Wal, frame, memory_of},
+    log::{Batch, Disk, LogMetadata, Record, StoreError, Wal, frame, read_metadata},
     machine::SnapshotHeader,
     types::{Machine, Types},
 };
 
 /// More terms than could have elapsed in the lost part of a log.
-const LEAP: u64 = 1 << 20;
+const TERM_JUMP: u64 = 1 << 20;
 
 /// The condition of a controller's store that is to be replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Store {
+pub enum StoreCondition {
     /// The store is intact, and the node stops being a controller for a while.
-    Whole,
+    Intact,
     /// The store has lost data that was once durable.
     Damaged,
 }
@@ -40,42 +40,43 @@ pub enum Store {
 ///
 /// # Errors
 /// [`StoreError`] if `new_disk` reports an error.
-pub fn begin_successor<M: Machine>(
+pub fn create_successor<M: Machine>(
     node: NodeId,
-    last: &dyn Disk,
-    state: Store,
-    next: Arc<dyn Disk>,
+    old_disk: &dyn Disk,
+    condition: StoreCondition,
+    new_disk: Arc<dyn Disk>,
 ) -> Result<(), StoreError> {
-    let memory = match state {
-        Store::Whole => memory_of::<Types<M>>(last).ok(),
-        Store::Damaged => None,
+    let metadata = match condition {
+        StoreCondition::Intact => read_metadata::<Types<M>>(old_disk).ok(),
+        StoreCondition::Damaged => None,
     };
-    let memory = match memory {
-        Some(memory) => Memory {
-            acknowledged: memory.last.max(memory.acknowledged),
-            vote: memory.vote,
-            ..Memory::default()
+    let metadata = match metadata {
+        Some(metadata) => LogMetadata {
+            acknowledged: metadata.last.max(metadata.acknowledged),
+            vote: metadata.vote,
+            ..LogMetadata::default()
         },
         None => {
-            let nobody = LeaderIdOf::<Types<M>>::new(SalvagedStore::<M>::of(last).term + LEAP, node);
-            Memory {
-                acknowledged: Some(LogId::new(nobody, 0)),
+            let placeholder_leader =
+                LeaderIdOf::<Types<M>>::new(SalvagedStore::<M>::read(old_disk).term + TERM_JUMP, node);
+            LogMetadata {
+                acknowledged: Some(LogId::new(placeholder_leader, 0)),
                 vote: Some(Vote {
-                    leader_id: nobody,
+                    leader_id: placeholder_leader,
                     committed: false,
                 }),
-                ..Memory::default()
+                ..LogMetadata::default()
             }
         }
     };
-    Wal::<Types<M>>::begin(next, memory).map(drop)
+    Wal::<Types<M>>::create(new_disk, metadata).map(drop)
 }
 
 /// Returns whether the readable part of the damaged `disk` lists any voter besides `node`. Such a voter also has the
 /// data.
-pub fn others_have_it<M: Machine>(node: NodeId, disk: &dyn Disk) -> bool {
-    let remains = SalvagedStore::<M>::of(disk);
-    remains.voters.iter().any(|voter| *voter != node)
+pub fn has_other_voters<M: Machine>(node: NodeId, disk: &dyn Disk) -> bool {
+    let salvaged = SalvagedStore::<M>::read(disk);
+    salvaged.voters.iter().any(|voter| *voter != node)
 }
 
 /// The readable part of a damaged store.
@@ -84,60 +85,60 @@ struct SalvagedStore<M: Machine> {
     term: u64,
     /// The latest set of voters, and the entry that contains it.
     voters: BTreeSet<NodeId>,
-    told_by: Option<LogIdOf<Types<M>>>,
+    membership_id: Option<LogIdOf<Types<M>>>,
 }
 
 impl<M: Machine> SalvagedStore<M> {
-    fn of(disk: &dyn Disk) -> Self {
-        let mut remains = Self {
+    fn read(disk: &dyn Disk) -> Self {
+        let mut salvaged = Self {
             term: 0,
             voters: BTreeSet::new(),
-            told_by: None,
+            membership_id: None,
         };
         // Unreadable files are skipped.
         for name in disk.list().unwrap_or_default() {
             let file = disk.read(&name).unwrap_or_default();
-            for payload in frame::survivors(&file) {
+            for payload in frame::intact_payloads(&file) {
                 if let Ok(Batch(records)) = versioned::decode::<Batch<Types<M>>>(payload) {
-                    records.into_iter().for_each(|record| remains.record(record));
+                    records.into_iter().for_each(|record| salvaged.record(record));
                 } else if let Ok(SnapshotHeader { meta }) =
                     versioned::decode::<SnapshotHeader<Types<M>>>(payload)
                 {
                     let members = meta.last_membership;
-                    remains.members(*members.log_id(), members.voter_ids().collect());
-                    remains.mentions(meta.last_log_id.map(|id| id.leader_id.term));
+                    salvaged.observe_voters(*members.log_id(), members.voter_ids().collect());
+                    salvaged.observe_term(meta.last_log_id.map(|id| id.leader_id.term));
                 }
             }
         }
-        remains
+        salvaged
     }
 
     fn record(&mut self, record: Record<Types<M>>) {
         match record {
             Record::Begin(begin) => {
-                self.mentions(begin.vote.map(|vote| vote.leader_id.term));
-                self.mentions(begin.last.map(|id| id.leader_id.term));
+                self.observe_term(begin.vote.map(|vote| vote.leader_id.term));
+                self.observe_term(begin.last.map(|id| id.leader_id.term));
             }
-            Record::Vote(vote) => self.mentions(Some(vote.leader_id.term)),
+            Record::Vote(vote) => self.observe_term(Some(vote.leader_id.term)),
             Record::Entry(entry) => self.entry(entry),
             Record::Truncate { .. } | Record::Purge(_) | Record::Committed(_) => {}
         }
     }
 
     fn entry(&mut self, entry: EntryOf<Types<M>>) {
-        self.mentions(Some(entry.log_id.leader_id.term));
+        self.observe_term(Some(entry.log_id.leader_id.term));
         if let EntryPayload::Membership(members) = entry.payload {
-            self.members(Some(entry.log_id), members.voter_ids().collect());
+            self.observe_voters(Some(entry.log_id), members.voter_ids().collect());
         }
     }
 
-    fn mentions(&mut self, term: Option<u64>) {
+    fn observe_term(&mut self, term: Option<u64>) {
         self.term = self.term.max(term.unwrap_or_default());
     }
 
-    fn members(&mut self, told_by: Option<LogIdOf<Types<M>>>, voters: BTreeSet<NodeId>) {
-        if told_by >= self.told_by {
-            (self.told_by, self.voters) = (told_by, voters);
+    fn observe_voters(&mut self, membership_id: Option<LogIdOf<Types<M>>>, voters: BTreeSet<NodeId>) {
+        if membership_id >= self.membership_id {
+            (self.membership_id, self.voters) = (membership_id, voters);
         }
     }
 }

@@ -26,7 +26,7 @@ pub(super) async fn receive(
     (bramble, auth): (Bramble, Auth),
     request: NodeRequest,
 ) -> Result<StatusCode, ApiError> {
-    if !bramble.is_followed() {
+    if !bramble.is_leader_with_quorum() {
         return Err(ApiError::with_status(StatusCode::MISDIRECTED_REQUEST, ""));
     }
     let state = bramble.state();
@@ -49,13 +49,13 @@ pub(super) async fn receive(
     let salt = Sha256::digest(&authority.certificate);
     drop(state);
     let from = request.from;
-    let body = request.bytes(4 * password::LONGEST).await.unwrap_or_default();
+    let body = request.bytes(4 * password::MAX_LENGTH).await.unwrap_or_default();
     let password = String::from_utf8_lossy(&body).into_owned();
     password::check(&password).map_err(|refusal| ApiError::bad_request(refusal.message()))?;
     let hash = auth.hash_with_salt(password, salt.into()).await;
     let password_hash = hash.map_err(|error| ApiError::unavailable(error.message()))?;
-    let _no_other_change = auth.changing.lock().await;
-    if bramble.state().has_taken(&password_hash) {
+    let _guard = auth.user_lock.lock().await;
+    if bramble.state().is_card_password_used(&password_hash) {
         return Ok(StatusCode::OK);
     }
     let action = AccessAction::TakeCardPassword {
@@ -63,7 +63,7 @@ pub(super) async fn receive(
         name: ADMIN.to_owned(),
         password_hash,
     };
-    let taken = bramble.propose(action).await;
-    taken.map_err(|error| ApiError::unavailable(error.message()))?;
+    let result = bramble.propose(action).await;
+    result.map_err(|error| ApiError::unavailable(error.message()))?;
     Ok(StatusCode::CREATED)
 }

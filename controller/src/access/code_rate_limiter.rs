@@ -15,15 +15,15 @@ const WINDOW: Duration = Duration::from_secs(50);
 
 /// The maximum attempts per address within [`WINDOW`]. This allows a burst of five, and then one every ten seconds on
 /// average.
-const TRIES: usize = 5;
+const MAX_ATTEMPTS: usize = 5;
 
 /// Attempts per address for lesson codes. A school network may put a whole class behind one address, and most pupils mistype once
 /// or twice. At one attempt per second, guessing one of 2^14 codes takes hours.
-const TRIES_OF_CLASS: usize = 50;
+const MAX_LESSON_ATTEMPTS: usize = 50;
 
 /// The maximum attempts from all addresses within [`WINDOW`], which also bounds memory use. At ten a second, finding
 /// one of 2^40 codes takes about two thousand years.
-const TRIES_OF_ALL: usize = 500;
+const MAX_TOTAL_ATTEMPTS: usize = 500;
 
 /// The origin of a request.
 #[derive(Clone, Copy, Debug)]
@@ -63,24 +63,24 @@ pub(crate) struct CodeRateLimiter(Arc<Mutex<Vec<(Instant, Visitor)>>>);
 
 impl CodeRateLimiter {
     /// Returns whether `visitor` may try the first-visit code at `now`.
-    pub(crate) fn lets_try(&self, visitor: Visitor, now: Instant) -> bool {
-        self.lets(visitor, now, TRIES, false)
+    pub(crate) fn allow_attempt(&self, visitor: Visitor, now: Instant) -> bool {
+        self.allow(visitor, now, MAX_ATTEMPTS, false)
     }
 
     /// Returns whether `visitor` may enter a lesson code. A correct code does not use up an attempt.
-    pub(crate) fn lets_enter(&self, visitor: Visitor, now: Instant, right: bool) -> bool {
-        self.lets(visitor, now, TRIES_OF_CLASS, right)
+    pub(crate) fn allow_lesson_attempt(&self, visitor: Visitor, now: Instant, is_correct: bool) -> bool {
+        self.allow(visitor, now, MAX_LESSON_ATTEMPTS, is_correct)
     }
 
-    fn lets(&self, visitor: Visitor, now: Instant, most: usize, right: bool) -> bool {
-        let mut tries = self.0.lock();
-        tries.retain(|(tried, _)| now.duration_since(*tried) < WINDOW);
-        let own = tries.iter().filter(|(_, tried)| *tried == visitor).count();
-        let free = own < most && tries.len() < TRIES_OF_ALL;
-        if free && !right {
-            tries.push((now, visitor));
+    fn allow(&self, visitor: Visitor, now: Instant, limit: usize, is_correct: bool) -> bool {
+        let mut attempts = self.0.lock();
+        attempts.retain(|(tried, _)| now.duration_since(*tried) < WINDOW);
+        let own = attempts.iter().filter(|(_, tried)| *tried == visitor).count();
+        let is_allowed = own < limit && attempts.len() < MAX_TOTAL_ATTEMPTS;
+        if is_allowed && !is_correct {
+            attempts.push((now, visitor));
         }
-        free
+        is_allowed
     }
 }
 
@@ -94,56 +94,54 @@ mod tests {
 
     #[test]
     fn five_attempts_are_allowed_and_further_ones_must_wait() {
-        let (code_rate_limiter, began) = (CodeRateLimiter::default(), Instant::now());
-        let tries = |seconds: u64| {
+        let (limiter, started) = (CodeRateLimiter::default(), Instant::now());
+        let allowed_at = |seconds: u64| {
             (0..20)
-                .filter(|_| {
-                    code_rate_limiter.lets_try(at("192.168.1.9"), began + Duration::from_secs(seconds))
-                })
+                .filter(|_| limiter.allow_attempt(at("192.168.1.9"), started + Duration::from_secs(seconds)))
                 .count()
         };
-        assert_eq!(tries(0), 5);
-        assert_eq!(tries(30), 0);
-        assert_eq!(tries(51), 5);
+        assert_eq!(allowed_at(0), 5);
+        assert_eq!(allowed_at(30), 0);
+        assert_eq!(allowed_at(51), 5);
     }
 
     #[test]
     fn a_class_behind_one_address_can_mistype_its_code_but_guessing_is_limited() {
-        let (code_rate_limiter, now) = (CodeRateLimiter::default(), Instant::now());
+        let (limiter, now) = (CodeRateLimiter::default(), Instant::now());
         let class = at("192.168.1.9");
-        let enter = |right| code_rate_limiter.lets_enter(class, now, right);
+        let enter = |is_correct| limiter.allow_lesson_attempt(class, now, is_correct);
         assert!((0..30).all(|_| enter(false) && enter(true)));
         while enter(false) {}
         assert!(
             !enter(true),
             "otherwise each response would reveal whether a code is correct"
         );
-        assert!(code_rate_limiter.lets_enter(class, now + WINDOW, true));
+        assert!(limiter.allow_lesson_attempt(class, now + WINDOW, true));
     }
 
     #[test]
     fn guessing_from_one_address_does_not_lock_out_others() {
-        let (code_rate_limiter, now) = (CodeRateLimiter::default(), Instant::now());
-        while code_rate_limiter.lets_try(at("192.168.1.9"), now) {}
-        assert!(code_rate_limiter.lets_try(at("192.168.1.10"), now));
-        while code_rate_limiter.lets_try(at("2001:db8:0:1::9"), now) {}
+        let (limiter, now) = (CodeRateLimiter::default(), Instant::now());
+        while limiter.allow_attempt(at("192.168.1.9"), now) {}
+        assert!(limiter.allow_attempt(at("192.168.1.10"), now));
+        while limiter.allow_attempt(at("2001:db8:0:1::9"), now) {}
         assert!(
-            !code_rate_limiter.lets_try(at("2001:db8:0:1:ffff::1"), now),
+            !limiter.allow_attempt(at("2001:db8:0:1:ffff::1"), now),
             "the same computer with another address"
         );
-        assert!(code_rate_limiter.lets_try(at("2001:db8:0:2::9"), now));
-        assert!(!code_rate_limiter.lets_try(at("::ffff:192.168.1.9"), now));
+        assert!(limiter.allow_attempt(at("2001:db8:0:2::9"), now));
+        assert!(!limiter.allow_attempt(at("::ffff:192.168.1.9"), now));
     }
 
     #[test]
     fn total_attempts_and_memory_are_limited_across_all_addresses() {
-        let (code_rate_limiter, now) = (CodeRateLimiter::default(), Instant::now());
-        let tries = (0..10_000_u32).filter(|number| {
+        let (limiter, now) = (CodeRateLimiter::default(), Instant::now());
+        let allowed = (0..10_000_u32).filter(|number| {
             let address = IpAddr::from((0x0a00_0000 + number).to_be_bytes());
-            code_rate_limiter.lets_try(Visitor::at(address), now)
+            limiter.allow_attempt(Visitor::at(address), now)
         });
-        assert_eq!(tries.count(), TRIES_OF_ALL);
-        assert_eq!(code_rate_limiter.0.lock().len(), TRIES_OF_ALL);
-        assert!(code_rate_limiter.lets_try(at("192.168.1.9"), now + WINDOW));
+        assert_eq!(allowed.count(), MAX_TOTAL_ATTEMPTS);
+        assert_eq!(limiter.0.lock().len(), MAX_TOTAL_ATTEMPTS);
+        assert!(limiter.allow_attempt(at("192.168.1.9"), now + WINDOW));
     }
 }

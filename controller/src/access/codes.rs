@@ -5,7 +5,7 @@ use subtle::ConstantTimeEq as _;
 use crate::leader::VaultError;
 
 /// The alphabet for codes, which omits easily confused characters.
-const DIGITS: &[u8; 32] = b"0123456789abcdefghjkmnpqrstvwxyz";
+const ALPHABET: &[u8; 32] = b"0123456789abcdefghjkmnpqrstvwxyz";
 
 /// Generates a code of eight characters in two groups, such as `k7q2-m9fd`.
 pub(crate) fn random_code() -> Result<String, VaultError> {
@@ -19,21 +19,24 @@ pub(crate) fn code_from(bytes: &[u8]) -> String {
     let mut code: String = bytes
         .iter()
         .take(8)
-        .map(|byte| char::from(DIGITS[usize::from(byte & 31)]))
+        .map(|byte| char::from(ALPHABET[usize::from(byte & 31)]))
         .collect();
     code.insert(4, '-');
     code
 }
 
 /// Normalises a code by removing the characters that people add or omit when they copy it.
-fn plain(code: &str) -> String {
-    let kept = code.chars().filter(|c| !c.is_whitespace() && *c != '-');
-    kept.flat_map(char::to_lowercase).collect()
+fn normalise(code: &str) -> String {
+    let significant = code.chars().filter(|c| !c.is_whitespace() && *c != '-');
+    significant.flat_map(char::to_lowercase).collect()
 }
 
 /// Compares a typed code with the correct one in constant time.
 pub(crate) fn is_same_code(typed: &str, correct: &str) -> bool {
-    plain(typed).as_bytes().ct_eq(plain(correct).as_bytes()).into()
+    normalise(typed)
+        .as_bytes()
+        .ct_eq(normalise(correct).as_bytes())
+        .into()
 }
 
 #[cfg(test)]
@@ -45,6 +48,6 @@ mod tests {
         let code = random_code().unwrap();
         assert_eq!(code.len(), 9);
         assert_ne!(code, random_code().unwrap());
-        assert_eq!(plain(" K7Q2 m9fd "), plain("k7q2-m9fd"));
+        assert_eq!(normalise(" K7Q2 m9fd "), normalise("k7q2-m9fd"));
     }
 }

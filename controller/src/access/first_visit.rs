@@ -45,7 +45,7 @@ pub(crate) async fn set_admin_password(
     password: &str,
 ) -> Result<(), ApiError> {
     let state = bramble.state();
-    let Some(wanted) = state.first_visit_code().filter(|_| state.users().is_empty()) else {
+    let Some(expected) = state.first_visit_code().filter(|_| state.users().is_empty()) else {
         return Err(ApiError::with_status(
             StatusCode::CONFLICT,
             message!(
@@ -54,7 +54,7 @@ pub(crate) async fn set_admin_password(
             ),
         ));
     };
-    if !limiter.lets_try(from, Instant::now()) {
+    if !limiter.allow_attempt(from, Instant::now()) {
         return Err(ApiError::with_status(
             StatusCode::TOO_MANY_REQUESTS,
             message!(
@@ -63,7 +63,7 @@ pub(crate) async fn set_admin_password(
             ),
         ));
     }
-    if !is_same_code(code, wanted) {
+    if !is_same_code(code, expected) {
         return Err(ApiError::forbidden(message!(
             "access.wrong-code",
             "wrong code; each Pi shows the first-visit code on its screen and in its log"

@@ -97,15 +97,15 @@ pub(crate) async fn save(
     Ok(())
 }
 
-fn view(state: &cluster::State, overview: &Overview, name: String, found: Namespace) -> v1::Namespace {
+fn view(state: &cluster::State, overview: &Overview, name: String, namespace: Namespace) -> v1::Namespace {
     v1::Namespace {
-        quota: found.quota.into(),
+        quota: namespace.quota.into(),
         used: state.used(&name).into(),
         shares: overview.shares(&name),
-        egress: found.egress,
-        egress_allowed: found.egress_allowed,
-        auth_required: found.auth_required,
-        publish_prefixes: found.publish_prefixes.into_iter().collect(),
+        egress: namespace.egress,
+        egress_allowed: namespace.egress_allowed,
+        auth_required: namespace.auth_required,
+        publish_prefixes: namespace.publish_prefixes.into_iter().collect(),
         pupil: cluster::lessons::view::owner(state, &name),
         name,
     }
@@ -173,8 +173,8 @@ async fn change(
         name: name.clone(),
         namespace: namespace.clone(),
     });
-    let is_known = controllers_without(&bramble.state(), &change).is_empty();
-    if is_known {
+    let is_supported = controllers_without(&bramble.state(), &change).is_empty();
+    if is_supported {
         bramble.change(&user, change).await?;
     } else {
         save(&bramble, &user, name, namespace, Expect::Present).await?;

@@ -26,7 +26,7 @@ impl Permits {
     }
 
     /// Acquires `amount` for `owner`. Returns `None` if that would exceed the owner's `share` or the total.
-    pub(crate) fn take(&self, owner: &str, amount: usize, share: usize) -> Option<Permit> {
+    pub(crate) fn try_acquire(&self, owner: &str, amount: usize, share: usize) -> Option<Permit> {
         let mut held = self.held.lock();
         let own = held.get(owner).copied().unwrap_or_default();
         if amount > share.saturating_sub(own) || amount > self.total - held.values().sum::<usize>() {
@@ -44,11 +44,11 @@ impl Permits {
 impl Permit {
     /// Releases everything above `amount`.
     pub(crate) fn shrink_to(&mut self, amount: usize) {
-        let returned = self.amount.saturating_sub(amount);
-        self.amount -= returned;
+        let released = self.amount.saturating_sub(amount);
+        self.amount -= released;
         let mut held = self.permits.held.lock();
         if let Some(own) = held.get_mut(&self.owner) {
-            *own -= returned;
+            *own -= released;
         }
         held.retain(|_, own| *own > 0);
     }
@@ -67,12 +67,12 @@ mod tests {
     #[test]
     fn permits_are_limited_per_owner_and_in_total() {
         let permits = Permits::new(10);
-        let mut ada = permits.take("ada", 6, 6).unwrap();
-        assert!(permits.take("ada", 1, 6).is_none());
-        let ben = permits.take("ben", 4, 6).unwrap();
-        assert!(permits.take("cleo", 1, 6).is_none());
+        let mut ada = permits.try_acquire("ada", 6, 6).unwrap();
+        assert!(permits.try_acquire("ada", 1, 6).is_none());
+        let ben = permits.try_acquire("ben", 4, 6).unwrap();
+        assert!(permits.try_acquire("cleo", 1, 6).is_none());
         ada.shrink_to(5);
-        assert!(permits.take("cleo", 1, 6).is_some());
+        assert!(permits.try_acquire("cleo", 1, 6).is_some());
         drop((ada, ben));
         assert!(permits.held.lock().is_empty());
     }

@@ -37,7 +37,7 @@ async fn list(
     Extension(SignedIn { user }): Extension<SignedIn>,
     headers: HeaderMap,
 ) -> Json<Vec<v1::OpenSession>> {
-    let this = auth.session_in(&headers);
+    let current_id = auth.session_in(&headers);
     let state = bramble.state();
     let memory = bramble.memory();
     let now = bramble.clock.now();
@@ -51,7 +51,7 @@ async fn list(
         user: session.user.clone(),
         client: session.client.clone(),
         at: session.at.map(|at| at.to_rfc3339()),
-        is_this: this == Some(*id),
+        is_this: current_id == Some(*id),
     });
     Json(sessions.collect())
 }

@@ -98,12 +98,12 @@ async fn create(
         return Err(ApiError::bad_request(reason).into());
     }
     let created = bramble.clock.wall();
-    let asked = days.map(|days| end(created, days)).transpose()?;
+    let requested_expiry = days.map(|days| expiry_after(created, days)).transpose()?;
     // A new token must not outlive the one that created it, or a stolen token could be extended forever.
-    let present = auth.token_in(&headers);
-    let expires = asked
+    let caller_token = auth.token_in(&headers);
+    let expires = requested_expiry
         .into_iter()
-        .chain(present.and_then(|token| token.expires))
+        .chain(caller_token.and_then(|token| token.expires))
         .min();
     let text = new_token();
     let id = SessionId::from_token(&text);
@@ -114,10 +114,10 @@ async fn create(
         expires,
         functions: functions.unwrap_or_default(),
     };
-    let _no_change = auth.changing.lock().await;
+    let _guard = auth.user_lock.lock().await;
     // The password may have changed while we waited for the lock.
-    let still = auth.identify(&Method::GET, &headers).await;
-    still.map_err(|error| error.for_request(&headers))?;
+    let recheck = auth.identify(&Method::GET, &headers).await;
+    recheck.map_err(|error| error.for_request(&headers))?;
     let displaced = tokens::displaced(&bramble.state(), &user, created);
     if let Some(expired) = displaced {
         let ids = [expired].into();
@@ -134,7 +134,7 @@ async fn create(
     Ok((StatusCode::CREATED, Json(created)))
 }
 
-fn end(now: Timestamp, days: u32) -> Result<Timestamp, ApiError> {
+fn expiry_after(now: Timestamp, days: u32) -> Result<Timestamp, ApiError> {
     if !(1..=MAX_DAYS).contains(&days) {
         return Err(ApiError::bad_request(message!(
             "access.invalid-token-days",
@@ -142,7 +142,7 @@ fn end(now: Timestamp, days: u32) -> Result<Timestamp, ApiError> {
             max = MAX_DAYS
         )));
     }
-    tokens::end(now, days).ok_or_else(|| {
+    tokens::expiry_after(now, days).ok_or_else(|| {
         ApiError::conflict(message!(
             "access.token-clock-not-set",
             "cannot calculate the token's expiry date because the leader's clock is not set; ask an admin \
@@ -174,8 +174,11 @@ mod tests {
     #[test]
     fn expiry_requires_a_set_clock_and_a_valid_number_of_days() {
         let now = Timestamp::from_rfc3339("2026-12-01T12:00:00Z").unwrap();
-        assert_eq!(end(now, 30).unwrap().to_rfc3339(), "2026-12-31T12:00:00Z");
-        let status = |now, days| end(now, days).unwrap_err().into_parts().0;
+        assert_eq!(
+            expiry_after(now, 30).unwrap().to_rfc3339(),
+            "2026-12-31T12:00:00Z"
+        );
+        let status = |now, days| expiry_after(now, days).unwrap_err().into_parts().0;
         for days in [0, MAX_DAYS + 1] {
             assert_eq!(status(now, days), StatusCode::BAD_REQUEST, "{days}");
         }

@@ -68,12 +68,12 @@ fn role(text: &str) -> Result<Role, ApiError> {
 
 /// Validates a new user's name, which appears in URLs, Basic credentials and the activity list.
 fn check_name(name: &str) -> Result<(), ApiError> {
-    let is_letter = |letter: u8| letter.is_ascii_lowercase() || letter.is_ascii_digit();
-    let is_allowed = |letter: u8| is_letter(letter) || matches!(letter, b'.' | b'-' | b'_' | b'@');
-    let is_name = (1..=MAX_NAME).contains(&name.len())
+    let is_alphanumeric = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
+    let is_allowed = |byte: u8| is_alphanumeric(byte) || matches!(byte, b'.' | b'-' | b'_' | b'@');
+    let is_valid = (1..=MAX_NAME).contains(&name.len())
         && name.bytes().all(is_allowed)
-        && name.bytes().next().is_some_and(is_letter);
-    if !is_name {
+        && name.bytes().next().is_some_and(is_alphanumeric);
+    if !is_valid {
         let reason = message!(
             "access.invalid-user-name",
             "invalid user name: use up to 63 lowercase letters, digits, `.`, `-`, `_` or `@`, starting with a \
@@ -101,7 +101,7 @@ async fn hash(auth: &Auth, headers: &HeaderMap, password: String) -> Result<Stri
 /// Applies `change` to an existing user. The caller must hold `auth.user_lock`.
 async fn save(
     bramble: &Bramble,
-    by: &str,
+    actor: &str,
     name: &str,
     change: impl FnOnce(&mut User),
 ) -> Result<(), ApiError> {
@@ -113,7 +113,7 @@ async fn save(
         user,
         expect: Expect::Present,
     };
-    bramble.change(by, action).await.map(drop)
+    bramble.change(actor, action).await.map(drop)
 }
 
 async fn list(State(bramble): State<Bramble>) -> Json<Vec<v1::User>> {
@@ -130,7 +130,7 @@ async fn list(State(bramble): State<Bramble>) -> Json<Vec<v1::User>> {
 async fn create(
     State(bramble): State<Bramble>,
     State(auth): State<Auth>,
-    Extension(who): Extension<SignedIn>,
+    Extension(caller): Extension<SignedIn>,
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<StatusCode, V1Error> {
@@ -151,7 +151,7 @@ async fn create(
         user,
         expect: Expect::Absent,
     };
-    bramble.change(&who.user, action).await?;
+    bramble.change(&caller.user, action).await?;
     Ok(StatusCode::CREATED)
 }
 
@@ -170,7 +170,7 @@ fn check_namespaces(role: Role, namespaces: Option<&BTreeSet<String>>) -> Result
 async fn change(
     State(bramble): State<Bramble>,
     State(auth): State<Auth>,
-    Extension(who): Extension<SignedIn>,
+    Extension(caller): Extension<SignedIn>,
     Path(name): Path<String>,
     headers: HeaderMap,
     body: Bytes,
@@ -178,12 +178,12 @@ async fn change(
     let change: v1::UserChange = read_json(&body)?;
     let new_role = change.role.as_deref().map(role).transpose()?;
     let state = bramble.state();
-    let present = state.users().get(&name).map(|user| user.role);
-    let present = present.ok_or_else(|| Refusal::NoSuchUser(name.clone()))?;
+    let current_role = state.users().get(&name).map(|user| user.role);
+    let current_role = current_role.ok_or_else(|| Refusal::NoSuchUser(name.clone()))?;
     drop(state);
     let namespaces = change.namespaces;
     check_namespaces(
-        new_role.unwrap_or(present),
+        new_role.unwrap_or(current_role),
         namespaces.as_ref().and_then(Option::as_ref),
     )?;
     let new_hash = match change.password {
@@ -199,25 +199,25 @@ async fn change(
             user.namespaces = namespaces;
         }
     };
-    let _no_other_change = auth.changing.lock().await;
-    save(&bramble, &who.user, &name, change).await?;
+    let _guard = auth.user_lock.lock().await;
+    save(&bramble, &caller.user, &name, change).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
 /// Removes a user together with their sessions and tokens.
 async fn remove(
     State(bramble): State<Bramble>,
-    Extension(who): Extension<SignedIn>,
+    Extension(caller): Extension<SignedIn>,
     Path(name): Path<String>,
 ) -> Result<StatusCode, V1Error> {
     bramble
-        .change(&who.user, AccessAction::RemoveUser { name })
+        .change(&caller.user, AccessAction::RemoveUser { name })
         .await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
 /// Checks the password that `user` wants to change.
-async fn check_old(auth: &Auth, headers: &HeaderMap, user: &str, old: &str) -> Result<(), ApiError> {
+async fn check_old_password(auth: &Auth, headers: &HeaderMap, user: &str, old: &str) -> Result<(), ApiError> {
     let checked = auth.check_password(user.to_owned(), old.to_owned());
     match checked.await {
         Ok(_) => Ok(()),
@@ -240,11 +240,11 @@ async fn change_own_password(
     body: Bytes,
 ) -> Result<Response, V1Error> {
     let v1::NewPassword { old, new } = read_json(&body)?;
-    check_old(&auth, &headers, &user, &old).await?;
+    check_old_password(&auth, &headers, &user, &old).await?;
     let hash = hash(&auth, &headers, new).await?;
-    let _no_other_change = auth.changing.lock().await;
+    let _guard = auth.user_lock.lock().await;
     // The password may have changed while we waited for the lock.
-    check_old(&auth, &headers, &user, &old).await?;
+    check_old_password(&auth, &headers, &user, &old).await?;
     save(&bramble, &user, &user, |user| user.password_hash = hash).await?;
     let session = match auth.session_in(&headers) {
         // If there is no leader, the user must sign in again, but the password has still been changed.

@@ -101,7 +101,7 @@ impl Apps {
 
     /// Checks that the app's volumes can be read at the moment.
     pub(crate) fn can_export(&self, name: &str) -> Result<(), ApiError> {
-        let state = self.bramble.seen_state();
+        let state = self.bramble.displayed_state();
         check_source(self.bramble.memory().nodes(&state), find(&state, name)?).map_err(ApiError::conflict)
     }
 
@@ -123,11 +123,11 @@ impl Apps {
         if !excluded.is_empty() {
             request = request.header(EXCLUDE_HEADER, excluded.join(","));
         }
-        self.ask(home.node, request, Body::empty()).await
+        self.call_node(home.node, request, Body::empty()).await
     }
 
     /// Returns whether a restore should add this app, because it does not exist or is still waiting for its volumes.
-    pub(crate) fn wants(&self, name: &str) -> bool {
+    pub(crate) fn should_restore(&self, name: &str) -> bool {
         self.bramble
             .state()
             .apps()
@@ -143,7 +143,7 @@ impl Apps {
     }
 
     /// Removes the saved images that this bramble cannot get, and returns a warning for each.
-    pub(crate) async fn forget_lost_images(&self, app: &mut SavedApp) -> Vec<Message> {
+    pub(crate) async fn drop_unavailable_images(&self, app: &mut SavedApp) -> Vec<Message> {
         if let Some(image) = app.images.keys().next() {
             refresh_images(&self.bramble, &self.bulk, image).await;
         }
@@ -184,7 +184,7 @@ impl Apps {
         } = app;
         let stopped = stopped || !exclusions.emptied.is_empty();
         check_name(&name)?;
-        if !self.wants(&name) {
+        if !self.should_restore(&name) {
             return Err(ApiError::conflict(message!(
                 "apps.already-exists",
                 "an app named {name} already exists; choose another name",
@@ -234,7 +234,7 @@ impl Apps {
                 .await?;
         }
         let home = find(&self.bramble.state(), &name)?.home.clone();
-        self.ask(
+        self.call_node(
             home.node,
             Request::put(format!("{COPY_PREFIX}{}", home.generation)),
             volumes,

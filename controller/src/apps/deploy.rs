@@ -228,7 +228,7 @@ impl Apps {
                 .kept_for(name)
                 .filter(|_| deployment.restored_bytes.is_none());
             let place = match old.map(|old| &old.home).or(kept) {
-                Some(home) => stay(nodes, needs, home.place(), &deployment.place)?,
+                Some(home) => keep_place(nodes, needs, home.place(), &deployment.place)?,
                 None => choose(nodes, needs, &deployment.place, None)?,
             };
             AppAction::PutApp {
@@ -279,8 +279,8 @@ impl Apps {
 /// Marks ports for automatic assignment if they clash with the public port or a node port, and returns a note for each.
 /// The Compose reader has already done this for Bramble's fixed ports.
 fn release_configured_ports(state: &cluster::State, outline: &mut Outline) -> Vec<Message> {
-    let between_nodes = state.nodes().values().map(|node| node.facts.address.port());
-    let configured: BTreeSet<_> = between_nodes.chain(state.gateway().public_port).collect();
+    let node_ports = state.nodes().values().map(|node| node.facts.address.port());
+    let configured: BTreeSet<_> = node_ports.chain(state.gateway().public_port).collect();
     let mut notes = Vec::new();
     for port in outline
         .services
@@ -300,7 +300,12 @@ fn release_configured_ports(state: &cluster::State, outline: &mut Outline) -> Ve
 }
 
 /// Checks that the app can run where its volumes are, and that the user did not ask for another place.
-fn stay(nodes: Nodes<'_>, needs: Needs<'_>, home: Place, wanted: &v1::AppPlace) -> Result<Place, ApiError> {
+fn keep_place(
+    nodes: Nodes<'_>,
+    needs: Needs<'_>,
+    home: Place,
+    wanted: &v1::AppPlace,
+) -> Result<Place, ApiError> {
     let node = nodes.state.node_name(home.node);
     if wanted.node.as_ref().is_some_and(|wanted| *wanted != node)
         || (wanted.disk.is_some() && wanted.disk != home.disk)

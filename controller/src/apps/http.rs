@@ -30,7 +30,7 @@ use crate::{
 const STANDBY_MINUTES: RangeInclusive<u32> = 1..=10_080;
 
 type User = Extension<SignedIn>;
-type Done = Result<StatusCode, V1Error>;
+type StatusResult = Result<StatusCode, V1Error>;
 
 pub(super) fn routes() -> Vec<Route<Apps>> {
     vec![
@@ -75,10 +75,10 @@ impl Apps {
     pub(super) fn inspect<T>(
         &self,
         name: &str,
-        with: impl FnOnce(Nodes<'_>, &App) -> Result<T, ApiError>,
+        read: impl FnOnce(Nodes<'_>, &App) -> Result<T, ApiError>,
     ) -> Result<T, ApiError> {
-        let state = self.bramble.seen_state();
-        with(self.bramble.memory().nodes(&state), find(&state, name)?)
+        let state = self.bramble.displayed_state();
+        read(self.bramble.memory().nodes(&state), find(&state, name)?)
     }
 
     pub(super) fn view(&self, name: &str) -> Result<v1::App, ApiError> {
@@ -87,7 +87,12 @@ impl Apps {
         })
     }
 
-    async fn change(&self, Extension(SignedIn { user }): User, name: &str, change: AppChange) -> Done {
+    async fn change(
+        &self,
+        Extension(SignedIn { user }): User,
+        name: &str,
+        change: AppChange,
+    ) -> StatusResult {
         self.bramble
             .change(&user, AppAction::change(name, change))
             .await?;
@@ -96,7 +101,7 @@ impl Apps {
 }
 
 async fn list(State(apps): State<Apps>) -> Json<v1::Apps> {
-    let (bramble, state) = (&apps.bramble, apps.bramble.seen_state());
+    let (bramble, state) = (&apps.bramble, apps.bramble.displayed_state());
     Json(view::list(bramble.memory().nodes(&state), bramble.clock.wall()))
 }
 
@@ -122,7 +127,7 @@ async fn remove(
     user: User,
     Path(name): Path<String>,
     Query(Removal { volumes }): Query<Removal>,
-) -> Done {
+) -> StatusResult {
     // The next app with this name would start on the kept volumes without a warning.
     let is_emptied = |app: &App| app.content == Content::Ready && !app.exclusions.emptied.is_empty();
     if !volumes && apps.bramble.state().apps().get(&name).is_some_and(is_emptied) {
@@ -136,7 +141,7 @@ async fn remove(
     apps.change(user, &name, AppChange::Remove { volumes }).await
 }
 
-async fn stop(State(apps): State<Apps>, user: User, Path(name): Path<String>) -> Done {
+async fn stop(State(apps): State<Apps>, user: User, Path(name): Path<String>) -> StatusResult {
     apps.change(user, &name, AppChange::Stop).await
 }
 
@@ -153,7 +158,7 @@ async fn start(
     Extension(SignedIn { user }): User,
     Path(name): Path<String>,
     Query(Starting { confirmed }): Query<Starting>,
-) -> Done {
+) -> StatusResult {
     let action = apps.inspect(&name, |nodes, app| {
         if let Some(question) = app.exclusions.warning(&name).filter(|_| !confirmed) {
             return Err(ApiError::with_status(StatusCode::PRECONDITION_REQUIRED, question));
@@ -164,12 +169,17 @@ async fn start(
     Ok(StatusCode::NO_CONTENT)
 }
 
-async fn allow(State(apps): State<Apps>, user: User, Path(name): Path<String>, body: Bytes) -> Done {
+async fn allow(State(apps): State<Apps>, user: User, Path(name): Path<String>, body: Bytes) -> StatusResult {
     let v1::AppAccess { namespaces } = read_json(&body)?;
     apps.change(user, &name, AppChange::Allow(namespaces)).await
 }
 
-async fn begin_move(State(apps): State<Apps>, user: User, Path(name): Path<String>, body: Bytes) -> Done {
+async fn begin_move(
+    State(apps): State<Apps>,
+    user: User,
+    Path(name): Path<String>,
+    body: Bytes,
+) -> StatusResult {
     let wanted = if body.is_empty() {
         v1::AppPlace::default()
     } else {
@@ -192,7 +202,7 @@ async fn begin_move(State(apps): State<Apps>, user: User, Path(name): Path<Strin
         .map(|_| StatusCode::ACCEPTED)
 }
 
-async fn cancel_move(State(apps): State<Apps>, user: User, Path(name): Path<String>) -> Done {
+async fn cancel_move(State(apps): State<Apps>, user: User, Path(name): Path<String>) -> StatusResult {
     let to = find(&apps.bramble.state(), &name)?
         .moving()
         .map(|transfer| transfer.to.generation);
@@ -202,7 +212,12 @@ async fn cancel_move(State(apps): State<Apps>, user: User, Path(name): Path<Stri
         .await
 }
 
-async fn set_standby(State(apps): State<Apps>, user: User, Path(name): Path<String>, body: Bytes) -> Done {
+async fn set_standby(
+    State(apps): State<Apps>,
+    user: User,
+    Path(name): Path<String>,
+    body: Bytes,
+) -> StatusResult {
     let v1::NewStandby { place, every_minutes } = read_json(&body)?;
     if !STANDBY_MINUTES.contains(&every_minutes) {
         let reason = message!(
@@ -237,11 +252,11 @@ async fn set_standby(State(apps): State<Apps>, user: User, Path(name): Path<Stri
         .await
 }
 
-async fn end_standby(State(apps): State<Apps>, user: User, Path(name): Path<String>) -> Done {
+async fn end_standby(State(apps): State<Apps>, user: User, Path(name): Path<String>) -> StatusResult {
     apps.change(user, &name, AppChange::NoStandby).await
 }
 
-async fn recover(State(apps): State<Apps>, user: User, Path(name): Path<String>) -> Done {
+async fn recover(State(apps): State<Apps>, user: User, Path(name): Path<String>) -> StatusResult {
     let now = apps.bramble.clock.now();
     let change = apps.inspect(&name, |nodes, app| {
         plan::recover(nodes, app, now).map_err(ApiError::conflict)
@@ -249,7 +264,11 @@ async fn recover(State(apps): State<Apps>, user: User, Path(name): Path<String>)
     apps.change(user, &name, change).await
 }
 
-async fn format(State(apps): State<Apps>, Path((name, disk)): Path<(String, String)>, body: Bytes) -> Done {
+async fn format(
+    State(apps): State<Apps>,
+    Path((name, disk)): Path<(String, String)>,
+    body: Bytes,
+) -> StatusResult {
     let v1::FormatDisk { confirm } = read_json(&body)?;
     if confirm != "erase" {
         return Err(ApiError::bad_request(message!(
@@ -268,7 +287,7 @@ async fn format(State(apps): State<Apps>, Path((name, disk)): Path<(String, Stri
         ))
         .into());
     }
-    apps.ask(
+    apps.call_node(
         node,
         Request::post(format!("{FORMAT_PREFIX}{disk}")),
         Body::empty(),

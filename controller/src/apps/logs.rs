@@ -71,15 +71,18 @@ async fn logs(
         }
         app.home.node
     };
-    let permit = apps.log_streams.take(&user, 1, STREAMS_PER_USER).ok_or_else(|| {
-        let message = message!(
-            "logs.too-many-open",
-            "too many logs are open ({per_user} per user, {total} in total): close some and try again",
-            per_user = STREAMS_PER_USER,
-            total = MAX_STREAMS
-        );
-        ApiError::with_status(StatusCode::TOO_MANY_REQUESTS, message)
-    })?;
+    let permit = apps
+        .log_streams
+        .try_acquire(&user, 1, STREAMS_PER_USER)
+        .ok_or_else(|| {
+            let message = message!(
+                "logs.too-many-open",
+                "too many logs are open ({per_user} per user, {total} in total): close some and try again",
+                per_user = STREAMS_PER_USER,
+                total = MAX_STREAMS
+            );
+            ApiError::with_status(StatusCode::TOO_MANY_REQUESTS, message)
+        })?;
     let request = LogsRequest {
         app: name,
         service,
@@ -87,7 +90,7 @@ async fn logs(
         follow: selection.follow,
     };
     let lines = apps
-        .ask(node, Request::post(LOGS_PATH), encode(&request).into())
+        .call_node(node, Request::post(LOGS_PATH), encode(&request).into())
         .await?;
     let ended = async move {
         let _permit = permit;

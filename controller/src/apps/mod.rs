@@ -106,7 +106,12 @@ impl Apps {
     }
 
     /// Sends a request to a node, and returns the body of a successful response.
-    async fn ask(&self, id: NodeId, request: ::http::request::Builder, body: Body) -> Result<Body, ApiError> {
+    async fn call_node(
+        &self,
+        id: NodeId,
+        request: ::http::request::Builder,
+        body: Body,
+    ) -> Result<Body, ApiError> {
         let name = self.bramble.state().node_name(id);
         let offline = || {
             ApiError::unavailable(api::message!(
@@ -191,14 +196,14 @@ impl LeaderTask for ImageFinder<'_> {
         let bramble = &self.0.bramble;
         let missing: Vec<_> = {
             let state = bramble.state();
-            let of = |(name, app): (&str, &App)| {
+            let missing_images = |(name, app): (&str, &App)| {
                 let images = app.missing_images().filter_map(|image| {
                     let policy = update::pull_policy(&self.0.open(&state, name, app).ok()?.model, image);
                     Some((name.to_owned(), app.version, image.to_owned(), policy))
                 });
                 images.collect::<Vec<_>>()
             };
-            state.apps().iter().flat_map(of).collect()
+            state.apps().iter().flat_map(missing_images).collect()
         };
         let mut pause = None;
         for (name, version, image, policy) in missing {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use api::{
     NodeId,
-    apps::sync::{Answer, MAX_WAIT, Report, Task},
+    apps::sync::{AppSyncResponse, MAX_WAIT, Report, Task},
     encoding::versioned::{decode, encode},
     leader::sync::MAX_REQUEST_BYTES,
 };
@@ -28,7 +28,7 @@ pub(super) async fn sync(apps: Apps, request: NodeRequest) -> Result<Vec<u8>, St
     if !bramble.is_leader() {
         return Err(unavailable);
     }
-    let known = report.digest.clone();
+    let known_digest = report.digest.clone();
     let mut states = bramble.raft.watch();
     {
         let state = bramble.state();
@@ -36,8 +36,8 @@ pub(super) async fn sync(apps: Apps, request: NodeRequest) -> Result<Vec<u8>, St
     }
     let deadline = Instant::now() + MAX_WAIT;
     loop {
-        let is_news = digest(&orders(&states.borrow_and_update(), from)) != known;
-        if is_news || !matches!(timeout_at(deadline, states.changed()).await, Ok(Ok(()))) {
+        let has_changed = digest(&orders(&states.borrow_and_update(), from)) != known_digest;
+        if has_changed || !matches!(timeout_at(deadline, states.changed()).await, Ok(Ok(()))) {
             break;
         }
     }
@@ -50,18 +50,23 @@ pub(super) async fn sync(apps: Apps, request: NodeRequest) -> Result<Vec<u8>, St
     if state.node(from).is_none_or(|node| node.phase == NodePhase::Down) {
         return Err(unavailable);
     }
-    bramble.memory().apps.note_lease(from, bramble.clock.now());
-    apps.answer(&state, from, &known)
-        .map(|answer| encode(&answer))
+    bramble.memory().apps.renew_lease(from, bramble.clock.now());
+    apps.build_response(&state, from, &known_digest)
+        .map(|response| encode(&response))
         .map_err(|_| unavailable)
 }
 
 impl Apps {
-    fn answer(&self, state: &State, node: NodeId, known: &str) -> Result<Answer, VaultError> {
+    fn build_response(
+        &self,
+        state: &State,
+        node: NodeId,
+        known_digest: &str,
+    ) -> Result<AppSyncResponse, VaultError> {
         let mut orders = orders(state, node);
         let digest = digest(&orders);
-        if digest == known {
-            return Ok(Answer { digest, orders: None });
+        if digest == known_digest {
+            return Ok(AppSyncResponse { digest, orders: None });
         }
         for order in orders
             .copies
@@ -76,7 +81,7 @@ impl Apps {
                 order.model = Some(Arc::new(self.unseal(state, &order.app, definition)?.model));
             }
         }
-        Ok(Answer {
+        Ok(AppSyncResponse {
             digest,
             orders: Some(orders),
         })

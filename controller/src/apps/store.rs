@@ -13,7 +13,7 @@ use cluster::{
         Images, Outline, ServiceOutline,
         place::{Needs, Nodes},
     },
-    functions::images::{Meaning, meaning},
+    functions::images::{Resolution, resolve_name},
 };
 use compose::store::{Entry, entries};
 
@@ -28,7 +28,7 @@ pub(super) fn routes() -> Vec<Route<Apps>> {
 }
 
 async fn list(State(bramble): State<Bramble>) -> Json<Vec<v1::StoreApp>> {
-    let (entries, state) = (entries(), bramble.seen_state());
+    let (entries, state) = (entries(), bramble.displayed_state());
     let memory = bramble.memory();
     Json(
         entries
@@ -43,8 +43,8 @@ fn describe(nodes: Nodes<'_>, entry: Entry) -> v1::StoreApp {
     let is_remote = |image: &String| {
         built_in(image).is_none()
             && matches!(
-                meaning(nodes.state, nodes.reports, image, at),
-                Meaning::Ask { otherwise: None, .. }
+                resolve_name(nodes.state, nodes.reports, image, at),
+                Resolution::QueryRegistry { fallback: None, .. }
             )
     };
     // Uses placeholder image facts, so that the check needs no registry.
@@ -55,7 +55,7 @@ fn describe(nodes: Nodes<'_>, entry: Entry) -> v1::StoreApp {
             .iter()
             .map(|platform| (platform.clone(), ImageVariant::default()))
             .collect(),
-        ..ImageFacts::nowhere("", at)
+        ..ImageFacts::not_found("", at)
     });
     let limited = entry.images.iter().filter(|_| !entry.platforms.is_empty());
     let images: Images = limited.map(|image| (image.clone(), facts.clone())).collect();

@@ -21,7 +21,7 @@ use cluster::{
         plan::check_source,
         update::{Copying, Edition, Retention, Update, image_changes, plan},
     },
-    functions::images::{Meaning, meaning},
+    functions::images::{Resolution, resolve_name},
     state::versions::Release,
 };
 use http::StatusCode;
@@ -46,7 +46,7 @@ pub(super) fn routes() -> Vec<Route<Apps>> {
         post("/api/v1/apps/{name}/rollback", ChangeNodes, roll_back)
             .doc(Tag::Apps, "Return an app to its version from before an update")
             .describe(|op| op.status(StatusCode::ACCEPTED)),
-        delete("/api/v1/apps/{name}/rollback", ChangeNodes, forget)
+        delete("/api/v1/apps/{name}/rollback", ChangeNodes, delete_rollback)
             .doc(Tag::Apps, "Delete an app's earlier version and its data"),
     ]
 }
@@ -65,9 +65,9 @@ pub(super) fn pull_policy(model: &Model, image: &str) -> PullPolicy {
 }
 
 impl Apps {
-    fn meaning(&self, image: &str) -> Meaning {
+    fn meaning(&self, image: &str) -> Resolution {
         let (bramble, state) = (&self.bramble, self.bramble.state());
-        meaning(&state, &bramble.memory().reports, image, bramble.clock.wall())
+        resolve_name(&state, &bramble.memory().reports, image, bramble.clock.wall())
     }
 
     /// Looks up an image, and asks its registry only if `policy` allows that.
@@ -78,13 +78,12 @@ impl Apps {
     ) -> Result<Arc<ImageFacts>, Message> {
         match (self.meaning(image), policy) {
             (
-                Meaning::Ask {
-                    otherwise: Some(held),
-                    ..
+                Resolution::QueryRegistry {
+                    fallback: Some(held), ..
                 },
                 PullPolicy::Missing | PullPolicy::Never,
             ) => Ok(Arc::new(held)),
-            (Meaning::Ask { .. }, PullPolicy::Never) => Err(message!(
+            (Resolution::QueryRegistry { .. }, PullPolicy::Never) => Err(message!(
                 "apps.pull-forbidden",
                 "no Pi has the image {image}, and its `pull_policy` is `never`; push the image, or change that setting",
                 image
@@ -212,7 +211,8 @@ impl Apps {
         for image in names {
             // The `missing` policy applies only to deployments, so an update check ignores it.
             let policy = Some(pull_policy(&model, image)).filter(|policy| *policy == PullPolicy::Never);
-            let asks_registry = policy.is_none() && matches!(self.meaning(image), Meaning::Ask { .. });
+            let asks_registry =
+                policy.is_none() && matches!(self.meaning(image), Resolution::QueryRegistry { .. });
             match self.find_image(image, policy.unwrap_or_default()).await {
                 // The lookup has fallen back on an image that a node pulled earlier.
                 Ok(facts) if asks_registry && facts.source != ImageSource::Registry => problems.push(message!(
@@ -330,7 +330,7 @@ async fn roll_back(
     Ok(StatusCode::ACCEPTED)
 }
 
-async fn forget(
+async fn delete_rollback(
     State(apps): State<Apps>,
     Extension(SignedIn { user }): User,
     Path(name): Path<String>,

@@ -79,7 +79,7 @@ async fn delete_unused(
         Ok((app.home.clone(), app.version))
     })?;
     let path = format!("{UNUSED_VOLUME_PREFIX}{}/{version}/{volume}", home.generation);
-    apps.ask(home.node, Request::delete(path), Body::empty())
+    apps.call_node(home.node, Request::delete(path), Body::empty())
         .await
         .map(drop)?;
     // This action records any event, and every release with apps can read it.

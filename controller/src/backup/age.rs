@@ -34,8 +34,8 @@ pub(super) const COST: u8 = 16;
 const MAX_COST: u8 = 18;
 
 /// The size of a chunk's content, and of its authentication tag.
-const CHUNK: usize = 64 << 10;
-const TAG: usize = 16;
+const CHUNK_BYTES: usize = 64 << 10;
+const TAG_BYTES: usize = 16;
 
 /// Derives the keys that protect a file's header and payload.
 fn keys(file_key: &[u8], nonce: &[u8]) -> (hmac::Key, LessSafeKey) {
@@ -86,30 +86,31 @@ impl Sealer {
         let sealer = Self {
             key,
             number: 0,
-            chunk: Zeroizing::new(Vec::with_capacity(CHUNK)),
+            chunk: Zeroizing::new(Vec::with_capacity(CHUNK_BYTES)),
         };
         Ok((sealer, [format!("{header} {mac}\n").as_bytes(), &random].concat()))
     }
 
     /// Adds content, and returns the bytes to append to the file.
     pub(super) fn add(&mut self, mut content: &[u8]) -> Vec<u8> {
-        let mut sealed = Vec::with_capacity((self.chunk.len() + content.len()) / CHUNK * (CHUNK + TAG));
+        let mut sealed =
+            Vec::with_capacity((self.chunk.len() + content.len()) / CHUNK_BYTES * (CHUNK_BYTES + TAG_BYTES));
         while !content.is_empty() {
             // A full chunk waits for more content, because it may be the last.
-            if self.chunk.len() == CHUNK {
+            if self.chunk.len() == CHUNK_BYTES {
                 seal(&self.key, nonce(self.number, false), &self.chunk, &mut sealed);
                 self.number += 1;
                 self.chunk.clear();
             }
-            let (now, later) = content.split_at(content.len().min(CHUNK - self.chunk.len()));
-            self.chunk.extend_from_slice(now);
-            content = later;
+            let (head, rest) = content.split_at(content.len().min(CHUNK_BYTES - self.chunk.len()));
+            self.chunk.extend_from_slice(head);
+            content = rest;
         }
         sealed
     }
 
     /// Returns the final bytes of the file.
-    pub(super) fn end(self) -> Vec<u8> {
+    pub(super) fn finish(self) -> Vec<u8> {
         let mut sealed = Vec::new();
         seal(&self.key, nonce(self.number, true), &self.chunk, &mut sealed);
         sealed
@@ -134,10 +135,12 @@ impl Head {
             let bytes = BASE64.decode(text).ok().and_then(|bytes| bytes.try_into().ok());
             bytes.ok_or(BadBackup::Damaged)
         }
-        let rest = file.strip_prefix(AGE_MAGIC.as_bytes()).ok_or(BadBackup::Other)?;
+        let rest = file
+            .strip_prefix(AGE_MAGIC.as_bytes())
+            .ok_or(BadBackup::NotABackup)?;
         let lines: Vec<_> = rest.splitn(4, |byte| *byte == b'\n').collect();
         let [stanza, wrapped, mac, payload] = lines[..] else {
-            return Err(BadBackup::CutOff);
+            return Err(BadBackup::Truncated);
         };
         let stanza = str::from_utf8(stanza)
             .ok()
@@ -145,11 +148,11 @@ impl Head {
         let (salt, cost) = stanza.ok_or(BadBackup::Damaged)?;
         let cost = match cost.parse() {
             Ok(cost @ 1..=MAX_COST) => cost,
-            Ok(1..) => return Err(BadBackup::Costly),
+            Ok(1..) => return Err(BadBackup::CostTooHigh),
             _ => return Err(BadBackup::Damaged),
         };
         let mac = mac.strip_prefix(b"--- ").ok_or(BadBackup::Damaged)?;
-        let (nonce, chunks) = payload.split_first_chunk().ok_or(BadBackup::CutOff)?;
+        let (nonce, chunks) = payload.split_first_chunk().ok_or(BadBackup::Truncated)?;
         let head = Self {
             salt: field(salt.as_bytes())?,
             cost,
@@ -166,7 +169,7 @@ impl Head {
     pub(super) fn open(self, key: &PassphraseKey) -> Result<Chunks, BadBackup> {
         let mut wrapped = Zeroizing::new(self.wrapped);
         let file_key = cipher_key(&key.key).open_in_place(nonce(0, false), Aad::empty(), &mut *wrapped);
-        let (header_key, key) = keys(file_key.map_err(|_| BadBackup::Passphrase)?, &self.nonce);
+        let (header_key, key) = keys(file_key.map_err(|_| BadBackup::WrongPassphrase)?, &self.nonce);
         hmac::verify(&header_key, &self.header, &self.mac).map_err(|_| BadBackup::Damaged)?;
         Ok(Chunks { key, number: 0 })
     }
@@ -181,13 +184,13 @@ pub(super) struct Chunks {
 impl Chunks {
     /// Returns the verified content of the next chunk, and whether it is the last.
     pub(super) async fn next_from(&mut self, upload: &mut Upload) -> Result<(Bytes, bool), BadBackup> {
-        let is_last = upload.peek(CHUNK + TAG + 1).await?.len() <= CHUNK + TAG;
-        let mut chunk = upload.take(CHUNK + TAG).await?;
+        let is_last = upload.peek(CHUNK_BYTES + TAG_BYTES + 1).await?.len() <= CHUNK_BYTES + TAG_BYTES;
+        let mut chunk = upload.take(CHUNK_BYTES + TAG_BYTES).await?;
         let nonce = nonce(self.number, is_last);
         let length = match self.key.open_in_place(nonce, Aad::empty(), &mut chunk) {
             Ok(content) => content.len(),
             // age cannot tell a truncated file from a damaged last chunk.
-            Err(_) if is_last => return Err(BadBackup::CutOff),
+            Err(_) if is_last => return Err(BadBackup::Truncated),
             Err(_) => return Err(BadBackup::Damaged),
         };
         self.number += 1;

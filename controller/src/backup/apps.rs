@@ -26,11 +26,11 @@ const MANIFEST: &str = "manifest.json";
 pub(super) const RECORDS: &str = "records.jsonl";
 
 /// How long an app stays paused for a receiver that accepts no data.
-const STALL_LIMIT: Duration = Duration::from_secs(60);
+const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The interval and maximum number of availability checks while an app's node sends nothing. A node first finishes any
 /// standby copy, which can take a long time.
-const SILENCE: (Duration, u32) = (Duration::from_secs(5), 720);
+const AVAILABILITY_CHECKS: (Duration, u32) = (Duration::from_secs(5), 720);
 
 /// The apps in a backup.
 #[derive(Debug, Serialize, Deserialize)]
@@ -115,7 +115,7 @@ pub(super) fn problem(app: &str, error: ApiError) -> Message {
 async fn read<T: Versioned>(reader: &mut Reader<'_>, path: &str) -> Result<T, BadBackup> {
     decode(&reader.file(path).await?).map_err(|error| {
         if error.is_newer() {
-            BadBackup::Newer
+            BadBackup::NewerVersion
         } else {
             BadBackup::Damaged
         }
@@ -245,7 +245,7 @@ impl Backups {
                 app = name,
                 error
             );
-            self.note(text).await;
+            self.record_event(text).await;
             return None;
         }
         if let Some(footer) = selection
@@ -259,12 +259,12 @@ impl Backups {
                 "The USB backup left out these apps: {apps}.",
                 apps = Message::join(", ", std::mem::take(&mut selection.problems))
             );
-            self.note(text).await;
+            self.record_event(text).await;
         }
         out.write(&archive::END).await
     }
 
-    async fn note(&self, text: Message) {
+    async fn record_event(&self, text: Message) {
         let note = Action::Backup(BackupAction::note(text, None, false));
         self.bramble.propose_and_log(note).await;
     }
@@ -290,11 +290,11 @@ impl Backups {
         self.apps.check_version(app, version).map_err(app_failed)?;
         loop {
             let (bytes, is_last) = match next {
-                Some(Ok(piece)) => (parts.add(&piece), false),
+                Some(Ok(chunk)) => (parts.add(&chunk), false),
                 Some(Err(_)) => return Err(interrupted()),
                 None => (parts.flush(), true),
             };
-            if !matches!(timeout(STALL_LIMIT, out.write(&bytes)).await, Ok(Some(()))) {
+            if !matches!(timeout(STALL_TIMEOUT, out.write(&bytes)).await, Ok(Some(()))) {
                 return Err(Failure::Receiver);
             }
             if is_last {
@@ -308,8 +308,8 @@ impl Backups {
     /// not close its connections.
     async fn while_available<T>(&self, app: &str, response: impl Future<Output = T>) -> Result<T, Failure> {
         let mut response = pin!(response);
-        for _ in 0..SILENCE.1 {
-            if let Ok(response) = timeout(SILENCE.0, &mut response).await {
+        for _ in 0..AVAILABILITY_CHECKS.1 {
+            if let Ok(response) = timeout(AVAILABILITY_CHECKS.0, &mut response).await {
                 return Ok(response);
             }
             self.apps.can_export(app).map_err(app_failed)?;

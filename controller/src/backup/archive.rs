@@ -17,16 +17,16 @@ use super::{
 };
 
 /// The size of a header, and the unit to which files are padded.
-const BLOCK: usize = 512;
+const BLOCK_BYTES: usize = 512;
 
 /// The size of a part.
-const PART: usize = 1 << 20;
+const PART_BYTES: usize = 1 << 20;
 
 /// The maximum size of a file that is read into memory.
-const MAX_FILE: u64 = 16 << 20;
+const MAX_FILE_BYTES: u64 = 16 << 20;
 
 /// The end of an archive.
-pub(super) const END: [u8; 2 * BLOCK] = [0; 2 * BLOCK];
+pub(super) const END: [u8; 2 * BLOCK_BYTES] = [0; 2 * BLOCK_BYTES];
 
 /// Returns the bytes that add a file to an archive, or nothing if tar does not allow its path.
 pub(super) fn file(path: &str, content: &[u8], mode: u32, at: Timestamp) -> Zeroizing<Vec<u8>> {
@@ -36,7 +36,7 @@ pub(super) fn file(path: &str, content: &[u8], mode: u32, at: Timestamp) -> Zero
     header.set_uid(0);
     header.set_gid(0);
     header.set_mtime(at.millis() / 1000);
-    let mut builder = Builder::new(Vec::with_capacity(content.len() + 4 * BLOCK));
+    let mut builder = Builder::new(Vec::with_capacity(content.len() + 4 * BLOCK_BYTES));
     let is_added = builder.append_data(&mut header, Path::new(path), content).is_ok();
     let length = if is_added { builder.get_ref().len() } else { 0 };
     let mut bytes = Zeroizing::new(builder.into_inner().unwrap_or_default());
@@ -75,7 +75,7 @@ impl Parts {
     /// Adds content, and returns the bytes to append to the archive.
     pub(super) fn add(&mut self, content: &[u8]) -> Zeroizing<Vec<u8>> {
         self.part.extend_from_slice(content);
-        if self.part.len() >= PART {
+        if self.part.len() >= PART_BYTES {
             self.flush()
         } else {
             Zeroizing::default()
@@ -97,37 +97,37 @@ impl Parts {
 }
 
 /// Decrypts an archive.
-pub(super) enum Opener {
+pub(super) enum Decryptor {
     Age(age::Chunks),
-    Own(Content<VecDeque<u8>>),
+    Native(Content<VecDeque<u8>>),
 }
 
 /// Reads an archive once, from its start to its end.
 pub(super) struct Reader<'a> {
     upload: &'a mut Upload,
-    opener: Opener,
+    decryptor: Decryptor,
     /// Verified bytes that have not been read yet.
-    piece: Bytes,
-    is_last_piece: bool,
+    chunk: Bytes,
+    is_last_chunk: bool,
     /// The path of the current file, or `None` at the end.
     path: Option<String>,
     /// The number of the current part of a stream.
     part: u64,
     /// The unread bytes of the current file, and the padding after them.
-    left: u64,
+    remaining: u64,
     padding: u64,
 }
 
 impl<'a> Reader<'a> {
-    pub(super) fn new(upload: &'a mut Upload, opener: Opener) -> Self {
+    pub(super) fn new(upload: &'a mut Upload, decryptor: Decryptor) -> Self {
         Self {
             upload,
-            opener,
-            piece: Bytes::new(),
-            is_last_piece: false,
+            decryptor,
+            chunk: Bytes::new(),
+            is_last_chunk: false,
             path: Some(String::new()),
             part: 0,
-            left: 0,
+            remaining: 0,
             padding: 0,
         }
     }
@@ -135,8 +135,8 @@ impl<'a> Reader<'a> {
     /// Skips to the file `path`, and returns its content.
     pub(super) async fn file(&mut self, path: &str) -> Result<Zeroizing<Vec<u8>>, BadBackup> {
         self.skip_to(Some(path)).await?;
-        match std::mem::take(&mut self.left) {
-            length @ ..=MAX_FILE => self.exactly(length).await,
+        match std::mem::take(&mut self.remaining) {
+            length @ ..=MAX_FILE_BYTES => self.read_exact(length).await,
             _ => Err(BadBackup::Damaged),
         }
     }
@@ -165,9 +165,9 @@ impl<'a> Reader<'a> {
             if *path != part_path(stream, self.part) {
                 return Err(BadBackup::Damaged);
             }
-            if self.left > 0 {
-                let bytes = self.up_to(self.left).await?;
-                self.left -= bytes.len() as u64;
+            if self.remaining > 0 {
+                let bytes = self.read_up_to(self.remaining).await?;
+                self.remaining -= bytes.len() as u64;
                 return Ok(Some(bytes));
             }
             self.part += 1;
@@ -177,7 +177,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Verifies the rest of the archive.
-    pub(super) async fn end(&mut self) -> Result<(), BadBackup> {
+    pub(super) async fn finish(&mut self) -> Result<(), BadBackup> {
         self.skip_to(None).await
     }
 
@@ -199,50 +199,50 @@ impl<'a> Reader<'a> {
 
     /// Moves to the next header, and returns whether it marks a regular file or the end of the archive.
     async fn next_header(&mut self) -> Result<bool, BadBackup> {
-        let mut skip = self.left.saturating_add(self.padding);
+        let mut skip = self.remaining.saturating_add(self.padding);
         while skip > 0 {
-            skip -= self.up_to(skip).await?.len() as u64;
+            skip -= self.read_up_to(skip).await?.len() as u64;
         }
-        let block = self.exactly(BLOCK as u64).await?;
-        if block[..] == END[..BLOCK] {
-            while !self.is_last_piece {
-                self.next_piece().await?;
+        let block = self.read_exact(BLOCK_BYTES as u64).await?;
+        if block[..] == END[..BLOCK_BYTES] {
+            while !self.is_last_chunk {
+                self.next_chunk().await?;
             }
             self.path = None;
             return Ok(true);
         }
         let header = Header::from_byte_slice(&block);
-        self.left = header.entry_size().map_err(|_| BadBackup::Other)?;
-        self.padding = self.left.wrapping_neg() % BLOCK as u64;
+        self.remaining = header.entry_size().map_err(|_| BadBackup::NotABackup)?;
+        self.padding = self.remaining.wrapping_neg() % BLOCK_BYTES as u64;
         self.path = Some(String::from_utf8_lossy(&header.path_bytes()).into_owned());
         Ok(header.entry_type().is_file())
     }
 
-    async fn exactly(&mut self, length: u64) -> Result<Zeroizing<Vec<u8>>, BadBackup> {
+    async fn read_exact(&mut self, length: u64) -> Result<Zeroizing<Vec<u8>>, BadBackup> {
         let mut bytes = Zeroizing::new(Vec::new());
         while (bytes.len() as u64) < length {
-            let piece = self.up_to(length - bytes.len() as u64).await?;
-            bytes.extend_from_slice(&piece);
+            let chunk = self.read_up_to(length - bytes.len() as u64).await?;
+            bytes.extend_from_slice(&chunk);
         }
         Ok(bytes)
     }
 
     /// Reads between one and `limit` bytes.
-    async fn up_to(&mut self, most: u64) -> Result<Bytes, BadBackup> {
-        while self.piece.is_empty() {
-            if self.is_last_piece {
-                return Err(BadBackup::CutOff);
+    async fn read_up_to(&mut self, limit: u64) -> Result<Bytes, BadBackup> {
+        while self.chunk.is_empty() {
+            if self.is_last_chunk {
+                return Err(BadBackup::Truncated);
             }
-            self.next_piece().await?;
+            self.next_chunk().await?;
         }
-        let most = usize::try_from(most).unwrap_or(usize::MAX);
-        Ok(self.piece.split_to(most.min(self.piece.len())))
+        let limit = usize::try_from(limit).unwrap_or(usize::MAX);
+        Ok(self.chunk.split_to(limit.min(self.chunk.len())))
     }
 
-    async fn next_piece(&mut self) -> Result<(), BadBackup> {
-        (self.piece, self.is_last_piece) = match &mut self.opener {
-            Opener::Age(chunks) => chunks.next_from(self.upload).await?,
-            Opener::Own(content) => content.next_from(self.upload).await?,
+    async fn next_chunk(&mut self) -> Result<(), BadBackup> {
+        (self.chunk, self.is_last_chunk) = match &mut self.decryptor {
+            Decryptor::Age(chunks) => chunks.next_from(self.upload).await?,
+            Decryptor::Native(content) => content.next_from(self.upload).await?,
         };
         Ok(())
     }

@@ -14,7 +14,7 @@ use crate::leader::VaultError;
 const LIFETIME: Duration = Duration::from_secs(60);
 
 /// A backup that a user has asked for.
-pub(super) struct Order {
+pub(super) struct BackupRequest {
     pub(super) user: String,
     pub(super) key: Key,
     pub(super) apps: Selection,
@@ -24,7 +24,7 @@ pub(super) struct Order {
 
 /// The unused tickets.
 #[derive(Clone, Default)]
-pub(super) struct Tickets(Arc<Mutex<HashMap<String, Order>>>);
+pub(super) struct Tickets(Arc<Mutex<HashMap<String, BackupRequest>>>);
 
 impl fmt::Debug for Tickets {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -34,11 +34,11 @@ impl fmt::Debug for Tickets {
 
 impl Tickets {
     /// Returns a new ticket for `request`.
-    pub(super) fn issue(&self, order: Order) -> Result<String, VaultError> {
+    pub(super) fn issue(&self, request: BackupRequest) -> Result<String, VaultError> {
         let mut ticket = [0; 16];
         getrandom::fill(&mut ticket).map_err(|_| VaultError::Random)?;
         let ticket = hex(&ticket);
-        self.0.lock().insert(ticket.clone(), order);
+        self.0.lock().insert(ticket.clone(), request);
         let (tickets, expired) = (self.clone(), ticket.clone());
         tokio::spawn(async move {
             sleep(LIFETIME).await;
@@ -48,7 +48,7 @@ impl Tickets {
     }
 
     /// Uses up a ticket.
-    pub(super) fn redeem(&self, ticket: &str) -> Option<Order> {
+    pub(super) fn redeem(&self, ticket: &str) -> Option<BackupRequest> {
         self.0.lock().remove(ticket)
     }
 }

@@ -32,13 +32,13 @@ use super::upload::Upload;
 use crate::leader::{VaultError, cipher_key};
 
 /// The maximum content size of one chunk, in bytes. Only one chunk and one line are in memory at a time.
-const PIECE: usize = 64 << 10;
+const CHUNK_BYTES: usize = 64 << 10;
 
 /// The length of a chunk's authentication tag.
-const TAG: usize = 16;
+const TAG_BYTES: usize = 16;
 
 /// The bit in the length field that marks the last chunk.
-const LAST: u32 = 1 << 31;
+const LAST_CHUNK_FLAG: u32 = 1 << 31;
 
 /// The prefix of [`Header::content`] if the content is an [archive](super::archive) instead of lines.
 pub(super) const ARCHIVE_MARK: &str = "apps-";
@@ -63,7 +63,7 @@ impl PassphraseKey {
         hex(&*self.derive("proof ", id))
     }
 
-    fn of_content(&self, id: &str) -> LessSafeKey {
+    fn content_key(&self, id: &str) -> LessSafeKey {
         cipher_key(&self.derive("content ", id))
     }
 }
@@ -105,7 +105,7 @@ impl Sealer {
         head.extend_from_slice(&header);
         head.push(b'\n');
         let sealer = Self {
-            key: key.of_content(&id),
+            key: key.content_key(&id),
             header,
             number: 0,
             rest: Zeroizing::default(),
@@ -117,33 +117,33 @@ impl Sealer {
     pub(super) fn add(&mut self, content: &[u8]) -> Vec<u8> {
         self.rest.extend_from_slice(content);
         // Always leave some content for the last chunk.
-        let whole = self.rest.len().saturating_sub(1) / PIECE * PIECE;
+        let whole = self.rest.len().saturating_sub(1) / CHUNK_BYTES * CHUNK_BYTES;
         let rest = Zeroizing::new(self.rest.split_off(whole));
         let whole = std::mem::replace(&mut self.rest, rest);
-        let mut sealed = Vec::with_capacity(whole.len() + whole.len() / PIECE * (TAG + 4));
+        let mut sealed = Vec::with_capacity(whole.len() + whole.len() / CHUNK_BYTES * (TAG_BYTES + 4));
         whole
-            .chunks(PIECE)
-            .for_each(|piece| self.seal(piece, false, &mut sealed));
+            .chunks(CHUNK_BYTES)
+            .for_each(|chunk| self.seal(chunk, false, &mut sealed));
         sealed
     }
 
     /// Returns the final bytes of the file.
-    pub(super) fn end(mut self) -> Vec<u8> {
+    pub(super) fn finish(mut self) -> Vec<u8> {
         let (last, mut sealed) = (std::mem::take(&mut self.rest), Vec::new());
         self.seal(&last, true, &mut sealed);
         sealed
     }
 
-    fn seal(&mut self, piece: &[u8], is_last: bool, file: &mut Vec<u8>) {
-        let length = u32::try_from(piece.len() + TAG).expect("a piece is short");
-        file.extend_from_slice(&(length | if is_last { LAST } else { 0 }).to_be_bytes());
-        let begin = file.len();
-        file.extend_from_slice(piece);
+    fn seal(&mut self, chunk: &[u8], is_last: bool, file: &mut Vec<u8>) {
+        let length = u32::try_from(chunk.len() + TAG_BYTES).expect("a chunk is short");
+        file.extend_from_slice(&(length | if is_last { LAST_CHUNK_FLAG } else { 0 }).to_be_bytes());
+        let start = file.len();
+        file.extend_from_slice(chunk);
         let (nonce, header) = (nonce(self.number, is_last), Aad::from(&self.header));
         let tag = self
             .key
-            .seal_in_place_separate_tag(nonce, header, &mut file[begin..]);
-        file.extend_from_slice(tag.expect("a piece is short").as_ref());
+            .seal_in_place_separate_tag(nonce, header, &mut file[start..]);
+        file.extend_from_slice(tag.expect("a chunk is short").as_ref());
         self.number += 1;
     }
 }
@@ -152,12 +152,12 @@ impl Sealer {
 #[derive(Debug, thiserror::Error)]
 #[error("{}", self.message())]
 pub(crate) enum BadBackup {
-    Other,
-    Passphrase,
-    CutOff,
+    NotABackup,
+    WrongPassphrase,
+    Truncated,
     Damaged,
-    Newer,
-    Costly,
+    NewerVersion,
+    CostTooHigh,
     Interrupted,
     /// An app failed while its volumes were being saved.
     Abandoned,
@@ -171,15 +171,15 @@ pub(crate) enum BadBackup {
 impl ToMessage for BadBackup {
     fn message(&self) -> Message {
         match self {
-            Self::Other => message!(
+            Self::NotABackup => message!(
                 "backup.not-a-backup",
                 "this file is not a Bramble backup; choose a file that ends in .bramble"
             ),
-            Self::Passphrase => message!(
+            Self::WrongPassphrase => message!(
                 "backup.wrong-passphrase",
                 "wrong passphrase; enter the one that this backup was created with"
             ),
-            Self::CutOff => message!(
+            Self::Truncated => message!(
                 "backup.truncated",
                 "this backup is incomplete; copy the file again, or use an earlier backup"
             ),
@@ -187,11 +187,11 @@ impl ToMessage for BadBackup {
                 "backup.damaged",
                 "this backup is damaged; copy the file again, or use an earlier backup"
             ),
-            Self::Newer => message!(
+            Self::NewerVersion => message!(
                 "backup.newer-version",
                 "this backup was created by a newer version of Bramble; update this bramble first"
             ),
-            Self::Costly => message!(
+            Self::CostTooHigh => message!(
                 "backup.too-costly",
                 "this file needs too much memory to decrypt on a Pi; use the backup as Bramble wrote it"
             ),
@@ -221,8 +221,8 @@ impl ToMessage for BadBackup {
 impl From<io::Error> for BadBackup {
     fn from(error: io::Error) -> Self {
         match error.downcast::<Self>() {
-            Ok(own) => own,
-            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Self::CutOff,
+            Ok(inner) => inner,
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Self::Truncated,
             Err(error) => Self::Io(error),
         }
     }
@@ -245,17 +245,19 @@ impl Head {
             Ok(line)
         };
         let first = line()?;
-        let sum = first.strip_prefix(MAGIC.as_bytes()).ok_or(BadBackup::Other)?;
+        let sum = first
+            .strip_prefix(MAGIC.as_bytes())
+            .ok_or(BadBackup::NotABackup)?;
         let mut line = line()?;
         if line.pop() != Some(b'\n') {
-            return Err(BadBackup::CutOff);
+            return Err(BadBackup::Truncated);
         }
         if sum != format!("{:08x}\n", crc32fast::hash(&line)).as_bytes() {
             return Err(BadBackup::Damaged);
         }
         let header = decode(&line).map_err(|error| {
             if error.is_newer() {
-                BadBackup::Newer
+                BadBackup::NewerVersion
             } else {
                 BadBackup::Damaged
             }
@@ -277,14 +279,14 @@ impl Head {
     /// Opens the content of `file`, which follows the header.
     pub(super) fn open<R: Read>(self, key: &PassphraseKey, file: R) -> Result<Content<R>, BadBackup> {
         if key.proof(&self.header.id) != self.header.proof {
-            return Err(BadBackup::Passphrase);
+            return Err(BadBackup::WrongPassphrase);
         }
         Ok(Content {
             file,
-            key: key.of_content(&self.header.id),
+            key: key.content_key(&self.header.id),
             header: self.line,
             number: 0,
-            piece: Zeroizing::default(),
+            chunk: Zeroizing::default(),
             read: 0,
             is_last: false,
         })
@@ -298,28 +300,28 @@ pub(super) struct Content<R> {
     header: Vec<u8>,
     /// The number of the next chunk.
     number: u64,
-    piece: Zeroizing<Vec<u8>>,
+    chunk: Zeroizing<Vec<u8>>,
     /// The number of bytes already read from `chunk`.
     read: usize,
     is_last: bool,
 }
 
 impl<R: Read> Content<R> {
-    fn next_piece(&mut self) -> Result<(), BadBackup> {
+    fn next_chunk(&mut self) -> Result<(), BadBackup> {
         let mut length = [0; 4];
         self.file.read_exact(&mut length)?;
         let length = u32::from_be_bytes(length);
-        self.is_last = length & LAST != 0;
-        let length = usize::try_from(length & !LAST).unwrap_or(usize::MAX);
-        if !(TAG..=PIECE + TAG).contains(&length) {
+        self.is_last = length & LAST_CHUNK_FLAG != 0;
+        let length = usize::try_from(length & !LAST_CHUNK_FLAG).unwrap_or(usize::MAX);
+        if !(TAG_BYTES..=CHUNK_BYTES + TAG_BYTES).contains(&length) {
             return Err(BadBackup::Damaged);
         }
-        self.piece.resize(length, 0);
-        self.file.read_exact(&mut self.piece)?;
+        self.chunk.resize(length, 0);
+        self.file.read_exact(&mut self.chunk)?;
         let (nonce, header) = (nonce(self.number, self.is_last), Aad::from(&self.header));
-        let opened = self.key.open_in_place(nonce, header, &mut self.piece);
+        let opened = self.key.open_in_place(nonce, header, &mut self.chunk);
         let length = opened.map_err(|_| BadBackup::Damaged)?.len();
-        self.piece.truncate(length);
+        self.chunk.truncate(length);
         (self.number, self.read) = (self.number + 1, 0);
         if self.is_last && self.file.read(&mut [0])? > 0 {
             Err(BadBackup::Damaged)
@@ -332,21 +334,21 @@ impl<R: Read> Content<R> {
 impl Content<VecDeque<u8>> {
     /// Returns the verified content of an upload's next chunk, and whether it is the last.
     pub(super) async fn next_from(&mut self, upload: &mut Upload) -> Result<(Bytes, bool), BadBackup> {
-        let length = upload.peek(4).await?.first_chunk().ok_or(BadBackup::CutOff)?;
-        let length = usize::try_from(u32::from_be_bytes(*length) & !LAST).unwrap_or(usize::MAX);
+        let length = upload.peek(4).await?.first_chunk().ok_or(BadBackup::Truncated)?;
+        let length = usize::try_from(u32::from_be_bytes(*length) & !LAST_CHUNK_FLAG).unwrap_or(usize::MAX);
         self.file
-            .extend(&upload.take(4 + length.min(PIECE + TAG)).await?[..]);
-        self.next_piece()?;
-        Ok((Bytes::copy_from_slice(&self.piece), self.is_last))
+            .extend(&upload.take(4 + length.min(CHUNK_BYTES + TAG_BYTES)).await?[..]);
+        self.next_chunk()?;
+        Ok((Bytes::copy_from_slice(&self.chunk), self.is_last))
     }
 }
 
 impl<R: Read> Read for Content<R> {
-    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        while self.read == self.piece.len() && !self.is_last {
-            self.next_piece().map_err(io::Error::other)?;
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while self.read == self.chunk.len() && !self.is_last {
+            self.next_chunk().map_err(io::Error::other)?;
         }
-        let read = (&self.piece[self.read..]).read(into)?;
+        let read = (&self.chunk[self.read..]).read(buffer)?;
         self.read += read;
         Ok(read)
     }
@@ -368,7 +370,7 @@ pub(super) mod tests {
         for part in content.chunks(100_000) {
             file.extend(sealer.add(part));
         }
-        file.extend(sealer.end());
+        file.extend(sealer.finish());
         file
     }
 
@@ -382,7 +384,15 @@ pub(super) mod tests {
     #[test]
     fn content_of_any_length_round_trips_and_never_appears_in_plain_text() {
         let key = key("otter paper violet engine");
-        for length in [0, 1, PIECE - 1, PIECE, PIECE + 1, 5 * PIECE / 2, 4 * PIECE] {
+        for length in [
+            0,
+            1,
+            CHUNK_BYTES - 1,
+            CHUNK_BYTES,
+            CHUNK_BYTES + 1,
+            5 * CHUNK_BYTES / 2,
+            4 * CHUNK_BYTES,
+        ] {
             let content: Vec<u8> = (0..length).map(|at| b"hunter2 "[at % 8]).collect();
             let file = sealed(&key, &content);
             assert!(!file.windows(7).any(|bytes| bytes == b"hunter2"));
@@ -392,49 +402,54 @@ pub(super) mod tests {
 
     #[test]
     fn a_wrong_passphrase_is_distinguished_from_a_truncated_or_modified_file() {
-        let right = key("otter paper violet engine");
-        let file = sealed(&right, &[b'x'; 300]);
+        let correct_key = key("otter paper violet engine");
+        let file = sealed(&correct_key, &[b'x'; 300]);
         let wrong = opened(&key("otter paper violet engines"), &file);
-        assert!(matches!(wrong, Err(BadBackup::Passphrase)));
+        assert!(matches!(wrong, Err(BadBackup::WrongPassphrase)));
         for cut in 0..file.len() {
-            let error = opened(&right, &file[..cut]).unwrap_err();
+            let error = opened(&correct_key, &file[..cut]).unwrap_err();
             assert!(
-                matches!(error, BadBackup::CutOff | BadBackup::Other),
+                matches!(error, BadBackup::Truncated | BadBackup::NotABackup),
                 "cut at {cut}: {error:?}"
             );
         }
         for at in 0..file.len() {
             let mut altered = file.clone();
             altered[at] ^= 1;
-            let error = opened(&right, &altered).unwrap_err();
+            let error = opened(&correct_key, &altered).unwrap_err();
             assert!(
-                matches!(error, BadBackup::Damaged | BadBackup::CutOff | BadBackup::Other),
+                matches!(
+                    error,
+                    BadBackup::Damaged | BadBackup::Truncated | BadBackup::NotABackup
+                ),
                 "byte {at}: {error:?}"
             );
         }
         let longer = [&file[..], b"x"].concat();
-        assert!(matches!(opened(&right, &longer), Err(BadBackup::Damaged)));
+        assert!(matches!(opened(&correct_key, &longer), Err(BadBackup::Damaged)));
     }
 
     #[test]
     fn chunks_cannot_be_reordered_or_omitted() {
         let key = key("otter paper violet engine");
-        let file = sealed(&key, &vec![b'x'; 3 * PIECE]);
-        let begin = file.len() - 3 * (4 + PIECE + TAG);
-        let piece = |number: usize| &file[begin + number * (4 + PIECE + TAG)..][..4 + PIECE + TAG];
-        let of = |pieces: &[&[u8]]| [&[&file[..begin]][..], pieces].concat().concat();
-        assert!(opened(&key, &of(&[piece(0), piece(1), piece(2)])).is_ok());
+        let file = sealed(&key, &vec![b'x'; 3 * CHUNK_BYTES]);
+        let start = file.len() - 3 * (4 + CHUNK_BYTES + TAG_BYTES);
+        let chunk = |number: usize| {
+            &file[start + number * (4 + CHUNK_BYTES + TAG_BYTES)..][..4 + CHUNK_BYTES + TAG_BYTES]
+        };
+        let assemble = |chunks: &[&[u8]]| [&[&file[..start]][..], chunks].concat().concat();
+        assert!(opened(&key, &assemble(&[chunk(0), chunk(1), chunk(2)])).is_ok());
         assert!(matches!(
-            opened(&key, &of(&[piece(1), piece(0), piece(2)])),
+            opened(&key, &assemble(&[chunk(1), chunk(0), chunk(2)])),
             Err(BadBackup::Damaged)
         ));
         assert!(matches!(
-            opened(&key, &of(&[piece(0), piece(2)])),
+            opened(&key, &assemble(&[chunk(0), chunk(2)])),
             Err(BadBackup::Damaged)
         ));
         assert!(matches!(
-            opened(&key, &of(&[piece(0), piece(1)])),
-            Err(BadBackup::CutOff)
+            opened(&key, &assemble(&[chunk(0), chunk(1)])),
+            Err(BadBackup::Truncated)
         ));
     }
 
@@ -443,6 +458,6 @@ pub(super) mod tests {
         let header = br#"{"v":2,"body":{}}"#;
         let head = format!("{MAGIC}{:08x}\n", crc32fast::hash(header));
         let file = [head.as_bytes(), header, b"\n"].concat();
-        assert!(matches!(Head::read(&mut &file[..]), Err(BadBackup::Newer)));
+        assert!(matches!(Head::read(&mut &file[..]), Err(BadBackup::NewerVersion)));
     }
 }

@@ -10,7 +10,7 @@ use futures_util::{FutureExt as _, stream};
 use super::{
     Record, age,
     apps::{read_app, read_manifest, volumes_path},
-    archive::{Opener, Reader},
+    archive::{Decryptor, Reader},
     file::{BadBackup, Head, PassphraseKey, Sealer},
     restore::Records,
     upload::Upload,
@@ -25,9 +25,9 @@ fn key() -> PassphraseKey {
 
 /// Returns a backup file with this content.
 pub fn seal_backup(content: &[u8]) -> Vec<u8> {
-    let begun = Sealer::begin(&key(), "name".to_owned(), "content".to_owned());
-    let (mut sealer, head) = begun.expect("the system has random numbers");
-    [head, sealer.add(content), sealer.end()].concat()
+    let result = Sealer::begin(&key(), "name".to_owned(), "content".to_owned());
+    let (mut sealer, head) = result.expect("the system has random numbers");
+    [head, sealer.add(content), sealer.finish()].concat()
 }
 
 /// Returns a backup's content as this version would encode it, and its items. Returns `None` if the file is rejected.
@@ -49,16 +49,16 @@ pub fn read_backup(mut file: &[u8]) -> Option<(String, Vec<Item>)> {
 /// Returns an age file with this content.
 pub fn encrypt_age(content: &[u8]) -> Vec<u8> {
     let (mut sealer, head) = age::Sealer::begin(&key()).expect("the system has random numbers");
-    [head, sealer.add(content), sealer.end()].concat()
+    [head, sealer.add(content), sealer.finish()].concat()
 }
 
 /// Opens an age file that arrives in chunks of this size.
-async fn open_age(file: &[u8], piece: usize) -> Result<(Upload, age::Chunks), BadBackup> {
-    let pieces: Vec<_> = file
-        .chunks(piece)
-        .map(|piece| Ok::<_, BadBackup>(piece.to_vec()))
+async fn open_age(file: &[u8], chunk: usize) -> Result<(Upload, age::Chunks), BadBackup> {
+    let frames: Vec<_> = file
+        .chunks(chunk)
+        .map(|chunk| Ok::<_, BadBackup>(chunk.to_vec()))
         .collect();
-    let mut upload = Upload::new(Body::from_stream(stream::iter(pieces)));
+    let mut upload = Upload::new(Body::from_stream(stream::iter(frames)));
     let start = upload.peek(MAX_HEAD_BYTES).await?;
     let mut rest = start;
     let chunks = age::Head::read(&mut rest)?.open(&key())?;
@@ -68,10 +68,10 @@ async fn open_age(file: &[u8], piece: usize) -> Result<(Upload, age::Chunks), Ba
 }
 
 /// Returns the content that the reader releases from an age file, and whether it accepts the whole file.
-pub fn decrypt_age(file: &[u8], piece: usize) -> (Vec<u8>, bool) {
+pub fn decrypt_age(file: &[u8], chunk_size: usize) -> (Vec<u8>, bool) {
     let mut content = Vec::new();
     let read = async {
-        let (mut upload, mut chunks) = open_age(file, piece).await?;
+        let (mut upload, mut chunks) = open_age(file, chunk_size).await?;
         loop {
             let (bytes, is_last) = chunks.next_from(&mut upload).await?;
             content.extend_from_slice(&bytes);
@@ -85,7 +85,7 @@ pub fn decrypt_age(file: &[u8], piece: usize) -> (Vec<u8>, bool) {
 }
 
 /// Returns the apps that a restore of this age file would start, with their volumes.
-pub fn read_archive(file: &[u8], piece: usize) -> Vec<(String, Vec<u8>)> {
+pub fn read_archive(file: &[u8], chunk_size: usize) -> Vec<(String, Vec<u8>)> {
     async fn read_volumes(reader: &mut Reader<'_>, app: &str) -> Result<Vec<u8>, BadBackup> {
         read_app(reader, app).await?;
         let (stream, mut volumes) = (volumes_path(app), Vec::new());
@@ -97,8 +97,8 @@ pub fn read_archive(file: &[u8], piece: usize) -> Vec<(String, Vec<u8>)> {
     }
     let mut apps = Vec::new();
     let read = async {
-        let (mut upload, chunks) = open_age(file, piece).await?;
-        let mut reader = Reader::new(&mut upload, Opener::Age(chunks));
+        let (mut upload, chunks) = open_age(file, chunk_size).await?;
+        let mut reader = Reader::new(&mut upload, Decryptor::Age(chunks));
         for app in read_manifest(&mut reader).await?.apps {
             match read_volumes(&mut reader, &app).await {
                 Ok(volumes) => apps.push((app, volumes)),
@@ -106,7 +106,7 @@ pub fn read_archive(file: &[u8], piece: usize) -> Vec<(String, Vec<u8>)> {
                 Err(error) => return Err(error),
             }
         }
-        reader.end().await
+        reader.finish().await
     };
     _ = read.now_or_never().expect("the file is in memory");
     apps

@@ -4,7 +4,7 @@ use std::{collections::VecDeque, io::BufReader};
 
 use api::{
     Message, ToMessage,
-    backup::{AGE_MAGIC, ENDING, MAGIC, MAX_HEAD_BYTES},
+    backup::{AGE_MAGIC, EXTENSION, MAGIC, MAX_HEAD_BYTES},
     message,
     text::hex,
     v1,
@@ -30,8 +30,8 @@ use zeroize::Zeroizing;
 use super::{
     Backups, age,
     apps::Omissions,
-    archive::{Opener, Reader},
-    download::Order,
+    archive::{Decryptor, Reader},
+    download::BackupRequest,
     file::{BadBackup, Head, PassphraseKey},
     make::Key,
     one_app::{Destination, not_in_backup},
@@ -45,7 +45,7 @@ use crate::{
 };
 
 /// The minimum passphrase length, in characters. It is the same as for the join key, which can also be guessed offline.
-const SHORTEST: usize = api::settings::file::SHORTEST_JOIN_KEY;
+const MIN_PASSPHRASE_LENGTH: usize = api::settings::file::MIN_JOIN_KEY_CHARS;
 
 pub(super) fn routes() -> Vec<Route<Backups>> {
     vec![
@@ -90,8 +90,8 @@ pub(super) fn routes() -> Vec<Route<Backups>> {
 
 /// Checks a new passphrase, and returns a salt for it.
 fn new_salt(passphrase: &str) -> Result<[u8; 16], ApiError> {
-    let letters = passphrase.trim().chars().count();
-    if letters < SHORTEST {
+    let length = passphrase.trim().chars().count();
+    if length < MIN_PASSPHRASE_LENGTH {
         return Err(ApiError::bad_request(message!(
             "backup.passphrase-too-short",
             [
@@ -100,15 +100,15 @@ fn new_salt(passphrase: &str) -> Result<[u8; 16], ApiError> {
                 "the passphrase has {count} characters but needs at least {min}, because anyone who finds the backup \
                  can make unlimited guesses; use four or five random words"
             ],
-            min = SHORTEST,
-            count = letters
+            min = MIN_PASSPHRASE_LENGTH,
+            count = length
         )));
     }
-    if passphrase.len() > password::LONGEST {
+    if passphrase.len() > password::MAX_LENGTH {
         let reason = message!(
             "backup.passphrase-too-long",
             "the passphrase is longer than {max} characters",
-            max = password::LONGEST
+            max = password::MAX_LENGTH
         );
         return Err(ApiError::bad_request(reason));
     }
@@ -134,12 +134,12 @@ async fn key(
 }
 
 /// Validates a backup request. A backup without apps uses the format that earlier versions can restore.
-async fn order(
+async fn prepare_backup(
     backups: &Backups,
     user: String,
     headers: &HeaderMap,
     body: &Bytes,
-) -> Result<Order, ApiError> {
+) -> Result<BackupRequest, ApiError> {
     let request: v1::NewBackup = read_json(body)?;
     let salt = new_salt(&request.passphrase)?;
     let apps = backups.select_apps(&Omissions {
@@ -149,12 +149,12 @@ async fn order(
     })?;
     let key = |cost| key(&backups.auth, headers, &request.passphrase, salt, cost);
     let key = if apps.is_empty() {
-        Key::Own(key(None).await?)
+        Key::Native(key(None).await?)
     } else {
         Key::Age(key(Some(age::COST)).await?)
     };
     let name = backups.name();
-    Ok(Order {
+    Ok(BackupRequest {
         user,
         key,
         apps,
@@ -168,8 +168,8 @@ async fn create(
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<Response, V1Error> {
-    let order = order(&backups, user, &headers, &body).await?;
-    Ok(deliver(backups, order).await?)
+    let request = prepare_backup(&backups, user, &headers, &body).await?;
+    Ok(deliver(backups, request).await?)
 }
 
 async fn issue_ticket(
@@ -178,34 +178,34 @@ async fn issue_ticket(
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<Json<v1::BackupDownload>, V1Error> {
-    let mut order = order(&backups, user, &headers, &body).await?;
-    order.name = backups.unique_name();
+    let mut request = prepare_backup(&backups, user, &headers, &body).await?;
+    request.name = backups.unique_name();
     Ok(Json(v1::BackupDownload {
-        file: format!("{}{ENDING}", order.name),
-        excluded_volumes: order.apps.excluded.clone(),
-        skipped_apps: order.apps.skipped.clone(),
-        ticket: backups.tickets.issue(order)?,
+        file: format!("{}{EXTENSION}", request.name),
+        excluded_volumes: request.apps.excluded.clone(),
+        skipped_apps: request.apps.skipped.clone(),
+        ticket: backups.tickets.issue(request)?,
     }))
 }
 
 async fn download(State(backups): State<Backups>, Path(ticket): Path<String>) -> Result<Response, V1Error> {
-    let order = backups.tickets.redeem(&ticket).ok_or_else(|| {
+    let request = backups.tickets.redeem(&ticket).ok_or_else(|| {
         ApiError::not_found(message!(
             "backup.ticket-expired",
             "this download has expired or was already used; start the backup again"
         ))
     })?;
-    Ok(deliver(backups, order).await?)
+    Ok(deliver(backups, request).await?)
 }
 
 async fn deliver(
     backups: Backups,
-    Order {
+    BackupRequest {
         user,
         key,
         apps,
         name,
-    }: Order,
+    }: BackupRequest,
 ) -> Result<Response, ApiError> {
     let skipped = (!apps.skipped.is_empty()).then(|| apps.skipped.join(", "));
     let excluded = (!apps.excluded.is_empty()).then(|| apps.excluded.join(", "));
@@ -233,7 +233,7 @@ async fn deliver(
         (header::CONTENT_TYPE, "application/octet-stream".to_owned()),
         (
             header::CONTENT_DISPOSITION,
-            format!("attachment; filename=\"{name}{ENDING}\""),
+            format!("attachment; filename=\"{name}{EXTENSION}\""),
         ),
         (header::CACHE_CONTROL, "no-store".to_owned()),
     ];
@@ -310,14 +310,14 @@ async fn restore_one_app(
 ) -> Result<Json<v1::Restored>, V1Error> {
     let passphrase = passphrase(&headers)?;
     let mut upload = Upload::new(body);
-    let is_own_format = upload
+    let is_native_format = upload
         .peek(MAGIC.len())
         .await
         .is_ok_and(|start| start == MAGIC.as_bytes());
     let restored = match open_archive(&backups.auth, &headers, &passphrase, &mut upload).await {
         Ok(Some(reader)) => Box::pin(backups.restore_one_app(&user, reader, &name, destination)).await,
-        Ok(None) if is_own_format => Err(not_in_backup(&name, &[])),
-        Ok(None) => Err(BadBackup::Other.into()),
+        Ok(None) if is_native_format => Err(not_in_backup(&name, &[])),
+        Ok(None) => Err(BadBackup::NotABackup.into()),
         Err(error) => Err(error),
     };
     upload.discard().await;
@@ -336,10 +336,10 @@ async fn open_archive<'a>(
     let opener = if start.starts_with(AGE_MAGIC.as_bytes()) {
         let head = age::Head::read(&mut rest)?;
         let key = key(auth, headers, passphrase, head.salt, Some(head.cost)).await?;
-        Opener::Age(head.open(&key)?)
+        Decryptor::Age(head.open(&key)?)
     } else if let Some(head) = Head::read(&mut rest).ok().filter(Head::has_archive) {
         let key = key(auth, headers, passphrase, head.salt()?, None).await?;
-        Opener::Own(head.open(&key, VecDeque::new())?)
+        Decryptor::Native(head.open(&key, VecDeque::new())?)
     } else {
         return Ok(None);
     };

@@ -22,36 +22,36 @@ use super::{
     archive::Parts,
     file::{ARCHIVE_MARK, PassphraseKey, Sealer},
     stick,
-    wheels::Pieces,
+    wheels::FileChunks,
 };
 use crate::{
     leader::VaultError,
     packages::open_index,
     problems::URL_PURPOSE,
-    queue::places,
+    queue::located_calls,
     settings::https::{GIVEN_PURPOSE, open_chain},
 };
 
 /// The number of chunks buffered for the receiver.
-pub(super) const WAITING: usize = 4;
+pub(super) const BUFFERED_CHUNKS: usize = 4;
 
 /// The key for a new backup, which also selects its encryption.
 pub(super) enum Key {
     /// A key for [Bramble's native format](super::file).
-    Own(PassphraseKey),
+    Native(PassphraseKey),
     /// A key for [`age`].
     Age(PassphraseKey),
 }
 
 enum AnySealer {
-    Own(Sealer),
+    Native(Sealer),
     Age(age::Sealer),
 }
 
 /// Encrypts a backup's content and sends it to the receiver.
 pub(super) struct Output {
     sealer: AnySealer,
-    give: mpsc::Sender<Bytes>,
+    sender: mpsc::Sender<Bytes>,
     /// The records, while they are being written to an archive.
     records: Option<Parts>,
 }
@@ -60,15 +60,15 @@ impl Output {
     /// Adds content. Returns `None` if the receiver has disconnected.
     pub(super) async fn write(&mut self, content: &[u8]) -> Option<()> {
         let sealed = match &mut self.sealer {
-            AnySealer::Own(sealer) => sealer.add(content),
+            AnySealer::Native(sealer) => sealer.add(content),
             AnySealer::Age(sealer) => sealer.add(content),
         };
-        send(&self.give, sealed).await
+        send(&self.sender, sealed).await
     }
 
     /// Waits for `time`. Returns `None` if the receiver disconnects.
     pub(super) async fn wait(&self, time: Duration) -> Option<()> {
-        timeout(time, self.give.closed()).await.is_err().then_some(())
+        timeout(time, self.sender.closed()).await.is_err().then_some(())
     }
 
     async fn record(&mut self, record: &Record) -> Option<()> {
@@ -79,17 +79,17 @@ impl Output {
         self.write(&bytes).await
     }
 
-    async fn end(self, footer: Option<Footer>) -> Option<()> {
+    async fn finish(self, footer: Option<Footer>) -> Option<()> {
         let sealed = match self.sealer {
-            AnySealer::Own(sealer) => sealer.end(),
-            AnySealer::Age(sealer) => sealer.end(),
+            AnySealer::Native(sealer) => sealer.finish(),
+            AnySealer::Age(sealer) => sealer.finish(),
         };
-        send(&self.give, sealed).await?;
+        send(&self.sender, sealed).await?;
         if let Some(footer) = footer {
-            send(&self.give, footer.padded()).await?;
+            send(&self.sender, footer.padded()).await?;
         }
         // Marks the end of the backup.
-        self.give.send(Bytes::new()).await.ok()
+        self.sender.send(Bytes::new()).await.ok()
     }
 }
 
@@ -116,7 +116,7 @@ impl Backups {
         let (name, at, has_apps) = (self.name(), self.bramble.clock.wall(), !apps.is_empty());
         let (sealer, head) = match key {
             Key::Age(key) => age::Sealer::begin(key).map(|(sealer, head)| (AnySealer::Age(sealer), head))?,
-            Key::Own(key) => {
+            Key::Native(key) => {
                 let content = if has_apps {
                     // Uses a random value instead of a fingerprint, because volumes can change at any time.
                     format!("{ARCHIVE_MARK}{:016x}", fastrand::u64(..))
@@ -124,7 +124,7 @@ impl Backups {
                     fingerprint(&items).await
                 };
                 let (sealer, head) = Sealer::begin(key, name.clone(), content)?;
-                (AnySealer::Own(sealer), head)
+                (AnySealer::Native(sealer), head)
             }
         };
         let about = Record::About(About {
@@ -136,20 +136,20 @@ impl Backups {
         let files: BTreeSet<String> = items.iter().flat_map(Item::files).collect();
         let items = items.into_iter().map(|item| self.record(&state, item, has_apps));
         let records = items.collect::<Result<Vec<Record>, _>>()?;
-        let calls = places(&state);
+        let calls = located_calls(&state);
         // An `Arc` that is held while a command is applied costs a copy of the state.
         drop(state);
 
-        let (give, take) = mpsc::channel(WAITING);
+        let (sender, receiver) = mpsc::channel(BUFFERED_CHUNKS);
         let records_in_parts = has_apps.then(|| Parts::new(RECORDS.to_owned(), at));
         let mut out = Output {
             sealer,
-            give,
+            sender,
             records: records_in_parts,
         };
         let backups = self.clone();
         let write = async move {
-            send(&out.give, head).await?;
+            send(&out.sender, head).await?;
             if has_apps {
                 out.write(&apps.manifest(at)).await?;
             }
@@ -157,8 +157,8 @@ impl Backups {
                 out.record(&record).await?;
             }
             for sha256 in files {
-                let mut pieces = Pieces::of(&backups.packages, &sha256).await;
-                while let Some(record) = pieces.next().await {
+                let mut chunks = FileChunks::open(&backups.packages, &sha256).await;
+                while let Some(record) = chunks.next().await {
                     out.record(&record).await?;
                 }
             }
@@ -173,11 +173,11 @@ impl Backups {
                 out.write(&parts.flush()).await?;
                 backups.write_apps(&mut apps, &mut out, at).await?;
             }
-            out.end(apps.footer).await
+            out.finish(apps.footer).await
         };
         // Stops early if the receiver disconnects.
         tokio::spawn(write);
-        Ok((name, Body::from_stream(pieces(take))))
+        Ok((name, Body::from_stream(chunk_stream(receiver))))
     }
 
     /// Converts an item to its form in the file.
@@ -237,22 +237,22 @@ fn line(record: &Record) -> Zeroizing<Vec<u8>> {
 }
 
 /// Sends a chunk unless it is empty. Returns `None` if the receiver has disconnected.
-async fn send(give: &mpsc::Sender<Bytes>, piece: Vec<u8>) -> Option<()> {
-    if piece.is_empty() {
+async fn send(sender: &mpsc::Sender<Bytes>, chunk: Vec<u8>) -> Option<()> {
+    if chunk.is_empty() {
         Some(())
     } else {
-        give.send(piece.into()).await.ok()
+        sender.send(chunk.into()).await.ok()
     }
 }
 
 /// Streams chunks until an empty one arrives. If none does, the response is aborted, so that a partial backup cannot be
 /// mistaken for a complete one.
-pub(super) fn pieces(take: mpsc::Receiver<Bytes>) -> impl Stream<Item = io::Result<Bytes>> + Send {
-    stream::unfold(Some(take), |take| async move {
-        let mut take: mpsc::Receiver<Bytes> = take?;
-        match take.recv().await {
-            Some(piece) if piece.is_empty() => None,
-            Some(piece) => Some((Ok(piece), Some(take))),
+pub(super) fn chunk_stream(receiver: mpsc::Receiver<Bytes>) -> impl Stream<Item = io::Result<Bytes>> + Send {
+    stream::unfold(Some(receiver), |receiver| async move {
+        let mut receiver: mpsc::Receiver<Bytes> = receiver?;
+        match receiver.recv().await {
+            Some(chunk) if chunk.is_empty() => None,
+            Some(chunk) => Some((Ok(chunk), Some(receiver))),
             None => Some((Err(io::ErrorKind::BrokenPipe.into()), None)),
         }
     })

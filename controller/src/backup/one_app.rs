@@ -53,9 +53,9 @@ async fn read_about(reader: &mut Reader<'_>) -> Result<About, BadBackup> {
     reader.start(RECORDS).await?;
     let mut line = Vec::new();
     while line.last() != Some(&b'\n') && line.len() < MAX_ABOUT_BYTES {
-        let piece = reader.next(RECORDS).await?.ok_or(BadBackup::Damaged)?;
+        let chunk = reader.next(RECORDS).await?.ok_or(BadBackup::Damaged)?;
         line.extend_from_slice(
-            piece
+            chunk
                 .split_inclusive(|byte| *byte == b'\n')
                 .next()
                 .unwrap_or_default(),
@@ -63,7 +63,7 @@ async fn read_about(reader: &mut Reader<'_>) -> Result<About, BadBackup> {
     }
     match decode(&line) {
         Ok(Record::About(about)) => Ok(about),
-        Err(error) if error.is_newer() => Err(BadBackup::Newer),
+        Err(error) if error.is_newer() => Err(BadBackup::NewerVersion),
         _ => Err(BadBackup::Damaged),
     }
 }
@@ -99,7 +99,7 @@ fn rename(app: &mut SavedApp, name: &str) -> Vec<Message> {
 impl Backups {
     /// Checks that no existing app or kept volumes use `name`.
     fn check_free(&self, name: &str) -> Result<(), ApiError> {
-        if !self.apps.wants(name) {
+        if !self.apps.should_restore(name) {
             return Err(ApiError::conflict(message!(
                 "backup.app-exists",
                 "an app named {name} already exists; restore this one under another name, or remove that app first",

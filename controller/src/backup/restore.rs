@@ -55,16 +55,16 @@ const ASSUMED_BYTES: u64 = 512 << 20;
 const MAX_LINE: u64 = 16 << 20;
 
 /// The maximum size of the items in one command. A larger item is sent in a separate command.
-const PART: usize = 256 << 10;
+const MAX_BATCH_BYTES: usize = 256 << 10;
 
 /// The number of chunks buffered while waiting for the card.
-const WAITING: usize = 4;
+const BUFFERED_CHUNKS: usize = 4;
 
 /// The number of queued calls that are stored concurrently. Each can be up to a megabyte.
-const CALLS: usize = 16;
+const CONCURRENT_CALLS: usize = 16;
 
 /// The maximum number of unchanged items that the confirmation lists by name.
-const NAMED: usize = 12;
+const MAX_LISTED_ITEMS: usize = 12;
 
 /// An iterator over a backup's records, each with its length in bytes.
 pub(super) struct Records<R>(pub(super) BufReader<Content<R>>);
@@ -78,7 +78,7 @@ impl<R: Read> Records<R> {
         }
         let record = decode(&line).map_err(|error| {
             if error.is_newer() {
-                BadBackup::Newer
+                BadBackup::NewerVersion
             } else {
                 BadBackup::Damaged
             }
@@ -113,7 +113,7 @@ struct Backup {
     has_wheels: bool,
 }
 
-fn read_whole(file: &File, key: &PassphraseKey) -> Result<Backup, BadBackup> {
+fn read_backup(file: &File, key: &PassphraseKey) -> Result<Backup, BadBackup> {
     let mut all = records(file, key)?;
     let about = match all.next().transpose()? {
         // New revisions continue from the backup's revision, so it must not be close to overflowing.
@@ -137,16 +137,16 @@ fn read_whole(file: &File, key: &PassphraseKey) -> Result<Backup, BadBackup> {
 }
 
 /// Splits the items into commands, preserving their order.
-fn parts(items: Vec<(usize, Item)>) -> Vec<Vec<Item>> {
-    let (mut parts, mut room) = (Vec::<Vec<Item>>::new(), 0);
+fn batches(items: Vec<(usize, Item)>) -> Vec<Vec<Item>> {
+    let (mut parts, mut remaining) = (Vec::<Vec<Item>>::new(), 0);
     for (length, item) in items {
-        match parts.last_mut().filter(|_| length <= room) {
-            Some(part) => {
-                room -= length;
-                part.push(item);
+        match parts.last_mut().filter(|_| length <= remaining) {
+            Some(batch) => {
+                remaining -= length;
+                batch.push(item);
             }
             None => {
-                room = PART.saturating_sub(length);
+                remaining = MAX_BATCH_BYTES.saturating_sub(length);
                 parts.push(vec![item]);
             }
         }
@@ -162,16 +162,16 @@ fn missing_calls(state: &State, functions: BTreeSet<FunctionName>) -> impl Fn(&Q
 }
 
 /// Returns the confirmation prompt for a bramble that is in use.
-fn question(changes: &Changes) -> Message {
+fn confirmation_prompt(changes: &Changes) -> Message {
     let added = Message::join(", ", changes.added.iter().cloned());
-    let adds = message!(
+    let added_text = message!(
         "backup.confirm",
         "This bramble is in use. Restoring will add {added}. Nothing will be changed or removed.",
         added
     );
-    let kept = Message::join(", ", changes.kept.iter().take(NAMED).cloned());
-    let keeps = match changes.kept.len().saturating_sub(NAMED) {
-        _ if changes.kept.is_empty() => return adds,
+    let kept = Message::join(", ", changes.kept.iter().take(MAX_LISTED_ITEMS).cloned());
+    let kept_text = match changes.kept.len().saturating_sub(MAX_LISTED_ITEMS) {
+        _ if changes.kept.is_empty() => return added_text,
         0 => message!(
             "backup.confirm-kept",
             "Existing items with the same name will be kept: {kept}.",
@@ -184,18 +184,18 @@ fn question(changes: &Changes) -> Message {
             more
         ),
     };
-    Message::join(" ", [adds, keeps])
+    Message::join(" ", [added_text, kept_text])
 }
 
 /// Returns the number of free bytes on the file system that contains `folder`.
-fn free(folder: &Path) -> io::Result<u64> {
-    let card = rustix::fs::statvfs(folder)?;
-    Ok(card.f_bavail.saturating_mul(card.f_frsize))
+fn free_bytes(folder: &Path) -> io::Result<u64> {
+    let stats = rustix::fs::statvfs(folder)?;
+    Ok(stats.f_bavail.saturating_mul(stats.f_frsize))
 }
 
 /// Checks that `free` bytes are enough to restore a file of `length` bytes, or of an assumed size if that is unknown. A
 /// backup needs twice its size, because its queued calls and wheels are stored again.
-fn check_room(length: Option<u64>, free: u64) -> Result<(), BadBackup> {
+fn check_free_space(length: Option<u64>, free: u64) -> Result<(), BadBackup> {
     let needed = length.unwrap_or(ASSUMED_BYTES).min(MAX_BYTES) * 2;
     if free < needed {
         Err(BadBackup::NoRoom {
@@ -244,7 +244,7 @@ impl Backups {
         getrandom::fill(&mut *key.key).map_err(|_| VaultError::Random)?;
         let (mut sealer, head) = Sealer::begin(&key, String::new(), String::new())?;
         let folder = self.dir.clone();
-        let created = spawn_blocking(move || Ok((unlinked_file(&folder)?, free(&folder)?))).await;
+        let created = spawn_blocking(move || Ok((unlinked_file(&folder)?, free_bytes(&folder)?))).await;
         let created = created.unwrap_or_else(|error| Err(io::Error::other(error)));
         let (file, free) = created.map_err(BadBackup::Io)?;
         let (mut file, mut length) = (tokio::fs::File::from_std(file), 0);
@@ -255,10 +255,10 @@ impl Backups {
             if length > MAX_BYTES {
                 return Err(too_large());
             }
-            check_room(Some(length), free)?;
+            check_free_space(Some(length), free)?;
             file.write_all(&sealer.add(&lines)).await.map_err(BadBackup::Io)?;
         }
-        file.write_all(&sealer.end()).await.map_err(BadBackup::Io)?;
+        file.write_all(&sealer.finish()).await.map_err(BadBackup::Io)?;
         file.flush().await.map_err(BadBackup::Io)?;
         Ok((file.into_std().await, key))
     }
@@ -266,13 +266,13 @@ impl Backups {
     /// Stores a backup on the card while it is restored. It may be larger than a small Pi's spare memory, and it is
     /// encrypted.
     pub(super) async fn receive_backup(&self, length: Option<u64>, mut body: Body) -> Result<File, ApiError> {
-        let (give, mut take) = mpsc::channel::<Bytes>(WAITING);
+        let (sender, mut receiver) = mpsc::channel::<Bytes>(BUFFERED_CHUNKS);
         let folder = self.dir.clone();
-        let store = spawn_blocking(move || -> Result<File, BadBackup> {
+        let writer = spawn_blocking(move || -> Result<File, BadBackup> {
             let mut file = unlinked_file(&folder)?;
-            check_room(length, free(&folder)?)?;
-            while let Some(piece) = take.blocking_recv() {
-                file.write_all(&piece)?;
+            check_free_space(length, free_bytes(&folder)?)?;
+            while let Some(chunk) = receiver.blocking_recv() {
+                file.write_all(&chunk)?;
             }
             file.rewind()?;
             Ok(file)
@@ -280,23 +280,23 @@ impl Backups {
         let mut length = 0;
         while let Some(frame) = body.frame().await {
             let frame = frame.map_err(|_| BadBackup::Interrupted)?;
-            let piece = frame.into_data().unwrap_or_default();
-            let begin = &piece[..piece.len().min(MAGIC.len())];
-            if length == 0 && !MAGIC.as_bytes().starts_with(begin) {
+            let chunk = frame.into_data().unwrap_or_default();
+            let prefix = &chunk[..chunk.len().min(MAGIC.len())];
+            if length == 0 && !MAGIC.as_bytes().starts_with(prefix) {
                 // A video chosen by mistake would otherwise fill the card.
-                return Err(BadBackup::Other.into());
+                return Err(BadBackup::NotABackup.into());
             }
-            length += piece.len() as u64;
+            length += chunk.len() as u64;
             if length > MAX_BYTES {
                 return Err(too_large());
             }
             // The writer has failed, and reports its error below.
-            if give.send(piece).await.is_err() {
+            if sender.send(chunk).await.is_err() {
                 break;
             }
         }
-        drop(give);
-        let stored = store
+        drop(sender);
+        let stored = writer
             .await
             .unwrap_or_else(|error| Err(io::Error::other(error).into()));
         Ok(stored?)
@@ -312,7 +312,7 @@ impl Backups {
         confirmed: bool,
         apps: Changes,
     ) -> Result<v1::Restored, ApiError> {
-        let read = spawn_blocking(move || read_whole(&file, &key).map(|backup| (backup, file, key)));
+        let read = spawn_blocking(move || read_backup(&file, &key).map(|backup| (backup, file, key)));
         let read = read
             .await
             .unwrap_or_else(|error| Err(BadBackup::Io(io::Error::other(error))));
@@ -340,16 +340,16 @@ impl Backups {
             ));
         }
         // The activity list must not claim that apps were restored before they are.
-        let added_first = changes.added.clone();
+        let added_without_apps = changes.added.clone();
         changes.added.extend(apps.added);
         changes.kept.extend(apps.kept);
         if needs_confirmation && !confirmed {
             return Err(ApiError::with_status(
                 StatusCode::PRECONDITION_REQUIRED,
-                question(&changes),
+                confirmation_prompt(&changes),
             ));
         }
-        let actions = parts(items).into_iter();
+        let actions = batches(items).into_iter();
         let actions: Vec<_> = actions
             .map(|items| Action::Backup(BackupAction::Restore { revision, items }))
             .collect();
@@ -369,21 +369,21 @@ impl Backups {
         for action in actions {
             self.bramble.change(user, action).await?;
         }
-        let made = backup.about.at.to_rfc3339();
-        if !added_first.is_empty() {
-            let (bramble, added) = (&backup.about.bramble, Message::join(", ", added_first));
+        let created = backup.about.at.to_rfc3339();
+        if !added_without_apps.is_empty() {
+            let (bramble, added) = (&backup.about.bramble, Message::join(", ", added_without_apps));
             let text = message!(
                 "backup.restored",
                 "A backup of {bramble} from {time} was restored: {added}.",
                 bramble,
-                time = made,
+                time = created,
                 added
             );
             let note = BackupAction::note(text, None, false);
             self.bramble.change(user, note).await?;
         }
         if calls > 0 {
-            self.queue_calls_again(file, key, is_missing).await?;
+            self.requeue_calls(file, key, is_missing).await?;
         }
         if adds_functions {
             // After this command, a retry skips the queued calls of these functions.
@@ -394,7 +394,7 @@ impl Backups {
         }
         Ok(v1::Restored {
             bramble: backup.about.bramble,
-            made,
+            made: created,
             added: changes.added,
             kept: changes.kept,
             images: backup.about.images.into_iter().collect(),
@@ -442,31 +442,31 @@ impl Backups {
     }
 
     /// Queues the calls in `file` that are missing.
-    async fn queue_calls_again(
+    async fn requeue_calls(
         &self,
         file: Arc<File>,
         key: PassphraseKey,
         is_missing: impl Fn(&QueuedCall) -> bool + Send + 'static,
     ) -> Result<(), ApiError> {
-        let (give, take) = mpsc::channel::<(QueuedCall, Vec<u8>)>(CALLS);
+        let (sender, receiver) = mpsc::channel::<(QueuedCall, Vec<u8>)>(CONCURRENT_CALLS);
         // The file has already been validated, so errors can be ignored.
         spawn_blocking(move || {
             let records = records(&file, &key).into_iter().flatten();
             for (_, record) in records.map_while(Result::ok) {
                 if let Record::Call { call, request } = record
                     && is_missing(&call)
-                    && give.blocking_send((call, request.bytes().to_vec())).is_err()
+                    && sender.blocking_send((call, request.bytes().to_vec())).is_err()
                 {
                     return;
                 }
             }
         });
-        let calls = stream::unfold(take, |mut take| async move {
-            let call = take.recv().await?;
-            Some((call, take))
+        let calls = stream::unfold(receiver, |mut receiver| async move {
+            let call = receiver.recv().await?;
+            Some((call, receiver))
         });
-        let queued = calls.map(|(call, request)| self.queue.queue_again(call, request));
-        let outcomes: Vec<_> = queued.buffered(CALLS).collect().await;
+        let queued = calls.map(|(call, request)| self.queue.requeue(call, request));
+        let outcomes: Vec<_> = queued.buffered(CONCURRENT_CALLS).collect().await;
         let lost = outcomes.iter().filter(|outcome| outcome.is_err()).count();
         match outcomes.into_iter().find_map(Result::err) {
             None => Ok(()),

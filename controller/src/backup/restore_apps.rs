@@ -11,7 +11,7 @@ use super::{
     apps::{problem, read_app, read_manifest, volumes_path},
     archive::Reader,
     file::BadBackup,
-    make::{WAITING, pieces},
+    make::{BUFFERED_CHUNKS, chunk_stream},
 };
 use crate::{apps::SavedApp, http::ApiError};
 
@@ -27,7 +27,7 @@ impl From<BadBackup> for Failure {
     }
 }
 
-fn count(apps: usize) -> Option<Message> {
+fn app_count_message(apps: usize) -> Option<Message> {
     (apps > 0).then(|| message!("backup.count-apps", ["1 app", "{count} apps"], count = apps))
 }
 
@@ -41,16 +41,18 @@ impl Backups {
     ) -> Result<v1::Restored, ApiError> {
         let manifest = read_manifest(&mut reader).await?;
         let (file, key) = self.receive_records(&mut reader).await?;
-        let (wanted, kept): (Vec<_>, Vec<_>) =
-            manifest.apps.into_iter().partition(|app| self.apps.wants(app));
+        let (wanted, kept): (Vec<_>, Vec<_>) = manifest
+            .apps
+            .into_iter()
+            .partition(|app| self.apps.should_restore(app));
         let kept = kept.iter().map(|name| message!("backup.app", "app {name}", name));
         let apps = Changes {
-            added: count(wanted.len()).into_iter().collect(),
+            added: app_count_message(wanted.len()).into_iter().collect(),
             kept: kept.collect(),
         };
         let mut restored = self.restore(user, file, key, confirmed, apps).await?;
         restored.skipped_apps = manifest.skipped;
-        restored.skipped_apps.retain(|app| self.apps.wants(app));
+        restored.skipped_apps.retain(|app| self.apps.should_restore(app));
         let (mut problems, mut done) = (Vec::new(), 0);
         for name in &wanted {
             let outcome = match read_app(&mut reader, name).await {
@@ -82,11 +84,11 @@ impl Backups {
                 apps = Message::join(", ", problems)
             )));
         }
-        reader.end().await?;
+        reader.finish().await?;
         if done < wanted.len() {
-            // The last item is the number of apps that the manifest promised.
+            // The last item is the number of apps listed in the manifest.
             restored.added.pop();
-            restored.added.extend(count(done));
+            restored.added.extend(app_count_message(done));
         }
         Ok(restored)
     }
@@ -123,27 +125,27 @@ impl Backups {
     ) -> Result<(), Failure> {
         let stream = volumes_path(source);
         reader.start(&stream).await?;
-        let mut warnings = self.apps.forget_lost_images(&mut app).await;
+        let mut warnings = self.apps.drop_unavailable_images(&mut app).await;
         warnings.extend(self.check_exclusions(&mut app).map_err(Failure::App)?);
         let displaces_volumes = self.bramble.state().apps().kept_for(&app.name).is_some();
         let (name, exclusions) = (app.name.clone(), app.exclusions.clone());
-        let (give, take) = mpsc::channel(WAITING);
+        let (sender, receiver) = mpsc::channel(BUFFERED_CHUNKS);
         let feed = async move {
             while let Some(bytes) = reader.next(&stream).await? {
-                if give.send(bytes).await.is_err() {
+                if sender.send(bytes).await.is_err() {
                     return Ok(());
                 }
             }
             // Without this end marker, the body fails and the app does not start.
-            _ = give.send(Bytes::new()).await;
+            _ = sender.send(Bytes::new()).await;
             Ok::<_, BadBackup>(())
         };
         let restore = self
             .apps
-            .restore(user, app, place, Body::from_stream(pieces(take)));
-        let (fed, outcome) = tokio::join!(feed, restore);
+            .restore(user, app, place, Body::from_stream(chunk_stream(receiver)));
+        let (feed_result, outcome) = tokio::join!(feed, restore);
         // Restoring this backup again would not complete the app.
-        if matches!(fed, Err(BadBackup::Abandoned)) && self.apps.restoring().contains(&name) {
+        if matches!(feed_result, Err(BadBackup::Abandoned)) && self.apps.restoring().contains(&name) {
             // Without the waiting app, the next deployment would silently start on new volumes.
             if displaces_volumes {
                 let warning = message!(
@@ -157,7 +159,7 @@ impl Backups {
             let remove = AppAction::change(&name, AppChange::Remove { volumes: false });
             self.bramble.change(user, remove).await.map_err(Failure::App)?;
         }
-        fed?;
+        feed_result?;
         outcome.map_err(Failure::App)?;
         if let Some(warning) = exclusions.warning(&name) {
             // The app has been restored even if this event is lost.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use api::{
     Message, Reason,
-    backup::{AGE_TYPE, ENDING, Footer, StickReport, UNAVAILABLE_HEADER, Unavailable},
+    backup::{AGE_TYPE, EXTENSION, Footer, StickReport, UNAVAILABLE_HEADER, Unavailable},
     message,
     text::unhex,
 };
@@ -32,7 +32,7 @@ pub(super) const KEY_BYTES: usize = 32;
 
 /// The time that a node gets to mount its stick or to decline a backup. A 0.6 node asks every hour, and reads only the
 /// header.
-const GRACE: Duration = Duration::from_secs(5);
+const GRACE_PERIOD: Duration = Duration::from_secs(5);
 
 /// Returns the current backup for GET. For any other method, records the node's report about its USB stick.
 pub(super) async fn serve(backups: Backups, request: NodeRequest) -> Response {
@@ -44,7 +44,7 @@ pub(super) async fn serve(backups: Backups, request: NodeRequest) -> Response {
             .sticks_seen
             .insert(from, backups.bramble.clock.now());
         let headers = request.http.headers().clone();
-        return offer(&backups, headers).await.unwrap_or_else(|error| {
+        return current_backup(&backups, headers).await.unwrap_or_else(|error| {
             let (status, reason) = error.into_parts();
             (status, Json(Reason::from(reason))).into_response()
         });
@@ -53,7 +53,7 @@ pub(super) async fn serve(backups: Backups, request: NodeRequest) -> Response {
         return StatusCode::BAD_REQUEST.into_response();
     };
     let state = backups.bramble.state();
-    let text = sentence(&state.node_name(from), &report);
+    let text = describe_report(&state.node_name(from), &report);
     let failure = report.problem.is_some().then(|| text.clone());
     let note = Action::Backup(BackupAction::note_with_missing_apps(
         text,
@@ -61,9 +61,9 @@ pub(super) async fn serve(backups: Backups, request: NodeRequest) -> Response {
         report.saved,
         report.missing_apps,
     ));
-    let is_known = controllers_without(&state, &note).is_empty();
+    let is_supported = controllers_without(&state, &note).is_empty();
     drop(state);
-    if is_known {
+    if is_supported {
         backups.bramble.propose_and_log(note).await;
     }
     record_backup_result(&backups.bramble, from, failure).await;
@@ -72,7 +72,7 @@ pub(super) async fn serve(backups: Backups, request: NodeRequest) -> Response {
 
 /// Returns the current backup. Unavailable apps are skipped only if the node retains their last good backups, which 0.7
 /// nodes do not.
-async fn offer(backups: &Backups, headers: HeaderMap) -> Result<Response, ApiError> {
+async fn current_backup(backups: &Backups, headers: HeaderMap) -> Result<Response, ApiError> {
     let Some((own, age)) = keys(&backups.vault, &backups.bramble.state())? else {
         return Ok(StatusCode::NOT_FOUND.into_response());
     };
@@ -93,15 +93,15 @@ async fn offer(backups: &Backups, headers: HeaderMap) -> Result<Response, ApiErr
     }
     let mut apps = select()?;
     apps.footer = unavailable.map(|_| Footer { missing_apps });
-    apps.grace = GRACE;
+    apps.grace = GRACE_PERIOD;
     let has_apps = !apps.is_empty();
     let key = match age {
         Some(age) if has_apps && sent(header::ACCEPT, AGE_TYPE) => Key::Age(age),
-        _ => Key::Own(own),
+        _ => Key::Native(own),
     };
     let (name, file) = backups.back_up(&key, apps).await?;
-    let understood = unavailable.map(|unavailable| [(UNAVAILABLE_HEADER, unavailable.as_str())]);
-    Ok((has_apps.then_some([(header::ETAG, name)]), understood, file).into_response())
+    let echoed_header = unavailable.map(|unavailable| [(UNAVAILABLE_HEADER, unavailable.as_str())]);
+    Ok((has_apps.then_some([(header::ETAG, name)]), echoed_header, file).into_response())
 }
 
 /// Returns the USB backup keys for Bramble's own format and for age, or `None` if USB backups are disabled.
@@ -119,8 +119,8 @@ fn keys(vault: &Vault, state: &State) -> Result<Option<(PassphraseKey, Option<Pa
     Ok(Some((keys.next().ok_or(VaultError::Sealed)?, keys.next())))
 }
 
-fn sentence(node: &str, report: &StickReport) -> Message {
-    let file = format!("{}{ENDING}", report.name);
+fn describe_report(node: &str, report: &StickReport) -> Message {
+    let file = format!("{}{EXTENSION}", report.name);
     match (&report.problem, report.saved) {
         (Some(problem), _) => message!(
             "backup.stick-not-saved",
@@ -163,17 +163,17 @@ mod tests {
             saved: true,
             ..StickReport::default()
         };
-        let saved = sentence("pi-4b-7f2a", &report);
+        let saved = describe_report("pi-4b-7f2a", &report);
         assert_eq!(
             saved,
             "The USB stick in pi-4b-7f2a can be removed: class-4b-2026-11-21.bramble was saved to it."
         );
         report.missing_apps = vec!["shop".to_owned()];
-        assert!(sentence("pi-4b-7f2a", &report).contains("without these apps: shop."));
+        assert!(describe_report("pi-4b-7f2a", &report).contains("without these apps: shop."));
         report.saved = false;
-        assert!(sentence("pi-4b-7f2a", &report).contains("can be removed"));
+        assert!(describe_report("pi-4b-7f2a", &report).contains("can be removed"));
         report.problem = Some("it is full".into());
-        let full = sentence("pi-4b-7f2a", &report);
+        let full = describe_report("pi-4b-7f2a", &report);
         assert!(full.ends_with("pi-4b-7f2a: it is full."), "{full}");
     }
 }

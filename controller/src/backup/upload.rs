@@ -26,10 +26,10 @@ impl Upload {
     /// Returns the next `length` bytes without consuming them, or fewer at the end of the file.
     pub(super) async fn peek(&mut self, length: usize) -> Result<&[u8], BadBackup> {
         while self.buffer.len() < length
-            && let Some(piece) = self.body.next().await
+            && let Some(chunk) = self.body.next().await
         {
             self.buffer
-                .extend_from_slice(&piece.map_err(|_| BadBackup::Interrupted)?);
+                .extend_from_slice(&chunk.map_err(|_| BadBackup::Interrupted)?);
         }
         Ok(&self.buffer[..length.min(self.buffer.len())])
     }

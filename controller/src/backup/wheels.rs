@@ -9,14 +9,14 @@ use tracing::warn;
 use super::{Backups, Record, file::PassphraseKey, restore::records};
 use crate::{http::ApiError, packages::Packages};
 
-const PIECE: u64 = 256 << 10;
+const CHUNK_BYTES: u64 = 256 << 10;
 
 /// Reads one file as a sequence of chunk records.
-pub(super) struct Pieces(Option<tokio::fs::File>);
+pub(super) struct FileChunks(Option<tokio::fs::File>);
 
-impl Pieces {
+impl FileChunks {
     /// Opens a file. A missing file yields no records, so that the rest of the backup still succeeds.
-    pub(super) async fn of(packages: &Packages, sha256: &str) -> Self {
+    pub(super) async fn open(packages: &Packages, sha256: &str) -> Self {
         let file = packages.open_file(sha256).await;
         if file.is_none() {
             warn!(sha256, "no controller has this file, so the backup lacks it");
@@ -26,39 +26,39 @@ impl Pieces {
 
     /// Returns the next record. The last one is empty.
     pub(super) async fn next(&mut self) -> Option<Record> {
-        let mut piece = Vec::new();
-        let read = self.0.as_mut()?.take(PIECE).read_to_end(&mut piece).await;
+        let mut chunk = Vec::new();
+        let read = self.0.as_mut()?.take(CHUNK_BYTES).read_to_end(&mut chunk).await;
         if !matches!(read, Ok(1..)) {
-            piece.clear();
+            chunk.clear();
             self.0 = None;
         }
-        Some(Record::WheelPiece(Value::from(&piece[..])))
+        Some(Record::WheelPiece(Value::from(&chunk[..])))
     }
 }
 
 impl Backups {
     /// Stores the wheels and data files from `file`, which has already been validated. Each is named after its hash.
     pub(super) async fn store_wheels(&self, file: Arc<File>, key: PassphraseKey) -> Result<(), ApiError> {
-        let (give, mut take) = mpsc::channel(2);
+        let (sender, mut receiver) = mpsc::channel(2);
         spawn_blocking(move || {
             for (_, record) in records(&file, &key).into_iter().flatten().map_while(Result::ok) {
-                if let Record::WheelPiece(piece) = record
-                    && give.blocking_send(piece).is_err()
+                if let Record::WheelPiece(chunk) = record
+                    && sender.blocking_send(chunk).is_err()
                 {
                     return;
                 }
             }
         });
-        while let Some(mut piece) = take.recv().await {
+        while let Some(mut chunk) = receiver.recv().await {
             let mut incoming = self.packages.begin_file().await?;
-            while !piece.bytes().is_empty() {
-                incoming.add(piece.bytes()).await?;
-                let Some(next) = take.recv().await else {
+            while !chunk.bytes().is_empty() {
+                incoming.add(chunk.bytes()).await?;
+                let Some(next) = receiver.recv().await else {
                     return Ok(());
                 };
-                piece = next;
+                chunk = next;
             }
-            self.packages.keep_file(incoming).await?;
+            self.packages.store_file(incoming).await?;
         }
         Ok(())
     }

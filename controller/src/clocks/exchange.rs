@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use api::{
     NodeId, Timestamp,
-    clocks::{CLOCK_PATH, ClockAnswer, ClockOrder, ClockOutcome, ClockReading, ClockSource, SET_LIMIT},
+    clocks::{CLOCK_PATH, ClockOrder, ClockOutcome, ClockReading, ClockResponse, ClockSource, SET_TIMEOUT},
     encoding::versioned::{Versioned, decode, encode},
 };
 use bytes::Bytes;
@@ -17,10 +17,10 @@ use http::{Method, Request, StatusCode};
 use tokio::time::{Instant, timeout};
 use transport::{Body, Client};
 
-use crate::leader::{Bramble, ask_node};
+use crate::leader::{Bramble, send_to_node};
 
 /// The time limit for reading a clock. It also limits the error that a slow network can cause.
-const READ_LIMIT: Duration = Duration::from_secs(5);
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A time of day, and the moment on the monotonic clock at which it was correct.
 #[derive(Clone, Copy, Debug)]
@@ -44,7 +44,7 @@ impl Reference {
 
 /// The result of reading one node's clock.
 #[derive(Clone, Debug)]
-pub(super) struct Observed {
+pub(super) struct Observation {
     id: NodeId,
     pub(super) name: String,
     /// The reading, or the reason why there is none.
@@ -53,7 +53,7 @@ pub(super) struct Observed {
     at: Instant,
 }
 
-impl Observed {
+impl Observation {
     /// Returns the node's time if it came from `source`.
     pub(super) fn time_from(&self, source: ClockSource) -> Option<Reference> {
         let reading = self.reading.ok().filter(|reading| reading.source == source)?;
@@ -74,14 +74,14 @@ impl Observed {
 
 /// Sends clock requests to nodes.
 #[derive(Clone, Debug)]
-pub(super) struct Exchange {
+pub(super) struct ClockClient {
     pub(super) bramble: Bramble,
     pub(super) client: Client,
 }
 
-impl Exchange {
+impl ClockClient {
     /// Reads the clocks of all nodes, sorted by name.
-    pub(super) async fn read_all(&self) -> Vec<Observed> {
+    pub(super) async fn read_all(&self) -> Vec<Observation> {
         let mut reads = Vec::new();
         for (id, node) in self.bramble.state().nodes() {
             reads.push(self.read(*id, node.facts.name.clone(), node.phase));
@@ -91,12 +91,12 @@ impl Exchange {
         all
     }
 
-    async fn read(&self, id: NodeId, name: String, phase: NodePhase) -> Observed {
+    async fn read(&self, id: NodeId, name: String, phase: NodePhase) -> Observation {
         let reading = match phase {
-            NodePhase::Up => self.ask(id, Method::GET, Vec::new(), READ_LIMIT).await,
+            NodePhase::Up => self.send(id, Method::GET, Vec::new(), READ_TIMEOUT).await,
             NodePhase::Down => Err(ClockOutcome::Unreachable),
         };
-        Observed {
+        Observation {
             id,
             name,
             reading,
@@ -107,7 +107,7 @@ impl Exchange {
     /// Sets the clocks of `nodes` to `reference`. Returns each node's name and outcome.
     pub(super) async fn set_all(
         &self,
-        nodes: &[Observed],
+        nodes: &[Observation],
         reference: Reference,
         only_if_unset: bool,
     ) -> Vec<(String, ClockOutcome)> {
@@ -123,7 +123,7 @@ impl Exchange {
 
     async fn set(
         &self,
-        node: &Observed,
+        node: &Observation,
         reference: Reference,
         only_if_unset: bool,
     ) -> Result<ClockOutcome, ClockOutcome> {
@@ -132,24 +132,29 @@ impl Exchange {
             booted,
             only_if_unset,
         });
-        let answer: ClockAnswer = self
-            .ask(node.id, Method::POST, order, SET_LIMIT + READ_LIMIT)
+        let response: ClockResponse = self
+            .send(node.id, Method::POST, order, SET_TIMEOUT + READ_TIMEOUT)
             .await?;
-        Ok(answer.outcome)
+        Ok(response.outcome)
     }
 
-    async fn ask<T: Versioned>(
+    async fn send<T: Versioned>(
         &self,
         node: NodeId,
         method: Method,
         body: Vec<u8>,
-        limit: Duration,
+        time_limit: Duration,
     ) -> Result<T, ClockOutcome> {
         let request = Request::builder().method(method).uri(CLOCK_PATH);
         let request = request
             .body(Body::from(Bytes::from(body)))
             .expect("a constant path");
-        match timeout(limit, ask_node(&self.bramble, &self.client, node, request)).await {
+        match timeout(
+            time_limit,
+            send_to_node(&self.bramble, &self.client, node, request),
+        )
+        .await
+        {
             Ok(Ok(bytes)) => decode(&bytes).map_err(|_| ClockOutcome::Failed),
             Ok(Err(error)) => Err(match error.into_parts().0 {
                 StatusCode::NOT_FOUND => ClockOutcome::Outdated,
@@ -172,7 +177,7 @@ mod tests {
             at: start + Duration::from_secs(2),
         };
         for delay_ms in [0, 2_000, 4_500] {
-            let node = Observed {
+            let node = Observation {
                 id: NodeId::from_number(1),
                 name: "window".to_owned(),
                 reading: Ok(ClockReading {

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use tracing::warn;
 
 use super::{
-    exchange::{Exchange, Observed, Reference},
+    exchange::{ClockClient, Observation, Reference},
     messages,
 };
 use crate::http::{ApiError, Route, SignedIn, Tag, V1Error, get, put, read_json};
@@ -25,7 +25,7 @@ use crate::http::{ApiError, Route, SignedIn, Tag, V1Error, get, put, read_json};
 /// The maximum difference between the requested time and that of a node with a time server.
 const MAX_DIFFERENCE: Duration = Duration::from_secs(5 * 60);
 
-pub(super) fn routes() -> Vec<Route<Exchange>> {
+pub(super) fn routes() -> Vec<Route<ClockClient>> {
     vec![
         get("/api/v1/clock", ViewNodes, show).doc(Tag::Nodes, "Get each node's time and its source"),
         put("/api/v1/clock", ChangeNodes, set)
@@ -34,9 +34,9 @@ pub(super) fn routes() -> Vec<Route<Exchange>> {
     ]
 }
 
-async fn show(State(exchange): State<Exchange>) -> Json<Vec<v1::NodeClock>> {
-    let clock = |node: Observed| {
-        let text = sentences::status(&node);
+async fn show(State(client): State<ClockClient>) -> Json<Vec<v1::NodeClock>> {
+    let clock = |node: Observation| {
+        let text = messages::status(&node);
         let reading = node.reading.ok();
         v1::NodeClock {
             node: node.name,
@@ -45,11 +45,11 @@ async fn show(State(exchange): State<Exchange>) -> Json<Vec<v1::NodeClock>> {
             text,
         }
     };
-    Json(exchange.read_all().await.into_iter().map(clock).collect())
+    Json(client.read_all().await.into_iter().map(clock).collect())
 }
 
 async fn set(
-    State(exchange): State<Exchange>,
+    State(client): State<ClockClient>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     body: Bytes,
 ) -> Result<Json<Vec<v1::ClockResult>>, V1Error> {
@@ -59,10 +59,10 @@ async fn set(
         time: parse_time(&time)?,
         at,
     };
-    if !exchange.bramble.is_followed() {
+    if !client.bramble.is_leader_with_quorum() {
         return Err(ProposeError::NoLeader.into());
     }
-    let nodes = exchange.read_all().await;
+    let nodes = client.read_all().await;
     for node in &nodes {
         if let Some(known) = node.time_from(ClockSource::TimeServer) {
             check_agreement(&node.name, known.time, reference.time_at(known.at))?;
@@ -70,9 +70,9 @@ async fn set(
     }
     // Run in a task, so that the event is recorded even if the client disconnects.
     let task = tokio::spawn(async move {
-        let outcomes = exchange.set_all(&nodes, reference, false).await;
+        let outcomes = client.set_all(&nodes, reference, false).await;
         if let Some(event) = messages::set_by_admin(&outcomes, reference.time)
-            && let Err(error) = exchange
+            && let Err(error) = client
                 .bramble
                 .change(&user, NodeAction::note_attempt(event))
                 .await
@@ -83,7 +83,7 @@ async fn set(
     });
     let outcomes = task.await.map_err(|_| ProposeError::Unconfirmed)?;
     let results = outcomes.into_iter().map(|(node, outcome)| v1::ClockResult {
-        text: sentences::outcome(&node, outcome),
+        text: messages::outcome(&node, outcome),
         node,
         outcome,
     });
@@ -91,19 +91,19 @@ async fn set(
 }
 
 fn parse_time(text: &str) -> Result<Timestamp, ApiError> {
-    let shown = format!("{text:.64}");
+    let truncated = format!("{text:.64}");
     match Timestamp::from_rfc3339(text) {
         Some(time) if is_plausible(time) => Ok(time),
         Some(_) => Err(ApiError::bad_request(message!(
             "clocks.implausible-time",
             "the time {time} is implausible because its year is not between 2026 and 2049; correct the clock \
              on your device and try again",
-            time = shown
+            time = truncated
         ))),
         None => Err(ApiError::bad_request(message!(
             "clocks.invalid-time",
             "invalid time `{time}`: use a value such as 2026-11-21T08:30:00Z",
-            time = shown
+            time = truncated
         ))),
     }
 }

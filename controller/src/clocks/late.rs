@@ -5,17 +5,17 @@ use std::time::Duration;
 use api::clocks::ClockSource;
 use cluster::{NodeAction, nodes::NodePhase};
 
-use super::{exchange::Exchange, messages};
+use super::{exchange::ClockClient, messages};
 use crate::leader::LeaderTask;
 
 /// The number of seconds that a node is given after booting to reach a time server.
 const HEAD_START_S: u64 = 30;
 
 /// The delay between attempts. Some clocks can never be set, for example on nodes with an older card image.
-const RETRY: Duration = Duration::from_secs(30);
+const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The leader task that sets the clocks of nodes that started without the time.
-pub(super) struct LateNodes<'a>(pub(super) &'a Exchange);
+pub(super) struct LateNodes<'a>(pub(super) &'a ClockClient);
 
 impl LateNodes<'_> {
     /// Whether the latest reports show one node with the time and another without it.
@@ -60,6 +60,6 @@ impl LeaderTask for LateNodes<'_> {
                     .await;
             }
         }
-        Some(RETRY)
+        Some(RETRY_INTERVAL)
     }
 }

@@ -6,7 +6,7 @@ use api::{
     message,
 };
 
-use super::exchange::Observed;
+use super::exchange::Observation;
 
 /// Formats a time such as `2026-11-21 08:30:00 UTC`.
 pub(super) fn in_utc(time: Timestamp) -> String {
@@ -14,7 +14,7 @@ pub(super) fn in_utc(time: Timestamp) -> String {
 }
 
 /// Describes a node's clock.
-pub(super) fn status(observed: &Observed) -> Message {
+pub(super) fn status(observed: &Observation) -> Message {
     let node = &observed.name;
     let reading = match observed.reading {
         Ok(reading) => reading,

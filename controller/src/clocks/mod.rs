@@ -15,16 +15,16 @@ use crate::{
     http::{Route, bind},
     leader::{Bramble, run_while_leading},
 };
-use exchange::Exchange;
+use exchange::ClockClient;
 use late::LateNodes;
 
 /// The handles for reading and setting the nodes' clocks.
 #[derive(Clone, Debug)]
-pub(crate) struct Clocks(Exchange);
+pub(crate) struct Clocks(ClockClient);
 
 impl Clocks {
     pub(crate) fn new(bramble: &Bramble, bulk: &Client) -> Self {
-        Self(Exchange {
+        Self(ClockClient {
             bramble: bramble.clone(),
             client: bulk.clone(),
         })

@@ -29,7 +29,7 @@ use crate::{
 };
 
 /// The time limit for a node's response. It exceeds the sum of the node's own limits.
-const LIMIT: Duration = Duration::from_secs(420);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(420);
 
 /// The size limit for a report.
 const MAX_REPORT_BYTES: usize = 256 << 10;
@@ -65,17 +65,17 @@ pub(crate) fn routes(bramble: &Bramble, bulk: &Client) -> Vec<Route> {
 }
 
 async fn run(State(doctor): State<Doctor>, Path(name): Path<String>) -> Result<Json<Report>, V1Error> {
-    let (node, report) = doctor.ask(&name, Order::Run).await?;
+    let (node, report) = doctor.send(&name, Order::Run).await?;
     doctor.record(node, &report).await;
     Ok(Json(report))
 }
 
 async fn latest(State(doctor): State<Doctor>, Path(name): Path<String>) -> Result<Json<Report>, V1Error> {
-    Ok(Json(doctor.ask(&name, Order::Latest).await?.1))
+    Ok(Json(doctor.send(&name, Order::Latest).await?.1))
 }
 
 async fn latest_text(State(doctor): State<Doctor>, Path(name): Path<String>) -> Result<String, V1Error> {
-    Ok(doctor.ask(&name, Order::Latest).await?.1.to_string())
+    Ok(doctor.send(&name, Order::Latest).await?.1.to_string())
 }
 
 async fn confirm_light(
@@ -83,10 +83,10 @@ async fn confirm_light(
     Path(name): Path<String>,
     body: Bytes,
 ) -> Result<Json<Report>, V1Error> {
-    let answer: LightAnswer = read_json(&body)?;
-    let (node, report) = doctor.ask(&name, Order::Light(answer)).await?;
+    let confirmation: LightAnswer = read_json(&body)?;
+    let (node, report) = doctor.send(&name, Order::Light(confirmation)).await?;
     // The result recorded after the test only changes if the light did not blink.
-    if !answer.blinked {
+    if !confirmation.blinked {
         doctor.record(node, &report).await;
     }
     Ok(Json(report))
@@ -94,9 +94,9 @@ async fn confirm_light(
 
 impl Doctor {
     /// Sends `order` to the node called `name`.
-    async fn ask(&self, name: &str, order: Order) -> Result<(NodeId, Report), ApiError> {
+    async fn send(&self, name: &str, order: Order) -> Result<(NodeId, Report), ApiError> {
         let id = find_node(&self.bramble, name)?;
-        let silent = || {
+        let not_responding = || {
             ApiError::conflict(message!(
                 "doctor.node-down",
                 "{name} is not responding; check its power and network, or run `bramble doctor --local` on it",
@@ -106,7 +106,7 @@ impl Doctor {
         let node = self.bramble.state().nodes().get(&id).cloned();
         let node = node
             .filter(|node| node.phase == NodePhase::Up)
-            .ok_or_else(silent)?;
+            .ok_or_else(not_responding)?;
         let address = node.facts.address;
         let exchange = async {
             let request = Request::post(SELF_TEST_PATH).body(encode(&order).into()).ok()?;
@@ -119,7 +119,11 @@ impl Doctor {
             let body = Limited::new(body, MAX_REPORT_BYTES).collect().await.ok()?;
             Some((head, body.to_bytes()))
         };
-        let (head, body) = timeout(LIMIT, exchange).await.ok().flatten().ok_or_else(silent)?;
+        let (head, body) = timeout(RESPONSE_TIMEOUT, exchange)
+            .await
+            .ok()
+            .flatten()
+            .ok_or_else(not_responding)?;
         let message_id = head.headers.get(message::HEADER);
         let message_id = message_id.and_then(|value| MessageId::from_header(value.as_bytes()));
         let report = read_response(name, &node.facts.version, head.status, message_id, &body)?;
@@ -145,7 +149,7 @@ fn read_response(
 ) -> Result<Report, ApiError> {
     let error = || Message::from_parts(String::from_utf8_lossy(body), message_id);
     match status {
-        StatusCode::OK => decode(body).map_err(|error| unusable(name, error.to_string().into())),
+        StatusCode::OK => decode(body).map_err(|error| invalid_report(name, error.to_string().into())),
         StatusCode::NOT_FOUND => Err(ApiError::conflict(message!(
             "doctor.node-too-old",
             "{name} runs Bramble {version}, which has no self-test; update it to 0.7 or later",
@@ -154,11 +158,11 @@ fn read_response(
         ))),
         StatusCode::CONFLICT => Err(ApiError::conflict(error())),
         StatusCode::GONE => Err(ApiError::not_found(error())),
-        _ => Err(unusable(name, error())),
+        _ => Err(invalid_report(name, error())),
     }
 }
 
-fn unusable(name: &str, error: Message) -> ApiError {
+fn invalid_report(name: &str, error: Message) -> ApiError {
     let message = message!(
         "doctor.node-error",
         "{name} did not return a report: {error}",

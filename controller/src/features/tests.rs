@@ -73,12 +73,12 @@ async fn open(folder: &Path) -> Features {
         dir: config.dir.clone(),
         timings: Timings::default(),
     };
-    let raft = Raft::open_waiting(storage, Arc::new(NoPeers)).await.unwrap();
+    let raft = Raft::open_passive(storage, Arc::new(NoPeers)).await.unwrap();
     Features::new(Bramble::new(raft, Clock::new()), config)
 }
 
 /// Returns the features of a single controller that is the leader and has one user of each role.
-async fn leading(folder: &Path) -> Features {
+async fn open_as_leader(folder: &Path) -> Features {
     let features = open(folder).await;
     let raft = &features.bramble.raft;
     raft.initialize([raft.id()]).await.unwrap();
@@ -138,10 +138,10 @@ async fn token(features: &Features, user: &str, expires: Option<Timestamp>) -> S
 /// Opens a session for `user`, and returns the headers that the portal would send with it.
 async fn session(features: &Features, user: &str) -> HeaderMap {
     let session = features.access.auth.open_session(user, &HeaderMap::new()).await;
-    in_session(&session.unwrap())
+    session_headers(&session.unwrap())
 }
 
-fn in_session(token: &SessionToken) -> HeaderMap {
+fn session_headers(token: &SessionToken) -> HeaderMap {
     let cookie = token.cookie();
     let cookie = cookie.split(';').next().unwrap().parse().unwrap();
     let same_origin = HeaderValue::from_static("same-origin");
@@ -152,7 +152,7 @@ fn in_session(token: &SessionToken) -> HeaderMap {
 #[tokio::test]
 async fn allowed_roles_match_the_golden_file_for_all_credential_types() {
     let folder = tempfile::tempdir().unwrap();
-    let features = leading(folder.path()).await;
+    let features = open_as_leader(folder.path()).await;
     let mut credentials = Vec::new();
     for role in [Admin, Deployer, Invoker, Viewer] {
         let user = role.to_string();
@@ -196,11 +196,13 @@ async fn allowed_roles_match_the_golden_file_for_all_credential_types() {
         }
         assert_eq!(anonymous, StatusCode::UNAUTHORIZED, "{name}");
         for (role, kind, headers) in &credentials {
-            let expected = match roles.split(' ').any(|listed| listed == role.to_string()) {
-                true => REACHED,
+            let expected = if roles.split(' ').any(|listed| listed == role.to_string()) {
+                REACHED
+            } else if name == "GET /system/functions" {
                 // Clients use this route to test a password.
-                false if name == "GET /system/functions" => StatusCode::OK,
-                false => StatusCode::FORBIDDEN,
+                StatusCode::OK
+            } else {
+                StatusCode::FORBIDDEN
             };
             let status = status(&method, path, headers).await;
             assert_eq!(status, expected, "{name} for {role} with {kind}");
@@ -211,21 +213,24 @@ async fn allowed_roles_match_the_golden_file_for_all_credential_types() {
 #[tokio::test]
 async fn credentials_are_checked_for_user_expiry_and_origin() {
     let folder = tempfile::tempdir().unwrap();
-    let features = leading(folder.path()).await;
+    let features = open_as_leader(folder.path()).await;
     let identify = async |method: Method, headers: &HeaderMap| {
         let found = features.access.auth.identify(&method, headers).await;
         found.map(|found| found.user).map_err(|error| error.to_string())
     };
     let viewer = Ok("viewer".to_owned());
-    let long = token(&features, "viewer", None).await;
-    assert_eq!(identify(Method::GET, &basic("viewer", &long)).await, viewer);
-    assert!(identify(Method::GET, &basic("admin", &long)).await.is_err());
+    let permanent = token(&features, "viewer", None).await;
+    assert_eq!(identify(Method::GET, &basic("viewer", &permanent)).await, viewer);
+    assert!(identify(Method::GET, &basic("admin", &permanent)).await.is_err());
 
     let now = features.bramble.clock.wall();
-    let ended = token(&features, "viewer", Some(now)).await;
-    for headers in [basic("viewer", &ended), authorization(&format!("Bearer {ended}"))] {
-        let refused = identify(Method::GET, &headers).await.unwrap_err();
-        assert!(refused.contains("has expired"), "{refused}");
+    let expired = token(&features, "viewer", Some(now)).await;
+    for headers in [
+        basic("viewer", &expired),
+        authorization(&format!("Bearer {expired}")),
+    ] {
+        let error = identify(Method::GET, &headers).await.unwrap_err();
+        assert!(error.contains("has expired"), "{error}");
     }
 
     let mut session = session(&features, "viewer").await;
@@ -326,7 +331,7 @@ async fn the_golden_file_lists_every_route_with_its_permission() {
 #[tokio::test]
 async fn without_a_leader_users_can_only_read_sign_in_and_recover() {
     let folder = tempfile::tempdir().unwrap();
-    let paths = LeaderlessPaths::of(&open(folder.path()).await.routes());
+    let paths = LeaderlessPaths::from_routes(&open(folder.path()).await.routes());
     for (method, path, needs) in [
         (Method::GET, "/api/v1/nodes", false),
         (Method::HEAD, "/ui/", false),

@@ -8,7 +8,7 @@ use axum::{
     extract::{Path, State},
 };
 use cluster::{
-    access::{permissions::Permission::ViewFunctions, visibility::looks_after},
+    access::{permissions::Permission::ViewFunctions, visibility::manages_namespace},
     sealed::Sealed,
 };
 use http::StatusCode;
@@ -52,7 +52,7 @@ async fn issue(
 ) -> Result<Json<ErrorKey>, V1Error> {
     let state = bramble.state();
     let seal = || vault.seal_for(&state, &purpose(&state, &name), &[]);
-    let key = looks_after(&state, &user, &name).then(seal).transpose()?;
+    let key = manages_namespace(&state, &user, &name).then(seal).transpose()?;
     Ok(Json(ErrorKey {
         key: key.map(|key| key.0),
     }))

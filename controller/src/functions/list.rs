@@ -65,7 +65,7 @@ async fn list(
     Extension(SignedIn { user }): Extension<SignedIn>,
     Query(ListQuery { lesson }): Query<ListQuery>,
 ) -> Result<Json<Vec<v1::FunctionSummary>>, V1Error> {
-    let state = bramble.seen_state();
+    let state = bramble.displayed_state();
     if let Some(code) = &lesson {
         // Other users could guess codes here without a rate limit.
         allows(&state, &user, Teach, None)?;
@@ -87,13 +87,13 @@ async fn show(
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path((namespace, name)): Path<(String, String)>,
 ) -> Result<Json<v1::Function>, V1Error> {
-    let state = bramble.seen_state();
-    let found = FunctionName::new(&name, &namespace).ok().and_then(|full| {
-        let function = views::function(&state, &bramble.memory(), &full)?;
+    let state = bramble.displayed_state();
+    let found = FunctionName::new(&name, &namespace).ok().and_then(|full_name| {
+        let function = views::function(&state, &bramble.memory(), &full_name)?;
         let zone = bramble.clock.zone(&state);
         let clock = clock(&bramble, &zone);
-        let trigger = triggers::trigger(&state, &queue.triggers(), &full, clock);
-        let error_response = views::error_response(&state, &bramble.memory(), &full, &user);
+        let trigger = triggers::trigger(&state, &queue.triggers(), &full_name, clock);
+        let error_response = views::error_response(&state, &bramble.memory(), &full_name, &user);
         Some(v1::Function {
             error_response,
             trigger,
@@ -118,11 +118,11 @@ async fn preview(
     Path((namespace, name)): Path<(String, String)>,
     Query(PreviewQuery { schedule }): Query<PreviewQuery>,
 ) -> Result<Json<TriggerPreview>, V1Error> {
-    let full = existing_name(&name, &namespace)?;
+    let full_name = existing_name(&name, &namespace)?;
     let state = bramble.state();
     let zone = bramble.clock.zone(&state);
     let clock = clock(&bramble, &zone);
-    let found = triggers::preview(&state, &queue.triggers(), &full, schedule.as_deref(), clock);
+    let found = triggers::preview(&state, &queue.triggers(), &full_name, schedule.as_deref(), clock);
     Ok(Json(found.ok_or_else(|| no_such_function(&name, &namespace))?))
 }
 
@@ -141,8 +141,8 @@ async fn history(
     State(bramble): State<Bramble>,
     Path((namespace, name)): Path<(String, String)>,
 ) -> Result<Json<v1::History<v1::FunctionSample>>, V1Error> {
-    let full = FunctionName::new(&name, &namespace).ok();
-    let full = full.filter(|full| bramble.state().function(full).is_some());
-    let full = full.ok_or_else(|| no_such_function(&name, &namespace))?;
-    Ok(Json(bramble.memory().history.function(&full)))
+    let full_name = FunctionName::new(&name, &namespace).ok();
+    let full_name = full_name.filter(|full_name| bramble.state().function(full_name).is_some());
+    let full_name = full_name.ok_or_else(|| no_such_function(&name, &namespace))?;
+    Ok(Json(bramble.memory().history.function(&full_name)))
 }

@@ -42,9 +42,9 @@ async fn change(
     body: Bytes,
 ) -> Result<StatusCode, V1Error> {
     let patch: FunctionPatch = read_json(&body)?;
-    let (bramble, full) = (&functions.bramble, existing_name(&name, &namespace)?);
+    let (bramble, full_name) = (&functions.bramble, existing_name(&name, &namespace)?);
     let current = || {
-        let function = bramble.state().function(&full).cloned();
+        let function = bramble.state().function(&full_name).cloned();
         function.ok_or_else(|| no_such_function(&name, &namespace))
     };
     // Validation can be slow, so it runs without the lock, and is repeated if another change is saved first.

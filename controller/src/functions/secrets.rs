@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use api::{
     encoding::versioned::encode,
-    functions::secrets::{OpenSecret, SecretBytes, SecretsAnswer, SecretsRequest},
+    functions::secrets::{DecryptedSecret, SecretBytes, SecretsRequest, SecretsResponse},
 };
 use axum::response::{IntoResponse, Response};
 use cluster::functions::secrets::granted;
@@ -18,12 +18,12 @@ use crate::{
 /// Returns a function's secrets, but only if the calling node is assigned to run that function.
 pub(super) async fn serve((bramble, vault): (Bramble, Vault), request: NodeRequest) -> Response {
     let from = request.from;
-    let Ok(question) = request.decode::<SecretsRequest>().await else {
+    let Ok(query) = request.decode::<SecretsRequest>().await else {
         return StatusCode::BAD_REQUEST.into_response();
     };
     let state = bramble.state();
     let mut secrets = BTreeMap::new();
-    for name in granted(&state, from, &question.function) {
+    for name in granted(&state, from, &query.function) {
         let version = state.secret(&name).map(|secret| secret.version);
         let value = match vault.open(&state, &name) {
             Ok(value) => value,
@@ -31,8 +31,8 @@ pub(super) async fn serve((bramble, vault): (Bramble, Vault), request: NodeReque
         };
         if let (Some(version), Some(value)) = (version, value) {
             let value = SecretBytes(value.to_vec());
-            secrets.insert(name.name().to_owned(), OpenSecret { version, value });
+            secrets.insert(name.name().to_owned(), DecryptedSecret { version, value });
         }
     }
-    encode(&SecretsAnswer { secrets }).into_response()
+    encode(&SecretsResponse { secrets }).into_response()
 }

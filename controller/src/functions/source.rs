@@ -5,7 +5,7 @@ pub(crate) mod http;
 use ::http::StatusCode;
 use api::{
     encoding::versioned::encode,
-    functions::source::{SourceAnswer, SourceRequest},
+    functions::source::{SourceRequest, SourceResponse},
 };
 use axum::response::{IntoResponse, Response};
 use cluster::{functions::source::granted, state::versions::Release};
@@ -15,28 +15,28 @@ use crate::{http::NodeRequest, leader::Bramble};
 /// Returns a function's source code, but only if the calling node is assigned to run that function.
 pub(super) async fn serve(bramble: Bramble, request: NodeRequest) -> Response {
     let from = request.from;
-    let Ok(question) = request.decode::<SourceRequest>().await else {
+    let Ok(query) = request.decode::<SourceRequest>().await else {
         return StatusCode::BAD_REQUEST.into_response();
     };
     let state = bramble.state();
     // A node that has rolled back would run the code without its data files.
     let node = state.nodes().get(&from);
     let is_old = node.is_some_and(|node| Release::of(&node.facts.version) < Release::V0_8);
-    let Some(found) = granted(&state, from, &question.function) else {
+    let Some(found) = granted(&state, from, &query.function) else {
         return StatusCode::NOT_FOUND.into_response();
     };
     let lock = state.packages().lock_of(&found.source);
-    let mut answer = SourceAnswer {
+    let mut response = SourceResponse {
         version: found.version,
         source: found.source.as_ref().clone(),
         packages: lock.map(|(_, lock)| lock.targets.clone()),
         data: found.data_files(),
     };
-    let is_sent = |path: &str| !state.is_withheld(&question.function, path);
-    answer.source.files.retain(|path, _| is_sent(path));
-    answer.data.retain(|path, _| is_sent(path));
-    if is_old && !answer.data.is_empty() {
+    let is_sent = |path: &str| !state.is_withheld(&query.function, path);
+    response.source.files.retain(|path, _| is_sent(path));
+    response.data.retain(|path, _| is_sent(path));
+    if is_old && !response.data.is_empty() {
         return StatusCode::NOT_FOUND.into_response();
     }
-    encode(&answer).into_response()
+    encode(&response).into_response()
 }

@@ -25,16 +25,16 @@ use crate::http::{Allow, Route, Tag, base_url, get, post};
 use repository::Repository;
 
 /// Built on the first request, and unchanged until the program exits.
-static REPOSITORY: LazyLock<Repository> = LazyLock::new(Repository::of_templates);
+static REPOSITORY: LazyLock<Repository> = LazyLock::new(Repository::from_templates);
 
 /// The maximum size of a client's request for objects, after decompression.
 const MAX_REQUEST_BYTES: u64 = 64 << 10;
 
 /// The maximum number of object bytes in one protocol line.
-const MAX_PIECE: usize = 65_515;
+const MAX_CHUNK_BYTES: usize = 65_515;
 
 /// Git's flush packet, which ends a group of lines.
-const END: &str = "0000";
+const FLUSH: &str = "0000";
 
 pub(super) fn routes() -> Vec<Route<Functions>> {
     vec![
@@ -86,33 +86,36 @@ async fn refs(headers: HeaderMap, RawQuery(query): RawQuery) -> Response {
         let message = "this repository is read-only: use `git clone`\n";
         return (StatusCode::FORBIDDEN, message).into_response();
     }
-    let refs = advertisement(&REPOSITORY.commit, speaks_version_2(&headers));
-    answer("application/x-git-upload-pack-advertisement", refs)
+    let refs = advertisement(&REPOSITORY.commit, uses_version_2(&headers));
+    git_response("application/x-git-upload-pack-advertisement", refs)
 }
 
 async fn fetch(headers: HeaderMap, body: Bytes) -> Response {
-    let is_packed = headers
+    let is_gzipped = headers
         .get(header::CONTENT_ENCODING)
         .is_some_and(|encoding| encoding.as_bytes().ends_with(b"gzip"));
-    let mut unpacked = Vec::new();
-    let mut packed = GzDecoder::new(&*body).take(MAX_REQUEST_BYTES);
-    if is_packed && packed.read_to_end(&mut unpacked).is_err() {
+    let mut decompressed = Vec::new();
+    let mut decoder = GzDecoder::new(&*body).take(MAX_REQUEST_BYTES);
+    if is_gzipped && decoder.read_to_end(&mut decompressed).is_err() {
         return (StatusCode::BAD_REQUEST, "the request body is not valid gzip\n").into_response();
     }
-    let request = if is_packed { &*unpacked } else { &*body };
-    let found = upload(&REPOSITORY, speaks_version_2(&headers), request);
-    answer("application/x-git-upload-pack-result", found)
+    let request = if is_gzipped { &*decompressed } else { &*body };
+    let result = upload(&REPOSITORY, uses_version_2(&headers), request);
+    git_response("application/x-git-upload-pack-result", result)
 }
 
-fn speaks_version_2(headers: &HeaderMap) -> bool {
+fn uses_version_2(headers: &HeaderMap) -> bool {
     let version = headers
         .get("git-protocol")
         .and_then(|version| version.to_str().ok());
     version.is_some_and(|version| version.split(':').any(|part| part == "version=2"))
 }
 
-fn answer(kind: &'static str, body: Vec<u8>) -> Response {
-    let headers = [(header::CONTENT_TYPE, kind), (header::CACHE_CONTROL, "no-cache")];
+fn git_response(content_type: &'static str, body: Vec<u8>) -> Response {
+    let headers = [
+        (header::CONTENT_TYPE, content_type),
+        (header::CACHE_CONTROL, "no-cache"),
+    ];
     (headers, body).into_response()
 }
 
@@ -139,13 +142,13 @@ fn advertisement(commit: &str, version_2: bool) -> Vec<u8> {
     } else {
         [
             line("# service=git-upload-pack"),
-            END.to_owned(),
+            FLUSH.to_owned(),
             line(&format!("{commit} HEAD\0shallow symref=HEAD:refs/heads/master")),
             line(&format!("{commit} refs/heads/master")),
         ]
         .concat()
     };
-    (lines + END).into_bytes()
+    (lines + FLUSH).into_bytes()
 }
 
 /// Returns the response to a request for refs (in version 2) or for objects.
@@ -156,31 +159,31 @@ fn upload(repository: &Repository, version_2: bool, request: &[u8]) -> Vec<u8> {
     let is_done = has("done");
     let nothing_in_common = line("NAK");
     if !version_2 {
-        let mut answer = String::new();
+        let mut response = String::new();
         if has("deepen ") {
-            answer += END;
+            response += FLUSH;
         }
         if is_done || has("have ") {
-            answer += &nothing_in_common;
+            response += &nothing_in_common;
         }
         let objects: &[u8] = if is_done { pack } else { &[] };
-        return [answer.as_bytes(), objects].concat();
+        return [response.as_bytes(), objects].concat();
     }
     if has("command=ls-refs") {
         let head = line(&format!("{commit} HEAD symref-target:refs/heads/master"));
-        return (head + &line(&format!("{commit} refs/heads/master")) + END).into_bytes();
+        return (head + &line(&format!("{commit} refs/heads/master")) + FLUSH).into_bytes();
     }
     if !is_done {
-        return (line("acknowledgments") + &nothing_in_common + END).into_bytes();
+        return (line("acknowledgments") + &nothing_in_common + FLUSH).into_bytes();
     }
-    let mut answer = line("packfile").into_bytes();
-    for piece in pack.chunks(MAX_PIECE) {
+    let mut response = line("packfile").into_bytes();
+    for chunk in pack.chunks(MAX_CHUNK_BYTES) {
         // Channel 1 carries data. The other two carry progress and errors.
-        answer.extend(format!("{:04x}\x01", piece.len() + 5).into_bytes());
-        answer.extend(piece);
+        response.extend(format!("{:04x}\x01", chunk.len() + 5).into_bytes());
+        response.extend(chunk);
     }
-    answer.extend(END.as_bytes());
-    answer
+    response.extend(FLUSH.as_bytes());
+    response
 }
 
 /// Describes the query of git's first request for OpenAPI.

@@ -23,10 +23,10 @@ impl StreamClient {
     pub(crate) fn new(
         upgrade: Option<OnUpgrade>,
         headers: &HeaderMap,
-        sends: bool,
+        sends_input: bool,
     ) -> Result<Self, ApiError> {
         let upgrade = upgrade.filter(|_| frames::is_requested(headers));
-        if sends && upgrade.is_none() {
+        if sends_input && upgrade.is_none() {
             let message = message!(
                 "http.upgrade-required",
                 "input needs the header \"Upgrade: bramble-stream\", which did not arrive; connect to a Pi with version 0.8 or later, or let your proxy pass upgrades"
@@ -40,19 +40,19 @@ impl StreamClient {
     pub(crate) async fn connect(
         self,
         process: OnUpgrade,
-        cut: impl Future<Output = ()> + Send + 'static,
+        cancelled: impl Future<Output = ()> + Send + 'static,
     ) -> Response {
         let Some(client) = self.0 else {
             let Ok(process) = process.await else {
                 return StatusCode::BAD_GATEWAY.into_response();
             };
-            let output = ReaderStream::new(TokioIo::new(process)).take_until(cut);
+            let output = ReaderStream::new(TokioIo::new(process)).take_until(cancelled);
             return ([(header::CONTENT_TYPE, CONTENT_TYPE)], Body::from_stream(output)).into_response();
         };
         tokio::spawn(async move {
             tokio::select! {
                 () = frames::splice(client, process) => {}
-                () = cut => {}
+                () = cancelled => {}
             }
         });
         frames::accept(Body::empty())

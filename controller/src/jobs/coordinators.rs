@@ -20,7 +20,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use crate::{
     Auth,
     http::{ApiError, Authenticator, NodeRequest, NodeRoute},
-    kv::{KV_ANSWER, may_ask},
+    kv::{KV_RESPONSE_HEADER, check_caller},
     leader::Bramble,
     protection::{Protection, Sender, refusal},
 };
@@ -41,7 +41,7 @@ pub(crate) fn node_routes(bramble: &Bramble, auth: &Auth, protection: &Protectio
 }
 
 async fn read<T: Versioned>(bramble: &Bramble, request: NodeRequest) -> Result<(NodeId, T), StatusCode> {
-    if !bramble.is_followed() {
+    if !bramble.is_leader_with_quorum() {
         return Err(StatusCode::MISDIRECTED_REQUEST);
     }
     let from = request.from;
@@ -50,8 +50,8 @@ async fn read<T: Versioned>(bramble: &Bramble, request: NodeRequest) -> Result<(
 }
 
 /// Adds the header that shows that the leader supports this route.
-fn understood(response: impl IntoResponse) -> Response {
-    ([(KV_ANSWER, "1")], response).into_response()
+fn mark_supported(response: impl IntoResponse) -> Response {
+    ([(KV_RESPONSE_HEADER, "1")], response).into_response()
 }
 
 async fn start(
@@ -60,11 +60,13 @@ async fn start(
 ) -> Result<Response, StatusCode> {
     let (from, start): (_, Start) = read(&bramble, request).await?;
     if let Some(caller) = &start.caller
-        && let Err(error) = may_ask(&bramble.state(), from, caller)
+        && let Err(error) = check_caller(&bramble.state(), from, caller)
     {
-        return Ok(understood(error));
+        return Ok(mark_supported(error));
     }
-    Ok(understood(admit(&bramble, &auth, &protection, from, start).await))
+    Ok(mark_supported(
+        admit(&bramble, &auth, &protection, from, start).await,
+    ))
 }
 
 async fn admit(
@@ -166,5 +168,5 @@ async fn report(bramble: Bramble, request: NodeRequest) -> Result<Response, Stat
         let problem = problem(&state, &memory, &function, bramble.clock.wall());
         grant.stop = problem.map(|problem| JobFailure::new(503, problem));
     }
-    Ok(understood(encode(&grant)))
+    Ok(mark_supported(encode(&grant)))
 }

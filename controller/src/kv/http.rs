@@ -26,7 +26,7 @@ use crate::{
     leader::Bramble,
 };
 
-const ALL: &str = "/api/v1/functions/{namespace}/{name}/kv";
+const ALL_KEYS: &str = "/api/v1/functions/{namespace}/{name}/kv";
 const KEY_IN_PATH: &str = "/api/v1/functions/{namespace}/{name}/kv/{*key}";
 /// Browsers remove `.` and `..` from a path even if they are percent-encoded, so these keys must go in the query.
 const KEY_IN_QUERY: &str = "/api/v1/functions/{namespace}/{name}/kv-value";
@@ -35,8 +35,9 @@ const BINARY: &str = "application/octet-stream";
 
 pub(super) fn routes() -> Vec<Route<KeyValueStore>> {
     vec![
-        get(ALL, ViewFunctions, list).doc(Tag::Functions, "List a function's stored keys"),
-        delete(ALL, ChangeFunctions, clear).doc(Tag::Functions, "Delete all of a function's stored values"),
+        get(ALL_KEYS, ViewFunctions, list).doc(Tag::Functions, "List a function's stored keys"),
+        delete(ALL_KEYS, ChangeFunctions, clear)
+            .doc(Tag::Functions, "Delete all of a function's stored values"),
         get(
             "/api/v1/functions/{namespace}/{name}/kv-summary",
             ViewFunctions,
@@ -270,11 +271,11 @@ async fn remove(
 ) -> Result<StatusCode, V1Error> {
     let (name, key) = function_and_key(&bramble, &mut request).await?;
     let state = bramble.state();
-    let is_there = state
+    let exists = state
         .keys(&name)
         .is_some_and(|keys| keys.values().contains_key(&key));
     drop(state);
-    if !is_there {
+    if !exists {
         return Err(no_such_key(&name, &key).into());
     }
     // Every controller supports this action, or no values could have been stored.

@@ -31,7 +31,7 @@ use crate::{
     http::{NodeRoute, Route, bind, provides},
     leader::Bramble,
 };
-pub(crate) use node::{may_ask, option};
+pub(crate) use node::{check_caller, query_param};
 
 /// The path prefix for functions' requests to the leader on the node-to-node port. The function's full name and the key
 /// follow: `/v1/kv/env.openfaas-fn/visits`.
@@ -39,23 +39,23 @@ pub const KV_PREFIX: &str = "/v1/kv/";
 
 /// The header that marks every response to a function. A controller with an earlier version omits it, and responds to
 /// everything with 404.
-pub const KV_ANSWER: &str = "x-bramble-kv";
+pub const KV_RESPONSE_HEADER: &str = "x-bramble-kv";
 
 /// The capacity of the write queue. Further writes wait for a free slot.
-const WAITING: usize = 256;
+const QUEUE_CAPACITY: usize = 256;
 
 /// The total size of values at which a batch stops accepting more writes.
-const BYTES_AT_ONCE: usize = 1 << 20;
+const MAX_BATCH_BYTES: usize = 1 << 20;
 
 /// The average time between commands. Each command costs at least one sync of every controller's card.
 const INTERVAL: Duration = Duration::from_millis(200);
 
 /// How far commands may run ahead of the average rate, so that a function that writes a few keys in a row does not
 /// wait.
-const AHEAD: Duration = Duration::from_secs(5);
+const MAX_BURST: Duration = Duration::from_secs(5);
 
 /// The maximum number of attempts to commit a batch that conflicts with concurrent changes.
-const ATTEMPTS: usize = 3;
+const MAX_ATTEMPTS: usize = 3;
 
 /// Why a request was refused.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -74,9 +74,9 @@ impl KvError {
         match self {
             Self::Request(status, _) => *status,
             Self::Refused(Refused::Changed) => StatusCode::PRECONDITION_FAILED,
-            Self::Refused(Refused::NoNumber | Refused::TooLarge) => StatusCode::CONFLICT,
+            Self::Refused(Refused::NotAnInteger | Refused::TooLarge) => StatusCode::CONFLICT,
             Self::Refused(Refused::Full | Refused::Share(_)) => StatusCode::INSUFFICIENT_STORAGE,
-            Self::Refused(Refused::TooOften(_)) => StatusCode::TOO_MANY_REQUESTS,
+            Self::Refused(Refused::RateLimited(_)) => StatusCode::TOO_MANY_REQUESTS,
             Self::Refused(Refused::Removed) => StatusCode::FORBIDDEN,
             Self::NotLeading => StatusCode::MISDIRECTED_REQUEST,
             Self::Outdated(_) => StatusCode::NOT_IMPLEMENTED,
@@ -106,29 +106,29 @@ impl ToMessage for KvError {
 }
 
 /// The result of a write. For an addition, it contains the new total.
-type Answer = Result<Option<i64>, KvError>;
+type WriteResult = Result<Option<i64>, KvError>;
 
 #[derive(Debug)]
-struct Arrival {
+struct PendingWrite {
     write: Write,
-    answer: oneshot::Sender<Answer>,
+    reply: oneshot::Sender<WriteResult>,
 }
 
 /// The key-value store of one controller. Clones share the queue of writes.
 #[derive(Clone, Debug)]
 pub(crate) struct KeyValueStore {
     bramble: Bramble,
-    sender: mpsc::Sender<Arrival>,
+    sender: mpsc::Sender<PendingWrite>,
     /// Held here until the controller runs. It is dropped when the controller stops, which also ends any wait for a
     /// result.
-    receiver: Arc<Mutex<Option<mpsc::Receiver<Arrival>>>>,
+    receiver: Arc<Mutex<Option<mpsc::Receiver<PendingWrite>>>>,
 }
 
 provides!(KeyValueStore { bramble: Bramble });
 
 impl KeyValueStore {
     pub(crate) fn new(bramble: &Bramble) -> Self {
-        let (sender, receiver) = mpsc::channel(WAITING);
+        let (sender, receiver) = mpsc::channel(QUEUE_CAPACITY);
         Self {
             bramble: bramble.clone(),
             sender,
@@ -150,14 +150,14 @@ impl KeyValueStore {
     pub(crate) async fn run(&self, stop: &CancellationToken) {
         let receiver = self.receiver.lock().take();
         if let Some(receiver) = receiver {
-            stop.run_until_cancelled(gather(self, receiver)).await;
+            stop.run_until_cancelled(commit_batches(self, receiver)).await;
         }
     }
 
     /// Performs a write, and returns once it is committed.
-    async fn write_key(&self, write: Write) -> Answer {
-        let (answer, outcome) = oneshot::channel();
-        let sent = self.sender.send(Arrival { write, answer }).await;
+    async fn write_key(&self, write: Write) -> WriteResult {
+        let (reply, outcome) = oneshot::channel();
+        let sent = self.sender.send(PendingWrite { write, reply }).await;
         sent.map_err(|_| KvError::NotLeading)?;
         // This controller is stopping, so the outcome is unknown.
         let stopped = |_| {
@@ -170,24 +170,30 @@ impl KeyValueStore {
     }
 
     /// Commits a batch of writes.
-    async fn commit(&self, allowances: &mut Allowances, writes: &[Write]) -> Result<Vec<Answer>, KvError> {
-        for _ in 0..ATTEMPTS {
+    async fn commit(
+        &self,
+        allowances: &mut Allowances,
+        writes: &[Write],
+    ) -> Result<Vec<WriteResult>, KvError> {
+        for _ in 0..MAX_ATTEMPTS {
             let now = self.bramble.clock.now();
-            let (Plan { functions, answers }, outdated) = {
+            let (Plan { functions, responses }, outdated) = {
                 let state = self.bramble.state();
                 let outdated = controllers_before(&state, Release::V0_6).join(", ");
                 (plan(&state, allowances, writes, now), outdated)
             };
-            let answers = answers.into_iter().map(|answer| answer.map_err(KvError::Refused));
+            let responses = responses
+                .into_iter()
+                .map(|response| response.map_err(KvError::Refused));
             if functions.is_empty() {
-                return Ok(answers.collect());
+                return Ok(responses.collect());
             }
             if !outdated.is_empty() {
                 return Err(KvError::Outdated(outdated));
             }
             allowances.charge(&functions, now);
             match self.bramble.propose(KvAction::WriteKeys { functions }).await {
-                Ok(Outcome::Applied(_)) => return Ok(answers.collect()),
+                Ok(Outcome::Applied(_)) => return Ok(responses.collect()),
                 // A user deleted something, or another controller has taken over.
                 Ok(Outcome::Refused(_)) => {}
                 Err(ProposeError::NoLeader) => return Err(KvError::NotLeading),
@@ -201,28 +207,33 @@ impl KeyValueStore {
     }
 }
 
-async fn gather(store: &KeyValueStore, mut receiver: mpsc::Receiver<Arrival>) {
+async fn commit_batches(store: &KeyValueStore, mut receiver: mpsc::Receiver<PendingWrite>) {
     let mut allowances = Allowances::default();
     // When the commands so far would have finished if each were followed by an interval.
     let mut busy_until = Instant::now();
     while let Some(first) = receiver.recv().await {
         let mut bytes = size(&first.write);
-        let (mut writes, mut waiting) = (vec![first.write], vec![first.answer]);
-        while bytes < BYTES_AT_ONCE
+        let (mut writes, mut waiting) = (vec![first.write], vec![first.reply]);
+        while bytes < MAX_BATCH_BYTES
             && let Ok(next) = receiver.try_recv()
         {
             bytes += size(&next.write);
             writes.push(next.write);
-            waiting.push(next.answer);
+            waiting.push(next.reply);
         }
         busy_until = busy_until.max(Instant::now()) + INTERVAL;
-        let answers = store.commit(&mut allowances, &writes).await;
-        let answers = answers.unwrap_or_else(|error| vec![Err(error); writes.len()]);
-        for (waiting, answer) in waiting.into_iter().zip(answers) {
+        let responses = store.commit(&mut allowances, &writes).await;
+        let responses = responses.unwrap_or_else(|error| vec![Err(error); writes.len()]);
+        for (waiting, response) in waiting.into_iter().zip(responses) {
             // The caller may have disconnected.
-            _ = waiting.send(answer);
+            _ = waiting.send(response);
         }
-        sleep(busy_until.duration_since(Instant::now()).saturating_sub(AHEAD)).await;
+        sleep(
+            busy_until
+                .duration_since(Instant::now())
+                .saturating_sub(MAX_BURST),
+        )
+        .await;
     }
 }
 

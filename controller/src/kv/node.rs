@@ -10,7 +10,7 @@ use cluster::kv::{Change, Condition, Keys, MAX_KEY, MAX_VALUE, Refused, Write};
 use http::{HeaderMap, HeaderValue, Method, Request, StatusCode, Uri, header};
 use percent_encoding::percent_decode_str;
 
-use super::{KV_ANSWER, KV_PREFIX, KeyValueStore, KvError};
+use super::{KV_PREFIX, KV_RESPONSE_HEADER, KeyValueStore, KvError};
 use crate::http::{ApiError, NodeRequest};
 
 /// Handles a function's request. The calling node has already identified the function.
@@ -19,7 +19,7 @@ pub(super) async fn serve(store: KeyValueStore, request: NodeRequest) -> Respons
     let mut response = response.unwrap_or_else(KvError::into_response);
     response
         .headers_mut()
-        .insert(KV_ANSWER, HeaderValue::from_static("1"));
+        .insert(KV_RESPONSE_HEADER, HeaderValue::from_static("1"));
     response
 }
 
@@ -33,7 +33,7 @@ async fn respond(store: &KeyValueStore, from: NodeId, request: Request<Body>) ->
     let (function, key) = path.split_once('/').unwrap_or((path, ""));
     let function = function.parse::<FunctionName>();
     let function = function.map_err(|_| KvError::Refused(Refused::Removed))?;
-    may_ask(&store.bramble.state(), from, &function)?;
+    check_caller(&store.bramble.state(), from, &function)?;
     let key = percent_decode_str(key).decode_utf8();
     let key = key.map_err(|_| {
         bad_request(message!(
@@ -64,7 +64,9 @@ async fn respond(store: &KeyValueStore, from: NodeId, request: Request<Body>) ->
             Change::Put(value.as_ref().into())
         }
         Method::DELETE => Change::Delete,
-        Method::POST => Change::Add(amount(option(&parts.uri, "add").trim()).map_err(bad_request)?),
+        Method::POST => {
+            Change::Add(parse_amount(query_param(&parts.uri, "add").trim()).map_err(bad_request)?)
+        }
         _ => {
             let reason = message!(
                 "kv.method-not-allowed",
@@ -87,7 +89,7 @@ async fn respond(store: &KeyValueStore, from: NodeId, request: Request<Body>) ->
 }
 
 /// Parses the amount to add.
-fn amount(text: &str) -> Result<i64, Message> {
+fn parse_amount(text: &str) -> Result<i64, Message> {
     text.parse().map_err(|_| match text {
         "" => message!(
             "kv.add-missing",
@@ -102,7 +104,11 @@ fn amount(text: &str) -> Result<i64, Message> {
 }
 
 /// Checks that the calling node has been assigned a replica of the function.
-pub(crate) fn may_ask(state: &cluster::State, from: NodeId, function: &FunctionName) -> Result<(), KvError> {
+pub(crate) fn check_caller(
+    state: &cluster::State,
+    from: NodeId,
+    function: &FunctionName,
+) -> Result<(), KvError> {
     let mut replicas = state.replicas_on(from);
     if replicas.any(|(_, replica)| replica.function == *function) {
         return Ok(());
@@ -123,7 +129,7 @@ pub(crate) fn may_ask(state: &cluster::State, from: NodeId, function: &FunctionN
 fn read(keys: Option<&Keys>, key: &str, uri: &Uri) -> Result<Response, KvError> {
     let values = keys.map(Keys::values);
     if key.is_empty() {
-        let prefix = option(uri, "prefix");
+        let prefix = query_param(uri, "prefix");
         let keys = values.into_iter().flatten().map(|(key, _)| key);
         let keys: Vec<_> = keys.filter(|key| key.starts_with(&prefix)).collect();
         return Ok(Json(keys).into_response());
@@ -148,7 +154,7 @@ pub(super) fn condition(headers: &HeaderMap) -> Result<Option<Condition>, KvErro
     };
     match (text(header::IF_MATCH), text(header::IF_NONE_MATCH)) {
         (None, None) => Ok(None),
-        (Some(tags), None) => Ok(Some(Condition::Is(tags.to_owned()))),
+        (Some(tags), None) => Ok(Some(Condition::Matches(tags.to_owned()))),
         (None, Some("*")) => Ok(Some(Condition::Absent)),
         _ => Err(bad_request(message!(
             "kv.invalid-condition",
@@ -158,9 +164,9 @@ pub(super) fn condition(headers: &HeaderMap) -> Result<Option<Condition>, KvErro
 }
 
 /// Returns a query parameter, or an empty string if it is missing.
-pub(crate) fn option(uri: &Uri, name: &str) -> String {
+pub(crate) fn query_param(uri: &Uri, name: &str) -> String {
     let query = uri.query().unwrap_or_default();
-    let found = form_urlencoded::parse(query.as_bytes()).find(|(known, _)| known == name);
+    let found = form_urlencoded::parse(query.as_bytes()).find(|(key, _)| key == name);
     found.map(|(_, value)| value.into_owned()).unwrap_or_default()
 }
 
@@ -174,7 +180,7 @@ impl IntoResponse for KvError {
         let message = self.message();
         let line = Message::from_parts(format!("{message}\n"), message.id().cloned());
         let mut response = ApiError::with_status(status, line).into_response();
-        if let Self::Refused(Refused::TooOften(wait)) = self {
+        if let Self::Refused(Refused::RateLimited(wait)) = self {
             let seconds = wait.as_secs() + 1;
             response.headers_mut().insert(header::RETRY_AFTER, seconds.into());
         }
@@ -200,7 +206,7 @@ mod tests {
         let mut state = cluster::State::default();
         let function = "env.openfaas-fn".parse().unwrap();
         let refused = |state: &cluster::State| {
-            let refused = may_ask(state, NodeId::from_number(1), &function);
+            let refused = check_caller(state, NodeId::from_number(1), &function);
             refused.unwrap_err().into_response().status()
         };
         assert_eq!(refused(&state), StatusCode::FORBIDDEN);
@@ -215,13 +221,13 @@ mod tests {
 
     #[test]
     fn only_whole_numbers_can_be_added() {
-        assert_eq!(amount("-5"), Ok(-5));
+        assert_eq!(parse_amount("-5"), Ok(-5));
         assert!(
-            amount("0.5")
+            parse_amount("0.5")
                 .unwrap_err()
                 .starts_with("cannot add `0.5`: only whole numbers")
         );
-        assert!(amount("").unwrap_err().contains("?add=1"));
+        assert!(parse_amount("").unwrap_err().contains("?add=1"));
     }
 
     #[test]
@@ -235,7 +241,7 @@ mod tests {
         };
         assert_eq!(read(&[]).unwrap(), None);
         assert_eq!(read(&[("if-none-match", "*")]).unwrap(), Some(Condition::Absent));
-        let tag = Condition::Is("\"1\"".to_owned());
+        let tag = Condition::Matches("\"1\"".to_owned());
         assert_eq!(read(&[("if-match", "\"1\"")]).unwrap(), Some(tag));
         for unknown in [
             &[("if-none-match", "\"1\"")][..],
@@ -248,7 +254,7 @@ mod tests {
     #[test]
     fn rate_limited_response_has_a_retry_after_header() {
         let wait = std::time::Duration::from_millis(1500);
-        let response = KvError::Refused(Refused::TooOften(wait)).into_response();
+        let response = KvError::Refused(Refused::RateLimited(wait)).into_response();
         assert_eq!(response.status(), StatusCode::TOO_MANY_REQUESTS);
         assert_eq!(response.headers()[header::RETRY_AFTER], "2");
     }

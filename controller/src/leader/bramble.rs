@@ -6,7 +6,7 @@ use api::NodeId;
 use cluster::{
     Action, Command, LeaderMemory, Moment, Outcome, State,
     lessons::{drafts::PendingDrafts, progress::UnsavedProgress},
-    nodes::{Node, standstill::unheard},
+    nodes::{Node, standstill::silent_nodes},
     placement::autoscale,
 };
 use parking_lot::{Mutex, MutexGuard};
@@ -79,10 +79,10 @@ impl Bramble {
     }
 
     /// Returns the state to show to users. Without a leader, silent nodes cannot be marked as down, so this shows them as down.
-    pub(crate) fn seen_state(&self) -> Arc<State> {
+    pub(crate) fn displayed_state(&self) -> Arc<State> {
         let state = self.state();
-        if self.standstill.is_on() {
-            state.as_seen(&self.silent(&state), false)
+        if self.standstill.is_active() {
+            state.for_display(&self.silent_nodes(&state), false)
         } else {
             state
         }
@@ -94,7 +94,7 @@ impl Bramble {
     }
 
     /// Returns whether this controller is the leader and a majority has responded recently.
-    pub(crate) fn is_followed(&self) -> bool {
+    pub(crate) fn is_leader_with_quorum(&self) -> bool {
         self.is_leader() && self.raft.has_majority()
     }
 
@@ -104,10 +104,10 @@ impl Bramble {
     }
 
     /// Returns the other nodes that match `predicate`.
-    pub(crate) fn other_nodes(&self, which: impl Fn(&Node) -> bool) -> Vec<Peer> {
+    pub(crate) fn other_nodes(&self, predicate: impl Fn(&Node) -> bool) -> Vec<Peer> {
         let state = self.state();
         let others = state.nodes().iter().filter(|(id, _)| **id != self.id);
-        let others = others.filter(|(_, node)| which(node));
+        let others = others.filter(|(_, node)| predicate(node));
         let peer = |(id, node): (&NodeId, &Arc<Node>)| Peer {
             id: *id,
             address: node.facts.address,
@@ -123,27 +123,30 @@ impl Bramble {
     /// Returns the time since `node` last responded to a probe or, on the leader, last sent a report.
     pub(crate) fn silence(&self, node: NodeId, now: Moment) -> Duration {
         let probed = self.standstill.silence(node, now);
-        match self.is_leader() {
-            true if self.raft.has_majority() => self.memory().liveness.silence(node, now).min(probed),
+        if !self.is_leader() {
+            probed
+        } else if self.raft.has_majority() {
+            self.memory().liveness.silence(node, now).min(probed)
+        } else {
             // Without a majority, liveness checks are stuck behind a commit. That must not be mistaken for a pause of
             // the whole process.
-            true => self.memory().liveness.since_report(node, now).min(probed),
-            false => probed,
+            self.memory().liveness.since_report(node, now).min(probed)
         }
     }
 
     /// Returns the nodes that are up in `state` but silent. A follower can only detect this for the previous leader.
-    pub(crate) fn silent(&self, state: &State) -> BTreeSet<NodeId> {
-        let (leads, now) = (self.is_leader(), self.clock.now());
+    pub(crate) fn silent_nodes(&self, state: &State) -> BTreeSet<NodeId> {
+        let (is_leader, now) = (self.is_leader(), self.clock.now());
         // A new leader gives every node a fresh timeout, but knows how long its predecessor has been silent.
-        let before = self.standstill.followed();
-        let before = before.filter(|(node, _)| leads && self.memory().reports.vitals(*node).is_none());
-        let silence = |node| match before {
-            Some((leader, heard)) if leader == node => now.since(heard),
+        let previous_leader = self.standstill.last_leader();
+        let previous_leader =
+            previous_leader.filter(|(node, _)| is_leader && self.memory().reports.vitals(*node).is_none());
+        let silence = |node| match previous_leader {
+            Some((leader, last_contact)) if leader == node => now.since(last_contact),
             _ => self.silence(node, now),
         };
-        if leads || self.standstill.is_on() {
-            unheard(state, silence)
+        if is_leader || self.standstill.is_active() {
+            silent_nodes(state, silence)
         } else {
             self.standstill.lost_leader(now).into_iter().collect()
         }
@@ -165,7 +168,7 @@ impl Bramble {
         let proposed = tokio::select! {
             biased;
             // Waiting any longer would stop the caller from processing reports.
-            () = self.standstill.begun() => return,
+            () = self.standstill.wait_until_active() => return,
             proposed = self.raft.propose(command) => proposed,
         };
         match proposed {

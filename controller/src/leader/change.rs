@@ -30,7 +30,7 @@ impl Bramble {
         let action = {
             let state = self.state();
             permissions::check(&state, user, &action)?;
-            state.counted(action)
+            state.adjust_for_quota(action)
         };
         self.propose_as(user, action).await
     }
@@ -87,8 +87,13 @@ impl Bramble {
             proposed
         });
         let proposed = proposed.await.unwrap_or(Err(ProposeError::Unconfirmed));
-        let explain =
-            |error| explain_failure(error, self.raft.card_stalls(), &self.state().node_name(self.id));
+        let explain = |error| {
+            explain_failure(
+                error,
+                self.raft.is_card_stalled(),
+                &self.state().node_name(self.id),
+            )
+        };
         let result = proposed.map_err(explain)?.into_result();
         Ok(result.map_err(|refusal| refusal.with_message_id(&self.state(), copy)))
     }
@@ -130,7 +135,7 @@ pub(crate) fn delete_calls(done: BTreeSet<u64>) -> Action {
 
 /// Explains why a change failed. If this node's card is the cause, the message includes the node's `name`, because the user may
 /// be connected to another node.
-fn explain_failure(error: ProposeError, card_stalls: bool, name: &str) -> ApiError {
+fn explain_failure(error: ProposeError, is_card_stalled: bool, name: &str) -> ApiError {
     let (status, message) = match error {
         ProposeError::Full => (
             StatusCode::INSUFFICIENT_STORAGE,
@@ -140,7 +145,7 @@ fn explain_failure(error: ProposeError, card_stalls: bool, name: &str) -> ApiErr
                 name
             ),
         ),
-        ProposeError::Unconfirmed if card_stalls => (
+        ProposeError::Unconfirmed if is_card_stalled => (
             StatusCode::SERVICE_UNAVAILABLE,
             message!(
                 "leader.card-stalled",
@@ -184,7 +189,7 @@ mod tests {
 
     #[test]
     fn error_names_the_node_with_a_full_or_stalled_card() {
-        let explain = |error, card_stalls| explain_failure(error, card_stalls, "window").into_parts();
+        let explain = |error, is_card_stalled| explain_failure(error, is_card_stalled, "window").into_parts();
         let (status, message) = explain(ProposeError::Full, false);
         assert_eq!(status, StatusCode::INSUFFICIENT_STORAGE);
         assert!(message.starts_with("the card in window is full"), "{message}");

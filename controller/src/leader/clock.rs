@@ -55,8 +55,8 @@ impl Clock {
 
     /// Returns the date and time in the bramble's time zone.
     pub(crate) fn local(&self, state: &State) -> Zoned {
-        let set = state.time_zone().and_then(|name| TimeZone::get(name).ok());
-        jiff::Timestamp::now().to_zoned(set.unwrap_or_else(TimeZone::system))
+        let configured = state.time_zone().and_then(|name| TimeZone::get(name).ok());
+        jiff::Timestamp::now().to_zoned(configured.unwrap_or_else(TimeZone::system))
     }
 
     /// Returns the wall-clock time, for display. It may be wrong on a Pi without a network.

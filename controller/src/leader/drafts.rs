@@ -30,7 +30,7 @@ impl Bramble {
     pub(crate) async fn flush_drafts(&self) {
         let _writing = self.drafts.writing.lock().await;
         let batches = self.pending_drafts().batches(&self.state());
-        if batches.is_empty() || !self.is_followed() || !self.all_controllers_have(Release::V0_8) {
+        if batches.is_empty() || !self.is_leader_with_quorum() || !self.all_controllers_have(Release::V0_8) {
             return;
         }
         for batch in batches {

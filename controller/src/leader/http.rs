@@ -27,15 +27,15 @@ pub(super) fn routes() -> Vec<Route<Leader>> {
 async fn leader(State(bramble): State<Bramble>) -> Result<Json<v1::Leader>, V1Error> {
     let state = bramble.state();
     match state.node(bramble.id) {
-        Some(node) if bramble.is_followed() => Ok(Json(v1::Leader {
+        Some(node) if bramble.is_leader_with_quorum() => Ok(Json(v1::Leader {
             name: node.facts.name.clone(),
         })),
         _ => {
             let no_leader = || ApiError::from(ProposeError::NoLeader);
             let reason = bramble
                 .standstill
-                .noticed()
-                .map(|noticed| noticed.standstill.message());
+                .current()
+                .map(|detected| detected.standstill.message());
             Err(reason.map_or_else(no_leader, ApiError::unavailable).into())
         }
     }
@@ -48,7 +48,9 @@ pub(super) async fn raft_call(bramble: Bramble, request: NodeRequest) -> Result<
     Ok(match bramble.raft.handle(from, &call, body).await {
         Ok(response) => {
             if bramble.raft.leadership().borrow().leader == Some(from) {
-                bramble.standstill.follows(from, bramble.clock.now());
+                bramble
+                    .standstill
+                    .record_leader_message(from, bramble.clock.now());
             }
             Response::new(Body::from(response))
         }

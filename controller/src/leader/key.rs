@@ -5,7 +5,7 @@ use std::time::Duration;
 use api::{
     NodeId,
     encoding::versioned::{decode, encode},
-    functions::secrets::{KEY_PATH, KeyAnswer, KeyRequest},
+    functions::secrets::{KEY_PATH, KeyRequest, KeyResponse},
 };
 use axum::{
     body::Bytes,
@@ -25,13 +25,13 @@ use crate::http::{ApiError, NodeRequest};
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 
 /// Time limit for another controller's response.
-const ANSWER_LIMIT: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The size limit for a response that contains the key.
 const MAX_RESPONSE_BYTES: usize = 4096;
 
 /// Sends the key for secrets to another controller.
-pub(super) async fn hand_over(
+pub(super) async fn serve(
     (bramble, vault): (Bramble, Vault),
     NodeRequest { from, .. }: NodeRequest,
 ) -> Response {
@@ -39,7 +39,7 @@ pub(super) async fn hand_over(
     if !state.node(from).is_some_and(|node| node.controller) {
         return StatusCode::FORBIDDEN.into_response();
     }
-    match vault.hand_over(&state) {
+    match vault.export_key(&state) {
         Ok(key) => encode(&key).into_response(),
         Err(error) => ApiError::from(error).into_response(),
     }
@@ -58,13 +58,13 @@ pub(crate) async fn fetch_if_missing(
         let state = changes.borrow_and_update().clone();
         let leader = bramble.raft.leadership().borrow().leader;
         let holders = holders(state.keyring(), bramble.id, leader);
-        let lacks_it = !holders.is_empty();
+        let is_missing = !holders.is_empty();
         for id in holders {
             let Some(address) = state.node(id).map(|node| node.facts.address) else {
                 continue;
             };
-            if let Some(handed) = ask(bulk, Peer { id, address }).await
-                && let Ok(action) = vault.keep(&handed)
+            if let Some(received) = request_key(bulk, Peer { id, address }).await
+                && let Ok(action) = vault.import_key(&received)
             {
                 bramble.propose_and_log(action).await;
                 break;
@@ -74,8 +74,8 @@ pub(crate) async fn fetch_if_missing(
         drop(state);
         tokio::select! {
             () = stop.cancelled() => return,
-            () = sleep(RETRY_DELAY), if lacks_it => {}
-            Ok(()) = changes.changed(), if !lacks_it => {}
+            () = sleep(RETRY_DELAY), if is_missing => {}
+            Ok(()) = changes.changed(), if !is_missing => {}
         }
     }
 }
@@ -91,17 +91,17 @@ fn holders(keyring: &Keyring, me: NodeId, leader: Option<NodeId>) -> Vec<NodeId>
     holders
 }
 
-async fn ask(bulk: &Client, holder: Peer) -> Option<KeyAnswer> {
-    let question = Bytes::from(encode(&KeyRequest {}));
+async fn request_key(bulk: &Client, holder: Peer) -> Option<KeyResponse> {
+    let payload = Bytes::from(encode(&KeyRequest {}));
     let request = Request::post(KEY_PATH)
-        .body(transport::Body::from(question))
+        .body(transport::Body::from(payload))
         .ok()?;
-    let answer = timeout(ANSWER_LIMIT, bulk.request(holder, request));
-    let answer = answer.await.ok()?.ok()?;
-    if answer.status() != StatusCode::OK {
+    let response = timeout(RESPONSE_TIMEOUT, bulk.request(holder, request));
+    let response = response.await.ok()?.ok()?;
+    if response.status() != StatusCode::OK {
         return None;
     }
-    let body = Limited::new(answer.into_body(), MAX_RESPONSE_BYTES)
+    let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES)
         .collect()
         .await
         .ok()?;
@@ -129,7 +129,7 @@ mod tests {
         assert_eq!(
             holders(&keyring, id(1), Some(id(2))),
             [],
-            "it already has the key"
+            "the controller already has the key"
         );
         assert_eq!(holders(&keyring, id(3), Some(id(2))), [id(2), id(1)]);
         assert_eq!(holders(&keyring, id(3), Some(id(3))), [id(1), id(2)]);

@@ -33,8 +33,8 @@ pub(crate) use change::delete_calls;
 pub(crate) use clock::Clock;
 pub use http::RAFT_PREFIX;
 pub(crate) use periodic::{LeaderTask, run_while_leading};
-pub(crate) use standstill::Noticed;
-pub(crate) use uploads::{ask_node, upload};
+pub(crate) use standstill::DetectedStandstill;
+pub(crate) use uploads::{send_to_node, upload};
 pub use vault::VaultError;
 pub(crate) use vault::{Vault, cipher_key};
 
@@ -67,11 +67,7 @@ impl Leader {
     pub(crate) fn node_routes(&self) -> Vec<NodeRoute> {
         vec![
             NodeRoute::prefix(RAFT_PREFIX, &self.bramble, http::raft_call),
-            NodeRoute::exact(
-                KEY_PATH,
-                &(self.bramble.clone(), self.vault.clone()),
-                key::hand_over,
-            ),
+            NodeRoute::exact(KEY_PATH, &(self.bramble.clone(), self.vault.clone()), key::serve),
         ]
     }
 

@@ -36,7 +36,7 @@ pub(crate) async fn run_while_leading<T: LeaderTask>(
         }
         if !bramble.is_leader() {
             task.reset();
-        } else if bramble.is_followed() {
+        } else if bramble.is_leader_with_quorum() {
             pause = task.pass().await;
         }
     }

@@ -27,7 +27,7 @@ impl Bramble {
         let _writing = self.progress.writing.lock().await;
         let batch = self.unsaved_progress().batch(&self.state());
         if let Some(batch) = batch
-            && self.is_followed()
+            && self.is_leader_with_quorum()
             && self.all_controllers_have(Release::V0_8)
         {
             self.propose_and_log(batch.into()).await;

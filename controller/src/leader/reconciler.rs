@@ -19,10 +19,10 @@ const TICK: Duration = Duration::from_millis(250);
 
 /// The maximum number of consecutive plans without a pause. Each should bring the state closer to the desired one, but
 /// a planner that never converges must not fill the log.
-const MAX_PLANS_AT_ONCE: u32 = 16;
+const MAX_CONSECUTIVE_PLANS: u32 = 16;
 
 /// The number of actions that are proposed together, so that they share a write to the cards.
-const PROPOSALS_AT_ONCE: usize = 64;
+const CONCURRENT_PROPOSALS: usize = 64;
 
 /// Reconciles until `stop` is cancelled, then checkpoints the invocation counts.
 pub(crate) async fn run(bramble: &Bramble, stop: &CancellationToken) {
@@ -35,7 +35,7 @@ pub(crate) async fn run(bramble: &Bramble, stop: &CancellationToken) {
         tokio::select! {
             () = stop.cancelled() => break,
             _ = tick.tick() => plans = 0,
-            changed = state.changed(), if plans < MAX_PLANS_AT_ONCE => if changed.is_err() { return },
+            changed = state.changed(), if plans < MAX_CONSECUTIVE_PLANS => if changed.is_err() { return },
             changed = leadership.changed() => if changed.is_err() { return },
             () = bramble.wake.notified() => {}
         }
@@ -47,7 +47,7 @@ pub(crate) async fn run(bramble: &Bramble, stop: &CancellationToken) {
             }
             led_in_term = term;
         }
-        if term.is_some() && !bramble.standstill.is_on() {
+        if term.is_some() && !bramble.standstill.is_active() {
             plans += 1;
             pass(bramble, &mut state).await;
             store_default_namespace(bramble).await;
@@ -78,7 +78,7 @@ async fn pass(bramble: &Bramble, state: &mut watch::Receiver<Arc<cluster::State>
     }
     let proposals = stream::iter(actions);
     proposals
-        .for_each_concurrent(PROPOSALS_AT_ONCE, |action| bramble.propose_and_log(action))
+        .for_each_concurrent(CONCURRENT_PROPOSALS, |action| bramble.propose_and_log(action))
         .await;
 }
 

@@ -7,28 +7,28 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use api::{NodeId, leader::sync::SILENCE};
 use cluster::{
     Moment,
-    nodes::standstill::{Standstill, UNHEARD},
+    nodes::standstill::{SILENCE_THRESHOLD, Standstill},
 };
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tracing::{info, warn};
 
 /// The longest gap between two leaders that still counts as an orderly leadership transfer.
-const HANDOVER: Duration = Duration::from_millis(500);
+const MAX_HANDOVER_GAP: Duration = Duration::from_millis(500);
 
 /// A loss of quorum that this controller has detected.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Noticed {
+pub(crate) struct DetectedStandstill {
     /// When the standstill started.
     pub(crate) since: Moment,
     pub(crate) standstill: Standstill,
 }
 
-impl Noticed {
+impl DetectedStandstill {
     /// Returns the age of this controller's data at `now`. It includes the time for which a silent leader is still
     /// assumed to be alive.
     pub(crate) fn age(&self, now: Moment) -> Duration {
-        now.since(self.since) + UNHEARD
+        now.since(self.since) + SILENCE_THRESHOLD
     }
 }
 
@@ -38,108 +38,110 @@ pub(crate) struct StandstillMonitor(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
-    noticed: watch::Sender<Option<Noticed>>,
+    detected: watch::Sender<Option<DetectedStandstill>>,
     /// When the leader last sent something to this controller, or this controller was itself the leader.
-    leader_heard: Mutex<Moment>,
+    last_leader_contact: Mutex<Moment>,
     /// The last other node that was the leader, and when it last sent something.
-    followed: Mutex<Option<(NodeId, Moment)>>,
+    last_leader: Mutex<Option<(NodeId, Moment)>>,
     /// The predecessor of `last_leader` and the time of its last message, if it fell silent instead of handing over.
     lost: Mutex<Option<(NodeId, Moment)>>,
     /// When each node last responded to this controller's probes.
-    answered: Mutex<BTreeMap<NodeId, Moment>>,
+    last_responses: Mutex<BTreeMap<NodeId, Moment>>,
 }
 
 impl StandstillMonitor {
     /// Creates the monitor for a controller that starts at `now`.
     pub(crate) fn new(now: Moment) -> Self {
         Self(Arc::new(Inner {
-            noticed: watch::Sender::default(),
-            leader_heard: Mutex::new(now),
-            followed: Mutex::default(),
+            detected: watch::Sender::default(),
+            last_leader_contact: Mutex::new(now),
+            last_leader: Mutex::default(),
             lost: Mutex::default(),
-            answered: Mutex::default(),
+            last_responses: Mutex::default(),
         }))
     }
 
     /// Returns a receiver for the current standstill.
-    pub(crate) fn watch(&self) -> watch::Receiver<Option<Noticed>> {
-        self.0.noticed.subscribe()
+    pub(crate) fn watch(&self) -> watch::Receiver<Option<DetectedStandstill>> {
+        self.0.detected.subscribe()
     }
 
     /// Returns the current standstill, if any.
-    pub(crate) fn noticed(&self) -> Option<Noticed> {
-        self.0.noticed.borrow().clone()
+    pub(crate) fn current(&self) -> Option<DetectedStandstill> {
+        self.0.detected.borrow().clone()
     }
 
     /// Returns whether there is a standstill.
-    pub(crate) fn is_on(&self) -> bool {
-        self.0.noticed.borrow().is_some()
+    pub(crate) fn is_active(&self) -> bool {
+        self.0.detected.borrow().is_some()
     }
 
     /// Waits until there is a standstill.
-    pub(crate) async fn begun(&self) {
+    pub(crate) async fn wait_until_active(&self) {
         // This fails only when the controller stops.
         _ = self.watch().wait_for(Option::is_some).await;
     }
 
     /// Records that there is a leader, because it sent something or is this controller.
-    pub(crate) fn heard_leader(&self, now: Moment) {
-        *self.0.leader_heard.lock() = now;
+    pub(crate) fn record_leader_contact(&self, now: Moment) {
+        *self.0.last_leader_contact.lock() = now;
     }
 
     /// Records a message from another node that is the leader.
-    pub(crate) fn follows(&self, leader: NodeId, now: Moment) {
-        self.heard_leader(now);
-        let mut followed = self.0.followed.lock();
-        let before = followed.replace((leader, now));
-        if before.is_some_and(|(node, heard)| node != leader && now.since(heard) > HANDOVER) {
-            *self.0.lost.lock() = before;
+    pub(crate) fn record_leader_message(&self, leader: NodeId, now: Moment) {
+        self.record_leader_contact(now);
+        let mut last_leader = self.0.last_leader.lock();
+        let previous = last_leader.replace((leader, now));
+        if previous
+            .is_some_and(|(node, last_contact)| node != leader && now.since(last_contact) > MAX_HANDOVER_GAP)
+        {
+            *self.0.lost.lock() = previous;
         }
     }
 
     /// Returns the previous leader if it has been silent long enough to be shown as down, until its successor has had
     /// time to decide on its status.
     pub(crate) fn lost_leader(&self, now: Moment) -> Option<NodeId> {
-        let (node, heard) = (*self.0.lost.lock())?;
-        (UNHEARD..UNHEARD + SILENCE)
-            .contains(&now.since(heard))
+        let (node, last_contact) = (*self.0.lost.lock())?;
+        (SILENCE_THRESHOLD..SILENCE_THRESHOLD + SILENCE)
+            .contains(&now.since(last_contact))
             .then_some(node)
     }
 
     /// Returns the last other node that was the leader, and the time of its last message as leader.
-    pub(crate) fn followed(&self) -> Option<(NodeId, Moment)> {
-        *self.0.followed.lock()
+    pub(crate) fn last_leader(&self) -> Option<(NodeId, Moment)> {
+        *self.0.last_leader.lock()
     }
 
     /// Publishes the result of a check, and logs when a standstill starts or ends.
-    pub(crate) fn publish(&self, noticed: Option<Noticed>) {
-        self.0.noticed.send_if_modified(|last| {
-            if last.is_some() != noticed.is_some() {
-                match &noticed {
-                    Some(noticed) => warn!("{}", noticed.standstill),
+    pub(crate) fn publish(&self, detected: Option<DetectedStandstill>) {
+        self.0.detected.send_if_modified(|last| {
+            if last.is_some() != detected.is_some() {
+                match &detected {
+                    Some(detected) => warn!("{}", detected.standstill),
                     None => info!("the bramble accepts changes again"),
                 }
             }
-            let has_changed = *last != noticed;
-            *last = noticed;
+            let has_changed = *last != detected;
+            *last = detected;
             has_changed
         });
     }
 
     /// Records that `node` responded to a probe.
-    pub(crate) fn record_answer(&self, node: NodeId, now: Moment) {
-        let mut answered = self.0.answered.lock();
-        answered.insert(node, now);
+    pub(crate) fn record_response(&self, node: NodeId, now: Moment) {
+        let mut last_responses = self.0.last_responses.lock();
+        last_responses.insert(node, now);
     }
 
     /// Returns the time since `node` last responded. This is only meaningful while this controller is probing.
     pub(crate) fn silence(&self, node: NodeId, now: Moment) -> Duration {
-        let answered = self.0.answered.lock();
-        now.since(answered.get(&node).copied().unwrap_or_default())
+        let last_responses = self.0.last_responses.lock();
+        now.since(last_responses.get(&node).copied().unwrap_or_default())
     }
 
     /// Returns the time since the last contact with a leader.
     pub(crate) fn leader_silence(&self, now: Moment) -> Duration {
-        now.since(*self.0.leader_heard.lock())
+        now.since(*self.0.last_leader_contact.lock())
     }
 }

@@ -7,7 +7,7 @@ use std::{sync::Arc, time::Duration};
 
 use api::{
     NodeId,
-    leader::sync::{BRIEF_WAIT, MAX_WAIT, Orders, SyncAnswer, SyncRequest},
+    leader::sync::{BRIEF_WAIT, MAX_WAIT, Orders, SyncRequest, SyncResponse},
 };
 use cluster::{Action, NodeAction, PlacementAction, State, leader::sync};
 use parking_lot::{Mutex, MutexGuard};
@@ -29,27 +29,33 @@ impl PendingPhases {
 }
 
 /// Processes an agent's report, and responds when there are new orders for it.
-pub(crate) async fn sync(bramble: &Bramble, from: NodeId, request: SyncRequest) -> SyncAnswer {
+pub(crate) async fn sync(bramble: &Bramble, from: NodeId, request: SyncRequest) -> SyncResponse {
     let wait = if request.brief { BRIEF_WAIT } else { MAX_WAIT };
     let deadline = tick::round_down(Instant::now() + wait, TICK);
     let mut state = bramble.raft.watch();
     if !bramble.is_leader() {
         return not_leader(bramble);
     }
-    let seen = state.borrow_and_update().clone();
+    let snapshot = state.borrow_and_update().clone();
     // Every node except the founder is admitted when it joins, before it gets a certificate.
-    if seen.node(from).is_none() && from != bramble.id {
-        return SyncAnswer::NotAdmitted;
+    if snapshot.node(from).is_none() && from != bramble.id {
+        return SyncResponse::NotAdmitted;
     }
-    let received = sync::receive(&seen, &mut bramble.memory(), from, &request, bramble.clock.now());
+    let received = sync::receive(
+        &snapshot,
+        &mut bramble.memory(),
+        from,
+        &request,
+        bramble.clock.now(),
+    );
     let Ok(actions) = received else {
-        return SyncAnswer::NotAdmitted;
+        return SyncResponse::NotAdmitted;
     };
     if bramble.memory().has_new_callers(&request) {
         bramble.wake.notify_one();
     }
     // Release the state, because applying a command copies it if another `Arc` is still held.
-    drop(seen);
+    drop(snapshot);
     for mut action in actions {
         if let Action::Node(NodeAction::AdmitNode { id, controller, .. }) = &mut action {
             *controller = *id == bramble.id;
@@ -62,16 +68,16 @@ pub(crate) async fn sync(bramble: &Bramble, from: NodeId, request: SyncRequest) 
     }
     let mut urgent = bramble.urgent.subscribe();
     loop {
-        let seen = state.borrow_and_update().clone();
-        if seen.is_removed(from) {
-            return SyncAnswer::NotAdmitted;
+        let snapshot = state.borrow_and_update().clone();
+        if snapshot.is_removed(from) {
+            return SyncResponse::NotAdmitted;
         }
-        if let Some(mut orders) = sync::answer(&seen, from, &request) {
-            add_leaders_knowledge(bramble, &mut orders, &seen, from);
-            return SyncAnswer::Orders(orders);
+        if let Some(mut orders) = sync::orders_if_changed(&snapshot, from, &request) {
+            complete_orders(bramble, &mut orders, &snapshot, from);
+            return SyncResponse::Orders(orders);
         }
-        drop(seen);
-        if bramble.memory().has_urgent_news(from, &request) {
+        drop(snapshot);
+        if bramble.memory().has_new_urgent_replicas(from, &request) {
             break;
         }
         let changed = async {
@@ -89,12 +95,12 @@ pub(crate) async fn sync(bramble: &Bramble, from: NodeId, request: SyncRequest) 
     if !bramble.is_leader() {
         return not_leader(bramble);
     }
-    let seen = state.borrow().clone();
-    let Some(mut orders) = sync::orders_now(&seen, from, &request) else {
-        return SyncAnswer::NotAdmitted;
+    let snapshot = state.borrow().clone();
+    let Some(mut orders) = sync::orders_now(&snapshot, from, &request) else {
+        return SyncResponse::NotAdmitted;
     };
-    add_leaders_knowledge(bramble, &mut orders, &seen, from);
-    SyncAnswer::Orders(orders)
+    complete_orders(bramble, &mut orders, &snapshot, from);
+    SyncResponse::Orders(orders)
 }
 
 /// Proposes reported replica phases unless they are already pending, so that the node's next orders do not wait for the
@@ -115,15 +121,15 @@ fn propose_in_background(bramble: &Bramble, action: Action) {
 }
 
 /// Completes `orders` with data from the leader's memory.
-fn add_leaders_knowledge(bramble: &Bramble, orders: &mut Orders, state: &State, to: NodeId) {
+fn complete_orders(bramble: &Bramble, orders: &mut Orders, state: &State, to: NodeId) {
     bramble
         .memory()
         .complete(orders, state, to, bramble.clock.lights(state));
 }
 
-fn not_leader(bramble: &Bramble) -> SyncAnswer {
+fn not_leader(bramble: &Bramble) -> SyncResponse {
     let state = bramble.state();
     let leader = bramble.raft.leadership().borrow().leader;
     let leader = leader.and_then(|id| Some((id, state.node(id)?.facts.address)));
-    SyncAnswer::NotLeader { leader }
+    SyncResponse::NotLeader { leader }
 }

@@ -33,7 +33,7 @@ pub(crate) fn upload(
 }
 
 /// Sends `request` to `node` and returns the response body. If the node refuses, the error contains its message.
-pub(crate) async fn ask_node(
+pub(crate) async fn send_to_node(
     bramble: &Bramble,
     bulk: &Client,
     node: NodeId,
@@ -55,8 +55,8 @@ pub(crate) async fn ask_node(
         id: node,
         address: address.ok_or_else(lost)?,
     };
-    let answer = bulk.request(peer, request).await.map_err(|_| lost())?;
-    let (parts, body) = answer.into_parts();
+    let response = bulk.request(peer, request).await.map_err(|_| lost())?;
+    let (parts, body) = response.into_parts();
     let bytes = Limited::new(body, MAX_BYTES)
         .collect()
         .await

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use api::{
     Message, NodeId, ToMessage,
-    functions::secrets::{KeyAnswer, SecretBytes},
+    functions::secrets::{KeyResponse, SecretBytes},
     message,
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD_NO_PAD};
@@ -61,13 +61,13 @@ impl ToMessage for VaultError {
 #[derive(Clone)]
 pub(crate) struct Vault {
     node: NodeId,
-    own: Arc<LessSafeKey>,
+    node_key: Arc<LessSafeKey>,
     /// The bramble's key and its id, cached on first use.
-    opened: Arc<Mutex<Option<Opened>>>,
+    cached: Arc<Mutex<Option<CachedKey>>>,
 }
 
 /// The id of the bramble's key, and the key.
-type Opened = (String, Arc<LessSafeKey>);
+type CachedKey = (String, Arc<LessSafeKey>);
 
 impl std::fmt::Debug for Vault {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -79,49 +79,49 @@ impl std::fmt::Debug for Vault {
 
 impl Vault {
     /// Creates the vault of the controller on `node`. `node_key` is derived from that node's private key.
-    pub(crate) fn new(node: NodeId, own: &[u8; 32]) -> Self {
+    pub(crate) fn new(node: NodeId, node_key: &[u8; 32]) -> Self {
         Self {
             node,
-            own: Arc::new(cipher_key(own)),
-            opened: Arc::default(),
+            node_key: Arc::new(cipher_key(node_key)),
+            cached: Arc::default(),
         }
     }
 
     /// Returns the action that creates the bramble's key, if there is no key yet. Only the leader calls this; other controllers
     /// fetch the key.
-    pub(crate) fn missing(&self, state: &State) -> Result<Option<Action>, VaultError> {
+    pub(crate) fn create_key_if_missing(&self, state: &State) -> Result<Option<Action>, VaultError> {
         if !state.keyring().keys.is_empty() {
             return Ok(None);
         }
-        let mut bramble = Zeroizing::new([0; 32]);
-        getrandom::fill(&mut *bramble).map_err(|_| VaultError::Random)?;
+        let mut bramble_key = Zeroizing::new([0; 32]);
+        getrandom::fill(&mut *bramble_key).map_err(|_| VaultError::Random)?;
         let mut id = [0; 8];
         getrandom::fill(&mut id).map_err(|_| VaultError::Random)?;
         Ok(Some(Action::Function(FunctionAction::PutKey {
             node: self.node,
             id: STANDARD_NO_PAD.encode(id),
-            key: seal(&self.own, &*bramble, KEY_PURPOSE)?,
+            key: seal(&self.node_key, &*bramble_key, KEY_PURPOSE)?,
         })))
     }
 
     /// Returns the bramble's decrypted key, for a controller that lacks it.
-    pub(crate) fn hand_over(&self, state: &State) -> Result<KeyAnswer, VaultError> {
+    pub(crate) fn export_key(&self, state: &State) -> Result<KeyResponse, VaultError> {
         let keyring = state.keyring();
-        let closed = keyring.keys.get(&self.node).ok_or(VaultError::NoKey)?;
-        let key = open(&self.own, closed, KEY_PURPOSE)?;
-        Ok(KeyAnswer {
+        let sealed = keyring.keys.get(&self.node).ok_or(VaultError::NoKey)?;
+        let key = open(&self.node_key, sealed, KEY_PURPOSE)?;
+        Ok(KeyResponse {
             id: keyring.id.clone(),
             key: SecretBytes(key.to_vec()),
         })
     }
 
     /// Returns the action that stores the received key for this controller.
-    pub(crate) fn keep(&self, handed: &KeyAnswer) -> Result<Action, VaultError> {
-        let key = <&[u8; 32]>::try_from(handed.key.0.as_slice()).map_err(|_| VaultError::Sealed)?;
+    pub(crate) fn import_key(&self, received: &KeyResponse) -> Result<Action, VaultError> {
+        let key = <&[u8; 32]>::try_from(received.key.0.as_slice()).map_err(|_| VaultError::Sealed)?;
         Ok(Action::Function(FunctionAction::PutKey {
             node: self.node,
-            id: handed.id.clone(),
-            key: seal(&self.own, key, KEY_PURPOSE)?,
+            id: received.id.clone(),
+            key: seal(&self.node_key, key, KEY_PURPOSE)?,
         }))
     }
 
@@ -136,10 +136,10 @@ impl Vault {
 
     /// Decrypts the certificate authority that issues certificates to new nodes.
     pub(crate) fn authority(&self, state: &State) -> Result<Authority, VaultError> {
-        let kept = state.authority().ok_or(VaultError::NoKey)?;
-        let key = open(&*self.key(state)?, &kept.key, AUTHORITY_PURPOSE)?;
+        let stored = state.authority().ok_or(VaultError::NoKey)?;
+        let key = open(&*self.key(state)?, &stored.key, AUTHORITY_PURPOSE)?;
         let key = std::str::from_utf8(&key).map_err(|_| VaultError::Sealed)?;
-        Authority::from_pem(&kept.certificate, key).map_err(|_| VaultError::Sealed)
+        Authority::from_pem(&stored.certificate, key).map_err(|_| VaultError::Sealed)
     }
 
     /// Encrypts the value of the secret `name`.
@@ -176,17 +176,17 @@ impl Vault {
 
     fn key(&self, state: &State) -> Result<Arc<LessSafeKey>, VaultError> {
         let keyring = state.keyring();
-        let mut opened = self.opened.lock();
-        if let Some((id, key)) = &*opened
+        let mut cached = self.cached.lock();
+        if let Some((id, key)) = &*cached
             && *id == keyring.id
         {
             return Ok(Arc::clone(key));
         }
-        let closed = keyring.keys.get(&self.node).ok_or(VaultError::NoKey)?;
-        let bytes = open(&self.own, closed, KEY_PURPOSE)?;
+        let sealed = keyring.keys.get(&self.node).ok_or(VaultError::NoKey)?;
+        let bytes = open(&self.node_key, sealed, KEY_PURPOSE)?;
         let bytes: &[u8; 32] = bytes.as_slice().try_into().map_err(|_| VaultError::Sealed)?;
         let key = Arc::new(cipher_key(bytes));
-        *opened = Some((keyring.id.clone(), Arc::clone(&key)));
+        *cached = Some((keyring.id.clone(), Arc::clone(&key)));
         Ok(key)
     }
 }
@@ -251,7 +251,7 @@ mod tests {
     fn with_key() -> (Vault, State) {
         let vault = Vault::new(NODE, &[7; 32]);
         let mut state = State::default();
-        let action = vault.missing(&state).unwrap().unwrap();
+        let action = vault.create_key_if_missing(&state).unwrap().unwrap();
         apply(&mut state, action);
         (vault, state)
     }
@@ -268,14 +268,21 @@ mod tests {
     #[test]
     fn encrypted_values_can_be_decrypted_even_after_a_restart() {
         let (vault, mut state) = with_key();
-        assert_eq!(vault.missing(&state).unwrap(), None, "one key is enough");
+        assert_eq!(
+            vault.create_key_if_missing(&state).unwrap(),
+            None,
+            "one key is enough"
+        );
         let name = SecretName::new("openfaas-fn", "api-key");
         let sealed = vault.seal(&state, &name, b"hunter2").unwrap();
         put(&mut state, &name, sealed);
-        let again = Vault::new(NODE, &[7; 32]);
-        assert_eq!(again.open(&state, &name).unwrap().unwrap().as_slice(), b"hunter2");
+        let restarted = Vault::new(NODE, &[7; 32]);
         assert_eq!(
-            again
+            restarted.open(&state, &name).unwrap().unwrap().as_slice(),
+            b"hunter2"
+        );
+        assert_eq!(
+            restarted
                 .open(&state, &SecretName::new("openfaas-fn", "other"))
                 .unwrap(),
             None
@@ -293,8 +300,8 @@ mod tests {
         apply(&mut state, action);
         let other = Vault::new(NodeId::from_number(2), &[8; 32]);
         assert_eq!(other.open(&state, &name), Err(VaultError::NoKey));
-        let handed = vault.hand_over(&state).unwrap();
-        apply(&mut state, other.keep(&handed).unwrap());
+        let exported = vault.export_key(&state).unwrap();
+        apply(&mut state, other.import_key(&exported).unwrap());
         assert_eq!(other.open(&state, &name).unwrap().unwrap().as_slice(), b"hunter2");
         assert_eq!(
             other.authority(&state).unwrap().certificate(),

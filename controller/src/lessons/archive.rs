@@ -27,7 +27,7 @@ pub(super) const ZIP: &str = "application/zip";
 pub(super) const MISSING: &[u8] = b"No running controller had this file.\n";
 
 /// The size of the response body's chunks.
-const PIECE_BYTES: usize = 64 << 10;
+const CHUNK_BYTES: usize = 64 << 10;
 
 #[derive(Debug)]
 enum Contents {
@@ -100,7 +100,7 @@ impl Archive {
             let open = |sha256: &str| {
                 runtime.block_on(async { Some(packages.open_file(sha256).await?.into_std().await) })
             };
-            let output = BufWriter::with_capacity(PIECE_BYTES, Pieces(sender.clone()));
+            let output = BufWriter::with_capacity(CHUNK_BYTES, BodyWriter(sender.clone()));
             if let Err(error) = self.write(output, options, open) {
                 _ = sender.blocking_send(Err(error));
             }
@@ -116,8 +116,8 @@ impl Archive {
             (header::CONTENT_DISPOSITION, disposition),
             (header::CACHE_CONTROL, "no-store".to_owned()),
         ];
-        let pieces = stream::poll_fn(move |context| receiver.poll_recv(context));
-        (headers, Body::from_stream(pieces)).into_response()
+        let chunks = stream::poll_fn(move |context| receiver.poll_recv(context));
+        (headers, Body::from_stream(chunks)).into_response()
     }
 
     /// Writes the archive. `open` opens a data file.
@@ -145,9 +145,9 @@ impl Archive {
 }
 
 /// A writer that sends its bytes to a response body.
-struct Pieces(mpsc::Sender<io::Result<Vec<u8>>>);
+struct BodyWriter(mpsc::Sender<io::Result<Vec<u8>>>);
 
-impl Write for Pieces {
+impl Write for BodyWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let sent = self.0.blocking_send(Ok(bytes.to_vec()));
         sent.map_err(|_| io::ErrorKind::BrokenPipe)?;

@@ -1,7 +1,7 @@
 //! Generates lesson codes. A code is two words that are easy to read out, spell and type.
 
 /// The first word of a code.
-const FIRST: &str = "\
+const ADJECTIVES: &str = "\
     amber azure bold brave breezy bright brisk bronze busy calm cheery chilly clean clear clever cloudy comic \
     cool copper coral cosy crimson crisp curly daring dreamy eager early easy elegant fair famous fancy fast \
     festive fine fluffy fresh frosty funny gentle giant glad golden good grand great green handy happy honest \
@@ -12,7 +12,7 @@ const FIRST: &str = "\
     velvet vivid warm wavy windy wise witty young zesty zippy";
 
 /// The second word of a code.
-const SECOND: &str = "\
+const ANIMALS: &str = "\
     badger bear beetle bison bunny camel canary cheetah condor corgi cougar coyote crab crane cricket crow \
     curlew deer dingo dolphin donkey dove dragon duck eagle egret elk emu falcon ferret finch firefly fox frog \
     gazelle gecko gerbil giraffe goat goose gopher hamster hare hawk heron hippo horse husky ibex ibis iguana \
@@ -27,16 +27,16 @@ const WORDS: u8 = 128;
 
 /// Returns one of 16,384 codes, such as `silver-otter`. An attacker gets one guess per second, and would gain only a pupil's
 /// access.
-pub(super) fn draw() -> String {
+pub(super) fn generate() -> String {
     let mut bytes = [0; 2];
     getrandom::fill(&mut bytes).expect("the kernel has random numbers");
     let [first, second] = bytes.map(|byte| usize::from(byte % WORDS));
     let word = |list: &'static str, number| list.split_whitespace().nth(number).unwrap_or_default();
-    format!("{}-{}", word(FIRST, first), word(SECOND, second))
+    format!("{}-{}", word(ADJECTIVES, first), word(ANIMALS, second))
 }
 
 /// Normalises a code for comparison by keeping only its letters, in lower case. `Silver Otter` becomes `silverotter`.
-pub(super) fn plain(code: &str) -> String {
+pub(super) fn normalise(code: &str) -> String {
     let letters = code.chars().filter(char::is_ascii_alphabetic);
     letters.map(|letter| letter.to_ascii_lowercase()).collect()
 }
@@ -49,7 +49,7 @@ mod tests {
 
     #[test]
     fn a_code_is_two_short_words_from_long_lists() {
-        for list in [FIRST, SECOND] {
+        for list in [ADJECTIVES, ANIMALS] {
             let words: BTreeSet<&str> = list.split_whitespace().collect();
             assert_eq!(words.len(), usize::from(WORDS));
             for word in words {
@@ -57,9 +57,12 @@ mod tests {
                 assert!(word.bytes().all(|letter| letter.is_ascii_lowercase()), "{word}");
             }
         }
-        let drawn: BTreeSet<String> = (0..20).map(|_| draw()).collect();
-        assert!(drawn.len() > 10, "{drawn:?}");
-        assert!(drawn.iter().all(|code| code.split('-').count() == 2), "{drawn:?}");
+        let generated: BTreeSet<String> = (0..20).map(|_| generate()).collect();
+        assert!(generated.len() > 10, "{generated:?}");
+        assert!(
+            generated.iter().all(|code| code.split('-').count() == 2),
+            "{generated:?}"
+        );
     }
 
     #[test]
@@ -70,8 +73,8 @@ mod tests {
             "SILVEROTTER",
             "silver\u{2013}otter.",
         ] {
-            assert_eq!(plain(typed), plain("silver-otter"));
+            assert_eq!(normalise(typed), normalise("silver-otter"));
         }
-        assert_ne!(plain("silver"), plain("silver-otter"));
+        assert_ne!(normalise("silver"), normalise("silver-otter"));
     }
 }

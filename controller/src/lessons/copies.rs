@@ -92,8 +92,8 @@ async fn copy(
     let original = Arc::clone(source);
     drop(state);
     let (bramble, packages, user, original) = (&bramble, &packages, &user, &original);
-    let shares = copies.into_iter().map(|(pupil, share)| async move {
-        let Share::Deploy { spec, expect } = share else {
+    let deployments = copies.into_iter().map(|(pupil, plan)| async move {
+        let CopyPlan::Deploy { spec, expect } = plan else {
             return (pupil, None);
         };
         let (name, source) = (spec.name.clone(), Arc::clone(&original.source));
@@ -108,20 +108,20 @@ async fn copy(
             .await;
         (pupil, Some(copied))
     });
-    let mut answer = v1::Copied::default();
-    for (pupil, copied) in join_all(shares).await {
+    let mut response = v1::Copied::default();
+    for (pupil, copied) in join_all(deployments).await {
         match copied {
-            None => answer.kept.push(pupil),
-            Some(Ok(_)) => answer.copied += 1,
-            Some(Err(error)) => _ = answer.refused.insert(pupil, error.into_parts().1),
+            None => response.kept.push(pupil),
+            Some(Ok(_)) => response.copied += 1,
+            Some(Err(error)) => _ = response.refused.insert(pupil, error.into_parts().1),
         }
     }
-    Ok(Json(answer))
+    Ok(Json(response))
 }
 
 /// The planned action for one pupil.
 #[derive(Clone, Debug, PartialEq)]
-enum Share {
+enum CopyPlan {
     /// Deploy the function in the pupil's namespace.
     Deploy { spec: Arc<FunctionSpec>, expect: Expect },
     /// Do nothing, because the pupil has written a function with this name or changed an earlier copy.
@@ -129,17 +129,17 @@ enum Share {
 }
 
 /// Returns a copy of the function in `spec` and `source` for each pupil in the lesson `code`, with the pupil's name.
-fn copies(state: &State, code: &str, spec: &FunctionSpec, source: &SourceVersion) -> Vec<(String, Share)> {
+fn copies(state: &State, code: &str, spec: &FunctionSpec, source: &SourceVersion) -> Vec<(String, CopyPlan)> {
     let copy = |namespace: &str| {
         let name = FunctionName::new(spec.name.name(), namespace).expect("both are in use");
-        let there = state.function(&name);
+        let existing = state.function(&name);
         let is_own = |saved: &Arc<SourceVersion>| {
             saved.by == Actor::User(namespace.to_owned()) && saved.source != source.source
         };
-        match there {
-            Some(there) if there.source.as_ref().is_none_or(is_own) => Share::Keep,
-            _ => Share::Deploy {
-                expect: match there {
+        match existing {
+            Some(existing) if existing.source.as_ref().is_none_or(is_own) => CopyPlan::Keep,
+            _ => CopyPlan::Deploy {
+                expect: match existing {
                     Some(_) => Expect::Present,
                     None => Expect::Absent,
                 },
@@ -186,18 +186,18 @@ mod tests {
         })
     }
 
-    fn does(state: &mut State, user: &str, action: Action) {
+    fn apply_as(state: &mut State, user: &str, action: Action) {
         let outcome = state.apply(Command::by_user(user, Timestamp::default(), action));
         assert!(matches!(outcome, Outcome::Applied(_)), "{outcome}");
     }
 
-    fn saves(state: &mut State, user: &str, namespace: &str, text: &str) {
+    fn save(state: &mut State, user: &str, namespace: &str, text: &str) {
         let action = Action::Function(FunctionAction::DeploySource {
             spec: spec(namespace),
             source: source(text),
             expect: Expect::Any,
         });
-        does(state, user, action);
+        apply_as(state, user, action);
     }
 
     #[test]
@@ -211,7 +211,7 @@ mod tests {
             ..Lesson::default()
         };
         let code = CODE.to_owned();
-        does(
+        apply_as(
             &mut state,
             "admin",
             Action::Lesson(LessonAction::StartLesson { code, lesson }),
@@ -229,11 +229,11 @@ mod tests {
                 session: None,
                 client: None,
             });
-            does(&mut state, name, join);
+            apply_as(&mut state, name, join);
         }
-        saves(&mut state, "admin", "ada", "an earlier copy");
-        saves(&mut state, "ben", "ben", "of his own");
-        saves(&mut state, "cleo", "cleo", "the same");
+        save(&mut state, "admin", "ada", "an earlier copy");
+        save(&mut state, "ben", "ben", "of his own");
+        save(&mut state, "cleo", "cleo", "the same");
         let current = SourceVersion::new(
             1,
             source("the same"),
@@ -241,15 +241,15 @@ mod tests {
             Actor::User("admin".to_owned()),
         );
         let copies = copies(&state, CODE, &spec(""), &current);
-        let expected = copies.iter().map(|(name, copy)| match copy {
-            Share::Deploy { spec, expect } => {
+        let actual = copies.iter().map(|(name, copy)| match copy {
+            CopyPlan::Deploy { spec, expect } => {
                 assert_eq!(spec.name.to_string(), format!("dice.{name}"));
                 Some(*expect)
             }
-            Share::Keep => None,
+            CopyPlan::Keep => None,
         });
         assert_eq!(
-            expected.collect::<Vec<_>>(),
+            actual.collect::<Vec<_>>(),
             [
                 Some(Expect::Present),
                 None,

@@ -32,7 +32,7 @@ pub(super) struct DeviceKey(String);
 
 impl DeviceKey {
     /// Returns the key in a request's cookies, or a new one.
-    pub(super) fn of(headers: &HeaderMap) -> Self {
+    pub(super) fn from_headers(headers: &HeaderMap) -> Self {
         let mut keys = cookies(headers).filter_map(|cookie| cookie.strip_prefix(COOKIE)?.strip_prefix('='));
         let key = keys.find(|key| {
             api::access::tokens::is_token(key) && key.bytes().all(|byte| byte.is_ascii_graphic())
@@ -55,9 +55,9 @@ impl DeviceKey {
 
 /// The devices that are waiting for approval. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Waiting(Arc<Mutex<Requests>>);
+pub(crate) struct WaitingDevices(Arc<Mutex<Requests>>);
 
-impl Waiting {
+impl WaitingDevices {
     pub(super) fn requests(&self) -> MutexGuard<'_, Requests> {
         self.0.lock()
     }
@@ -80,7 +80,7 @@ pub(super) fn routes() -> Vec<Route<Lessons>> {
 
 async fn list(
     State(bramble): State<Bramble>,
-    State(waiting): State<Waiting>,
+    State(waiting): State<WaitingDevices>,
     Path(code): Path<String>,
 ) -> Result<Json<Vec<v1::JoinRequest>>, V1Error> {
     let state = bramble.state();
@@ -90,7 +90,7 @@ async fn list(
 
 async fn approve(
     State(bramble): State<Bramble>,
-    State(waiting): State<Waiting>,
+    State(waiting): State<WaitingDevices>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path(code): Path<String>,
     body: Bytes,
@@ -112,7 +112,7 @@ async fn approve(
 
 async fn refuse(
     State(bramble): State<Bramble>,
-    State(waiting): State<Waiting>,
+    State(waiting): State<WaitingDevices>,
     Path(code): Path<String>,
     body: Bytes,
 ) -> Result<StatusCode, V1Error> {

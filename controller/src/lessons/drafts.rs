@@ -41,7 +41,7 @@ pub(super) fn routes() -> Vec<Route<Lessons>> {
     ]
 }
 
-fn not_yours() -> ApiError {
+fn not_owner() -> ApiError {
     ApiError::forbidden(message!(
         "drafts.not-yours",
         "these drafts belong to another pupil: use your own namespace"
@@ -52,7 +52,7 @@ fn not_yours() -> ApiError {
 /// last keystrokes may arrive late.
 fn check_writer(bramble: &Bramble, user: &str, namespace: &str) -> Result<(), ApiError> {
     if user != namespace {
-        return Err(not_yours());
+        return Err(not_owner());
     }
     if !bramble.is_leader() {
         return Err(ProposeError::NoLeader.into());
@@ -67,7 +67,7 @@ async fn list(
 ) -> Result<Json<Vec<ListedDraft>>, V1Error> {
     let state = bramble.state();
     if user != namespace && allows(&state, &user, Teach, None).is_err() {
-        return Err(not_yours().into());
+        return Err(not_owner().into());
     }
     let drafts = bramble.pending_drafts().of(&bramble.state(), &namespace);
     Ok(Json(drafts.iter().map(|draft| draft.view()).collect()))

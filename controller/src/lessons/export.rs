@@ -84,7 +84,7 @@ fn append(archive: &mut Builder<Vec<u8>>, path: &str, contents: &[u8], at: Times
 pub(super) fn stack_file(comment: &str, entries: &str) -> String {
     format!(
         "# {}\nversion: 1.0\nprovider:\n  name: openfaas\nfunctions:\n{entries}",
-        literal(comment)
+        escape(comment)
     )
 }
 
@@ -101,7 +101,7 @@ pub(super) fn entry(spec: &FunctionSpec, folder: &str, source: Option<&Source>) 
         };
         if !is_empty {
             // JSON is valid YAML.
-            _ = writeln!(entry, "    {key}: {}", literal(&value.to_string()));
+            _ = writeln!(entry, "    {key}: {}", escape(&value.to_string()));
         }
     };
     match source {
@@ -138,14 +138,14 @@ pub(super) fn entry(spec: &FunctionSpec, folder: &str, source: Option<&Source>) 
 
 /// Returns the name of the template for `runtime`.
 fn template(runtime: Runtime) -> &'static str {
-    let its = TEMPLATES
+    let matching = TEMPLATES
         .iter()
         .find(|template| template.runtime == Some(runtime));
-    its.map(|template| template.name).unwrap_or_default()
+    matching.map(|template| template.name).unwrap_or_default()
 }
 
 /// Escapes text for a stack file, where `${…}` would be substituted.
-fn literal(text: &str) -> String {
+fn escape(text: &str) -> String {
     text.replace('\\', "\\\\").replace('$', "$$")
 }
 

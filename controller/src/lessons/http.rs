@@ -26,7 +26,7 @@ use crate::{
 
 /// The default quota per pupil. It allows several functions at once in any language, and still fits thirty pupils on four 1 GB
 /// Pis.
-const USUAL_QUOTA: Quota = Quota {
+const DEFAULT_QUOTA: Quota = Quota {
     functions: Some(10),
     replicas: Some(10),
     memory: Some(Memory::from_mib(256)),
@@ -92,16 +92,20 @@ async fn start(
     if private {
         check_privacy(&state)?;
     }
-    let mut codes = iter::repeat_with(codes::draw);
+    let mut codes = iter::repeat_with(codes::generate);
     let code = codes.find(|code| !state.lessons().contains_key(code));
     let code = code.expect("there are more codes than lessons");
-    let title = if title.is_empty() { numbered(&state) } else { title };
+    let title = if title.is_empty() {
+        numbered_title(&state)
+    } else {
+        title
+    };
     drop(state);
     let lesson = Lesson {
         title,
         began: bramble.clock.wall(),
         by: user.clone(),
-        quota: quota.map_or(USUAL_QUOTA, read_quota),
+        quota: quota.map_or(DEFAULT_QUOTA, read_quota),
         is_private: private,
         ..Lesson::default()
     };
@@ -137,19 +141,19 @@ fn read_title(typed: &str) -> Result<String, ApiError> {
 }
 
 /// Returns the first unused title of the form `Lesson 1`.
-fn numbered(state: &cluster::State) -> String {
+fn numbered_title(state: &cluster::State) -> String {
     let mut titles = (1..).map(|number: u32| format!("Lesson {number}"));
     let is_free = |title: &String| state.lessons().values().all(|lesson| lesson.title != *title);
     titles.find(is_free).expect("there are more numbers than lessons")
 }
 
-fn read_quota(written: v1::Quota) -> Quota {
-    let written = Quota::from(written);
+fn read_quota(requested: v1::Quota) -> Quota {
+    let requested = Quota::from(requested);
     Quota {
-        functions: written.functions.or(USUAL_QUOTA.functions),
-        replicas: written.replicas.or(USUAL_QUOTA.replicas),
-        memory: written.memory.or(USUAL_QUOTA.memory),
-        cpu: written.cpu.or(USUAL_QUOTA.cpu),
+        functions: requested.functions.or(DEFAULT_QUOTA.functions),
+        replicas: requested.replicas.or(DEFAULT_QUOTA.replicas),
+        memory: requested.memory.or(DEFAULT_QUOTA.memory),
+        cpu: requested.cpu.or(DEFAULT_QUOTA.cpu),
     }
 }
 

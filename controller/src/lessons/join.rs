@@ -68,7 +68,7 @@ async fn find_class(
 ) -> Result<Json<v1::ClassToJoin>, V1Error> {
     check_origin(&headers)?;
     let v1::FindClass { code } = read_json(&body)?;
-    let (_, class) = lessons.class_with(&code, visitor)?;
+    let (_, class) = lessons.class_by_code(&code, visitor)?;
     Ok(Json(v1::ClassToJoin {
         title: class.title.clone(),
         closed: class.is_closed,
@@ -86,12 +86,12 @@ async fn join(
 ) -> Result<Response, V1Error> {
     check_origin(&headers)?;
     let request: v1::Join = read_json(&body)?;
-    let (code, class) = lessons.class_with(&request.code, visitor)?;
+    let (code, class) = lessons.class_by_code(&request.code, visitor)?;
     if class.is_closed {
         return Err(Refusal::ClassClosed(class.title.clone()).into());
     }
     let name = read_name(&request.name).map_err(ApiError::bad_request)?;
-    let key = class.is_private.then(|| DeviceKey::of(&headers));
+    let key = class.is_private.then(|| DeviceKey::from_headers(&headers));
     let request = v1::Join {
         code,
         name,
@@ -114,7 +114,7 @@ fn check_origin(headers: &HeaderMap) -> Result<(), ApiError> {
 
 impl Lessons {
     /// Returns the class with the code that a visitor has `typed`, and that code as it is stored.
-    fn class_with(
+    fn class_by_code(
         &self,
         typed: &str,
         visitor: Option<Extension<Visitor>>,
@@ -123,13 +123,16 @@ impl Lessons {
         if !self.bramble.is_leader() {
             return Err(ApiError::unavailable(AuthError::NoLeader.message()));
         }
-        let (state, typed) = (self.bramble.state(), codes::plain(typed));
+        let (state, typed) = (self.bramble.state(), codes::normalise(typed));
         let found = state
             .lessons()
             .iter()
-            .find(|(code, _)| codes::plain(code) == typed);
+            .find(|(code, _)| codes::normalise(code) == typed);
         let from = visitor.map_or_else(Visitor::unknown, |Extension(visitor)| visitor);
-        if !self.limiter.lets_enter(from, Instant::now(), found.is_some()) {
+        if !self
+            .limiter
+            .allow_lesson_attempt(from, Instant::now(), found.is_some())
+        {
             return Err(ApiError::with_status(
                 StatusCode::TOO_MANY_REQUESTS,
                 message!(
@@ -162,7 +165,7 @@ impl Lessons {
     ) -> Result<Response, V1Error> {
         let state = self.bramble.state();
         // Hold the reservation until this controller has applied the command.
-        let (seat, _kept) = self.joins.seat(&state, &code, &name);
+        let (seat, _reservation) = self.joins.seat(&state, &code, &name);
         let (namespace, pupil) = match seat {
             Seat::Taken { pupil, .. } if !again => {
                 let reason = message!(
@@ -175,7 +178,7 @@ impl Lessons {
             Seat::Taken { namespace, pupil } => {
                 check_no_password(&state, &namespace, &pupil)?;
                 if let Some(device) = device.filter(|device| !pupil.devices.contains(device)) {
-                    return self.ask_teacher(&state, namespace, &pupil, device, headers);
+                    return self.request_approval(&state, namespace, &pupil, device, headers);
                 }
                 // The namespace already stores the other fields, so they need not be written to the log again.
                 let Pupil {
@@ -219,7 +222,7 @@ impl Lessons {
     }
 
     /// Puts an unknown device on the teacher's list, or reports that the teacher has refused it.
-    fn ask_teacher(
+    fn request_approval(
         &self,
         state: &cluster::State,
         namespace: String,
@@ -237,7 +240,7 @@ impl Lessons {
         match self
             .waiting
             .requests()
-            .ask(state, request, self.bramble.clock.now())
+            .submit(state, request, self.bramble.clock.now())
         {
             Reply::Wait => {
                 Ok((StatusCode::ACCEPTED, Json(v1::WaitingToJoin { waiting: true })).into_response())
@@ -261,13 +264,13 @@ impl Lessons {
     ) -> Result<String, ApiError> {
         // If the pupil is given a password at this moment, that either ends the session or prevents it from opening.
         let _no_change = if is_user {
-            Some(self.auth.changing.lock().await)
+            Some(self.auth.user_lock.lock().await)
         } else {
             None
         };
         check_no_password(&self.bramble.state(), namespace, &pupil)?;
         let user = namespace.to_owned();
-        let opened = self.auth.open_session_by(headers, |id, client| {
+        let opened = self.auth.open_session_with(headers, |id, client| {
             if is_user {
                 return Action::Access(AccessAction::OpenSession { id, user, client });
             }

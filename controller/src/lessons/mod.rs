@@ -29,7 +29,7 @@ use crate::{
     leader::{Bramble, Vault, run_while_leading},
     packages::Packages,
 };
-use devices::Waiting;
+use devices::WaitingDevices;
 use seats::Joins;
 
 /// The handles for running lessons.
@@ -39,7 +39,7 @@ pub(crate) struct Lessons {
     auth: Auth,
     limiter: CodeRateLimiter,
     joins: Joins,
-    waiting: Waiting,
+    waiting: WaitingDevices,
     vault: Vault,
     packages: Packages,
 }
@@ -47,7 +47,7 @@ pub(crate) struct Lessons {
 provides!(Lessons {
     bramble: Bramble,
     auth: Auth,
-    waiting: Waiting,
+    waiting: WaitingDevices,
     vault: Vault,
     packages: Packages,
 });
@@ -65,7 +65,7 @@ impl Lessons {
             auth: auth.clone(),
             limiter: limiter.clone(),
             joins: Joins::default(),
-            waiting: Waiting::default(),
+            waiting: WaitingDevices::default(),
             vault: vault.clone(),
             packages: packages.clone(),
         }

@@ -2,7 +2,7 @@
 
 use api::{Message, message};
 use icu_normalizer::DecomposingNormalizerBorrowed;
-use transport::join::as_it_looks;
+use transport::join::normalise_join_key;
 
 /// The maximum length of a first name, in characters.
 const MAX_NAME: usize = 30;
@@ -17,13 +17,13 @@ const MAX_SIMILAR: usize = 5;
 const MIN_FOR_TYPO: usize = 3;
 
 /// Whether two names are the same apart from case and encoding.
-pub(super) fn is_same(one: &str, other: &str) -> bool {
-    folded(one) == folded(other)
+pub(super) fn is_same(left: &str, right: &str) -> bool {
+    folded(left) == folded(right)
 }
 
 /// Returns a name in lower case, with its accents as separate characters.
 fn folded(name: &str) -> String {
-    let name = as_it_looks(name);
+    let name = normalise_join_key(name);
     DecomposingNormalizerBorrowed::new_nfkd()
         .normalize(&name)
         .to_lowercase()
@@ -40,19 +40,19 @@ pub(super) fn similar<'a>(name: &str, names: impl Iterator<Item = &'a str>) -> V
 }
 
 /// Returns 0 for another spelling of a name, 1 for a typo, 2 for a missing surname, and `None` for a different name.
-fn distance(one: &str, other: &str) -> Option<usize> {
-    let (ones, others) = (spellings(one), spellings(other));
-    let pairs = ones.iter().zip(&others);
-    let edits = pairs.filter_map(|(one, other)| {
-        let shorter = one.chars().count().min(other.chars().count());
-        let edits = strsim::osa_distance(one, other);
+fn distance(left: &str, right: &str) -> Option<usize> {
+    let (left_spellings, right_spellings) = (spellings(left), spellings(right));
+    let pairs = left_spellings.iter().zip(&right_spellings);
+    let edits = pairs.filter_map(|(left, right)| {
+        let shorter = left.chars().count().min(right.chars().count());
+        let edits = strsim::osa_distance(left, right);
         (shorter > 0 && edits <= usize::from(shorter >= MIN_FOR_TYPO)).then_some(edits)
     });
     let is_first_name = |short: &[String; 2], long: &str| {
         let first = long.split([' ', '-']).next().unwrap_or_default();
         !short[0].is_empty() && spellings(first)[0] == short[0]
     };
-    let lacks_surname = is_first_name(&ones, other) || is_first_name(&others, one);
+    let lacks_surname = is_first_name(&left_spellings, right) || is_first_name(&right_spellings, left);
     edits.min().or(lacks_surname.then_some(2))
 }
 
@@ -62,7 +62,7 @@ fn spellings(name: &str) -> [String; 2] {
     ["", "e"].map(|umlaut| {
         let mut letters = String::new();
         for letter in name.chars() {
-            match plain(letter) {
+            match without_diacritics(letter) {
                 Some(plain) => letters.push_str(plain),
                 None if letter == '\u{308}' && letters.ends_with(['a', 'o', 'u']) => letters.push_str(umlaut),
                 None if letter.is_alphanumeric() => letters.push(letter),
@@ -78,8 +78,8 @@ fn spellings(name: &str) -> [String; 2] {
 /// # Errors
 /// A message for the pupil if the name is empty or too long.
 pub(super) fn read_name(typed: &str) -> Result<String, Message> {
-    let seen: String = typed.chars().filter(|letter| !is_invisible(*letter)).collect();
-    let words: Vec<&str> = seen.split_whitespace().collect();
+    let visible: String = typed.chars().filter(|letter| !is_invisible(*letter)).collect();
+    let words: Vec<&str> = visible.split_whitespace().collect();
     let name = words.join(" ");
     // These characters only modify or join others.
     if name
@@ -106,10 +106,10 @@ fn is_invisible(letter: char) -> bool {
 }
 
 /// Converts a name for use in addresses, so `Zoë B.` becomes `zoe-b`. A name with no usable letters becomes `pupil`.
-pub(super) fn in_address(name: &str) -> String {
+pub(super) fn slug(name: &str) -> String {
     let mut address = String::new();
     for letter in name.to_lowercase().chars() {
-        match plain(letter) {
+        match without_diacritics(letter) {
             Some(letters) => address.push_str(letters),
             None if letter.is_ascii_alphanumeric() => address.push(letter),
             // Combining diacritical marks.
@@ -126,7 +126,7 @@ pub(super) fn in_address(name: &str) -> String {
 }
 
 /// Returns a Latin letter without its diacritics.
-fn plain(letter: char) -> Option<&'static str> {
+fn without_diacritics(letter: char) -> Option<&'static str> {
     Some(match letter {
         'à'..='å' | 'ā' | 'ă' | 'ą' => "a",
         'æ' => "ae",
@@ -176,7 +176,7 @@ mod tests {
             "🦊",
             "李",
         ];
-        for (typed, meant) in [
+        for (typed, expected) in [
             ("Zoe", "Zoë"),
             ("Ada B", "Ada B."),
             ("ada", "Ada B."),
@@ -187,7 +187,7 @@ mod tests {
             ("Gross", "Groß"),
             ("Nguyen", "Nguyễn"),
         ] {
-            assert_eq!(similar(typed, class.into_iter()), [meant], "{typed}");
+            assert_eq!(similar(typed, class.into_iter()), [expected], "{typed}");
         }
         for typed in ["Ben", "Bo", "🐼", "王", "Christine"] {
             assert_eq!(similar(typed, class.into_iter()), [""; 0], "{typed}");
@@ -213,7 +213,7 @@ mod tests {
 
     #[test]
     fn the_longest_name_leaves_room_for_a_number() {
-        let address = in_address(&"ß".repeat(30));
+        let address = slug(&"ß".repeat(30));
         assert!(api::FunctionName::new("hello", &format!("{address}-{}", u32::MAX)).is_ok());
     }
 }

@@ -10,7 +10,7 @@ use axum::{
 };
 use cluster::access::{
     permissions::Permission::{ChangeFunctions, Teach, ViewFunctions},
-    visibility::looks_after,
+    visibility::manages_namespace,
 };
 use http::StatusCode;
 
@@ -26,12 +26,12 @@ const MAX_REPORT_BYTES: usize = 16 << 10;
 /// Returns the routes for pupils' results.
 pub(super) fn routes() -> Vec<Route<Lessons>> {
     vec![
-        get("/api/v1/lessons/{code}/progress", Teach, of_class)
+        get("/api/v1/lessons/{code}/progress", Teach, class_progress)
             .doc(Tag::Lessons, "Get the results of a class"),
         get(
             "/api/v1/functions/{namespace}/{name}/progress",
             ViewFunctions,
-            of_function,
+            function_progress,
         )
         .doc(Tag::Lessons, "Get the results of a pupil's function"),
         put(
@@ -48,7 +48,7 @@ pub(super) fn routes() -> Vec<Route<Lessons>> {
     ]
 }
 
-async fn of_class(
+async fn class_progress(
     State(bramble): State<Bramble>,
     Path(code): Path<String>,
 ) -> Result<Json<BTreeMap<String, BTreeMap<String, Progress>>>, V1Error> {
@@ -67,7 +67,7 @@ fn own_function(
     user: &str,
     (namespace, name): &(String, String),
 ) -> Result<FunctionName, ApiError> {
-    if !looks_after(state, user, namespace) {
+    if !manages_namespace(state, user, namespace) {
         return Err(ApiError::forbidden(message!(
             "checks.results-private",
             "only the pupil and the teacher can see these results"
@@ -78,7 +78,7 @@ fn own_function(
     function.ok_or_else(|| crate::runs::no_script(name, namespace))
 }
 
-async fn of_function(
+async fn function_progress(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path(path): Path<(String, String)>,

@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use cluster::{State, lessons::Pupil};
 use parking_lot::Mutex;
 
-use super::names::{in_address, is_same};
+use super::names::{is_same, slug};
 
 /// The number of colours.
 const COLOURS: u8 = 12;
@@ -33,7 +33,7 @@ pub(crate) struct Joins(Arc<Mutex<BTreeMap<String, Pupil>>>);
 
 /// A namespace that is reserved for a pupil until their join is in the state.
 #[derive(Debug)]
-pub(super) struct Kept {
+pub(super) struct Reservation {
     joins: Joins,
     namespace: String,
 }
@@ -41,31 +41,31 @@ pub(super) struct Kept {
 impl Joins {
     /// Returns the seat of the pupil `name` in the lesson `code`. A new seat is reserved until the reservation is
     /// dropped.
-    pub(super) fn seat(&self, state: &State, code: &str, name: &str) -> (Seat, Option<Kept>) {
-        let mut under_way = self.0.lock();
-        let seat = seat(state, &under_way, code, name);
-        let kept = match &seat {
+    pub(super) fn seat(&self, state: &State, code: &str, name: &str) -> (Seat, Option<Reservation>) {
+        let mut in_progress = self.0.lock();
+        let seat = seat(state, &in_progress, code, name);
+        let reservation = match &seat {
             Seat::Free { namespace, pupil } => {
-                under_way.insert(namespace.clone(), pupil.clone());
-                Some(Kept {
+                in_progress.insert(namespace.clone(), pupil.clone());
+                Some(Reservation {
                     joins: self.clone(),
                     namespace: namespace.clone(),
                 })
             }
             Seat::Taken { .. } => None,
         };
-        (seat, kept)
+        (seat, reservation)
     }
 }
 
-impl Drop for Kept {
+impl Drop for Reservation {
     fn drop(&mut self) {
         self.joins.0.lock().remove(&self.namespace);
     }
 }
 
-fn seat(state: &State, under_way: &BTreeMap<String, Pupil>, code: &str, name: &str) -> Seat {
-    let joining = under_way.iter().filter(|(_, pupil)| pupil.lesson == code);
+fn seat(state: &State, in_progress: &BTreeMap<String, Pupil>, code: &str, name: &str) -> Seat {
+    let joining = in_progress.iter().filter(|(_, pupil)| pupil.lesson == code);
     let joining = joining.map(|(namespace, pupil)| (namespace.as_str(), pupil));
     // A pupil may briefly be both joining and in the state.
     let pupils: BTreeMap<&str, &Pupil> = joining.chain(state.pupils(code)).collect();
@@ -83,13 +83,13 @@ fn seat(state: &State, under_way: &BTreeMap<String, Pupil>, code: &str, name: &s
         !RESERVED.contains(&namespace.as_str())
             && state.namespace(namespace).is_none()
             && !state.users().contains_key(namespace)
-            && !under_way.contains_key(namespace)
+            && !in_progress.contains_key(namespace)
     };
-    let first = in_address(name);
-    let numbered = (2..).map(|number: u32| format!("{first}-{number}"));
-    let namespace = [first.clone()].into_iter().chain(numbered).find(is_free);
+    let base = slug(name);
+    let numbered = (2..).map(|number: u32| format!("{base}-{number}"));
+    let namespace = [base.clone()].into_iter().chain(numbered).find(is_free);
     let used = |colour: &u8| pupils.values().filter(|pupil| pupil.colour == *colour).count();
-    let colours = (0..COLOURS).map(|place| place * STEP % COLOURS);
+    let colours = (0..COLOURS).map(|index| index * STEP % COLOURS);
     Seat::Free {
         namespace: namespace.expect("there are more numbers than namespaces"),
         pupil: Pupil {
@@ -135,11 +135,11 @@ mod tests {
     }
 
     /// Returns the namespace and colour of a joining pupil.
-    fn joins(state: &mut State, name: &str) -> (String, u8) {
+    fn add_pupil(state: &mut State, name: &str) -> (String, u8) {
         let Seat::Free { namespace, pupil } = seat(state, &BTreeMap::new(), CODE, name) else {
             panic!("{name} is taken");
         };
-        let got = (namespace.clone(), pupil.colour);
+        let assigned = (namespace.clone(), pupil.colour);
         let join = Action::Lesson(LessonAction::JoinLesson {
             code: CODE.to_owned(),
             namespace,
@@ -148,7 +148,7 @@ mod tests {
             client: None,
         });
         apply(state, join);
-        got
+        assigned
     }
 
     #[test]
@@ -156,7 +156,7 @@ mod tests {
         let mut state = lesson();
         let names = ["Zoë", "Zoe", "Jürgen Groß", "🦊", "李", "O’Neill", "Admin"];
         assert_eq!(
-            names.map(|name| joins(&mut state, name).0),
+            names.map(|name| add_pupil(&mut state, name).0),
             [
                 "zoe",
                 "zoe-2",
@@ -176,7 +176,7 @@ mod tests {
         let mut state = lesson();
         let numbers = 0..24;
         let colours: Vec<u8> = numbers
-            .map(|number| joins(&mut state, &number.to_string()).1)
+            .map(|number| add_pupil(&mut state, &number.to_string()).1)
             .collect();
         for dozen in colours.chunks(12) {
             assert_eq!(dozen.iter().collect::<BTreeSet<_>>().len(), 12, "{colours:?}");
@@ -186,7 +186,7 @@ mod tests {
     #[test]
     fn pupils_who_join_simultaneously_get_separate_seats() {
         let (state, joins) = (lesson(), Joins::default());
-        let (first, kept) = joins.seat(&state, CODE, "Ada");
+        let (first, reservation) = joins.seat(&state, CODE, "Ada");
         assert!(matches!(first, Seat::Free { .. }));
         assert!(matches!(joins.seat(&state, CODE, "ada").0, Seat::Taken { .. }));
         let (other, _) = joins.seat(&state, CODE, "Áda");
@@ -194,7 +194,7 @@ mod tests {
             matches!(other, Seat::Free { namespace, pupil } if namespace == "ada-2" && pupil.colour == STEP)
         );
         // The first pupil's join failed.
-        drop(kept);
+        drop(reservation);
         assert!(matches!(joins.seat(&state, CODE, "ada").0, Seat::Free { .. }));
     }
 }

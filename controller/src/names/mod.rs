@@ -68,7 +68,7 @@ impl LeaderTask for Names {
 }
 
 /// Checks that `name.local` is not an app's address. The app's scripts would otherwise share an origin with the portal.
-pub(crate) fn check_not_an_apps(bramble: &Bramble, name: &str) -> Result<(), ApiError> {
+pub(crate) fn check_not_used_by_app(bramble: &Bramble, name: &str) -> Result<(), ApiError> {
     let (state, memory) = (bramble.state(), bramble.memory());
     match cluster::apps::names::owner(memory.nodes(&state), name) {
         Some(app) => Err(ApiError::conflict(api::message!(
@@ -93,11 +93,11 @@ async fn change(
     let LocalNameSetting { name, .. } = read_json(&body)?;
     let name = names::chosen_name(&bramble.state(), name.as_deref().unwrap_or_default());
     let name = name.map_err(|error| match error {
-        RenameError::Invalid(why) => ApiError::bad_request(why),
-        RenameError::Conflict(why) => ApiError::conflict(why),
+        RenameError::Invalid(reason) => ApiError::bad_request(reason),
+        RenameError::Conflict(reason) => ApiError::conflict(reason),
     })?;
     if let Some(local) = &name {
-        check_not_an_apps(&bramble, &local.name)?;
+        check_not_used_by_app(&bramble, &local.name)?;
     }
     // A controller that is trying out an update may still return to a version that cannot read the name.
     if !bramble.all_controllers_have(Release::V0_8) {

@@ -29,7 +29,7 @@ pub(super) fn routes() -> Vec<Route<Nodes>> {
             .doc(Tag::Nodes, "Admit only the listed waiting nodes")
             .describe(|op| op.json_body::<v1::AdmitListed>()),
         post("/api/v1/waiting/{id}/admit", ChangeNodes, admit).doc(Tag::Nodes, "Admit a node"),
-        post("/api/v1/waiting/{id}/replace", ChangeNodes, admit_in_place).doc(
+        post("/api/v1/waiting/{id}/replace", ChangeNodes, admit_as_replacement).doc(
             Tag::Nodes,
             "Admit a node to replace the unreachable node that had the same board",
         ),
@@ -65,7 +65,7 @@ async fn refuse(
     Ok(StatusCode::NO_CONTENT)
 }
 
-async fn admit_in_place(
+async fn admit_as_replacement(
     State(bramble): State<Bramble>,
     State(waiting_nodes): State<WaitingNodes>,
     Extension(SignedIn { user }): Extension<SignedIn>,
@@ -155,7 +155,7 @@ async fn refuse_node(
         name: facts.name,
     };
     bramble.change(user, action).await?;
-    waiting_nodes.forget(node);
+    waiting_nodes.remove(node);
     Ok(())
 }
 
@@ -165,7 +165,7 @@ mod tests {
 
     use super::*;
 
-    fn waits(number: u128, removed: bool) -> v1::WaitingNode {
+    fn waiting_node(number: u128, removed: bool) -> v1::WaitingNode {
         v1::WaitingNode {
             id: NodeId::from_number(number),
             name: format!("pi-{number}"),
@@ -182,29 +182,31 @@ mod tests {
 
     /// Tries to admit nodes 1 to 6, of which node 3 was previously removed. `failures` lists the nodes whose admission
     /// fails. Returns the attempted nodes and the outcome.
-    async fn admitted(answers: &[(u128, StatusCode)]) -> (Vec<NodeId>, Result<(), (StatusCode, Message)>) {
-        let asked = RefCell::new(Vec::new());
-        let waiting = (1..=6).map(|number| waits(number, number == 3)).collect();
+    async fn try_admitting(
+        failures: &[(u128, StatusCode)],
+    ) -> (Vec<NodeId>, Result<(), (StatusCode, Message)>) {
+        let attempted = RefCell::new(Vec::new());
+        let waiting = (1..=6).map(|number| waiting_node(number, number == 3)).collect();
         let outcome = admit_each(waiting, |id| {
-            asked.borrow_mut().push(id);
-            let answer = answers
+            attempted.borrow_mut().push(id);
+            let result = failures
                 .iter()
                 .find(|(number, _)| NodeId::from_number(*number) == id);
-            let answer = answer.map_or(Ok(()), |(_, status)| {
+            let result = result.map_or(Ok(()), |(_, status)| {
                 Err(ApiError::with_status(*status, "not now"))
             });
-            std::future::ready(answer)
+            std::future::ready(result)
         });
         let outcome = outcome.await.map_err(ApiError::into_parts);
-        (asked.into_inner(), outcome)
+        (attempted.into_inner(), outcome)
     }
 
     #[tokio::test]
     async fn admitting_all_skips_disconnected_and_removed_nodes() {
         let all: Vec<_> = [1, 2, 4, 5, 6].map(NodeId::from_number).into();
         let gone = [(1, StatusCode::NOT_FOUND), (5, StatusCode::NOT_FOUND)];
-        assert_eq!(admitted(&gone).await, (all.clone(), Ok(())));
-        assert_eq!(admitted(&[]).await, (all, Ok(())));
+        assert_eq!(try_admitting(&gone).await, (all.clone(), Ok(())));
+        assert_eq!(try_admitting(&[]).await, (all, Ok(())));
     }
 
     #[tokio::test]
@@ -214,8 +216,8 @@ mod tests {
             (2, StatusCode::CONFLICT),
             (5, StatusCode::SERVICE_UNAVAILABLE),
         ];
-        let (asked, outcome) = admitted(&refused).await;
-        assert_eq!(asked.len(), 5, "{asked:?}");
+        let (attempted, outcome) = try_admitting(&refused).await;
+        assert_eq!(attempted.len(), 5, "{attempted:?}");
         let message = "pi-2: not now; pi-5: not now".into();
         assert_eq!(outcome, Err((StatusCode::CONFLICT, message)));
     }

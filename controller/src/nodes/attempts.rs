@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use api::{
     Message, NodeId,
-    leader::sync::{RejectedPeer, Wanted},
+    leader::sync::{PeerIntent, RejectedPeer},
     message,
 };
 use cluster::{Action, NodeAction};
@@ -17,10 +17,10 @@ use super::waiting_nodes::MAX_WAITING;
 use crate::leader::Bramble;
 
 /// The minimum time between identical notices.
-const AGAIN_AFTER: Duration = Duration::from_secs(600);
+const WINDOW: Duration = Duration::from_secs(600);
 
 /// The maximum number of notices within [`WINDOW`].
-const MOST: usize = 12;
+const MAX_NOTICES: usize = 12;
 
 /// Tracks recent notices, to suppress repeats and limit the rate.
 #[derive(Debug, Default)]
@@ -33,30 +33,30 @@ impl NoticeLimiter {
             from, wanted, why, ..
         } = rejected_peer;
         self.0
-            .retain(|(recorded, _)| now.duration_since(*recorded) < AGAIN_AFTER);
+            .retain(|(recorded, _)| now.duration_since(*recorded) < WINDOW);
         let same = |recorded: &RejectedPeer| {
             (&recorded.from, &recorded.wanted, &recorded.why) == (from, wanted, why)
         };
-        let is_known = self.0.iter().any(|(_, recorded)| same(recorded));
-        if is_known || self.0.len() >= MOST {
+        let is_repeat = self.0.iter().any(|(_, recorded)| same(recorded));
+        if is_repeat || self.0.len() >= MAX_NOTICES {
             return None;
         }
         self.0.push((now, rejected_peer.clone()));
         let notice = match wanted {
-            Wanted::In => message!(
+            PeerIntent::In => message!(
                 "nodes.attempt-not-admitted",
                 "A node at {from} was not admitted: {reason}.",
                 from,
                 reason = why
             ),
-            Wanted::Trust => message!(
+            PeerIntent::Trust => message!(
                 "nodes.attempt-not-trusted",
                 "A bramble at {from} was not trusted: {reason}.",
                 from,
                 reason = why
             ),
         };
-        let last = (self.0.len() == MOST).then(|| {
+        let last = (self.0.len() == MAX_NOTICES).then(|| {
             message!(
                 "nodes.attempts-muted",
                 "Further attempts are not recorded for ten minutes."
@@ -108,46 +108,48 @@ impl RejectedPeers {
 mod tests {
     use super::*;
 
-    fn at(number: u8, why: &str) -> RejectedPeer {
+    fn rejected_peer(number: u8, reason: &str) -> RejectedPeer {
         RejectedPeer {
             from: [192, 168, 1, number].into(),
             node: None,
-            wanted: Wanted::In,
-            why: why.into(),
+            wanted: PeerIntent::In,
+            why: reason.into(),
         }
     }
 
     #[test]
     fn each_notice_is_recorded_once_in_ten_minutes() {
         let (mut limiter, now) = (NoticeLimiter::default(), Instant::now());
-        let another = at(9, "the join key is another");
+        let wrong_key = rejected_peer(9, "the join key is another");
         assert_eq!(
-            limiter.notice(&another, now).unwrap(),
+            limiter.notice(&wrong_key, now).unwrap(),
             "A node at 192.168.1.9 was not admitted: the join key is another."
         );
-        assert_eq!(limiter.notice(&another, now), None);
+        assert_eq!(limiter.notice(&wrong_key, now), None);
         assert!(
             limiter
-                .notice(&at(9, "it tries to join too often"), now)
+                .notice(&rejected_peer(9, "it tries to join too often"), now)
                 .is_some(),
-            "for another reason"
+            "a different reason is not a repeat"
         );
         assert!(
-            limiter.notice(&at(10, "the join key is another"), now).is_some(),
-            "somebody else"
+            limiter
+                .notice(&rejected_peer(10, "the join key is another"), now)
+                .is_some(),
+            "a different address is not a repeat"
         );
-        assert!(limiter.notice(&another, now + AGAIN_AFTER).is_some());
+        assert!(limiter.notice(&wrong_key, now + WINDOW).is_some());
     }
 
     #[test]
     fn an_untrusted_bramble_gets_a_different_notice() {
-        let pretends = RejectedPeer {
-            wanted: Wanted::Trust,
-            ..at(9, "it holds another join key")
+        let impostor = RejectedPeer {
+            wanted: PeerIntent::Trust,
+            ..rejected_peer(9, "it holds another join key")
         };
         assert_eq!(
             NoticeLimiter::default()
-                .notice(&pretends, Instant::now())
+                .notice(&impostor, Instant::now())
                 .unwrap(),
             "A bramble at 192.168.1.9 was not trusted: it holds another join key."
         );
@@ -157,7 +159,7 @@ mod tests {
     fn a_notice_keeps_the_id_of_its_reason() {
         let peer = RejectedPeer {
             why: message!("example.too-often", "too many attempts"),
-            ..at(9, "")
+            ..rejected_peer(9, "")
         };
         let notice = NoticeLimiter::default().notice(&peer, Instant::now()).unwrap();
         let id = serde_json::to_value(notice.id()).unwrap();
@@ -169,13 +171,13 @@ mod tests {
     fn a_flood_from_many_addresses_produces_only_a_few_notices() {
         let (mut limiter, now) = (NoticeLimiter::default(), Instant::now());
         let lines: Vec<_> = (0..=255)
-            .filter_map(|number| limiter.notice(&at(number, "it tries to join too often"), now))
+            .filter_map(|number| limiter.notice(&rejected_peer(number, "it tries to join too often"), now))
             .collect();
-        assert_eq!(lines.len(), MOST);
+        assert_eq!(lines.len(), MAX_NOTICES);
         assert!(lines.last().unwrap().contains("are not recorded"), "{lines:?}");
         assert!(
             limiter
-                .notice(&at(1, "it tries to join too often"), now + AGAIN_AFTER)
+                .notice(&rejected_peer(1, "it tries to join too often"), now + WINDOW)
                 .is_some()
         );
     }

@@ -64,7 +64,7 @@ pub(crate) async fn run(
     loop {
         tokio::select! {
             () = stop.cancelled() => return Ok(()),
-            led = leadership.wait_for(|leadership| leadership.is_me) => if led.is_err() { return Ok(()) },
+            result = leadership.wait_for(|leadership| leadership.is_me) => if result.is_err() { return Ok(()) },
         }
         match complete_setup(bramble, vault, setup).await {
             Ok(()) => {}
@@ -77,7 +77,7 @@ pub(crate) async fn run(
         }
         tokio::select! {
             () = stop.cancelled() => return Ok(()),
-            led = leadership.wait_for(|leadership| !leadership.is_me) => if led.is_err() { return Ok(()) },
+            result = leadership.wait_for(|leadership| !leadership.is_me) => if result.is_err() { return Ok(()) },
         }
     }
 }
@@ -99,7 +99,7 @@ async fn complete_setup(bramble: &Bramble, vault: &Vault, setup: &Setup<'_>) -> 
     if !bramble.state().is_founded() {
         return Ok(());
     }
-    if let Some(action) = vault.missing(&bramble.state())? {
+    if let Some(action) = vault.create_key_if_missing(&bramble.state())? {
         bramble.propose(action).await?;
     }
     if let Some(password) = setup.admin_password {
@@ -139,10 +139,10 @@ async fn complete_setup(bramble: &Bramble, vault: &Vault, setup: &Setup<'_>) -> 
 /// Sets the admin's password, unless it is unchanged.
 async fn set_password(bramble: &Bramble, password: String) -> Result<(), ControllerError> {
     let state = bramble.state();
-    let known = state.users().get(ADMIN).map(|admin| admin.password_hash.clone());
+    let current_hash = state.users().get(ADMIN).map(|admin| admin.password_hash.clone());
     drop(state);
-    let changed = tokio::task::spawn_blocking(move || match known {
-        Some(known) if password::is(&password, &known) => Ok(None),
+    let changed = tokio::task::spawn_blocking(move || match current_hash {
+        Some(current_hash) if password::verify(&password, &current_hash) => Ok(None),
         _ => password::hash(&password).map(Some),
     });
     let changed = changed.await.map_err(|_| password::HashError);

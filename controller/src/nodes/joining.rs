@@ -39,14 +39,14 @@ pub(crate) async fn decide(
         return grant(bramble, vault, waiting_nodes, &state, request);
     }
     if state.is_removed(request.node) {
-        waiting_nodes.wait(request, facts, true);
+        waiting_nodes.insert(request, facts, true);
         return Decision::Refused(Refusal::Removed);
     }
     if state.is_refused(request.node) {
         return Decision::Refused(Refusal::ByPerson);
     }
     if !request.proved {
-        waiting_nodes.wait(request, facts, false);
+        waiting_nodes.insert(request, facts, false);
         let identify_until = waiting_nodes.identify_until(request.node);
         return Decision::Waiting { identify_until };
     }
@@ -65,7 +65,7 @@ pub(crate) async fn decide(
 /// Returns the node's details from a join request, with the address at which the node can be reached from here.
 fn facts_of(bramble: &Bramble, request: &JoinRequest) -> NodeFacts {
     let mut facts = request.facts.clone();
-    if crate::names::check_not_an_apps(bramble, &facts.name).is_err() {
+    if crate::names::check_not_used_by_app(bramble, &facts.name).is_err() {
         facts.name = format!("{}-{}", facts.name, request.node.tail());
     }
     facts.name = bramble.state().name_for(request.node, &facts.name);
@@ -83,7 +83,7 @@ fn grant(
     state: &State,
     request: &JoinRequest,
 ) -> Decision {
-    waiting_nodes.forget(request.node);
+    waiting_nodes.remove(request.node);
     let certificate = match vault.authority(state) {
         Ok(authority) => request.certify(&authority),
         Err(error) => {

@@ -11,7 +11,7 @@ use axum::{
 use cluster::{
     NodeAction, SettingsAction,
     access::permissions::Permission::{ChangeNodes, ViewNodes},
-    leader::lights::LONGEST_IDENTIFY,
+    leader::lights::MAX_IDENTIFY_DURATION,
     nodes::NodePhase,
 };
 use http::StatusCode;
@@ -67,15 +67,15 @@ async fn identify(
 
 /// Reads the duration from the body.
 fn read_duration(body: &[u8]) -> Result<Duration, ApiError> {
-    let asked: v1::Identify = if body.is_empty() {
+    let request: v1::Identify = if body.is_empty() {
         v1::Identify::default()
     } else {
         read_json(body)?
     };
-    let duration = asked
+    let duration = request
         .seconds
         .map_or(DEFAULT_DURATION, |seconds| Duration::from_secs(seconds.into()));
-    if duration > LONGEST_IDENTIFY {
+    if duration > MAX_IDENTIFY_DURATION {
         Err(ApiError::bad_request(message!(
             "nodes.identify-too-long",
             "a status light can blink for at most 3600 seconds"

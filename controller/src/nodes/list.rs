@@ -26,7 +26,7 @@ pub(super) fn routes() -> Vec<Route<Nodes>> {
 }
 
 async fn list(State(bramble): State<Bramble>) -> Json<Vec<v1::Node>> {
-    let state = bramble.seen_state();
+    let state = bramble.displayed_state();
     let memory = bramble.memory();
     Json(views::nodes(&state, &memory))
 }
@@ -35,7 +35,7 @@ async fn show(
     State(bramble): State<Bramble>,
     Path(name): Path<String>,
 ) -> Result<Json<v1::NodeInWords>, V1Error> {
-    let state = bramble.seen_state();
+    let state = bramble.displayed_state();
     let nodes = views::nodes(&state, &bramble.memory());
     let node = nodes.into_iter().find(|node| node.name == name);
     let node = node.ok_or_else(|| unknown_node(&name))?;

@@ -55,24 +55,24 @@ async fn rename(
     Path(name): Path<String>,
     body: Bytes,
 ) -> Result<StatusCode, V1Error> {
-    let wanted: v1::NewName = read_json(&body)?;
-    if !is_host_name(&wanted.name) {
+    let request: v1::NewName = read_json(&body)?;
+    if !is_host_name(&request.name) {
         return Err(ApiError::bad_request(message!(
             "nodes.invalid-name",
             "invalid name: use up to 63 lowercase letters, digits and hyphens, such as window-left"
         ))
         .into());
     }
-    if !bramble.state().is_node_name(&wanted.name) {
+    if !bramble.state().is_node_name(&request.name) {
         return Err(ApiError::bad_request(
             message!("nodes.reserved-name", "this name is reserved for the bramble or has a special meaning on every computer; choose another \
              name"),
         )
         .into());
     }
-    crate::names::check_not_an_apps(&bramble, &wanted.name)?;
+    crate::names::check_not_used_by_app(&bramble, &request.name)?;
     let id = find_node(&bramble, &name)?;
-    let name = wanted.name;
+    let name = request.name;
     bramble.change(&user, NodeAction::NameNode { id, name }).await?;
     Ok(StatusCode::NO_CONTENT)
 }
@@ -92,11 +92,11 @@ pub(super) async fn replace_node(bramble: &Bramble, user: &str, id: NodeId) -> R
     let old = {
         let state = bramble.state();
         // Users are prompted as soon as they see that the old node is silent.
-        let seen = state.as_seen(&bramble.silent(&state), true);
+        let seen = state.for_display(&bramble.silent_nodes(&state), true);
         let node = seen.node(id).ok_or_else(|| {
             ApiError::not_found(message!("nodes.unknown", "node not found in this bramble"))
         })?;
-        seen.formerly(id, &node.facts).map(|(old, _)| old)
+        seen.find_predecessor(id, &node.facts).map(|(old, _)| old)
     };
     let Some(old) = old else {
         return Err(ApiError::conflict(message!(

@@ -11,7 +11,7 @@ use cluster::{
     leader::candidates::candidates,
     nodes::{
         NodePhase,
-        autopilot::{Membership, MembershipStep, Patience, Progress, step},
+        autopilot::{EligibilityTimers, Membership, MembershipStep, Progress, step},
     },
 };
 use raft::MembersError;
@@ -31,13 +31,13 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 const INTERVAL_WHILE_CHANGING: Duration = Duration::from_millis(50);
 
 /// How long a departing controller may take to hand its data over.
-const LEAVE_PATIENCE: Duration = Duration::from_secs(20);
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Changes the membership by one step per pass.
 #[derive(Debug)]
 pub(super) struct Autopilot<'a> {
     bramble: &'a Bramble,
-    patience: Patience,
+    timers: EligibilityTimers,
     progress: Progress,
 }
 
@@ -45,7 +45,7 @@ impl<'a> Autopilot<'a> {
     pub(super) fn new(bramble: &'a Bramble) -> Self {
         Self {
             bramble,
-            patience: Patience::default(),
+            timers: EligibilityTimers::default(),
             progress: Progress::default(),
         }
     }
@@ -56,7 +56,7 @@ impl LeaderTask for Autopilot<'_> {
 
     async fn pass(&mut self) -> Option<Duration> {
         let is_changing = self.bramble.state().is_founded()
-            && take_step(self.bramble, &mut self.patience, &mut self.progress).await;
+            && take_step(self.bramble, &mut self.timers, &mut self.progress).await;
         is_changing.then_some(INTERVAL_WHILE_CHANGING)
     }
 
@@ -66,36 +66,36 @@ impl LeaderTask for Autopilot<'_> {
 }
 
 /// Makes one membership change, and returns whether another is expected soon.
-async fn take_step(bramble: &Bramble, patience: &mut Patience, progress: &mut Progress) -> bool {
+async fn take_step(bramble: &Bramble, timers: &mut EligibilityTimers, progress: &mut Progress) -> bool {
     let (mut members, mut lagging) = (bramble.raft.members(), bramble.raft.lagging());
-    let (next, learns) = {
+    let (next, has_lagging_learner) = {
         let (state, now) = (bramble.state(), bramble.clock.now());
         lagging.retain(|id, _| state.node(*id).is_some_and(|node| node.phase == NodePhase::Up));
         // For a learner that only lacks the key, keeping up with the log does not count as progress.
-        for id in progress.look(&lagging, now).difference(&members.caught_up) {
-            patience.note_progress(*id, now);
+        for id in progress.update(&lagging, now).difference(&members.caught_up) {
+            timers.note_progress(*id, now);
         }
         // A voter may become the next leader, so it needs the key for secrets. The only node that has the key may be
         // unplugged at any time.
         members.caught_up.retain(|id| state.keyring().serves(*id));
         let mut memory = bramble.memory();
         memory.note_voters(&members);
-        let candidates = candidates(&state, &memory, &members, patience, now);
-        let is_stuck = |id: &NodeId| progress.is_stuck(*id, now) || patience.is_set_aside(*id, now);
+        let candidates = candidates(&state, &memory, &members, timers, now);
+        let is_stuck = |id: &NodeId| progress.is_stuck(*id, now) || timers.is_set_aside(*id, now);
         let stuck: BTreeSet<NodeId> = state.nodes().keys().copied().filter(is_stuck).collect();
         for node in stuck.difference(&memory.stuck) {
             warn!(%node, "a controller is not catching up");
         }
         memory.stuck = stuck;
-        let lacks = |id: &NodeId| members.learners.contains(id) && !members.caught_up.contains(id);
+        let is_catching_up = |id: &NodeId| members.learners.contains(id) && !members.caught_up.contains(id);
         (
             step(&candidates, &members, state.controllers_wanted()),
-            candidates.iter().any(|node| node.up && lacks(&node.id)),
+            candidates.iter().any(|node| node.up && is_catching_up(&node.id)),
         )
     };
     if next == MembershipStep::Nothing {
         stop_former_controllers(bramble, &members).await;
-        return learns;
+        return has_lagging_learner;
     }
     if let MembershipStep::AddLearner(id) = next
         && !bramble.state().node(id).is_some_and(|node| node.controller)
@@ -104,7 +104,7 @@ async fn take_step(bramble: &Bramble, patience: &mut Patience, progress: &mut Pr
             .propose_and_log(Action::Node(NodeAction::SetController { id, controller: true }))
             .await;
     }
-    match bramble.raft.take(&next).await {
+    match bramble.raft.apply_step(&next).await {
         Ok(()) => {
             info!(step = ?next, "changed the controller membership");
             true
@@ -119,11 +119,11 @@ async fn take_step(bramble: &Bramble, patience: &mut Patience, progress: &mut Pr
 /// Stops the controllers of nodes that have left the membership.
 async fn stop_former_controllers(bramble: &Bramble, members: &Membership) {
     let state = bramble.state();
-    let left =
+    let former =
         |(id, node): &(&NodeId, &std::sync::Arc<cluster::nodes::Node>)| node.controller && !members.has(id);
-    let left: Vec<NodeId> = state.nodes().iter().filter(left).map(|(id, _)| *id).collect();
+    let former: Vec<NodeId> = state.nodes().iter().filter(former).map(|(id, _)| *id).collect();
     drop(state);
-    for id in left {
+    for id in former {
         bramble
             .propose_and_log(Action::Node(NodeAction::SetController {
                 id,
@@ -148,12 +148,12 @@ pub(crate) async fn remove_controller(bramble: &Bramble, id: NodeId) -> Result<(
             "this is the only Pi in the bramble"
         )));
     }
-    let deadline = Instant::now() + LEAVE_PATIENCE;
+    let deadline = Instant::now() + LEAVE_TIMEOUT;
     loop {
         let members = bramble.raft.members();
         let outcome = if members.voters_before.is_some() {
             // The autopilot completes the change.
-            Err(MembersError::Underway)
+            Err(MembersError::InProgress)
         } else if members.voters.contains(&id) {
             let mut voters = members.voters;
             voters.remove(&id);

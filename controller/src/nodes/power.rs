@@ -11,7 +11,7 @@ use axum::{
 use cluster::{
     NodeAction,
     access::permissions::Permission::ChangeNodes,
-    nodes::power::{CannotOrder, order},
+    nodes::power::{PowerOrderError, order},
 };
 use http::StatusCode;
 use raft::ProposeError;
@@ -25,7 +25,7 @@ use crate::{
 
 /// How long an order for all nodes waits for nodes that have not yet reported to a new leader. After that, they have
 /// either reported or are down.
-const PATIENCE: Duration = Duration::from_secs(10);
+const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The interval between checks while waiting.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -34,13 +34,13 @@ pub(super) fn routes() -> Vec<Route<Nodes>> {
     vec![
         post("/api/v1/nodes/{name}/drain", ChangeNodes, drain)
             .doc(Tag::Nodes, "Cordon a node and move its replicas to other nodes"),
-        post("/api/v1/nodes/{name}/power", ChangeNodes, one)
+        post("/api/v1/nodes/{name}/power", ChangeNodes, power_node)
             .doc(
                 Tag::Nodes,
                 "Shut down or reboot a node once other nodes have taken over its work",
             )
             .describe(|op| op.json_body::<v1::Power>().status(StatusCode::ACCEPTED)),
-        post("/api/v1/power", ChangeNodes, all)
+        post("/api/v1/power", ChangeNodes, power_all)
             .doc(Tag::Nodes, "Shut down or reboot all nodes, the leader last")
             .describe(|op| op.json_body::<v1::Power>().status(StatusCode::ACCEPTED)),
     ]
@@ -56,7 +56,7 @@ async fn drain(
     Ok(StatusCode::NO_CONTENT)
 }
 
-async fn one(
+async fn power_node(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path(name): Path<String>,
@@ -66,7 +66,7 @@ async fn one(
     Ok(order_power_action(&bramble, &user, Some(id), &body).await?)
 }
 
-async fn all(
+async fn power_all(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     body: Bytes,
@@ -84,15 +84,15 @@ async fn order_power_action(
     // The leader may be the last controller to stop, and then has no majority.
     bramble.flush_drafts().await;
     bramble.flush_progress().await;
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + REPORT_TIMEOUT;
     let ordered = loop {
         // Only the leader has the nodes' reports.
-        if !bramble.is_followed() {
+        if !bramble.is_leader_with_quorum() {
             return Err(ProposeError::NoLeader.into());
         }
         let ordered = order(&bramble.state(), &bramble.memory().reports, node, action);
         match ordered {
-            Err(CannotOrder::Silent(_)) if node.is_none() && Instant::now() < deadline => {
+            Err(PowerOrderError::Silent(_)) if node.is_none() && Instant::now() < deadline => {
                 sleep(CHECK_INTERVAL).await
             }
             ordered => break ordered.map_err(|problem| ApiError::conflict(problem.message()))?,

@@ -4,7 +4,7 @@
 //! which must then not lead. It has to ask the other nodes, because several outdated controllers could return together and form a
 //! majority.
 //!
-//! After this controller has stopped, the node creates the new store (`raft::begin_alone`) and applies `cluster::Recovery`.
+//! After this controller has stopped, the node creates the new store (`raft::recover_as_sole_voter`) and applies `cluster::Recovery`.
 
 use std::{sync::Arc, time::Duration};
 
@@ -37,16 +37,16 @@ pub const RECOVER_PATH: &str = "/api/v1/recover";
 
 /// How long to wait for nodes to report their epoch. A running node responds within milliseconds; one that is off delays the
 /// first election by this long.
-const PATIENCE: Duration = Duration::from_secs(2);
+const EPOCH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The delay between rounds of epoch queries.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// The maximum number of nodes that are queried in one round.
-const ASKED: usize = 8;
+const MAX_QUERIED_NODES: usize = 8;
 
 /// The size limit for a response.
-const MAX_ANSWER_BYTES: usize = 1024;
+const MAX_RESPONSE_BYTES: usize = 1024;
 
 pub(super) fn routes() -> Vec<Route<Nodes>> {
     vec![
@@ -74,7 +74,7 @@ async fn recover(
         by: user,
         at: recoverer.bramble.clock.wall(),
         after,
-        luck: fastrand::u8(..),
+        tie_breaker: fastrand::u8(..),
     }));
     Ok(StatusCode::ACCEPTED)
 }
@@ -125,8 +125,8 @@ impl Recoverer {
         let known = self.known_epoch(&others).await;
         let survey = self.bramble.raft.survey().await;
         // Controllers that missed a recovery cannot lead, however many there are.
-        if known <= state.epoch() && self.bramble.raft.members().is_majority(&survey.able) {
-            let names: Vec<String> = survey.able.iter().map(|id| state.node_name(*id)).collect();
+        if known <= state.epoch() && self.bramble.raft.members().is_majority(&survey.available) {
+            let names: Vec<String> = survey.available.iter().map(|id| state.node_name(*id)).collect();
             return Err(ApiError::conflict(message!(
                 "nodes.recover-has-quorum",
                 "no recovery is needed: enough controllers are responding ({names}). If changes still fail, wait a \
@@ -145,10 +145,10 @@ impl Recoverer {
     }
 
     /// Waits until a user asks this node to recover the bramble.
-    pub(crate) async fn asked_to_recover(&self) -> Recovery {
-        let mut asked = self.requested.subscribe();
-        let asked = asked.wait_for(Option::is_some).await;
-        match asked.ok().and_then(|asked| asked.clone()) {
+    pub(crate) async fn wait_for_request(&self) -> Recovery {
+        let mut request = self.requested.subscribe();
+        let request = request.wait_for(Option::is_some).await;
+        match request.ok().and_then(|request| request.clone()) {
             Some(recovery) => recovery,
             // The sender lives as long as `self`.
             None => std::future::pending().await,
@@ -165,21 +165,21 @@ impl Recoverer {
     /// Returns only if a previously unreachable node reports that while this controller is the leader. The controller
     /// must then stop.
     pub(crate) async fn stand(&self) {
-        let mut stands = false;
+        let mut is_standing = false;
         loop {
-            let own = self.bramble.state().epoch();
-            let leads = self.bramble.is_leader();
+            let own_epoch = self.bramble.state().epoch();
+            let is_leader = self.bramble.is_leader();
             // A controller cannot mislead other nodes if it has no state yet or is a follower.
-            let may_mislead = own > 0 && (leads || !stands);
-            let is_missed = may_mislead && self.known_epoch(&self.nodes_to_ask()).await > own;
-            match (is_missed, stands) {
+            let may_mislead = own_epoch > 0 && (is_leader || !is_standing);
+            let missed_recovery = may_mislead && self.known_epoch(&self.nodes_to_query()).await > own_epoch;
+            match (missed_recovery, is_standing) {
                 (true, true) => {
                     info!("the bramble was recovered without this controller; stepping down");
                     return;
                 }
                 (false, false) => {
-                    self.bramble.raft.stand().await;
-                    stands = true;
+                    self.bramble.raft.enable_elections().await;
+                    is_standing = true;
                 }
                 _ => {}
             }
@@ -189,35 +189,37 @@ impl Recoverer {
 
     /// Returns the nodes that may have seen a recovery. These are all other nodes or, while this controller leads with
     /// a majority, only the nodes that are down. In a large bramble, it returns a random sample.
-    fn nodes_to_ask(&self) -> Vec<Peer> {
-        let is_followed = self.bramble.is_followed();
+    fn nodes_to_query(&self) -> Vec<Peer> {
+        let has_quorum = self.bramble.is_leader_with_quorum();
         let mut nodes = self
             .bramble
-            .other_nodes(|node| !is_followed || node.phase == NodePhase::Down);
+            .other_nodes(|node| !has_quorum || node.phase == NodePhase::Down);
         fastrand::shuffle(&mut nodes);
-        nodes.truncate(ASKED);
+        nodes.truncate(MAX_QUERIED_NODES);
         nodes
     }
 
     /// Returns the latest epoch known to this node or any of `others`.
     async fn known_epoch(&self, others: &[Peer]) -> u64 {
-        let theirs = self.latest_epoch(others, KNOWN_ROUTES_PATH).await;
-        theirs.unwrap_or(0).max(self.gateway.routes().revision.epoch)
+        let remote_epoch = self.latest_epoch(others, KNOWN_ROUTES_PATH).await;
+        remote_epoch
+            .unwrap_or(0)
+            .max(self.gateway.routes().revision.epoch)
     }
 
     /// Returns the latest epoch that any of these nodes reports at `path`, or `None` if none responds in time.
     async fn latest_epoch(&self, nodes: &[Peer], path: &str) -> Option<u64> {
-        let asked = nodes
+        let requests = nodes
             .iter()
-            .map(|node| timeout(PATIENCE, self.epoch_of(*node, path)));
-        let answers = join_all(asked).await.into_iter();
-        answers.filter_map(|answer| answer.ok()?).max()
+            .map(|node| timeout(EPOCH_TIMEOUT, self.epoch_of(*node, path)));
+        let responses = join_all(requests).await.into_iter();
+        responses.filter_map(|response| response.ok()?).max()
     }
 
     async fn epoch_of(&self, node: Peer, path: &str) -> Option<u64> {
         let request = Request::get(path).body(Body::empty()).ok()?;
-        let answer = self.bulk.request(node, request).await.ok()?;
-        let body = Limited::new(answer.into_body(), MAX_ANSWER_BYTES).collect();
+        let response = self.bulk.request(node, request).await.ok()?;
+        let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES).collect();
         let body = body.await.ok()?.to_bytes();
         Some(decode::<LatestRoutes>(&body).ok()?.revision.epoch)
     }

@@ -10,42 +10,42 @@ use std::time::Duration;
 use api::NodeId;
 use cluster::{
     Moment,
-    nodes::standstill::{Standstill, StandstillWatch, UNHEARD, missed},
+    nodes::standstill::{SILENCE_THRESHOLD, Standstill, StandstillWatch, silent_voters},
 };
 use futures_util::future::join_all;
 use tokio_util::sync::CancellationToken;
 use transport::{Client, Peer};
 
-use crate::leader::{Bramble, Noticed};
+use crate::leader::{Bramble, DetectedStandstill};
 
 /// The interval between checks.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// How long the leader must be silent before the other nodes are probed. This is longer than most elections, but
 /// shorter than it takes to detect a standstill.
-const ASK_AFTER: Duration = Duration::from_secs(2);
+const PROBE_AFTER: Duration = Duration::from_secs(2);
 
-/// The longest pause between a response and the next probe. Together with the probe's time limit, it is less than [`UNHEARD`].
-const ASK_EVERY: Duration = Duration::from_millis(500);
+/// The longest pause between a response and the next probe. Together with the probe's time limit, it is less than [`SILENCE_THRESHOLD`].
+const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Returns whether this controller is, or is in contact with, a working leader.
-fn is_led(bramble: &Bramble, now: Moment) -> bool {
+fn has_working_leader(bramble: &Bramble, now: Moment) -> bool {
     let monitor = &bramble.standstill;
-    let leads = bramble.is_leader();
-    if leads {
-        let is_followed = bramble.raft.has_majority();
-        if is_followed {
-            monitor.heard_leader(now);
+    let is_leader = bramble.is_leader();
+    if is_leader {
+        let has_quorum = bramble.raft.has_majority();
+        if has_quorum {
+            monitor.record_leader_contact(now);
         }
-        return is_followed;
+        return has_quorum;
     }
-    monitor.leader_silence(now) < UNHEARD
+    monitor.leader_silence(now) < SILENCE_THRESHOLD
 }
 
-fn check(bramble: &Bramble, watch: &mut StandstillWatch) -> Option<Noticed> {
+fn check(bramble: &Bramble, watch: &mut StandstillWatch) -> Option<DetectedStandstill> {
     let now = bramble.clock.now();
-    if is_led(bramble, now) {
-        watch.look(true, false, now);
+    if has_working_leader(bramble, now) {
+        watch.poll(true, false, now);
         return None;
     }
     let (members, state) = (bramble.raft.members(), bramble.state());
@@ -53,12 +53,12 @@ fn check(bramble: &Bramble, watch: &mut StandstillWatch) -> Option<Noticed> {
         // This controller is new, and waits for its first message.
         return None;
     }
-    let is_silent = |id: &NodeId| bramble.silence(*id, now) >= UNHEARD;
-    let (missed, too_few) = missed(&members, is_silent);
-    let since = watch.look(false, too_few, now)?;
+    let is_silent = |id: &NodeId| bramble.silence(*id, now) >= SILENCE_THRESHOLD;
+    let (missed, too_few) = silent_voters(&members, is_silent);
+    let since = watch.poll(false, too_few, now)?;
     let mut names: Vec<String> = missed.into_iter().map(|id| state.node_name(id)).collect();
     names.sort();
-    Some(Noticed {
+    Some(DetectedStandstill {
         since,
         standstill: Standstill::new(too_few, names, now.since(since)),
     })
@@ -72,33 +72,37 @@ pub(crate) async fn run(bramble: &Bramble, stop: &CancellationToken) {
         .await
         .is_some()
     {
-        let noticed = check(bramble, &mut watch);
+        let detected = check(bramble, &mut watch);
         let now = bramble.clock.now();
-        bramble.memory().set_standstill(noticed.is_some(), now);
-        bramble.standstill.publish(noticed);
+        bramble.memory().set_standstill(detected.is_some(), now);
+        bramble.standstill.publish(detected);
     }
 }
 
 /// Probes all other nodes while this controller has no contact with a leader, until `stop` is cancelled. A leader
 /// without a majority probes too, because an agent may spend seconds on the lost controllers before it finds this one.
 pub(crate) async fn probe_nodes(bramble: &Bramble, bulk: &Client, stop: &CancellationToken) {
-    while stop.run_until_cancelled(tick::next(ASK_EVERY)).await.is_some() {
+    while stop
+        .run_until_cancelled(tick::next(PROBE_INTERVAL))
+        .await
+        .is_some()
+    {
         let now = bramble.clock.now();
         let has_leader = if bramble.is_leader() {
             bramble.raft.has_majority()
         } else {
-            bramble.standstill.leader_silence(now) < ASK_AFTER
+            bramble.standstill.leader_silence(now) < PROBE_AFTER
         };
         if has_leader {
             continue;
         }
-        bramble.standstill.record_answer(bramble.id, now);
-        let ask = |peer: Peer| async move {
-            if bulk.is_there(peer).await {
-                bramble.standstill.record_answer(peer.id, bramble.clock.now());
+        bramble.standstill.record_response(bramble.id, now);
+        let probe = |peer: Peer| async move {
+            if bulk.is_reachable(peer).await {
+                bramble.standstill.record_response(peer.id, bramble.clock.now());
             }
         };
-        let asked = join_all(bramble.other_nodes(|_| true).into_iter().map(ask));
-        _ = stop.run_until_cancelled(asked).await;
+        let probes = join_all(bramble.other_nodes(|_| true).into_iter().map(probe));
+        _ = stop.run_until_cancelled(probes).await;
     }
 }

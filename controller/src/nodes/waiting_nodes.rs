@@ -14,7 +14,7 @@ use transport::join::JoinRequest;
 use crate::http::ApiError;
 
 /// How long a temporarily refused node stays listed after its last join request.
-const SHOWN: Duration = Duration::from_secs(60);
+const LISTING_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Maximum number of nodes on the list; the connections of waiting nodes are limited separately.
 pub(super) const MAX_WAITING: usize = 256;
@@ -45,16 +45,16 @@ pub(super) fn not_waiting() -> ApiError {
 }
 
 impl WaitingNodes {
-    pub(super) fn wait(&self, request: &JoinRequest, facts: NodeFacts, removed: bool) {
+    pub(super) fn insert(&self, request: &JoinRequest, facts: NodeFacts, removed: bool) {
         let now = Instant::now();
         let mut nodes = self.0.lock();
-        nodes.retain(|_, waiting| now.duration_since(waiting.join_requested) < SHOWN);
+        nodes.retain(|_, waiting| now.duration_since(waiting.join_requested) < LISTING_TIMEOUT);
         if nodes.len() >= MAX_WAITING && !nodes.contains_key(&request.node) {
             return;
         }
-        let before = nodes.get(&request.node);
-        let since = before.map_or(now, |waiting| waiting.since);
-        let identify_until = before.and_then(|waiting| waiting.identify_until);
+        let previous = nodes.get(&request.node);
+        let since = previous.map_or(now, |waiting| waiting.since);
+        let identify_until = previous.and_then(|waiting| waiting.identify_until);
         let waiting = Waiting {
             facts,
             fingerprint: request.fingerprint.to_string(),
@@ -96,7 +96,7 @@ impl WaitingNodes {
     }
 
     /// Takes `node` off the list.
-    pub(crate) fn forget(&self, node: NodeId) {
+    pub(crate) fn remove(&self, node: NodeId) {
         self.0.lock().remove(&node);
     }
 
@@ -105,7 +105,7 @@ impl WaitingNodes {
         let now = Instant::now();
         let mut nodes = self.0.lock();
         nodes.retain(|id, waiting| {
-            now.duration_since(waiting.join_requested) < SHOWN
+            now.duration_since(waiting.join_requested) < LISTING_TIMEOUT
                 && state.node(*id).is_none()
                 && !state.is_refused(*id)
         });
@@ -122,7 +122,7 @@ impl WaitingNodes {
             removed: waiting.removed,
             identifies: waiting.identify_until.is_some_and(|until| now < until),
             replaces: state
-                .formerly(*id, &waiting.facts)
+                .find_predecessor(*id, &waiting.facts)
                 .map(|(_, old)| old.facts.name.clone()),
         };
         all.into_iter().map(show).collect()

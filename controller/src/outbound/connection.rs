@@ -17,10 +17,10 @@ use tokio::{
 use tokio_rustls::TlsConnector;
 use transport::system_roots;
 
-use known::Known;
+use known::KnownCertVerifier;
 
 /// Time limit for each step of connecting.
-const LIMIT: Duration = Duration::from_secs(8);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// A connection, encrypted or not.
 pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -47,7 +47,7 @@ pub(crate) async fn connect_at(
     host: &str,
     trust: Option<Trust>,
 ) -> io::Result<Box<dyn Stream>> {
-    let socket = in_time(TcpStream::connect(addresses)).await?;
+    let socket = with_timeout(TcpStream::connect(addresses)).await?;
     secure(socket, host, trust).await
 }
 
@@ -62,18 +62,18 @@ pub(super) async fn secure(
     };
     let config = spawn_blocking(move || tls_config(&trust)).await??;
     let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
-    let stream = in_time(TlsConnector::from(config).connect(name, socket)).await?;
+    let stream = with_timeout(TlsConnector::from(config).connect(name, socket)).await?;
     Ok(Box::new(stream))
 }
 
-pub(super) async fn in_time<T>(step: impl Future<Output = io::Result<T>>) -> io::Result<T> {
-    let late = |_| {
+pub(super) async fn with_timeout<T>(step: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    let timed_out = |_| {
         Err(io::Error::new(
             io::ErrorKind::TimedOut,
             message!("outbound.no-response", "no response"),
         ))
     };
-    timeout(LIMIT, step).await.unwrap_or_else(late)
+    timeout(CONNECT_TIMEOUT, step).await.unwrap_or_else(timed_out)
 }
 
 /// Explains a connection error in terms that non-experts understand.
@@ -140,7 +140,7 @@ fn tls_config(trust: &Trust) -> io::Result<Arc<ClientConfig>> {
         }
         Trust::Only(pem) => config
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(Known::read(pem, provider)?))
+            .with_custom_certificate_verifier(Arc::new(KnownCertVerifier::read(pem, provider)?))
             .with_no_client_auth(),
     };
     Ok(Arc::new(config))

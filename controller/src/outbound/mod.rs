@@ -121,7 +121,7 @@ pub(crate) fn origin(uri: &Uri) -> String {
 }
 
 /// Sets `Host`, and turns a user name and password in `uri` into Basic authentication.
-fn address_to(uri: &Uri, headers: &mut HeaderMap) {
+fn set_host_and_auth(uri: &Uri, headers: &mut HeaderMap) {
     let (user, host) = split_authority(uri);
     let basic = user.map(|user| {
         let separator = if user.contains(':') { "" } else { ":" };
@@ -169,7 +169,7 @@ async fn send(
         .body(Full::new(body))
         .map_err(|error| FetchError::Unreachable(error.to_string().into()))?;
     request.headers_mut().extend(headers);
-    address_to(uri, request.headers_mut());
+    set_host_and_auth(uri, request.headers_mut());
     if let Some(Ok(value)) = forwarder
         .and_then(proxy::authorization)
         .map(HeaderValue::try_from)
@@ -218,7 +218,7 @@ mod tests {
             ("http://example.org/a@b", "example.org", None),
         ] {
             let (uri, mut headers) = (url.parse().unwrap(), HeaderMap::new());
-            address_to(&uri, &mut headers);
+            set_host_and_auth(&uri, &mut headers);
             assert_eq!(headers[header::HOST], host);
             let basic = credentials.map(|text| format!("Basic {}", STANDARD.encode(text)));
             let sent = headers

@@ -16,7 +16,7 @@ use tokio::{
     net::TcpStream,
 };
 
-use super::connection::{Stream, Trust, describe_error, in_time, secure};
+use super::connection::{Stream, Trust, describe_error, secure, with_timeout};
 
 /// The size limit for the proxy's response to `CONNECT`.
 const MAX_HEAD_BYTES: usize = 16 << 10;
@@ -72,11 +72,11 @@ pub(super) async fn connect(
             reason = describe_error(&error)
         ))
     };
-    let mut socket = in_time(TcpStream::connect((proxy.host.as_str(), proxy.port)))
+    let mut socket = with_timeout(TcpStream::connect((proxy.host.as_str(), proxy.port)))
         .await
         .map_err(failed)?;
     if trust.is_some() {
-        let status = in_time(tunnel(&mut socket, proxy, &authority(host, port)))
+        let status = with_timeout(tunnel(&mut socket, proxy, &authority(host, port)))
             .await
             .map_err(failed)?;
         if !status.is_success() {

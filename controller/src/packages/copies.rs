@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::io::ReaderStream;
 use transport::Peer;
 
-use super::{Incoming, Packages, store::SILENCE};
+use super::{Incoming, Packages, store::IDLE_TIMEOUT};
 use crate::http::{ApiError, NodeRequest};
 
 /// The interval between checks of the files.
@@ -31,7 +31,7 @@ pub(super) const GRACE: Duration = Duration::from_secs(30 * 60);
 const PUPIL_GRACE: Duration = Duration::from_secs(60);
 
 /// How long a change waits for the other controllers to copy its wheels.
-const COPY_LIMIT: Duration = Duration::from_secs(60);
+const COPY_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Packages {
     /// Starts to receive a file from a backup.
@@ -40,10 +40,10 @@ impl Packages {
     }
 
     /// Stores a file on all controllers.
-    pub(crate) async fn keep_file(&self, incoming: Incoming) -> Result<(), ApiError> {
+    pub(crate) async fn store_file(&self, incoming: Incoming) -> Result<(), ApiError> {
         let sha256 = incoming.sha256();
-        self.store.keep(incoming).await?;
-        self.spread(&[sha256].into()).await;
+        self.store.persist(incoming).await?;
+        self.replicate(&[sha256].into()).await;
         Ok(())
     }
 
@@ -77,35 +77,35 @@ impl Packages {
     async fn copy_from(&self, peer: Peer, sha256: &str) -> Option<()> {
         let request = Request::get(format!("{WHEELS_PREFIX}{sha256}"));
         let request = request.body(transport::Body::empty()).ok()?;
-        let answer = timeout(SILENCE, self.bulk.request(peer, request))
+        let response = timeout(IDLE_TIMEOUT, self.bulk.request(peer, request))
             .await
             .ok()?
             .ok()?;
-        if answer.status() != StatusCode::OK {
+        if response.status() != StatusCode::OK {
             return None;
         }
         let mut incoming = self.store.begin().await.ok()?;
-        let data = answer.into_body().into_data_stream();
+        let data = response.into_body().into_data_stream();
         incoming.add_all(data, MAX_WHEEL_BYTES).await.ok()?;
         if incoming.sha256() != sha256 {
             return None;
         }
-        self.store.keep(incoming).await.ok()
+        self.store.persist(incoming).await.ok()
     }
 
     /// Asks the other controllers to copy these wheels now, so that they survive the loss of this one. A controller
     /// that fails to do so catches up later.
-    pub(super) async fn spread(&self, wheels: &BTreeSet<String>) {
+    pub(super) async fn replicate(&self, wheels: &BTreeSet<String>) {
         let copies = self
             .other_controllers()
             .into_iter()
             .map(|peer| self.clone().copy_to(peer, wheels.clone()));
-        _ = timeout(COPY_LIMIT, join_all(copies)).await;
+        _ = timeout(COPY_TIMEOUT, join_all(copies)).await;
     }
 
     /// Like [`Self::replicate`], but waits only for the first copy. Returns `false` if all other controllers failed.
-    pub(super) async fn spread_to_any(&self, files: &BTreeSet<String>) -> bool {
-        let copy = |peer| tokio::spawn(timeout(COPY_LIMIT, self.clone().copy_to(peer, files.clone())));
+    pub(super) async fn replicate_to_any(&self, files: &BTreeSet<String>) -> bool {
+        let copy = |peer| tokio::spawn(timeout(COPY_TIMEOUT, self.clone().copy_to(peer, files.clone())));
         let mut copies: FuturesUnordered<_> = self.other_controllers().into_iter().map(copy).collect();
         let is_alone = copies.is_empty();
         while let Some(copied) = copies.next().await {
@@ -141,7 +141,7 @@ impl Packages {
 
     /// Fetches the files that the state lists, and deletes all other files. Does not access the card while nothing
     /// changes.
-    pub(super) async fn keep_files(&self) {
+    pub(super) async fn sync_files(&self) {
         // Start from this card's state, in case a pupil was removed while this controller was off.
         let (mut needed, mut pupils) = (self.listed_files(), self.pupils());
         // When each unneeded file is deleted.
@@ -166,21 +166,21 @@ impl Packages {
                 unneeded.extend(needed.difference(&listed).map(|name| (name.clone(), due)));
             }
             needed = listed;
-            let there = self.store.list();
+            let stored = self.store.list();
             unneeded
-                .retain(|name, _| there.contains(name) && !needed.contains(name) && !renewed.contains(name));
-            for name in there.difference(&needed) {
+                .retain(|name, _| stored.contains(name) && !needed.contains(name) && !renewed.contains(name));
+            for name in stored.difference(&needed) {
                 unneeded
                     .entry(name.clone())
                     .or_insert_with(|| Instant::now() + GRACE);
             }
-            let old = unneeded.iter().filter(|(_, due)| **due <= Instant::now());
-            let old: Vec<String> = old.map(|(name, _)| name.clone()).collect();
-            if !old.is_empty() {
-                self.store.remove(old).await;
+            let expired = unneeded.iter().filter(|(_, due)| **due <= Instant::now());
+            let expired: Vec<String> = expired.map(|(name, _)| name.clone()).collect();
+            if !expired.is_empty() {
+                self.store.remove(expired).await;
             }
             let mut lost = BTreeSet::new();
-            for sha256 in needed.difference(&there) {
+            for sha256 in needed.difference(&stored) {
                 if !self.obtain(sha256).await {
                     lost.insert(sha256.clone());
                 }

@@ -68,7 +68,7 @@ async fn upload(
     // All namespaces share the wheels, so users who are restricted to some cannot change them.
     permissions::allows(&packages.bramble.state(), &user, ChangeFunctions, None)?;
     wheel_name(&file).map_err(ApiError::bad_request)?;
-    let _permit = packages.wait_for(DEFAULT_NAMESPACE)?;
+    let _permit = packages.reserve_slot(DEFAULT_NAMESPACE)?;
     let mut incoming = packages.store.begin().await?;
     if !incoming.add_all(body.into_data_stream(), MAX_WHEEL_BYTES).await? {
         return Err(ApiError::with_status(StatusCode::PAYLOAD_TOO_LARGE, store::too_large(&file)).into());
@@ -101,8 +101,8 @@ async fn upload(
         evict: BTreeSet::new(),
     };
     // A wheel that does not fit is not copied to any card.
-    packages.fitted(action.clone())?;
-    packages.keep_file(incoming).await?;
+    packages.fit_to_limits(action.clone())?;
+    packages.store_file(incoming).await?;
     packages.admit(Some(&user), action).await?;
     Ok(StatusCode::NO_CONTENT)
 }
@@ -127,7 +127,7 @@ async fn remove(
 
 async fn show_index(State(bramble): State<Bramble>) -> Json<v1::PackageIndex> {
     let state = bramble.state();
-    let set = state.packages().index.as_ref();
+    let configured = state.packages().index.as_ref();
     let pythons = state
         .nodes()
         .values()
@@ -137,8 +137,8 @@ async fn show_index(State(bramble): State<Bramble>) -> Json<v1::PackageIndex> {
         machine: python.machine.clone(),
     });
     Json(v1::PackageIndex {
-        urls: set.map_or_else(|| index::defaults(&state), |index| index.shown.clone()),
-        default: set.is_none(),
+        urls: configured.map_or_else(|| index::defaults(&state), |index| index.shown.clone()),
+        default: configured.is_none(),
         pythons: pythons.collect::<BTreeSet<_>>().into_iter().collect(),
     })
 }
@@ -158,7 +158,7 @@ async fn change_index(
     })?;
     let urls = urls
         .as_deref()
-        .map(index::checked)
+        .map(index::validate_urls)
         .transpose()
         .map_err(ApiError::bad_request)?;
     let index = urls

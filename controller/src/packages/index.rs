@@ -8,7 +8,7 @@ use hyper::body::Incoming;
 use tokio::time::timeout;
 use url::Url;
 
-use super::store::SILENCE;
+use super::store::IDLE_TIMEOUT;
 use crate::{
     leader::{Vault, VaultError},
     outbound::{self, FetchError},
@@ -41,16 +41,16 @@ pub(super) fn defaults(state: &State) -> Vec<String> {
 }
 
 /// Checks the addresses that an admin has entered. The error does not quote them, because they may contain a password.
-pub(super) fn checked(typed: &[String]) -> Result<Vec<String>, Message> {
-    if typed.len() > MAX_INDEXES {
+pub(super) fn validate_urls(input: &[String]) -> Result<Vec<String>, Message> {
+    if input.len() > MAX_INDEXES {
         return Err(message!(
             "packages.too-many-indexes",
             "the limit is {limit} indexes; remove some",
             limit = MAX_INDEXES
         ));
     }
-    let check = |typed: &String| {
-        let url = Url::parse(&format!("{}/", typed.trim().trim_end_matches('/'))).ok();
+    let check = |input: &String| {
+        let url = Url::parse(&format!("{}/", input.trim().trim_end_matches('/'))).ok();
         let url = url.filter(|url| {
             matches!(url.scheme(), "http" | "https")
                 && (url.query(), url.fragment()) == (None, None)
@@ -70,7 +70,7 @@ pub(super) fn checked(typed: &[String]) -> Result<Vec<String>, Message> {
             )),
         }
     };
-    typed.iter().map(check).collect()
+    input.iter().map(check).collect()
 }
 
 /// Replaces the credentials in `url` with `***`. A user name alone is often a token.
@@ -106,7 +106,7 @@ pub(crate) fn open_index(vault: &Vault, state: &State, index: &Index) -> Result<
 pub(super) struct Indexes(Vec<Url>);
 
 impl Indexes {
-    pub(super) fn of(vault: &Vault, state: &State) -> Result<Self, VaultError> {
+    pub(super) fn load(vault: &Vault, state: &State) -> Result<Self, VaultError> {
         let urls = match &state.packages().index {
             Some(index) => open_index(vault, state, index)?,
             None => defaults(state),
@@ -131,10 +131,10 @@ impl Indexes {
     /// Adds the credentials of the index on the same server, if there is one. No other server receives them.
     fn authorised(&self, url: &Url) -> Url {
         let on_server = || self.0.iter().filter(|index| index.origin() == url.origin());
-        let above = on_server().find(|index| url.path().starts_with(index.path()));
+        let by_path = on_server().find(|index| url.path().starts_with(index.path()));
         let mut url = url.clone();
         url.set_fragment(None);
-        if let Some(index) = above.or(self.0.iter().find(|index| index.origin() == url.origin())) {
+        if let Some(index) = by_path.or(self.0.iter().find(|index| index.origin() == url.origin())) {
             _ = url.set_username(index.username());
             _ = url.set_password(index.password());
         }
@@ -149,17 +149,21 @@ impl Indexes {
             let uri = uri.ok_or_else(|| bad_link(&url))?;
             let headers =
                 HeaderMap::from_iter([(header::ACCEPT, HeaderValue::from_static("text/html, */*;q=0.1"))]);
-            let response =
-                match timeout(SILENCE, outbound::open(&Method::GET, &uri, headers, Bytes::new())).await {
-                    Ok(Ok(response)) => response,
-                    Ok(Err(FetchError::Unreachable(reason))) => return Err(unreachable(&url, reason)),
-                    _ => {
-                        return Err(unreachable(
-                            &url,
-                            message!("packages.index-silent", "it did not respond"),
-                        ));
-                    }
-                };
+            let response = match timeout(
+                IDLE_TIMEOUT,
+                outbound::open(&Method::GET, &uri, headers, Bytes::new()),
+            )
+            .await
+            {
+                Ok(Ok(response)) => response,
+                Ok(Err(FetchError::Unreachable(reason))) => return Err(unreachable(&url, reason)),
+                _ => {
+                    return Err(unreachable(
+                        &url,
+                        message!("packages.index-silent", "it did not respond"),
+                    ));
+                }
+            };
             let (index, status) = (server(&url), response.status());
             match status {
                 StatusCode::OK => return Ok(Some((url, response.into_body()))),
@@ -223,13 +227,13 @@ mod tests {
             "https://anna:secret@a.example/simple",
             "http://token@b.example:81/",
         ];
-        let urls = checked(&typed.map(str::to_owned)).unwrap();
+        let urls = validate_urls(&typed.map(str::to_owned)).unwrap();
         let shown: Vec<_> = urls.iter().map(|url| masked(url)).collect();
         assert_eq!(
             shown,
             ["https://***@a.example/simple/", "http://***@b.example:81/"]
         );
-        assert!(checked(&shown).unwrap_err().contains("enter the user name"));
+        assert!(validate_urls(&shown).unwrap_err().contains("enter the user name"));
 
         let indexes = Indexes(urls.iter().map(|url| url.parse().unwrap()).collect());
         assert_eq!(
@@ -258,7 +262,7 @@ mod tests {
             "https://a.example/?token=secret",
             "https://anna:12/secret@a.example/",
         ] {
-            let error = checked(&[wrong.to_owned()]).unwrap_err();
+            let error = validate_urls(&[wrong.to_owned()]).unwrap_err();
             assert!(
                 error.starts_with("invalid index") && !error.contains("secret"),
                 "{wrong}"

@@ -30,13 +30,13 @@ use super::{
 use crate::{access::Permit, http::ApiError, leader::LeaderTask};
 
 /// The time limit for one run of pip.
-const RUN_LIMIT: Duration = Duration::from_secs(300);
+const RUN_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// How long a lock is protected from eviction after a save has relied on it.
 const RECENT: Duration = Duration::from_secs(30);
 
 /// The pause before the leader tries again to complete a lock.
-const RETRY: Duration = Duration::from_secs(600);
+const RETRY_DELAY: Duration = Duration::from_secs(600);
 
 /// The unreplicated data of this feature.
 #[derive(Debug, Default)]
@@ -77,12 +77,12 @@ impl Packages {
             return Ok(());
         };
         let targets = checked_targets(&state, &spec)?;
-        self.rely_on(&key);
-        if self.lacking(&state, &key, &targets).is_empty() {
+        self.mark_recently_used(&key);
+        if self.missing_targets(&state, &key, &targets).is_empty() {
             return Ok(());
         }
         drop(state);
-        let permit = self.wait_for(spec.name.namespace())?;
+        let permit = self.reserve_slot(spec.name.namespace())?;
         let (packages, user) = (self.clone(), user.to_owned());
         // Run in a task, so that a client that gives up finds the lock ready at its next attempt.
         let locked = tokio::spawn(async move {
@@ -93,9 +93,9 @@ impl Packages {
     }
 
     /// Reserves a queue slot for `namespace`, or fails with 429 if none is free.
-    pub(super) fn wait_for(&self, namespace: &str) -> Result<Permit, ApiError> {
+    pub(super) fn reserve_slot(&self, namespace: &str) -> Result<Permit, ApiError> {
         let share = if namespace == DEFAULT_NAMESPACE { 16 } else { 1 };
-        self.waiting.take(namespace, 1, share).ok_or_else(|| {
+        self.waiting.try_acquire(namespace, 1, share).ok_or_else(|| {
             let reason = message!(
                 "packages.busy",
                 "other packages are still being installed; try again when they have finished"
@@ -104,14 +104,14 @@ impl Packages {
         })
     }
 
-    fn rely_on(&self, key: &str) {
+    fn mark_recently_used(&self, key: &str) {
         let recent = &mut self.memory().recent;
         recent.retain(|_, since| since.elapsed() < RECENT);
         recent.insert(key.to_owned(), Instant::now());
     }
 
     /// Returns the `targets` that the lock `key` does not list, or lists with a lost wheel.
-    fn lacking(&self, state: &State, key: &str, targets: &Targets) -> Targets {
+    fn missing_targets(&self, state: &State, key: &str, targets: &Targets) -> Targets {
         let (lock, lost) = (state.packages().locks.get(key), &self.memory().lost);
         let mut lacking = targets.clone();
         lacking.retain(|target, _| {
@@ -134,18 +134,19 @@ impl Packages {
         let (key, namespace) = (requirements.key().unwrap_or_default(), function.namespace());
         let state = self.bramble.state();
         // A classmate may have asked for the same packages in the meantime.
-        let targets = self.lacking(&state, &key, targets);
+        let targets = self.missing_targets(&state, &key, targets);
         if targets.is_empty() {
-            self.rely_on(&key);
+            self.mark_recently_used(&key);
             return Ok(());
         }
-        let left = self
+        let remaining = self
             .memory()
             .allowances
             .left(&state, namespace, self.bramble.clock.now());
-        let left = left.map_err(|reason| ApiError::with_status(StatusCode::TOO_MANY_REQUESTS, reason))?;
+        let remaining =
+            remaining.map_err(|reason| ApiError::with_status(StatusCode::TOO_MANY_REQUESTS, reason))?;
         let over_budget = self.memory().allowances.download_refusal(&state, namespace);
-        let (known, indexes) = (state.packages().clone(), Indexes::of(&self.vault, &state)?);
+        let (known, indexes) = (state.packages().clone(), Indexes::load(&self.vault, &state)?);
         drop(state);
         for sha256 in known.wheels.keys() {
             self.obtain(sha256).await;
@@ -160,17 +161,17 @@ impl Packages {
             &self.store,
             indexes,
             namespace,
-            left.bytes,
+            remaining.bytes,
             over_budget,
             known.wheels,
         );
-        let began = Instant::now();
+        let started = Instant::now();
         let resolved = timeout(
-            left.time.min(RUN_LIMIT),
+            remaining.time.min(RUN_TIMEOUT),
             run.resolve(requirements, &targets, &locked),
         )
         .await;
-        let (time, bytes) = (began.elapsed(), run.downloaded);
+        let (time, bytes) = (started.elapsed(), run.downloaded);
         self.memory().allowances.spend(namespace, Work { time, bytes });
         let mut resolved = resolved.map_err(|_| too_complex())??;
 
@@ -194,8 +195,8 @@ impl Packages {
         }
         let chosen: BTreeSet<String> = resolved.values().flatten().cloned().collect();
         run.wheels.retain(|sha256, _| chosen.contains(sha256));
-        self.spread(&chosen).await;
-        self.rely_on(&key);
+        self.replicate(&chosen).await;
+        self.mark_recently_used(&key);
         let action = PackageAction::PutLock {
             function: function.clone(),
             key,
@@ -210,7 +211,7 @@ impl Packages {
     /// Proposes `action` if it fits the storage limits.
     pub(super) async fn admit(&self, user: Option<&str>, action: PackageAction) -> Result<(), ApiError> {
         let _turn = self.admitting.lock().await;
-        let action = self.fitted(action)?;
+        let action = self.fit_to_limits(action)?;
         match user {
             Some(user) => self.bramble.change(user, action).await?,
             None => self.bramble.propose(action).await?.into_result()?,
@@ -219,7 +220,7 @@ impl Packages {
     }
 
     /// Checks that `action` fits the storage limits, and adds the evictions that it needs.
-    pub(super) fn fitted(&self, action: PackageAction) -> Result<PackageAction, ApiError> {
+    pub(super) fn fit_to_limits(&self, action: PackageAction) -> Result<PackageAction, ApiError> {
         let recent = {
             let memory = self.memory();
             let recent = memory.recent.iter().filter(|(_, since)| since.elapsed() < RECENT);
@@ -291,12 +292,12 @@ impl<'a> Completer<'a> {
         state.functions().iter().find_map(|(name, function)| {
             let source = &function.source.as_ref()?.source;
             let (key, _) = packages.lock_of(source)?;
-            let lacking = self
+            let missing = self
                 .packages
-                .lacking(&state, key, &targets(&state, &function.spec));
-            let (target, python) = lacking.into_iter().find(|(target, _)| {
+                .missing_targets(&state, key, &targets(&state, &function.spec));
+            let (target, python) = missing.into_iter().find(|(target, _)| {
                 let failed = self.failed.get(&(key.clone(), target.clone()));
-                failed.is_none_or(|(at, _)| *at < self.changed || at.elapsed() >= RETRY)
+                failed.is_none_or(|(at, _)| *at < self.changed || at.elapsed() >= RETRY_DELAY)
             })?;
             let requirements = Requirements::parse(source.requirements()?).ok()?;
             Some((name.clone(), requirements, target, python))

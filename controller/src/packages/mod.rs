@@ -84,7 +84,7 @@ impl Packages {
         vec![
             NodeRoute::prefix(WHEELS_PREFIX, self, copies::serve),
             NodeRoute::prefix(DATA_PREFIX, self, data::node::serve),
-            NodeRoute::exact(RUN_FILES_PATH, self, data::node::keep),
+            NodeRoute::exact(RUN_FILES_PATH, self, data::node::save_run_files),
         ]
     }
 
@@ -92,7 +92,7 @@ impl Packages {
     pub(crate) async fn run(&self, stop: &CancellationToken) {
         let completer = run_while_leading(&self.bramble, stop, locking::Completer::new(self));
         // Both can be interrupted at any point, and a run of pip must not delay the shutdown.
-        let both = async { tokio::join!(Box::pin(self.keep_files()), Box::pin(completer)) };
+        let both = async { tokio::join!(Box::pin(self.sync_files()), Box::pin(completer)) };
         stop.run_until_cancelled(both).await;
     }
 

@@ -34,12 +34,12 @@ const MAX_PAGE_BYTES: u64 = 32 << 20;
 const MAX_METADATA_BYTES: u64 = 1 << 20;
 
 /// The maximum number of pages and wheels that one run may ask for.
-const MAX_QUESTIONS: usize = 1000;
+const MAX_SCRIPT_REQUESTS: usize = 1000;
 
 /// A request or result from the script, sent as one line of JSON.
 #[derive(Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum Question {
+enum ScriptMessage {
     Page(String),
     Metadata(String),
     Wheel {
@@ -56,9 +56,9 @@ enum Question {
 }
 
 /// Kills the script and its pip child processes when dropped.
-struct Group(Option<Pid>);
+struct ProcessGroupGuard(Option<Pid>);
 
-impl Drop for Group {
+impl Drop for ProcessGroupGuard {
     fn drop(&mut self) {
         if let Some(group) = self.0 {
             _ = kill_process_group(group, Signal::KILL);
@@ -116,7 +116,7 @@ impl<'a> Run<'a> {
     ) -> Result<WheelsByTarget, ApiError> {
         let stored = self.wheels.iter().filter(|(sha256, _)| self.store.has(sha256));
         let stored: Vec<Value> = stored
-            .map(|(sha256, wheel)| self.described(sha256, &wheel.file))
+            .map(|(sha256, wheel)| self.wheel_json(sha256, &wheel.file))
             .collect();
         let locked = locked.iter().filter_map(|sha256| self.wheels.get(sha256));
         let locked: Vec<&str> = locked.map(|wheel| wheel.file.as_str()).collect();
@@ -128,18 +128,18 @@ impl<'a> Run<'a> {
         command.current_dir(&folder.0).process_group(0);
         let child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
         let mut child = child.map_err(|_| store::no_pip())?;
-        let _group = Group(child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)));
+        let _group = ProcessGroupGuard(child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)));
         let mut input = child.stdin.take().expect("the input is piped");
         let mut output = BufReader::new(child.stdout.take().expect("the output is piped")).lines();
-        for _ in 0..MAX_QUESTIONS {
+        for _ in 0..MAX_SCRIPT_REQUESTS {
             _ = input.write_all(format!("{reply}\n").as_bytes()).await;
             let line = output.next_line().await.ok().flatten().unwrap_or_default();
             reply = match serde_json::from_str(&line) {
-                Ok(Question::Page(package)) => self.pages(&package).await?,
-                Ok(Question::Metadata(url)) => self.metadata(&url).await?.into(),
-                Ok(Question::Wheel { url, file, sha256 }) => self.wheel(&url, &file, sha256).await?,
-                Ok(Question::Done(wheels)) => return Ok(wheels),
-                Ok(Question::Failed { kind, detail, target }) => {
+                Ok(ScriptMessage::Page(package)) => self.pages(&package).await?,
+                Ok(ScriptMessage::Metadata(url)) => self.metadata(&url).await?.into(),
+                Ok(ScriptMessage::Wheel { url, file, sha256 }) => self.wheel(&url, &file, sha256).await?,
+                Ok(ScriptMessage::Done(wheels)) => return Ok(wheels),
+                Ok(ScriptMessage::Failed { kind, detail, target }) => {
                     let python = targets.get(&target).cloned().unwrap_or_default();
                     return Err(self.explain(&kind, &detail, &python));
                 }
@@ -149,7 +149,7 @@ impl<'a> Run<'a> {
         Err(too_complex())
     }
 
-    fn described(&self, sha256: &str, file: &str) -> Value {
+    fn wheel_json(&self, sha256: &str, file: &str) -> Value {
         json!({"file": file, "sha256": sha256, "path": self.store.path(sha256).to_string_lossy()})
     }
 
@@ -230,7 +230,7 @@ impl<'a> Run<'a> {
                     )));
                 }
                 let unpacked_bytes = store::check(&incoming.path.0, file).await?;
-                self.store.keep(incoming).await?;
+                self.store.persist(incoming).await?;
                 (sha256, bytes, unpacked_bytes)
             }
         };
@@ -241,7 +241,7 @@ impl<'a> Run<'a> {
             downloaded_for: Some(self.namespace.to_owned()),
         };
         self.wheels.entry(sha256.clone()).or_insert(Arc::new(wheel));
-        Ok(self.described(&sha256, file))
+        Ok(self.wheel_json(&sha256, file))
     }
 
     /// Receives `body` within the budget. Returns `None` if it is larger than `limit`.
@@ -251,22 +251,24 @@ impl<'a> Run<'a> {
         body: hyper::body::Incoming,
         limit: u64,
     ) -> Result<Option<store::Incoming>, ApiError> {
-        let left = self.budget.saturating_sub(self.downloaded);
+        let remaining = self.budget.saturating_sub(self.downloaded);
         let over_budget = ApiError::with_status(StatusCode::TOO_MANY_REQUESTS, self.over_budget.clone());
         // Reject an oversized download before it uses any of the budget.
         match body.size_hint().lower() {
             announced if announced > limit => return Ok(None),
-            announced if announced > left => return Err(over_budget),
+            announced if announced > remaining => return Err(over_budget),
             _ => {}
         }
         let mut incoming = self.store.begin().await?;
         // Charge the budget in advance, in case the run is cancelled.
-        self.downloaded += limit.min(left);
-        let fits = incoming.add_all(body.into_data_stream(), limit.min(left)).await;
-        self.downloaded -= limit.min(left) - incoming.bytes;
+        self.downloaded += limit.min(remaining);
+        let fits = incoming
+            .add_all(body.into_data_stream(), limit.min(remaining))
+            .await;
+        self.downloaded -= limit.min(remaining) - incoming.bytes;
         match fits.map_err(ApiError::into_parts) {
             Ok(true) => Ok(Some(incoming)),
-            Ok(false) if limit <= left => Ok(None),
+            Ok(false) if limit <= remaining => Ok(None),
             Ok(false) => Err(over_budget),
             Err((StatusCode::BAD_GATEWAY, _)) => {
                 let reason = message!("packages.index-interrupted", "the download was interrupted");

@@ -38,10 +38,10 @@ use crate::http::ApiError;
 const RESERVE: u64 = 256 << 20;
 
 /// How long a transfer may stall before it fails.
-pub(super) const SILENCE: Duration = Duration::from_secs(30);
+pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The time limit for checking a wheel.
-const CHECK_LIMIT: Duration = Duration::from_secs(120);
+const CHECK_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The folder of wheels and data files. Temporary entries have names that start with a dot.
 #[derive(Clone, Debug)]
@@ -74,10 +74,10 @@ pub(crate) struct Incoming {
 
 impl Incoming {
     /// Appends `chunk`.
-    pub(crate) async fn add(&mut self, piece: &[u8]) -> Result<(), ApiError> {
-        self.hasher.update(piece);
-        self.bytes += piece.len() as u64;
-        self.file.write_all(piece).await.map_err(unwritable)?;
+    pub(crate) async fn add(&mut self, chunk: &[u8]) -> Result<(), ApiError> {
+        self.hasher.update(chunk);
+        self.bytes += chunk.len() as u64;
+        self.file.write_all(chunk).await.map_err(unwritable)?;
         self.file.flush().await.map_err(unwritable)
     }
 
@@ -93,15 +93,15 @@ impl Incoming {
         };
         let mut data = pin!(data);
         loop {
-            let piece = match timeout(SILENCE, data.next()).await {
-                Ok(Some(Ok(piece))) => piece,
+            let chunk = match timeout(IDLE_TIMEOUT, data.next()).await {
+                Ok(Some(Ok(chunk))) => chunk,
                 Ok(None) => return Ok(true),
                 _ => return Err(interrupted()),
             };
-            if self.bytes + piece.len() as u64 > limit {
+            if self.bytes + chunk.len() as u64 > limit {
                 return Ok(false);
             }
-            self.add(&piece).await?;
+            self.add(&chunk).await?;
         }
     }
 
@@ -147,8 +147,8 @@ impl Store {
     /// Returns an unused path, if the card has room.
     pub(super) fn temporary(&self) -> Result<Temporary, ApiError> {
         fs::create_dir_all(&self.dir).map_err(unwritable)?;
-        let card = rustix::fs::statvfs(&*self.dir).map_err(|error| unwritable(error.into()))?;
-        if card.f_bavail.saturating_mul(card.f_frsize) < RESERVE + MAX_WHEEL_BYTES {
+        let stats = rustix::fs::statvfs(&*self.dir).map_err(|error| unwritable(error.into()))?;
+        if stats.f_bavail.saturating_mul(stats.f_frsize) < RESERVE + MAX_WHEEL_BYTES {
             let reason = message!(
                 "packages.card-full",
                 "the leader's card has too little space for packages and data files; remove unused images or wheels"
@@ -171,7 +171,7 @@ impl Store {
     }
 
     /// Stores a complete file, which is durable when this returns.
-    pub(super) async fn keep(&self, incoming: Incoming) -> Result<(), ApiError> {
+    pub(super) async fn persist(&self, incoming: Incoming) -> Result<(), ApiError> {
         self.renew(&incoming.sha256());
         let keep = async {
             incoming.file.sync_all().await?;
@@ -186,9 +186,9 @@ impl Store {
     pub(super) async fn open(&self, sha256: &str) -> Option<tokio::fs::File> {
         let path = self.path(sha256);
         let mut file = tokio::fs::File::open(&path).await.ok()?;
-        let (mut hasher, mut piece) = (Sha256::new(), vec![0; 64 << 10]);
-        while let Ok(length @ 1..) = file.read(&mut piece).await {
-            hasher.update(&piece[..length]);
+        let (mut hasher, mut chunk) = (Sha256::new(), vec![0; 64 << 10]);
+        while let Ok(length @ 1..) = file.read(&mut chunk).await {
+            hasher.update(&chunk[..length]);
         }
         if hex(&hasher.finalize()) != sha256 {
             warn!(sha256, "a stored file is damaged; fetching it again");
@@ -255,7 +255,7 @@ pub(super) fn python(script: &str) -> Command {
 /// The output of `wheel.py check`.
 #[derive(Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum Checked {
+enum CheckResult {
     Unpacked(u64),
     Refused(String),
 }
@@ -265,13 +265,13 @@ pub(super) async fn check(path: &Path, file: &str) -> Result<u64, ApiError> {
     let (name, version) = wheel_name(file).map_err(ApiError::bad_request)?;
     let mut command = python(WHEEL_SCRIPT);
     command.arg("check").arg(path).args([name.as_str(), version]);
-    let checked = match timeout(CHECK_LIMIT, command.output()).await {
+    let checked = match timeout(CHECK_TIMEOUT, command.output()).await {
         Ok(output) => serde_json::from_slice(&output.map_err(|_| no_pip())?.stdout).ok(),
-        Err(_) => Some(Checked::Refused("size".to_owned())),
+        Err(_) => Some(CheckResult::Refused("size".to_owned())),
     };
     let reason = match checked {
-        Some(Checked::Unpacked(bytes)) => return Ok(bytes),
-        Some(Checked::Refused(reason)) => reason,
+        Some(CheckResult::Unpacked(bytes)) => return Ok(bytes),
+        Some(CheckResult::Refused(reason)) => reason,
         None => String::new(),
     };
     Err(ApiError::bad_request(match reason.as_str() {

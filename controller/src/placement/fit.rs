@@ -43,8 +43,8 @@ async fn fit(
     Extension(SignedIn { user }): Extension<SignedIn>,
     body: Bytes,
 ) -> Result<Json<Vec<Fit>>, V1Error> {
-    let question: FitQuestion = read_json(&body)?;
-    if question.functions.len() > MAX_FUNCTIONS {
+    let request: FitQuestion = read_json(&body)?;
+    if request.functions.len() > MAX_FUNCTIONS {
         let message = message!(
             "placement.too-many-to-check",
             "too many functions: at most {limit} can be checked at once",
@@ -58,7 +58,7 @@ async fn fit(
         &state,
         &memory.reports,
         &user,
-        &question,
+        &request,
     )))
 }
 
@@ -72,7 +72,7 @@ async fn stack(body: Result<Bytes, BytesRejection>) -> Result<Json<StackListing>
         );
         ApiError::with_status(error.status(), message)
     })?;
-    let listing = spawn_blocking(move || StackListing::of(&file)).await;
+    let listing = spawn_blocking(move || StackListing::parse(&file)).await;
     Ok(Json(
         listing.map_err(|error| ApiError::unavailable(error.to_string()))?,
     ))

@@ -34,7 +34,7 @@ pub(crate) fn node_routes(bramble: &Bramble) -> Vec<NodeRoute> {
 /// Returns the latest revision of the gateways' route table. Only an up-to-date leader knows it; other controllers respond with 404.
 async fn latest_routes(bramble: Bramble, _: NodeRequest) -> Result<Vec<u8>, StatusCode> {
     // A new leader may not have applied the last deployment yet.
-    if !bramble.is_followed() || !bramble.raft.is_latest().await {
+    if !bramble.is_leader_with_quorum() || !bramble.raft.is_latest().await {
         return Err(StatusCode::NOT_FOUND);
     }
     let revision = bramble.state().routes_revision();

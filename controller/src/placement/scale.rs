@@ -36,13 +36,13 @@ pub(super) fn routes() -> Vec<Route<Bramble>> {
 /// function's labels limit the number.
 async fn scale(
     State(bramble): State<Bramble>,
-    Extension(who): Extension<SignedIn>,
+    Extension(signed_in): Extension<SignedIn>,
     Path(name): Path<String>,
     Query(query): Query<NamespaceQuery>,
     body: Bytes,
 ) -> Result<(StatusCode, PlainText), ApiError> {
     let request: ScaleServiceRequest = read_openfaas_json(&body)?;
-    let namespace = namespace(&bramble, &who.user, &request.namespace, &query.namespace)?;
+    let namespace = namespace(&bramble, &signed_in.user, &request.namespace, &query.namespace)?;
     let name = existing_name(&name, namespace)?;
     let replicas = u32::try_from(request.replicas)
         .ok()
@@ -55,25 +55,25 @@ async fn scale(
             ))
         })?;
     let action = PlacementAction::scale(name.clone(), replicas, "");
-    bramble.change(&who.user, action).await?;
+    bramble.change(&signed_in.user, action).await?;
     let state = bramble.state();
     let message = state
         .function(&name)
-        .and_then(|function| held(function, replicas));
+        .and_then(|function| limit_message(function, replicas));
     Ok((StatusCode::ACCEPTED, PlainText(message.unwrap_or_default())))
 }
 
 /// Returns an explanation if a label prevented `function` from scaling to the requested number of replicas.
-fn held(function: &Function, asked: u32) -> Option<Message> {
+fn limit_message(function: &Function, requested: u32) -> Option<Message> {
     let (spec, wanted) = (&function.spec, function.wanted);
-    let (label, bound) = match asked.cmp(&wanted) {
+    let (label, bound) = match requested.cmp(&wanted) {
         Ordering::Greater => ("com.openfaas.scale.max", spec.scale_max()),
         Ordering::Less => ("com.openfaas.scale.min", spec.scale_min()),
         Ordering::Equal => return None,
     };
     (bound == Some(wanted)).then(|| {
         let name = spec.name.name();
-        message!("placement.scale-limited", "{name} was scaled to {wanted} instead of {asked} because its label {label} is {wanted}. To change the limit, deploy {name} with a different value.", name, wanted, asked, label)
+        message!("placement.scale-limited", "{name} was scaled to {wanted} instead of {asked} because its label {label} is {wanted}. To change the limit, deploy {name} with a different value.", name, wanted, asked = requested, label)
     })
 }
 
@@ -108,14 +108,18 @@ mod tests {
 
     #[test]
     fn the_label_that_limits_scaling_is_named() {
-        let message = held(&function(4), 10).unwrap();
+        let message = limit_message(&function(4), 10).unwrap();
         assert!(
             message.starts_with(
                 "env was scaled to 4 instead of 10 because its label com.openfaas.scale.max is 4."
             )
         );
-        assert!(held(&function(2), 1).unwrap().contains("com.openfaas.scale.min"));
-        assert_eq!(held(&function(3), 3), None);
-        assert_eq!(held(&function(3), 4), None, "another change came first");
+        assert!(
+            limit_message(&function(2), 1)
+                .unwrap()
+                .contains("com.openfaas.scale.min")
+        );
+        assert_eq!(limit_message(&function(3), 3), None);
+        assert_eq!(limit_message(&function(3), 4), None, "another change came first");
     }
 }

@@ -51,7 +51,7 @@ pub(super) async fn run(problems: &Problems, stop: &CancellationToken) {
 }
 
 /// Stores the result of an attempt, and logs only the first failure in a row.
-fn note(last_error: &mut Option<Message>, result: Result<(), SendError>, what: &str) {
+fn record_result(last_error: &mut Option<Message>, result: Result<(), SendError>, what: &str) {
     if let (None, Err(error)) = (&last_error, &result) {
         warn!(reason = %error.reason, "failed to send {what}; retrying");
     }
@@ -89,12 +89,12 @@ impl LeaderTask for Outbox<'_> {
             recorded.next_message()
         };
         if !self.sent.contains(&notices.first()?.number) {
-            let result = problems.notify(&Notification::about(&notices)).await;
+            let result = problems.notify(&Notification::new(&notices)).await;
             if let Err(error) = &result {
                 self.pacing.failed(error.retry_after, bramble.clock.now());
             }
             let has_failed = result.is_err();
-            note(&mut problems.local().receiver_error, result, "a notification");
+            record_result(&mut problems.local().receiver_error, result, "a notification");
             if has_failed {
                 return None;
             }
@@ -135,7 +135,7 @@ impl LeaderTask for Heartbeat<'_> {
         if self.url.is_some() && now >= self.due {
             self.due = now.after(HEARTBEAT_INTERVAL);
             let result = problems.send_heartbeat().await;
-            note(&mut problems.local().heartbeat_error, result, "the heartbeat");
+            record_result(&mut problems.local().heartbeat_error, result, "the heartbeat");
         }
         None
     }

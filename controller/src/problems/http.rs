@@ -205,7 +205,7 @@ async fn remove_heartbeat(
 }
 
 async fn test_receiver(State(problems): State<Problems>) -> Result<StatusCode, V1Error> {
-    test_result(problems.notify(&Notification::about(&[])).await)
+    test_result(problems.notify(&Notification::new(&[])).await)
 }
 
 async fn test_heartbeat(State(problems): State<Problems>) -> Result<StatusCode, V1Error> {

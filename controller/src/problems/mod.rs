@@ -112,14 +112,14 @@ impl Problems {
     /// Returns the current problems. This also works without a leader.
     fn current(&self) -> Vec<Problem> {
         let bramble = &self.bramble;
-        let state = bramble.seen_state();
-        let mut survey = if bramble.is_followed() {
+        let state = bramble.displayed_state();
+        let mut survey = if bramble.is_leader_with_quorum() {
             self.survey(&state, &bramble.memory())
         } else {
             self.survey(&state, &LeaderMemory::new(&state, bramble.clock.now()))
         };
-        if let Some(noticed) = bramble.standstill.noticed() {
-            let problem = cluster::problems::outage::problem(&state, bramble.id, &noticed.standstill);
+        if let Some(detected) = bramble.standstill.current() {
+            let problem = cluster::problems::outage::problem(&state, bramble.id, &detected.standstill);
             survey.add(problem, Onset::ListOnly);
         }
         current(&state, survey, &self.local().tracker)

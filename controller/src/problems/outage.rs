@@ -11,7 +11,7 @@ use api::{
 };
 use cluster::{
     Moment, ProblemAction,
-    nodes::standstill::UNHEARD,
+    nodes::standstill::SILENCE_THRESHOLD,
     problems::{
         Notice, Pacing,
         outage::{Outage, OutageStatus, Stability, delay},
@@ -28,14 +28,14 @@ use tracing::{info, warn};
 use transport::{Body, Peer};
 
 use super::{Problems, may_record, payload::Notification};
-use crate::{http::NodeRequest, leader::ask_node, outbound};
+use crate::{http::NodeRequest, leader::send_to_node, outbound};
 
 /// Returns a controller's [`OutageStatus`]. If the request contains an [`Outage`], only a leader that records it responds.
 pub(super) const PATH: &str = "/v1/outage";
 
 const MAX_REQUEST_BYTES: usize = 16 << 10;
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-const PEER_TIME_LIMIT: Duration = Duration::from_secs(3);
+const PEER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The time that a controller needs to find the others after its own network connection returns.
 const RECONNECT_MS: std::ops::Range<u64> = 4000..7000;
@@ -45,13 +45,14 @@ pub(super) async fn serve(problems: Problems, request: NodeRequest) -> Result<Ve
     let body = request.bytes(MAX_REQUEST_BYTES).await?;
     if !body.is_empty() {
         let outage: Outage = decode(&body).map_err(|_| StatusCode::BAD_REQUEST)?;
-        if !problems.bramble.is_followed() || !problems.record_outage(outage, from).await {
+        if !problems.bramble.is_leader_with_quorum() || !problems.record_outage(outage, from).await {
             return Err(StatusCode::SERVICE_UNAVAILABLE);
         }
     }
     // A leader that has lost its majority may still have followers. They must not report to it that a leader exists.
-    let followed = problems.bramble.standstill.followed();
-    let follows_caller = !problems.bramble.is_leader() && followed.is_some_and(|(leader, _)| leader == from);
+    let last_leader = problems.bramble.standstill.last_leader();
+    let follows_caller =
+        !problems.bramble.is_leader() && last_leader.is_some_and(|(leader, _)| leader == from);
     let has_leader = problems.has_leader() && !follows_caller;
     Ok(encode(&OutageStatus {
         has_leader,
@@ -80,7 +81,7 @@ pub(super) async fn run(problems: &Problems, stop: &CancellationToken) {
     stop.run_until_cancelled(watch).await;
     // A controller that was cut off and replaced is stopped as soon as its node is reconnected.
     if let Some(outage) = witness.outage.as_ref().filter(|outage| outage.announced)
-        && !problems.ask_others(Some(outage)).await.is_empty()
+        && !problems.query_peers(Some(outage)).await.is_empty()
     {
         witness.forget().await;
     }
@@ -89,23 +90,24 @@ pub(super) async fn run(problems: &Problems, stop: &CancellationToken) {
 impl Problems {
     fn has_leader(&self) -> bool {
         let bramble = &self.bramble;
-        let is_recent = |(_, heard): (NodeId, Moment)| bramble.clock.now().since(heard) < UNHEARD;
-        bramble.is_followed() || bramble.standstill.followed().is_some_and(is_recent)
+        let is_recent =
+            |(_, last_contact): (NodeId, Moment)| bramble.clock.now().since(last_contact) < SILENCE_THRESHOLD;
+        bramble.is_leader_with_quorum() || bramble.standstill.last_leader().is_some_and(is_recent)
     }
 
     /// Returns the status of every controller that responds. It asks all nodes, since the controllers may have changed.
-    async fn ask_others(&self, to_record: Option<&Outage>) -> Vec<OutageStatus> {
-        let ask = |peer: Peer| async move {
+    async fn query_peers(&self, to_record: Option<&Outage>) -> Vec<OutageStatus> {
+        let query = |peer: Peer| async move {
             let body = Body::from(to_record.map(encode).unwrap_or_default());
-            let response = ask_node(
+            let response = send_to_node(
                 &self.bramble,
                 &self.bulk,
                 peer.id,
                 Request::post(PATH).body(body).ok()?,
             );
-            decode::<OutageStatus>(&timeout(PEER_TIME_LIMIT, response).await.ok()?.ok()?).ok()
+            decode::<OutageStatus>(&timeout(PEER_TIMEOUT, response).await.ok()?.ok()?).ok()
         };
-        let responses = join_all(self.bramble.other_nodes(|_| true).into_iter().map(ask)).await;
+        let responses = join_all(self.bramble.other_nodes(|_| true).into_iter().map(query)).await;
         responses.into_iter().flatten().collect()
     }
 
@@ -140,15 +142,15 @@ impl Witness<'_> {
             self.had_leader = true;
             return self.conclude(is_stable).await;
         }
-        let Some(noticed) = bramble.standstill.noticed() else {
+        let Some(detected) = bramble.standstill.current() else {
             return;
         };
         let now = bramble.clock.now();
-        if self.outage.is_none() && now.since(noticed.since) >= delay(&bramble.state(), self.had_leader) {
+        if self.outage.is_none() && now.since(detected.since) >= delay(&bramble.state(), self.had_leader) {
             self.outage = Some(Outage::new(
                 &bramble.state(),
                 bramble.id,
-                &noticed.standstill,
+                &detected.standstill,
                 bramble.clock.wall(),
             ));
             if bramble.state().problems().receiver.is_some() {
@@ -172,7 +174,7 @@ impl Witness<'_> {
         }
         sleep(Duration::from_millis(fastrand::u64(RECONNECT_MS))).await;
         problems.local().outage.sending = true;
-        let others = problems.ask_others(None).await;
+        let others = problems.query_peers(None).await;
         self.is_only_local = !problems.has_leader() && others.iter().any(|other| other.has_leader);
         if others.iter().any(|other| other.announced) {
             self.mark_announced().await;
@@ -184,7 +186,7 @@ impl Witness<'_> {
                 resolved: false,
                 problem,
             }];
-            if let Err(error) = problems.notify(&Notification::about(&notices)).await {
+            if let Err(error) = problems.notify(&Notification::new(&notices)).await {
                 warn!(reason = %error.reason, "failed to report the loss of quorum; retrying");
                 return error.retry_after;
             }
@@ -228,7 +230,7 @@ impl Witness<'_> {
             return;
         }
         if !outage.announced {
-            let others = problems.ask_others(None).await;
+            let others = problems.query_peers(None).await;
             if others.iter().any(|other| other.sending) {
                 return;
             }

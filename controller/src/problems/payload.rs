@@ -18,7 +18,7 @@ pub(super) struct Notification<'a> {
 }
 
 impl<'a> Notification<'a> {
-    pub(super) fn about(notices: &'a [Notice]) -> Self {
+    pub(super) fn new(notices: &'a [Notice]) -> Self {
         let id = match notices.last() {
             Some(last) => format!("{}-{}", last.at.millis(), last.number),
             None => format!("test-{}", fastrand::u32(..)),
@@ -50,7 +50,7 @@ impl<'a> Notification<'a> {
                 (headers, message)
             }
             NotificationFormat::Webhook => {
-                let whole = format!("{title}\n{message}");
+                let full_text = format!("{title}\n{message}");
                 let body = json!({
                     "notification_id": self.id,
                     "bramble": bramble,
@@ -59,8 +59,8 @@ impl<'a> Notification<'a> {
                     "message": message,
                     "problems": self.notices.iter().map(entry).collect::<Vec<_>>(),
                     // Slack reads `text`, and Discord `content`. A function's error must not mention anyone in either.
-                    "text": whole.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;"),
-                    "content": whole,
+                    "text": full_text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;"),
+                    "content": full_text,
                     "allowed_mentions": {"parse": []},
                 });
                 (headers(&[("content-type", "application/json")]), body.to_string())
@@ -159,7 +159,7 @@ mod tests {
 
     fn webhook(notices: &[Notice]) -> Value {
         serde_json::from_str(
-            &Notification::about(notices)
+            &Notification::new(notices)
                 .render(NotificationFormat::Webhook, "Shed")
                 .1,
         )
@@ -185,7 +185,7 @@ mod tests {
     #[test]
     fn ntfy_gets_plain_text_and_an_ascii_title() {
         let notices = alerts(1, "It is off.");
-        let render = |name| Notification::about(&notices).render(NotificationFormat::Ntfy, name);
+        let render = |name| Notification::new(&notices).render(NotificationFormat::Ntfy, name);
         let (headers, body) = render("Shed");
         assert_eq!(body, "pi-1 is offline. It is off. Plug it in.");
         assert_eq!(headers["title"], "[Shed] pi-1 is offline");

@@ -18,14 +18,14 @@ pub(super) const URL: HeaderName = HeaderName::from_static("x-callback-url");
 const START_TIME: HeaderName = HeaderName::from_static("x-start-time");
 
 /// The time limit for one delivery attempt.
-const LIMIT: Duration = Duration::from_secs(60);
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The maximum length of a DNS name. It is enforced because the host is stored in the state if the call fails
 /// permanently.
 const MAX_HOST_BYTES: usize = 255;
 
 /// Pauses between attempts.
-const PAUSES: [Duration; 4] = [
+const RETRY_DELAYS: [Duration; 4] = [
     Duration::from_secs(1),
     Duration::from_secs(10),
     Duration::from_secs(60),
@@ -33,7 +33,7 @@ const PAUSES: [Duration; 4] = [
 ];
 
 /// Names by which functions reach the gateway.
-const GATEWAY: [&str; 3] = [
+const GATEWAY_HOSTS: [&str; 3] = [
     "gateway",
     "gateway.openfaas",
     "gateway.openfaas.svc.cluster.local",
@@ -63,7 +63,7 @@ enum Failure {
 
 /// Whether `url` names the bramble's own gateway, which every function may reach.
 pub(super) fn is_gateway(url: &Uri) -> bool {
-    url.host().is_some_and(|host| GATEWAY.contains(&host))
+    url.host().is_some_and(|host| GATEWAY_HOSTS.contains(&host))
 }
 
 /// Returns the function and the invocation path in a URL of the gateway.
@@ -106,7 +106,7 @@ pub(super) struct Context {
 
 impl Context {
     /// Returns the context of a call with these headers.
-    pub(super) fn of(call: &HeaderMap, call_id: &str) -> Self {
+    pub(super) fn new(call: &HeaderMap, call_id: &str) -> Self {
         let content_type = call.get(header::CONTENT_TYPE).cloned();
         Self {
             call_id: call_id.to_owned(),
@@ -136,13 +136,13 @@ pub(super) fn visible(
 
 /// Returns a result's headers, which are those of the function's response and those that OpenFaaS adds.
 pub(super) fn headers(
-    answer: HeaderMap,
+    response_headers: HeaderMap,
     status: StatusCode,
     function: &str,
     call: Context,
-    took: Duration,
+    duration: Duration,
 ) -> HeaderMap {
-    let mut headers = answer;
+    let mut headers = response_headers;
     gateway::remove_hop_by_hop(&mut headers);
     headers.remove(header::CONTENT_LENGTH);
     headers.remove(CALLER);
@@ -150,13 +150,13 @@ pub(super) fn headers(
     if let Some(started) = call.started {
         headers.insert(START_TIME, started);
     }
-    let own = [
-        ("x-duration-seconds", format!("{:.6}", took.as_secs_f64())),
+    let added = [
+        ("x-duration-seconds", format!("{:.6}", duration.as_secs_f64())),
         ("x-function-status", status.as_u16().to_string()),
         ("x-function-name", function.to_string()),
         ("x-call-id", call.call_id),
     ];
-    for (name, value) in own {
+    for (name, value) in added {
         if let Ok(value) = HeaderValue::try_from(value) {
             headers.insert(HeaderName::from_static(name), value);
         }
@@ -172,10 +172,10 @@ impl Queue {
         result: CallResult,
         may_retry: bool,
     ) -> Result<(), Message> {
-        let mut pauses = PAUSES.iter().filter(|_| may_retry);
+        let mut pauses = RETRY_DELAYS.iter().filter(|_| may_retry);
         // A deleted call frees its slot at the next attempt.
         while self.bramble.state().queue().call(number).is_some() {
-            let (error, pause) = match timeout(LIMIT, self.deliver(&result)).await {
+            let (error, pause) = match timeout(DELIVERY_TIMEOUT, self.deliver(&result)).await {
                 Ok(Ok(())) => break,
                 Ok(Err(Failure::Blocked(blocked))) => (blocked.message(), None),
                 Ok(Err(Failure::Temporary(error))) => (error, pauses.next()),
@@ -183,7 +183,7 @@ impl Queue {
                     message!(
                         "queue.callback-timeout",
                         "no response within {seconds} s",
-                        seconds = LIMIT.as_secs()
+                        seconds = DELIVERY_TIMEOUT.as_secs()
                     ),
                     pauses.next(),
                 ),
@@ -229,7 +229,7 @@ impl Queue {
             caller,
             ..
         } = result;
-        let answer = match egress::rules(&self.bramble.state(), caller.as_ref()) {
+        let response = match egress::rules(&self.bramble.state(), caller.as_ref()) {
             None => open(&Method::POST, &url, headers, body).await,
             Some(rules) => {
                 let addresses = egress::addresses(&url, &rules).await.map_err(Failure::Blocked)?;
@@ -242,7 +242,7 @@ impl Queue {
                 open_at(&addresses, &Method::POST, &url, headers, body).await
             }
         };
-        answer.map(|answer| answer.status()).map_err(|error| {
+        response.map(|response| response.status()).map_err(|error| {
             Failure::Temporary(match error {
                 FetchError::Unreachable(reason) => reason,
                 FetchError::TooLong => {
@@ -297,17 +297,17 @@ mod tests {
 
     #[test]
     fn a_result_has_the_headers_that_openfaas_documents() {
-        let answer = [
+        let response_headers = [
             (header::CONTENT_TYPE, HeaderValue::from_static("text/plain")),
             (header::CONNECTION, HeaderValue::from_static("close")),
             (header::CONTENT_LENGTH, HeaderValue::from_static("5")),
         ];
         let call = [(START_TIME, HeaderValue::from_static("17"))];
         let headers = headers(
-            answer.into_iter().collect(),
+            response_headers.into_iter().collect(),
             StatusCode::CREATED,
             "env",
-            Context::of(&call.into_iter().collect(), "7"),
+            Context::new(&call.into_iter().collect(), "7"),
             Duration::from_millis(1500),
         );
         let headers: Vec<_> = headers

@@ -27,7 +27,7 @@ pub(crate) struct Callers {
 
 impl Callers {
     /// Returns the callers of a call that the bramble itself makes with these headers, such as `trigger:cron`.
-    pub(super) fn of_trigger(headers: &HeaderMap) -> Self {
+    pub(super) fn for_trigger(headers: &HeaderMap) -> Self {
         let connector = headers.get("x-connector").and_then(|name| name.to_str().ok());
         let source = connector.unwrap_or_default().trim_end_matches("-connector");
         Self {

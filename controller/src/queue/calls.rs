@@ -28,10 +28,10 @@ use crate::{
 };
 
 /// The maximum number of calls in one response.
-const SHOWN: usize = 1000;
+const MAX_PAGE_SIZE: usize = 1000;
 
 /// The headers whose values every user may see. Any other header can carry a credential.
-const HARMLESS: [&str; 5] = [
+const PUBLIC_HEADERS: [&str; 5] = [
     "content-type",
     "content-length",
     "x-call-id",
@@ -61,7 +61,7 @@ struct Page {
 }
 
 /// A call in the queue.
-pub(super) struct Found<'a> {
+pub(super) struct CallEntry<'a> {
     pub(super) number: u64,
     pub(super) call: &'a QueuedCall,
     pub(super) state: v1::CallState,
@@ -97,7 +97,7 @@ impl Filter {
         queue: &'a Queue,
         state: &'a cluster::State,
         user: &'a str,
-    ) -> Result<impl Iterator<Item = Found<'a>>, ApiError> {
+    ) -> Result<impl Iterator<Item = CallEntry<'a>>, ApiError> {
         let function = self.function()?;
         let calls = state.queue().calls().filter(move |(_, call, _)| {
             let is_in = |namespace: &String| call.function.namespace() == namespace;
@@ -105,12 +105,12 @@ impl Filter {
                 && self.namespace.as_ref().is_none_or(is_in)
                 && may_view_function(state, user, &call.function)
         });
-        let found = calls.map(|(number, call, batch)| Found::new(queue, number, call, batch));
+        let found = calls.map(|(number, call, batch)| CallEntry::new(queue, number, call, batch));
         Ok(found.filter(|found| self.state.is_none_or(|state| found.state == state)))
     }
 }
 
-impl<'a> Found<'a> {
+impl<'a> CallEntry<'a> {
     fn new(queue: &Queue, number: u64, call: &'a QueuedCall, batch: &'a CallBatch) -> Self {
         let state = queue.dispatcher().state_of(number, call);
         Self {
@@ -156,7 +156,7 @@ async fn list(
     Query(page): Query<Page>,
 ) -> Result<Json<Vec<v1::QueuedCall>>, V1Error> {
     let state = queue.bramble.state();
-    let limit = page.limit.map_or(SHOWN, |limit| limit.min(SHOWN));
+    let limit = page.limit.map_or(MAX_PAGE_SIZE, |limit| limit.min(MAX_PAGE_SIZE));
     let calls = filter.calls(&queue, &state, &user)?.skip(page.offset).take(limit);
     let views = calls.map(|found| found.view(&queue, found.may_change(&state, &user)));
     Ok(Json(views.collect()))
@@ -200,21 +200,21 @@ async fn show(
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path(number): Path<u64>,
 ) -> Result<Json<v1::QueuedRequest>, V1Error> {
-    let (call, file, place, may_change) = {
+    let (call, file, index, may_change) = {
         let state = bramble.state();
         let found = state.queue().call(number);
         let found = found.filter(|(call, ..)| may_view_function(&state, &user, &call.function));
-        let (call, batch, place) = found.ok_or_else(|| no_such_call(number))?;
-        let found = Found::new(&queue, number, call, batch);
+        let (call, batch, index) = found.ok_or_else(|| no_such_call(number))?;
+        let found = CallEntry::new(&queue, number, call, batch);
         let may_change = found.may_change(&state, &user);
         (
             found.view(&queue, may_change),
             batch.file.clone(),
-            place,
+            index,
             may_change,
         )
     };
-    let request = queue.queued_request(&file, place).await;
+    let request = queue.queued_request(&file, index).await;
     let request = request.ok_or_else(|| ApiError::not_found(request_lost()))?;
     Ok(Json(request_view(call, request, may_change)))
 }
@@ -223,10 +223,10 @@ async fn show(
 /// function see all of it.
 fn request_view(call: v1::QueuedCall, request: StoredRequest, may_change: bool) -> v1::QueuedRequest {
     // These may hold the caller's credentials for the bramble itself.
-    let is_sign_in = |name: &HeaderName| name == header::AUTHORIZATION || name == header::COOKIE;
-    let headers = request.headers.iter().filter(|(name, _)| !is_sign_in(name));
+    let is_credential = |name: &HeaderName| name == header::AUTHORIZATION || name == header::COOKIE;
+    let headers = request.headers.iter().filter(|(name, _)| !is_credential(name));
     let headers = headers.map(|(name, value)| {
-        if may_change || HARMLESS.contains(&name.as_str()) {
+        if may_change || PUBLIC_HEADERS.contains(&name.as_str()) {
             (
                 name.to_string(),
                 String::from_utf8_lossy(value.as_bytes()).into_owned(),

@@ -7,7 +7,7 @@ use std::{future::pending, time::Duration};
 
 use api::{Message, leader::sync::CallError, message};
 use bytes::Bytes;
-use cluster::queue::{Answer, CallbackSlot, Settled, Verdict};
+use cluster::queue::{AttemptResponse, CallbackSlot, Settled, Verdict};
 use gateway::{Admitted, Gateway};
 use http::{HeaderName, Request, StatusCode};
 use http_body_util::BodyExt;
@@ -28,7 +28,7 @@ use crate::outbound::retry_after;
 
 /// How long a function may take to start its response, unless its own time limit is longer. Queued calls are meant for
 /// slow work.
-const LIMIT: Duration = Duration::from_secs(3600);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// The pause after a failed state change, or when no majority of the controllers responds.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -37,9 +37,9 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 const BY_GATEWAY: HeaderName = HeaderName::from_static("x-openfaas-internal");
 
 /// The result of a finished task.
-enum Ended {
+enum TaskResult {
     /// A call, with the error to record if it failed, and its result if it has a callback.
-    Call(u64, Answer, Box<CallError>, Option<Box<CallResult>>),
+    Call(u64, AttemptResponse, Box<CallError>, Option<Box<CallResult>>),
     /// The delivery of a result.
     Callback(u64, Option<CallbackSlot>, Result<(), Message>),
     /// A state change, and whether it succeeded.
@@ -65,25 +65,25 @@ pub(super) async fn run(queue: &Queue, stop: &CancellationToken) {
         };
         let dispatcher = || queue.dispatcher();
         // A leader that is cut off may have a successor, which makes the same calls.
-        let leads = !is_stopping && term.is_some() && queue.bramble.raft.has_majority();
-        if leads && led_in_term != term {
-            dispatcher().relearn();
+        let may_dispatch = !is_stopping && term.is_some() && queue.bramble.raft.has_majority();
+        if may_dispatch && led_in_term != term {
+            dispatcher().reload();
         }
-        if leads {
+        if may_dispatch {
             let next = dispatcher().next(&state.borrow_and_update(), queue.bramble.clock.now());
             for number in next {
                 let queue = queue.clone();
                 tasks.spawn(async move { make_call(&queue, number).await });
             }
         }
-        led_in_term = term.filter(|_| leads);
+        led_in_term = term.filter(|_| may_dispatch);
         if !settling && !settled.is_empty() {
             settling = true;
             let (queue, settled) = (queue.clone(), std::mem::take(&mut settled));
             tasks.spawn(async move { settle(&queue, settled).await });
         }
-        let wakes_at = dispatcher().wakes_at().filter(|_| leads);
-        let pause = if term.is_some() && !leads {
+        let wakes_at = dispatcher().next_retry().filter(|_| may_dispatch);
+        let pause = if term.is_some() && !may_dispatch {
             Some(RETRY_DELAY)
         } else {
             wakes_at.map(|at| at.since(queue.bramble.clock.now()))
@@ -104,40 +104,41 @@ pub(super) async fn run(queue: &Queue, stop: &CancellationToken) {
         };
         let now = queue.bramble.clock.now();
         match ended {
-            Ok(Ended::Call(number, answer, error, result)) => {
-                let verdict = dispatcher().answered(&state.borrow(), number, answer, now);
+            Ok(TaskResult::Call(number, response, error, result)) => {
+                let verdict = dispatcher().record_response(&state.borrow(), number, response, now);
                 dispatcher().record_error(number, (verdict != Verdict::Done).then_some(*error));
                 match (verdict, result) {
-                    (Verdict::Again(_), _) => {}
-                    (Verdict::GivenUp(reason), None) => _ = settled.failed.insert(number, reason),
+                    (Verdict::Retry(_), _) => {}
+                    (Verdict::Failed(reason), None) => _ = settled.failed.insert(number, reason),
                     (Verdict::Done, None) => _ = settled.done.insert(number),
                     (verdict, Some(result)) => {
-                        let slot = dispatcher().calls_back(&state.borrow(), number, result.body.len() as u64);
+                        let slot =
+                            dispatcher().reserve_callback(&state.borrow(), number, result.body.len() as u64);
                         let may_retry = slot.as_ref().is_some_and(|slot| slot.may_retry);
                         let queue = queue.clone();
                         tasks.spawn(async move {
                             let called_back = queue.call_back(number, *result, may_retry).await;
                             let outcome = match verdict {
-                                Verdict::GivenUp(reason) => Err(reason),
+                                Verdict::Failed(reason) => Err(reason),
                                 _ => called_back,
                             };
-                            Ended::Callback(number, slot, outcome)
+                            TaskResult::Callback(number, slot, outcome)
                         });
                     }
                 }
             }
-            Ok(Ended::Callback(number, slot, outcome)) => {
+            Ok(TaskResult::Callback(number, slot, outcome)) => {
                 if let Some(slot) = slot {
-                    dispatcher().called_back(&slot);
+                    dispatcher().release_callback(&slot);
                 }
                 match outcome {
                     Ok(()) => _ = settled.done.insert(number),
                     Err(reason) => _ = settled.failed.insert(number, reason),
                 }
             }
-            Ok(Ended::Settled(ended, is_made)) => {
+            Ok(TaskResult::Settled(ended, is_committed)) => {
                 settling = false;
-                if is_made {
+                if is_committed {
                     dispatcher().settled(&ended);
                 } else {
                     settled.done.extend(ended.done);
@@ -150,37 +151,37 @@ pub(super) async fn run(queue: &Queue, stop: &CancellationToken) {
 }
 
 /// Records the outcomes of calls in the state.
-async fn settle(queue: &Queue, settled: Settled) -> Ended {
+async fn settle(queue: &Queue, settled: Settled) -> TaskResult {
     let action = settled.action(&queue.bramble.state());
-    let is_made = queue.bramble.propose(action).await.is_ok();
-    if !is_made {
+    let is_committed = queue.bramble.propose(action).await.is_ok();
+    if !is_committed {
         sleep(RETRY_DELAY).await;
     }
-    Ended::Settled(settled, is_made)
+    TaskResult::Settled(settled, is_committed)
 }
 
 /// Makes one call.
-async fn make_call(queue: &Queue, number: u64) -> Ended {
+async fn make_call(queue: &Queue, number: u64) -> TaskResult {
     let found = {
         let state = queue.bramble.state();
         let call = state.queue().call(number);
-        call.map(|(call, batch, place)| (call.clone(), batch.file.clone(), place))
+        call.map(|(call, batch, index)| (call.clone(), batch.file.clone(), index))
     };
     let lost = || {
-        let answer = Answer {
+        let outcome = AttemptResponse {
             status: 410,
             by_gateway: true,
             retry_after: None,
         };
-        Ended::Call(number, answer, own_error(queue, request_lost()), None)
+        TaskResult::Call(number, outcome, internal_error(queue, request_lost()), None)
     };
-    let Some((call, file, place)) = found else {
+    let Some((call, file, index)) = found else {
         return lost();
     };
-    let Some(stored) = queue.queued_request(&file, place).await else {
+    let Some(stored) = queue.queued_request(&file, index).await else {
         return lost();
     };
-    let context = callback::Context::of(&stored.headers, &super::http::call_id(&stored.headers));
+    let context = callback::Context::new(&stored.headers, &super::http::call_id(&stored.headers));
     let url = stored.headers.get(callback::URL);
     let url = url.and_then(|url| callback::read_url(url).ok());
     let name = super::http::name_in(&stored.path).to_owned();
@@ -192,9 +193,9 @@ async fn make_call(queue: &Queue, number: u64) -> Ended {
     if let Some(admitted) = stored.callers.caller {
         request.extensions_mut().insert(Admitted(admitted));
     }
-    let began = Instant::now();
-    let response = queue.gateway.invoke_queued(request, LIMIT).await;
-    let answer = Answer {
+    let started = Instant::now();
+    let response = queue.gateway.invoke_queued(request, RESPONSE_TIMEOUT).await;
+    let outcome = AttemptResponse {
         status: response.status().as_u16(),
         by_gateway: response.headers().contains_key(BY_GATEWAY),
         retry_after: retry_after(response.headers()),
@@ -202,38 +203,38 @@ async fn make_call(queue: &Queue, number: u64) -> Ended {
     let (parts, body) = response.into_parts();
     let describe = |start: &[u8]| Box::new(Gateway::describe_failure(parts.status, &parts.headers, start));
     let interrupted = || {
-        own_error(
+        internal_error(
             queue,
             message!("queue.response-interrupted", "the response was interrupted"),
         )
     };
     match url {
-        None => match timeout(LIMIT, read_to_end(body)).await {
-            Ok(Some(start)) => Ended::Call(number, answer, describe(&start), None),
-            Ok(None) => Ended::Call(number, broken(answer), interrupted(), None),
-            Err(_) => Ended::Call(number, answer, describe(&[]), None),
+        None => match timeout(RESPONSE_TIMEOUT, read_to_end(body)).await {
+            Ok(Some(start)) => TaskResult::Call(number, outcome, describe(&start), None),
+            Ok(None) => TaskResult::Call(number, interrupted_outcome(outcome), interrupted(), None),
+            Err(_) => TaskResult::Call(number, outcome, describe(&[]), None),
         },
         Some(url) => {
-            let read = timeout(LIMIT, queue.read_result(&call.function, body)).await;
-            let (answer, error, status, body) = match read {
-                Ok(Ok(body)) => (answer, describe(&body), parts.status, body),
+            let read = timeout(RESPONSE_TIMEOUT, queue.read_result(&call.function, body)).await;
+            let (outcome, error, status, body) = match read {
+                Ok(Ok(body)) => (outcome, describe(&body), parts.status, body),
                 // A retry would not make the result any smaller.
                 Ok(Err(ResultError::TooLong)) => {
                     let status = StatusCode::PAYLOAD_TOO_LARGE;
                     (function_status(status), describe(&[]), status, Bytes::new())
                 }
                 _ => (
-                    broken(answer),
+                    interrupted_outcome(outcome),
                     interrupted(),
                     StatusCode::BAD_GATEWAY,
                     Bytes::new(),
                 ),
             };
             let (headers, body) = callback::visible(queue, &call.function, parts, body);
-            let headers = callback::headers(headers, status, &name, context, began.elapsed());
-            Ended::Call(
+            let headers = callback::headers(headers, status, &name, context, started.elapsed());
+            TaskResult::Call(
                 number,
-                answer,
+                outcome,
                 error,
                 Some(Box::new(CallResult {
                     url,
@@ -259,7 +260,7 @@ async fn read_to_end(mut body: gateway::Body) -> Option<Bytes> {
 }
 
 /// Returns the error for an attempt that failed without a usable response.
-fn own_error(queue: &Queue, message: Message) -> Box<CallError> {
+fn internal_error(queue: &Queue, message: Message) -> Box<CallError> {
     Box::new(CallError {
         at: queue.bramble.clock.wall(),
         text: message,
@@ -268,8 +269,8 @@ fn own_error(queue: &Queue, message: Message) -> Box<CallError> {
     })
 }
 
-fn function_status(status: StatusCode) -> Answer {
-    Answer {
+fn function_status(status: StatusCode) -> AttemptResponse {
+    AttemptResponse {
         status: status.as_u16(),
         by_gateway: false,
         retry_after: None,
@@ -277,10 +278,10 @@ fn function_status(status: StatusCode) -> Answer {
 }
 
 /// Returns the outcome for an interrupted response.
-const fn broken(answer: Answer) -> Answer {
-    Answer {
+const fn interrupted_outcome(outcome: AttemptResponse) -> AttemptResponse {
+    AttemptResponse {
         status: 502,
         by_gateway: true,
-        ..answer
+        ..outcome
     }
 }

@@ -41,7 +41,7 @@ impl<'a> EventRelay<'a> {
         let (state, clock) = (self.queue.bramble.state(), self.queue.bramble.clock);
         self.guard.record(&state, &batch, clock.now());
         for call in batch.calls {
-            self.queue.dispatcher().accepted(&call.function);
+            self.queue.dispatcher().record_accepted(&call.function);
             self.queue
                 .triggers()
                 .note_message(&state, &call.function, clock.wall());

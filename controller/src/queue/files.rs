@@ -32,10 +32,10 @@ use crate::http::NodeRequest;
 const MAX_BYTES: usize = 16 << 20;
 
 /// How long another controller may take to store or send a file.
-const ANSWER_LIMIT: Duration = Duration::from_secs(10);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The number of decoded files to cache. Calls from the same file usually run consecutively.
-const DECODED: usize = 4;
+const MAX_CACHED_FILES: usize = 4;
 
 /// The most recently read files, with their requests.
 type Decoded = VecDeque<(String, Arc<Vec<StoredRequest>>)>;
@@ -116,30 +116,30 @@ fn is_name(name: &str) -> bool {
 
 impl Queue {
     /// Returns the request at `index` in a file, or `None` if no controller has the file any more.
-    pub(super) async fn queued_request(&self, name: &str, place: usize) -> Option<StoredRequest> {
+    pub(super) async fn queued_request(&self, name: &str, index: usize) -> Option<StoredRequest> {
         let files = &self.files;
         let decoded = || files.decoded.lock();
         let found = decoded().iter().find(|(file, _)| file == name).cloned();
         let requests = match found {
             Some((_, requests)) => requests,
             None => {
-                let requests = match self.own_requests(name).await {
+                let requests = match self.local_requests(name).await {
                     Some(requests) => requests,
                     None => from_file(&self.fetch_file(name).await?).ok()?,
                 };
                 let requests = Arc::new(requests);
                 let mut decoded = decoded();
                 decoded.push_front((name.to_owned(), Arc::clone(&requests)));
-                decoded.truncate(DECODED);
+                decoded.truncate(MAX_CACHED_FILES);
                 requests
             }
         };
-        requests.get(place).cloned()
+        requests.get(index).cloned()
     }
 
     /// Reads the requests in this controller's copy of a file. A damaged copy is removed, so that the keeper fetches a
     /// new one.
-    async fn own_requests(&self, name: &str) -> Option<Vec<StoredRequest>> {
+    async fn local_requests(&self, name: &str) -> Option<Vec<StoredRequest>> {
         let files = &self.files;
         let requests = from_file(&files.read(name).await.ok()?).inspect_err(
             |error| warn!(%error, name, "cannot read a file of queued calls; fetching it from the other controllers"),
@@ -155,13 +155,13 @@ impl Queue {
         for peer in self.other_controllers() {
             let request = Request::get(format!("{FILES_PREFIX}{name}")).body(transport::Body::empty());
             let fetch = async {
-                let answer = self.bulk.request(peer, request.ok()?).await.ok()?;
-                let is_there = answer.status() == StatusCode::OK;
-                let body = Limited::new(answer.into_body(), MAX_BYTES).collect().await;
-                let file = body.ok().filter(|_| is_there)?.to_bytes();
+                let response = self.bulk.request(peer, request.ok()?).await.ok()?;
+                let exists = response.status() == StatusCode::OK;
+                let body = Limited::new(response.into_body(), MAX_BYTES).collect().await;
+                let file = body.ok().filter(|_| exists)?.to_bytes();
                 from_file(&file).is_ok().then_some(file)
             };
-            if let Ok(Some(file)) = timeout(ANSWER_LIMIT, fetch).await {
+            if let Ok(Some(file)) = timeout(TRANSFER_TIMEOUT, fetch).await {
                 return Some(file);
             }
         }
@@ -172,8 +172,8 @@ impl Queue {
     pub(super) async fn send_file(&self, peer: Peer, name: &str, bytes: Bytes) -> bool {
         let request = Request::post(format!("{FILES_PREFIX}{name}")).body(transport::Body::from(bytes));
         let Ok(request) = request else { return false };
-        let answer = timeout(ANSWER_LIMIT, self.bulk.request(peer, request)).await;
-        matches!(answer, Ok(Ok(answer)) if answer.status() == StatusCode::OK)
+        let response = timeout(TRANSFER_TIMEOUT, self.bulk.request(peer, request)).await;
+        matches!(response, Ok(Ok(response)) if response.status() == StatusCode::OK)
     }
 
     /// Returns the other Raft members, with their addresses.

@@ -122,14 +122,19 @@ async fn enqueue(
     let visitor = visitor.map_or_else(Visitor::unknown, |Extension(visitor)| visitor);
     // Take this header out and restore it afterwards, because signing removes every header that `Connection` names.
     let caller = headers.remove(CALLER);
-    let answer = queue
+    let response_headers = queue
         .gateway
         .sign_queued(&mut headers, (visitor.address(), 0).into());
     headers.extend(caller.map(|caller| (CALLER, caller)));
     if is_superfluous {
-        return Ok((StatusCode::ACCEPTED, answer, gateway::RUNS_BY_ITSELF).into_response());
+        return Ok((
+            StatusCode::ACCEPTED,
+            response_headers,
+            gateway::CRON_CONNECTOR_NOTICE,
+        )
+            .into_response());
     }
-    let call = QueuedCall::new(call_id(&answer), function);
+    let call = QueuedCall::new(call_id(&response_headers), function);
     let request = StoredRequest {
         path,
         headers,
@@ -137,7 +142,7 @@ async fn enqueue(
         callers,
     };
     match queue.queue_call(call, request, None).await {
-        Ok(()) => Ok((StatusCode::ACCEPTED, answer).into_response()),
+        Ok(()) => Ok((StatusCode::ACCEPTED, response_headers).into_response()),
         Err(error) => Ok(error.into_response()),
     }
 }
@@ -148,8 +153,8 @@ impl IntoResponse for QueueError {
             Self::Full(_) | Self::Busy => StatusCode::TOO_MANY_REQUESTS,
             _ => StatusCode::SERVICE_UNAVAILABLE,
         };
-        let again = [(header::RETRY_AFTER, HeaderValue::from_static("10"))];
-        (again, ApiError::with_status(status, self.message())).into_response()
+        let retry_header = [(header::RETRY_AFTER, HeaderValue::from_static("10"))];
+        (retry_header, ApiError::with_status(status, self.message())).into_response()
     }
 }
 
@@ -193,9 +198,9 @@ mod tests {
 
     #[test]
     fn busy_queue_returns_429_with_retry_after() {
-        let answer = QueueError::Busy.into_response();
-        assert_eq!(answer.status(), StatusCode::TOO_MANY_REQUESTS);
-        assert_eq!(answer.headers()[header::RETRY_AFTER], "10");
+        let response = QueueError::Busy.into_response();
+        assert_eq!(response.status(), StatusCode::TOO_MANY_REQUESTS);
+        assert_eq!(response.headers()[header::RETRY_AFTER], "10");
         assert_eq!(
             QueueError::NotStored.into_response().status(),
             StatusCode::SERVICE_UNAVAILABLE

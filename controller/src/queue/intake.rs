@@ -35,8 +35,8 @@ use crate::{
 };
 
 /// The number of calls and of bytes at which a batch is full.
-const CALLS_AT_ONCE: usize = 256;
-const BYTES_AT_ONCE: usize = 1 << 20;
+const MAX_BATCH_CALLS: usize = 256;
+const MAX_BATCH_BYTES: usize = 1 << 20;
 
 /// The memory for calls that wait to be stored: in total, for `openfaas-fn`, and for each other namespace.
 const BUFFER_BYTES: usize = 64 << 20;
@@ -44,7 +44,7 @@ const DEFAULT_BUFFER_BYTES: usize = 32 << 20;
 const OTHER_BUFFER_BYTES: usize = 8 << 20;
 
 /// The minimum size charged for a waiting call, which also limits the number of calls.
-const SMALLEST: usize = 32 << 10;
+const MIN_CHARGED_BYTES: usize = 32 << 10;
 
 /// Returns the part of an `X-Call-Id` that goes into the state, which every controller has in memory. The request keeps all of it.
 pub(super) fn stored_id(id: &str) -> &str {
@@ -101,7 +101,7 @@ struct Arrival {
     accepted: oneshot::Sender<Result<(), QueueError>>,
     /// Calls from a backup are exempt from the shares, because a backup must be restored in full.
     is_restored: bool,
-    _room: Permit,
+    _permit: Permit,
 }
 
 /// Accepts calls into the queue. Clones share everything.
@@ -110,7 +110,7 @@ pub(super) struct Intake {
     /// The channel is unbounded, because `budget` limits its contents.
     sender: mpsc::UnboundedSender<Arrival>,
     receiver: Arc<Mutex<mpsc::UnboundedReceiver<Arrival>>>,
-    room: Permits,
+    budget: Permits,
 }
 
 impl Intake {
@@ -119,7 +119,7 @@ impl Intake {
         Self {
             sender,
             receiver: Arc::new(Mutex::new(receiver)),
-            room: Permits::new(BUFFER_BYTES),
+            budget: Permits::new(BUFFER_BYTES),
         }
     }
 }
@@ -154,16 +154,18 @@ impl Queue {
         is_restored: bool,
     ) -> Result<(), QueueError> {
         let intake = &self.intake;
-        let room = {
+        let permit = {
             let (state, namespace) = (self.bramble.state(), call.function.namespace());
             let share = match Tier::of(&state, namespace) {
                 _ if is_restored => BUFFER_BYTES,
                 Tier::Default => DEFAULT_BUFFER_BYTES,
                 Tier::Ordinary | Tier::Pupil => OTHER_BUFFER_BYTES,
             };
-            intake
-                .room
-                .take(state.account(namespace), request.bytes().max(SMALLEST), share)
+            intake.budget.try_acquire(
+                state.account(namespace),
+                request.bytes().max(MIN_CHARGED_BYTES),
+                share,
+            )
         };
         let (accepted, outcome) = oneshot::channel();
         let arrival = Arrival {
@@ -172,7 +174,7 @@ impl Queue {
             fired,
             accepted,
             is_restored,
-            _room: room.ok_or(QueueError::Busy)?,
+            _permit: permit.ok_or(QueueError::Busy)?,
         };
         // The other ends of the channels are dropped when this controller stops.
         intake.sender.send(arrival).map_err(|_| QueueError::NotStored)?;
@@ -209,7 +211,7 @@ impl Queue {
         let outcome = self.store(&arrivals).await;
         for arrival in arrivals {
             if outcome.is_ok() {
-                self.dispatcher().accepted(&arrival.call.function);
+                self.dispatcher().record_accepted(&arrival.call.function);
             }
             // The client may be gone.
             _ = arrival.accepted.send(outcome.clone());
@@ -258,16 +260,16 @@ impl Queue {
             let (queue, name, file) = (self.clone(), name.to_owned(), file.clone());
             copies.spawn(async move { queue.send_file(peer, &name, file).await.then_some(peer.id) });
         }
-        let mut have_it = BTreeSet::new();
+        let mut stored_on = BTreeSet::new();
         while let Some(copied) = copies.join_next().await {
-            have_it.extend(copied.ok().flatten());
-            if self.bramble.raft.members().is_majority(&have_it) {
+            stored_on.extend(copied.ok().flatten());
+            if self.bramble.raft.members().is_majority(&stored_on) {
                 // The remaining copies complete in the background.
                 copies.detach_all();
                 return true;
             }
         }
-        warn!(stored = ?have_it, members = ?self.bramble.raft.members(), "too few controllers stored the queued calls");
+        warn!(stored = ?stored_on, members = ?self.bramble.raft.members(), "too few controllers stored the queued calls");
         false
     }
 }
@@ -278,8 +280,8 @@ pub(super) async fn run(queue: &Queue) {
     while let Some(first) = receiver.recv().await {
         let mut bytes = first.request.bytes();
         let mut arrivals = vec![first];
-        while arrivals.len() < CALLS_AT_ONCE
-            && bytes < BYTES_AT_ONCE
+        while arrivals.len() < MAX_BATCH_CALLS
+            && bytes < MAX_BATCH_BYTES
             && let Ok(next) = receiver.try_recv()
         {
             bytes += next.request.bytes();

@@ -15,7 +15,7 @@ use super::Queue;
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How long a file may exist before its calls are in the state.
-const EARLY: Duration = Duration::from_secs(60);
+const GRACE_PERIOD: Duration = Duration::from_secs(60);
 
 /// Fetches missing files and deletes obsolete ones.
 pub(super) async fn run(queue: &Queue) {
@@ -35,24 +35,24 @@ pub(super) async fn run(queue: &Queue) {
         let files = &queue.files;
         // Avoid accessing the card if nothing is or was queued.
         if files.were_written() || !was_empty || !needed.is_empty() {
-            let there = files.list().await;
-            was_empty = there.is_empty();
-            for name in needed.difference(&there) {
+            let stored = files.list().await;
+            was_empty = stored.is_empty();
+            for name in needed.difference(&stored) {
                 if let Some(file) = queue.fetch_file(name).await {
                     _ = files.write(name.clone(), file).await;
                 }
             }
             let now = Instant::now();
-            unneeded.retain(|name, _| there.contains(name) && !needed.contains(name));
-            for name in there.difference(&needed) {
+            unneeded.retain(|name, _| stored.contains(name) && !needed.contains(name));
+            for name in stored.difference(&needed) {
                 unneeded.entry(name.clone()).or_insert(now);
             }
-            let old = unneeded
+            let expired = unneeded
                 .iter()
-                .filter(|(_, since)| now.duration_since(**since) >= EARLY);
-            let old: Vec<String> = old.map(|(name, _)| name.clone()).collect();
-            unneeded.retain(|name, _| !old.contains(name));
-            files.remove(old).await;
+                .filter(|(_, since)| now.duration_since(**since) >= GRACE_PERIOD);
+            let expired: Vec<String> = expired.map(|(name, _)| name.clone()).collect();
+            unneeded.retain(|name, _| !expired.contains(name));
+            files.remove(expired).await;
         }
         sleep(CHECK_INTERVAL).await;
     }

@@ -48,7 +48,7 @@ use files::Files;
 use intake::Intake;
 use schedules::Scheduler;
 
-pub(crate) use backup::places;
+pub(crate) use backup::located_calls;
 pub use egress::{CALLER, UNKNOWN_CALLER};
 
 /// The path prefix for transferring queue files between controllers. The file's name follows it.

@@ -82,27 +82,27 @@ pub(super) fn to_file<'a>(requests: impl Iterator<Item = &'a StoredRequest> + Cl
 pub(super) fn from_file(file: &Bytes) -> Result<Vec<StoredRequest>, DecodeError> {
     let index = file.iter().position(|byte| *byte == b'\n').unwrap_or(file.len());
     let Index(entries) = decode(&file[..index])?;
-    let mut at = index + 1;
+    let mut offset = index + 1;
     let end = entries
         .iter()
-        .fold(at, |end, entry| end.saturating_add(entry.bytes));
-    let is_whole = match file.split_at_checked(end) {
+        .fold(offset, |end, entry| end.saturating_add(entry.bytes));
+    let is_intact = match file.split_at_checked(end) {
         // The file is from an earlier version.
         Some((_, [])) => true,
         Some((content, [b'\n', sum @ ..])) => crc32fast::hash(content).to_le_bytes() == *sum,
         _ => false,
     };
-    if !is_whole {
+    if !is_intact {
         return Err(DecodeError::Malformed {
             name: Index::NAME,
             source: serde_json::Error::custom("checksum mismatch"),
         });
     }
     let request = |entry: Entry| {
-        let ends = at + entry.bytes;
+        let body_end = offset + entry.bytes;
         // A copy, so that a call does not hold the whole file in memory.
-        let body = Bytes::copy_from_slice(&file[at..ends]);
-        at = ends;
+        let body = Bytes::copy_from_slice(&file[offset..body_end]);
+        offset = body_end;
         let headers = entry.headers.iter().filter_map(|(name, value)| {
             let name = HeaderName::try_from(name).ok()?;
             Some((name, HeaderValue::from_bytes(value.as_bytes()).ok()?))
@@ -156,11 +156,11 @@ mod tests {
         ];
         let file = Bytes::from(to_file(requests.iter()));
         assert_eq!(from_file(&file).unwrap(), requests);
-        let begins = br#"{"v":1,"body":[{"path":"/function/env?a=b","headers":[["x-a","1"],"#;
-        assert!(file.starts_with(begins), "the format of earlier versions");
-        let earlier = file.len() - 5;
-        assert_eq!(from_file(&file.slice(..earlier)).unwrap(), requests);
-        for cut in (0..file.len()).filter(|cut| *cut != earlier) {
+        let prefix = br#"{"v":1,"body":[{"path":"/function/env?a=b","headers":[["x-a","1"],"#;
+        assert!(file.starts_with(prefix), "the format of earlier versions");
+        let legacy_length = file.len() - 5;
+        assert_eq!(from_file(&file.slice(..legacy_length)).unwrap(), requests);
+        for cut in (0..file.len()).filter(|cut| *cut != legacy_length) {
             assert!(from_file(&file.slice(..cut)).is_err(), "cut at {cut}");
         }
         for bit in 0..file.len() * 8 {

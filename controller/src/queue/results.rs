@@ -28,16 +28,16 @@ const RETRY_DELAY: Duration = Duration::from_millis(50);
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum ResultError {
     TooLong,
-    Broken,
+    Interrupted,
 }
 
 /// A result and its memory reservation, which lasts until the last clone is dropped.
-struct Held {
+struct BufferedResult {
     bytes: Vec<u8>,
     _permit: Option<Permit>,
 }
 
-impl AsRef<[u8]> for Held {
+impl AsRef<[u8]> for BufferedResult {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
     }
@@ -69,7 +69,7 @@ async fn read(
     while let Some(frame) = body
         .frame()
         .await
-        .map(|frame| frame.map_err(|_| ResultError::Broken))
+        .map(|frame| frame.map_err(|_| ResultError::Interrupted))
     {
         let data = frame?.into_data().unwrap_or_default();
         let length = bytes.len() + data.len();
@@ -78,7 +78,7 @@ async fn read(
         }
         // Take one permit for the maximum size, because readers that each held a part could deadlock.
         while length > SMALL_BYTES && permit.is_none() {
-            permit = memory.take(namespace, MAX_BYTES, share);
+            permit = memory.try_acquire(namespace, MAX_BYTES, share);
             if permit.is_none() {
                 sleep(RETRY_DELAY).await;
             }
@@ -89,7 +89,7 @@ async fn read(
     if let Some(permit) = &mut permit {
         permit.shrink_to(bytes.len());
     }
-    Ok(Bytes::from_owner(Held {
+    Ok(Bytes::from_owner(BufferedResult {
         bytes,
         _permit: permit,
     }))

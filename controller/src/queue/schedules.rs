@@ -13,18 +13,18 @@ use super::{Queue, callers::Callers, intake::QueueError, requests::StoredRequest
 use crate::leader::LeaderTask;
 
 /// The longest and the shortest time between two checks of the schedules. The clock may be set, and functions deployed, at any time.
-const LONGEST_PAUSE: Duration = Duration::from_secs(1);
-const SHORTEST_PAUSE: Duration = Duration::from_millis(20);
+const MAX_PAUSE: Duration = Duration::from_secs(1);
+const MIN_PAUSE: Duration = Duration::from_millis(20);
 
 /// How many calls are queued at the same time.
-const AT_ONCE: usize = 64;
+const CONCURRENT_CALLS: usize = 64;
 
 /// Queues scheduled runs as they become due.
 #[derive(Debug)]
 pub(super) struct Scheduler<'a>(pub(super) &'a Queue);
 
 impl LeaderTask for Scheduler<'_> {
-    const INTERVAL: Duration = LONGEST_PAUSE;
+    const INTERVAL: Duration = MAX_PAUSE;
 
     async fn pass(&mut self) -> Option<Duration> {
         let queue = self.0;
@@ -36,13 +36,15 @@ impl LeaderTask for Scheduler<'_> {
         // Queue all due runs before the next check, so that none is queued twice.
         let runs = stream::iter(due.runs);
 
-        runs.for_each_concurrent(AT_ONCE, |(function, time)| queue_run(queue, function, time))
-            .await;
-        let left = due
+        runs.for_each_concurrent(CONCURRENT_CALLS, |(function, time)| {
+            queue_run(queue, function, time)
+        })
+        .await;
+        let remaining_ms = due
             .next?
             .millis()
             .saturating_sub(queue.bramble.clock.wall().millis());
-        Some(Duration::from_millis(left).clamp(SHORTEST_PAUSE, LONGEST_PAUSE))
+        Some(Duration::from_millis(remaining_ms).clamp(MIN_PAUSE, MAX_PAUSE))
     }
 }
 
@@ -89,12 +91,12 @@ pub(super) fn triggered_call(
     mut headers: HeaderMap,
     body: &Bytes,
 ) -> (QueuedCall, StoredRequest) {
-    let own = std::net::SocketAddr::from(([127, 0, 0, 1], 0));
-    let answer = queue.gateway.sign_queued(&mut headers, own);
-    let call = QueuedCall::new(super::http::call_id(&answer), function.clone());
+    let loopback = std::net::SocketAddr::from(([127, 0, 0, 1], 0));
+    let response_headers = queue.gateway.sign_queued(&mut headers, loopback);
+    let call = QueuedCall::new(super::http::call_id(&response_headers), function.clone());
     let request = StoredRequest {
         path: format!("/function/{function}"),
-        callers: Callers::of_trigger(&headers),
+        callers: Callers::for_trigger(&headers),
         headers,
         body: body.clone(),
     };

@@ -17,7 +17,7 @@ use axum::{
 use cluster::{
     access::permissions::Permission::ChangeFunctions,
     lessons::{
-        checks::{MAX_TIMEOUTS, judge, prepare, skip},
+        checks::{MAX_TIMEOUTS, evaluate, prepare, skip},
         progress::{Fingerprint, Score},
     },
     runs::check_access,
@@ -28,7 +28,7 @@ use super::Runs;
 use crate::http::{ApiError, Route, SignedIn, Tag, V1Error, post, read_json};
 
 /// The time after which a request starts no more checks.
-const PATIENCE: Duration = Duration::from_secs(180);
+const TOTAL_TIMEOUT: Duration = Duration::from_secs(180);
 
 pub(super) fn routes() -> Vec<Route<Runs>> {
     let route = post(
@@ -55,12 +55,17 @@ struct Plan {
     code: Option<Fingerprint>,
 }
 
-fn plan(state: &cluster::State, user: &str, name: &FunctionName, answer: bool) -> Result<Plan, ApiError> {
+fn plan(
+    state: &cluster::State,
+    user: &str,
+    name: &FunctionName,
+    use_model_answer: bool,
+) -> Result<Plan, ApiError> {
     check_access(state, user, name).map_err(ApiError::forbidden)?;
     let task = state.task_of(name).ok_or_else(no_task)?;
     let source = &task.source.source;
-    let model = tasks::answer(source).filter(|_| answer && task.name == name);
-    if answer && model.is_none() {
+    let model = tasks::answer(source).filter(|_| use_model_answer && task.name == name);
+    if use_model_answer && model.is_none() {
         return Err(ApiError::bad_request(message!(
             "checks.no-answer",
             "this function has no model answer to check; only the teacher's own task can have one"
@@ -126,14 +131,14 @@ impl Runs {
         name: &FunctionName,
         plan: Plan,
     ) -> Result<CheckResults, ApiError> {
-        let (began, mut timeouts, mut checks) = (Instant::now(), 0, Vec::new());
+        let (started, mut timeouts, mut checks) = (Instant::now(), 0, Vec::new());
         let mut crash = None;
         for (check, run) in &plan.checks {
             if timeouts >= MAX_TIMEOUTS {
                 checks.push(skip(check));
                 continue;
             }
-            if began.elapsed() > PATIENCE {
+            if started.elapsed() > TOTAL_TIMEOUT {
                 return Err(too_busy());
             }
             let observation = Box::pin(self.observe(user, name, run)).await?;
@@ -141,7 +146,7 @@ impl Runs {
             // A failed assertion has no location in the program, so it is not recorded as a crash.
             let error = observation.error(run);
             crash = crash.or(error.filter(|error| error.file.is_some() && error.line.is_some()));
-            checks.push(judge(check, run, &observation));
+            checks.push(evaluate(check, run, &observation));
         }
         let (passed, total) = (checks.iter().filter(|check| check.passed).count(), checks.len());
         if let Some((subject, code)) = plan.subject.zip(plan.code).filter(|_| total > 0) {

@@ -90,14 +90,14 @@ async fn follow(
     let key = key(user, path)?;
     let (node, client) = (node_of(&key)?, StreamClient::new(None, &headers, false)?);
     let output = hyper::upgrade::on(runs.relay(key, Operation::Follow { from }, &[]).await?);
-    let cut = async move {
+    let cancelled = async move {
         tokio::select! {
             () = runs.bramble.closing.cancelled() => {}
             () = runs.auth.until_signed_out(&headers) => {}
             () = runs.until_lost(node) => {}
         }
     };
-    Ok(client.connect(output, cut).await)
+    Ok(client.connect(output, cancelled).await)
 }
 
 #[derive(Deserialize, JsonSchema)]

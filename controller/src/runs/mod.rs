@@ -19,7 +19,7 @@ use cluster::{nodes::NodePhase, runs::ActiveRuns};
 use gateway::Gateway;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::sleep;
-use transport::{Answer, Client, Peer, frames};
+use transport::{Client, Peer, ResponseBody, frames};
 
 use crate::{
     Auth,
@@ -79,11 +79,11 @@ impl Runs {
         key: RunKey,
         operation: Operation,
         input: &[u8],
-    ) -> Result<Response<Answer>, ApiError> {
+    ) -> Result<Response<ResponseBody>, ApiError> {
         let id = node_of(&key)?;
         let address = self.bramble.address(id).ok_or_else(not_found)?;
         let (peer, name) = (Peer { id, address }, self.bramble.state().node_name(id));
-        let silent = || {
+        let not_responding = || {
             ApiError::unavailable(message!(
                 "runs.node-unreachable",
                 "{name} is not responding; check its power and network",
@@ -111,14 +111,15 @@ impl Runs {
                 );
                 return Err(ApiError::with_status(StatusCode::GONE, lost));
             }
-            response = Box::pin(send) => response.map_err(|_| silent())?,
+            response = Box::pin(send) => response.map_err(|_| not_responding())?,
         };
         let status = response.status();
         if status.is_success() || status.is_informational() {
             return Ok(response);
         }
         let error = to_bytes(Body::new(response.into_body()), MAX_MESSAGE_BYTES).await;
-        let reason: Reason = serde_json::from_slice(&error.unwrap_or_default()).map_err(|_| silent())?;
+        let reason: Reason =
+            serde_json::from_slice(&error.unwrap_or_default()).map_err(|_| not_responding())?;
         Err(ApiError::with_status(status, reason.message()))
     }
 }
@@ -133,7 +134,7 @@ fn node_of(key: &RunKey) -> Result<NodeId, ApiError> {
 }
 
 async fn report(runs: Runs, request: NodeRequest) -> Result<Vec<u8>, StatusCode> {
-    if !runs.bramble.is_followed() {
+    if !runs.bramble.is_leader_with_quorum() {
         return Err(StatusCode::MISDIRECTED_REQUEST);
     }
     let from = request.from;

@@ -23,7 +23,7 @@ const TIME_LIMIT: Duration = Duration::from_secs(30);
 pub(super) const NODE_LIMITS: RunLimits = RunLimits { time_limit_s: 45 };
 
 /// How long the controller waits for the result.
-const PATIENCE: Duration = Duration::from_secs(60);
+const RESULT_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Runs {
     /// Runs `check` as one of `user`'s runs. An error means that the check could not run, not that the program failed.
@@ -41,7 +41,7 @@ impl Runs {
         };
         let node = node_of(&key)?;
         let observed = tokio::select! {
-            observed = timeout(PATIENCE, self.follow_check(&key)) => observed.ok().flatten(),
+            observed = timeout(RESULT_TIMEOUT, self.follow_check(&key)) => observed.ok().flatten(),
             () = self.until_lost(node) => None,
             () = self.bramble.closing.cancelled() => None,
         };

@@ -17,7 +17,7 @@ use super::{Runs, observe};
 use crate::http::ApiError;
 
 /// How long a run waits for a replica.
-const PATIENCE: Duration = Duration::from_secs(60);
+const REPLICA_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The shortest and longest pause between attempts.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(250));
@@ -43,7 +43,7 @@ impl Runs {
             let (mut demand, mut pause) = (None, PAUSES.0);
             loop {
                 let run = self.check(user, function, &run)?;
-                if let Some(place) = self.place(function)? {
+                if let Some(place) = self.choose_replica(function)? {
                     match self
                         .start_at(place, user, function, run, check)
                         .await
@@ -61,7 +61,7 @@ impl Runs {
                 pause = (pause * 5 / 4).min(PAUSES.1);
             }
         };
-        timeout(PATIENCE, attempts).await.unwrap_or_else(|_| {
+        timeout(REPLICA_TIMEOUT, attempts).await.unwrap_or_else(|_| {
             Err(ApiError::unavailable(message!(
                 "runs.no-replica",
                 "the function did not become ready within a minute; check its status, and try again"
@@ -91,7 +91,7 @@ impl Runs {
     }
 
     /// Returns the replica to run on, or `None` if the caller should wait for one to start.
-    fn place(&self, function: &FunctionName) -> Result<Option<(ReplicaId, NodeId)>, ApiError> {
+    fn choose_replica(&self, function: &FunctionName) -> Result<Option<(ReplicaId, NodeId)>, ApiError> {
         let state = self.bramble.state();
         let place = choose(&state, function).map_err(ApiError::conflict)?;
         if place.is_none()

@@ -37,7 +37,7 @@ async fn show_name(State(bramble): State<Bramble>) -> Json<PortalName> {
     let state = bramble.state();
     Json(PortalName {
         name: state.portal_name().map(str::to_owned),
-        usual: state.usual_name().to_owned(),
+        usual: state.default_portal_name().to_owned(),
     })
 }
 
@@ -47,7 +47,7 @@ async fn change_name(
     body: Bytes,
 ) -> Result<StatusCode, V1Error> {
     let PortalName { name, .. } = read_json(&body)?;
-    let name = tidy_name(name.as_deref().unwrap_or_default())?;
+    let name = normalise_name(name.as_deref().unwrap_or_default())?;
     bramble
         .change(&user, SettingsAction::SetPortalName { name })
         .await?;
@@ -55,7 +55,7 @@ async fn change_name(
 }
 
 /// Normalises a name to one line, or returns `None` if nothing is left.
-fn tidy_name(typed: &str) -> Result<Option<String>, ApiError> {
+fn normalise_name(typed: &str) -> Result<Option<String>, ApiError> {
     let words = typed.split(|letter: char| letter.is_whitespace() || letter.is_control());
     let name = words
         .filter(|word| !word.is_empty())
@@ -113,14 +113,14 @@ mod tests {
 
     #[test]
     fn name_is_normalised_to_one_line_and_limited_in_length() {
-        let tidy = |typed: &str| tidy_name(typed).ok();
+        let normalise = |typed: &str| normalise_name(typed).ok();
         assert_eq!(
-            tidy(" Klasse\n4b\u{1b}  🍇 "),
+            normalise(" Klasse\n4b\u{1b}  🍇 "),
             Some(Some("Klasse 4b 🍇".to_owned()))
         );
-        assert_eq!(tidy(" \t"), Some(None));
-        assert!(tidy(&"ü".repeat(MAX_NAME)).is_some());
-        assert_eq!(tidy(&"a".repeat(MAX_NAME + 1)), None);
+        assert_eq!(normalise(" \t"), Some(None));
+        assert!(normalise(&"ü".repeat(MAX_NAME)).is_some());
+        assert_eq!(normalise(&"a".repeat(MAX_NAME + 1)), None);
     }
 
     #[test]

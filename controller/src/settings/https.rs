@@ -92,7 +92,7 @@ pub(crate) fn open_chain(
 
 /// Returns the certificate authority for HTTPS, creating it if necessary.
 async fn https_authority(bramble: &Bramble, vault: &Vault) -> Result<SealedChain, ApiError> {
-    if bramble.state().https().authority.is_none() && bramble.is_followed() {
+    if bramble.state().https().authority.is_none() && bramble.is_leader_with_quorum() {
         let change = HttpsChange::Authority(new_https_authority(bramble, vault)?);
         bramble
             .propose_and_log(Action::Settings(SettingsAction::ChangeHttps { change }))
@@ -153,7 +153,7 @@ pub(super) async fn node_certificates(
     Settings { bramble, vault }: Settings,
     request: NodeRequest,
 ) -> Result<Response, StatusCode> {
-    if !bramble.is_followed() {
+    if !bramble.is_leader_with_quorum() {
         return Err(StatusCode::SERVICE_UNAVAILABLE);
     }
     let certificates = certificates(&bramble, &vault, request.decode().await?).await;

@@ -41,7 +41,7 @@ use crate::{
 const MAX_REDIRECTS: usize = 5;
 
 /// How long a server may take to start its response.
-const PATIENCE: Duration = Duration::from_secs(60);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The response to a request that started an update.
 type Started = Result<(StatusCode, Json<v1::StartedUpdate>), V1Error>;
@@ -87,7 +87,7 @@ fn started(id: UpdateId) -> (StatusCode, Json<v1::StartedUpdate>) {
     (StatusCode::ACCEPTED, Json(started))
 }
 
-fn length(headers: &HeaderMap) -> Option<u64> {
+fn content_length(headers: &HeaderMap) -> Option<u64> {
     headers.get(header::CONTENT_LENGTH)?.to_str().ok()?.parse().ok()
 }
 
@@ -113,7 +113,7 @@ async fn start(
     body: Body,
 ) -> Started {
     let file = body.into_data_stream().map_err(Into::into);
-    let id = start_update(&bramble, &bulk, &user, length(&headers), file).await?;
+    let id = start_update(&bramble, &bulk, &user, content_length(&headers), file).await?;
     Ok(started(id))
 }
 
@@ -140,7 +140,7 @@ async fn set_address(
     body: Bytes,
 ) -> Result<StatusCode, V1Error> {
     let v1::UpdateAddress { address } = read_json(&body)?;
-    address.as_deref().map(url).transpose()?;
+    address.as_deref().map(parse_url).transpose()?;
     let change = UpdateChange::SetAddress { address };
     bramble
         .change(&user, UpdateAction::ChangeUpdate { change })
@@ -166,9 +166,9 @@ async fn fetch(
             "no update URL is set; set one, or choose an update file"
         ))
     })?;
-    let answer = download(address).await?;
-    let length = length(answer.headers());
-    let file = BodyDataStream::new(answer.into_body()).map_err(Into::into);
+    let response = download(address).await?;
+    let length = content_length(response.headers());
+    let file = BodyDataStream::new(response.into_body()).map_err(Into::into);
     let id = start_update(&bramble, &bulk, &user, length, file).await?;
     Ok(started(id))
 }
@@ -191,7 +191,7 @@ async fn from_stick(
     Ok(started(id))
 }
 
-fn url(address: &str) -> Result<Uri, ApiError> {
+fn parse_url(address: &str) -> Result<Uri, ApiError> {
     let uri = address.parse::<Uri>().ok();
     let is_http = |uri: &Uri| matches!(uri.scheme_str(), Some("http" | "https")) && uri.host().is_some();
     uri.filter(is_http).ok_or_else(|| {
@@ -206,7 +206,7 @@ fn url(address: &str) -> Result<Uri, ApiError> {
 /// Requests `address`, following redirects.
 async fn download(mut address: String) -> Result<Response<Incoming>, ApiError> {
     for _ in 0..MAX_REDIRECTS {
-        let uri = url(&address)?;
+        let uri = parse_url(&address)?;
         let failed = |reason: Message| {
             let reason = message!(
                 "updates.fetch-failed",
@@ -216,24 +216,28 @@ async fn download(mut address: String) -> Result<Response<Incoming>, ApiError> {
             );
             ApiError::with_status(StatusCode::BAD_GATEWAY, reason)
         };
-        let answer = timeout(PATIENCE, open(&Method::GET, &uri, HeaderMap::new(), Bytes::new())).await;
-        let answer =
-            answer.map_err(|_| failed(message!("updates.fetch-timeout", "no response within a minute")))?;
-        let answer = answer.map_err(|error| match error {
+        let response = timeout(
+            RESPONSE_TIMEOUT,
+            open(&Method::GET, &uri, HeaderMap::new(), Bytes::new()),
+        )
+        .await;
+        let response =
+            response.map_err(|_| failed(message!("updates.fetch-timeout", "no response within a minute")))?;
+        let response = response.map_err(|error| match error {
             FetchError::Unreachable(reason) => failed(reason),
             FetchError::TooLong => failed(message!("updates.fetch-too-large", "the response is too large")),
         })?;
-        if answer.status().is_success() {
-            return Ok(answer);
+        if response.status().is_success() {
+            return Ok(response);
         }
-        let next = answer.headers().get(header::LOCATION);
+        let next = response.headers().get(header::LOCATION);
         let next = next.and_then(|next| next.to_str().ok());
-        let next = next.filter(|_| answer.status().is_redirection());
+        let next = next.filter(|_| response.status().is_redirection());
         let next = next.ok_or_else(|| {
             failed(message!(
                 "updates.fetch-status",
                 "the server returned {status}",
-                status = answer.status()
+                status = response.status()
             ))
         })?;
         address = match (next.starts_with('/'), uri.scheme_str(), uri.authority()) {

@@ -34,7 +34,7 @@ impl LeaderTask for Rollout<'_> {
             UpdateStep::Reboot(order) => bramble.propose_and_log(*order).await,
             UpdateStep::HandOver(heir) => {
                 let step = MembershipStep::TransferLeadership(heir);
-                match bramble.raft.take(&step).await {
+                match bramble.raft.apply_step(&step).await {
                     Ok(()) => info!(%heir, "transferring leadership before updating this node"),
                     Err(error) => debug!(%error, "cannot transfer leadership yet"),
                 }

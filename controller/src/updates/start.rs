@@ -19,7 +19,7 @@ use update::file::{HEAD_BYTES, peek};
 
 use crate::{
     http::ApiError,
-    leader::{Bramble, ask_node, upload},
+    leader::{Bramble, send_to_node, upload},
 };
 
 /// Starts updating all nodes to the version in an update file. A version that is not newer than the running one is
@@ -33,15 +33,15 @@ pub(super) async fn start_update(
 ) -> Result<UpdateId, ApiError> {
     let mut head = Vec::new();
     while head.len() < HEAD_BYTES
-        && let Some(piece) = file.next().await
+        && let Some(chunk) = file.next().await
     {
-        let piece = piece.map_err(|_| {
+        let chunk = chunk.map_err(|_| {
             ApiError::bad_request(message!(
                 "updates.transfer-interrupted",
                 "the transfer was interrupted; send the file again"
             ))
         })?;
-        head.extend_from_slice(&piece);
+        head.extend_from_slice(&chunk);
     }
     peek(&head).map_or(Ok(()), |id| check_update(bramble, id))?;
     let file = stream::once(ready(Ok(Bytes::from(head)))).chain(file);
@@ -57,8 +57,8 @@ pub(super) async fn start_update_from(
     source: NodeId,
     request: Request<transport::Body>,
 ) -> Result<UpdateId, ApiError> {
-    let kept = ask_node(bramble, bulk, source, request).await?;
-    let id = String::from_utf8_lossy(&kept).parse();
+    let response = send_to_node(bramble, bulk, source, request).await?;
+    let id = String::from_utf8_lossy(&response).parse();
     let id = id.unwrap_or_else(|_| UpdateId::from(Version::default()));
     check_update(bramble, id)?;
     let change = UpdateChange::start(id, source);

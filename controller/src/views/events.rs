@@ -34,13 +34,13 @@ use crate::{
 };
 
 /// If a stream is silent for more than two of these intervals, the page assumes that its Pi has lost power.
-const PING_EVERY: Duration = Duration::from_millis(1500);
+const PING_INTERVAL: Duration = Duration::from_millis(1500);
 
 /// The interval between checks for a new leader.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A working leader sends several heartbeats within this period.
-const JUST_NOW: Duration = Duration::from_millis(500);
+const MAX_LEADER_SILENCE: Duration = Duration::from_millis(500);
 
 pub(super) fn routes() -> Vec<Route<Views>> {
     vec![
@@ -122,7 +122,7 @@ async fn show_to_guest(
         ApiError::with_status(status, message)
     })?;
     let watched = bramble.clone();
-    follow(
+    event_stream(
         &bramble,
         &live,
         Page::Guest(audience),
@@ -141,18 +141,18 @@ fn for_user(
     headers: HeaderMap,
 ) -> Result<Response, V1Error> {
     let auth = auth.clone();
-    follow(bramble, live, page, user, async move {
+    event_stream(bramble, live, page, user, async move {
         auth.until_signed_out(&headers).await
     })
 }
 
 /// Returns a page's event stream, which ends when `access_ended` completes or another controller leads.
-fn follow(
+fn event_stream(
     bramble: &Bramble,
     live: &Live,
     page: Page,
     user: String,
-    allowed: impl Future<Output = ()> + Send + 'static,
+    access_ended: impl Future<Output = ()> + Send + 'static,
 ) -> Result<Response, V1Error> {
     let listener = live.listen(page, user).ok_or_else(|| {
         let message = message!(
@@ -163,19 +163,19 @@ fn follow(
     })?;
     let clock = bramble.clock;
     let events = stream::unfold(listener, move |mut listener| async move {
-        let event = next(&mut listener, clock).await?;
+        let event = next_event(&mut listener, clock).await?;
         Some((Ok::<_, Infallible>(event), listener))
     });
     let bramble = bramble.clone();
     let ended = async move {
         tokio::select! {
-            () = allowed => {}
-            () = until_led_elsewhere(&bramble) => {}
+            () = access_ended => {}
+            () = until_other_node_leads(&bramble) => {}
         }
     };
     let ping = Event::default().event("ping").data("null");
     let mut response = Sse::new(events.take_until(ended))
-        .keep_alive(KeepAlive::new().interval(PING_EVERY).event(ping))
+        .keep_alive(KeepAlive::new().interval(PING_INTERVAL).event(ping))
         .into_response();
     let headers = response.headers_mut();
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
@@ -184,18 +184,18 @@ fn follow(
 
 /// Returns once another controller is the leader and so has better data. The page then reconnects and is forwarded to
 /// it.
-async fn until_led_elsewhere(bramble: &Bramble) {
+async fn until_other_node_leads(bramble: &Bramble) {
     loop {
         sleep(CHECK_INTERVAL).await;
         let silence = bramble.standstill.leader_silence(bramble.clock.now());
-        if !bramble.is_leader() && silence < JUST_NOW {
+        if !bramble.is_leader() && silence < MAX_LEADER_SILENCE {
             return;
         }
     }
 }
 
 /// Returns the next update for one open page, or `None` when this controller stops.
-async fn next(listener: &mut Listener, clock: Clock) -> Option<Event> {
+async fn next_event(listener: &mut Listener, clock: Clock) -> Option<Event> {
     loop {
         let Listener {
             kinds,
@@ -203,24 +203,24 @@ async fn next(listener: &mut Listener, clock: Clock) -> Option<Event> {
             closing,
             ..
         } = listener;
-        let changes = kinds.iter_mut().map(|(_, shown)| Box::pin(shown.changed()));
-        let place = tokio::select! {
+        let changes = kinds.iter_mut().map(|(_, receiver)| Box::pin(receiver.changed()));
+        let index = tokio::select! {
             () = closing.cancelled() => return None,
             changed = standstill.changed() => {
                 changed.ok()?;
                 let noticed = standstill.borrow_and_update();
-                let said = noticed.as_ref().map(|noticed| {
+                let payload = noticed.as_ref().map(|noticed| {
                     let message = noticed.standstill.message();
                     json!({"words": message, "words_i18n": message.id(), "seconds": noticed.age(clock.now()).as_secs()})
                 });
-                return Some(Event::default().event("standstill").data(json!(said).to_string()));
+                return Some(Event::default().event("standstill").data(json!(payload).to_string()));
             }
-            (changed, place, _) = select_all(changes) => changed.ok().map(|()| place)?,
+            (changed, index, _) = select_all(changes) => changed.ok().map(|()| index)?,
         };
         // Move this kind to the back of the queue, so that a slow page gets every kind in turn.
-        kinds.rotate_left(place + 1);
-        let (kind, shown) = kinds.last_mut()?;
-        let (kind, rendering) = (*kind, shown.borrow_and_update().clone());
+        kinds.rotate_left(index + 1);
+        let (kind, receiver) = kinds.last_mut()?;
+        let (kind, rendering) = (*kind, receiver.borrow_and_update().clone());
         if let Some(json) = rendering.and_then(|rendering| listener.update(kind, &rendering)) {
             return Some(Event::default().event(kind).data(json));
         }

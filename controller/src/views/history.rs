@@ -15,9 +15,9 @@ use transport::{Client, Peer};
 use crate::{http::NodeRequest, leader::Bramble};
 
 /// Half the time between samples, so that at most one is lost with the leader.
-const FETCH_EVERY: Duration = Duration::from_secs(5);
+const FETCH_INTERVAL: Duration = Duration::from_secs(5);
 
-const FETCH_LIMIT: Duration = Duration::from_secs(10);
+const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Well above the largest copy that a leader makes.
 const MAX_COPY_BYTES: usize = 16 << 20;
@@ -44,13 +44,13 @@ pub(super) async fn follow(bramble: &Bramble, client: &Client) {
     };
     let (mut source, mut after) = (None, 0);
     loop {
-        tick::next(FETCH_EVERY).await;
+        tick::next(FETCH_INTERVAL).await;
         // Interval numbers are specific to a leader, so start again when the leader changes.
         if source != current() {
             (source, after) = (current(), 0);
         }
         if let Some((leader, _)) = source
-            && let Ok(Some(copy)) = timeout(FETCH_LIMIT, fetch(bramble, client, leader, after)).await
+            && let Ok(Some(copy)) = timeout(FETCH_TIMEOUT, fetch(bramble, client, leader, after)).await
             && source == current()
         {
             after = copy.until;

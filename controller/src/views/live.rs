@@ -24,7 +24,7 @@ use tokio_util::sync::CancellationToken;
 use super::{rendering::Rendering, show::Screens};
 use crate::{
     access::CodeRateLimiter,
-    leader::{Bramble, Noticed},
+    leader::{Bramble, DetectedStandstill},
     nodes::WaitingNodes,
 };
 
@@ -35,7 +35,7 @@ const PAUSE: Duration = Duration::from_millis(500);
 const CHECKS_PER_PAUSE: u32 = 5;
 
 /// Nodes are rendered at this interval even if the state has not changed, because their load and memory use have.
-const VITALS_EVERY: Duration = Duration::from_secs(2);
+const VITALS_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Number of events on pages.
 const EVENTS_SHOWN: usize = 50;
@@ -47,10 +47,10 @@ const MAX_LISTENERS: usize = 128;
 const MAX_GUESTS: usize = 64;
 
 /// The kinds of data that a page treats as empty until it receives an update.
-const EMPTY_AT_FIRST: [&str; 3] = ["lessons", "waiting", "problems"];
+const INITIALLY_EMPTY: [&str; 3] = ["lessons", "waiting", "problems"];
 
 /// The latest rendering, or `None` before the first.
-pub(super) type Shown = Option<Arc<Rendering>>;
+pub(super) type LatestRendering = Option<Arc<Rendering>>;
 
 /// The renderings and their listeners. Clones share everything.
 #[derive(Clone, Debug)]
@@ -61,17 +61,17 @@ pub(crate) struct Live {
 #[derive(Debug)]
 struct Inner {
     bramble: Bramble,
-    nodes: watch::Sender<Shown>,
-    functions: watch::Sender<Shown>,
-    activity: watch::Sender<Shown>,
-    lessons: watch::Sender<Shown>,
-    waiting: watch::Sender<Shown>,
-    problems: watch::Sender<Shown>,
+    nodes: watch::Sender<LatestRendering>,
+    functions: watch::Sender<LatestRendering>,
+    activity: watch::Sender<LatestRendering>,
+    lessons: watch::Sender<LatestRendering>,
+    waiting: watch::Sender<LatestRendering>,
+    problems: watch::Sender<LatestRendering>,
     screens: Screens,
     waiting_nodes: WaitingNodes,
     guests: Arc<Semaphore>,
     /// Separate from the limiter for other codes, so that pages with a revoked link cannot stop a class from joining.
-    guest_tries: CodeRateLimiter,
+    guest_limiter: CodeRateLimiter,
     listeners: AtomicUsize,
     rendering: AtomicBool,
 }
@@ -91,9 +91,9 @@ pub(crate) enum Page {
 #[derive(Debug)]
 pub(crate) struct Listener {
     /// The data to send, by event name.
-    pub(crate) kinds: Vec<(&'static str, watch::Receiver<Shown>)>,
+    pub(crate) kinds: Vec<(&'static str, watch::Receiver<LatestRendering>)>,
     /// The current loss of quorum, if any. The initial value is always sent, even if it is `None`.
-    pub(crate) standstill: watch::Receiver<Option<Noticed>>,
+    pub(crate) standstill: watch::Receiver<Option<DetectedStandstill>>,
     /// Cancelled when this controller stops.
     pub(crate) closing: CancellationToken,
     /// The signed-in user; empty for a guest.
@@ -108,7 +108,7 @@ impl Listener {
     /// Returns this page's part of a rendering, or `None` if the page is up to date.
     pub(crate) fn update(&mut self, kind: &'static str, rendering: &Rendering) -> Option<String> {
         let sent = self.sent.entry(kind).or_default();
-        let is_assumed = sent.is_none() && EMPTY_AT_FIRST.contains(&kind);
+        let is_assumed = sent.is_none() && INITIALLY_EMPTY.contains(&kind);
         let json = rendering.update_for(&self.inner.bramble.state(), &self.user, sent)?;
         (!is_assumed || json != "[]").then_some(json)
     }
@@ -134,7 +134,7 @@ impl Live {
                 screens: Screens::default(),
                 waiting_nodes,
                 guests: Arc::new(Semaphore::new(MAX_GUESTS)),
-                guest_tries: CodeRateLimiter::default(),
+                guest_limiter: CodeRateLimiter::default(),
                 listeners: AtomicUsize::new(0),
                 rendering: AtomicBool::new(false),
             }),
@@ -151,10 +151,10 @@ impl Live {
             return None;
         }
         // A new listener needs the current content.
-        let follow = |kind, shown: &watch::Sender<Shown>| {
-            let mut shown = shown.subscribe();
-            shown.mark_changed();
-            (kind, shown)
+        let follow = |kind, channel: &watch::Sender<LatestRendering>| {
+            let mut channel = channel.subscribe();
+            channel.mark_changed();
+            (kind, channel)
         };
         let kinds = match page {
             Page::Portal => vec![
@@ -186,8 +186,8 @@ impl Live {
     }
 
     /// Returns the rate limiter for the code of the projector's read-only link.
-    pub(crate) fn guest_tries(&self) -> &CodeRateLimiter {
-        &self.inner.guest_tries
+    pub(crate) fn guest_limiter(&self) -> &CodeRateLimiter {
+        &self.inner.guest_limiter
     }
 }
 
@@ -212,9 +212,9 @@ async fn render_while_watched(inner: Arc<Inner>) {
             }
             inner.rendering.store(false, Ordering::Release);
             // A listener may have arrived between the check and the store.
-            let deserted =
+            let is_idle =
                 inner.listeners.load(Ordering::Acquire) == 0 || inner.bramble.closing.is_cancelled();
-            if deserted || inner.rendering.swap(true, Ordering::AcqRel) {
+            if is_idle || inner.rendering.swap(true, Ordering::AcqRel) {
                 return;
             }
             vitals_shown = None;
@@ -222,29 +222,29 @@ async fn render_while_watched(inner: Arc<Inner>) {
         }
         let (seen, now) = {
             let latest = state.borrow_and_update().clone();
-            let is_led = !inner.bramble.standstill.is_on();
+            let has_leader = !inner.bramble.standstill.is_active();
             // Show a silent node as down immediately, before the leader has decided that it is.
-            let silent = inner.bramble.silent(&latest);
-            let seen = latest.as_seen(&silent, is_led);
-            (seen, Some((latest.revision(), silent, is_led)))
+            let silent = inner.bramble.silent_nodes(&latest);
+            let seen = latest.for_display(&silent, has_leader);
+            (seen, Some((latest.revision(), silent, has_leader)))
         };
         let changed = rendered != now;
         rendered = now;
-        let vitals_due = vitals_shown.is_none_or(|at| at.elapsed() >= VITALS_EVERY);
+        let vitals_due = vitals_shown.is_none_or(|at| at.elapsed() >= VITALS_INTERVAL);
         {
             let memory = inner.bramble.memory();
             if changed || vitals_due {
-                show(&inner.nodes, &views::nodes(&seen, &memory));
+                publish_to_all(&inner.nodes, &views::nodes(&seen, &memory));
                 vitals_shown = Some(Instant::now());
             }
-            show(&inner.problems, &memory.problems);
+            publish_to_all(&inner.problems, &memory.problems);
             // Closed classes can hold thousands of functions, none of which runs.
             let is_open = |name: &FunctionName| !seen.is_in_closed_class(name.namespace());
             let functions = restricted::functions(&seen, &memory, is_open);
             publish(&inner.functions, Rendering::list(functions, usize::MAX));
             inner.screens.render(&seen, &memory, inner.bramble.clock.now());
         }
-        show(&inner.waiting, &inner.waiting_nodes.list(&seen));
+        publish_to_all(&inner.waiting, &inner.waiting_nodes.list(&seen));
         if changed {
             publish(
                 &inner.activity,
@@ -260,7 +260,7 @@ async fn render_while_watched(inner: Arc<Inner>) {
         for _ in 0..CHECKS_PER_PAUSE {
             sleep(PAUSE / CHECKS_PER_PAUSE).await;
             let latest = Arc::clone(&state.borrow());
-            let silent = inner.bramble.silent(&latest);
+            let silent = inner.bramble.silent_nodes(&latest);
             if rendered.as_ref().is_some_and(|(_, shown, _)| *shown != silent) {
                 break;
             }
@@ -269,13 +269,13 @@ async fn render_while_watched(inner: Arc<Inner>) {
 }
 
 /// Publishes data that is the same for every listener.
-pub(super) fn show(shown: &watch::Sender<Shown>, what: &impl Serialize) {
-    publish(shown, Rendering::whole(what));
+pub(super) fn publish_to_all(sender: &watch::Sender<LatestRendering>, data: &impl Serialize) {
+    publish(sender, Rendering::whole(data));
 }
 
 /// Publishes a rendering if it has changed.
-fn publish(shown: &watch::Sender<Shown>, rendering: Rendering) {
-    shown.send_if_modified(|last| {
+fn publish(sender: &watch::Sender<LatestRendering>, rendering: Rendering) {
+    sender.send_if_modified(|last| {
         let is_new = last.as_deref() != Some(&rendering);
         if is_new {
             *last = Some(Arc::new(rendering));

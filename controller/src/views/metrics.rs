@@ -17,15 +17,15 @@ use crate::{leader::Bramble, queue::Queue};
 
 /// Writes the metrics of functions, nodes and the queue. Only the leader does so, to avoid counting anything twice.
 pub(crate) fn write_metrics(bramble: &Bramble, queue: &Queue, out: &mut Metrics) {
-    if !bramble.is_followed() {
+    if !bramble.is_leader_with_quorum() {
         return;
     }
     let state = bramble.state();
     let functions: Vec<_> = state.functions().iter().collect();
     let name = "gateway_service_count";
     out.begin(name, "gauge", "Current count of replicas for function");
-    for (function, its) in &functions {
-        out.sample(name, &[("function_name", &function.to_string())], its.wanted);
+    for (function, stored) in &functions {
+        out.sample(name, &[("function_name", &function.to_string())], stored.wanted);
     }
     let name = "gateway_service_ready_count";
     out.begin(name, "gauge", "The number of replicas that are ready.");
@@ -43,16 +43,16 @@ pub(crate) fn write_metrics(bramble: &Bramble, queue: &Queue, out: &mut Metrics)
         "gauge",
         "The number of queued calls, including dead letters.",
     );
-    for (is_failed, word) in [(false, "waiting"), (true, "failed")] {
+    for (is_failed, label) in [(false, "waiting"), (true, "failed")] {
         let calls = state
             .queue()
             .calls()
             .filter(|(_, call, _)| call.failed.is_some() == is_failed);
-        out.sample(name, &[("state", word)], calls.count());
+        out.sample(name, &[("state", label)], calls.count());
     }
     write_usage(&state, &bramble.memory(), out);
     let nodes = views::nodes(&state, &bramble.memory());
-    let mut each = |name: &str, help: &str, value: &dyn Fn(&v1::Node) -> Option<f64>| {
+    let mut per_node = |name: &str, help: &str, value: &dyn Fn(&v1::Node) -> Option<f64>| {
         out.begin(name, "gauge", help);
         for node in &nodes {
             if let Some(value) = value(node) {
@@ -61,25 +61,25 @@ pub(crate) fn write_metrics(bramble: &Bramble, queue: &Queue, out: &mut Metrics)
         }
     };
     let is_up = |node: &v1::Node| matches!(node.phase, v1::NodePhase::Up | v1::NodePhase::Cordoned);
-    each("bramble_node_up", "Whether the node is reachable.", &|node| {
+    per_node("bramble_node_up", "Whether the node is reachable.", &|node| {
         Some(f64::from(u8::from(is_up(node))))
     });
     #[expect(clippy::cast_precision_loss, reason = "a byte more or less is not seen")]
     let bytes = |bytes: u64| bytes as f64;
-    each(
+    per_node(
         "bramble_node_memory_available_bytes",
         "Available memory.",
         &|node| node.memory_available_bytes.map(bytes),
     );
-    each(
+    per_node(
         "bramble_node_disk_free_bytes",
         "Free space on the card.",
         &|node| node.disk_free_bytes.map(bytes),
     );
-    each("bramble_node_load1", "The one-minute load average.", &|node| {
+    per_node("bramble_node_load1", "The one-minute load average.", &|node| {
         node.load
     });
-    each(
+    per_node(
         "bramble_node_temperature_celsius",
         "The CPU temperature.",
         &|node| node.temperature_c,
@@ -95,7 +95,7 @@ pub(crate) fn write_metrics(bramble: &Bramble, queue: &Queue, out: &mut Metrics)
 
 /// Writes the replicas' resource usage under the Kubernetes metric names, and the functions' total usage.
 fn write_usage(state: &cluster::State, memory: &LeaderMemory, out: &mut Metrics) {
-    let mut of_replicas = |name: &str, kind: &str, help: &str, value: &dyn Fn(ReplicaUsage) -> f64| {
+    let mut per_replica = |name: &str, kind: &str, help: &str, value: &dyn Fn(ReplicaUsage) -> f64| {
         out.begin(name, kind, help);
         for (id, replica, usage) in usage::of_replicas(state, memory) {
             let function = &replica.function;
@@ -110,31 +110,31 @@ fn write_usage(state: &cluster::State, memory: &LeaderMemory, out: &mut Metrics)
             );
         }
     };
-    of_replicas(
+    per_replica(
         "pod_cpu_usage_seconds_total",
         "counter",
         "CPU time used by the replica since it started.",
         &|usage| Duration::from_millis(usage.cpu_time_ms).as_secs_f64(),
     );
-    of_replicas(
+    per_replica(
         "pod_memory_working_set_bytes",
         "gauge",
         "Memory used by the replica.",
         &|usage| usage.memory.bytes() as f64,
     );
-    let mut of_functions = |name: &str, help: &str, value: &dyn Fn(Used) -> f64| {
+    let mut per_function = |name: &str, help: &str, value: &dyn Fn(Used) -> f64| {
         out.begin(name, "counter", help);
         for function in state.functions().keys() {
             let value = value(memory.usage.of(function));
             out.sample(name, &[("function_name", &function.to_string())], value);
         }
     };
-    of_functions(
+    per_function(
         "bramble_function_cpu_seconds_total",
         "CPU time used by the function since this leader was elected.",
         &|used| used.cpu_time.as_secs_f64(),
     );
-    of_functions(
+    per_function(
         "bramble_function_memory_gigabyte_seconds_total",
         "Gigabyte-seconds of memory used by the function since this leader was elected.",
         &|used| used.gigabyte_seconds,

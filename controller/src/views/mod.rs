@@ -79,7 +79,7 @@ impl Views {
 /// Explains to a gateway why a function has no ready replica, or responds with 204 if there is no known problem. Only the leader
 /// knows; other controllers respond with 404.
 async fn problem(bramble: Bramble, request: NodeRequest) -> Response {
-    if !bramble.is_followed() {
+    if !bramble.is_leader_with_quorum() {
         return StatusCode::NOT_FOUND.into_response();
     }
     let wall = bramble.clock.wall();

@@ -7,14 +7,14 @@ use serde::Serialize;
 
 /// JSON with its hash, which shows cheaply whether a listener already has it.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Piece {
+pub(crate) struct HashedJson {
     hash: u64,
     json: String,
 }
 
-impl Piece {
-    fn of(what: &impl Serialize) -> Self {
-        let json = serde_json::to_string(what).unwrap_or_else(|_| "null".to_owned());
+impl HashedJson {
+    fn of(value: &impl Serialize) -> Self {
+        let json = serde_json::to_string(value).unwrap_or_else(|_| "null".to_owned());
         Self {
             hash: hash_of([&json]),
             json,
@@ -32,23 +32,23 @@ fn hash_of(parts: impl IntoIterator<Item = impl Hash>) -> u64 {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Rendering {
     /// The same for every listener.
-    Whole(Piece),
+    Whole(HashedJson),
     /// A list that is filtered per user and truncated to `limit` entries.
     List {
-        entries: Vec<Restricted<Piece>>,
+        entries: Vec<Restricted<HashedJson>>,
         limit: usize,
     },
 }
 
 impl Rendering {
-    pub(crate) fn whole(what: &impl Serialize) -> Self {
-        Self::Whole(Piece::of(what))
+    pub(crate) fn whole(value: &impl Serialize) -> Self {
+        Self::Whole(HashedJson::of(value))
     }
 
     pub(crate) fn list(entries: Vec<Restricted<impl Serialize>>, limit: usize) -> Self {
         let entries = entries
             .into_iter()
-            .map(|entry| entry.map(|value| Piece::of(&value)));
+            .map(|entry| entry.map(|value| HashedJson::of(&value)));
         Self::List {
             entries: entries.collect(),
             limit,
@@ -60,12 +60,12 @@ impl Rendering {
     pub(crate) fn update_for(&self, state: &State, user: &str, sent: &mut Option<u64>) -> Option<String> {
         let mut is_new = |hash| sent.replace(hash) != Some(hash);
         match self {
-            Self::Whole(piece) => is_new(piece.hash).then(|| piece.json.clone()),
+            Self::Whole(item) => is_new(item.hash).then(|| item.json.clone()),
             Self::List { entries, limit } => {
                 let visible = entries.iter().filter_map(|entry| entry.seen_by(state, user));
                 let (hashes, parts): (Vec<_>, Vec<_>) = visible
                     .take(*limit)
-                    .map(|piece| (piece.hash, piece.json.as_str()))
+                    .map(|item| (item.hash, item.json.as_str()))
                     .unzip();
                 is_new(hash_of(hashes)).then(|| format!("[{}]", parts.join(",")))
             }

@@ -22,11 +22,11 @@ pub(crate) struct Call {
 }
 
 /// The result of a function's call.
-pub(crate) type Reply = Result<Answer, Refusal>;
+pub(crate) type Reply = Result<CallResponse, CallError>;
 
 /// A function's response.
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct CallResponse {
     pub(crate) status: u16,
     pub(crate) content_type: String,
     /// Headers other than `Content-Type`.
@@ -37,7 +37,7 @@ pub(crate) struct Answer {
 /// A failed call's HTTP status and its message for the caller.
 #[derive(Debug, thiserror::Error)]
 #[error("{sentence}")]
-pub(crate) struct Refusal {
+pub(crate) struct CallError {
     pub(crate) status: u16,
     pub(crate) sentence: String,
 }
@@ -53,7 +53,7 @@ impl Call {
             path: head.uri.path().to_owned(),
             query: pairs(head.uri.query().unwrap_or_default()),
             headers: headers(&head.headers),
-            body: plain(body),
+            body: decode_bom(body),
         }
     }
 
@@ -62,7 +62,7 @@ impl Call {
     ///
     /// # Errors
     /// If standard input cannot be read.
-    pub(crate) fn from_process(limit: usize) -> io::Result<Result<Self, Refusal>> {
+    pub(crate) fn from_process(limit: usize) -> io::Result<Result<Self, CallError>> {
         let mut call = Self::default();
         for (name, value) in env::vars() {
             match name.strip_prefix("Http_") {
@@ -75,12 +75,12 @@ impl Call {
                 None => {}
             }
         }
-        let most = u64::try_from(limit).unwrap_or(u64::MAX).saturating_add(1);
-        io::stdin().lock().take(most).read_to_end(&mut call.body)?;
+        let read_limit = u64::try_from(limit).unwrap_or(u64::MAX).saturating_add(1);
+        io::stdin().lock().take(read_limit).read_to_end(&mut call.body)?;
         if call.body.len() > limit {
-            return Ok(Err(Refusal::too_large(limit)));
+            return Ok(Err(CallError::too_large(limit)));
         }
-        call.body = plain(call.body);
+        call.body = decode_bom(call.body);
         Ok(Ok(call))
     }
 
@@ -122,16 +122,16 @@ impl Call {
     }
 
     /// Parses an option as a number within `range`.
-    pub(crate) fn number<T>(&self, name: &str, range: RangeInclusive<T>, otherwise: T) -> Result<T, Refusal>
+    pub(crate) fn number<T>(&self, name: &str, range: RangeInclusive<T>, default: T) -> Result<T, CallError>
     where
         T: FromStr + PartialOrd + Display,
     {
         let Some(text) = self.option(name) else {
-            return Ok(otherwise);
+            return Ok(default);
         };
         match text.trim().parse() {
             Ok(number) if range.contains(&number) => Ok(number),
-            _ => Err(Refusal::new(format!(
+            _ => Err(CallError::new(format!(
                 "{name} is `{text}`, but it must be a number from {} to {}.",
                 range.start(),
                 range.end()
@@ -144,15 +144,15 @@ impl Call {
         &self,
         name: &str,
         choices: &[(&str, T)],
-        otherwise: T,
-    ) -> Result<T, Refusal> {
+        default: T,
+    ) -> Result<T, CallError> {
         let Some(text) = self.option(name) else {
-            return Ok(otherwise);
+            return Ok(default);
         };
         let found = choices.iter().find(|(word, _)| word.eq_ignore_ascii_case(text));
         found.map(|(_, value)| *value).ok_or_else(|| {
             let words: Vec<_> = choices.iter().map(|(word, _)| *word).collect();
-            Refusal::new(format!(
+            CallError::new(format!(
                 "{name} is `{text}`, but it must be one of: {}.",
                 words.join(", ")
             ))
@@ -161,25 +161,25 @@ impl Call {
 
     /// Returns the body as text, falling back to `?text=…` so that a browser's address bar is enough. `expected`
     /// describes the input in the error message.
-    pub(crate) fn text(&self, wanted: &str) -> Result<&str, Refusal> {
+    pub(crate) fn text(&self, expected: &str) -> Result<&str, CallError> {
         let text = if self.body.is_empty() {
             self.option("text").unwrap_or_default()
         } else {
             str::from_utf8(&self.body).map_err(|_| {
-                Refusal::new("The body is not valid UTF-8 text. Save it as UTF-8 and try again.".to_owned())
+                CallError::new("The body is not valid UTF-8 text. Save it as UTF-8 and try again.".to_owned())
             })?
         };
         if text.trim().is_empty() {
-            return Err(Refusal::new(format!(
-                "Send {wanted} as the body, or as ?text=… in the URL."
+            return Err(CallError::new(format!(
+                "Send {expected} as the body, or as ?text=… in the URL."
             )));
         }
         Ok(text)
     }
 
     /// Returns the call's text without the final newline that `echo` and editors add.
-    pub(crate) fn line(&self, wanted: &str) -> Result<&str, Refusal> {
-        Ok(self.text(wanted)?.trim_end_matches(['\n', '\r']))
+    pub(crate) fn line(&self, expected: &str) -> Result<&str, CallError> {
+        Ok(self.text(expected)?.trim_end_matches(['\n', '\r']))
     }
 
     /// Parses the body as form fields.
@@ -189,8 +189,8 @@ impl Call {
 }
 
 /// Converts a text with a byte order mark to plain UTF-8; any other body stays unchanged.
-fn plain(body: Vec<u8>) -> Vec<u8> {
-    text::marked(&body).map_or(body, String::into_bytes)
+fn decode_bom(body: Vec<u8>) -> Vec<u8> {
+    text::decode_with_bom(&body).map_or(body, String::into_bytes)
 }
 
 fn pairs(query: &str) -> Vec<(String, String)> {
@@ -205,7 +205,7 @@ fn headers(headers: &HeaderMap) -> Vec<(String, String)> {
         .collect()
 }
 
-impl Answer {
+impl CallResponse {
     pub(crate) fn new(content_type: &str, body: impl Into<Vec<u8>>) -> Self {
         Self {
             status: 200,
@@ -230,16 +230,16 @@ impl Answer {
     }
 }
 
-impl From<Refusal> for Answer {
-    fn from(refusal: Refusal) -> Self {
+impl From<CallError> for CallResponse {
+    fn from(error: CallError) -> Self {
         Self {
-            status: refusal.status,
-            ..Self::text(format!("{}\n", refusal.sentence))
+            status: error.status,
+            ..Self::text(format!("{}\n", error.sentence))
         }
     }
 }
 
-impl Refusal {
+impl CallError {
     /// Creates a 400 error, for a mistake that the caller can correct.
     pub(crate) fn new(sentence: String) -> Self {
         Self::with_status(400, sentence)
@@ -269,12 +269,12 @@ impl Refusal {
 #[cfg(test)]
 impl Call {
     /// Creates a POST call with a body and a query such as `a=1&b=2`.
-    pub(crate) fn of(body: &[u8], query: &str) -> Self {
+    pub(crate) fn post(body: &[u8], query: &str) -> Self {
         Self {
             method: "POST".to_owned(),
             path: "/".to_owned(),
             query: pairs(query),
-            body: plain(body.to_owned()),
+            body: decode_bom(body.to_owned()),
             ..Self::default()
         }
     }
@@ -286,7 +286,7 @@ mod tests {
 
     #[test]
     fn options_come_from_the_query_or_a_header() {
-        let mut call = Call::of(b"", "width=20&name=a%20b");
+        let mut call = Call::post(b"", "width=20&name=a%20b");
         call.headers.push(("x-height".to_owned(), "30".to_owned()));
         assert_eq!(call.number("width", 1..=100, 5).unwrap(), 20);
         assert_eq!(call.number("height", 1..=100, 5).unwrap(), 30);
@@ -296,21 +296,21 @@ mod tests {
 
     #[test]
     fn a_number_out_of_range_is_refused_with_the_range() {
-        let refusal = Call::of(b"", "width=200")
+        let error = Call::post(b"", "width=200")
             .number("width", 1..=100, 5)
             .unwrap_err();
         assert_eq!(
-            refusal.sentence,
+            error.sentence,
             "width is `200`, but it must be a number from 1 to 100."
         );
     }
 
     #[test]
     fn text_parameter_is_used_if_the_body_is_empty() {
-        assert_eq!(Call::of(b"", "text=hi").text("a text").unwrap(), "hi");
-        assert_eq!(Call::of(b"ho\n", "text=hi").line("a text").unwrap(), "ho");
+        assert_eq!(Call::post(b"", "text=hi").text("a text").unwrap(), "hi");
+        assert_eq!(Call::post(b"ho\n", "text=hi").line("a text").unwrap(), "ho");
         assert!(
-            Call::of(b"", "")
+            Call::post(b"", "")
                 .text("a text")
                 .unwrap_err()
                 .sentence
@@ -325,9 +325,13 @@ mod tests {
             .flat_map(u16::to_le_bytes)
             .collect();
         for saved in ["Äpfel\r\n".as_bytes(), "\u{feff}Äpfel\r\n".as_bytes(), &notepad] {
-            assert_eq!(Call::of(saved, "").line("a text").unwrap(), "Äpfel", "{saved:?}");
+            assert_eq!(
+                Call::post(saved, "").line("a text").unwrap(),
+                "Äpfel",
+                "{saved:?}"
+            );
         }
-        let refusal = Call::of(b"\xc4pfel", "").text("a text").unwrap_err();
-        assert!(refusal.sentence.contains("Save it as UTF-8"), "{refusal}");
+        let error = Call::post(b"\xc4pfel", "").text("a text").unwrap_err();
+        assert!(error.sentence.contains("Save it as UTF-8"), "{error}");
     }
 }

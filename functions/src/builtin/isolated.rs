@@ -14,39 +14,39 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use super::Builtin;
-use super::call::{Answer, Call, Refusal};
+use super::call::{Call, CallError, CallResponse};
 use crate::pipeline::THIS_PROGRAM;
 
 /// The limits of one call.
 #[derive(Debug)]
-pub(super) struct Bounds {
+pub(super) struct Limits {
     /// The address space limit in bytes.
     pub(super) memory: u64,
     pub(super) time: Duration,
     /// The number of concurrent calls; further calls wait.
-    pub(super) at_once: &'static Semaphore,
+    pub(super) concurrency: &'static Semaphore,
 }
 
 /// The most output that is read from a child process.
-const LONGEST_ANSWER: u64 = 32 * 1024 * 1024;
+const MAX_RESPONSE_BYTES: u64 = 32 * 1024 * 1024;
 
 /// The maximum length of the first line, which holds the status and content type.
-const LONGEST_HEAD: usize = 200;
+const MAX_HEAD_BYTES: usize = 200;
 
 /// Handles a call in a child process.
-pub(super) async fn answer(
+pub(super) async fn handle(
     builtin: &Builtin,
-    bounds: &Bounds,
+    limits: &Limits,
     head: &Parts,
     body: &[u8],
-) -> Result<Answer, Refusal> {
-    let broken = |_| {
-        Refusal::with_status(
+) -> Result<CallResponse, CallError> {
+    let spawn_failed = |_| {
+        CallError::with_status(
             500,
             "The function could not be started because the node is out of resources.",
         )
     };
-    let turn = bounds.at_once.acquire().await;
+    let permit = limits.concurrency.acquire().await;
     let mut child = Command::new(THIS_PROGRAM)
         .args(["apart", builtin.name])
         .envs(Call::variables(head))
@@ -55,26 +55,26 @@ pub(super) async fn answer(
         .stderr(Stdio::null())
         .kill_on_drop(true)
         .spawn()
-        .map_err(broken)?;
+        .map_err(spawn_failed)?;
     let (stdin, stdout) = (child.stdin.take(), child.stdout.take());
     let work = async {
         let ((), output) = tokio::join!(feed(stdin, body), read(stdout));
         output
     };
-    let output = timeout(bounds.time, work).await;
+    let output = timeout(limits.time, work).await;
     // The child has finished or timed out. Wait for it to exit, so that its memory is free for the next call.
     _ = child.kill().await;
-    drop(turn);
-    let too_long = |_| {
-        let seconds = bounds.time.as_secs();
-        Refusal::with_status(
+    drop(permit);
+    let timed_out = |_| {
+        let seconds = limits.time.as_secs();
+        CallError::with_status(
             504,
             format!("The call took longer than {seconds} seconds; send a smaller request."),
         )
     };
-    parse(&output.map_err(too_long)?).ok_or_else(|| {
-        let mib = bounds.memory / 1024 / 1024;
-        Refusal::with_status(
+    parse(&output.map_err(timed_out)?).ok_or_else(|| {
+        let mib = limits.memory / 1024 / 1024;
+        CallError::with_status(
             422,
             format!("The call needs too much memory: this function is limited to {mib} MiB."),
         )
@@ -92,30 +92,33 @@ async fn read(stdout: Option<ChildStdout>) -> Vec<u8> {
     let mut output = Vec::new();
     if let Some(stdout) = stdout {
         // After a read error, use whatever output has arrived.
-        _ = stdout.take(LONGEST_ANSWER).read_to_end(&mut output).await;
+        _ = stdout.take(MAX_RESPONSE_BYTES).read_to_end(&mut output).await;
     }
     output
 }
 
 /// Parses a line with the status and content type, followed by the body. Returns `None` if the child exited before
 /// writing that line.
-fn parse(output: &[u8]) -> Option<Answer> {
-    let end = output.iter().take(LONGEST_HEAD).position(|byte| *byte == b'\n')?;
+fn parse(output: &[u8]) -> Option<CallResponse> {
+    let end = output
+        .iter()
+        .take(MAX_HEAD_BYTES)
+        .position(|byte| *byte == b'\n')?;
     let (status, content_type) = str::from_utf8(&output[..end]).ok()?.split_once(' ')?;
-    Some(Answer {
+    Some(CallResponse {
         status: status.parse().ok()?,
-        ..Answer::new(content_type, &output[end + 1..])
+        ..CallResponse::new(content_type, &output[end + 1..])
     })
 }
 
 /// Applies the limits to this process. If the system refuses one, the others and the caller's timeout remain.
-pub(super) fn keep_within(bounds: &Bounds) {
+pub(super) fn apply_limits(limits: &Limits) {
     let at_most = |limit| Rlimit {
         current: Some(limit),
         maximum: Some(limit),
     };
-    _ = setrlimit(Resource::As, at_most(bounds.memory));
-    _ = setrlimit(Resource::Cpu, at_most(bounds.time.as_secs() + 1));
+    _ = setrlimit(Resource::As, at_most(limits.memory));
+    _ = setrlimit(Resource::Cpu, at_most(limits.time.as_secs() + 1));
 }
 
 #[cfg(test)]
@@ -124,12 +127,12 @@ mod tests {
 
     #[test]
     fn status_and_content_type_are_parsed_from_the_first_line() {
-        let answer = parse(b"400 text/plain\nno\nand why").unwrap();
+        let response = parse(b"400 text/plain\nno\nand why").unwrap();
         assert_eq!(
             (
-                answer.status,
-                answer.content_type.as_str(),
-                answer.body.as_slice()
+                response.status,
+                response.content_type.as_str(),
+                response.body.as_slice()
             ),
             (400, "text/plain", b"no\nand why".as_slice())
         );

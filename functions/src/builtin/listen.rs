@@ -35,16 +35,16 @@ const MAX_HEADER_BYTES: usize = (1 << 20) + (16 << 10);
 const MAX_HEADERS: usize = 1100;
 
 /// How long shutdown waits for in-flight responses. Matches the watchdog's default.
-const DRAIN: Duration = Duration::from_secs(30);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The delay after a failed accept. Retrying at once does not help when file descriptors run out.
-const ACCEPT_REST: Duration = Duration::from_millis(50);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// Serves requests until shutdown.
 ///
 /// # Errors
 /// If the port cannot be bound.
-pub(crate) fn until_asked_to_stop<S, F, B>(service: S) -> Result<u8, Failure>
+pub(crate) fn serve_until_shutdown<S, F, B>(service: S) -> Result<u8, Failure>
 where
     S: Fn(Request<Incoming>) -> F + Copy + 'static,
     F: Future<Output = Response<B>> + 'static,
@@ -58,7 +58,7 @@ where
 }
 
 /// Returns whether the request is a health check, which bypasses the function.
-pub(crate) fn asks_for_health<B>(request: &Request<B>) -> bool {
+pub(crate) fn is_health_check<B>(request: &Request<B>) -> bool {
     matches!(request.uri().path(), "/_/health" | "/_/ready")
 }
 
@@ -78,14 +78,14 @@ where
 
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
-    let stdin_ends = stdin_ends(exit_with_stdin)?;
+    let stdin_closed = stdin_closed(exit_with_stdin)?;
     let listener = dns::listen(address.map(|address| (address, port).into()), port)?;
     let closing = watch::Sender::new(false);
     let accept = async {
         loop {
             match listener.accept().await {
                 Ok((stream, _)) => _ = spawn_local(connection(stream, service, closing.subscribe())),
-                Err(_) => sleep(ACCEPT_REST).await,
+                Err(_) => sleep(ACCEPT_RETRY_DELAY).await,
             }
         }
     };
@@ -93,12 +93,12 @@ where
         never = accept => never,
         _ = terminate.recv() => {}
         _ = interrupt.recv() => return Ok(0),
-        () = stdin_ends => return Ok(0),
+        () = stdin_closed => return Ok(0),
     }
     drop(listener);
     closing.send_replace(true);
     // Connections still open after the timeout are dropped.
-    _ = timeout(DRAIN, closing.closed()).await;
+    _ = timeout(DRAIN_TIMEOUT, closing.closed()).await;
     Ok(0)
 }
 
@@ -110,30 +110,30 @@ where
     B::Error: Into<Box<dyn Error + Send + Sync>>,
 {
     _ = stream.set_nodelay(true);
-    let answer = service_fn(move |request| {
-        let answer = service(request);
+    let service = service_fn(move |request| {
+        let response = service(request);
         async move {
-            let mut answer = answer.await;
+            let mut response = response.await;
             // hyper frames every response, so the gateway needs no precautions when it reuses the connection.
-            answer
+            response
                 .headers_mut()
                 .insert(FRAMED.as_str(), HeaderValue::from_static("1"));
-            Ok::<_, Infallible>(answer)
+            Ok::<_, Infallible>(response)
         }
     });
     let serving = hyper::server::conn::http1::Builder::new()
         .max_headers(MAX_HEADERS)
         .max_buf_size(MAX_HEADER_BYTES)
-        .serve_connection(TokioIo::new(Escaping::new(stream)), answer);
+        .serve_connection(TokioIo::new(Escaping::new(stream)), service);
     let mut serving = pin!(serving);
-    let mut told = false;
+    let mut shutting_down = false;
     loop {
         tokio::select! {
             biased;
             // Whatever the error, the client is gone or did not speak HTTP.
             _ = serving.as_mut() => return,
-            _ = closing.wait_for(|closing| *closing), if !told => {
-                told = true;
+            _ = closing.wait_for(|closing| *closing), if !shutting_down => {
+                shutting_down = true;
                 serving.as_mut().graceful_shutdown();
             }
         }
@@ -142,17 +142,17 @@ where
 
 /// Resolves when standard input closes, or never if not `enabled`. A thread does the reading, because the stream may be
 /// of any kind, and making it non-blocking would also affect the parent process.
-fn stdin_ends(wanted: bool) -> io::Result<impl Future<Output = ()>> {
-    let (ended, when_ended) = oneshot::channel();
-    if wanted {
+fn stdin_closed(enabled: bool) -> io::Result<impl Future<Output = ()>> {
+    let (sender, receiver) = oneshot::channel();
+    if enabled {
         std::thread::Builder::new().stack_size(64 * 1024).spawn(move || {
             _ = io::copy(&mut io::stdin().lock(), &mut io::sink());
-            _ = ended.send(());
+            _ = sender.send(());
         })?;
     }
     Ok(async move {
-        if wanted {
-            _ = when_ended.await;
+        if enabled {
+            _ = receiver.await;
         } else {
             pending().await
         }

@@ -28,7 +28,7 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 
 use self::call::{Call, Reply};
-use self::isolated::Bounds;
+use self::isolated::Limits;
 use crate::args;
 use crate::tools::Failure;
 
@@ -45,9 +45,9 @@ enum Work {
     /// Runs inline, and takes at most a few milliseconds.
     Quick(fn(&Call) -> Reply),
     /// Runs in a child process, because it needs a lot of memory or time.
-    Apart {
+    Isolated {
         function: fn(&Call) -> Reply,
-        bounds: Bounds,
+        limits: Limits,
     },
     /// Runs asynchronously, because it waits for other servers.
     Waiting(fn(Call) -> Pin<Box<dyn Future<Output = Reply>>>),
@@ -57,9 +57,9 @@ const KIB: usize = 1024;
 const MIB: usize = 1024 * KIB;
 
 /// Runs memory-intensive calls one at a time.
-static ONE: Semaphore = Semaphore::const_new(1);
+static MEMORY_SLOTS: Semaphore = Semaphore::const_new(1);
 /// Limits CPU-intensive calls to the core count of the smallest current Pi.
-static FOUR: Semaphore = Semaphore::const_new(4);
+static CPU_SLOTS: Semaphore = Semaphore::const_new(4);
 
 const fn quick(name: &'static str, limit: usize, function: fn(&Call) -> Reply) -> Builtin {
     Builtin {
@@ -69,23 +69,23 @@ const fn quick(name: &'static str, limit: usize, function: fn(&Call) -> Reply) -
     }
 }
 
-const fn apart(
+const fn isolated(
     name: &'static str,
     limit: usize,
     function: fn(&Call) -> Reply,
     memory_mib: u64,
     seconds: u64,
-    at_once: &'static Semaphore,
+    concurrency: &'static Semaphore,
 ) -> Builtin {
-    let bounds = Bounds {
+    let limits = Limits {
         memory: memory_mib * 1024 * 1024,
         time: Duration::from_secs(seconds),
-        at_once,
+        concurrency,
     };
     Builtin {
         name,
         limit,
-        work: Work::Apart { function, bounds },
+        work: Work::Isolated { function, limits },
     }
 }
 
@@ -100,33 +100,47 @@ macro_rules! waiting {
 }
 
 static BUILTINS: &[Builtin] = &[
-    quick("base64", 64 * KIB, text::base64::answer),
-    quick("caesar", 64 * KIB, text::caesar::answer),
-    quick("cows", 4 * KIB, text::cows::answer),
-    quick("csv2json", MIB, text::csv2json::answer),
-    quick("figlet", KIB, text::figlet::answer),
-    apart("jq", MIB, text::jq::answer, 48, 10, &ONE),
-    quick("left-pad", 64 * KIB, text::left_pad::answer),
-    quick("markdown", 256 * KIB, text::markdown::answer),
-    quick("morse", 16 * KIB, text::morse::answer),
-    quick("wordcount", MIB, text::wordcount::answer),
-    apart("grayscale", 16 * MIB, pictures::photo::grayscale, 116, 60, &ONE),
-    quick("identicon", KIB, pictures::identicon::answer),
-    quick("palette", KIB, pictures::palette::answer),
-    quick("qrcode", 4 * KIB, pictures::qrcode::answer),
-    apart("resize", 16 * MIB, pictures::photo::resize, 116, 60, &ONE),
-    quick("dice", KIB, numbers::dice::answer),
-    quick("moon", KIB, numbers::moon::answer),
-    apart("primes", KIB, numbers::primes::answer, 16, 30, &FOUR),
-    quick("temperature", KIB, numbers::temperature::answer),
-    quick("tone", KIB, numbers::tone::answer),
-    waiting!("certinfo", KIB, network::certinfo::answer),
-    waiting!("curl", 64 * KIB, network::curl::answer),
-    waiting!("hey", 64 * KIB, network::hey::answer),
-    waiting!("nslookup", KIB, network::nslookup::answer),
-    waiting!("blink", KIB, machine::blink::answer),
-    waiting!("guestbook", 16 * KIB, pages::guestbook::answer),
-    waiting!("load-page", KIB, pages::load::answer),
+    quick("base64", 64 * KIB, text::base64::handle),
+    quick("caesar", 64 * KIB, text::caesar::handle),
+    quick("cows", 4 * KIB, text::cows::handle),
+    quick("csv2json", MIB, text::csv2json::handle),
+    quick("figlet", KIB, text::figlet::handle),
+    isolated("jq", MIB, text::jq::handle, 48, 10, &MEMORY_SLOTS),
+    quick("left-pad", 64 * KIB, text::left_pad::handle),
+    quick("markdown", 256 * KIB, text::markdown::handle),
+    quick("morse", 16 * KIB, text::morse::handle),
+    quick("wordcount", MIB, text::wordcount::handle),
+    isolated(
+        "grayscale",
+        16 * MIB,
+        pictures::photo::grayscale,
+        116,
+        60,
+        &MEMORY_SLOTS,
+    ),
+    quick("identicon", KIB, pictures::identicon::handle),
+    quick("palette", KIB, pictures::palette::handle),
+    quick("qrcode", 4 * KIB, pictures::qrcode::handle),
+    isolated(
+        "resize",
+        16 * MIB,
+        pictures::photo::resize,
+        116,
+        60,
+        &MEMORY_SLOTS,
+    ),
+    quick("dice", KIB, numbers::dice::handle),
+    quick("moon", KIB, numbers::moon::handle),
+    isolated("primes", KIB, numbers::primes::handle, 16, 30, &CPU_SLOTS),
+    quick("temperature", KIB, numbers::temperature::handle),
+    quick("tone", KIB, numbers::tone::handle),
+    waiting!("certinfo", KIB, network::certinfo::handle),
+    waiting!("curl", 64 * KIB, network::curl::handle),
+    waiting!("hey", 64 * KIB, network::hey::handle),
+    waiting!("nslookup", KIB, network::nslookup::handle),
+    waiting!("blink", KIB, machine::blink::handle),
+    waiting!("guestbook", 16 * KIB, pages::guestbook::handle),
+    waiting!("load-page", KIB, pages::load::handle),
 ];
 
 /// Implements `functions run NAME`.
@@ -158,8 +172,8 @@ pub(crate) fn serve(arguments: Vec<OsString>) -> Result<u8, Failure> {
 ///
 /// # Errors
 /// If the function is unknown, or standard input or output fails.
-pub(crate) fn run_apart(arguments: Vec<OsString>) -> Result<u8, Failure> {
-    once::run_apart(find(&name(arguments)?)?)
+pub(crate) fn run_isolated(arguments: Vec<OsString>) -> Result<u8, Failure> {
+    once::run_isolated(find(&name(arguments)?)?)
 }
 
 fn name(arguments: Vec<OsString>) -> Result<String, Failure> {

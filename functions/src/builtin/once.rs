@@ -4,7 +4,7 @@ use std::io::{self, Write};
 
 use tokio::runtime::{Builder, LocalOptions};
 
-use super::call::{Answer, Call, Refusal, Reply};
+use super::call::{Call, CallError, CallResponse, Reply};
 use super::{Builtin, Work, isolated};
 use crate::tools::Failure;
 
@@ -13,8 +13,8 @@ use crate::tools::Failure;
 /// # Errors
 /// If the function returns an error, or standard input or output fails.
 pub(super) fn run(builtin: &Builtin) -> Result<u8, Failure> {
-    let answer = reply(builtin)?.map_err(|refusal| Failure::Usage(refusal.sentence))?;
-    io::stdout().lock().write_all(&answer.body)?;
+    let response = reply(builtin)?.map_err(|error| Failure::Usage(error.sentence))?;
+    io::stdout().lock().write_all(&response.body)?;
     Ok(0)
 }
 
@@ -23,25 +23,25 @@ pub(super) fn run(builtin: &Builtin) -> Result<u8, Failure> {
 ///
 /// # Errors
 /// If standard input or output fails.
-pub(super) fn run_apart(builtin: &Builtin) -> Result<u8, Failure> {
-    if let Work::Apart { bounds, .. } = &builtin.work {
-        isolated::keep_within(bounds);
+pub(super) fn run_isolated(builtin: &Builtin) -> Result<u8, Failure> {
+    if let Work::Isolated { limits: bounds, .. } = &builtin.work {
+        isolated::apply_limits(bounds);
     }
-    let answer = reply(builtin)?.unwrap_or_else(Answer::from);
+    let response = reply(builtin)?.unwrap_or_else(CallResponse::from);
     let mut out = io::stdout().lock();
-    writeln!(out, "{} {}", answer.status, answer.content_type)?;
-    out.write_all(&answer.body)?;
+    writeln!(out, "{} {}", response.status, response.content_type)?;
+    out.write_all(&response.body)?;
     Ok(0)
 }
 
 fn reply(builtin: &Builtin) -> Result<Reply, Failure> {
     let call = match Call::from_process(builtin.limit)? {
         Ok(call) => call,
-        Err(refusal) => return Ok(Err::<Answer, Refusal>(refusal)),
+        Err(error) => return Ok(Err::<CallResponse, CallError>(error)),
     };
     Ok(match &builtin.work {
         Work::Quick(function) => function(&call),
-        Work::Apart { function, .. } => function(&call),
+        Work::Isolated { function, .. } => function(&call),
         Work::Waiting(function) => Builder::new_current_thread()
             .enable_all()
             .build_local(LocalOptions::default())?

@@ -10,73 +10,73 @@ use hyper::{Request, Response, StatusCode};
 use jiff::Timestamp;
 use tokio::time::timeout;
 
-use super::call::{Answer, Call, Refusal};
+use super::call::{Call, CallError, CallResponse};
 use super::{Builtin, Work, isolated, listen};
 use crate::tools::Failure;
 
 /// The time limit for receiving a request body.
-const BODY_TIME: Duration = Duration::from_secs(60);
+const BODY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Serves requests until shutdown.
 ///
 /// # Errors
 /// If the port cannot be bound.
 pub(super) fn serve(builtin: &'static Builtin) -> Result<u8, Failure> {
-    listen::until_asked_to_stop(move |request| respond(builtin, request))
+    listen::serve_until_shutdown(move |request| respond(builtin, request))
 }
 
 async fn respond(builtin: &'static Builtin, request: Request<Incoming>) -> Response<Full<Bytes>> {
-    if listen::asks_for_health(&request) {
+    if listen::is_health_check(&request) {
         return Response::new(Full::new(Bytes::from_static(b"OK")));
     }
     let started = Instant::now();
-    let what = format!("{} {}", request.method(), request.uri().path());
+    let request_line = format!("{} {}", request.method(), request.uri().path());
     // Job items are not logged, to avoid a write to the card for each one.
-    let is_item = request.headers().contains_key("x-bramble-job");
-    let answer = answer(builtin, request).await.unwrap_or_else(Answer::from);
-    if !is_item {
-        log(&what, &answer, started.elapsed());
+    let is_job_item = request.headers().contains_key("x-bramble-job");
+    let response = handle(builtin, request).await.unwrap_or_else(CallResponse::from);
+    if !is_job_item {
+        log(&request_line, &response, started.elapsed());
     }
-    into_response(answer)
+    into_response(response)
 }
 
-async fn answer(builtin: &'static Builtin, request: Request<Incoming>) -> Result<Answer, Refusal> {
+async fn handle(builtin: &'static Builtin, request: Request<Incoming>) -> Result<CallResponse, CallError> {
     let (head, body) = request.into_parts();
     let body = collect(body, builtin.limit).await?;
     match &builtin.work {
         Work::Quick(function) => function(&Call::from_http(&head, body)),
         Work::Waiting(function) => function(Call::from_http(&head, body)).await,
-        Work::Apart { bounds, .. } => isolated::answer(builtin, bounds, &head, &body).await,
+        Work::Isolated { limits: bounds, .. } => isolated::handle(builtin, bounds, &head, &body).await,
     }
 }
 
 /// Reads the whole body before any work starts, so that a slow upload does not block other callers.
-async fn collect(mut body: Incoming, limit: usize) -> Result<Vec<u8>, Refusal> {
+async fn collect(mut body: Incoming, limit: usize) -> Result<Vec<u8>, CallError> {
     let announced = body.size_hint().exact().unwrap_or(0);
     if announced > u64::try_from(limit).unwrap_or(u64::MAX) {
         discard(body);
-        return Err(Refusal::too_large(limit));
+        return Err(CallError::too_large(limit));
     }
     let mut collected = Vec::new();
     let arrival = async {
         while let Some(frame) = body.frame().await {
-            let frame = frame.map_err(|_| Refusal::new("The request body is incomplete.".to_owned()))?;
+            let frame = frame.map_err(|_| CallError::new("The request body is incomplete.".to_owned()))?;
             let Ok(data) = frame.into_data() else { continue };
             if collected.len() + data.len() > limit {
-                return Err(Refusal::too_large(limit));
+                return Err(CallError::too_large(limit));
             }
             collected.extend_from_slice(&data);
         }
         Ok(())
     };
-    let arrived = timeout(BODY_TIME, arrival).await;
+    let arrived = timeout(BODY_TIMEOUT, arrival).await;
     match arrived {
         Ok(Ok(())) => Ok(collected),
-        Ok(Err(refusal)) => {
+        Ok(Err(error)) => {
             discard(body);
-            Err(refusal)
+            Err(error)
         }
-        Err(_) => Err(Refusal::with_status(
+        Err(_) => Err(CallError::with_status(
             408,
             "The body took longer than a minute to arrive.",
         )),
@@ -86,32 +86,32 @@ async fn collect(mut body: Incoming, limit: usize) -> Result<Vec<u8>, Refusal> {
 /// Drains a rejected body. If the connection closed while the caller was still sending, the caller would never read the
 /// response.
 fn discard(mut body: Incoming) {
-    tokio::spawn(timeout(BODY_TIME, async move {
+    tokio::spawn(timeout(BODY_TIMEOUT, async move {
         while let Some(Ok(_)) = body.frame().await {}
     }));
 }
 
-fn into_response(answer: Answer) -> Response<Full<Bytes>> {
+fn into_response(reply: CallResponse) -> Response<Full<Bytes>> {
     let value = |text: &str| HeaderValue::from_str(text).unwrap_or(HeaderValue::from_static(""));
-    let mut response = Response::new(Full::new(Bytes::from(answer.body)));
-    *response.status_mut() = StatusCode::from_u16(answer.status).unwrap_or(StatusCode::BAD_GATEWAY);
+    let mut response = Response::new(Full::new(Bytes::from(reply.body)));
+    *response.status_mut() = StatusCode::from_u16(reply.status).unwrap_or(StatusCode::BAD_GATEWAY);
     let headers = response.headers_mut();
-    headers.insert(CONTENT_TYPE, value(&answer.content_type));
-    for (name, text) in answer.headers {
+    headers.insert(CONTENT_TYPE, value(&reply.content_type));
+    for (name, text) in reply.headers {
         headers.insert(name, value(&text));
     }
     response
 }
 
-fn log(what: &str, answer: &Answer, took: Duration) {
-    let status = StatusCode::from_u16(answer.status).unwrap_or(StatusCode::BAD_GATEWAY);
+fn log(request_line: &str, response: &CallResponse, elapsed: Duration) {
+    let status = StatusCode::from_u16(response.status).unwrap_or(StatusCode::BAD_GATEWAY);
     // Format first, so that each line is a single write. Ignore errors, because the function must keep working without
     // its log.
     let line = format!(
-        "{} {what} - {status} - ContentLength: {}B ({:.4}s)\n",
+        "{} {request_line} - {status} - ContentLength: {}B ({:.4}s)\n",
         Timestamp::now().strftime("%Y/%m/%d %H:%M:%S"),
-        answer.body.len(),
-        took.as_secs_f64(),
+        response.body.len(),
+        elapsed.as_secs_f64(),
     );
     _ = io::stderr().write_all(line.as_bytes());
 }

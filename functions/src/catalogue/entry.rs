@@ -91,33 +91,33 @@ pub(super) use icon;
 
 /// Shortens the watchdog's 30-second wait before shutdown, which is unnecessary because a replica is removed from the
 /// routes before it is stopped.
-const QUIET: (&str, &str) = ("healthcheck_interval", "1s");
+const FAST_SHUTDOWN: (&str, &str) = ("healthcheck_interval", "1s");
 
 /// The default memory limit, which is several times what a simple function uses.
-const LITTLE: &str = "16Mi";
+const DEFAULT_MEMORY: &str = "16Mi";
 
 impl Function {
     /// Describes a function whose `fprocess` the watchdog starts for each request. The root is writable for the
     /// watchdog's lock file.
     pub(super) fn process(
         name: &'static str,
-        words: [&'static str; 2],
+        texts: [&'static str; 2],
         icon: &'static str,
         fprocess: &'static str,
         example: Example,
     ) -> Self {
         Self {
             name,
-            title: words[0],
-            sentence: words[1],
+            title: texts[0],
+            sentence: texts[1],
             category: Category::Machine,
             fprocess: Some(fprocess),
             mode: Mode::Serializing,
             entrypoint: None,
-            env: BTreeMap::from([QUIET]),
+            env: BTreeMap::from([FAST_SHUTDOWN]),
             annotations: BTreeMap::new(),
             port_env: "port",
-            memory: LITTLE,
+            memory: DEFAULT_MEMORY,
             read_only_root: false,
             hidden: false,
             needs: None,
@@ -130,7 +130,7 @@ impl Function {
     /// Describes a function with its own HTTP server.
     pub(super) fn server(
         name: &'static str,
-        words: [&'static str; 2],
+        texts: [&'static str; 2],
         icon: &'static str,
         example: Example,
     ) -> Self {
@@ -140,14 +140,14 @@ impl Function {
             entrypoint: Some(vec!["functions", "serve", name]),
             env: BTreeMap::new(),
             read_only_root: true,
-            ..Self::process(name, words, icon, "", example)
+            ..Self::process(name, texts, icon, "", example)
         }
     }
 
     /// A runtime for source code in one language. The watchdog appends the code's folder to `fprocess`.
     pub(super) fn runtime(
         name: &'static str,
-        words: [&'static str; 2],
+        texts: [&'static str; 2],
         icon: &'static str,
         fprocess: &'static str,
     ) -> Self {
@@ -157,7 +157,7 @@ impl Function {
             entrypoint: Some(vec!["fwatchdog"]),
             hidden: true,
             example: None,
-            ..Self::process(name, words, icon, "", get(""))
+            ..Self::process(name, texts, icon, "", get(""))
         };
         runtime
             .env("mode", "source")
@@ -189,7 +189,7 @@ impl Function {
     }
 
     /// Requests a comma-separated list of devices from the node.
-    pub(super) fn asks_for(mut self, devices: &'static str) -> Self {
+    pub(super) fn devices(mut self, devices: &'static str) -> Self {
         self.annotations.insert("bramble.devices", devices);
         self
     }

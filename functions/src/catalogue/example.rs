@@ -20,7 +20,7 @@ pub(super) struct Example {
     body: Body,
     /// The body's content type, or empty if there is no body.
     content_type: &'static str,
-    answer: Answer,
+    answer: ExpectedResponse,
 }
 
 #[derive(Debug, Serialize)]
@@ -32,7 +32,7 @@ enum Body {
 }
 
 #[derive(Debug, Serialize)]
-struct Answer {
+struct ExpectedResponse {
     status: u16,
     content_type: &'static str,
     #[serde(flatten)]
@@ -62,7 +62,7 @@ pub(super) fn get(query: &'static str) -> Example {
         headers: BTreeMap::new(),
         body: Body::Text(""),
         content_type: "",
-        answer: Answer {
+        answer: ExpectedResponse {
             status: 200,
             content_type: TEXT,
             expected: Expected::Contains(""),
@@ -92,7 +92,7 @@ impl Example {
     }
 
     /// Sets the body's content type, which defaults to plain text.
-    pub(super) fn of_type(mut self, content_type: &'static str) -> Self {
+    pub(super) fn content_type(mut self, content_type: &'static str) -> Self {
         self.content_type = content_type;
         self
     }
@@ -104,17 +104,17 @@ impl Example {
     }
 
     /// Expects exactly this plain text.
-    pub(super) fn says(self, text: &'static str) -> Self {
-        self.answers(TEXT, Expected::Exactly(text))
+    pub(super) fn expect_text(self, text: &'static str) -> Self {
+        self.expect_response(TEXT, Expected::Exactly(text))
     }
 
     /// Expects plain text that contains `part`.
-    pub(super) fn tells(self, part: &'static str) -> Self {
-        self.answers(TEXT, Expected::Contains(part))
+    pub(super) fn expect_contains(self, part: &'static str) -> Self {
+        self.expect_response(TEXT, Expected::Contains(part))
     }
 
     /// Expects this content type, and this body.
-    pub(super) fn answers(mut self, content_type: &'static str, expected: Expected) -> Self {
+    pub(super) fn expect_response(mut self, content_type: &'static str, expected: Expected) -> Self {
         self.answer.content_type = content_type;
         self.answer.expected = expected;
         self

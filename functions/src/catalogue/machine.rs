@@ -16,7 +16,7 @@ pub(super) fn functions() -> Vec<Function> {
             "env",
             get("")
                 .header("X-Lesson", "environment")
-                .tells("Http_X_Lesson=environment\n"),
+                .expect_contains("Http_X_Lesson=environment\n"),
         )
         .text(),
         Function::process(
@@ -27,7 +27,7 @@ pub(super) fn functions() -> Vec<Function> {
             ],
             icon!("nodeinfo"),
             "functions run nodeinfo",
-            get("").tells("Hostname: "),
+            get("").expect_contains("Hostname: "),
         )
         .text(),
         Function::process(
@@ -35,7 +35,9 @@ pub(super) fn functions() -> Vec<Function> {
             ["Sleep", "Waits before responding, to simulate a slow function."],
             icon!("sleep"),
             "functions run sleep",
-            get("").header("X-Sleep", "100ms").says("Slept for: 0.100000s"),
+            get("")
+                .header("X-Sleep", "100ms")
+                .expect_text("Slept for: 0.100000s"),
         )
         .option(text("sleep", "Duration", "250ms").or("2s"))
         .text()
@@ -50,7 +52,7 @@ pub(super) fn functions() -> Vec<Function> {
             ],
             icon!("sh"),
             "cat",
-            post("The fprocess is `cat` until it is changed.\n").answers(
+            post("The fprocess is `cat` until it is changed.\n").expect_response(
                 "application/octet-stream",
                 Expected::Exactly("The fprocess is `cat` until it is changed.\n"),
             ),
@@ -62,7 +64,7 @@ pub(super) fn functions() -> Vec<Function> {
                 "Returns the input unchanged, with as little overhead as possible.",
             ],
             icon!("echo"),
-            post("Hello, bramble!").answers(TEXT, Expected::Exactly("Hello, bramble!")),
+            post("Hello, bramble!").expect_response(TEXT, Expected::Exactly("Hello, bramble!")),
         ),
         Function::server(
             "blink",
@@ -72,11 +74,11 @@ pub(super) fn functions() -> Vec<Function> {
             ],
             icon!("blink"),
             // This also matches the response that explains how to allow GPIO access.
-            get("pin=17&times=3").tells("GPIO 17 "),
+            get("pin=17&times=3").expect_contains("GPIO 17 "),
         )
         .option(integer("pin", "GPIO pin", 2, 27).or("17"))
         .option(integer("times", "Blinks", 1, 20).or("3"))
         .option(integer("ms", "Duration in ms", 50, 1000).or("250"))
-        .asks_for("gpio"),
+        .devices("gpio"),
     ]
 }

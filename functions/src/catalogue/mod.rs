@@ -23,17 +23,17 @@ use entry::{Category, Function};
 
 /// Returns all functions in display order, with hidden ones last.
 fn functions() -> Vec<Function> {
-    let of = |category, functions: Vec<Function>| {
+    let categorise = |category, functions: Vec<Function>| {
         functions
             .into_iter()
             .map(move |function| function.in_category(category))
     };
-    of(Category::Text, text::functions())
-        .chain(of(Category::Pictures, pictures::functions()))
-        .chain(of(Category::Numbers, numbers::functions()))
-        .chain(of(Category::Network, network::functions()))
-        .chain(of(Category::Machine, machine::functions()))
-        .chain(of(Category::Pages, pages::functions()))
-        .chain(of(Category::Machine, runtimes::functions()))
+    categorise(Category::Text, text::functions())
+        .chain(categorise(Category::Pictures, pictures::functions()))
+        .chain(categorise(Category::Numbers, numbers::functions()))
+        .chain(categorise(Category::Network, network::functions()))
+        .chain(categorise(Category::Machine, machine::functions()))
+        .chain(categorise(Category::Pages, pages::functions()))
+        .chain(categorise(Category::Machine, runtimes::functions()))
         .collect()
 }

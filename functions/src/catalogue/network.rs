@@ -12,7 +12,7 @@ pub(super) fn functions() -> Vec<Function> {
                 "Fetches a URL. Supports curl's options `-i`, `-I`, `-L`, `-k`, `-X`, `-H` and `-d`.",
             ],
             icon!("curl"),
-            post("-i http://gateway:8080/healthz").tells("HTTP/1.1 200 OK"),
+            post("-i http://gateway:8080/healthz").expect_contains("HTTP/1.1 200 OK"),
         ),
         Function::server(
             "hey",
@@ -21,7 +21,7 @@ pub(super) fn functions() -> Vec<Function> {
                 "Load-tests a URL and reports response times. `-n 200 -c 10` sends 200 requests, ten at a time.",
             ],
             icon!("hey"),
-            post("-n 50 -c 5 http://gateway:8080/healthz").tells("[200] 50 responses"),
+            post("-n 50 -c 5 http://gateway:8080/healthz").expect_contains("[200] 50 responses"),
         ),
         Function::server(
             "certinfo",
@@ -30,7 +30,7 @@ pub(super) fn functions() -> Vec<Function> {
                 "Shows a server's TLS certificate, when it expires and whether browsers would trust it.",
             ],
             icon!("certinfo"),
-            post("example.com:443").tells("Valid until:"),
+            post("example.com:443").expect_contains("Valid until:"),
         ),
         Function::server(
             "nslookup",
@@ -39,7 +39,7 @@ pub(super) fn functions() -> Vec<Function> {
                 "Looks up a domain name. You can add a record type and a DNS server after the name.",
             ],
             icon!("nslookup"),
-            post("localhost").says(
+            post("localhost").expect_text(
                 "localhost\n  A      127.0.0.1\n  AAAA   ::1\nanswered by /etc/hosts of this replica\n",
             ),
         ),

@@ -12,7 +12,7 @@ pub(super) fn functions() -> Vec<Function> {
                 "A guestbook that visitors can sign. All replicas share the entries, which are stored in the bramble.",
             ],
             icon!("guestbook"),
-            get("").answers(
+            get("").expect_response(
                 "text/html; charset=utf-8",
                 Expected::Contains("<h1>Guestbook</h1>"),
             ),
@@ -24,7 +24,7 @@ pub(super) fn functions() -> Vec<Function> {
                 "A page that repeatedly calls this or another function from your browser and counts the responses.",
             ],
             icon!("load-page"),
-            get("").answers(
+            get("").expect_response(
                 "text/html; charset=utf-8",
                 Expected::Contains("<h1>Load from this browser</h1>"),
             ),

@@ -13,7 +13,7 @@ pub(super) fn functions() -> Vec<Function> {
             "qrcode",
             ["QR code", "Creates a QR code from text or a URL."],
             icon!("qrcode"),
-            post("http://bramble.local").answers(
+            post("http://bramble.local").expect_response(
                 "image/png",
                 Expected::Sha256("40abde9a6e9a4235aec28e2ff6db8ea508aa894fbd0072b69bf14468387179cd"),
             ),
@@ -35,7 +35,7 @@ pub(super) fn functions() -> Vec<Function> {
                 "Creates an avatar that is always the same for a given name.",
             ],
             icon!("identicon"),
-            post("Bramble").answers(
+            post("Bramble").expect_response(
                 "image/svg+xml",
                 Expected::Sha256("ffee340340ae56d952c0db6c9b37524bbc92352d24b52032f5703dc860698c8c"),
             ),
@@ -49,7 +49,7 @@ pub(super) fn functions() -> Vec<Function> {
                 "Suggests colours that go well with a given colour.",
             ],
             icon!("palette"),
-            post("#e0426f").query("kind=triad").answers(
+            post("#e0426f").query("kind=triad").expect_response(
                 "image/svg+xml",
                 Expected::Sha256("2b34aa9c4497654fd92cda343d77e57b38c7b013bf7262f48fb22a294f4cd5d2"),
             ),
@@ -70,10 +70,10 @@ pub(super) fn functions() -> Vec<Function> {
             ],
             icon!("resize"),
             post("")
-                .of_type("image/png")
+                .content_type("image/png")
                 .bytes(COLOURS)
                 .query("width=4")
-                .answers(
+                .expect_response(
                     "image/png",
                     Expected::Sha256("52878e1dd817e6a38672573f1cfe58ad863795e20c874729c7c6013c82afa3d1"),
                 ),
@@ -85,7 +85,7 @@ pub(super) fn functions() -> Vec<Function> {
             "grayscale",
             ["Greyscale", "Converts a PNG or JPEG to greyscale."],
             icon!("grayscale"),
-            post("").of_type("image/png").bytes(COLOURS).answers(
+            post("").content_type("image/png").bytes(COLOURS).expect_response(
                 "image/png",
                 Expected::Sha256("8d58654ec2bbb44b041a721ca2561344877ebe2628ef7f4b1dc44d7a3cd98d91"),
             ),

@@ -56,7 +56,7 @@ pub(super) fn functions() -> Vec<Function> {
             "figlet",
             ["Big letters", "Draws text in large ASCII letters."],
             icon!("figlet"),
-            post("Bramble").says(LETTERS),
+            post("Bramble").expect_text(LETTERS),
         )
         .option(select("font", "Font", &["standard", "small", "big", "slant"]).or("standard"))
         .option(integer("width", "Line width", 20, 400).or("80")),
@@ -67,7 +67,7 @@ pub(super) fn functions() -> Vec<Function> {
                 "Shows your text in the speech bubble of a cow or another animal.",
             ],
             icon!("cows"),
-            post("Every Pi counts.").says(COW),
+            post("Every Pi counts.").expect_text(COW),
         )
         .option(
             select(
@@ -83,7 +83,7 @@ pub(super) fn functions() -> Vec<Function> {
             icon!("left-pad"),
             post("7\n42\n1024\n")
                 .query("width=6&with=0")
-                .says("000007\n000042\n001024\n"),
+                .expect_text("000007\n000042\n001024\n"),
         )
         .option(integer("width", "Width", 1, 200).or("20"))
         .option(text("with", "Padding character", ".").or(" ")),
@@ -92,8 +92,8 @@ pub(super) fn functions() -> Vec<Function> {
             ["Markdown", "Converts Markdown to HTML."],
             icon!("markdown"),
             post("# Bramble\n\nMany *small* computers, **one** big one.\n")
-                .of_type("text/markdown")
-                .answers("text/html; charset=utf-8", Expected::Exactly(PAGE)),
+                .content_type("text/markdown")
+                .expect_response("text/html; charset=utf-8", Expected::Exactly(PAGE)),
         ),
         Function::server(
             "wordcount",
@@ -104,14 +104,14 @@ pub(super) fn functions() -> Vec<Function> {
             icon!("wordcount"),
             post("The more the merrier, said the Pi.\n")
                 .query("top=2")
-                .says(REPORT),
+                .expect_text(REPORT),
         )
         .option(integer("top", "Words to list", 0, 100).or("5")),
         Function::server(
             "morse",
             ["Morse code", "Converts text to Morse code and back."],
             icon!("morse"),
-            post("SOS Pi").says("... --- ... / .--. ..\n"),
+            post("SOS Pi").expect_text("... --- ... / .--. ..\n"),
         )
         .option(select("mode", "Direction", &["encode", "decode"])),
         Function::server(
@@ -123,14 +123,14 @@ pub(super) fn functions() -> Vec<Function> {
             icon!("caesar"),
             post("Meet me at the Pi")
                 .query("shift=3")
-                .says("Phhw ph dw wkh Sl"),
+                .expect_text("Phhw ph dw wkh Sl"),
         )
         .option(integer("shift", "Shift", -25, 25).or("3")),
         Function::server(
             "base64",
             ["Base64", "Encodes data as Base64, or decodes it."],
             icon!("base64"),
-            post("Hello, bramble!").says("SGVsbG8sIGJyYW1ibGUh\n"),
+            post("Hello, bramble!").expect_text("SGVsbG8sIGJyYW1ibGUh\n"),
         )
         .option(checkbox("mode", "Decode", &["encode", "decode"])),
         Function::server(
@@ -138,9 +138,9 @@ pub(super) fn functions() -> Vec<Function> {
             ["JSON query", "Filters and transforms JSON with a jq expression."],
             icon!("jq"),
             post(r#"{"pis": [{"name": "pi-3b", "ram": 1024}, {"name": "pi-4b", "ram": 4096}]}"#)
-                .of_type("application/json")
+                .content_type("application/json")
                 .header("X-Filter", ".pis | map(select(.ram > 2000)) | .[].name")
-                .answers("application/json", Expected::Exactly("\"pi-4b\"\n")),
+                .expect_response("application/json", Expected::Exactly("\"pi-4b\"\n")),
         )
         .option(text("filter", "Filter", ".pis[0]").or("."))
         .memory("64Mi"),
@@ -152,8 +152,8 @@ pub(super) fn functions() -> Vec<Function> {
             ],
             icon!("csv2json"),
             post("name,ram\npi-3b,1024\npi-4b,4096\n")
-                .of_type("text/csv")
-                .answers("application/json", Expected::Exactly(TABLE)),
+                .content_type("text/csv")
+                .expect_response("application/json", Expected::Exactly(TABLE)),
         )
         .option(select("separator", "Separator", &["comma", "semicolon", "tab"]))
         .option(select("decimal", "Decimal mark", &["point", "comma"])),

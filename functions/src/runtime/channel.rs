@@ -19,7 +19,7 @@ pub(super) const ASK: u32 = 3;
 /// The runtime can take another call.
 const FREE: u32 = 0;
 /// A response. The head has the status and headers, one per line.
-const ANSWER: u32 = 1;
+const RESPONSE: u32 = 1;
 /// A call has started (`+`) or ended (`-`) a job.
 const JOB: u32 = 2;
 
@@ -87,12 +87,12 @@ impl Outbox {
     }
 
     /// Sends the response to a call.
-    pub(super) fn answer(&self, call: u32, head: &str, body: &[u8]) {
-        self.send(ANSWER, call, head, body);
+    pub(super) fn respond(&self, call: u32, head: &str, body: &[u8]) {
+        self.send(RESPONSE, call, head, body);
     }
 
     /// Replies to [`ASK`] that the runtime can take another call while others are in progress.
-    pub(super) fn say_free(&self) {
+    pub(super) fn report_free(&self) {
         self.send(FREE, 0, "", b"");
     }
 
@@ -112,13 +112,13 @@ impl Outbox {
 }
 
 /// Builds the head and body of an error response, including the file and line if they are known.
-pub(super) fn failure(status: u16, place: Option<(&str, &str)>, sentence: &str) -> (String, Vec<u8>) {
+pub(super) fn failure(status: u16, location: Option<(&str, &str)>, message: &str) -> (String, Vec<u8>) {
     let head = format!("{status}\ncontent-type: {}", super::TEXT);
-    match place {
+    match location {
         Some((file, line)) => (
             format!("{head}\nx-function-error: {file}:{line}"),
-            format!("{file}, line {line}: {sentence}\n").into_bytes(),
+            format!("{file}, line {line}: {message}\n").into_bytes(),
         ),
-        None => (head, format!("{sentence}\n").into_bytes()),
+        None => (head, format!("{message}\n").into_bytes()),
     }
 }

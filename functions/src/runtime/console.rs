@@ -8,7 +8,7 @@ use std::os::unix::net::UnixStream;
 use serde_json::{Map, json};
 
 /// Explanations are truncated to this length, to keep the event within its size limit.
-const LONGEST_BODY: usize = 8000;
+const MAX_BODY_CHARS: usize = 8000;
 
 /// The console that this process runs in.
 pub(super) struct Console {
@@ -36,7 +36,10 @@ impl Console {
             .filter_map(|line| line.split_once(": "))
             .map(|(name, value)| (name.to_owned(), value.into()))
             .collect();
-        let body: String = String::from_utf8_lossy(body).chars().take(LONGEST_BODY).collect();
+        let body: String = String::from_utf8_lossy(body)
+            .chars()
+            .take(MAX_BODY_CHARS)
+            .collect();
         let event = json!({"type": "failure", "headers": headers, "body": body});
         // The error has also been printed, so only its explanation can be lost.
         if let Ok(mut socket) = UnixStream::connect(&self.socket) {

@@ -34,27 +34,27 @@ const ENGINE_STACK: usize = 3584 << 10;
 
 /// An event for the engine's thread.
 enum Event {
-    Asked(Frame),
+    Received(Frame),
     /// A timer or request has finished.
     Finished(Finished),
 }
 
 /// State shared between the listener and the engine, for interrupting calls. Call id 0 means none.
 #[derive(Default)]
-struct Halt {
+struct InterruptState {
     /// The call whose code is running, or 0 if that is unknown.
     running: AtomicU32,
     /// The call that has timed out.
-    wanted: AtomicU32,
+    timed_out: AtomicU32,
     /// Set when an engine that serves a single call has responded.
-    is_over: AtomicBool,
+    is_finished: AtomicBool,
 }
 
-impl Halt {
+impl InterruptState {
     /// Returns whether the engine should interrupt the running code.
-    fn is_due(&self) -> bool {
-        let (running, wanted) = (self.running.load(Relaxed), self.wanted.load(Relaxed));
-        self.is_over.load(Relaxed) || (wanted != 0 && (running == 0 || running == wanted))
+    fn should_interrupt(&self) -> bool {
+        let (running, timed_out) = (self.running.load(Relaxed), self.timed_out.load(Relaxed));
+        self.is_finished.load(Relaxed) || (timed_out != 0 && (running == 0 || running == timed_out))
     }
 }
 
@@ -67,11 +67,11 @@ type Rejections = Rc<RefCell<Option<Persistent<Function<'static>>>>>;
 pub(super) fn run() -> Result<u8, Failure> {
     let (inbox, outbox) = channel::open()?;
     super::working_folder::remove_abandoned();
-    let (events, coming) = unbounded_channel();
-    let halt = Arc::new(Halt::default());
-    let (to, shared) = (events.clone(), halt.clone());
-    thread::Builder::new().spawn(move || listen(inbox, &to, &shared))?;
-    engine(&events, coming, &halt, &Arc::new(outbox), None).map(|()| 0)
+    let (events, receiver) = unbounded_channel();
+    let interrupt = Arc::new(InterruptState::default());
+    let (sender, shared) = (events.clone(), interrupt.clone());
+    thread::Builder::new().spawn(move || listen(inbox, &sender, &shared))?;
+    engine(&events, receiver, &interrupt, &Arc::new(outbox), None).map(|()| 0)
 }
 
 /// Runs the program in the console. console/run.js ends the process with the program's exit code.
@@ -79,8 +79,8 @@ pub(super) fn run() -> Result<u8, Failure> {
 /// # Errors
 /// Fails if there is too little memory for the engine.
 pub(super) fn run_in_console() -> Result<u8, Failure> {
-    let (events, coming) = unbounded_channel();
-    _ = events.send(Event::Asked(Frame {
+    let (events, receiver) = unbounded_channel();
+    _ = events.send(Event::Received(Frame {
         kind: LOAD,
         call: 0,
         head: String::new(),
@@ -89,7 +89,7 @@ pub(super) fn run_in_console() -> Result<u8, Failure> {
     let outbox = Arc::new(Outbox::discarding()?);
     engine(
         &events,
-        coming,
+        receiver,
         &Arc::default(),
         &outbox,
         Some("console".to_owned()),
@@ -101,16 +101,16 @@ pub(super) fn run_in_console() -> Result<u8, Failure> {
 /// one call.
 fn engine(
     events: &UnboundedSender<Event>,
-    coming: UnboundedReceiver<Event>,
-    halt: &Arc<Halt>,
+    receiver: UnboundedReceiver<Event>,
+    interrupt: &Arc<InterruptState>,
     outbox: &Arc<Outbox>,
     isolated: Option<String>,
 ) -> Result<(), Failure> {
-    let no_engine = |why: Error| Failure::Usage(format!("the engine cannot start: {why}"));
-    let engine = Runtime::new().map_err(no_engine)?;
+    let start_failed = |error: Error| Failure::Usage(format!("the engine cannot start: {error}"));
+    let engine = Runtime::new().map_err(start_failed)?;
     engine.set_max_stack_size(ENGINE_STACK);
-    let shared = halt.clone();
-    engine.set_interrupt_handler(Some(Box::new(move || shared.is_due())));
+    let shared = interrupt.clone();
+    engine.set_interrupt_handler(Some(Box::new(move || shared.should_interrupt())));
     let rejections = Rejections::default();
     let tracker = rejections.clone();
     engine.set_host_promise_rejection_tracker(Some(Box::new(move |ctx, promise, reason, is_handled| {
@@ -119,29 +119,29 @@ fn engine(
             _ = tracker.call::<_, ()>((promise, reason, is_handled));
         }
     })));
-    let context = Context::full(&engine).map_err(no_engine)?;
+    let context = Context::full(&engine).map_err(start_failed)?;
     let tasks = Builder::new_current_thread()
         .enable_all()
         .build_local(LocalOptions::default())?;
     let served = context.with(|ctx| {
-        let calls = start(&ctx, events, halt, outbox, isolated)?;
+        let calls = start(&ctx, events, interrupt, outbox, isolated)?;
         let reject: Function<'_> = calls.get("reject")?;
         *rejections.borrow_mut() = Some(Persistent::save(&ctx, reject));
-        tasks.block_on(serve(&calls, coming, halt, outbox))
+        tasks.block_on(serve(&calls, receiver, interrupt, outbox))
     });
     // The persistent handle must be dropped before the engine.
     drop(rejections.take());
-    served.map_err(no_engine)
+    served.map_err(start_failed)
 }
 
 /// Reads frames from the watchdog, even while the engine is busy.
-fn listen(mut inbox: Inbox, events: &UnboundedSender<Event>, halt: &Halt) {
+fn listen(mut inbox: Inbox, events: &UnboundedSender<Event>, interrupt: &InterruptState) {
     loop {
         let frame = inbox.receive();
         if frame.kind == channel::STOP {
-            halt.wanted.store(frame.call, Relaxed);
+            interrupt.timed_out.store(frame.call, Relaxed);
         }
-        if events.send(Event::Asked(frame)).is_err() {
+        if events.send(Event::Received(frame)).is_err() {
             return;
         }
     }
@@ -151,11 +151,11 @@ fn listen(mut inbox: Inbox, events: &UnboundedSender<Event>, halt: &Halt) {
 fn start<'js>(
     ctx: &Ctx<'js>,
     events: &UnboundedSender<Event>,
-    halt: &Arc<Halt>,
+    interrupt: &Arc<InterruptState>,
     outbox: &Arc<Outbox>,
     isolated: Option<String>,
 ) -> Result<Object<'js>, Error> {
-    let (events, halt, outbox) = (events.clone(), halt.clone(), outbox.clone());
+    let (events, interrupt, outbox) = (events.clone(), interrupt.clone(), outbox.clone());
     let kind = isolated.as_deref();
     let main = if kind == Some("console") {
         "./console/run.js"
@@ -175,11 +175,11 @@ fn start<'js>(
         "announceJob",
         Func::from(move |call: u32, is_start: bool| jobs.announce_job(call, is_start)),
     )?;
-    let answer = move |call: u32, head: String, body: Content| {
-        outbox.answer(call, &head, &body.0);
-        halt.is_over.store(is_isolated, Relaxed);
+    let respond = move |call: u32, head: String, body: Content| {
+        outbox.respond(call, &head, &body.0);
+        interrupt.is_finished.store(is_isolated, Relaxed);
     };
-    host.set("answer", Func::from(answer))?;
+    host.set("answer", Func::from(respond))?;
     modules::install(ctx, &host)?.call((main,))
 }
 
@@ -193,77 +193,77 @@ fn content<'js>(ctx: &Ctx<'js>, bytes: Vec<u8>) -> Result<Value<'js>, Error> {
 
 async fn serve(
     calls: &Object<'_>,
-    mut coming: UnboundedReceiver<Event>,
-    halt: &Halt,
+    mut receiver: UnboundedReceiver<Event>,
+    interrupt: &InterruptState,
     outbox: &Outbox,
 ) -> Result<(), Error> {
     let ctx = calls.ctx();
     // The location at which the code was interrupted, kept until its call gets a response.
     let mut interrupted = String::new();
-    while let Some(event) = coming.recv().await {
+    while let Some(event) = receiver.recv().await {
         let mut outcome = match event {
-            Event::Asked(Frame { kind: LOAD, call, .. }) => {
+            Event::Received(Frame { kind: LOAD, call, .. }) => {
                 // If loading fails, the first call retries it and reports the error.
-                if run_in(calls, "load", ()).is_err() {
+                if call_export(calls, "load", ()).is_err() {
                     ctx.catch();
                 }
-                outbox.answer(call, "", b"");
+                outbox.respond(call, "", b"");
                 Ok(())
             }
-            Event::Asked(Frame { kind: ASK, .. }) => {
-                outbox.say_free();
+            Event::Received(Frame { kind: ASK, .. }) => {
+                outbox.report_free();
                 Ok(())
             }
-            Event::Asked(Frame {
+            Event::Received(Frame {
                 kind: CALL,
                 call,
                 head,
                 body,
             }) => {
-                halt.running.store(call, Relaxed);
-                content(ctx, body).and_then(|body| run_in(calls, "call", (call, head, body)))
+                interrupt.running.store(call, Relaxed);
+                content(ctx, body).and_then(|body| call_export(calls, "call", (call, head, body)))
             }
-            Event::Asked(Frame { call, body, .. }) => {
-                halt.wanted.store(0, Relaxed);
+            Event::Received(Frame { call, body, .. }) => {
+                interrupt.timed_out.store(0, Relaxed);
                 let limit = String::from_utf8_lossy(&body).into_owned();
-                run_in(calls, "stop", (call, limit, mem::take(&mut interrupted)))
+                call_export(calls, "stop", (call, limit, mem::take(&mut interrupted)))
             }
-            Event::Finished(finished) => run_in(calls, "settle", (finished,)),
+            Event::Finished(finished) => call_export(calls, "settle", (finished,)),
         };
         // Run the pending promise jobs.
         loop {
-            if halt.is_over.load(Relaxed) {
+            if interrupt.is_finished.load(Relaxed) {
                 ctx.catch();
                 return Ok(());
             }
-            if let Err(why) = outcome {
-                if !why.is_exception() {
-                    return Err(why);
+            if let Err(failure) = outcome {
+                if !failure.is_exception() {
+                    return Err(failure);
                 }
                 // The code was interrupted or ran out of memory, and JavaScript can catch neither.
                 let reason = ctx.catch();
-                if halt.wanted.swap(0, Relaxed) == 0 {
-                    run_in(calls, "broken", (halt.running.load(Relaxed), reason))?;
+                if interrupt.timed_out.swap(0, Relaxed) == 0 {
+                    call_export(calls, "broken", (interrupt.running.load(Relaxed), reason))?;
                 } else if let Some(error) = reason.as_object() {
                     // The newline keeps this non-empty even without a stack trace.
                     interrupted = error.get::<_, String>("stack").unwrap_or_default() + "\n";
                 }
             }
-            let is_stopping = !interrupted.is_empty() || halt.wanted.load(Relaxed) != 0;
+            let is_stopping = !interrupted.is_empty() || interrupt.timed_out.load(Relaxed) != 0;
             outcome = match ctx.drain_jobs() {
                 Ok(()) => match calls.get::<_, Function<'_>>("idle")?.call((is_stopping,)) {
-                    Ok(false) if !halt.is_over.load(Relaxed) => break,
+                    Ok(false) if !interrupt.is_finished.load(Relaxed) => break,
                     more => more.map(drop),
                 },
                 Err(job) => Err(ctx.throw(job.into_value(ctx)?)),
             };
         }
-        halt.running.store(0, Relaxed);
+        interrupt.running.store(0, Relaxed);
     }
     Ok(())
 }
 
 /// Calls a function exported by calls.js.
-fn run_in<'js>(calls: &Object<'js>, function: &str, values: impl IntoArgs<'js>) -> Result<(), Error> {
+fn call_export<'js>(calls: &Object<'js>, function: &str, values: impl IntoArgs<'js>) -> Result<(), Error> {
     calls.get::<_, Function<'js>>(function)?.call(values)
 }

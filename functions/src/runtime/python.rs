@@ -56,20 +56,20 @@ const OPTIONS: [&str; 6] = ["-I", "-S", "-B", "-X", "utf8", "-c"];
 pub(super) fn run(folder: &str) -> Result<u8, Failure> {
     let (sources, index) = sources()?;
     let is_console = env::var_os("BRAMBLE_CONSOLE").is_some();
-    let why = Command::new("python3")
+    let error = Command::new("python3")
         .args(is_console.then_some("-u"))
         .args(OPTIONS)
         .args([START, folder, &sources.as_raw_fd().to_string(), &index])
         .arg(env::var_os("BRAMBLE_PYTHON_BYTE_CODE").unwrap_or_else(|| BYTE_CODE.into()))
         .envs(packages().map(|folders| ("BRAMBLE_PYTHON_PACKAGES", folders)))
         .exec();
-    let sentence = match why.kind() {
+    let message = match error.kind() {
         io::ErrorKind::NotFound => {
             "Python is not installed on this node. On Debian, run: apt install python3.".to_owned()
         }
-        _ => format!("Python cannot be started on this node: {why}."),
+        _ => format!("Python cannot be started on this node: {error}."),
     };
-    writeln!(io::stderr(), "{sentence}")?;
+    writeln!(io::stderr(), "{message}")?;
     if is_console {
         return Ok(127);
     }
@@ -78,11 +78,11 @@ pub(super) fn run(folder: &str) -> Result<u8, Failure> {
         let frame = inbox.receive();
         match frame.kind {
             CALL => {
-                let (head, body) = channel::failure(500, None, &sentence);
-                outbox.answer(frame.call, &head, &body);
+                let (head, body) = channel::failure(500, None, &message);
+                outbox.respond(frame.call, &head, &body);
             }
-            ASK => outbox.say_free(),
-            _ => outbox.answer(frame.call, "", b""),
+            ASK => outbox.report_free(),
+            _ => outbox.respond(frame.call, "", b""),
         }
     }
 }

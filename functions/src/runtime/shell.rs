@@ -35,13 +35,13 @@ const SHELL: &str = "/bin/sh";
 
 /// The maximum number of concurrent scripts. Each uses several processes and threads, and a replica is limited to a few
 /// hundred.
-const MOST_CALLS: usize = 16;
+const MAX_CALLS: usize = 16;
 
 /// The stack size of each thread. The default 2 MiB would count against the process's memory limit.
 const STACK: usize = 256 << 10;
 
 /// One byte more than the response limit, so that the watchdog detects and reports an oversized response.
-const MOST_OUTPUT: u64 = (16 << 20) + 1;
+const MAX_OUTPUT_BYTES: u64 = (16 << 20) + 1;
 
 /// The maximum number of bytes of a failed script's output that are logged.
 const LOGGED_OUTPUT: usize = 64 << 10;
@@ -67,7 +67,7 @@ struct Calls {
 struct State {
     open: HashMap<u32, (Log, Output)>,
     /// Whether the watchdog is waiting for a notification that it can send another call.
-    is_asked: bool,
+    is_watchdog_waiting: bool,
 }
 
 impl Calls {
@@ -76,27 +76,28 @@ impl Calls {
     }
 
     /// Sends a call's response, unless one has already been sent.
-    fn end(&self, call: u32, answer: io::Result<Response>) {
+    fn finish(&self, call: u32, response: io::Result<Response>) {
         let open = self.state().open.remove(&call);
         if let Some((log, output)) = open {
-            let cannot =
-                |why: io::Error| explain::failure(500, None, "cannot-run", &[("error", &why.to_string())]);
-            let (head, body) = answer.unwrap_or_else(cannot);
+            let cannot_run = |error: io::Error| {
+                explain::failure(500, None, "cannot-run", &[("error", &error.to_string())])
+            };
+            let (head, body) = response.unwrap_or_else(cannot_run);
             // A successful call has taken its output as the response.
             let unsent = output.take();
             if log.is_marked() {
                 log.relay(&unsent[unsent.len().saturating_sub(LOGGED_OUTPUT)..], |_| ());
             }
             log.finish();
-            self.outbox.answer(call, &head, &body);
+            self.outbox.respond(call, &head, &body);
         }
-        self.tell_if_free();
+        self.notify_if_free();
     }
 
-    fn tell_if_free(&self) {
+    fn notify_if_free(&self) {
         let mut state = self.state();
-        if state.open.len() < MOST_CALLS && mem::take(&mut state.is_asked) {
-            self.outbox.say_free();
+        if state.open.len() < MAX_CALLS && mem::take(&mut state.is_watchdog_waiting) {
+            self.outbox.report_free();
         }
     }
 }
@@ -121,28 +122,28 @@ pub(super) fn run() -> Result<u8, Failure> {
         let call = frame.call;
         match frame.kind {
             CALL => {
-                let (log, output) = (Log::of(&frame.head), Output::default());
+                let (log, output) = (Log::for_request(&frame.head), Output::default());
                 calls.state().open.insert(call, (log.clone(), output.clone()));
-                let its = calls.clone();
-                let begun =
-                    small_thread().spawn(move || its.end(call, answer(&frame, &its.folders, &log, &output)));
-                if let Err(why) = begun {
-                    calls.end(call, Err(why));
+                let shared = calls.clone();
+                let spawned = small_thread()
+                    .spawn(move || shared.finish(call, run_script(&frame, &shared.folders, &log, &output)));
+                if let Err(error) = spawned {
+                    calls.finish(call, Err(error));
                 }
             }
             ASK => {
-                calls.state().is_asked = true;
-                calls.tell_if_free();
+                calls.state().is_watchdog_waiting = true;
+                calls.notify_if_free();
             }
             STOP => {
                 let limit = String::from_utf8_lossy(&frame.body);
                 // The watchdog then kills this process, along with everything that the script started.
-                calls.end(
+                calls.finish(
                     call,
                     Ok(explain::failure(504, None, "timeout", &[("limit", &limit)])),
                 );
             }
-            _ => calls.outbox.answer(call, "", b""),
+            _ => calls.outbox.respond(call, "", b""),
         }
     }
 }
@@ -161,7 +162,7 @@ fn shell() -> Command {
 }
 
 /// Runs the script for one call and builds its response.
-fn answer(frame: &Frame, folders: &Folders, log: &Log, mut output: &Output) -> io::Result<Response> {
+fn run_script(frame: &Frame, folders: &Folders, log: &Log, mut output: &Output) -> io::Result<Response> {
     let template = env::var("handler_template").unwrap_or_default();
     if !matches!(template.as_str(), "" | "bramble") {
         return Ok(explain::failure(
@@ -180,8 +181,9 @@ fn answer(frame: &Frame, folders: &Folders, log: &Log, mut output: &Output) -> i
     match &folder {
         Some(Ok(folder)) => _ = command.current_dir(folder.path()),
         // This call may not need to write at all.
-        Some(Err(why)) => log.relay(
-            format!("The function's files are read-only, because they could not be copied: {why}").as_bytes(),
+        Some(Err(reason)) => log.relay(
+            format!("The function's files are read-only, because they could not be copied: {reason}")
+                .as_bytes(),
             |_| (),
         ),
         None => {}
@@ -207,7 +209,7 @@ fn answer(frame: &Frame, folders: &Folders, log: &Log, mut output: &Output) -> i
         // A script may exit without reading all its input.
         small_thread().spawn_scoped(scope, move || _ = stdin.write_all(&frame.body))?;
         small_thread().spawn_scoped(scope, || log.relay(stderr, note_error))?;
-        io::copy(&mut stdout.take(MOST_OUTPUT), &mut output)
+        io::copy(&mut stdout.take(MAX_OUTPUT_BYTES), &mut output)
     });
     if read.is_err() {
         _ = child.kill();
@@ -217,12 +219,12 @@ fn answer(frame: &Frame, folders: &Folders, log: &Log, mut output: &Output) -> i
         folders.take_back(folder, &script);
     }
     // A script that hit the output limit was killed by the closed pipe, so ignore its exit status.
-    if read? == MOST_OUTPUT || status.success() && !explain::is_bash_condition(&error) {
+    if read? == MAX_OUTPUT_BYTES || status.success() && !explain::is_bash_condition(&error) {
         let output = output.take();
         let kind = if template.is_empty() {
             page_or_text(&output)
         } else {
-            detected(&output)
+            detect_content_type(&output)
         };
         return Ok((format!("200\ncontent-type: {kind}"), output));
     }
@@ -232,15 +234,15 @@ fn answer(frame: &Frame, folders: &Folders, log: &Log, mut output: &Output) -> i
 /// Returns the content type of a script's output if `handler_template` is not set.
 fn page_or_text(output: &[u8]) -> &'static str {
     let start = output.trim_ascii_start();
-    let is_page = ["<!doctype html", "<html"].iter().any(|begin| {
-        let found = start.get(..begin.len());
-        found.is_some_and(|found| found.eq_ignore_ascii_case(begin.as_bytes()))
+    let is_page = ["<!doctype html", "<html"].iter().any(|prefix| {
+        let found = start.get(..prefix.len());
+        found.is_some_and(|found| found.eq_ignore_ascii_case(prefix.as_bytes()))
     });
     if is_page { HTML } else { TEXT }
 }
 
 /// Returns the content type of a script's output, recognising pictures and HTML fragments.
-fn detected(output: &[u8]) -> &'static str {
+fn detect_content_type(output: &[u8]) -> &'static str {
     match output {
         [0x89, b'P', b'N', b'G', ..] => return "image/png",
         [0xff, 0xd8, 0xff, ..] => return "image/jpeg",
@@ -278,7 +280,7 @@ fn variables(head: &str) -> Vec<(String, String)> {
     let decoded = percent_decode_str(path).decode_utf8_lossy();
     // A variable cannot contain a null byte.
     let path = if decoded.contains('\0') { path } else { &decoded }.to_owned();
-    let of_headers = lines.filter_map(|line| {
+    let headers = lines.filter_map(|line| {
         let (name, value) = line.split_once(": ")?;
         let words = name.split('-').map(|word| {
             let (first, rest) = word.split_at_checked(1).unwrap_or_default();
@@ -287,13 +289,13 @@ fn variables(head: &str) -> Vec<(String, String)> {
         let words: Vec<_> = words.collect();
         Some((words.join("_"), value.to_owned()))
     });
-    let own = [
+    let request_line = [
         ("Method", method.to_owned()),
         ("Path", path),
         ("Query", query.to_owned()),
     ];
-    of_headers
-        .chain(own.map(|(name, value)| (name.to_owned(), value)))
+    headers
+        .chain(request_line.map(|(name, value)| (name.to_owned(), value)))
         .map(|(name, value)| (format!("Http_{name}"), value))
         .collect()
 }
@@ -335,7 +337,7 @@ mod tests {
         ];
         for (output, unset, selected) in rows {
             assert_eq!(
-                (page_or_text(output), detected(output)),
+                (page_or_text(output), detect_content_type(output)),
                 (unset, selected),
                 "{}",
                 output.escape_ascii()

@@ -52,7 +52,7 @@ pub(super) fn dd(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, F
             mut input,
             mut output,
         },
-        began,
+        started,
     ) = (streams, Instant::now());
     if seek > 0 {
         output.seek(SeekFrom::Start(seek))?;
@@ -69,7 +69,7 @@ pub(super) fn dd(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, F
             bytes / block,
             u8::from(!bytes.is_multiple_of(block))
         );
-        let time = began.elapsed();
+        let time = started.elapsed();
         let (seconds, rate) = (time.as_secs_f64(), u128::from(bytes) / time.as_micros().max(1));
         writeln!(
             io::stderr(),

@@ -73,7 +73,7 @@ pub(super) fn base64(arguments: Vec<OsString>, mut streams: Streams) -> Result<u
             text.retain(|byte| !byte.is_ascii_whitespace());
             let bytes = STANDARD
                 .decode(&text)
-                .map_err(|why| Failure::Usage(format!("invalid base64: {why}")))?;
+                .map_err(|error| Failure::Usage(format!("invalid base64: {error}")))?;
             output.write_all(&bytes)?;
         } else {
             let mut lines = Wrapped {

@@ -7,7 +7,7 @@ use lexopt::prelude::{Short, Value};
 use regex_lite::Regex;
 
 use super::pattern::Dialect;
-use super::{Failure, Streams, next_line, without_end};
+use super::{Failure, Streams, next_line, strip_newline};
 use crate::args;
 
 /// The command-line options of `grep`.
@@ -58,8 +58,8 @@ impl Options {
 
 pub(super) fn grep(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, Failure> {
     let options = Options::read(arguments)?;
-    let lines_of_patterns = options.patterns.iter().flat_map(|pattern| pattern.split('\n'));
-    let patterns: Vec<Regex> = lines_of_patterns
+    let pattern_lines = options.patterns.iter().flat_map(|pattern| pattern.split('\n'));
+    let patterns: Vec<Regex> = pattern_lines
         .map(|pattern| options.dialect.compile(pattern))
         .collect::<Result<_, _>>()?;
     let mut found_any = false;
@@ -72,7 +72,7 @@ pub(super) fn grep(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8,
         let (mut line, mut number, mut found) = (Vec::new(), 0_u64, 0_u64);
         while next_line(input, &mut line)? {
             number += 1;
-            let text = String::from_utf8_lossy(without_end(&line));
+            let text = String::from_utf8_lossy(strip_newline(&line));
             if patterns.iter().any(|pattern| pattern.is_match(&text)) == options.invert {
                 continue;
             }
@@ -98,7 +98,7 @@ pub(super) fn grep(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8,
                 }
             } else {
                 output.write_all(prefix.as_bytes())?;
-                output.write_all(without_end(&line))?;
+                output.write_all(strip_newline(&line))?;
                 output.write_all(b"\n")?;
             }
         }

@@ -14,7 +14,7 @@ use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 use tokio::runtime::{Builder, LocalOptions};
 
 use super::{Failure, Streams};
-use crate::builtin::network::exchange::ask;
+use crate::builtin::network::exchange::send_request;
 
 /// The maximum size of a request or response.
 const MAX_BYTES: usize = 16 << 20;
@@ -34,7 +34,7 @@ pub(super) fn call(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8,
         return Err(usage());
     }
     let body = data_or_input(data, &mut streams)?;
-    let mut headers = passed_on();
+    let mut headers = forwarded_headers();
     let kind = match kind {
         Some(kind) => HeaderValue::from_bytes(kind.as_bytes()).map_err(|_| usage())?,
         None if str::from_utf8(&body).is_ok() => HeaderValue::from_static("text/plain; charset=utf-8"),
@@ -51,7 +51,7 @@ pub(super) fn call(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8,
     let response = send(
         method,
         "/system/call",
-        &format!("?name={}", quoted(name)),
+        &format!("?name={}", url_encode(name)),
         &headers,
         body,
     )?;
@@ -73,21 +73,27 @@ pub(super) fn publish(arguments: Vec<OsString>, mut streams: Streams) -> Result<
     let usage = || Failure::Usage("usage: publish TOPIC [DATA]".to_owned());
     let (topic, data) = arguments.split_first().ok_or_else(usage)?;
     let body = data_or_input(data, &mut streams)?;
-    let query = format!("?topic={}", quoted(topic));
-    successful(send(Method::POST, "/system/publish", &query, &passed_on(), body)?)?;
+    let query = format!("?topic={}", url_encode(topic));
+    successful(send(
+        Method::POST,
+        "/system/publish",
+        &query,
+        &forwarded_headers(),
+        body,
+    )?)?;
     Ok(0)
 }
 
 /// `kv get KEY [DEFAULT]`, `kv set KEY [VALUE]`, `kv add KEY [NUMBER]`, `kv delete KEY` and `kv keys [PREFIX]`.
 pub(super) fn kv(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, Failure> {
-    let store = |method, path: String, body| send(method, "/kv", &path, &passed_on(), body);
+    let store = |method, path: String, body| send(method, "/kv", &path, &forwarded_headers(), body);
     let verb = arguments.first().and_then(|verb| verb.to_str());
     let output = match (verb.unwrap_or_default(), arguments.get(1..).unwrap_or_default()) {
         ("get" | "set" | "add" | "delete", [key, ..]) if key.is_empty() => {
             return Err(Failure::Usage("the key must not be empty".to_owned()));
         }
         ("get", [key, default @ ..]) if default.len() < 2 => {
-            let response = store(Method::GET, quoted(key), Vec::new())?;
+            let response = store(Method::GET, url_encode(key), Vec::new())?;
             match (response.status(), default) {
                 (StatusCode::NOT_FOUND, [default]) => default.as_bytes().to_vec(),
                 _ => successful(response)?.to_vec(),
@@ -95,19 +101,23 @@ pub(super) fn kv(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, F
         }
         ("set", [key, value @ ..]) => {
             let value = data_or_input(value, &mut streams)?;
-            successful(store(Method::PUT, quoted(key), value)?)?.to_vec()
+            successful(store(Method::PUT, url_encode(key), value)?)?.to_vec()
         }
         ("add", [key, number @ ..]) if number.len() < 2 => {
             if number.first().is_some_and(|number| number.is_empty()) {
                 return Err(Failure::Usage("the number to add is empty".to_owned()));
             }
-            let number = number.first().map_or("1".to_owned(), quoted);
-            let sum = store(Method::POST, format!("{}?add={number}", quoted(key)), Vec::new())?;
+            let number = number.first().map_or("1".to_owned(), url_encode);
+            let sum = store(
+                Method::POST,
+                format!("{}?add={number}", url_encode(key)),
+                Vec::new(),
+            )?;
             [&successful(sum)?[..], b"\n"].concat()
         }
-        ("delete", [key]) => successful(store(Method::DELETE, quoted(key), Vec::new())?)?.to_vec(),
+        ("delete", [key]) => successful(store(Method::DELETE, url_encode(key), Vec::new())?)?.to_vec(),
         ("keys", prefix) if prefix.len() < 2 => {
-            let query = format!("?prefix={}", prefix.first().map(quoted).unwrap_or_default());
+            let query = format!("?prefix={}", prefix.first().map(url_encode).unwrap_or_default());
             let keys = successful(store(Method::GET, query, Vec::new())?)?;
             let keys: Vec<String> = serde_json::from_slice(&keys).map_err(std::io::Error::from)?;
             keys.into_iter()
@@ -143,7 +153,7 @@ fn data_or_input(words: &[OsString], streams: &mut Streams) -> Result<Vec<u8>, F
 }
 
 /// Returns the current call's headers that are forwarded with each request.
-fn passed_on() -> HeaderMap {
+fn forwarded_headers() -> HeaderMap {
     let mut headers = HeaderMap::new();
     for (name, variable) in [
         ("x-bramble-depth", "Http_X_Bramble_Depth"),
@@ -176,7 +186,7 @@ fn is_background() -> bool {
         && ignores_interrupts() == Some(true)
 }
 
-fn quoted(word: &OsString) -> String {
+fn url_encode(word: &OsString) -> String {
     percent_encode(word.as_bytes(), NON_ALPHANUMERIC).to_string()
 }
 
@@ -194,8 +204,8 @@ fn send(
     let runtime = Builder::new_current_thread()
         .enable_all()
         .build_local(LocalOptions::default())?;
-    let response = runtime.block_on(ask(method, &address, headers, body.into(), MAX_BYTES));
-    response.map_err(|refusal| Failure::Request(refusal.sentence))
+    let response = runtime.block_on(send_request(method, &address, headers, body.into(), MAX_BYTES));
+    response.map_err(|error| Failure::Request(error.sentence))
 }
 
 fn successful(response: Response<Bytes>) -> Result<Bytes, Failure> {

@@ -6,7 +6,7 @@ use std::io::{BufRead, BufWriter, Write};
 
 use lexopt::prelude::{Short, Value};
 
-use super::{Failure, Streams, next_line, without_end};
+use super::{Failure, Streams, next_line, strip_newline};
 use crate::args;
 
 /// The counts of `wc` for one file.
@@ -20,23 +20,19 @@ struct Counts {
 
 pub(super) fn wc(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, Failure> {
     let mut parser = args::parser(arguments);
-    let (mut names, mut wanted) = (Vec::new(), String::new());
+    let (mut names, mut flags) = (Vec::new(), String::new());
     while let Some(argument) = parser.next()? {
         match argument {
             Value(name) => names.push(name),
-            Short(what @ ('l' | 'w' | 'c' | 'm')) => wanted.push(what),
+            Short(flag @ ('l' | 'w' | 'c' | 'm')) => flags.push(flag),
             other => return Err(other.unexpected().into()),
         }
     }
-    if wanted.is_empty() {
-        wanted.push_str("lwc");
+    if flags.is_empty() {
+        flags.push_str("lwc");
     }
     // As in GNU wc, a single number has no padding and several are aligned in columns.
-    let width = if wanted.len() == 1 && names.len() < 2 {
-        0
-    } else {
-        7
-    };
+    let width = if flags.len() == 1 && names.len() < 2 { 0 } else { 7 };
     let mut total = Counts::default();
     streams.for_each_file(&names, |name, input, output| {
         let counts = count(input)?;
@@ -49,10 +45,10 @@ pub(super) fn wc(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, F
         } else {
             format!(" {}", name.to_string_lossy())
         };
-        print_counts(counts, &wanted, width, &name, output)
+        print_counts(counts, &flags, width, &name, output)
     })?;
     if names.len() > 1 {
-        print_counts(total, &wanted, width, " total", &mut streams.output)?;
+        print_counts(total, &flags, width, " total", &mut streams.output)?;
     }
     streams.output.flush()?;
     Ok(0)
@@ -82,7 +78,7 @@ fn count(input: &mut impl BufRead) -> Result<Counts, Failure> {
 
 fn print_counts(
     counts: Counts,
-    wanted: &str,
+    flags: &str,
     width: usize,
     name: &str,
     output: &mut BufWriter<File>,
@@ -93,7 +89,7 @@ fn print_counts(
         ('m', counts.characters),
         ('c', counts.bytes),
     ];
-    let chosen = columns.iter().filter(|(what, _)| wanted.contains(*what));
+    let chosen = columns.iter().filter(|(flag, _)| flags.contains(*flag));
     let texts: Vec<String> = chosen.map(|(_, number)| format!("{number:width$}")).collect();
     writeln!(output, "{}{name}", texts.join(" "))?;
     Ok(())
@@ -156,7 +152,7 @@ impl Ranges {
         Ok(Self(ranges.collect::<Result<_, _>>()?))
     }
 
-    fn contain(&self, position: usize) -> bool {
+    fn contains(&self, position: usize) -> bool {
         self.0
             .iter()
             .any(|(first, last)| (*first..=*last).contains(&position))
@@ -172,7 +168,7 @@ enum Unit {
 
 pub(super) fn cut(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, Failure> {
     let mut parser = args::parser(arguments);
-    let (mut names, mut wanted, mut delimiter, mut only_cut) = (Vec::new(), None, b'\t', false);
+    let (mut names, mut selection, mut delimiter, mut only_delimited) = (Vec::new(), None, b'\t', false);
     while let Some(argument) = parser.next()? {
         let unit = match argument {
             Value(name) => {
@@ -190,7 +186,7 @@ pub(super) fn cut(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, 
                 continue;
             }
             Short('s') => {
-                only_cut = true;
+                only_delimited = true;
                 continue;
             }
             Short('b') => Unit::Bytes,
@@ -198,27 +194,27 @@ pub(super) fn cut(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, 
             Short('f') => Unit::Fields,
             other => return Err(other.unexpected().into()),
         };
-        wanted = Some((unit, Ranges::parse(&args::text(&mut parser)?)?));
+        selection = Some((unit, Ranges::parse(&args::text(&mut parser)?)?));
     }
-    let (unit, ranges) = wanted
+    let (unit, ranges) = selection
         .ok_or_else(|| Failure::Usage("specify fields, characters or bytes with -f, -c or -b".to_owned()))?;
     streams.for_each_line(&names, |line, _, output| {
-        let kept: Vec<u8> = match unit {
-            Unit::Bytes => keep(line.iter().copied().map(|byte| [byte]), &ranges).concat(),
+        let selected: Vec<u8> = match unit {
+            Unit::Bytes => select(line.iter().copied().map(|byte| [byte]), &ranges).concat(),
             Unit::Characters => {
                 let text = String::from_utf8_lossy(line);
-                keep(text.chars(), &ranges)
+                select(text.chars(), &ranges)
                     .into_iter()
                     .collect::<String>()
                     .into_bytes()
             }
             Unit::Fields if line.contains(&delimiter) => {
-                keep(line.split(|byte| *byte == delimiter), &ranges).join(&delimiter)
+                select(line.split(|byte| *byte == delimiter), &ranges).join(&delimiter)
             }
-            Unit::Fields if only_cut => return Ok(true),
+            Unit::Fields if only_delimited => return Ok(true),
             Unit::Fields => line.to_vec(),
         };
-        output.write_all(&kept)?;
+        output.write_all(&selected)?;
         output.write_all(b"\n")?;
         Ok(true)
     })?;
@@ -226,17 +222,17 @@ pub(super) fn cut(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, 
     Ok(0)
 }
 
-fn keep<T>(pieces: impl Iterator<Item = T>, ranges: &Ranges) -> Vec<T> {
-    pieces
+fn select<T>(items: impl Iterator<Item = T>, ranges: &Ranges) -> Vec<T> {
+    items
         .enumerate()
-        .filter(|(index, _)| ranges.contain(index + 1))
-        .map(|(_, piece)| piece)
+        .filter(|(index, _)| ranges.contains(index + 1))
+        .map(|(_, item)| item)
         .collect()
 }
 
 /// Selects which groups of equal lines `uniq` prints, and in what format.
 #[derive(Default)]
-struct Groups {
+struct UniqOptions {
     count: bool,
     only_repeated: bool,
     only_single: bool,
@@ -245,22 +241,22 @@ struct Groups {
 
 pub(super) fn uniq(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, Failure> {
     let mut parser = args::parser(arguments);
-    let (mut names, mut groups) = (Vec::new(), Groups::default());
+    let (mut names, mut options) = (Vec::new(), UniqOptions::default());
     while let Some(argument) = parser.next()? {
         match argument {
             Value(name) => names.push(name),
-            Short('c') => groups.count = true,
-            Short('d') => groups.only_repeated = true,
-            Short('u') => groups.only_single = true,
-            Short('i') => groups.ignore_case = true,
+            Short('c') => options.count = true,
+            Short('d') => options.only_repeated = true,
+            Short('u') => options.only_single = true,
+            Short('i') => options.ignore_case = true,
             other => return Err(other.unexpected().into()),
         }
     }
     streams.for_each_file(&names, |_, input, output| {
         let (mut first, mut line, mut times) = (Vec::new(), Vec::new(), 0);
         while next_line(input, &mut line)? {
-            let (known, new) = (without_end(&first), without_end(&line));
-            let same = if groups.ignore_case {
+            let (known, new) = (strip_newline(&first), strip_newline(&line));
+            let same = if options.ignore_case {
                 known.eq_ignore_ascii_case(new)
             } else {
                 known == new
@@ -269,17 +265,17 @@ pub(super) fn uniq(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8,
                 times += 1;
                 continue;
             }
-            groups.print(known, times, output)?;
+            options.print(known, times, output)?;
             std::mem::swap(&mut first, &mut line);
             times = 1;
         }
-        groups.print(without_end(&first), times, output)
+        options.print(strip_newline(&first), times, output)
     })?;
     streams.output.flush()?;
     Ok(0)
 }
 
-impl Groups {
+impl UniqOptions {
     fn print(&self, line: &[u8], times: u64, output: &mut BufWriter<File>) -> Result<(), Failure> {
         if times == 0 || (self.only_repeated && times == 1) || (self.only_single && times > 1) {
             return Ok(());

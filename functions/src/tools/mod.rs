@@ -49,7 +49,7 @@ tools! {
     "dd" dd::dd, "Copies blocks of data (if= of= bs= count= skip= seek= conv= status=).";
     "echo" print::echo, "Prints its arguments.";
     "env" system::env, "Prints the environment, or runs a command in a modified one.";
-    "false" system::no, "Fails.";
+    "false" system::fail, "Fails.";
     "grep" grep::grep, "Prints lines that match a pattern (-v -i -n -c -o -q -w -x -E -F).";
     "head" streams::head, "Prints the first lines (-n) or bytes (-c).";
     "hostname" system::hostname, "Prints the name of this computer or container.";
@@ -72,7 +72,7 @@ tools! {
     "tail" streams::tail, "Prints the last lines (-n) or bytes (-c).";
     "tee" streams::tee, "Copies its input to its output and to files.";
     "tr" tr::tr, "Translates, deletes (-d) or squeezes (-s) characters.";
-    "true" system::yes_of_course, "Succeeds.";
+    "true" system::succeed, "Succeeds.";
     "uname" system::uname, "Prints system information.";
     "uniq" lines::uniq, "Removes adjacent duplicate lines (-c -d -u -i).";
     "wc" lines::wc, "Counts lines, words and bytes.";
@@ -152,15 +152,15 @@ impl Streams {
     ///
     /// # Errors
     /// If the input cannot be read.
-    pub(crate) fn skip_mark(&mut self) -> io::Result<()> {
+    pub(crate) fn skip_bom(&mut self) -> io::Result<()> {
         // One read is enough, because programs write the whole mark at once.
-        let begin = self.input.fill_buf()?;
-        if begin.starts_with("\u{feff}".as_bytes()) {
+        let start = self.input.fill_buf()?;
+        if start.starts_with("\u{feff}".as_bytes()) {
             self.input.consume('\u{feff}'.len_utf8());
-        } else if text::marked(&begin[..begin.len() / 2 * 2]).is_some() {
+        } else if text::decode_with_bom(&start[..start.len() / 2 * 2]).is_some() {
             let mut bytes = Vec::new();
             self.input.read_to_end(&mut bytes)?;
-            let text = text::marked(&bytes).map_or(bytes, String::into_bytes);
+            let text = text::decode_with_bom(&bytes).map_or(bytes, String::into_bytes);
             let (reader, mut writer) = io::pipe()?;
             // The thread exits once everything is read, or when the tool exits.
             thread::spawn(move || writer.write_all(&text));
@@ -179,12 +179,12 @@ impl Streams {
         mut each: impl FnMut(&OsStr, &mut BufReader<File>, &mut BufWriter<File>) -> Result<(), Failure>,
     ) -> Result<(), Failure> {
         if names.is_empty() {
-            self.skip_mark()?;
+            self.skip_bom()?;
             return each(OsStr::new("-"), &mut self.input, &mut self.output);
         }
         for name in names {
             if name == "-" {
-                self.skip_mark()?;
+                self.skip_bom()?;
                 each(name, &mut self.input, &mut self.output)?;
             } else {
                 each(name, &mut open(name)?, &mut self.output)?;
@@ -209,7 +209,7 @@ impl Streams {
         self.for_each_file(names, |_, input, output| {
             while more && next_line(input, &mut line)? {
                 number += 1;
-                more = each(without_end(&line), number, output)?;
+                more = each(strip_newline(&line), number, output)?;
             }
             Ok(())
         })
@@ -232,6 +232,6 @@ pub(crate) fn next_line(input: &mut impl BufRead, line: &mut Vec<u8>) -> io::Res
 }
 
 /// Returns the line without its final newline.
-pub(crate) fn without_end(line: &[u8]) -> &[u8] {
+pub(crate) fn strip_newline(line: &[u8]) -> &[u8] {
     line.strip_suffix(b"\n").unwrap_or(line)
 }

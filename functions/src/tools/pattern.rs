@@ -23,10 +23,12 @@ impl Dialect {
     /// # Errors
     /// When the pattern is malformed.
     pub(super) fn compile(self, pattern: &str) -> Result<Regex, Failure> {
-        let mut expression = match (self.fixed, self.extended) {
-            (true, _) => regex_lite::escape(pattern),
-            (false, true) => pattern.to_owned(),
-            (false, false) => from_basic(pattern),
+        let mut expression = if self.fixed {
+            regex_lite::escape(pattern)
+        } else if self.extended {
+            pattern.to_owned()
+        } else {
+            from_basic(pattern)
         };
         if self.whole_word {
             expression = format!(r"\b(?:{expression})\b");
@@ -37,7 +39,7 @@ impl Dialect {
         RegexBuilder::new(&expression)
             .case_insensitive(self.ignore_case)
             .build()
-            .map_err(|why| Failure::Usage(format!("`{pattern}`: {why}")))
+            .map_err(|error| Failure::Usage(format!("`{pattern}`: {error}")))
     }
 }
 
@@ -45,13 +47,13 @@ impl Dialect {
 fn from_basic(pattern: &str) -> String {
     let mut extended = String::with_capacity(pattern.len());
     let mut letters = pattern.chars().peekable();
-    let mut begins = true;
+    let mut at_start = true;
     while let Some(letter) = letters.next() {
         match letter {
             '\\' => match letters.next() {
                 Some(special @ ('+' | '?' | '|' | '(' | ')' | '{' | '}')) => {
                     extended.push(special);
-                    begins = matches!(special, '(' | '|');
+                    at_start = matches!(special, '(' | '|');
                     continue;
                 }
                 Some(other) => extended.extend(['\\', other]),
@@ -59,14 +61,14 @@ fn from_basic(pattern: &str) -> String {
             },
             plain @ ('+' | '?' | '|' | '(' | ')' | '{' | '}') => extended.extend(['\\', plain]),
             // A leading `*` has nothing to repeat, so it is literal.
-            '*' if begins => extended.push_str(r"\*"),
+            '*' if at_start => extended.push_str(r"\*"),
             '[' => {
                 extended.push('[');
                 bracket(&mut letters, &mut extended);
             }
             other => extended.push(other),
         }
-        begins = begins && letter == '^';
+        at_start = at_start && letter == '^';
     }
     extended
 }

@@ -8,7 +8,7 @@ use crate::args;
 
 /// Parses an escape sequence and returns its byte and the remaining text. `text` starts after the backslash and must
 /// not be empty.
-pub(super) fn escape(text: &[u8]) -> (u8, &[u8]) {
+pub(super) fn parse_escape(text: &[u8]) -> (u8, &[u8]) {
     let digits = text
         .iter()
         .take(3)
@@ -34,7 +34,7 @@ pub(super) fn escape(text: &[u8]) -> (u8, &[u8]) {
 }
 
 /// Expands backslash escapes.
-fn unescaped(text: &str) -> Vec<u8> {
+fn unescape(text: &str) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();
     while let Some((first, after)) = rest.split_first() {
@@ -43,9 +43,9 @@ fn unescaped(text: &str) -> Vec<u8> {
             let digits = after
                 .strip_prefix(b"0")
                 .filter(|rest| matches!(rest.first(), Some(b'0'..=b'7')));
-            let (byte, left) = escape(digits.unwrap_or(after));
+            let (byte, remaining) = parse_escape(digits.unwrap_or(after));
             bytes.push(byte);
-            rest = left;
+            rest = remaining;
         } else {
             bytes.push(*first);
             rest = after;
@@ -70,7 +70,7 @@ pub(super) fn echo(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8,
     }
     let text = words[options..].join(" ");
     streams.output.write_all(&if escapes {
-        unescaped(&text)
+        unescape(&text)
     } else {
         text.into_bytes()
     })?;
@@ -102,30 +102,30 @@ pub(super) fn printf(arguments: Vec<OsString>, mut streams: Streams) -> Result<u
 /// A conversion such as `%-08.3f`, without its letter.
 #[derive(Default)]
 struct Conversion {
-    left: bool,
-    zeros: bool,
-    sign: bool,
+    left_align: bool,
+    zero_pad: bool,
+    show_sign: bool,
     width: usize,
     precision: Option<usize>,
 }
 
 impl Conversion {
     /// Parses the flags, width and precision between `%` and the conversion letter.
-    fn read(text: &[u8]) -> (Self, &[u8]) {
+    fn parse(text: &[u8]) -> (Self, &[u8]) {
         let mut conversion = Self::default();
         let mut rest = text;
         loop {
             match rest.first() {
-                Some(b'-') => conversion.left = true,
-                Some(b'0') => conversion.zeros = true,
-                Some(b'+') => conversion.sign = true,
+                Some(b'-') => conversion.left_align = true,
+                Some(b'0') => conversion.zero_pad = true,
+                Some(b'+') => conversion.show_sign = true,
                 _ => break,
             }
             rest = &rest[1..];
         }
-        (conversion.width, rest) = number(rest);
+        (conversion.width, rest) = parse_number(rest);
         if let Some(after) = rest.strip_prefix(b".") {
-            let (precision, after) = number(after);
+            let (precision, after) = parse_number(after);
             (conversion.precision, rest) = (Some(precision), after);
         }
         (conversion, rest)
@@ -133,24 +133,24 @@ impl Conversion {
 
     fn pad(&self, text: &[u8], is_number: bool, output: &mut impl Write) -> Result<(), Failure> {
         let characters = text.iter().filter(|byte| **byte & 0xc0 != 0x80).count();
-        let missing = self.width.saturating_sub(characters);
-        if self.left {
+        let padding = self.width.saturating_sub(characters);
+        if self.left_align {
             output.write_all(text)?;
-            output.write_all(&b" ".repeat(missing))?;
-        } else if self.zeros && is_number {
-            let digits = usize::from(matches!(text.first(), Some(b'-' | b'+')));
-            output.write_all(&text[..digits])?;
-            output.write_all(&b"0".repeat(missing))?;
-            output.write_all(&text[digits..])?;
+            output.write_all(&b" ".repeat(padding))?;
+        } else if self.zero_pad && is_number {
+            let sign_length = usize::from(matches!(text.first(), Some(b'-' | b'+')));
+            output.write_all(&text[..sign_length])?;
+            output.write_all(&b"0".repeat(padding))?;
+            output.write_all(&text[sign_length..])?;
         } else {
-            output.write_all(&b" ".repeat(missing))?;
+            output.write_all(&b" ".repeat(padding))?;
             output.write_all(text)?;
         }
         Ok(())
     }
 
     fn signed(&self, text: String) -> Vec<u8> {
-        if self.sign && !text.starts_with('-') {
+        if self.show_sign && !text.starts_with('-') {
             format!("+{text}").into_bytes()
         } else {
             text.into_bytes()
@@ -158,7 +158,7 @@ impl Conversion {
     }
 }
 
-fn number(text: &[u8]) -> (usize, &[u8]) {
+fn parse_number(text: &[u8]) -> (usize, &[u8]) {
     let digits = text.iter().take_while(|byte| byte.is_ascii_digit()).count();
     // A number too large for a `u16` must be a mistake, so it is treated as 0.
     let value = std::str::from_utf8(&text[..digits])
@@ -176,21 +176,21 @@ fn format_once(
     while let Some((first, after)) = rest.split_first() {
         match first {
             b'\\' if !after.is_empty() => {
-                let (byte, left) = escape(after);
+                let (byte, remaining) = parse_escape(after);
                 output.write_all(&[byte])?;
-                rest = left;
+                rest = remaining;
             }
             b'%' if after.first() == Some(&b'%') => {
                 output.write_all(b"%")?;
                 rest = &after[1..];
             }
             b'%' => {
-                let (conversion, after) = Conversion::read(after);
-                let (letter, left) = after.split_first().ok_or_else(|| {
+                let (conversion, after) = Conversion::parse(after);
+                let (letter, remaining) = after.split_first().ok_or_else(|| {
                     Failure::Usage(format!("`{format}` ends in the middle of a conversion"))
                 })?;
                 convert(*letter, &conversion, &operands.next().unwrap_or_default(), output)?;
-                rest = left;
+                rest = remaining;
             }
             _ => {
                 output.write_all(&[*first])?;
@@ -217,12 +217,12 @@ fn convert(
     match letter {
         b's' | b'b' => {
             let text = if letter == b'b' {
-                unescaped(operand)
+                unescape(operand)
             } else {
                 operand.as_bytes().to_vec()
             };
-            let kept = conversion.precision.unwrap_or(text.len()).min(text.len());
-            conversion.pad(&text[..kept], false, output)
+            let length = conversion.precision.unwrap_or(text.len()).min(text.len());
+            conversion.pad(&text[..length], false, output)
         }
         b'c' => conversion.pad(
             operand.chars().take(1).collect::<String>().as_bytes(),
@@ -285,7 +285,7 @@ pub(super) fn seq(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, 
         0
     };
     // A billionth of a step is tolerated, so that rounding does not lose the last number.
-    let reached = |value: f64| {
+    let is_past_end = |value: f64| {
         if step > 0.0 {
             value > last + step * 1e-9
         } else {
@@ -295,7 +295,7 @@ pub(super) fn seq(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, 
     let mut number = 0_u64;
     loop {
         let value = first + step * number as f64;
-        if reached(value) {
+        if is_past_end(value) {
             break;
         }
         if number > 0 {

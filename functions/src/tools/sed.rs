@@ -9,20 +9,20 @@ use lexopt::prelude::{Short, Value};
 use regex_lite::Regex;
 
 use super::pattern::Dialect;
-use super::{Failure, Streams, next_line, without_end};
+use super::{Failure, Streams, next_line, strip_newline};
 use crate::args;
 
 /// Selects the lines that a command applies to.
-enum Place {
+enum Address {
     Number(u64),
     Last,
     Matching(Regex),
 }
 
-impl Place {
-    fn is(&self, line: &str, number: u64, is_last: bool) -> bool {
+impl Address {
+    fn matches(&self, line: &str, number: u64, is_last: bool) -> bool {
         match self {
-            Self::Number(wanted) => *wanted == number,
+            Self::Number(expected) => *expected == number,
             Self::Last => is_last,
             Self::Matching(pattern) => pattern.is_match(line),
         }
@@ -40,7 +40,7 @@ enum Action {
 /// `s/pattern/replacement/flags`.
 struct Substitution {
     pattern: Regex,
-    replacement: Vec<Piece>,
+    replacement: Vec<ReplacementPart>,
     /// The 1-based index of the first match to replace in a line.
     first: usize,
     /// Whether later matches are also replaced.
@@ -48,19 +48,19 @@ struct Substitution {
     print: bool,
 }
 
-enum Piece {
+enum ReplacementPart {
     Text(String),
     /// A capture group. Group 0 is the whole match.
     Group(usize),
 }
 
 struct Command {
-    from: Option<Place>,
-    to: Option<Place>,
+    from: Option<Address>,
+    to: Option<Address>,
     negate: bool,
     action: Action,
     /// Whether the current line is within the address range.
-    inside: bool,
+    in_range: bool,
 }
 
 pub(super) fn sed(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, Failure> {
@@ -82,7 +82,7 @@ pub(super) fn sed(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, 
         scripts.push(args::utf8(names.remove(0))?);
     }
     let script = scripts.join("\n");
-    let mut commands = Reader {
+    let mut commands = ScriptParser {
         rest: &script,
         extended,
     }
@@ -92,8 +92,8 @@ pub(super) fn sed(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, 
         while !quit && next_line(input, &mut line)? {
             number += 1;
             let is_last = input.fill_buf()?.is_empty();
-            let mut text = String::from_utf8_lossy(without_end(&line)).into_owned();
-            let end = &line[without_end(&line).len()..];
+            let mut text = String::from_utf8_lossy(strip_newline(&line)).into_owned();
+            let end = &line[strip_newline(&line).len()..];
             let mut deleted = false;
             for command in &mut commands {
                 if !command.applies(&text, number, is_last) {
@@ -131,18 +131,18 @@ impl Command {
     fn applies(&mut self, line: &str, number: u64, is_last: bool) -> bool {
         let selected = match (&self.from, &self.to) {
             (None, _) => true,
-            (Some(place), None) => place.is(line, number, is_last),
-            (Some(_), Some(to)) if self.inside => {
+            (Some(address), None) => address.matches(line, number, is_last),
+            (Some(_), Some(to)) if self.in_range => {
                 // The range also ends if its last line number has already passed.
                 let ended =
-                    to.is(line, number, is_last) || matches!(to, Place::Number(end) if *end <= number);
-                self.inside = !ended;
-                !matches!(to, Place::Number(end) if *end < number)
+                    to.matches(line, number, is_last) || matches!(to, Address::Number(end) if *end <= number);
+                self.in_range = !ended;
+                !matches!(to, Address::Number(end) if *end < number)
             }
             (Some(from), Some(to)) => {
-                let begins = from.is(line, number, is_last);
-                self.inside = begins && !matches!(to, Place::Number(end) if *end <= number);
-                begins
+                let starts = from.matches(line, number, is_last);
+                self.in_range = starts && !matches!(to, Address::Number(end) if *end <= number);
+                starts
             }
         };
         selected != self.negate
@@ -154,34 +154,34 @@ impl Substitution {
     fn apply(&self, line: &str) -> Option<String> {
         let mut changed = String::with_capacity(line.len());
         let mut copied = 0;
-        let mut any = false;
-        let most = if self.all { usize::MAX } else { 1 };
-        for found in self.pattern.captures_iter(line).skip(self.first - 1).take(most) {
-            let whole = found.get(0)?;
+        let mut has_match = false;
+        let limit = if self.all { usize::MAX } else { 1 };
+        for captures in self.pattern.captures_iter(line).skip(self.first - 1).take(limit) {
+            let whole = captures.get(0)?;
             changed.push_str(&line[copied..whole.start()]);
-            for piece in &self.replacement {
-                match piece {
-                    Piece::Text(text) => changed.push_str(text),
-                    Piece::Group(group) => {
-                        changed.push_str(found.get(*group).map_or("", |group| group.as_str()))
+            for part in &self.replacement {
+                match part {
+                    ReplacementPart::Text(text) => changed.push_str(text),
+                    ReplacementPart::Group(group) => {
+                        changed.push_str(captures.get(*group).map_or("", |group| group.as_str()))
                     }
                 }
             }
             copied = whole.end();
-            any = true;
+            has_match = true;
         }
         changed.push_str(&line[copied..]);
-        any.then_some(changed)
+        has_match.then_some(changed)
     }
 }
 
 /// Parses a `sed` script into commands.
-struct Reader<'a> {
+struct ScriptParser<'a> {
     rest: &'a str,
     extended: bool,
 }
 
-impl Reader<'_> {
+impl ScriptParser<'_> {
     fn commands(mut self) -> Result<Vec<Command>, Failure> {
         let mut commands = Vec::new();
         loop {
@@ -199,8 +199,8 @@ impl Reader<'_> {
         Some(letter)
     }
 
-    fn next_if(&mut self, wanted: char) -> bool {
-        let is_next = self.rest.starts_with(wanted);
+    fn next_if(&mut self, expected: char) -> bool {
+        let is_next = self.rest.starts_with(expected);
         if is_next {
             self.next();
         }
@@ -208,9 +208,9 @@ impl Reader<'_> {
     }
 
     fn command(&mut self) -> Result<Command, Failure> {
-        let from = self.place()?;
+        let from = self.address()?;
         let to = if from.is_some() && self.next_if(',') {
-            self.place()?
+            self.address()?
         } else {
             None
         };
@@ -237,20 +237,20 @@ impl Reader<'_> {
             to,
             negate,
             action,
-            inside: false,
+            in_range: false,
         })
     }
 
-    fn place(&mut self) -> Result<Option<Place>, Failure> {
+    fn address(&mut self) -> Result<Option<Address>, Failure> {
         if self.next_if('$') {
-            return Ok(Some(Place::Last));
+            return Ok(Some(Address::Last));
         }
         if self.next_if('/') {
-            let pattern = self.until('/')?;
-            return Ok(Some(Place::Matching(self.dialect(false).compile(&pattern)?)));
+            let pattern = self.read_until('/')?;
+            return Ok(Some(Address::Matching(self.dialect(false).compile(&pattern)?)));
         }
         if self.rest.starts_with(|letter: char| letter.is_ascii_digit()) {
-            return Ok(Some(Place::Number(self.digits()?)));
+            return Ok(Some(Address::Number(self.digits()?)));
         }
         Ok(None)
     }
@@ -267,7 +267,7 @@ impl Reader<'_> {
         let delimiter = self
             .next()
             .ok_or_else(|| Failure::Usage("s needs a pattern".to_owned()))?;
-        let (pattern, replacement) = (self.until(delimiter)?, self.until(delimiter)?);
+        let (pattern, replacement) = (self.read_until(delimiter)?, self.read_until(delimiter)?);
         let (mut first, mut all, mut print, mut ignore_case) = (1, false, false, false);
         loop {
             if self.next_if('g') {
@@ -283,7 +283,7 @@ impl Reader<'_> {
             }
         }
         let pattern = self.dialect(ignore_case).compile(&pattern)?;
-        let replacement = pieces(&replacement);
+        let replacement = replacement_parts(&replacement);
         Ok(Action::Substitute(Substitution {
             pattern,
             replacement,
@@ -305,7 +305,7 @@ impl Reader<'_> {
     }
 
     /// Reads up to the next unescaped `delimiter`, unescaping any escaped delimiters on the way.
-    fn until(&mut self, delimiter: char) -> Result<String, Failure> {
+    fn read_until(&mut self, delimiter: char) -> Result<String, Failure> {
         let mut text = String::new();
         while let Some(letter) = self.next() {
             if letter == delimiter {
@@ -327,8 +327,8 @@ impl Reader<'_> {
 }
 
 /// Parses a replacement, in which `&` is the whole match and `\1` is the first group.
-fn pieces(replacement: &str) -> Vec<Piece> {
-    let mut pieces = Vec::new();
+fn replacement_parts(replacement: &str) -> Vec<ReplacementPart> {
+    let mut chunks = Vec::new();
     let mut text = String::new();
     let mut letters = replacement.chars();
     while let Some(letter) = letters.next() {
@@ -352,10 +352,10 @@ fn pieces(replacement: &str) -> Vec<Piece> {
             }
         };
         if let Some(group) = group {
-            pieces.push(Piece::Text(std::mem::take(&mut text)));
-            pieces.push(Piece::Group(group));
+            chunks.push(ReplacementPart::Text(std::mem::take(&mut text)));
+            chunks.push(ReplacementPart::Group(group));
         }
     }
-    pieces.push(Piece::Text(text));
-    pieces
+    chunks.push(ReplacementPart::Text(text));
+    chunks
 }

@@ -32,7 +32,7 @@ pub(super) fn sort(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8,
             Short('r') => order.reverse = true,
             Short('u') => order.unique = true,
             Short('f') => order.fold_case = true,
-            Short('k') => order.read_key(&args::text(&mut parser)?)?,
+            Short('k') => order.parse_key(&args::text(&mut parser)?)?,
             Short('t') => {
                 let text = args::text(&mut parser)?;
                 let [byte] = text.as_bytes() else {
@@ -67,7 +67,7 @@ pub(super) fn sort(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8,
 
 impl Order {
     /// Parses a key such as `2`, `2,3`, `2n` or `2,2nr`.
-    fn read_key(&mut self, text: &str) -> Result<(), Failure> {
+    fn parse_key(&mut self, text: &str) -> Result<(), Failure> {
         let options: String = text.chars().filter(char::is_ascii_alphabetic).collect();
         let digits: String = text.chars().filter(|c| !c.is_ascii_alphabetic()).collect();
         self.numeric |= options.contains('n');
@@ -102,7 +102,7 @@ impl Order {
     fn compare_keys(&self, a: &[u8], b: &[u8]) -> Ordering {
         let (a, b) = (self.key_of(a), self.key_of(b));
         if self.numeric {
-            return number(a).total_cmp(&number(b));
+            return leading_number(a).total_cmp(&leading_number(b));
         }
         if self.fold_case {
             let upper = |byte: &u8| byte.to_ascii_uppercase();
@@ -116,24 +116,24 @@ impl Order {
         let Some((first, last)) = self.key else {
             return line;
         };
-        let (mut start, mut field, mut begins, mut in_field) = (line.len(), 0, true, false);
+        let (mut start, mut field, mut expects_field, mut in_field) = (line.len(), 0, true, false);
         for (index, byte) in line.iter().enumerate() {
-            let (separates, ends) = match self.separator {
+            let (is_separator, ends_field) = match self.separator {
                 Some(separator) => (*byte == separator, *byte == separator),
                 None => (byte.is_ascii_whitespace(), byte.is_ascii_whitespace() && in_field),
             };
-            if begins && (self.separator.is_some() || !separates) {
+            if expects_field && (self.separator.is_some() || !is_separator) {
                 field += 1;
-                (begins, in_field) = (false, true);
+                (expects_field, in_field) = (false, true);
                 if field == first {
                     start = index;
                 }
             }
-            if ends {
+            if ends_field {
                 if field == last {
                     return &line[start.min(index)..index];
                 }
-                (begins, in_field) = (true, false);
+                (expects_field, in_field) = (true, false);
             }
         }
         &line[start..]
@@ -141,7 +141,7 @@ impl Order {
 }
 
 /// Returns the number at the start of a string, or 0 if there is none.
-fn number(text: &[u8]) -> f64 {
+fn leading_number(text: &[u8]) -> f64 {
     let text = text.trim_ascii_start();
     let is_part = |(index, byte): &(usize, &u8)| {
         byte.is_ascii_digit() || **byte == b'.' || (*index == 0 && **byte == b'-')

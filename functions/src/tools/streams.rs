@@ -7,7 +7,7 @@ use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
 
 use lexopt::prelude::{Long, Short, Value};
 
-use super::{Failure, Streams, next_line, open, without_end};
+use super::{Failure, Streams, next_line, open, strip_newline};
 use crate::args;
 
 pub(super) fn cat(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, Failure> {
@@ -50,7 +50,7 @@ pub(super) fn cat(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, 
 #[derive(Clone, Copy)]
 struct Amount {
     number: u64,
-    of_bytes: bool,
+    in_bytes: bool,
     /// Set for `head -n -3` (all but the last three lines) and `tail -n +3` (from the third line onwards).
     from_other_end: bool,
 }
@@ -61,12 +61,12 @@ fn amount(arguments: Vec<OsString>, other_end: char) -> Result<(Amount, Vec<OsSt
     let mut parser = args::parser(arguments);
     let mut amount = Amount {
         number: 10,
-        of_bytes: false,
+        in_bytes: false,
         from_other_end: false,
     };
     let (mut names, mut digits) = (Vec::new(), String::new());
     while let Some(argument) = parser.next()? {
-        let of_bytes = match argument {
+        let in_bytes = match argument {
             Short('n') | Long("lines") => false,
             Short('c') | Long("bytes") => true,
             Short(digit @ '0'..='9') => {
@@ -85,7 +85,7 @@ fn amount(arguments: Vec<OsString>, other_end: char) -> Result<(Amount, Vec<OsSt
         let from_other_end = text.starts_with(other_end);
         amount = Amount {
             number: args::parse(text.trim_start_matches(['-', '+']))?,
-            of_bytes,
+            in_bytes,
             from_other_end,
         };
     }
@@ -95,26 +95,26 @@ fn amount(arguments: Vec<OsString>, other_end: char) -> Result<(Amount, Vec<OsSt
 pub(super) fn head(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, Failure> {
     let (amount, names) = amount(arguments, '-')?;
     streams.for_each_file(&names, |_, input, output| {
-        match (amount.of_bytes, amount.from_other_end) {
+        match (amount.in_bytes, amount.from_other_end) {
             (true, false) => _ = io::copy(&mut input.take(amount.number), output)?,
             (true, true) => {
                 let mut all = Vec::new();
                 input.read_to_end(&mut all)?;
-                output.write_all(&all[..all.len().saturating_sub(index(amount.number))])?;
+                output.write_all(&all[..all.len().saturating_sub(to_index(amount.number))])?;
             }
             (false, false) => {
                 let mut line = Vec::new();
-                let mut left = amount.number;
-                while left > 0 && next_line(input, &mut line)? {
+                let mut remaining = amount.number;
+                while remaining > 0 && next_line(input, &mut line)? {
                     output.write_all(&line)?;
-                    left -= 1;
+                    remaining -= 1;
                 }
             }
             (false, true) => {
                 let lines = all_lines(input)?;
                 lines
                     .iter()
-                    .take(lines.len().saturating_sub(index(amount.number)))
+                    .take(lines.len().saturating_sub(to_index(amount.number)))
                     .try_for_each(|line| output.write_all(line))?;
             }
         }
@@ -127,7 +127,7 @@ pub(super) fn head(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8,
 pub(super) fn tail(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, Failure> {
     let (amount, names) = amount(arguments, '+')?;
     streams.for_each_file(&names, |_, input, output| {
-        if amount.of_bytes {
+        if amount.in_bytes {
             tail_bytes(amount, input, output)
         } else {
             tail_lines(amount, input, output)
@@ -149,7 +149,7 @@ fn tail_bytes(
     }
     let mut all = Vec::new();
     input.read_to_end(&mut all)?;
-    output.write_all(&all[all.len().saturating_sub(index(amount.number))..])?;
+    output.write_all(&all[all.len().saturating_sub(to_index(amount.number))..])?;
     Ok(())
 }
 
@@ -172,7 +172,7 @@ fn tail_lines(
     let mut last = VecDeque::new();
     while next_line(input, &mut line)? {
         last.push_back(std::mem::take(&mut line));
-        if last.len() > index(amount.number) {
+        if last.len() > to_index(amount.number) {
             last.pop_front();
         }
     }
@@ -181,7 +181,7 @@ fn tail_lines(
 }
 
 /// Converts a count to an index. Saturating is safe, because no input is that long.
-fn index(number: u64) -> usize {
+fn to_index(number: u64) -> usize {
     usize::try_from(number).unwrap_or(usize::MAX)
 }
 
@@ -213,7 +213,7 @@ pub(super) fn rev(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, 
             // A Windows line ending stays in place. So does a leading \r, so that applying `rev` twice restores the
             // input.
             let before = line.iter().take_while(|byte| **byte == b'\r').count();
-            let text = &without_end(&line)[before..];
+            let text = &strip_newline(&line)[before..];
             let text = &text[..text
                 .iter()
                 .rposition(|byte| *byte != b'\r')
@@ -265,15 +265,15 @@ pub(super) fn tee(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, 
         })?);
     }
     loop {
-        let read = streams.input.fill_buf()?;
-        if read.is_empty() {
+        let chunk = streams.input.fill_buf()?;
+        if chunk.is_empty() {
             break;
         }
         for file in &mut files {
-            file.write_all(read)?;
+            file.write_all(chunk)?;
         }
-        streams.output.get_mut().write_all(read)?;
-        let length = read.len();
+        streams.output.get_mut().write_all(chunk)?;
+        let length = chunk.len();
         streams.input.consume(length);
     }
     Ok(0)

@@ -14,24 +14,24 @@ use lexopt::prelude::{Long, Short, Value};
 use super::{Failure, Streams};
 use crate::{args, zone};
 
-pub(super) fn yes_of_course(_: Vec<OsString>, _: Streams) -> Result<u8, Failure> {
+pub(super) fn succeed(_: Vec<OsString>, _: Streams) -> Result<u8, Failure> {
     Ok(0)
 }
 
-pub(super) fn no(_: Vec<OsString>, _: Streams) -> Result<u8, Failure> {
+pub(super) fn fail(_: Vec<OsString>, _: Streams) -> Result<u8, Failure> {
     Ok(1)
 }
 
 pub(super) fn date(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, Failure> {
     let mut parser = args::parser(arguments);
-    let (mut format, mut moment) = ("%a %b %e %H:%M:%S %Z %Y".to_owned(), Timestamp::now());
+    let (mut format, mut time) = ("%a %b %e %H:%M:%S %Z %Y".to_owned(), Timestamp::now());
     let mut is_utc = false;
     while let Some(argument) = parser.next()? {
         match argument {
             Value(word) => {
                 let word = args::utf8(word)?;
-                let wanted = word.strip_prefix('+');
-                format = wanted
+                let pattern = word.strip_prefix('+');
+                format = pattern
                     .ok_or_else(|| Failure::Usage(format!("`{word}`: a format must start with +")))?
                     .to_owned();
             }
@@ -49,17 +49,18 @@ pub(super) fn date(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8,
                     .strip_prefix('@')
                     .ok_or_else(|| Failure::Usage("-d requires @SECONDS".to_owned()))?;
                 let out_of_range = |_| Failure::Usage(format!("`{text}` is out of range"));
-                moment = Timestamp::from_second(args::parse(seconds)?).map_err(out_of_range)?;
+                time = Timestamp::from_second(args::parse(seconds)?).map_err(out_of_range)?;
             }
             other => return Err(other.unexpected().into()),
         }
     }
     let zone = if is_utc { Ok(TimeZone::UTC) } else { zone::local() };
-    let moment = moment.to_zoned(zone.unwrap_or_else(|warning| {
+    let time = time.to_zoned(zone.unwrap_or_else(|warning| {
         eprintln!("date: {warning}");
         TimeZone::UTC
     }));
-    let text = jiff::fmt::strtime::format(&format, &moment).map_err(|why| Failure::Usage(why.to_string()))?;
+    let text =
+        jiff::fmt::strtime::format(&format, &time).map_err(|error| Failure::Usage(error.to_string()))?;
     writeln!(streams.output, "{text}")?;
     streams.output.flush()?;
     Ok(0)
@@ -90,7 +91,7 @@ pub(super) fn env(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, 
             OsStr::from_bytes(&bytes[..at]).to_owned(),
             OsStr::from_bytes(&bytes[at + 1..]).to_owned(),
         );
-        set.retain(|(known, _)| *known != name);
+        set.retain(|(existing, _)| *existing != name);
         set.push((name, value));
     }
     if let Some(program) = words.next() {
@@ -149,27 +150,27 @@ pub(super) fn hostname(_: Vec<OsString>, mut streams: Streams) -> Result<u8, Fai
 
 pub(super) fn uname(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, Failure> {
     let mut parser = args::parser(arguments);
-    let mut wanted = String::new();
+    let mut flags = String::new();
     while let Some(argument) = parser.next()? {
         match argument {
-            Short('a') => wanted.push_str("snrvm"),
-            Short(what @ ('s' | 'n' | 'r' | 'v' | 'm')) => wanted.push(what),
+            Short('a') => flags.push_str("snrvm"),
+            Short(flag @ ('s' | 'n' | 'r' | 'v' | 'm')) => flags.push(flag),
             other => return Err(other.unexpected().into()),
         }
     }
-    if wanted.is_empty() {
-        wanted.push('s');
+    if flags.is_empty() {
+        flags.push('s');
     }
     let uname = rustix::system::uname();
-    let facts = [
+    let fields = [
         ('s', uname.sysname()),
         ('n', uname.nodename()),
         ('r', uname.release()),
         ('v', uname.version()),
         ('m', uname.machine()),
     ];
-    let chosen = facts.iter().filter(|(what, _)| wanted.contains(*what));
-    let texts: Vec<_> = chosen.map(|(_, fact)| fact.to_string_lossy()).collect();
+    let selected = fields.iter().filter(|(flag, _)| flags.contains(*flag));
+    let texts: Vec<_> = selected.map(|(_, value)| value.to_string_lossy()).collect();
     writeln!(streams.output, "{}", texts.join(" "))?;
     streams.output.flush()?;
     Ok(0)

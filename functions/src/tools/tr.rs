@@ -5,7 +5,7 @@ use std::io::{BufRead, Write};
 
 use lexopt::prelude::{Short, Value};
 
-use super::print::escape;
+use super::print::parse_escape;
 use super::{Failure, Streams};
 use crate::args;
 
@@ -14,7 +14,7 @@ pub(super) fn tr(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, F
     let (mut sets, mut delete, mut squeeze, mut complement) = (Vec::new(), false, false, false);
     while let Some(argument) = parser.next()? {
         match argument {
-            Value(set) => sets.push(bytes_of_set(&args::utf8(set)?)?),
+            Value(set) => sets.push(expand_set(&args::utf8(set)?)?),
             Short('d') => delete = true,
             Short('s') => squeeze = true,
             Short('c' | 'C') => complement = true,
@@ -33,15 +33,15 @@ pub(super) fn tr(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, F
     let table = Table::new(&from, to.as_deref(), delete, squeeze)?;
     let mut last = None;
     let mut out = Vec::new();
-    streams.skip_mark()?;
+    streams.skip_bom()?;
     loop {
-        let read = streams.input.fill_buf()?;
-        if read.is_empty() {
+        let chunk = streams.input.fill_buf()?;
+        if chunk.is_empty() {
             break;
         }
         out.clear();
-        table.translate(read, &mut last, &mut out);
-        let length = read.len();
+        table.translate(chunk, &mut last, &mut out);
+        let length = chunk.len();
         streams.input.consume(length);
         streams.output.write_all(&out)?;
     }
@@ -51,7 +51,7 @@ pub(super) fn tr(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, F
 
 /// Defines how each byte is translated.
 struct Table {
-    becomes: [u8; 256],
+    replacements: [u8; 256],
     dropped: [bool; 256],
     /// Bytes whose repetitions are removed from the output.
     squeezed: [bool; 256],
@@ -60,11 +60,11 @@ struct Table {
 impl Table {
     fn new(from: &[u8], to: Option<&[u8]>, delete: bool, squeeze: bool) -> Result<Self, Failure> {
         let mut table = Self {
-            becomes: [0; 256],
+            replacements: [0; 256],
             dropped: [false; 256],
             squeezed: [false; 256],
         };
-        for (byte, becomes) in (0..=u8::MAX).zip(&mut table.becomes) {
+        for (byte, becomes) in (0..=u8::MAX).zip(&mut table.replacements) {
             *becomes = byte;
         }
         if delete {
@@ -76,7 +76,7 @@ impl Table {
                 .ok_or_else(|| Failure::Usage("the second set is empty".to_owned()))?;
             // A shorter second set is extended with its last character.
             for (index, byte) in from.iter().enumerate().rev() {
-                table.becomes[usize::from(*byte)] = to.get(index).copied().unwrap_or(last);
+                table.replacements[usize::from(*byte)] = to.get(index).copied().unwrap_or(last);
             }
         }
         if squeeze {
@@ -87,31 +87,31 @@ impl Table {
         Ok(table)
     }
 
-    fn translate(&self, read: &[u8], last: &mut Option<u8>, out: &mut Vec<u8>) {
-        for byte in read.iter().filter(|byte| !self.dropped[usize::from(**byte)]) {
-            let becomes = self.becomes[usize::from(*byte)];
-            if *last == Some(becomes) && self.squeezed[usize::from(becomes)] {
+    fn translate(&self, input: &[u8], last: &mut Option<u8>, out: &mut Vec<u8>) {
+        for byte in input.iter().filter(|byte| !self.dropped[usize::from(**byte)]) {
+            let replacement = self.replacements[usize::from(*byte)];
+            if *last == Some(replacement) && self.squeezed[usize::from(replacement)] {
                 continue;
             }
-            *last = Some(becomes);
-            out.push(becomes);
+            *last = Some(replacement);
+            out.push(replacement);
         }
     }
 }
 
 /// Expands a set such as `a-z`, `[:upper:]` or `\n\t` into its bytes.
-fn bytes_of_set(set: &str) -> Result<Vec<u8>, Failure> {
+fn expand_set(set: &str) -> Result<Vec<u8>, Failure> {
     let mut bytes = Vec::new();
     let mut rest = set.as_bytes();
     while !rest.is_empty() {
-        if let Some((class, after)) = class(rest) {
+        if let Some((class, after)) = parse_class(rest) {
             bytes.extend(class);
             rest = after;
             continue;
         }
-        let (first, after) = one(rest);
+        let (first, after) = parse_byte(rest);
         if let [b'-', end, ..] = after {
-            let (last, after) = one(&after[1..]);
+            let (last, after) = parse_byte(&after[1..]);
             if last < first {
                 return Err(Failure::Usage(format!(
                     "`{set}`: the range ending at `{}` is in reverse order",
@@ -129,19 +129,19 @@ fn bytes_of_set(set: &str) -> Result<Vec<u8>, Failure> {
 }
 
 /// Parses one literal byte or escape sequence.
-fn one(text: &[u8]) -> (u8, &[u8]) {
+fn parse_byte(text: &[u8]) -> (u8, &[u8]) {
     match text {
-        [b'\\', rest @ ..] if !rest.is_empty() => escape(rest),
+        [b'\\', rest @ ..] if !rest.is_empty() => parse_escape(rest),
         [byte, rest @ ..] => (*byte, rest),
         [] => (0, text),
     }
 }
 
 /// Parses a class such as `[:digit:]` at the start of `text`.
-fn class(text: &[u8]) -> Option<(Vec<u8>, &[u8])> {
+fn parse_class(text: &[u8]) -> Option<(Vec<u8>, &[u8])> {
     let after = text.strip_prefix(b"[:")?;
     let length = after.windows(2).position(|pair| pair == b":]")?;
-    let belongs: fn(&u8) -> bool = match &after[..length] {
+    let is_member: fn(&u8) -> bool = match &after[..length] {
         b"alpha" => u8::is_ascii_alphabetic,
         b"digit" => u8::is_ascii_digit,
         b"alnum" => u8::is_ascii_alphanumeric,
@@ -156,5 +156,5 @@ fn class(text: &[u8]) -> Option<(Vec<u8>, &[u8])> {
         b"print" => |byte| matches!(byte, b' '..=b'~'),
         _ => return None,
     };
-    Some(((0..=u8::MAX).filter(belongs).collect(), &after[length + 2..]))
+    Some(((0..=u8::MAX).filter(is_member).collect(), &after[length + 2..]))
 }

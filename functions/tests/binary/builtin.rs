@@ -15,14 +15,14 @@ use crate::support::{functions, run};
 fn json_list_matches_snapshot() {
     let output = run(functions().args(["list", "--json"]), b"");
 
-    let found = String::from_utf8(output.stdout).unwrap();
-    let agreed = include_str!("../list.json");
-    let first = found
+    let actual = String::from_utf8(output.stdout).unwrap();
+    let expected = include_str!("../list.json");
+    let mismatch = actual
         .lines()
-        .zip(agreed.lines())
-        .find(|(found, agreed)| found != agreed);
-    assert_eq!(first, None, "the first line found, and as agreed");
-    assert_eq!(found.len(), agreed.len());
+        .zip(expected.lines())
+        .find(|(actual, expected)| actual != expected);
+    assert_eq!(mismatch, None, "first differing line (actual, expected)");
+    assert_eq!(actual.len(), expected.len());
 }
 
 #[test]
@@ -120,7 +120,7 @@ fn sleep_under_watchdog_reports_invalid_duration_on_stdout() {
     assert_eq!(
         output.status.code(),
         Some(0),
-        "else the caller would read `exit status 2`"
+        "otherwise the caller would see `exit status 2`"
     );
     assert_eq!(
         String::from_utf8(output.stdout).unwrap(),
@@ -160,7 +160,7 @@ struct Echo {
 }
 
 /// Returns an unused loopback address. The host is unique to the test process, and the port to the server.
-fn own_address() -> SocketAddr {
+fn unique_address() -> SocketAddr {
     static PORT: AtomicU16 = AtomicU16::new(8080);
     let host = u32::from(Ipv4Addr::new(127, 0, 0, 0)) | std::process::id() & 0xff_ffff;
     (Ipv4Addr::from(host), PORT.fetch_add(1, Relaxed)).into()
@@ -168,7 +168,7 @@ fn own_address() -> SocketAddr {
 
 impl Echo {
     fn start(variables: &[(&str, &str)]) -> Self {
-        let address = own_address();
+        let address = unique_address();
         let mut command = functions();
         command
             .args(["serve", "echo"])
@@ -187,12 +187,12 @@ impl Echo {
         let mut stream = TcpStream::connect(self.address).unwrap();
         let (mut sender, request) = (stream.try_clone().unwrap(), request.to_vec());
         thread::spawn(move || _ = sender.write_all(&request));
-        let mut answer = Vec::new();
-        stream.read_to_end(&mut answer).unwrap();
-        answer
+        let mut response = Vec::new();
+        stream.read_to_end(&mut response).unwrap();
+        response
     }
 
-    fn ended(&mut self) -> Option<i32> {
+    fn wait_for_exit(&mut self) -> Option<i32> {
         wait::until("echo to exit", || self.child.try_wait().unwrap()).code()
     }
 }
@@ -213,27 +213,33 @@ fn echo_sends_back_the_body_and_its_type() {
         body.len()
     );
 
-    let answer = echo.exchange(&[head.as_bytes(), &body].concat());
+    let response = echo.exchange(&[head.as_bytes(), &body].concat());
 
-    let end = answer.windows(4).position(|four| four == b"\r\n\r\n").unwrap() + 4;
-    let head = String::from_utf8(answer[..end].to_vec()).unwrap().to_lowercase();
+    let end = response
+        .windows(4)
+        .position(|window| window == b"\r\n\r\n")
+        .unwrap()
+        + 4;
+    let head = String::from_utf8(response[..end].to_vec())
+        .unwrap()
+        .to_lowercase();
     assert!(
         head.starts_with("http/1.1 200 ok") && head.contains("content-type: a/b\r\n"),
         "{head}"
     );
-    assert!(answer[end..] == body);
+    assert!(response[end..] == body);
 }
 
 #[test]
 fn echo_health_check_returns_200() {
     let echo = Echo::start(&[]);
 
-    let answer = echo.exchange(b"GET /_/health HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
+    let response = echo.exchange(b"GET /_/health HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
 
-    let answer = String::from_utf8(answer).unwrap();
+    let response = String::from_utf8(response).unwrap();
     assert!(
-        answer.starts_with("HTTP/1.1 200 OK") && answer.ends_with("\r\n\r\nOK"),
-        "{answer}"
+        response.starts_with("HTTP/1.1 200 OK") && response.ends_with("\r\n\r\nOK"),
+        "{response}"
     );
 }
 
@@ -244,20 +250,22 @@ fn echo_exits_on_sigterm_despite_an_idle_connection() {
 
     rustix::process::kill_process(Pid::from_child(&echo.child), Signal::TERM).unwrap();
 
-    assert_eq!(echo.ended(), Some(0));
+    assert_eq!(echo.wait_for_exit(), Some(0));
 }
 
 #[test]
 fn echo_exits_on_closed_stdin_only_if_configured() {
-    let mut bound = Echo::start(&[("bramble_exit_with_stdin", "true")]);
-    let mut free = Echo::start(&[]);
+    let mut with_option = Echo::start(&[("bramble_exit_with_stdin", "true")]);
+    let mut without_option = Echo::start(&[]);
 
-    drop(bound.child.stdin.take());
-    drop(free.child.stdin.take());
+    drop(with_option.child.stdin.take());
+    drop(without_option.child.stdin.take());
 
-    assert_eq!(bound.ended(), Some(0));
-    let mut stream = TcpStream::connect(free.address).unwrap();
+    assert_eq!(with_option.wait_for_exit(), Some(0));
+    let mut stream = TcpStream::connect(without_option.address).unwrap();
     stream.write_all(b"GET / HTTP/1.1\r\nHost: x\r\n\r\n").unwrap();
-    stream.read_exact(&mut [0]).expect("it still responds");
-    assert!(free.child.try_wait().unwrap().is_none());
+    stream
+        .read_exact(&mut [0])
+        .expect("the server should still respond");
+    assert!(without_option.child.try_wait().unwrap().is_none());
 }

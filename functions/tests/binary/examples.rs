@@ -12,12 +12,12 @@ use serde::Deserialize;
 use sha2::{Digest, Sha256};
 use text::hex;
 
-use crate::programs::{Answer, Programs};
+use crate::programs::{HttpResponse, Programs};
 use crate::servers;
 
 /// Functions that re-execute their own binary, which requires a kernel that can run it. Under an emulator they are run
 /// once, without their HTTP server.
-const STARTS_ITSELF: [&str; 4] = ["jq", "primes", "resize", "grayscale"];
+const SELF_SPAWNING: [&str; 4] = ["jq", "primes", "resize", "grayscale"];
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -51,18 +51,18 @@ impl Example {
         match (&self.body, &self.body_base64) {
             (Some(text), None) => text.clone().into_bytes(),
             (None, Some(text)) => STANDARD.decode(text).unwrap(),
-            other => panic!("one of both, not {other:?}"),
+            other => panic!("expected exactly one of body and body_base64, got {other:?}"),
         }
     }
 
     /// Replaces gateway and Internet addresses with those of local test servers.
-    fn localised(mut self) -> Self {
-        for (known, port) in [
+    fn with_local_servers(mut self) -> Self {
+        for (remote, port) in [
             ("gateway:8080", servers::http()),
             ("example.com:443", servers::https()),
         ] {
-            let here = format!("127.0.0.1:{port}");
-            self.body = self.body.map(|body| body.replace(known, &here));
+            let local = format!("127.0.0.1:{port}");
+            self.body = self.body.map(|body| body.replace(remote, &local));
         }
         self
     }
@@ -82,7 +82,7 @@ impl Example {
         self
     }
 
-    fn address(&self) -> String {
+    fn path_and_query(&self) -> String {
         match self.query.as_str() {
             "" => self.path.clone(),
             query => format!("{}?{query}", self.path),
@@ -90,32 +90,33 @@ impl Example {
     }
 
     fn headers(&self) -> Vec<(&str, &str)> {
-        let kind = (!self.content_type.is_empty()).then_some(("Content-Type", self.content_type.as_str()));
-        let own = self
+        let content_type =
+            (!self.content_type.is_empty()).then_some(("Content-Type", self.content_type.as_str()));
+        let headers = self
             .headers
             .iter()
             .map(|(name, value)| (name.as_str(), value.as_str()));
-        own.chain(kind).collect()
+        headers.chain(content_type).collect()
     }
 }
 
 /// Describes how a response differs from the expected one, or returns `None` if it matches.
-fn wrong(expected: &Expected, answer: &Answer) -> Option<String> {
-    let found = String::from_utf8_lossy(&answer.body);
-    if answer.status != expected.status {
-        return Some(format!("status {}: {found}", answer.status));
+fn mismatch(expected: &Expected, response: &HttpResponse) -> Option<String> {
+    let actual = String::from_utf8_lossy(&response.body);
+    if response.status != expected.status {
+        return Some(format!("status {}: {actual}", response.status));
     }
-    let kind = answer.headers.get("content-type").map_or("", String::as_str);
-    if kind != expected.content_type {
-        return Some(format!("content type {kind}"));
+    let content_type = response.headers.get("content-type").map_or("", String::as_str);
+    if content_type != expected.content_type {
+        return Some(format!("content type {content_type}"));
     }
     match (&expected.body, &expected.body_sha256, &expected.contains) {
-        (Some(body), None, None) if *body == found => None,
-        (None, Some(sum), None) if *sum == hex(&Sha256::digest(&answer.body)) => None,
-        (None, None, Some(part)) if found.contains(part) => None,
+        (Some(body), None, None) if *body == actual => None,
+        (None, Some(sum), None) if *sum == hex(&Sha256::digest(&response.body)) => None,
+        (None, None, Some(part)) if actual.contains(part) => None,
         _ => Some(format!(
-            "body {found:?}, sha256 {}",
-            hex(&Sha256::digest(&answer.body))
+            "body {actual:?}, sha256 {}",
+            hex(&Sha256::digest(&response.body))
         )),
     }
 }
@@ -124,35 +125,36 @@ fn wrong(expected: &Expected, answer: &Answer) -> Option<String> {
 fn every_catalogue_example_returns_its_expected_response() {
     let programs = Programs::find();
     let mut failures = Vec::new();
-    let mut run = 0;
+    let mut checked = 0;
     for function in programs.list()["functions"].as_array().unwrap() {
         let name = function["name"].as_str().unwrap();
         if function["hidden"] == true {
             // Hidden functions are the language runtimes, which the `runtimes` module tests.
             continue;
         }
-        let example = Example::of(function).localised();
-        let answer = if programs.is_emulated() && STARTS_ITSELF.contains(&name) {
-            once(&programs, name, &example)
+        let example = Example::of(function).with_local_servers();
+        let response = if programs.is_emulated() && SELF_SPAWNING.contains(&name) {
+            run_once(&programs, name, &example)
         } else if function["mode"] != "direct" && !programs.has_watchdog() {
             // Write to stderr directly, because `println!` output is only shown for failing tests.
-            let why = "because no fwatchdog was built beside functions";
-            _ = std::io::stderr().write_all(format!("\nnot run: the example of {name}, {why}\n").as_bytes());
+            let reason = "because no fwatchdog was built beside functions";
+            _ = std::io::stderr()
+                .write_all(format!("\nnot run: the example of {name}, {reason}\n").as_bytes());
             continue;
         } else {
             let running = programs.start(function);
-            running.ask(
+            running.request(
                 &example.method,
-                &example.address(),
+                &example.path_and_query(),
                 &example.headers(),
                 &example.body(),
             )
         };
-        run += 1;
-        failures.extend(wrong(&example.answer, &answer).map(|why| format!("{name}: {why}")));
+        checked += 1;
+        failures.extend(mismatch(&example.answer, &response).map(|reason| format!("{name}: {reason}")));
     }
     assert!(failures.is_empty(), "{}", failures.join("\n"));
-    assert!(run >= 20, "only {run} examples");
+    assert!(checked >= 20, "only {checked} examples");
 }
 
 #[derive(Debug, Deserialize)]
@@ -172,50 +174,50 @@ fn every_option_works_as_the_catalogue_declares() {
     let mut checked = 0;
     for function in programs.list()["functions"].as_array().unwrap() {
         let name = function["name"].as_str().unwrap();
-        let cannot_start = programs.is_emulated() && STARTS_ITSELF.contains(&name)
+        let cannot_start = programs.is_emulated() && SELF_SPAWNING.contains(&name)
             || function["mode"] != "direct" && !programs.has_watchdog();
         let Some(options) = function["options"].as_array().filter(|_| !cannot_start) else {
             continue;
         };
         let running = programs.start(function);
-        let ask = |example: Example| {
-            running.ask(
+        let send = |example: Example| {
+            running.request(
                 &example.method,
-                &example.address(),
+                &example.path_and_query(),
                 &example.headers(),
                 &example.body(),
             )
         };
         for option in options {
             let option = DeclaredOption::deserialize(option).unwrap();
-            let with = |value: Option<&str>| ask(Example::of(function).with_option(&option.name, value));
+            let with = |value: Option<&str>| send(Example::of(function).with_option(&option.name, value));
             let context = format!("?{}= of {name}", option.name);
             if let Some(default) = &option.default {
-                let answer = with(Some(default));
+                let response = with(Some(default));
                 assert_eq!(
-                    (answer.status, answer.body),
+                    (response.status, response.body),
                     (200, with(None).body),
                     "the default {context}"
                 );
             }
             // The error for an invalid value lists the valid ones.
             if let Some((min, max)) = option.min.zip(option.max) {
-                let refusal = with(Some(&(max + 1.0).to_string())).text();
+                let error = with(Some(&(max + 1.0).to_string())).text();
                 assert!(
-                    refusal.contains(&format!("from {min} to {max}.")),
-                    "{context}: {refusal}"
+                    error.contains(&format!("from {min} to {max}.")),
+                    "{context}: {error}"
                 );
             } else if let Some(example) = &option.example {
-                let answer = with(Some(example));
-                assert_eq!(answer.status, 200, "{context}: {}", answer.text());
+                let response = with(Some(example));
+                assert_eq!(response.status, 200, "{context}: {}", response.text());
                 assert_ne!(
-                    answer.body,
-                    ask(Example::of(function)).body,
+                    response.body,
+                    send(Example::of(function)).body,
                     "{context} has no effect"
                 );
             } else {
-                let refusal = with(Some("unknown")).text();
-                let (_, valid) = refusal.split_once("one of: ").expect(&context);
+                let error = with(Some("unknown")).text();
+                let (_, valid) = error.split_once("one of: ").expect(&context);
                 let valid: BTreeSet<_> = valid.trim_end_matches(['.', '\n']).split(", ").collect();
                 assert_eq!(
                     valid,
@@ -230,7 +232,7 @@ fn every_option_works_as_the_catalogue_declares() {
 }
 
 /// Calls a function as a watchdog would.
-fn once(programs: &Programs, name: &str, example: &Example) -> Answer {
+fn run_once(programs: &Programs, name: &str, example: &Example) -> HttpResponse {
     let mut command = programs.functions();
     command.args(["run", name]).env("Http_Query", &example.query);
     for (header, value) in &example.headers {
@@ -243,7 +245,7 @@ fn once(programs: &Programs, name: &str, example: &Example) -> Answer {
         .unwrap();
     child.stdin.take().unwrap().write_all(&example.body()).unwrap();
     let output = child.wait_with_output().unwrap();
-    Answer {
+    HttpResponse {
         status: if output.status.success() { 200 } else { 500 },
         headers: BTreeMap::from([("content-type".to_owned(), example.answer.content_type.clone())]),
         body: output.stdout,
@@ -264,7 +266,7 @@ fn every_function_has_valid_catalogue_metadata() {
                 .unwrap_or_else(|| panic!("{field} of {function}"))
         };
         let name = text("name");
-        assert!(!names.contains(&name), "{name} is there twice");
+        assert!(!names.contains(&name), "{name} is listed twice");
         names.push(name);
         assert!(
             text("sentence").ends_with('.') && text("sentence").len() <= 110,

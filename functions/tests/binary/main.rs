@@ -14,7 +14,7 @@ mod network;
 mod programs;
 mod runtimes;
 #[path = "../support/servers.rs"]
-#[allow(unreachable_pub, reason = "a part of the tests, as its neighbour")]
+#[allow(unreachable_pub, reason = "shared test support code")]
 mod servers;
 #[path = "../support/mod.rs"]
 mod support;

@@ -7,26 +7,26 @@ use crate::servers;
 fn curl_shows_headers_follows_redirects_and_sends_data() {
     let curl = Programs::find().start_named("curl");
     let server = format!("http://127.0.0.1:{}", servers::http());
-    let ask = |command: String| curl.post("", command.as_bytes());
+    let run = |command: String| curl.post("", command.as_bytes());
 
-    assert_eq!(ask(format!("{server}/healthz")).text(), "OK");
-    let head = ask(format!("-I {server}/healthz")).text();
+    assert_eq!(run(format!("{server}/healthz")).text(), "OK");
+    let head = run(format!("-I {server}/healthz")).text();
     assert!(
         head.starts_with("HTTP/1.1 200 OK\n") && head.contains("x-bramble-node: pi-1\n"),
         "{head}"
     );
     assert!(
-        ask(format!("-i {server}/away"))
+        run(format!("-i {server}/away"))
             .text()
             .starts_with("HTTP/1.1 302 Found")
     );
-    assert_eq!(ask(format!("curl -sL {server}/away")).text(), "OK");
-    assert_eq!(ask(format!("-L {server}/folder/up")).text(), "OK");
+    assert_eq!(run(format!("curl -sL {server}/away")).text(), "OK");
+    assert_eq!(run(format!("-L {server}/folder/up")).text(), "OK");
     assert_eq!(
-        ask(format!("-L {server}/folder/beside")).text(),
+        run(format!("-L {server}/folder/beside")).text(),
         "the page beside"
     );
-    let echoed = ask(format!("-X PUT -H 'X-Lesson: one' -d 'a=b c' {server}/echo")).text();
+    let echoed = run(format!("-X PUT -H 'X-Lesson: one' -d 'a=b c' {server}/echo")).text();
     assert!(
         echoed.starts_with("PUT /echo HTTP/1.1\r\n") && echoed.ends_with("\r\n\r\na=b c"),
         "{echoed}"
@@ -53,14 +53,14 @@ fn curl_sends_credentials_after_a_redirect_only_to_the_same_server() {
 fn curl_rejects_untrusted_certificates_by_default() {
     let curl = Programs::find().start_named("curl");
     let address = format!("https://localhost:{}/healthz", servers::https());
-    let answer = curl.post("", address.as_bytes());
-    assert_eq!(answer.status, 502);
+    let response = curl.post("", address.as_bytes());
+    assert_eq!(response.status, 502);
     assert!(
-        answer
+        response
             .text()
             .contains("localhost cannot be reached: invalid peer certificate"),
         "{}",
-        answer.text()
+        response.text()
     );
     assert_eq!(curl.post("", format!("-k {address}").as_bytes()).text(), "OK");
 }
@@ -71,16 +71,20 @@ fn curl_reports_errors() {
     let server = format!("http://127.0.0.1:{}", servers::http());
     let big = curl.post("", format!("{server}/big").as_bytes());
     assert_eq!((big.status, big.text().contains("limit of 1 MiB")), (502, true));
-    let gone = curl.post("", format!("http://127.0.0.1:{}/", free_port()).as_bytes());
-    assert!(gone.text().contains("cannot be reached"), "{}", gone.text());
+    let unreachable = curl.post("", format!("http://127.0.0.1:{}/", free_port()).as_bytes());
+    assert!(
+        unreachable.text().contains("cannot be reached"),
+        "{}",
+        unreachable.text()
+    );
     assert_eq!(curl.post("", b"--proxy x http://a/").status, 400);
 }
 
 #[test]
 fn certinfo_reports_an_untrusted_certificate() {
     let certinfo = Programs::find().start_named("certinfo");
-    let answer = certinfo.post("", format!("https://localhost:{}/", servers::https()).as_bytes());
-    let text = answer.text();
+    let response = certinfo.post("", format!("https://localhost:{}/", servers::https()).as_bytes());
+    let text = response.text();
     for part in [
         "(TLS 1.3)",
         "Names:        localhost, 127.0.0.1\n",
@@ -97,20 +101,24 @@ fn certinfo_reports_an_untrusted_certificate() {
 fn nslookup_queries_the_given_server() {
     let nslookup = Programs::find().start_named("nslookup");
     let server = format!("127.0.0.1:{}", servers::dns());
-    let ask = |words: &str| nslookup.post("", format!("{words} {server}").as_bytes());
+    let look_up = |query: &str| nslookup.post("", format!("{query} {server}").as_bytes());
 
     assert_eq!(
-        ask("school.test").text(),
+        look_up("school.test").text(),
         format!("school.test\n  A      10.0.0.7\n  AAAA   ::1\nanswered by {server}\n")
     );
     assert!(
-        ask("school.test MX")
+        look_up("school.test MX")
             .text()
             .contains("  MX     10 mail.school.test\n")
     );
-    assert!(ask("school.test txt").text().contains("  TXT    v=spf1 -all\n"));
-    assert!(ask("long.test TXT").text().contains("the whole truth"));
-    let unknown = ask("nobody.test");
+    assert!(
+        look_up("school.test txt")
+            .text()
+            .contains("  TXT    v=spf1 -all\n")
+    );
+    assert!(look_up("long.test TXT").text().contains("the whole truth"));
+    let unknown = look_up("nobody.test");
     assert_eq!(unknown.status, 404);
     assert!(
         unknown.text().starts_with("The name `nobody.test` is unknown"),
@@ -138,14 +146,14 @@ fn hey_counts_responses_by_status_and_node() {
         .post("", format!("-z 1 -c 2 {server}/nothing").as_bytes())
         .text();
     assert!(report.contains("[404] "), "{report}");
-    let gone = hey.post("", format!("http://127.0.0.1:{}/", free_port()).as_bytes());
-    assert_eq!(gone.status, 502);
+    let unreachable = hey.post("", format!("http://127.0.0.1:{}/", free_port()).as_bytes());
+    assert_eq!(unreachable.status, 502);
 }
 
 #[test]
 fn load_page_reports_status_and_node_of_called_function() {
     let programs = Programs::find();
-    let mut page = programs.described("load-page");
+    let mut page = programs.catalogue_entry("load-page");
     page["env"]["gateway_url"] = format!("http://127.0.0.1:{}/", servers::http()).into();
     let page = programs.start(&page);
 
@@ -155,9 +163,9 @@ fn load_page_reports_status_and_node_of_called_function() {
         (200, r#"{"status":200,"node":"pi-1"}"#)
     );
     assert_eq!(found.headers["access-control-allow-origin"], "*");
-    let gone = page.get("/?call=nobody");
+    let missing = page.get("/?call=nobody");
     assert_eq!(
-        (gone.status, gone.text().as_str()),
+        (missing.status, missing.text().as_str()),
         (200, r#"{"status":404,"node":"pi-1"}"#)
     );
 }
@@ -165,11 +173,11 @@ fn load_page_reports_status_and_node_of_called_function() {
 #[test]
 fn load_page_returns_502_with_cors_if_gateway_is_down() {
     let programs = Programs::find();
-    let mut page = programs.described("load-page");
+    let mut page = programs.catalogue_entry("load-page");
     page["env"]["gateway_url"] = format!("http://127.0.0.1:{}", free_port()).into();
 
-    let answer = programs.start(&page).get("/?call=echo");
+    let response = programs.start(&page).get("/?call=echo");
 
-    assert_eq!(answer.status, 502, "{}", answer.text());
-    assert_eq!(answer.headers["access-control-allow-origin"], "*");
+    assert_eq!(response.status, 502, "{}", response.text());
+    assert_eq!(response.headers["access-control-allow-origin"], "*");
 }

@@ -8,7 +8,7 @@ use crate::support::{functions, link, run};
 
 /// Each case is a command line, its input and the expected output. The command line is split at spaces, and `\s` stands
 /// for a space within an argument.
-const TABLE: &[(&str, &str, &str)] = &[
+const CASES: &[(&str, &str, &str)] = &[
     ("cat", "a\nb", "a\nb"),
     ("dd bs=2 skip=1 count=2", "abcdefgh", "cdef"),
     ("dd if=/dev/zero bs=1 count=2", "", "\0\0"),
@@ -147,17 +147,17 @@ const TABLE: &[(&str, &str, &str)] = &[
 
 #[test]
 fn tools_produce_the_expected_output() {
-    for (line, input, expected) in TABLE {
-        let words: Vec<String> = line.split(' ').map(|word| word.replace("\\s", " ")).collect();
-        let output = run(functions().args(&words), input.as_bytes());
+    for (line, input, expected) in CASES {
+        let arguments: Vec<String> = line.split(' ').map(|word| word.replace("\\s", " ")).collect();
+        let output = run(functions().args(&arguments), input.as_bytes());
 
-        let said = String::from_utf8_lossy(&output.stderr);
+        let stderr = String::from_utf8_lossy(&output.stderr);
         assert_eq!(
             String::from_utf8_lossy(&output.stdout),
             *expected,
-            "{line}: {said}"
+            "{line}: {stderr}"
         );
-        assert!(output.status.success(), "{line}: {:?} {said}", output.status);
+        assert!(output.status.success(), "{line}: {:?} {stderr}", output.status);
     }
 }
 
@@ -173,14 +173,14 @@ fn a_byte_order_mark_does_not_change_the_output() {
         "grep -c ^ras",
         "cat | rev",
     ] {
-        let words = || line.split(' ');
-        let plain = run(functions().args(words()), b"raspberry\n");
-        let marked = "\u{feff}raspberry\n";
-        let notepad: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let arguments = || line.split(' ');
+        let plain = run(functions().args(arguments()), b"raspberry\n");
+        let utf8 = "\u{feff}raspberry\n";
+        let utf16: Vec<u8> = utf8.encode_utf16().flat_map(u16::to_le_bytes).collect();
 
-        for saved in [marked.as_bytes(), &notepad] {
+        for input in [utf8.as_bytes(), &utf16] {
             assert_eq!(
-                run(functions().args(words()), saved).stdout,
+                run(functions().args(arguments()), input).stdout,
                 plain.stdout,
                 "{line}"
             );
@@ -199,7 +199,7 @@ fn every_tool_has_a_test_case() {
 
     for tool in listed["tools"].as_array().unwrap() {
         let tool = tool.as_str().unwrap();
-        let tested = TABLE
+        let tested = CASES
             .iter()
             .any(|(line, ..)| line.split(' ').next() == Some(tool));
         assert!(tested || elsewhere.contains(&tool), "{tool}");
@@ -231,14 +231,14 @@ fn tools_fail_with_a_status_and_a_message() {
         ("list --yaml", 2, "--yaml"),
         ("sh -c echo\\s>\\sx", 2, "`>`"),
     ] {
-        let words: Vec<String> = line.split(' ').map(|word| word.replace("\\s", " ")).collect();
-        let output = run(functions().args(&words), b"*input*");
+        let arguments: Vec<String> = line.split(' ').map(|word| word.replace("\\s", " ")).collect();
+        let output = run(functions().args(&arguments), b"*input*");
 
-        let said = String::from_utf8_lossy(&output.stderr);
-        assert_eq!(output.status.code(), Some(status), "{line}: {said}");
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.code(), Some(status), "{line}: {stderr}");
         assert!(
-            said.contains(part) && (part.is_empty() == said.is_empty()),
-            "{line}: {said}"
+            stderr.contains(part) && (part.is_empty() == stderr.is_empty()),
+            "{line}: {stderr}"
         );
     }
 }
@@ -316,7 +316,7 @@ fn pipeline_exits_cleanly_when_the_reader_stops_early() {
 }
 
 #[test]
-fn tee_keeps_a_copy() {
+fn tee_copies_its_input_to_a_file() {
     let folder = TempDir::new().unwrap();
     let file = folder.path().join("copy");
     for (option, expected) in [(None, "new"), (Some("-a"), "newnew")] {
@@ -399,8 +399,8 @@ fn hostname_and_uname_print_the_kernel_hostname() {
 fn ls_lists_the_files_that_dd_writes() {
     let folder = TempDir::new().unwrap();
     let output = |line: &str| {
-        let done = run(functions().current_dir(&folder).args(line.split(' ')), b"abc");
-        String::from_utf8(done.stdout).unwrap()
+        let result = run(functions().current_dir(&folder).args(line.split(' ')), b"abc");
+        String::from_utf8(result.stdout).unwrap()
     };
     for line in [
         "dd if=/dev/zero of=large count=3",

@@ -5,7 +5,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::thread;
 
-use crate::PATIENCE;
+use crate::TIMEOUT;
 use crate::table::{Case, escaped, readable};
 
 /// Headers that describe the server or the connection, or that only Bramble's editor reads.
@@ -68,7 +68,7 @@ pub(crate) fn send(port: u16, case: &Case) -> Outcome {
     }
     let request = [lines.join("\r\n").as_bytes(), b"\r\n\r\n", &body].concat();
     let stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     let mut response = Vec::new();
     // A server may respond and reset the connection before it has read the whole request.
     thread::scope(|scope| {

@@ -29,7 +29,7 @@ use crate::reference::Frameworks;
 use crate::table::{Function, Results};
 
 /// The read timeout for a response.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The page that must describe every exception.
 const MANUAL: &str = "../../../docs/functions/templates.md";
@@ -39,20 +39,20 @@ fn responses_match_the_openfaas_templates() {
     let (programs, frameworks) = (Programs::find(), Frameworks::find());
     let mut comparison = Comparison::new("expected/differences.toml");
     for function in table::functions() {
-        let ours = run(&programs, &function, Some(&function.template));
-        let theirs = frameworks.run(&function);
+        let actual = run(&programs, &function, Some(&function.template));
+        let reference = frameworks.run(&function);
         let is_classic = matches!(function.template.as_str(), "python3" | "node");
-        for ((case, mut ours), theirs) in function.cases.iter().zip(ours).zip(theirs) {
-            if is_classic && theirs.headers.is_empty() {
-                ours.headers.retain(|line| !line.starts_with("content-type:"));
+        for ((case, mut actual), reference) in function.cases.iter().zip(actual).zip(reference) {
+            if is_classic && reference.headers.is_empty() {
+                actual.headers.retain(|line| !line.starts_with("content-type:"));
             }
             // Bramble has its own error messages, which other tests check.
-            let expected = if theirs.is_error_page() && theirs.status == ours.status {
-                &ours
+            let expected = if reference.is_error_page() && reference.status == actual.status {
+                &actual
             } else {
-                &theirs
+                &reference
             };
-            comparison.check(&case.name, &ours.to_string(), &expected.to_string());
+            comparison.check(&case.name, &actual.to_string(), &expected.to_string());
         }
     }
     comparison.finish();
@@ -96,7 +96,7 @@ fn run(programs: &Programs, function: &Function, template: Option<&str>) -> Vec<
     write_files(&folder.path().join("1"), function);
     fs::write(folder.path().join("current"), "1").unwrap();
     let is_python = function.template.starts_with("python");
-    let mut image = programs.described(if is_python { "python" } else { "javascript" });
+    let mut image = programs.catalogue_entry(if is_python { "python" } else { "javascript" });
     let home = folder.path().to_str().unwrap();
     let settings = [
         ("function_path", home),
@@ -104,11 +104,11 @@ fn run(programs: &Programs, function: &Function, template: Option<&str>) -> Vec<
         ("bramble_metrics_port", "0"),
         ("exec_timeout", "60s"),
     ];
-    let own = function
+    let variables = function
         .env
         .iter()
         .map(|(name, value)| (name.as_str(), value.as_str()));
-    for (name, value) in own
+    for (name, value) in variables
         .chain(settings)
         .chain(template.map(|name| ("handler_template", name)))
     {
@@ -160,16 +160,16 @@ impl Comparison {
         }
     }
 
-    fn check(&mut self, name: &str, ours: &str, theirs: &str) {
+    fn check(&mut self, name: &str, actual: &str, expected: &str) {
         self.cases += 1;
         let problem = match self.exceptions.remove(name) {
-            Some(_) if ours == theirs => "no longer differs, so remove it from the list".to_owned(),
-            Some(listed) if ours != listed => format!("listed as: {listed}"),
-            None if ours != theirs => format!("expected: {theirs}"),
+            Some(_) if actual == expected => "no longer differs, so remove it from the list".to_owned(),
+            Some(listed) if actual != listed => format!("listed as: {listed}"),
+            None if actual != expected => format!("expected: {expected}"),
             _ => return,
         };
         self.problems
-            .push(format!("{}  # {problem}", table::line(name, ours)));
+            .push(format!("{}  # {problem}", table::line(name, actual)));
     }
 
     fn finish(mut self) {

@@ -33,15 +33,15 @@ impl Drop for Server {
 impl Frameworks {
     /// Finds the frameworks, and installs them on first use.
     pub(crate) fn find() -> Self {
-        let ask = |arguments: [&str; 3]| {
+        let run_tool = |arguments: [&str; 3]| {
             let mut tool = Command::new(path("../../../scripts/tool"));
             let output = tool.args(arguments).stderr(Stdio::inherit()).output().unwrap();
             assert!(output.status.success(), "cannot run {}", arguments[0]);
             String::from_utf8(output.stdout).unwrap().trim().to_owned()
         };
         Self {
-            python: ask(["python-with-flask", "-c", "import sys; print(sys.executable)"]).into(),
-            node_modules: ask(["node-with-express", "-p", "process.env.NODE_PATH"]),
+            python: run_tool(["python-with-flask", "-c", "import sys; print(sys.executable)"]).into(),
+            node_modules: run_tool(["node-with-express", "-p", "process.env.NODE_PATH"]),
         }
     }
 
@@ -133,10 +133,13 @@ fn run_classic(mut command: Command, function: &Function, case: &Case) -> Outcom
         };
     }
     // Without `content_type`, the watchdog repeats the request's type or guesses one. That is not compared.
-    let kind = function.env.get("content_type");
+    let content_type = function.env.get("content_type");
     Outcome {
         status: 200,
-        headers: kind.iter().map(|kind| format!("content-type: {kind}")).collect(),
+        headers: content_type
+            .iter()
+            .map(|content_type| format!("content-type: {content_type}"))
+            .collect(),
         body: output.stdout,
     }
 }

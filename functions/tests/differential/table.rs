@@ -93,8 +93,8 @@ impl Function {
         let body = fields.body.or(fields.form).map(String::into_bytes);
         let body = body.or(fields.latin1.map(latin1));
         let body = body.map(|body| body.repeat(fields.repeat.unwrap_or(1)));
-        let usual_method = if body.is_some() { "POST" } else { "GET" };
-        let method = fields.method.unwrap_or(usual_method.to_owned());
+        let default_method = if body.is_some() { "POST" } else { "GET" };
+        let method = fields.method.unwrap_or(default_method.to_owned());
         let target = fields.target.or(self.target.clone()).unwrap_or("/".to_owned());
         let label = label.unwrap_or_else(|| {
             let mut parts = vec![format!("{method} {target}")];

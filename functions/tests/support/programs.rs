@@ -16,7 +16,7 @@ use std::{env, fs, thread};
 use tempfile::TempDir;
 
 /// Generous, because the largest pictures take 15 seconds and other tests compete for the CPU.
-const ANSWER_PATIENCE: Duration = Duration::from_secs(600);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(600);
 
 pub struct Programs {
     functions: PathBuf,
@@ -29,15 +29,15 @@ pub struct Programs {
 
 impl Programs {
     pub fn find() -> Self {
-        let own = Path::new(env!("CARGO_BIN_EXE_functions"));
+        let built = Path::new(env!("CARGO_BIN_EXE_functions"));
         let (functions, watchdog) = match env::var_os("BRAMBLE_FUNCTIONS_UNDER_TEST") {
             Some(folder) => {
                 let folder = PathBuf::from(folder).canonicalize().unwrap();
                 (folder.join("functions"), Some(folder.join("fwatchdog")))
             }
             None => {
-                let beside = own.with_file_name("fwatchdog");
-                (own.to_owned(), beside.exists().then_some(beside))
+                let sibling = built.with_file_name("fwatchdog");
+                (built.to_owned(), sibling.exists().then_some(sibling))
             }
         };
         let emulator = env::var("BRAMBLE_EMULATOR").ok().filter(|text| !text.is_empty());
@@ -55,14 +55,14 @@ impl Programs {
             .iter()
             .map(|tool| tool.as_str().unwrap());
         for tool in tools.chain(["functions"]) {
-            programs.put_into_bin(tool);
+            programs.install_tool(tool);
         }
         programs
     }
 
     /// Adds a tool to `bin` as a symlink. Under an emulator it adds a wrapper script, because the kernel cannot run
     /// binaries for another architecture.
-    fn put_into_bin(&self, name: &str) {
+    fn install_tool(&self, name: &str) {
         let Some(emulator) = &self.emulator else {
             return std::os::unix::fs::symlink(&self.functions, self.bin.path().join(name)).unwrap();
         };
@@ -131,7 +131,7 @@ impl Programs {
                     "fwatchdog" => self.command(
                         self.watchdog
                             .as_ref()
-                            .expect("a fwatchdog beside functions, which `cargo build --workspace` makes"),
+                            .expect("fwatchdog is missing: run `cargo build --workspace`"),
                     ),
                     other => panic!("{other}"),
                 };
@@ -157,7 +157,7 @@ impl Programs {
     }
 
     /// Returns the catalogue entry of the named function.
-    pub fn described(&self, name: &str) -> serde_json::Value {
+    pub fn catalogue_entry(&self, name: &str) -> serde_json::Value {
         let list = self.list();
         let mut functions = list["functions"].as_array().unwrap().iter();
         functions
@@ -168,7 +168,7 @@ impl Programs {
 
     /// Starts the named function.
     pub fn start_named(&self, name: &str) -> Running {
-        self.start(&self.described(name))
+        self.start(&self.catalogue_entry(name))
     }
 }
 
@@ -196,14 +196,14 @@ pub struct Running {
 
 /// A parsed HTTP response.
 #[derive(Debug)]
-pub struct Answer {
+pub struct HttpResponse {
     pub status: u16,
     /// Headers by lower-case name. The values of a repeated header are joined with newlines.
     pub headers: BTreeMap<String, String>,
     pub body: Vec<u8>,
 }
 
-impl Answer {
+impl HttpResponse {
     pub fn text(&self) -> String {
         String::from_utf8(self.body.clone()).unwrap()
     }
@@ -221,18 +221,18 @@ impl Running {
         running
     }
 
-    pub fn post(&self, path: &str, body: &[u8]) -> Answer {
-        self.ask("POST", path, &[], body)
+    pub fn post(&self, path: &str, body: &[u8]) -> HttpResponse {
+        self.request("POST", path, &[], body)
     }
 
-    pub fn get(&self, path: &str) -> Answer {
-        self.ask("GET", path, &[], b"")
+    pub fn get(&self, path: &str) -> HttpResponse {
+        self.request("GET", path, &[], b"")
     }
 
-    pub fn ask(&self, method: &str, path: &str, headers: &[(&str, &str)], body: &[u8]) -> Answer {
+    pub fn request(&self, method: &str, path: &str, headers: &[(&str, &str)], body: &[u8]) -> HttpResponse {
         use std::io::Write;
         let mut stream = TcpStream::connect(("127.0.0.1", self.port)).unwrap();
-        stream.set_read_timeout(Some(ANSWER_PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(RESPONSE_TIMEOUT)).unwrap();
         let path = if path.starts_with('/') {
             path.to_owned()
         } else {
@@ -247,10 +247,10 @@ impl Running {
         let request = [head.as_bytes(), body].concat();
         // The server may respond before it has read the whole request.
         let sending = thread::spawn(move || _ = sender.write_all(&request));
-        let answer = read_answer(&mut BufReader::new(&mut stream));
+        let response = read_response(&mut BufReader::new(&mut stream));
         drop(stream);
         sending.join().unwrap();
-        answer
+        response
     }
 
     pub fn port(&self) -> u16 {
@@ -265,7 +265,7 @@ impl Running {
     }
 }
 
-fn read_answer(stream: &mut impl BufRead) -> Answer {
+fn read_response(stream: &mut impl BufRead) -> HttpResponse {
     let mut line = String::new();
     stream.read_line(&mut line).unwrap();
     let status = line
@@ -283,7 +283,7 @@ fn read_answer(stream: &mut impl BufRead) -> Answer {
         };
         headers
             .entry(name.to_lowercase())
-            .and_modify(|known| *known = format!("{known}\n{}", value.trim()))
+            .and_modify(|existing| *existing = format!("{existing}\n{}", value.trim()))
             .or_insert_with(|| value.trim().to_owned());
     }
     let mut body = Vec::new();
@@ -291,7 +291,7 @@ fn read_answer(stream: &mut impl BufRead) -> Answer {
     if let Err(error) = stream.read_to_end(&mut body) {
         assert!(!body.is_empty(), "{error}");
     }
-    Answer {
+    HttpResponse {
         status,
         headers,
         body,

@@ -26,21 +26,21 @@ pub fn http() -> u16 {
     let port = listener.local_addr().unwrap().port();
     thread::spawn(move || {
         for stream in listener.incoming() {
-            thread::spawn(move || converse(stream.unwrap()));
+            thread::spawn(move || serve_connection(stream.unwrap()));
         }
     });
     port
 }
 
-fn converse(stream: impl Read + Write) {
+fn serve_connection(stream: impl Read + Write) {
     let mut stream = BufReader::new(stream);
     while let Some((head, body)) = read_request(&mut stream) {
         let path = head.split(' ').nth(1).unwrap_or_default().to_owned();
-        let to = path
+        let redirect = path
             .strip_prefix("/to/")
             .map(|port| format!("Location: http://127.0.0.1:{port}/echo\r\n"));
-        let (status, headers, answer) = match path.as_str() {
-            _ if to.is_some() => ("302 Found", to.as_deref().unwrap(), Vec::new()),
+        let (status, headers, response) = match path.as_str() {
+            _ if redirect.is_some() => ("302 Found", redirect.as_deref().unwrap(), Vec::new()),
             "/healthz" => ("200 OK", "", b"OK".to_vec()),
             "/folder/up" => ("302 Found", "Location: ../healthz\r\n", Vec::new()),
             "/folder/beside" => ("307 Temporary Redirect", "Location: page?x=1\r\n", Vec::new()),
@@ -51,20 +51,20 @@ fn converse(stream: impl Read + Write) {
             _ if path.split('?').next() == Some("/echo") => ("200 OK", "", [head.as_bytes(), &body].concat()),
             _ => ("404 Not Found", "", b"nothing here".to_vec()),
         };
-        let length = answer.len();
-        let answer = if head.starts_with("HEAD") {
+        let length = response.len();
+        let response = if head.starts_with("HEAD") {
             Vec::new()
         } else {
-            answer
+            response
         };
         let head = format!(
             "HTTP/1.1 {status}\r\nContent-Type: text/plain\r\nX-Bramble-Node: pi-1\r\n{headers}Content-Length: \
              {length}\r\n\r\n"
         );
-        let whole = [head.as_bytes(), &answer].concat();
+        let bytes = [head.as_bytes(), &response].concat();
         if stream
             .get_mut()
-            .write_all(&whole)
+            .write_all(&bytes)
             .and_then(|()| stream.get_mut().flush())
             .is_err()
         {
@@ -97,13 +97,13 @@ fn read_request(stream: &mut impl BufRead) -> Option<(String, Vec<u8>)> {
 /// `127.0.0.1`. Returns its port.
 pub fn https() -> u16 {
     let names = ["localhost".to_owned(), "127.0.0.1".to_owned()];
-    let made = rcgen::generate_simple_self_signed(names).unwrap();
-    let key = PrivateKeyDer::try_from(made.signing_key.serialize_der()).unwrap();
+    let certified = rcgen::generate_simple_self_signed(names).unwrap();
+    let key = PrivateKeyDer::try_from(certified.signing_key.serialize_der()).unwrap();
     let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()
-        .with_single_cert(vec![made.cert.der().clone()], key)
+        .with_single_cert(vec![certified.cert.der().clone()], key)
         .unwrap();
     let config = Arc::new(config);
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -112,21 +112,21 @@ pub fn https() -> u16 {
         for stream in listener.incoming() {
             let connection = ServerConnection::new(config.clone()).unwrap();
             let stream = StreamOwned::new(connection, stream.unwrap());
-            thread::spawn(move || converse(stream));
+            thread::spawn(move || serve_connection(stream));
         }
     });
     port
 }
 
 /// The content of a key-value store.
-pub type Stored = Arc<Mutex<BTreeMap<String, String>>>;
+pub type StoredValues = Arc<Mutex<BTreeMap<String, String>>>;
 
 /// Starts a mock of the gateway's key-value store, and returns its URL and contents. Requests for the key `full` fail
 /// with 429 and a message.
-pub fn store() -> (String, Stored) {
+pub fn store() -> (String, StoredValues) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = format!("http://{}/kv", listener.local_addr().unwrap());
-    let stored = Stored::default();
+    let stored = StoredValues::default();
     let content = stored.clone();
     thread::spawn(move || {
         for stream in listener.incoming() {
@@ -136,17 +136,17 @@ pub fn store() -> (String, Stored) {
                 let Some((head, body)) = read_request(&mut stream) else {
                     return;
                 };
-                if let Some(answer) = helper_answer(&mut content.lock(), &head, &body) {
-                    _ = stream.get_mut().write_all(&answer);
+                if let Some(response) = helper_response(&mut content.lock(), &head, &body) {
+                    _ = stream.get_mut().write_all(&response);
                     return;
                 }
-                let (status, answer) = stored_answer(&mut content.lock(), &head, body);
-                let length = answer.len();
-                let answer = format!(
-                    "HTTP/1.1 {status} Told\r\nConnection: close\r\nContent-Length: {length}\r\n\r\n{answer}"
+                let (status, response) = store_response(&mut content.lock(), &head, body);
+                let length = response.len();
+                let response = format!(
+                    "HTTP/1.1 {status} Told\r\nConnection: close\r\nContent-Length: {length}\r\n\r\n{response}"
                 );
                 // The client may have disconnected.
-                _ = stream.get_mut().write_all(answer.as_bytes());
+                _ = stream.get_mut().write_all(response.as_bytes());
             });
         }
     });
@@ -154,7 +154,7 @@ pub fn store() -> (String, Stored) {
 }
 
 /// Responds like a node to `bramble.call` and `bramble.publish`. A published message is stored under its topic.
-fn helper_answer(stored: &mut BTreeMap<String, String>, head: &str, body: &[u8]) -> Option<Vec<u8>> {
+fn helper_response(stored: &mut BTreeMap<String, String>, head: &str, body: &[u8]) -> Option<Vec<u8>> {
     let (method, rest) = head.split_once(" /system/")?;
     let (service, value) = rest.split(' ').next()?.split_once('=')?;
     let value = percent_decode_str(value).decode_utf8_lossy();
@@ -164,21 +164,21 @@ fn helper_answer(stored: &mut BTreeMap<String, String>, head: &str, body: &[u8])
             .find_map(|line| line.strip_prefix(name))
             .unwrap_or("none")
     };
-    let (kind, depth) = (header("content-type: "), header("x-bramble-depth: "));
-    let described = format!("{method} {value} {} {depth}", kind.split(';').next()?);
+    let (content_type, depth) = (header("content-type: "), header("x-bramble-depth: "));
+    let summary = format!("{method} {value} {} {depth}", content_type.split(';').next()?);
     let refusal = r#"text/plain
 X-Bramble-I18n: {"id":"helpers.no-grant","args":{"namespace":"lab"}}"#;
     let outage = "text/plain\nX-Bramble-I18n: {\"id\":\"helpers.no-leader\"}";
-    let (status, kind, body): (_, _, &[u8]) = match (service, &*value) {
+    let (status, content_type, body): (_, _, &[u8]) = match (service, &*value) {
         (_, "outage") => (503, outage, b"there is currently no leader\n"),
-        ("call/?name", "echo") => (200, kind, body),
+        ("call/?name", "echo") => (200, content_type, body),
         ("call/?name", "broken") => (418, "text/plain", b"out of tea\n"),
         ("call/?name", "loop") => (
             500,
             "text/plain",
             b"line 2: functions have called or triggered each other 10 times\n",
         ),
-        ("call/?name", _) => (200, "text/plain", described.as_bytes()),
+        ("call/?name", _) => (200, "text/plain", summary.as_bytes()),
         (_, "forbidden") => (403, refusal, b"not allowed\n"),
         _ => {
             stored.insert(
@@ -189,19 +189,19 @@ X-Bramble-I18n: {"id":"helpers.no-grant","args":{"namespace":"lab"}}"#;
         }
     };
     let head = format!(
-        "HTTP/1.1 {status} Told\nConnection: close\nContent-Type: {kind}\nContent-Length: {}\n\n",
+        "HTTP/1.1 {status} Told\nConnection: close\nContent-Type: {content_type}\nContent-Length: {}\n\n",
         body.len()
     );
     Some([head.replace('\n', "\r\n").as_bytes(), body].concat())
 }
 
-fn stored_answer(stored: &mut BTreeMap<String, String>, head: &str, body: Vec<u8>) -> (u16, String) {
-    let mut words = head.split(' ');
-    let (method, target) = (words.next().unwrap(), words.next().unwrap());
+fn store_response(stored: &mut BTreeMap<String, String>, head: &str, body: Vec<u8>) -> (u16, String) {
+    let mut parts = head.split(' ');
+    let (method, target) = (parts.next().unwrap(), parts.next().unwrap());
     let (path, query) = target.split_once('?').unwrap_or((target, ""));
-    let plain = |text: &str| percent_decode_str(text).decode_utf8().unwrap().into_owned();
-    let key = plain(path.strip_prefix("/kv/").unwrap());
-    let value = plain(query.split_once('=').map_or("", |(_, value)| value));
+    let decode = |text: &str| percent_decode_str(text).decode_utf8().unwrap().into_owned();
+    let key = decode(path.strip_prefix("/kv/").unwrap());
+    let value = decode(query.split_once('=').map_or("", |(_, value)| value));
     match method {
         _ if key == "full" => (429, "Too much is written; wait a moment.\n".to_owned()),
         "GET" if key.is_empty() => {
@@ -220,8 +220,8 @@ fn stored_answer(stored: &mut BTreeMap<String, String>, head: &str, body: Vec<u8
             (204, String::new())
         }
         "POST" => {
-            let known: i64 = stored.get(&key).map_or(0, |known| known.parse().unwrap());
-            let sum = (known + value.parse::<i64>().unwrap()).to_string();
+            let current: i64 = stored.get(&key).map_or(0, |current| current.parse().unwrap());
+            let sum = (current + value.parse::<i64>().unwrap()).to_string();
             stored.insert(key, sum.clone());
             (200, sum)
         }
@@ -243,42 +243,46 @@ pub fn dns() -> u16 {
     thread::spawn(move || {
         let mut buffer = [0; 512];
         while let Ok((length, from)) = udp.recv_from(&mut buffer) {
-            udp.send_to(&dns_answer(&buffer[..length], true), from).unwrap();
+            udp.send_to(&dns_response(&buffer[..length], true), from).unwrap();
         }
     });
     thread::spawn(move || {
         for stream in tcp.incoming() {
-            answer_over_tcp(stream.unwrap());
+            serve_dns_over_tcp(stream.unwrap());
         }
     });
     port
 }
 
-fn answer_over_tcp(mut stream: TcpStream) {
+fn serve_dns_over_tcp(mut stream: TcpStream) {
     let mut length = [0; 2];
     stream.read_exact(&mut length).unwrap();
     let mut query = vec![0; usize::from(u16::from_be_bytes(length))];
     stream.read_exact(&mut query).unwrap();
-    let answer = dns_answer(&query, false);
-    let length = u16::try_from(answer.len()).unwrap().to_be_bytes();
-    stream.write_all(&[&length, answer.as_slice()].concat()).unwrap();
+    let response = dns_response(&query, false);
+    let length = u16::try_from(response.len()).unwrap().to_be_bytes();
+    stream
+        .write_all(&[&length, response.as_slice()].concat())
+        .unwrap();
 }
 
-fn dns_answer(query: &[u8], over_udp: bool) -> Vec<u8> {
+fn dns_response(query: &[u8], over_udp: bool) -> Vec<u8> {
     let query = Packet::parse(query).unwrap();
     let question = query.questions[0].clone();
     let name = question.qname.to_string();
     let mut reply = Packet::new_reply(query.id());
     reply.questions.push(question.clone());
-    let is = |kind: TYPE| question.qtype == kind.into();
+    let is_type = |kind: TYPE| question.qtype == kind.into();
     let data = match name.as_str() {
-        "school.test" if is(TYPE::A) => vec![RData::A(A { address: 0x0a00_0007 })],
-        "school.test" if is(TYPE::AAAA) => vec![RData::AAAA(AAAA { address: 1 })],
-        "school.test" if is(TYPE::MX) => vec![RData::MX(MX {
+        "school.test" if is_type(TYPE::A) => vec![RData::A(A { address: 0x0a00_0007 })],
+        "school.test" if is_type(TYPE::AAAA) => vec![RData::AAAA(AAAA { address: 1 })],
+        "school.test" if is_type(TYPE::MX) => vec![RData::MX(MX {
             preference: 10,
             exchange: Name::new_unchecked("mail.school.test"),
         })],
-        "school.test" if is(TYPE::TXT) => vec![RData::TXT(TXT::new().with_string("v=spf1 -all").unwrap())],
+        "school.test" if is_type(TYPE::TXT) => {
+            vec![RData::TXT(TXT::new().with_string("v=spf1 -all").unwrap())]
+        }
         "long.test" if over_udp => {
             reply.set_flags(PacketFlag::TRUNCATION);
             Vec::new()

@@ -14,7 +14,7 @@
 //! measures `BENCH_WATCHDOG` if it is set, otherwise `target/builtin/fwatchdog` (the static binary for images, from the
 //! last `make builtin`), and otherwise the binary that Cargo has just built.
 
-#![expect(clippy::print_stdout, reason = "figures are what it is for")]
+#![expect(clippy::print_stdout, reason = "the benchmark prints its results")]
 
 use std::convert::Infallible;
 use std::error::Error;
@@ -42,13 +42,13 @@ type Result<T> = std::result::Result<T, Box<dyn Error>>;
 const LOADS: [u32; 2] = [1, 16];
 
 /// How long to wait for the watchdog to close its idle connections.
-const SETTLED: Duration = Duration::from_secs(3);
+const SETTLE_TIME: Duration = Duration::from_secs(3);
 
 /// A watchdog mode to measure, and its targets.
-struct Way {
+struct Scenario {
     mode: &'static str,
     /// Whether requests carry a body.
-    posts: bool,
+    has_body: bool,
     /// The targets for CPU per request (in microseconds, at each of [`LOADS`]) and for resident memory after the load
     /// (in MiB). They are below a third of of-watchdog's figures in http mode, and no higher than classic-watchdog's in
     /// the forking modes.
@@ -56,40 +56,40 @@ struct Way {
     after_mib: f64,
 }
 
-const WAYS: [Way; 4] = [
-    Way {
+const SCENARIOS: [Scenario; 4] = [
+    Scenario {
         mode: "http",
-        posts: false,
+        has_body: false,
         cpu_us: [55.0, 20.0],
         after_mib: 4.0,
     },
-    Way {
+    Scenario {
         mode: "serializing",
-        posts: true,
+        has_body: true,
         cpu_us: [300.0, 300.0],
         after_mib: 4.0,
     },
-    Way {
+    Scenario {
         mode: "streaming",
-        posts: true,
+        has_body: true,
         cpu_us: [300.0, 300.0],
         after_mib: 4.0,
     },
-    Way {
+    Scenario {
         mode: "static",
-        posts: false,
+        has_body: false,
         cpu_us: [55.0, 21.0],
         after_mib: 4.0,
     },
 ];
 
 /// The target for resident memory when idle, in MiB.
-const AT_REST_MIB: f64 = 2.0;
+const IDLE_MIB: f64 = 2.0;
 
 fn main() -> Result<()> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-        ["function", address] => function(address.parse()?),
+        ["function", address] => serve_function(address.parse()?),
         _ if arguments.iter().any(|argument| argument == "--bench") => bench(),
         // Do nothing when run by `cargo test`.
         _ => Ok(()),
@@ -97,7 +97,7 @@ fn main() -> Result<()> {
 }
 
 /// Runs the upstream server for http mode, which responds with "hello".
-fn function(address: SocketAddr) -> Result<()> {
+fn serve_function(address: SocketAddr) -> Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
@@ -122,7 +122,7 @@ fn bench() -> Result<()> {
         folder.path().join("post.lua"),
         "wrk.method = 'POST'\nwrk.body = 'hello'\n",
     )?;
-    let length = Duration::from_secs(
+    let duration = Duration::from_secs(
         std::env::var("BENCH_SECONDS")
             .ok()
             .and_then(|text| text.parse().ok())
@@ -144,29 +144,29 @@ fn bench() -> Result<()> {
         "after MiB",
         "at most"
     );
-    for way in &WAYS {
-        let watchdog = Watchdog::start(&binary, way, folder.path())?;
+    for scenario in &SCENARIOS {
+        let watchdog = Watchdog::start(&binary, scenario, folder.path())?;
         let at_rest = watchdog.resident_mib()?;
-        let nginx = (way.mode == "http").then(|| Nginx::start(watchdog.upstream, folder.path()));
+        let nginx = (scenario.mode == "http").then(|| Nginx::start(watchdog.upstream, folder.path()));
         let nginx = nginx.transpose()?;
-        for (connections, cpu_us) in LOADS.into_iter().zip(way.cpu_us) {
-            let load = |child, port| load(child, port, way, connections, length, folder.path());
-            let figures = load(&watchdog.child, watchdog.port)?;
-            let of_nginx = nginx.as_ref().map(|nginx| load(&nginx.child, nginx.port));
-            thread::sleep(SETTLED);
+        for (connections, cpu_us) in LOADS.into_iter().zip(scenario.cpu_us) {
+            let load = |child, port| load(child, port, scenario, connections, duration, folder.path());
+            let measurement = load(&watchdog.child, watchdog.port)?;
+            let baseline = nginx.as_ref().map(|nginx| load(&nginx.child, nginx.port));
+            thread::sleep(SETTLE_TIME);
             println!(
-                "{:<12} {connections:>5} {figures} {:>8.0} {:>10} {:>11.2} {:>10}",
-                way.mode,
+                "{:<12} {connections:>5} {measurement} {:>8.0} {:>10} {:>11.2} {:>10}",
+                scenario.mode,
                 cpu_us,
-                format!("{at_rest:.2}/{AT_REST_MIB:.0}"),
+                format!("{at_rest:.2}/{IDLE_MIB:.0}"),
                 watchdog.resident_mib()?,
-                way.after_mib,
+                scenario.after_mib,
             );
-            if let Some(of_nginx) = of_nginx.transpose()? {
+            if let Some(baseline) = baseline.transpose()? {
                 println!(
-                    "  nginx      {connections:>5} {of_nginx}   fwatchdog: {:.0} % of its rate, {:.0} % of its CPU",
-                    100.0 * figures.per_second / of_nginx.per_second,
-                    100.0 * figures.cpu_us / of_nginx.cpu_us,
+                    "  nginx      {connections:>5} {baseline}   fwatchdog: {:.0} % of its rate, {:.0} % of its CPU",
+                    100.0 * measurement.per_second / baseline.per_second,
+                    100.0 * measurement.cpu_us / baseline.cpu_us,
                 );
             }
         }
@@ -175,8 +175,8 @@ fn bench() -> Result<()> {
 }
 
 fn binary() -> PathBuf {
-    if let Some(asked) = std::env::var_os("BENCH_WATCHDOG") {
-        return asked.into();
+    if let Some(path) = std::env::var_os("BENCH_WATCHDOG") {
+        return path.into();
     }
     let built_in = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/builtin/fwatchdog");
     fs::canonicalize(built_in).unwrap_or_else(|_| env!("CARGO_BIN_EXE_fwatchdog").into())
@@ -241,14 +241,14 @@ impl Drop for Nginx {
 }
 
 /// The results of one `wrk` run.
-struct Figures {
+struct Measurement {
     per_second: f64,
     p50_ms: f64,
     p99_ms: f64,
     cpu_us: f64,
 }
 
-impl fmt::Display for Figures {
+impl fmt::Display for Measurement {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             out,
@@ -259,15 +259,15 @@ impl fmt::Display for Figures {
 }
 
 impl Watchdog {
-    fn start(binary: &Path, way: &Way, folder: &Path) -> Result<Self> {
+    fn start(binary: &Path, scenario: &Scenario, folder: &Path) -> Result<Self> {
         let upstream = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
-        let fprocess = match way.mode {
+        let fprocess = match scenario.mode {
             "http" => format!("{} function {upstream}", std::env::current_exe()?.display()),
             _ => "cat".to_owned(),
         };
         let mut child = Command::new(binary)
             .env("TMPDIR", folder)
-            .env("mode", way.mode)
+            .env("mode", scenario.mode)
             .env("fprocess", fprocess)
             .env("upstream_url", format!("http://{upstream}"))
             .env("static_path", folder)
@@ -279,7 +279,7 @@ impl Watchdog {
             .stdout(Stdio::null())
             .stderr(Stdio::piped())
             .spawn()?;
-        let mut log = BufReader::new(child.stderr.take().ok_or("its log is piped")?);
+        let mut log = BufReader::new(child.stderr.take().ok_or("stderr is not piped")?);
         let mut watchdog = Self {
             child,
             port: 0,
@@ -306,7 +306,7 @@ impl Watchdog {
         let status = fs::read_to_string(format!("/proc/{}/status", self.child.id()))?;
         let resident = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
         let kib = resident
-            .ok_or("a status without VmRSS")?
+            .ok_or("VmRSS is missing from the process status")?
             .trim()
             .trim_end_matches(" kB");
         Ok(kib.parse::<f64>()? / 1024.0)
@@ -317,26 +317,26 @@ impl Watchdog {
 fn load(
     child: &Child,
     port: u16,
-    way: &Way,
+    scenario: &Scenario,
     connections: u32,
-    length: Duration,
+    duration: Duration,
     folder: &Path,
-) -> Result<Figures> {
+) -> Result<Measurement> {
     let mut wrk = Command::new("wrk");
     wrk.args(["-t1", "--latency", &format!("-c{connections}")])
-        .arg(format!("-d{}s", length.as_secs()));
-    if way.posts {
+        .arg(format!("-d{}s", duration.as_secs()));
+    if scenario.has_body {
         wrk.arg("-s").arg(folder.join("post.lua"));
     }
-    let before = ticks(child)?;
+    let before = cpu_ticks(child)?;
     let output = wrk
         .arg(format!("http://127.0.0.1:{port}/"))
         .output()
         .map_err(|error| format!("cannot run `wrk` (apt-get install wrk): {error}"))?;
-    let ticks = ticks(child)? - before;
+    let ticks = cpu_ticks(child)? - before;
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     if text.contains("Non-2xx") || text.contains("Socket errors") {
-        return Err(format!("{}: some requests failed:\n{text}", way.mode).into());
+        return Err(format!("{}: some requests failed:\n{text}", scenario.mode).into());
     }
     let requests: f64 = text
         .lines()
@@ -351,28 +351,28 @@ fn load(
             .map(str::trim)
             .ok_or_else(|| text.clone())
     };
-    Ok(Figures {
+    Ok(Measurement {
         per_second: after("Requests/sec:")?.parse()?,
-        p50_ms: milliseconds(after("50%")?)?,
-        p99_ms: milliseconds(after("99%")?)?,
+        p50_ms: parse_milliseconds(after("50%")?)?,
+        p99_ms: parse_milliseconds(after("99%")?)?,
         cpu_us: ticks * 10_000.0 / requests,
     })
 }
 
 /// Returns a process's user and system time, excluding its children, in 10 ms ticks.
-fn ticks(child: &Child) -> Result<f64> {
+fn cpu_ticks(child: &Child) -> Result<f64> {
     let stat = fs::read_to_string(format!("/proc/{}/stat", child.id()))?;
-    let (_, fields) = stat.rsplit_once(") ").ok_or("a stat without a name")?;
+    let (_, fields) = stat.rsplit_once(") ").ok_or("malformed process stat")?;
     let times = fields.split(' ').skip(11).take(2).map(str::parse::<f64>);
     Ok(times.sum::<std::result::Result<f64, _>>()?)
 }
 
 /// Parses a wrk duration such as `12.34us`, `1.2ms` or `3.4s` into milliseconds.
-fn milliseconds(text: &str) -> Result<f64> {
+fn parse_milliseconds(text: &str) -> Result<f64> {
     for (unit, factor) in [("us", 0.001), ("ms", 1.0), ("s", 1000.0)] {
         if let Some(number) = text.strip_suffix(unit) {
             return Ok(number.parse::<f64>()? * factor);
         }
     }
-    Err(format!("`{text}` is no time").into())
+    Err(format!("invalid duration `{text}`").into())
 }

@@ -26,7 +26,10 @@ pub(crate) fn variables(head: &Head) -> Vec<(String, OsString)> {
         variables.push(("Http_Query".to_owned(), query.into()));
     }
     if !head.path().is_empty() {
-        variables.push(("Http_Path".to_owned(), OsString::from_vec(decoded(head.path()))));
+        variables.push((
+            "Http_Path".to_owned(),
+            OsString::from_vec(decode_path(head.path())),
+        ));
     }
     variables
 }
@@ -49,7 +52,7 @@ fn variable_name(header: &HeaderName) -> String {
 
 /// Percent-decodes a path. Returns it unchanged if it is malformed or encodes a NUL, which environment variables cannot
 /// contain.
-pub(crate) fn decoded(path: &str) -> Vec<u8> {
+pub(crate) fn decode_path(path: &str) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(path.len());
     let mut rest = path.as_bytes().iter();
     while let Some(&byte) = rest.next() {
@@ -83,7 +86,7 @@ mod tests {
     }
 
     fn value(variables: &[(String, OsString)], name: &str) -> Option<String> {
-        let found = variables.iter().rfind(|(known, _)| known == name)?;
+        let found = variables.iter().rfind(|(key, _)| key == name)?;
         Some(found.1.to_str().unwrap().to_owned())
     }
 

@@ -19,23 +19,23 @@ use tokio::sync::oneshot;
 /// The running child processes, by pid.
 #[derive(Default)]
 pub(crate) struct Children {
-    living: RefCell<HashMap<Pid, oneshot::Sender<Ended>>>,
+    running: RefCell<HashMap<Pid, oneshot::Sender<ExitStatus>>>,
 }
 
 /// A process's exit status. Displayed in Go's wording, as in OpenFaaS: `exit status 3` or `signal: killed`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Ended {
+pub(crate) enum ExitStatus {
     Exited(i32),
     Killed(i32),
 }
 
-impl Ended {
-    pub(crate) const fn well(self) -> bool {
+impl ExitStatus {
+    pub(crate) const fn is_success(self) -> bool {
         matches!(self, Self::Exited(0))
     }
 }
 
-impl From<WaitStatus> for Ended {
+impl From<WaitStatus> for ExitStatus {
     fn from(status: WaitStatus) -> Self {
         match (status.exit_status(), status.terminating_signal()) {
             (Some(code), _) => Self::Exited(code),
@@ -44,7 +44,7 @@ impl From<WaitStatus> for Ended {
     }
 }
 
-impl fmt::Display for Ended {
+impl fmt::Display for ExitStatus {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Exited(code) => write!(out, "exit status {code}"),
@@ -65,45 +65,45 @@ impl Children {
     pub(crate) fn spawn(
         self: &Rc<Self>,
         command: &mut Command,
-    ) -> io::Result<(Child, Group, oneshot::Receiver<Ended>)> {
+    ) -> io::Result<(Child, Group, oneshot::Receiver<ExitStatus>)> {
         let child = command.process_group(0).spawn()?;
         let pid = i32::try_from(child.id()).ok().and_then(Pid::from_raw);
         let leader = pid.ok_or_else(|| io::Error::other("the system returned an invalid process ID"))?;
-        let (ended, when_ended) = oneshot::channel();
+        let (sender, receiver) = oneshot::channel();
         // There is no await between the spawn and this line, so the child cannot have been reaped yet.
-        self.living.borrow_mut().insert(leader, ended);
+        self.running.borrow_mut().insert(leader, sender);
         Ok((
             child,
             Group {
                 leader,
                 children: Some(self.clone()),
             },
-            when_ended,
+            receiver,
         ))
     }
 
     /// Reaps exited children for as long as it is polled. `sigchld` must be registered before the first spawn.
-    pub(crate) async fn collect(&self, mut when_any_ends: unix::Signal) {
+    pub(crate) async fn reap(&self, mut sigchld: unix::Signal) {
         loop {
             while let Ok(Some((pid, status))) = rustix::process::wait(WaitOptions::NOHANG) {
-                if let Some(waiting) = self.living.borrow_mut().remove(&pid) {
+                if let Some(sender) = self.running.borrow_mut().remove(&pid) {
                     // The receiver may have been dropped, in which case the status is not needed.
-                    _ = waiting.send(status.into());
+                    _ = sender.send(status.into());
                 }
             }
-            when_any_ends.recv().await;
+            sigchld.recv().await;
         }
     }
 
     /// Kills the process group of every running child.
     pub(crate) fn kill_all(&self) {
-        for leader in self.living.borrow().keys() {
+        for leader in self.running.borrow().keys() {
             _ = rustix::process::kill_process_group(*leader, Signal::KILL);
         }
     }
 
-    fn lives(&self, leader: Pid) -> bool {
-        self.living.borrow().contains_key(&leader)
+    fn is_running(&self, leader: Pid) -> bool {
+        self.running.borrow().contains_key(&leader)
     }
 }
 
@@ -115,7 +115,7 @@ pub(crate) struct Group {
 
 impl Group {
     /// Leaves the remaining processes running.
-    pub(crate) fn let_be(mut self) {
+    pub(crate) fn detach(mut self) {
         self.children = None;
     }
 
@@ -132,7 +132,7 @@ impl Group {
         if self
             .children
             .as_ref()
-            .is_some_and(|children| children.lives(self.leader))
+            .is_some_and(|children| children.is_running(self.leader))
         {
             _ = rustix::process::kill_process(self.leader, signal);
         }
@@ -160,7 +160,7 @@ impl Killer {
         if self
             .children
             .as_ref()
-            .is_some_and(|children| children.lives(self.leader))
+            .is_some_and(|children| children.is_running(self.leader))
         {
             _ = rustix::process::kill_process_group(self.leader, Signal::KILL);
         }

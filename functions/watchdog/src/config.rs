@@ -29,7 +29,7 @@ pub(crate) const METRICS_PORT: &str = "bramble_metrics_port";
 pub(crate) const PRIVATE_TMP: &str = "bramble_private_tmp";
 
 /// The default maximum length of a log line, as in of-watchdog.
-const DEFAULT_LINE: usize = 64 * 1024;
+const DEFAULT_MAX_LINE_LENGTH: usize = 64 * 1024;
 
 /// The default read, write and exec timeout, as in of-watchdog.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -74,14 +74,14 @@ pub(crate) struct Config {
     /// The maximum number of concurrent calls, or 0 for no limit.
     pub(crate) max_inflight: usize,
     pub(crate) suppress_lock: bool,
-    pub(crate) relaying: LogFormat,
+    pub(crate) log_format: LogFormat,
     pub(crate) log_call_id: bool,
     pub(crate) ready_path: Option<PathAndQuery>,
     pub(crate) lock_path: PathBuf,
     pub(crate) private_tmp: Vec<PathBuf>,
     pub(crate) exit_with_stdin: bool,
     /// Warnings about ignored settings, which are logged at startup.
-    pub(crate) doubts: Vec<String>,
+    pub(crate) warnings: Vec<String>,
 }
 
 /// How requests reach the function.
@@ -138,7 +138,7 @@ pub(crate) struct LogFormat {
     /// Whether each line is prefixed with the date and the stream name.
     pub(crate) prefix: bool,
     /// The maximum line length in bytes. Longer lines are split.
-    pub(crate) longest_line: usize,
+    pub(crate) max_line_length: usize,
     /// The maximum sustained rate in bytes per second, or 0 for no limit.
     pub(crate) rate: u32,
 }
@@ -180,7 +180,7 @@ pub(crate) enum ConfigError {
     #[error(
         "`jwt_auth` is not supported: this watchdog does not check tokens; unset it to accept every request"
     )]
-    Tokens,
+    JwtAuth,
     #[error("http mode needs `upstream_url` (or `http_upstream_url`), for example http://127.0.0.1:3000")]
     NoUpstream,
     #[error("`upstream_url` is `{0}`; it must look like http://127.0.0.1:3000 or http://name:3000/base")]
@@ -207,8 +207,8 @@ impl Config {
     ) -> Result<Self, ConfigError> {
         let variables = Variables::new(variables);
         // Refuse to start rather than expose a function that expects authenticated callers.
-        if variables.means_true("jwt_auth") {
-            return Err(ConfigError::Tokens);
+        if variables.is_truthy("jwt_auth") {
+            return Err(ConfigError::JwtAuth);
         }
         let write_timeout = variables.duration("write_timeout", DEFAULT_TIMEOUT);
         if write_timeout.is_zero() {
@@ -236,9 +236,9 @@ impl Config {
                 .and_then(|text| text.parse().ok())
                 .unwrap_or(0),
             suppress_lock: variables.flag("suppress_lock"),
-            relaying: LogFormat {
+            log_format: LogFormat {
                 prefix: variables.go_bool("prefix_logs").unwrap_or(true),
-                longest_line: variables.longest_line(),
+                max_line_length: variables.max_line_length(),
                 rate: variables
                     .parsed("bramble_log_rate", "number of bytes per second")?
                     .unwrap_or(default_log_rate),
@@ -250,9 +250,9 @@ impl Config {
                 .filter(|path| path.is_absolute())
                 .collect(),
             exit_with_stdin: variables.flag(EXIT_WITH_STDIN),
-            doubts: LENIENT
+            warnings: LENIENT
                 .iter()
-                .filter_map(|(name, kind)| variables.doubt(name, *kind))
+                .filter_map(|(name, kind)| variables.warning(name, *kind))
                 .collect(),
         })
     }
@@ -272,7 +272,7 @@ impl Variables {
         let mut words = line.split(' ').map(str::to_owned);
         Ok(Fprocess {
             line: line.to_owned(),
-            program: words.next().expect("splitting yields at least one piece"),
+            program: words.next().expect("splitting yields at least one item"),
             arguments: words.collect(),
         })
     }
@@ -306,12 +306,12 @@ impl Variables {
     }
 
     /// Parses `log_buffer_size`. A negative value means no limit.
-    fn longest_line(&self) -> usize {
-        let asked = self
+    fn max_line_length(&self) -> usize {
+        let configured = self
             .get("log_buffer_size")
             .and_then(|text| text.parse::<i64>().ok());
-        match asked {
-            None | Some(0) => DEFAULT_LINE,
+        match configured {
+            None | Some(0) => DEFAULT_MAX_LINE_LENGTH,
             Some(bytes) => usize::try_from(bytes).unwrap_or(usize::MAX),
         }
     }
@@ -338,7 +338,7 @@ mod tests {
         assert_eq!(config.healthcheck_interval, config.write_timeout);
         assert_eq!(config.content_type, "application/octet-stream");
         assert_eq!(config.max_inflight, 0);
-        assert!(config.relaying.prefix && config.relaying.longest_line == 65_536);
+        assert!(config.log_format.prefix && config.log_format.max_line_length == 65_536);
         assert!(!config.suppress_lock && !config.exit_with_stdin);
         assert_eq!(config.lock_path, PathBuf::from("/tmp/.lock"));
     }
@@ -394,17 +394,17 @@ mod tests {
 
     #[test]
     fn invalid_duration_produces_a_warning() {
-        let doubts = |text| {
+        let warnings = |text| {
             config(&[("fprocess", "cat"), ("exec_timeout", text)])
                 .unwrap()
-                .doubts
+                .warnings
         };
 
-        assert!(doubts("1 s").is_empty());
+        assert!(warnings("1 s").is_empty());
         assert!(
-            doubts("soon")[0].contains("`exec_timeout` is `soon`"),
+            warnings("soon")[0].contains("`exec_timeout` is `soon`"),
             "{:?}",
-            doubts("soon")
+            warnings("soon")
         );
     }
 
@@ -479,11 +479,11 @@ mod tests {
         for (text, expected) in [
             ("100", 100),
             ("-1", usize::MAX),
-            ("0", DEFAULT_LINE),
-            ("much", DEFAULT_LINE),
+            ("0", DEFAULT_MAX_LINE_LENGTH),
+            ("much", DEFAULT_MAX_LINE_LENGTH),
         ] {
             let config = config(&[("fprocess", "cat"), ("log_buffer_size", text)]).unwrap();
-            assert_eq!(config.relaying.longest_line, expected, "{text}");
+            assert_eq!(config.log_format.max_line_length, expected, "{text}");
         }
     }
 

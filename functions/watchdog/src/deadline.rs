@@ -22,7 +22,7 @@ pub(crate) struct Limit {
 #[derive(Debug, Clone, Copy, thiserror::Error)]
 pub(crate) enum Reason {
     #[error("the response was not completed within write_timeout")]
-    Answer,
+    Response,
     #[error("the function took longer than exec_timeout ({0}) and was killed")]
     Process(GoDuration),
     #[error("the function took longer than {0}")]
@@ -33,7 +33,7 @@ impl Reason {
     /// Returns the status to log and record in place of the one that was sent.
     fn status(self) -> StatusCode {
         match self {
-            Self::Answer | Self::Process(_) => StatusCode::INTERNAL_SERVER_ERROR,
+            Self::Response | Self::Process(_) => StatusCode::INTERNAL_SERVER_ERROR,
             Self::Server(_) => StatusCode::GATEWAY_TIMEOUT,
         }
     }
@@ -41,8 +41,8 @@ impl Reason {
 
 impl Limit {
     /// Creates a limit that expires `timeout` after `started`, or returns `None` if that time overflows.
-    pub(crate) fn new(started: Instant, most: Duration, reason: Reason) -> Option<Self> {
-        let at = started.checked_add(most)?;
+    pub(crate) fn new(started: Instant, timeout: Duration, reason: Reason) -> Option<Self> {
+        let at = started.checked_add(timeout)?;
         Some(Self { at, reason })
     }
 }
@@ -51,17 +51,17 @@ impl Limit {
 #[derive(Debug, Default)]
 pub(crate) struct Deadline {
     limit: Cell<Option<Limit>>,
-    cut: Cell<Option<Reason>>,
+    expired: Cell<Option<Reason>>,
 }
 
 impl Deadline {
     /// Adds a limit to the current call. The earliest limit applies.
     pub(crate) fn add(&self, limit: Option<Limit>) {
-        let nearest = match (self.limit.get(), limit) {
-            (Some(one), Some(other)) => Some(if other.at < one.at { other } else { one }),
-            (one, other) => one.or(other),
+        let earliest = match (self.limit.get(), limit) {
+            (Some(current), Some(added)) => Some(if added.at < current.at { added } else { current }),
+            (current, added) => current.or(added),
         };
-        self.limit.set(nearest);
+        self.limit.set(earliest);
     }
 
     /// Removes the current call's limit.
@@ -75,15 +75,15 @@ impl Deadline {
     }
 
     /// If the limit has passed, marks the call as timed out and returns the reason.
-    pub(crate) fn cut(&self, now: Instant) -> Option<Reason> {
+    pub(crate) fn check_expiry(&self, now: Instant) -> Option<Reason> {
         let limit = self.limit.get().filter(|limit| limit.at <= now)?;
-        self.cut.set(Some(limit.reason));
+        self.expired.set(Some(limit.reason));
         Some(limit.reason)
     }
 
     /// Returns the status to record if the call timed out.
-    pub(crate) fn status_if_cut(&self) -> Option<StatusCode> {
-        self.cut.get().map(Reason::status)
+    pub(crate) fn status_if_expired(&self) -> Option<StatusCode> {
+        self.expired.get().map(Reason::status)
     }
 }
 
@@ -95,20 +95,20 @@ mod tests {
     fn the_earliest_deadline_applies_until_the_call_ends() {
         let (deadline, now) = (Deadline::default(), Instant::now());
         let after = |seconds| now + Duration::from_secs(seconds);
-        deadline.add(Limit::new(now, Duration::from_secs(9), Reason::Answer));
+        deadline.add(Limit::new(now, Duration::from_secs(9), Reason::Response));
         deadline.add(Limit::new(
             now,
             Duration::from_secs(2),
             Reason::Server(GoDuration(Duration::from_secs(2))),
         ));
-        deadline.add(Limit::new(now, Duration::from_secs(3), Reason::Answer));
+        deadline.add(Limit::new(now, Duration::from_secs(3), Reason::Response));
         deadline.add(None);
 
         assert_eq!(deadline.next(), Some(after(2)));
-        assert!(deadline.cut(after(1)).is_none());
-        assert!(deadline.status_if_cut().is_none());
-        assert!(matches!(deadline.cut(after(2)), Some(Reason::Server(_))));
-        assert_eq!(deadline.status_if_cut(), Some(StatusCode::GATEWAY_TIMEOUT));
+        assert!(deadline.check_expiry(after(1)).is_none());
+        assert!(deadline.status_if_expired().is_none());
+        assert!(matches!(deadline.check_expiry(after(2)), Some(Reason::Server(_))));
+        assert_eq!(deadline.status_if_expired(), Some(StatusCode::GATEWAY_TIMEOUT));
 
         deadline.clear();
 

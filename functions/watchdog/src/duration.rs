@@ -38,15 +38,15 @@ mod tests {
     #[test]
     fn seconds_are_truncated_to_the_requested_decimals() {
         let time = Duration::from_nanos(12_034_567_891);
-        let shown = |append: fn(Duration, &mut String), time| {
+        let formatted = |append: fn(Duration, &mut String), time| {
             let mut text = String::new();
             append(time, &mut text);
             text
         };
 
-        assert_eq!(shown(append_seconds::<4>, time), "12.0345");
-        assert_eq!(shown(append_seconds::<6>, time), "12.034567");
-        assert_eq!(shown(append_seconds::<6>, Duration::ZERO), "0.000000");
+        assert_eq!(formatted(append_seconds::<4>, time), "12.0345");
+        assert_eq!(formatted(append_seconds::<6>, time), "12.034567");
+        assert_eq!(formatted(append_seconds::<6>, Duration::ZERO), "0.000000");
     }
 
     #[test]

@@ -6,64 +6,64 @@ use std::rc::Rc;
 /// Counts in-flight calls. Clones share the same count.
 #[derive(Clone)]
 pub(crate) struct Limiter {
-    under_way: Rc<Cell<usize>>,
+    in_flight: Rc<Cell<usize>>,
     /// The maximum number of in-flight calls, or 0 for no limit.
-    most: usize,
+    limit: usize,
 }
 
 impl Limiter {
-    pub(crate) fn new(most: usize) -> Self {
+    pub(crate) fn new(limit: usize) -> Self {
         Self {
-            under_way: Rc::default(),
-            most,
+            in_flight: Rc::default(),
+            limit,
         }
     }
 
-    pub(crate) fn most(&self) -> usize {
-        self.most
+    pub(crate) fn limit(&self) -> usize {
+        self.limit
     }
 
-    pub(crate) fn under_way(&self) -> usize {
-        self.under_way.get()
+    pub(crate) fn in_flight(&self) -> usize {
+        self.in_flight.get()
     }
 
     /// Whether the limit is reached.
-    pub(crate) fn is_met(&self) -> bool {
-        self.most > 0 && self.under_way.get() >= self.most
+    pub(crate) fn is_full(&self) -> bool {
+        self.limit > 0 && self.in_flight.get() >= self.limit
     }
 
     /// Returns a permit for one call, or `None` if the limit is reached.
     pub(crate) fn admit(&self) -> Option<Permit> {
-        (!self.is_met()).then(|| self.count())
+        (!self.is_full()).then(|| self.force_admit())
     }
 
     /// Returns a permit regardless of the limit, which does not apply to readiness probes.
-    pub(crate) fn count(&self) -> Permit {
-        self.under_way.set(self.under_way.get() + 1);
+    pub(crate) fn force_admit(&self) -> Permit {
+        self.in_flight.set(self.in_flight.get() + 1);
         Permit {
-            under_way: self.under_way.clone(),
+            in_flight: self.in_flight.clone(),
         }
     }
 }
 
 /// Counts a call as in flight until it is dropped.
 pub(crate) struct Permit {
-    under_way: Rc<Cell<usize>>,
+    in_flight: Rc<Cell<usize>>,
 }
 
 impl Permit {
     /// Returns a second permit for a call that continues as a tunnel after its response.
     pub(crate) fn share(&self) -> Self {
-        self.under_way.set(self.under_way.get() + 1);
+        self.in_flight.set(self.in_flight.get() + 1);
         Self {
-            under_way: self.under_way.clone(),
+            in_flight: self.in_flight.clone(),
         }
     }
 }
 
 impl Drop for Permit {
     fn drop(&mut self) {
-        self.under_way.set(self.under_way.get() - 1);
+        self.in_flight.set(self.in_flight.get() - 1);
     }
 }
 
@@ -80,7 +80,7 @@ mod tests {
         drop(permit);
 
         assert!(limiter.admit().is_some());
-        assert_eq!(limiter.under_way(), 0);
+        assert_eq!(limiter.in_flight(), 0);
     }
 
     #[test]
@@ -88,7 +88,7 @@ mod tests {
         let limiter = Limiter::new(0);
         let permits: Vec<_> = (0..100).map(|_| limiter.admit().unwrap()).collect();
 
-        assert_eq!(limiter.under_way(), permits.len());
-        assert!(!limiter.is_met());
+        assert_eq!(limiter.in_flight(), permits.len());
+        assert!(!limiter.is_full());
     }
 }

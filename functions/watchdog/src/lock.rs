@@ -19,7 +19,7 @@ pub(crate) struct Lock {
 
 impl Lock {
     /// Creates the lock without writing its file.
-    pub(crate) fn of(config: &Config) -> Self {
+    pub(crate) fn new(config: &Config) -> Self {
         Self {
             needs_file: config.suppress_lock || !matches!(config.mode, Mode::Source { .. }),
             path: config.lock_path.clone(),
@@ -54,11 +54,11 @@ impl Lock {
     }
 
     pub(crate) fn is_healthy(&self) -> bool {
-        self.accepting.get() && (!self.needs_file || is_there(&self.path))
+        self.accepting.get() && (!self.needs_file || exists(&self.path))
     }
 }
 
 /// Whether a watchdog has written its lock file at `path`.
-pub(crate) fn is_there(path: &Path) -> bool {
+pub(crate) fn exists(path: &Path) -> bool {
     path.exists()
 }

@@ -55,43 +55,43 @@ pub(crate) use log;
 
 /// Relays `source` to `stream` line by line until end of file. Overlong lines are split, whereas of-watchdog drops
 /// them. A slow log reader applies backpressure to the function for a while before lines are dropped.
-pub(crate) async fn relay(from: impl AsyncRead + Unpin, stream: Stream, format: LogFormat) {
-    let mut reader = BufReader::with_capacity(4096, from);
-    let mut piece = Vec::new();
+pub(crate) async fn relay(source: impl AsyncRead + Unpin, stream: Stream, format: LogFormat) {
+    let mut reader = BufReader::with_capacity(4096, source);
+    let mut chunk = Vec::new();
     loop {
-        match read_piece(&mut reader, &mut piece, format.longest_line).await {
+        match read_chunk(&mut reader, &mut chunk, format.max_line_length).await {
             Ok(true) => {
-                log_sink::room().await;
-                pass_on(&piece, stream, format);
+                log_sink::wait_for_room().await;
+                relay_line(&chunk, stream, format);
             }
             Ok(false) | Err(_) => return,
         }
-        piece.clear();
+        chunk.clear();
     }
 }
 
 /// Reads one line without its newline, up to `max_length` bytes. Returns false at end of file.
-async fn read_piece(
+async fn read_chunk(
     reader: &mut (impl AsyncBufReadExt + Unpin),
-    piece: &mut Vec<u8>,
-    longest: usize,
+    chunk: &mut Vec<u8>,
+    max_length: usize,
 ) -> io::Result<bool> {
     loop {
         let available = reader.fill_buf().await?;
         if available.is_empty() {
-            return Ok(!piece.is_empty());
+            return Ok(!chunk.is_empty());
         }
-        let room = available.len().min(longest - piece.len());
+        let room = available.len().min(max_length - chunk.len());
         let end = available[..room].iter().position(|byte| *byte == b'\n');
-        piece.extend_from_slice(&available[..end.unwrap_or(room)]);
+        chunk.extend_from_slice(&available[..end.unwrap_or(room)]);
         reader.consume(end.map_or(room, |end| end + 1));
-        if end.is_some() || piece.len() == longest {
+        if end.is_some() || chunk.len() == max_length {
             return Ok(true);
         }
     }
 }
 
-fn pass_on(piece: &[u8], stream: Stream, format: LogFormat) {
+fn relay_line(chunk: &[u8], stream: Stream, format: LogFormat) {
     let name = match stream {
         Stream::Stdout => "stdout",
         Stream::Stderr => "stderr",
@@ -101,7 +101,7 @@ fn pass_on(piece: &[u8], stream: Stream, format: LogFormat) {
     } else {
         Vec::new()
     };
-    text.extend_from_slice(piece);
+    text.extend_from_slice(chunk);
     text.push(b'\n');
     if let Some((stream, text)) = within_budget((stream, text), format.rate) {
         log_sink::write(stream, &text);
@@ -213,8 +213,8 @@ impl HumanSize {
         } else {
             3
         };
-        let figures = format!("{size:.decimals$}");
-        out.extend([figures.trim_end_matches('0').trim_end_matches('.'), unit]);
+        let digits = format!("{size:.decimals$}");
+        out.extend([digits.trim_end_matches('0').trim_end_matches('.'), unit]);
     }
 }
 
@@ -263,10 +263,10 @@ mod tests {
         let text = format!("short\n{}\nlast", "x".repeat(5010));
         let mut reader = BufReader::new(text.as_bytes());
         let mut lengths = Vec::new();
-        let mut piece = Vec::new();
-        while read_piece(&mut reader, &mut piece, 5000).await.unwrap() {
-            lengths.push(piece.len());
-            piece.clear();
+        let mut chunk = Vec::new();
+        while read_chunk(&mut reader, &mut chunk, 5000).await.unwrap() {
+            lengths.push(chunk.len());
+            chunk.clear();
         }
 
         assert_eq!(lengths, [5, 5000, 10, 4]);

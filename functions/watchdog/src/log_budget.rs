@@ -12,7 +12,7 @@ use crate::log_sink::Stream;
 const BURST: f64 = (1 << 20) as f64;
 
 /// Docker's storage overhead per line.
-const PER_LINE: usize = 32;
+const LINE_OVERHEAD: usize = 32;
 
 /// A log line, including its newline.
 pub(crate) type Line = (Stream, Vec<u8>);
@@ -32,7 +32,7 @@ pub(crate) struct Budget {
 }
 
 fn cost((_, text): &Line) -> usize {
-    text.len() + PER_LINE
+    text.len() + LINE_OVERHEAD
 }
 
 impl Budget {

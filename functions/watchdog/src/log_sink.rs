@@ -23,36 +23,36 @@ use rustix::io::{Errno, ReadWriteFlags};
 use rustix::stdio::{stderr, stdout};
 
 /// The queue's capacity in bytes. Each line also counts [`LINE_OVERHEAD`] towards it.
-const MOST: usize = 256 * 1024;
-const OVERHEAD: usize = 64;
+const MAX_QUEUE_BYTES: usize = 256 * 1024;
+const LINE_OVERHEAD: usize = 64;
 
 /// How long a slow reader may block a function's output before it is considered absent. Storage can stall for seconds.
-const PATIENCE: Duration = Duration::from_secs(3);
-const LOOK: Duration = Duration::from_millis(5);
+const READER_TIMEOUT: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// How long the program waits for the queue to drain before it exits.
-const LAST_LINES: Duration = Duration::from_secs(1);
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The maximum size of a batch. Writes to a pipe are atomic up to this size (`PIPE_BUF`).
-const BATCH: usize = 4096;
+const MAX_BATCH_BYTES: usize = 4096;
 
 /// Docker splits lines at 16 KiB, and the second part would lack its tag.
-const LONGEST_TAGGED: usize = 16_000;
+const MAX_TAGGED_LINE_LENGTH: usize = 16_000;
 
 /// The prefix that lets the node distinguish this function's lines from other functions' in a recycled sandbox.
 static TAG: OnceLock<Vec<u8>> = OnceLock::new();
 
-static OUTLET: LogSink = LogSink {
+static SINK: LogSink = LogSink {
     state: Mutex::new(State {
         batch: String::new(),
         batch_writer: None,
         queue: Queue::new(),
         is_busy: false,
         has_writer: false,
-        must_wait: [false; 2],
+        blocking_only: [false; 2],
     }),
-    more: Condvar::new(),
-    done: Condvar::new(),
+    queued: Condvar::new(),
+    drained: Condvar::new(),
 };
 
 /// One of the watchdog's output streams.
@@ -84,7 +84,7 @@ fn tagged(lines: &[u8]) -> Cow<'_, [u8]> {
     let Some(tag) = TAG.get() else { return lines.into() };
     let lines = lines.split_inclusive(|byte| *byte == b'\n');
     let mut text = Vec::new();
-    for chunk in lines.flat_map(|line| line.chunks(LONGEST_TAGGED)) {
+    for chunk in lines.flat_map(|line| line.chunks(MAX_TAGGED_LINE_LENGTH)) {
         text.extend_from_slice(tag);
         text.extend_from_slice(chunk.strip_suffix(b"\n").unwrap_or(chunk));
         text.push(b'\n');
@@ -94,17 +94,17 @@ fn tagged(lines: &[u8]) -> Cow<'_, [u8]> {
 
 /// Writes or queues a line, which must include its newline. The line is silently dropped if the stream is closed.
 pub(crate) fn write(stream: Stream, text: &[u8]) {
-    let mut state = OUTLET.state.lock();
+    let mut state = SINK.state.lock();
     state.write_batch();
     state.write(stream, text);
 }
 
 /// Adds a line to the batch for standard error, which is written after the currently runnable tasks have run.
 pub(crate) fn batch(append: impl FnOnce(&mut String)) {
-    let mut state = OUTLET.state.lock();
+    let mut state = SINK.state.lock();
     let before = state.batch.len();
     append(&mut state.batch);
-    if state.batch.len() > BATCH {
+    if state.batch.len() > MAX_BATCH_BYTES {
         let line = state.batch.split_off(before);
         state.write_batch();
         state.batch = line;
@@ -117,7 +117,7 @@ pub(crate) fn batch(append: impl FnOnce(&mut String)) {
 /// Writes each pending batch. Runs as a task and never returns.
 pub(crate) async fn write_batches() {
     poll_fn(|context| {
-        let mut state = OUTLET.state.lock();
+        let mut state = SINK.state.lock();
         state.write_batch();
         state.batch_writer = Some(context.waker().clone());
         Poll::Pending
@@ -126,33 +126,30 @@ pub(crate) async fn write_batches() {
 }
 
 /// Waits until the queue has room for a burst, or the reader appears to be absent.
-pub(crate) async fn room() {
-    let until = Instant::now() + PATIENCE;
-    while OUTLET.state.lock().queue.is_tight() {
-        if Instant::now() >= until {
-            OUTLET.state.lock().queue.is_unread = true;
+pub(crate) async fn wait_for_room() {
+    let deadline = Instant::now() + READER_TIMEOUT;
+    while SINK.state.lock().queue.needs_backpressure() {
+        if Instant::now() >= deadline {
+            SINK.state.lock().queue.is_unread = true;
             return;
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Flushes the log before exit, waiting at most [`FLUSH_TIMEOUT`].
-pub(crate) fn finish() {
-    OUTLET.state.lock().write_batch();
-    OUTLET
-        .done
-        .wait_while_for(&mut OUTLET.state.lock(), |state| state.is_busy, LAST_LINES);
+pub(crate) fn flush() {
+    SINK.state.lock().write_batch();
+    SINK.drained
+        .wait_while_for(&mut SINK.state.lock(), |state| state.is_busy, FLUSH_TIMEOUT);
 }
 
 struct LogSink {
     state: Mutex<State>,
     /// Wakes the writer thread, which notifies `drained` once it has written everything.
-    more: Condvar,
-    done: Condvar,
+    queued: Condvar,
+    drained: Condvar,
 }
-
-impl LogSink {}
 
 struct State {
     /// Pending lines for standard error, which must be written before any later line. `batch_writer` wakes the task
@@ -164,7 +161,7 @@ struct State {
     is_busy: bool,
     has_writer: bool,
     /// Streams that do not support non-blocking writes.
-    must_wait: [bool; 2],
+    blocking_only: [bool; 2],
 }
 
 impl State {
@@ -172,7 +169,7 @@ impl State {
         let mut batch = std::mem::take(&mut self.batch);
         self.write(Stream::Stderr, batch.as_bytes());
         batch.clear();
-        batch.shrink_to(2 * BATCH);
+        batch.shrink_to(2 * MAX_BATCH_BYTES);
         self.batch = batch;
     }
 
@@ -191,18 +188,18 @@ impl State {
         }
         self.is_busy = true;
         if self.has_writer {
-            OUTLET.more.notify_one();
+            SINK.queued.notify_one();
         } else {
             // If no thread can be started now, the next line tries again.
             let writer = std::thread::Builder::new().name("log".to_owned());
-            self.has_writer = writer.stack_size(64 * 1024).spawn(write_on).is_ok();
+            self.has_writer = writer.stack_size(64 * 1024).spawn(run_writer).is_ok();
         }
     }
 
     /// Writes as much as possible without blocking, and returns the number of bytes written.
     fn write_now(&mut self, stream: Stream, text: &[u8]) -> usize {
-        let must_wait = &mut self.must_wait[stream as usize];
-        if *must_wait {
+        let blocking_only = &mut self.blocking_only[stream as usize];
+        if *blocking_only {
             return 0;
         }
         // Use a per-call flag, because setting `O_NONBLOCK` would also affect the parent process.
@@ -215,7 +212,7 @@ impl State {
             Ok(written) => written,
             Err(Errno::AGAIN | Errno::INTR) => 0,
             Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL) => {
-                *must_wait = true;
+                *blocking_only = true;
                 0
             }
             // The stream is broken, so discard the text.
@@ -225,17 +222,17 @@ impl State {
 }
 
 /// Runs the writer thread, which drains the queue with blocking writes.
-fn write_on() {
-    let mut state = OUTLET.state.lock();
+fn run_writer() {
+    let mut state = SINK.state.lock();
     loop {
         if let Some(line) = state.queue.next() {
             drop(state);
             write_all(&line);
-            state = OUTLET.state.lock();
+            state = SINK.state.lock();
         } else {
             state.is_busy = false;
-            OUTLET.done.notify_all();
-            OUTLET.more.wait(&mut state);
+            SINK.drained.notify_all();
+            SINK.queued.wait(&mut state);
         }
     }
 }
@@ -274,7 +271,7 @@ struct Line {
 
 impl Line {
     fn size(&self) -> usize {
-        self.text.len() + OVERHEAD
+        self.text.len() + LINE_OVERHEAD
     }
 }
 
@@ -290,7 +287,7 @@ impl Queue {
 
     /// Queues a line if there is room. An empty queue accepts a line of any length.
     fn add(&mut self, line: Line) {
-        let has_room = self.lines.is_empty() || self.bytes + line.size() <= MOST;
+        let has_room = self.lines.is_empty() || self.bytes + line.size() <= MAX_QUEUE_BYTES;
         if self.lost > 0 || !has_room {
             self.lost += 1;
             return;
@@ -301,7 +298,7 @@ impl Queue {
 
     /// Removes and returns the next line to write.
     fn next(&mut self) -> Option<Line> {
-        if self.bytes <= MOST / 2 {
+        if self.bytes <= MAX_QUEUE_BYTES / 2 {
             self.is_unread = false;
             let lost = std::mem::take(&mut self.lost);
             if lost > 0 {
@@ -323,8 +320,8 @@ impl Queue {
     }
 
     /// Whether writers should pause to let the queue drain.
-    fn is_tight(&self) -> bool {
-        !self.is_unread && self.bytes > MOST / 2
+    fn needs_backpressure(&self) -> bool {
+        !self.is_unread && self.bytes > MAX_QUEUE_BYTES / 2
     }
 }
 
@@ -345,20 +342,23 @@ mod tests {
         for number in 0..1000 {
             queue.add(line(number));
         }
-        let taken = queue.lines.len();
-        assert!((200..260).contains(&taken) && queue.bytes <= MOST, "{taken}");
+        let accepted = queue.lines.len();
+        assert!(
+            (200..260).contains(&accepted) && queue.bytes <= MAX_QUEUE_BYTES,
+            "{accepted}"
+        );
 
         assert_eq!(queue.next(), Some(line(0)));
         // There is a little room, but the earlier loss has not been reported.
         queue.add(line(1000));
-        for number in 1..taken {
+        for number in 1..accepted {
             assert_eq!(queue.next(), Some(line(number)));
         }
         queue.add(line(1001));
 
         let note = queue.next().unwrap();
         let text = str::from_utf8(&note.text).unwrap();
-        assert!(text.starts_with(&format!("{} lines", 1001 - taken)), "{text}");
+        assert!(text.starts_with(&format!("{} lines", 1001 - accepted)), "{text}");
         assert_eq!(queue.next(), Some(line(1001)));
         assert_eq!(queue.next(), None);
         assert_eq!((queue.bytes, queue.lost, queue.lines.capacity()), (0, 0, 0));
@@ -369,7 +369,7 @@ mod tests {
         let mut queue = Queue::new();
         let long = Line {
             stream: Stream::Stderr,
-            text: vec![b'x'; 2 * MOST].into(),
+            text: vec![b'x'; 2 * MAX_QUEUE_BYTES].into(),
         };
         queue.add(long);
         queue.add(line(1));
@@ -381,12 +381,12 @@ mod tests {
     #[test]
     fn half_full_queue_applies_backpressure_unless_log_is_unread() {
         let mut queue = Queue::new();
-        while !queue.is_tight() {
+        while !queue.needs_backpressure() {
             queue.add(line(1));
         }
         assert_eq!(queue.lost, 0);
         queue.is_unread = true;
-        assert!(!queue.is_tight());
+        assert!(!queue.needs_backpressure());
 
         while queue.next().is_some() {}
 

@@ -60,7 +60,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::oneshot;
 use tokio::task::spawn_local;
 
-use crate::children::{Children, Ended};
+use crate::children::{Children, ExitStatus};
 use crate::config::Config;
 use crate::console::Console;
 use crate::duration::GoDuration;
@@ -84,7 +84,7 @@ fn main() -> ExitCode {
     {
         None => {}
         Some("run-healthcheck") => {
-            let healthy = lock::is_there(&env::temp_dir().join(".lock"));
+            let healthy = lock::exists(&env::temp_dir().join(".lock"));
             return if healthy {
                 ExitCode::SUCCESS
             } else {
@@ -93,19 +93,19 @@ fn main() -> ExitCode {
         }
         Some("occupied") => is_sandbox = true,
         Some(flag @ ("sandbox" | "vacant")) => {
-            let Err(why) = sandbox::wait(arguments.next().unwrap_or_default().as_ref(), flag == "sandbox")
+            let Err(error) = sandbox::wait(arguments.next().unwrap_or_default().as_ref(), flag == "sandbox")
             else {
                 return ExitCode::SUCCESS;
             };
-            eprintln!("fwatchdog: this sandbox did not receive its function: {why}");
+            eprintln!("fwatchdog: this sandbox did not receive its function: {error}");
             return ExitCode::FAILURE;
         }
         Some("console") => {
             return console::supervise(arguments).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
         }
         Some("console-program") => {
-            let Err(why) = console::become_program(arguments);
-            eprintln!("fwatchdog: cannot start the program: {why}");
+            let Err(error) = console::exec_program(arguments);
+            eprintln!("fwatchdog: cannot start the program: {error}");
             return ExitCode::from(126);
         }
         Some("version" | "v") => {
@@ -125,8 +125,8 @@ fn main() -> ExitCode {
         .build_local(LocalOptions::default())
     {
         Ok(runtime) => runtime,
-        Err(why) => {
-            eprintln!("fwatchdog: cannot start: {why}");
+        Err(error) => {
+            eprintln!("fwatchdog: cannot start: {error}");
             return ExitCode::FAILURE;
         }
     };
@@ -135,10 +135,10 @@ fn main() -> ExitCode {
     // baseline.
     let sandbox = is_sandbox.then(Occupied::enter).flatten();
     let mut is_recalled = false;
-    let ended = runtime.block_on(async {
+    let result = runtime.block_on(async {
         let config = Config::from_env(env::vars_os(), env::temp_dir()).map_err(io::Error::other)?;
         tokio::select! {
-            ended = run(&config, &children, is_sandbox) => ended,
+            result = run(&config, &children, is_sandbox) => result,
             Some(()) = async { sandbox.as_ref()?.recalled().await } => {
                 is_recalled = true;
                 Ok(ExitCode::SUCCESS)
@@ -147,29 +147,29 @@ fn main() -> ExitCode {
     });
     // Any remaining processes belong to requests that will no longer get a response.
     children.kill_all();
-    let code = ended.unwrap_or_else(|why| {
-        log_sink::write(Stream::Stderr, format!("fwatchdog: {why}\n").as_bytes());
+    let code = result.unwrap_or_else(|error| {
+        log_sink::write(Stream::Stderr, format!("fwatchdog: {error}\n").as_bytes());
         ExitCode::FAILURE
     });
     // Dropping the runtime logs the unfinished calls, so do it before flushing the log.
     drop(runtime);
     log::release_held();
-    log_sink::finish();
+    log_sink::flush();
     if let Some(sandbox) = sandbox.filter(|_| is_recalled) {
-        let Err(why) = sandbox.vacate();
-        log!("This sandbox cannot be recycled: {why}");
+        let Err(error) = sandbox.vacate();
+        log!("This sandbox cannot be recycled: {error}");
     }
     code
 }
 
 /// The reason for shutting down.
-enum Stop {
+enum StopReason {
     /// SIGTERM was received. Callers get time to switch replicas, and in-flight calls finish.
-    Asked,
+    Graceful,
     /// SIGINT was received, or standard input was closed.
-    AtOnce,
+    Immediate,
     /// The function's server exited in http mode.
-    FunctionEnded(Ended),
+    FunctionExited(ExitStatus),
 }
 
 async fn run(config: &Config, children: &Rc<Children>, is_sandbox: bool) -> io::Result<ExitCode> {
@@ -185,15 +185,15 @@ async fn run(config: &Config, children: &Rc<Children>, is_sandbox: bool) -> io::
         GoDuration(config.exec_timeout.unwrap_or_default()),
         GoDuration(config.healthcheck_interval)
     );
-    for doubt in &config.doubts {
-        log!("{doubt}");
+    for warning in &config.warnings {
+        log!("{warning}");
     }
     spawn_local(log_sink::write_batches());
     // Register signal handlers before starting any process, so that no exit is missed.
     let mut signals = Signals::new(config)?;
-    let when_child_ends = signal(SignalKind::child())?;
-    let collector = children.clone();
-    spawn_local(async move { collector.collect(when_child_ends).await });
+    let sigchld = signal(SignalKind::child())?;
+    let reaper = children.clone();
+    spawn_local(async move { reaper.reap(sigchld).await });
 
     let server = Server::bind(config, ListenerKind::Function, config.port)?;
     let metrics = metrics_server(config);
@@ -205,30 +205,30 @@ async fn run(config: &Config, children: &Rc<Children>, is_sandbox: bool) -> io::
         spawn_local(async move { metrics.serve(&service).await });
     }
 
-    let (ready, when_ready) = oneshot::channel();
+    let (ready_sender, ready_receiver) = oneshot::channel();
     let serve = async {
         if is_sandbox {
-            _ = tokio::time::timeout(PROBE_DELAY, when_ready).await;
+            _ = tokio::time::timeout(PROBE_DELAY, ready_receiver).await;
         }
         server.serve(&service).await
     };
     let stop = tokio::select! {
         never = serve => match never {},
-        failed = announce(&service, config, ready) => {
-            let why = failed.expect_err("announcing ends only when it fails");
-            return Err(io::Error::new(why.kind(), format!("cannot write the lock file: {why}")));
+        failed = announce_ready(&service, config, ready_sender) => {
+            let error = failed.expect_err("announcing ends only when it fails");
+            return Err(io::Error::new(error.kind(), format!("cannot write the lock file: {error}")));
         }
         stop = signals.next() => stop,
-        ended = function_ended(&mut forked) => Stop::FunctionEnded(ended),
+        status = function_exited(&mut forked) => StopReason::FunctionExited(status),
     };
     service.lock.remove();
     match stop {
-        Stop::FunctionEnded(ended) => {
-            log!("Forked function has terminated: {ended}");
+        StopReason::FunctionExited(status) => {
+            log!("Forked function has terminated: {status}");
             return Ok(ExitCode::FAILURE);
         }
-        Stop::AtOnce => return Ok(ExitCode::SUCCESS),
-        Stop::Asked => {}
+        StopReason::Immediate => return Ok(ExitCode::SUCCESS),
+        StopReason::Graceful => {}
     }
     log!(
         "SIGTERM: no new connections in {}",
@@ -242,17 +242,17 @@ async fn run(config: &Config, children: &Rc<Children>, is_sandbox: bool) -> io::
         () = tokio::time::sleep(config.healthcheck_interval) => {}
         // Stop waiting on a second signal, or once the function has exited.
         _ = signals.next() => return Ok(ExitCode::SUCCESS),
-        _ = function_ended(&mut forked) => {}
+        _ = function_exited(&mut forked) => {}
     }
     log!(
         "No new connections allowed, draining: {} requests",
-        service.limiter.under_way()
+        service.limiter.in_flight()
     );
     tokio::select! {
         () = server.drain(&service) => {}
         _ = signals.next() => {}
     }
-    log!("Exiting. Active connections: {}", service.limiter.under_way());
+    log!("Exiting. Active connections: {}", service.limiter.in_flight());
     Ok(ExitCode::SUCCESS)
 }
 
@@ -267,7 +267,7 @@ fn metrics_server(config: &Config) -> Option<Server> {
 }
 
 /// Writes the lock file once the function is ready. Only returns on error.
-async fn announce(service: &Service, config: &Config, ready: oneshot::Sender<()>) -> io::Result<()> {
+async fn announce_ready(service: &Service, config: &Config, ready: oneshot::Sender<()>) -> io::Result<()> {
     match &service.runner {
         Runner::Http(http) => http.started().await,
         Runner::Source(source) => source.started().await,
@@ -286,12 +286,14 @@ async fn announce(service: &Service, config: &Config, ready: oneshot::Sender<()>
 }
 
 /// Waits for the function's server to exit in http mode. Never resolves in other modes.
-async fn function_ended(forked: &mut Option<Forked>) -> Ended {
+async fn function_exited(forked: &mut Option<Forked>) -> ExitStatus {
     match forked {
         Some(running) => {
-            let ended = (&mut running.when_ended).await.unwrap_or(Ended::Exited(0));
+            let status = (&mut running.exit_receiver)
+                .await
+                .unwrap_or(ExitStatus::Exited(0));
             *forked = None;
-            ended
+            status
         }
         None => std::future::pending().await,
     }
@@ -302,7 +304,7 @@ struct Signals {
     terminate: Signal,
     interrupt: Signal,
     /// Resolves when standard input is closed. Only set with `bramble_exit_with_stdin`.
-    stdin_ends: Option<oneshot::Receiver<()>>,
+    stdin_closed: Option<oneshot::Receiver<()>>,
 }
 
 impl Signals {
@@ -310,21 +312,21 @@ impl Signals {
         Ok(Self {
             terminate: signal(SignalKind::terminate())?,
             interrupt: signal(SignalKind::interrupt())?,
-            stdin_ends: config.exit_with_stdin.then(watch_stdin).transpose()?,
+            stdin_closed: config.exit_with_stdin.then(watch_stdin).transpose()?,
         })
     }
 
-    async fn next(&mut self) -> Stop {
-        let stdin_ends = async {
-            match &mut self.stdin_ends {
-                Some(ends) => _ = ends.await,
+    async fn next(&mut self) -> StopReason {
+        let stdin_closed = async {
+            match &mut self.stdin_closed {
+                Some(receiver) => _ = receiver.await,
                 None => std::future::pending().await,
             }
         };
         tokio::select! {
-            _ = self.terminate.recv() => Stop::Asked,
-            _ = self.interrupt.recv() => Stop::AtOnce,
-            () = stdin_ends => Stop::AtOnce,
+            _ = self.terminate.recv() => StopReason::Graceful,
+            _ = self.interrupt.recv() => StopReason::Immediate,
+            () = stdin_closed => StopReason::Immediate,
         }
     }
 }
@@ -332,13 +334,13 @@ impl Signals {
 /// Returns a receiver that resolves when standard input is closed. Uses a thread, because standard input can be any
 /// kind of file, and making it non-blocking would also affect the parent process.
 fn watch_stdin() -> io::Result<oneshot::Receiver<()>> {
-    let (ended, when_ended) = oneshot::channel();
+    let (sender, receiver) = oneshot::channel();
     std::thread::Builder::new()
         .name("stdin".to_owned())
         .stack_size(64 * 1024)
         .spawn(move || {
             _ = io::copy(&mut io::stdin().lock(), &mut io::sink());
-            _ = ended.send(());
+            _ = sender.send(());
         })?;
-    Ok(when_ended)
+    Ok(receiver)
 }

@@ -19,23 +19,23 @@ pub(crate) struct Metrics {
 
 impl Metrics {
     /// Counts one completed request.
-    pub(crate) fn record(&self, status: StatusCode, method: &Method, took: Duration) {
-        let mut all = self.series.borrow_mut();
-        let durations = all.entry((status.as_u16(), label(method))).or_default();
-        durations.record(took);
+    pub(crate) fn record(&self, status: StatusCode, method: &Method, elapsed: Duration) {
+        let mut series = self.series.borrow_mut();
+        let durations = series.entry((status.as_u16(), label(method))).or_default();
+        durations.record(elapsed);
     }
 
     /// Renders all metrics in Prometheus's text format.
     pub(crate) fn text(&self, in_flight: usize) -> String {
-        let all = self.series.borrow();
-        let all: Vec<_> = all
+        let series = self.series.borrow();
+        let series: Vec<_> = series
             .iter()
             .map(|((code, method), durations)| (code.to_string(), *method, durations))
             .collect();
         let mut out = Written::default();
         let name = "http_request_duration_seconds";
         out.begin(name, "histogram", "Seconds spent serving HTTP requests.");
-        for (code, method, durations) in &all {
+        for (code, method, durations) in &series {
             out.durations(name, &[("code", code), ("method", method)], durations);
         }
         let name = "http_requests_in_flight";
@@ -43,7 +43,7 @@ impl Metrics {
         out.sample(name, &[], in_flight);
         let name = "http_requests_total";
         out.begin(name, "counter", "total HTTP requests processed");
-        for (code, method, durations) in &all {
+        for (code, method, durations) in &series {
             out.sample(name, &[("code", code), ("method", method)], durations.count);
         }
         out.into_text()

@@ -35,7 +35,7 @@ pub(crate) struct Head {
 
 impl Request {
     /// Converts a request from `http1`, whose body has already been read.
-    pub(crate) fn ordinary(request: http1::server::Request, peer: Option<IpAddr>) -> Self {
+    pub(crate) fn from_http1(request: http1::server::Request, peer: Option<IpAddr>) -> Self {
         Self {
             head: Head {
                 method: request.method,
@@ -44,14 +44,14 @@ impl Request {
                 version: Version::HTTP_11,
                 headers: request.headers,
             },
-            body: Upload::whole(request.body),
+            body: Upload::buffered(request.body),
             upgrade: None,
             peer,
         }
     }
 
     /// Converts a request from hyper, whose body may stall for up to `read_timeout`.
-    pub(crate) fn other(
+    pub(crate) fn from_hyper(
         request: hyper::Request<Incoming>,
         read_timeout: Option<Duration>,
         peer: Option<IpAddr>,

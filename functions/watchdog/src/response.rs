@@ -20,24 +20,27 @@ use crate::duration::append_seconds;
 use crate::limit::Permit;
 use crate::log::{self, HumanSize};
 use crate::metrics::Metrics;
-use crate::mode::{BufferedAnswer, Output, Reply};
+use crate::mode::{BufferedResponse, Output, UpstreamBody};
 
 /// The content of a response, as produced by a mode.
 pub(crate) enum Content {
     /// A complete body in memory.
     Whole(Bytes),
     /// A complete body that is large enough to be sent in chunks.
-    BufferedAnswer(BufferedAnswer),
+    Buffered(BufferedResponse),
     /// An upstream body that is forwarded as it arrives.
-    Streamed { body: Reply, limit: Option<Limit> },
+    Streamed {
+        body: UpstreamBody,
+        limit: Option<Limit>,
+    },
     /// A process's output, forwarded as it is written.
     Output(Box<Output>),
     /// The next `remaining` bytes of a file.
-    File { file: File, left: u64 },
+    File { file: File, remaining: u64 },
 }
 
 /// The chunk size for sending files, in bytes.
-const FILE_PIECE: u64 = 64 * 1024;
+const FILE_CHUNK_SIZE: u64 = 64 * 1024;
 
 impl Content {
     pub(crate) fn empty() -> Self {
@@ -53,16 +56,16 @@ impl Content {
         match self {
             Self::Streamed { limit, .. } => *limit,
             Self::Output(output) => output.limit(),
-            Self::Whole(_) | Self::BufferedAnswer(_) | Self::File { .. } => None,
+            Self::Whole(_) | Self::Buffered(_) | Self::File { .. } => None,
         }
     }
 }
 
 /// An error that interrupts a response after its headers were sent.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum AnswerError {
+pub(crate) enum ResponseError {
     #[error("the function's response was interrupted")]
-    Broken(#[source] BoxError),
+    Interrupted(#[source] BoxError),
     #[error("cannot read the response")]
     Unreadable(#[source] io::Error),
 }
@@ -91,11 +94,11 @@ pub(crate) struct Call {
 impl Drop for Call {
     fn drop(&mut self) {
         self.deadline.clear();
-        let took = self.started.elapsed();
+        let elapsed = self.started.elapsed();
         // A truncated response is not recorded with the status that was sent, because the caller sees it as incomplete.
-        let status = self.deadline.status_if_cut().unwrap_or(self.status);
+        let status = self.deadline.status_if_expired().unwrap_or(self.status);
         if let Some(metrics) = &self.metrics {
-            metrics.record(status, &self.method, took);
+            metrics.record(status, &self.method, elapsed);
         }
         if self.logged {
             let status = if self.failed {
@@ -103,14 +106,14 @@ impl Drop for Call {
             } else {
                 status
             };
-            log::batched(|line| self.describe(status, took, line));
+            log::batched(|line| self.describe(status, elapsed, line));
         }
     }
 }
 
 impl Call {
     /// Appends `GET /path - 200 OK - ContentLength: 6B (0.0012s) [id]` to `line`, without the cost of `format!`.
-    fn describe(&self, status: StatusCode, took: Duration, line: &mut String) {
+    fn describe(&self, status: StatusCode, elapsed: Duration, line: &mut String) {
         line.extend([self.method.as_str(), " ", &self.target, " - ", status.as_str()]);
         // Custom status codes have no reason phrase.
         if let Some(name) = status.canonical_reason() {
@@ -119,7 +122,7 @@ impl Call {
         line.push_str(" - ContentLength: ");
         HumanSize(self.sent).append_to(line);
         line.push_str(" (");
-        append_seconds::<4>(took, line);
+        append_seconds::<4>(elapsed, line);
         line.push_str("s)");
         if let Some(id) = &self.id {
             line.extend([" [", id, "]"]);
@@ -128,34 +131,40 @@ impl Call {
 }
 
 /// The response body that is passed to the connection.
-pub(crate) struct Answer {
+pub(crate) struct ResponseBody {
     content: Content,
     /// `None` for the watchdog's own responses, and after the call has ended.
     call: Option<Box<Call>>,
 }
 
-impl Answer {
+impl ResponseBody {
     pub(crate) fn new(content: Content, call: Option<Box<Call>>) -> Self {
         Self { content, call }
     }
 
-    fn poll_content(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, AnswerError>>> {
+    fn poll_content(
+        &mut self,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, ResponseError>>> {
         match &mut self.content {
-            Content::Whole(all) => {
-                let all = std::mem::take(all);
-                Poll::Ready((!all.is_empty()).then(|| Ok(Frame::data(all))))
+            Content::Whole(bytes) => {
+                let bytes = std::mem::take(bytes);
+                Poll::Ready((!bytes.is_empty()).then(|| Ok(Frame::data(bytes))))
             }
-            Content::BufferedAnswer(held) => {
-                let piece = held.next_piece().map_err(AnswerError::Unreadable);
-                Poll::Ready(piece.transpose().map(|piece| piece.map(Frame::data)))
+            Content::Buffered(buffered) => {
+                let chunk = buffered.next_chunk().map_err(ResponseError::Unreadable);
+                Poll::Ready(chunk.transpose().map(|chunk| chunk.map(Frame::data)))
             }
             Content::Streamed { body, .. } => Pin::new(body)
                 .poll_frame(context)
-                .map(|frame| frame.map(|frame| frame.map_err(AnswerError::Broken))),
+                .map(|frame| frame.map(|frame| frame.map_err(ResponseError::Interrupted))),
             Content::Output(output) => output
-                .poll_piece(context)
-                .map(|piece| piece.map(|piece| Ok(Frame::data(piece)))),
-            Content::File { file, left } => Poll::Ready(read_piece(file, left).transpose()),
+                .poll_chunk(context)
+                .map(|chunk| chunk.map(|chunk| Ok(Frame::data(chunk)))),
+            Content::File {
+                file,
+                remaining: left,
+            } => Poll::Ready(read_chunk(file, left).transpose()),
         }
     }
 
@@ -169,28 +178,28 @@ impl Answer {
 }
 
 /// Reads the next chunk of a file. Fails if the file has shrunk, because its length has already been sent.
-fn read_piece(file: &mut File, left: &mut u64) -> Result<Option<Frame<Bytes>>, AnswerError> {
-    if *left == 0 {
+fn read_chunk(file: &mut File, remaining: &mut u64) -> Result<Option<Frame<Bytes>>, ResponseError> {
+    if *remaining == 0 {
         return Ok(None);
     }
-    let most = (*left).min(FILE_PIECE);
-    let mut piece = BytesMut::with_capacity(most as usize).writer();
-    let read = io::copy(&mut file.take(most), &mut piece).map_err(AnswerError::Unreadable)?;
+    let chunk_size = (*remaining).min(FILE_CHUNK_SIZE);
+    let mut chunk = BytesMut::with_capacity(chunk_size as usize).writer();
+    let read = io::copy(&mut file.take(chunk_size), &mut chunk).map_err(ResponseError::Unreadable)?;
     if read == 0 {
-        return Err(AnswerError::Unreadable(io::ErrorKind::UnexpectedEof.into()));
+        return Err(ResponseError::Unreadable(io::ErrorKind::UnexpectedEof.into()));
     }
-    *left -= read;
-    Ok(Some(Frame::data(piece.into_inner().freeze())))
+    *remaining -= read;
+    Ok(Some(Frame::data(chunk.into_inner().freeze())))
 }
 
-impl Body for Answer {
+impl Body for ResponseBody {
     type Data = Bytes;
-    type Error = AnswerError;
+    type Error = ResponseError;
 
     fn poll_frame(
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, AnswerError>>> {
+    ) -> Poll<Option<Result<Frame<Bytes>, ResponseError>>> {
         let this = self.get_mut();
         let polled = this.poll_content(context);
         if let Poll::Ready(Some(Ok(frame))) = &polled
@@ -211,27 +220,27 @@ impl Body for Answer {
 
     fn is_end_stream(&self) -> bool {
         match &self.content {
-            Content::Whole(all) => all.is_empty(),
-            Content::BufferedAnswer(held) => held.left() == 0,
-            Content::File { left, .. } => *left == 0,
-            Content::Output(output) => output.is_over(),
+            Content::Whole(bytes) => bytes.is_empty(),
+            Content::Buffered(buffered) => buffered.remaining() == 0,
+            Content::File { remaining: left, .. } => *left == 0,
+            Content::Output(output) => output.is_finished(),
             Content::Streamed { body, .. } => body.is_end_stream(),
         }
     }
 
     fn size_hint(&self) -> SizeHint {
         match &self.content {
-            Content::Whole(all) => SizeHint::with_exact(all.len() as u64),
-            Content::BufferedAnswer(held) => SizeHint::with_exact(held.left()),
-            Content::File { left, .. } => SizeHint::with_exact(*left),
-            Content::Output(output) if output.is_over() => SizeHint::with_exact(0),
+            Content::Whole(bytes) => SizeHint::with_exact(bytes.len() as u64),
+            Content::Buffered(buffered) => SizeHint::with_exact(buffered.remaining()),
+            Content::File { remaining: left, .. } => SizeHint::with_exact(*left),
+            Content::Output(output) if output.is_finished() => SizeHint::with_exact(0),
             Content::Output(_) => SizeHint::new(),
             Content::Streamed { body, .. } => body.size_hint(),
         }
     }
 }
 
-impl Drop for Answer {
+impl Drop for ResponseBody {
     fn drop(&mut self) {
         // A body without content is never polled.
         if self.is_end_stream() {

@@ -13,7 +13,7 @@ use rustix::process::{Pid, Signal, getpid, kill_process};
 use crate::log::log;
 
 /// The prefix of the runtimes' own files. The folder with exactly this name holds the active console runs, in [`RUNS`].
-const OWN: &str = ".bramble";
+const INTERNAL: &str = ".bramble";
 const RUNS: &str = "runs";
 const LOCK: &str = ".lock";
 
@@ -25,9 +25,9 @@ pub(crate) struct Scratch(pub(crate) Vec<PathBuf>);
 
 impl Scratch {
     pub(crate) fn is_full(&self) -> bool {
-        self.0.iter().flat_map(statvfs).any(|room| {
-            (room.f_blocks > 0 && room.f_bavail.saturating_mul(room.f_frsize) < MIN_FREE_BYTES)
-                || (room.f_files > 0 && room.f_ffree < MIN_FREE_FILES)
+        self.0.iter().flat_map(statvfs).any(|stats| {
+            (stats.f_blocks > 0 && stats.f_bavail.saturating_mul(stats.f_frsize) < MIN_FREE_BYTES)
+                || (stats.f_files > 0 && stats.f_ffree < MIN_FREE_FILES)
         })
     }
 
@@ -35,18 +35,21 @@ impl Scratch {
     pub(crate) fn is_used(&self) -> bool {
         self.0.iter().flat_map(|root| entries(root)).any(|path| {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
-            name != LOCK && !name.starts_with(OWN)
+            name != LOCK && !name.starts_with(INTERNAL)
         })
     }
 
     pub(crate) fn clear(&self) {
         for root in &self.0 {
             let mut pending = entries(root);
-            let (own, lock) = (root.join(OWN), root.join(LOCK));
-            if own.symlink_metadata().is_ok_and(|own| own.is_dir()) {
-                pending.extend(entries(&own));
-                let runs = own.join(RUNS);
-                pending.retain(|path| *path != own && *path != runs);
+            let (internal, lock) = (root.join(INTERNAL), root.join(LOCK));
+            if internal
+                .symlink_metadata()
+                .is_ok_and(|internal| internal.is_dir())
+            {
+                pending.extend(entries(&internal));
+                let runs = internal.join(RUNS);
+                pending.retain(|path| *path != internal && *path != runs);
             }
             pending.retain(|path| *path != lock || path.metadata().is_ok_and(|lock| lock.len() > 0));
             let mut failure = None;
@@ -118,11 +121,11 @@ pub(crate) fn kill_writers() {
         let status = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
         Some(status.rsplit_once(") ")?.1.split(' ').nth(3)?.to_owned())
     };
-    let own = session(1);
+    let own_session = session(1);
     let processes = fs::read_dir("/proc").into_iter().flatten().flatten();
     let ids = processes.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
     for pid in ids
-        .filter(|pid| *pid > 1 && session(*pid) == own)
+        .filter(|pid| *pid > 1 && session(*pid) == own_session)
         .filter_map(Pid::from_raw)
     {
         _ = kill_process(pid, Signal::KILL);

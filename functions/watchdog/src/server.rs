@@ -28,29 +28,29 @@ use crate::config::Config;
 use crate::deadline::{Deadline, Reason};
 use crate::log::log;
 use crate::request::Request;
-use crate::response::Answer;
+use crate::response::ResponseBody;
 use crate::service::{ListenerKind, Service};
 
 /// The delay after a failed accept. Retrying immediately does not help when file descriptors run out.
-const ACCEPT_REST: Duration = Duration::from_millis(50);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// The maximum number and total size of a message's headers. The size, just over 1 MB, matches of-watchdog, which does
 /// not limit the number. hyper briefly needs 64 bytes per allowed header for every request that it parses.
-pub(crate) const MOST_HEADERS: usize = 1024;
-pub(crate) const MOST_HEADER_BYTES: usize = (1 << 20) + 4096;
+pub(crate) const MAX_HEADERS: usize = 1024;
+pub(crate) const MAX_HEADER_BYTES: usize = (1 << 20) + 4096;
 
 /// The delay between closing the listener and closing idle connections. Meanwhile, responses carry `Connection: close`,
 /// because closing without notice could race with a new request and lose it.
-const LAST_WORDS: Duration = Duration::from_millis(250);
+const CLOSE_DELAY: Duration = Duration::from_millis(250);
 
 /// A listener and its connections.
 pub(crate) struct Server {
     listener: TcpListener,
-    door: ListenerKind,
+    listener_kind: ListenerKind,
     /// Set to true when connections must close. Every connection holds a receiver.
     closing: watch::Sender<bool>,
     /// Whether responses carry `Connection: close`.
-    leaving: Rc<Cell<bool>>,
+    draining: Rc<Cell<bool>>,
     read_timeout: Option<Duration>,
     write_timeout: Duration,
 }
@@ -60,14 +60,14 @@ impl Server {
     ///
     /// # Errors
     /// If the address or port cannot be bound.
-    pub(crate) fn bind(config: &Config, door: ListenerKind, port: u16) -> io::Result<Self> {
+    pub(crate) fn bind(config: &Config, listener_kind: ListenerKind, port: u16) -> io::Result<Self> {
         let address = config.listen_address.map(|address| (address, port).into());
         let listener = dns::listen(address, port)?;
         Ok(Self {
             listener,
-            door,
+            listener_kind,
             closing: watch::Sender::new(false),
-            leaving: Rc::default(),
+            draining: Rc::default(),
             read_timeout: config.read_timeout,
             write_timeout: config.write_timeout,
         })
@@ -81,22 +81,22 @@ impl Server {
     pub(crate) async fn serve(&self, service: &Rc<Service>) -> Infallible {
         loop {
             match self.listener.accept().await {
-                Ok((stream, _)) => self.admit(stream, service),
+                Ok((stream, _)) => self.spawn_connection(stream, service),
                 Err(error) => {
                     log!("Cannot accept a connection: {error}");
-                    sleep(ACCEPT_REST).await;
+                    sleep(ACCEPT_RETRY_DELAY).await;
                 }
             }
         }
     }
 
-    fn admit(&self, stream: TcpStream, service: &Rc<Service>) {
+    fn spawn_connection(&self, stream: TcpStream, service: &Rc<Service>) {
         let connection = Connection {
             service: service.clone(),
             peer: stream.peer_addr().ok().map(|peer| peer.ip()),
-            door: self.door,
+            listener_kind: self.listener_kind,
             closing: self.closing.subscribe(),
-            leaving: self.leaving.clone(),
+            draining: self.draining.clone(),
             deadline: Rc::default(),
             read_timeout: self.read_timeout,
             write_timeout: self.write_timeout,
@@ -109,12 +109,12 @@ impl Server {
         // Accept the connections in the backlog first, because closing the listener would reset them.
         tokio::task::yield_now().await;
         while let Ok(Ok((stream, _))) = timeout(Duration::ZERO, self.listener.accept()).await {
-            self.admit(stream, service);
+            self.spawn_connection(stream, service);
         }
         drop(self.listener);
-        self.leaving.set(true);
+        self.draining.set(true);
         // This returns early once all connections have closed.
-        _ = timeout(LAST_WORDS.min(self.write_timeout), self.closing.closed()).await;
+        _ = timeout(CLOSE_DELAY.min(self.write_timeout), self.closing.closed()).await;
         self.closing.send_replace(true);
         _ = timeout(self.write_timeout, self.closing.closed()).await;
     }
@@ -123,9 +123,9 @@ impl Server {
 struct Connection {
     service: Rc<Service>,
     peer: Option<IpAddr>,
-    door: ListenerKind,
+    listener_kind: ListenerKind,
     closing: watch::Receiver<bool>,
-    leaving: Rc<Cell<bool>>,
+    draining: Rc<Cell<bool>>,
     deadline: Rc<Deadline>,
     read_timeout: Option<Duration>,
     write_timeout: Duration,
@@ -137,94 +137,100 @@ impl Connection {
         _ = stream.set_nodelay(true);
         let served = pin!(async {
             if let Some(stream) =
-                http1::server::serve(stream, &self, self.read_timeout, self.told_to_end()).await
+                http1::server::serve(stream, &self, self.read_timeout, self.shutdown_requested()).await
             {
-                Box::pin(self.serve_others(stream)).await;
+                Box::pin(self.serve_with_hyper(stream)).await;
             }
         });
         // One timer per connection, not per request. Returning drops the connection, and with it the call and its
         // processes.
-        let check = pin!(sleep(self.write_timeout));
+        let timer = pin!(sleep(self.write_timeout));
         tokio::select! {
             biased;
             () = served => {}
-            why = too_late(&self.deadline, check, self.write_timeout) => log!("Connection closed: {why}"),
+            reason = wait_for_deadline(&self.deadline, timer, self.write_timeout) => log!("Connection closed: {reason}"),
         }
     }
 
     /// Resolves when the connection must close. The returned grace period is unlimited, because the call's deadline
     /// already applies.
-    async fn told_to_end(&self) -> Duration {
+    async fn shutdown_requested(&self) -> Duration {
         // This only fails if the server has been dropped, in which case the process is exiting.
         _ = self.closing.clone().wait_for(|closing| *closing).await;
         Duration::MAX
     }
 
     /// Serves the connection's remaining requests with hyper.
-    async fn serve_others(&self, stream: Rewound<TcpStream>) {
-        let answering = service_fn(|request| async {
-            let request = Request::other(request, self.read_timeout, self.peer);
-            let mut answer = self.service.answer(request, self.door, &self.deadline).await;
-            if self.leaving.get() && answer.status != StatusCode::SWITCHING_PROTOCOLS {
-                answer.headers.insert(CONNECTION, "close");
+    async fn serve_with_hyper(&self, stream: Rewound<TcpStream>) {
+        let service = service_fn(|request| async {
+            let request = Request::from_hyper(request, self.read_timeout, self.peer);
+            let mut response = self
+                .service
+                .handle(request, self.listener_kind, &self.deadline)
+                .await;
+            if self.draining.get() && response.status != StatusCode::SWITCHING_PROTOCOLS {
+                response.headers.insert(CONNECTION, "close");
             }
-            Ok::<_, Infallible>(hyper::Response::from(answer))
+            Ok::<_, Infallible>(hyper::Response::from(response))
         });
         let mut connection = pin!(
             Builder::new()
                 .timer(TokioTimer::new())
                 .header_read_timeout(self.read_timeout)
-                .max_headers(MOST_HEADERS)
-                .max_header_size(MOST_HEADER_BYTES)
-                .max_buf_size(MOST_HEADER_BYTES)
-                .serve_connection(TokioIo::new(Escaping::new(stream)), answering)
+                .max_headers(MAX_HEADERS)
+                .max_header_size(MAX_HEADER_BYTES)
+                .max_buf_size(MAX_HEADER_BYTES)
+                .serve_connection(TokioIo::new(Escaping::new(stream)), service)
                 .with_upgrades()
         );
         tokio::select! {
             biased;
             // Errors are ignored, because they mean that the client disconnected or sent invalid HTTP.
             _ = connection.as_mut() => return,
-            _ = self.told_to_end() => connection.as_mut().graceful_shutdown(),
+            _ = self.shutdown_requested() => connection.as_mut().graceful_shutdown(),
         }
         _ = connection.await;
     }
 }
 
 impl http1::server::Service for &Connection {
-    type Body = Answer;
+    type Body = ResponseBody;
 
-    fn takes(&self, _: &str) -> bool {
+    fn accepts_path(&self, _: &str) -> bool {
         true
     }
 
-    fn answer(&self, request: http1::server::Request) -> impl Future<Output = Response<Answer>> {
-        self.service
-            .answer(Request::ordinary(request, self.peer), self.door, &self.deadline)
+    fn respond(&self, request: http1::server::Request) -> impl Future<Output = Response<ResponseBody>> {
+        self.service.handle(
+            Request::from_http1(request, self.peer),
+            self.listener_kind,
+            &self.deadline,
+        )
     }
 
-    fn is_leaving(&self) -> bool {
-        self.leaving.get()
+    fn should_close(&self) -> bool {
+        self.draining.get()
     }
 }
 
 /// Resolves when the current call exceeds its deadline. `timer` fires every `interval` instead of being reset for each
 /// call, and is only brought forward for a call with an earlier deadline.
-async fn too_late(deadline: &Deadline, mut check: Pin<&mut Sleep>, at_most: Duration) -> Reason {
+async fn wait_for_deadline(deadline: &Deadline, mut timer: Pin<&mut Sleep>, interval: Duration) -> Reason {
     poll_fn(|context| {
         loop {
             // Calls start in this same task, so a new deadline is always seen before the task sleeps again.
             if let Some(next) = deadline.next().map(tokio::time::Instant::from_std)
-                && next < check.deadline()
+                && next < timer.deadline()
             {
-                check.as_mut().reset(next);
+                timer.as_mut().reset(next);
             }
-            ready!(check.as_mut().poll(context));
-            if let Some(why) = deadline.cut(Instant::now()) {
-                return Poll::Ready(why);
+            ready!(timer.as_mut().poll(context));
+            if let Some(reason) = deadline.check_expiry(Instant::now()) {
+                return Poll::Ready(reason);
             }
             match deadline.next() {
-                Some(later) => check.as_mut().reset(later.into()),
-                None => check.set(sleep(at_most)),
+                Some(later) => timer.as_mut().reset(later.into()),
+                None => timer.set(sleep(interval)),
             }
         }
     })

@@ -18,7 +18,7 @@ use crate::lock::Lock;
 use crate::metrics::Metrics;
 use crate::mode::{INTERNAL, Runner};
 use crate::request::{Head, Request};
-use crate::response::{Answer, Call, Content};
+use crate::response::{Call, Content, ResponseBody};
 use crate::upload::Upload;
 
 const ALLOW: Name = Name::new("allow");
@@ -50,7 +50,7 @@ impl Service {
         Self {
             console,
             runner,
-            lock: Lock::of(config),
+            lock: Lock::new(config),
             limiter: Limiter::new(config.max_inflight),
             metrics: Rc::default(),
             write_timeout: config.write_timeout,
@@ -60,34 +60,34 @@ impl Service {
     }
 
     /// Handles one request. The connection is closed if `deadline` expires.
-    pub(crate) async fn answer(
+    pub(crate) async fn handle(
         &self,
         mut request: Request,
-        door: ListenerKind,
+        listener_kind: ListenerKind,
         deadline: &Rc<Deadline>,
-    ) -> Response<Answer> {
+    ) -> Response<ResponseBody> {
         if let (Some(console), Runner::Source(source)) = (&self.console, &self.runner)
             && let Some(response) = console.accept(&mut request, |head| source.begin_run(head))
         {
-            return own(response);
+            return internal_response(response);
         }
         let head = &mut request.head;
-        if let Err(problem) = check_host(head.version, head.headers.all(HOST)) {
+        if let Err(problem) = check_host(head.version, head.headers.get_all(HOST)) {
             let mut response = Response::new(StatusCode::BAD_REQUEST, Content::text(problem.to_owned()));
             response.headers.append(CONNECTION, "close");
-            return own(response);
+            return internal_response(response);
         }
-        if door == ListenerKind::Metrics {
-            return own(self.figures(&head.method, head.path()));
+        if listener_kind == ListenerKind::Metrics {
+            return internal_response(self.serve_metrics(&head.method, head.path()));
         }
         let (permit, metrics) = match head.path() {
-            "/_/health" => return own(self.health(&head.method)),
+            "/_/health" => return internal_response(self.health(&head.method)),
             "/_/ready" => match self.ready(&head.method) {
-                ControlFlow::Break(known) => return own(status(known)),
+                ControlFlow::Break(code) => return internal_response(status(code)),
                 ControlFlow::Continue(path) => {
                     head.set_target(path.clone());
                     request.body = Upload::empty();
-                    (self.limiter.count(), None)
+                    (self.limiter.force_admit(), None)
                 }
             },
             _ => match self.limiter.admit() {
@@ -95,18 +95,18 @@ impl Service {
                 None => {
                     let status = StatusCode::TOO_MANY_REQUESTS;
                     self.metrics.record(status, &head.method, Duration::ZERO);
-                    return own(self.too_many());
+                    return internal_response(self.too_many_requests());
                 }
             },
         };
-        let mut call = self.begin(head, permit, metrics, deadline);
+        let mut call = self.start_call(head, permit, metrics, deadline);
         let response = self
             .runner
             .call(request, call.started, &call.permit, deadline)
             .await;
         if deadline.next().is_none() {
             // The limit was lifted while the call waited for a job.
-            deadline.add(Limit::new(Instant::now(), self.write_timeout, Reason::Answer));
+            deadline.add(Limit::new(Instant::now(), self.write_timeout, Reason::Response));
         }
         call.status = response.status;
         call.deadline.add(response.body.limit());
@@ -126,14 +126,14 @@ impl Service {
         ControlFlow::Break(match &self.ready_path {
             _ if method != Method::GET => StatusCode::METHOD_NOT_ALLOWED,
             _ if !self.lock.is_healthy() => StatusCode::SERVICE_UNAVAILABLE,
-            _ if self.limiter.is_met() => StatusCode::TOO_MANY_REQUESTS,
+            _ if self.limiter.is_full() => StatusCode::TOO_MANY_REQUESTS,
             Some(path) => return ControlFlow::Continue(path),
             None => StatusCode::OK,
         })
     }
 
     /// Starts tracking a call. The result is boxed, because it moves with the response.
-    fn begin(
+    fn start_call(
         &self,
         head: &Head,
         permit: Permit,
@@ -141,7 +141,7 @@ impl Service {
         deadline: &Rc<Deadline>,
     ) -> Box<Call> {
         let started = Instant::now();
-        deadline.add(Limit::new(started, self.write_timeout, Reason::Answer));
+        deadline.add(Limit::new(started, self.write_timeout, Reason::Response));
         let agent = head.headers.get(USER_AGENT);
         let is_probe = agent.is_some_and(|agent| agent.starts_with(b"kube-probe"));
         let id = self.log_call_id.then(|| head.headers.get(CALL_ID)).flatten();
@@ -160,10 +160,10 @@ impl Service {
         })
     }
 
-    fn figures(&self, method: &Method, path: &str) -> Response<Content> {
+    fn serve_metrics(&self, method: &Method, path: &str) -> Response<Content> {
         match (path, method) {
             ("/metrics", &Method::GET | &Method::HEAD) => {
-                let text = self.metrics.text(self.limiter.under_way());
+                let text = self.metrics.text(self.limiter.in_flight());
                 let mut response = Response::new(StatusCode::OK, Content::text(text));
                 response.headers.append(CONTENT_TYPE, text::metrics::CONTENT_TYPE);
                 response
@@ -177,9 +177,9 @@ impl Service {
         }
     }
 
-    fn too_many(&self) -> Response<Content> {
-        let most = self.limiter.most();
-        let text = format!("Concurrent request limit exceeded. Max concurrent requests: {most}\n");
+    fn too_many_requests(&self) -> Response<Content> {
+        let limit = self.limiter.limit();
+        let text = format!("Concurrent request limit exceeded. Max concurrent requests: {limit}\n");
         let mut response = Response::new(StatusCode::TOO_MANY_REQUESTS, Content::text(text));
         response.headers.append(CONTENT_TYPE, "text/plain");
         response.headers.append(INTERNAL, "faas-middleware");
@@ -188,15 +188,15 @@ impl Service {
 }
 
 /// Finishes a response from the watchdog itself, which does not count as a call.
-fn own(response: Response<Content>) -> Response<Answer> {
+fn internal_response(response: Response<Content>) -> Response<ResponseBody> {
     finish(response, None)
 }
 
 /// Attaches `call` to a response and marks it as correctly framed, so that the gateway can reuse the connection without
 /// the precautions that a function's own server needs.
-fn finish(mut response: Response<Content>, call: Option<Box<Call>>) -> Response<Answer> {
+fn finish(mut response: Response<Content>, call: Option<Box<Call>>) -> Response<ResponseBody> {
     response.headers.append(FRAMED, "1");
-    response.map(|content| Answer::new(content, call))
+    response.map(|content| ResponseBody::new(content, call))
 }
 
 fn status(status: StatusCode) -> Response<Content> {

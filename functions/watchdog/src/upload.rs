@@ -17,7 +17,7 @@ use tokio::time::{Sleep, sleep};
 /// A request body. It fails if the client disconnects or stalls for longer than `read_timeout`.
 pub(crate) struct Upload {
     /// The unread bytes of a fully buffered body.
-    whole: Bytes,
+    buffered: Bytes,
     /// The remainder of a streamed body.
     rest: Option<Box<UnreadBody>>,
 }
@@ -27,7 +27,7 @@ struct UnreadBody {
     body: Incoming,
     read_timeout: Option<Duration>,
     /// Runs only while waiting for the client, so a body that arrives in one chunk needs no timer.
-    pause: Option<Pin<Box<Sleep>>>,
+    timer: Option<Pin<Box<Sleep>>>,
 }
 
 /// An error while receiving a request body.
@@ -36,7 +36,7 @@ pub(crate) enum UploadError {
     #[error("the request body stalled for longer than read_timeout")]
     Stalled,
     #[error("the request body was interrupted")]
-    Broken(#[source] hyper::Error),
+    Interrupted(#[source] hyper::Error),
 }
 
 impl Upload {
@@ -45,19 +45,22 @@ impl Upload {
             Box::new(UnreadBody {
                 body,
                 read_timeout,
-                pause: None,
+                timer: None,
             })
         });
-        let whole = Bytes::new();
-        Self { whole, rest }
+        let buffered = Bytes::new();
+        Self { buffered, rest }
     }
 
-    pub(crate) fn whole(whole: Bytes) -> Self {
-        Self { whole, rest: None }
+    pub(crate) fn buffered(whole: Bytes) -> Self {
+        Self {
+            buffered: whole,
+            rest: None,
+        }
     }
 
     pub(crate) fn empty() -> Self {
-        Self::whole(Bytes::new())
+        Self::buffered(Bytes::new())
     }
 
     /// Takes the body, leaving an empty one in its place.
@@ -69,14 +72,14 @@ impl Upload {
 impl UnreadBody {
     fn poll_frame(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, UploadError>>> {
         if let Poll::Ready(frame) = Pin::new(&mut self.body).poll_frame(context) {
-            self.pause = None;
-            return Poll::Ready(frame.map(|frame| frame.map_err(UploadError::Broken)));
+            self.timer = None;
+            return Poll::Ready(frame.map(|frame| frame.map_err(UploadError::Interrupted)));
         }
-        let Some(longest) = self.read_timeout else {
+        let Some(timeout) = self.read_timeout else {
             return Poll::Pending;
         };
-        let pause = self.pause.get_or_insert_with(|| Box::pin(sleep(longest)));
-        ready!(pause.as_mut().poll(context));
+        let timer = self.timer.get_or_insert_with(|| Box::pin(sleep(timeout)));
+        ready!(timer.as_mut().poll(context));
         Poll::Ready(Some(Err(UploadError::Stalled)))
     }
 
@@ -96,8 +99,8 @@ impl Body for Upload {
     ) -> Poll<Option<Result<Frame<Bytes>, UploadError>>> {
         let this = self.get_mut();
         let Some(rest) = &mut this.rest else {
-            let whole = std::mem::take(&mut this.whole);
-            return Poll::Ready((!whole.is_empty()).then(|| Ok(Frame::data(whole))));
+            let buffered = std::mem::take(&mut this.buffered);
+            return Poll::Ready((!buffered.is_empty()).then(|| Ok(Frame::data(buffered))));
         };
         let frame = ready!(rest.poll_frame(context));
         if !matches!(frame, Some(Ok(_))) || rest.body.is_end_stream() {
@@ -107,13 +110,13 @@ impl Body for Upload {
     }
 
     fn is_end_stream(&self) -> bool {
-        self.rest.is_none() && self.whole.is_empty()
+        self.rest.is_none() && self.buffered.is_empty()
     }
 
     fn size_hint(&self) -> SizeHint {
         match &self.rest {
             Some(rest) => rest.body.size_hint(),
-            None => SizeHint::with_exact(self.whole.len() as u64),
+            None => SizeHint::with_exact(self.buffered.len() as u64),
         }
     }
 }

@@ -38,7 +38,7 @@ impl Upstream {
             Host::Addresses(vec![Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()])
         } else if let Ok(address) = host.parse() {
             Host::Addresses(vec![address])
-        } else if is_name(host) {
+        } else if is_host_name(host) {
             Host::Name(host.to_owned())
         } else {
             return None;
@@ -53,7 +53,7 @@ impl Upstream {
 }
 
 /// Whether this is a valid host name.
-fn is_name(host: &str) -> bool {
+fn is_host_name(host: &str) -> bool {
     let is_label = |label: &str| {
         (1..=63).contains(&label.len())
             && label

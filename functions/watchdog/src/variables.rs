@@ -48,7 +48,7 @@ impl Variables {
     }
 
     /// Returns a warning if the variable is ignored because its value is not of this `kind`.
-    pub(crate) fn doubt(&self, name: &str, kind: Kind) -> Option<String> {
+    pub(crate) fn warning(&self, name: &str, kind: Kind) -> Option<String> {
         let text = self.get(name)?;
         let (is_valid, expected) = match kind {
             Kind::Duration => (duration::parse(text).is_some(), "a duration such as 30s or 1m30s"),
@@ -74,7 +74,7 @@ impl Variables {
     }
 
     /// Whether the value is any common spelling of true, including YAML's.
-    pub(crate) fn means_true(&self, name: &str) -> bool {
+    pub(crate) fn is_truthy(&self, name: &str) -> bool {
         let text = self.get(name).unwrap_or_default().trim();
         ["1", "t", "true", "y", "yes", "on"]
             .iter()

@@ -19,12 +19,12 @@ use anyhow::{Context as _, Result, ensure};
 use crate::{
     nginx::{self, Tls},
     process::{self, Process},
-    setups::{HELLO, two_nodes},
+    setups::{HELLO, create_identities},
 };
 
 /// The number of measured requests.
 const REQUESTS: u64 = 100;
-const WARM_UP: u64 = 200;
+const WARM_UP_REQUESTS: u64 = 200;
 
 /// An emulated Pi model.
 struct Pi {
@@ -65,54 +65,60 @@ pub(crate) fn run(programs: &Path) -> Result<()> {
         "{:<7}{:<28}{:>13}{:>10}",
         "arch", "way", "instructions", "of nginx"
     );
-    [PI_3, PI_2].iter().try_for_each(|pi| rows(pi, programs))
+    [PI_3, PI_2].iter().try_for_each(|pi| print_rows(pi, programs))
 }
 
-fn rows(pi: &Pi, programs: &Path) -> Result<()> {
+fn print_rows(pi: &Pi, programs: &Path) -> Result<()> {
     let directory = tempfile::tempdir()?;
     let folder = |name: &str| directory.path().join(name);
-    let (near_id, far_id) = two_nodes(directory.path())?;
-    let (_function, at) = Process::start(&["upstream"])?;
-    let upstream = at[0];
+    let (near_id, far_id) = create_identities(directory.path())?;
+    let (_function, address) = Process::start(&["upstream"])?;
+    let upstream = address[0];
 
     let log = folder("log");
     let counted = |program| pi.command(programs, program, Some(&log));
     // QEMU has no 64-bit CPU without AES, but ChaCha20 is chosen if either side lacks it.
     let other_end = || PI_2.command(programs, "proxy", None);
     let gateway = |mut command: Command, home: &str, replica: String| {
-        Process::announced(command.arg("gateway").arg(folder(home)).args([&replica, "0"]))
+        Process::spawn(command.arg("gateway").arg(folder(home)).args([&replica, "0"]))
     };
     let far = |command| gateway(command, "far", format!("{upstream},{near_id}"));
     let hop = |first, second| {
-        let (_far, far_at) = far(second)?;
-        let (_near, at) = gateway(first, "near", format!("{far_id}@{}", far_at[1]))?;
-        let count = count(at[0], HELLO, &log)?;
+        let (_far, far_addresses) = far(second)?;
+        let (_near, address) = gateway(first, "near", format!("{far_id}@{}", far_addresses[1]))?;
+        let count = count(address[0], HELLO, &log)?;
         ensure!(count.ran("poly1305"), "the hop did not use ChaCha20-Poly1305");
         Ok(count)
     };
 
-    let of_nginx = {
+    let nginx_baseline = {
         let mut command = counted("usr/sbin/nginx");
         command.args(["-g", "master_process off;"]);
-        let (_nginx, at) = nginx::start_with(command, &folder("nginx"), upstream, Tls::None)?;
-        count(at, "/", &log)?.each()
+        let (_nginx, address) = nginx::start_with(command, &folder("nginx"), upstream, Tls::None)?;
+        count(address, "/", &log)?.per_request()
     };
-    let row = |way: &str, each: u64| {
-        let share = 100 * each / of_nginx;
-        println!("{:<7}{way:<28}{each:>13}{share:>8} %", pi.arch);
+    let row = |setup: &str, instructions: u64| {
+        let percent = 100 * instructions / nginx_baseline;
+        println!("{:<7}{setup:<28}{instructions:>13}{percent:>8} %", pi.arch);
     };
-    row("nginx", of_nginx);
+    row("nginx", nginx_baseline);
     {
-        let (_gateway, at) = far(counted("proxy"))?;
-        row("local", count(at[0], HELLO, &log)?.each());
+        let (_gateway, address) = far(counted("proxy"))?;
+        row("local", count(address[0], HELLO, &log)?.per_request());
     }
     let first = hop(counted("proxy"), other_end())?;
-    row(&format!("hop, first node, {}", first.protocol()), first.each());
+    row(
+        &format!("hop, first node, {}", first.protocol()),
+        first.per_request(),
+    );
     let second = hop(other_end(), counted("proxy"))?;
-    row(&format!("hop, second node, {}", second.protocol()), second.each());
-    row("hop, both", first.each() + second.each());
-    let (_watchdog, at) = watchdog(counted("fwatchdog"), upstream, directory.path())?;
-    row("fwatchdog", count(at, "/", &log)?.each());
+    row(
+        &format!("hop, second node, {}", second.protocol()),
+        second.per_request(),
+    );
+    row("hop, both", first.per_request() + second.per_request());
+    let (_watchdog, address) = watchdog(counted("fwatchdog"), upstream, directory.path())?;
+    row("fwatchdog", count(address, "/", &log)?.per_request());
     Ok(())
 }
 
@@ -132,53 +138,56 @@ fn watchdog(mut command: Command, upstream: SocketAddr, folder: &Path) -> Result
         .stdout(Stdio::null())
         .stderr(Stdio::null());
     let mut watchdog = Process(command.spawn()?);
-    ensure!(watchdog.listens(address)?, "fwatchdog does not listen");
+    ensure!(
+        watchdog.wait_until_listening(address)?,
+        "fwatchdog is not listening"
+    );
     Ok((watchdog, address))
 }
 
 /// Warms up a connection, and then counts the instructions that are logged during further requests on it.
-fn count(address: SocketAddr, path: &str, log: &Path) -> Result<Count> {
+fn count(address: SocketAddr, path: &str, log: &Path) -> Result<InstructionCounts> {
     let mut connection = TcpStream::connect(address)?;
-    (0..WARM_UP).try_for_each(|_| ask(&mut connection, path))?;
+    (0..WARM_UP_REQUESTS).try_for_each(|_| send_request(&mut connection, path))?;
     let from = log.metadata()?.len();
-    (0..REQUESTS).try_for_each(|_| ask(&mut connection, path))?;
-    Count::read(log, from..log.metadata()?.len())
+    (0..REQUESTS).try_for_each(|_| send_request(&mut connection, path))?;
+    InstructionCounts::read(log, from..log.metadata()?.len())
 }
 
-fn ask(connection: &mut TcpStream, path: &str) -> Result<()> {
+fn send_request(connection: &mut TcpStream, path: &str) -> Result<()> {
     connection.write_all(format!("GET {path} HTTP/1.1\r\nhost: bench\r\n\r\n").as_bytes())?;
-    let mut answer = String::new();
-    while !answer.ends_with("hello\n") {
-        let mut piece = [0; 1024];
-        let bytes = connection.read(&mut piece)?;
-        answer.push_str(str::from_utf8(&piece[..bytes])?);
+    let mut response = String::new();
+    while !response.ends_with("hello\n") {
+        let mut chunk = [0; 1024];
+        let bytes = connection.read(&mut chunk)?;
+        response.push_str(str::from_utf8(&chunk[..bytes])?);
         ensure!(
-            bytes > 0 && answer.starts_with("HTTP/1.1 200"),
-            "a request failed: {answer}"
+            bytes > 0 && response.starts_with("HTTP/1.1 200"),
+            "a request failed: {response}"
         );
     }
     Ok(())
 }
 
 /// Instruction counts by function name.
-struct Count(HashMap<String, u64>);
+struct InstructionCounts(HashMap<String, u64>);
 
-impl Count {
+impl InstructionCounts {
     /// Counts the instructions of the blocks that ran within this byte range of the log.
     fn read(log: &Path, bytes: Range<u64>) -> Result<Self> {
         let mut functions = HashMap::new();
         let mut lengths = HashMap::new();
         let mut translated = None;
-        let mut place = 0;
+        let mut offset = 0;
         for line in BufReader::new(File::open(log)?).lines() {
             let line = line?;
-            if place >= bytes.end {
+            if offset >= bytes.end {
                 break;
             } else if line == "OP:" {
                 translated = None;
             } else if let Some(instruction) = line.strip_prefix(" ---- ") {
                 // The line starts with the instruction's address. A block is identified by its first instruction.
-                match address(instruction.split(' ').next(), &line) {
+                match parse_address(instruction.split(' ').next(), &line) {
                     Ok(address) => {
                         let (block, length) = translated.get_or_insert((address, 0));
                         *length += 1;
@@ -186,32 +195,32 @@ impl Count {
                     }
                     // When the watchdog forks its function, both processes briefly write to the log and their lines
                     // interleave.
-                    Err(_) if place < bytes.start => {}
+                    Err(_) if offset < bytes.start => {}
                     Err(error) => return Err(error),
                 }
-            } else if place >= bytes.start && line.starts_with("Trace ") {
+            } else if offset >= bytes.start && line.starts_with("Trace ") {
                 // Trace 0: 0x7f… [base/address/flags/flags] function
-                let length = lengths.get(&address(line.split('/').nth(1), &line)?);
+                let length = lengths.get(&parse_address(line.split('/').nth(1), &line)?);
                 let function = line.split_once(']').map_or("", |(_, name)| name);
                 *functions.entry(function.to_owned()).or_default() +=
                     length.with_context(|| format!("a block of unknown length ran: {line}"))?;
             }
-            place += line.len() as u64 + 1;
+            offset += line.len() as u64 + 1;
         }
         ensure!(!functions.is_empty(), "QEMU's log shows no block that ran");
         Ok(Self(functions))
     }
 
     /// Returns the average number of instructions per request.
-    fn each(&self) -> u64 {
+    fn per_request(&self) -> u64 {
         self.0.values().sum::<u64>() / REQUESTS
     }
 
     /// Returns whether functions whose names contain `pattern` ran as part of the requests, ignoring occasional
     /// background work.
-    fn ran(&self, part: &str) -> bool {
-        let named = self.0.iter().filter(|(name, _)| name.contains(part));
-        named.map(|(_, instructions)| instructions).sum::<u64>() / REQUESTS > 100
+    fn ran(&self, pattern: &str) -> bool {
+        let matching = self.0.iter().filter(|(name, _)| name.contains(pattern));
+        matching.map(|(_, instructions)| instructions).sum::<u64>() / REQUESTS > 100
     }
 
     /// Returns the protocol that was used between the nodes.
@@ -225,7 +234,7 @@ impl Count {
     }
 }
 
-fn address(hexadecimal: Option<&str>, line: &str) -> Result<u64> {
+fn parse_address(hexadecimal: Option<&str>, line: &str) -> Result<u64> {
     let address = hexadecimal.and_then(|text| u64::from_str_radix(text, 16).ok());
-    address.with_context(|| format!("QEMU's log has a line of unknown form: {line}"))
+    address.with_context(|| format!("unrecognised line in QEMU's log: {line}"))
 }

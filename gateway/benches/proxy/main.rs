@@ -30,9 +30,9 @@ mod wrk;
 
 use anyhow::Result;
 
-use setups::Ways;
+use setups::Setups;
 
-type Part = fn(&Ways) -> Result<()>;
+type Part = fn(&Setups) -> Result<()>;
 
 const PARTS: [(&str, Part); 3] = [
     ("small", small::run),
@@ -55,7 +55,7 @@ fn main() -> Result<()> {
             .iter()
             .filter(|(name, _)| args.len() == 1 || args.contains(name))
             // Each part gets fresh processes.
-            .try_for_each(|(_, part)| part(&Ways::start()?)),
+            .try_for_each(|(_, part)| part(&Setups::start()?)),
     }
 }
 

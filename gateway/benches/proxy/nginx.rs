@@ -71,11 +71,11 @@ pub(crate) fn start_with(
         .stderr(Stdio::null())
         .spawn();
     let mut process = Process(started.context("`nginx` is missing: apt-get install nginx-light")?);
-    if process.listens(address)? {
+    if process.wait_until_listening(address)? {
         return Ok((process, address));
     }
     bail!(
-        "nginx does not listen: {}",
+        "nginx is not listening: {}",
         std::fs::read_to_string(directory.join("error.log"))?
     )
 }

@@ -35,22 +35,25 @@ impl Process {
         let variables = lines
             .flat_map(str::split_whitespace)
             .filter_map(|pair| pair.split_once('='));
-        Self::announced(command.envs(variables).args(role))
+        Self::spawn(command.envs(variables).args(role))
     }
 
     /// Starts a program and returns the listening addresses that it prints.
-    pub(crate) fn announced(command: &mut Command) -> Result<(Self, Vec<SocketAddr>)> {
+    pub(crate) fn spawn(command: &mut Command) -> Result<(Self, Vec<SocketAddr>)> {
         let mut child = command.stdout(Stdio::piped()).spawn()?;
-        let out = child.stdout.take().context("its output is piped")?;
+        let stdout = child.stdout.take().context("stdout is not piped")?;
         let process = Self(child);
         let mut line = String::new();
-        BufReader::new(out).read_line(&mut line)?;
+        BufReader::new(stdout).read_line(&mut line)?;
         let addresses = line.trim().split(' ').map(str::parse).collect::<Result<_, _>>();
-        Ok((process, addresses.context("it did not say where it listens")?))
+        Ok((
+            process,
+            addresses.context("the process did not print its addresses")?,
+        ))
     }
 
     /// Waits until the process listens at `address` or exits. This is slow under emulation.
-    pub(crate) fn listens(&mut self, address: SocketAddr) -> Result<bool> {
+    pub(crate) fn wait_until_listening(&mut self, address: SocketAddr) -> Result<bool> {
         while self.0.try_wait()?.is_none() {
             if TcpStream::connect(address).is_ok() {
                 return Ok(true);

@@ -23,7 +23,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use transport::{Client, Hosts, Identity, PeerId};
 
-use crate::{bodies::BIG, setups::TOKEN};
+use crate::{bodies::LARGE_BODY_BYTES, setups::TOKEN};
 
 #[path = "../../tests/common/listener.rs"]
 mod listener;
@@ -51,12 +51,12 @@ fn listen() -> Result<TcpListener> {
 pub(crate) async fn upstream() -> Result<()> {
     let listener = listen()?;
     announce(&[listener.local_addr()?])?;
-    let big = Bytes::from(vec![0; BIG]);
+    let big = Bytes::from(vec![0; LARGE_BODY_BYTES]);
     loop {
         let (socket, _) = listener.accept().await?;
         socket.set_nodelay(true)?;
         let big = big.clone();
-        let answer = service_fn(move |mut request: Request<Incoming>| {
+        let service = service_fn(move |mut request: Request<Incoming>| {
             let body = match request.uri().path() {
                 "/big" => big.clone(),
                 _ => Bytes::from_static(b"hello\n"),
@@ -67,7 +67,7 @@ pub(crate) async fn upstream() -> Result<()> {
                 response.body(Full::new(body))
             }
         });
-        tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(socket), answer));
+        tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(socket), service));
     }
 }
 
@@ -122,7 +122,10 @@ pub(crate) async fn gateway(identity: String, replica: String, others: u32) -> R
         version: "bench".to_owned(),
         ..GatewayConfig::default()
     };
-    let gateway = Gateway::new(config, Client::new(identity.clone()).driven_by(Handle::current()));
+    let gateway = Gateway::new(
+        config,
+        Client::new(identity.clone()).with_runtime(Handle::current()),
+    );
     let invocations = Threads::start()?;
     if let Some((node, address)) = replica.split_once('@') {
         let mut routes = routes(node.parse()?, others)?;

@@ -20,7 +20,7 @@ pub(crate) const PROTECTED: &str = "/function/guard/";
 pub(crate) const TOKEN: &str = "bramble_0123456789012345678901234567890123456789012";
 
 /// One proxy setup to measure.
-pub(crate) struct Way {
+pub(crate) struct Setup {
     pub(crate) name: &'static str,
     pub(crate) address: SocketAddr,
     /// The function's root path in this setup.
@@ -29,13 +29,13 @@ pub(crate) struct Way {
     pids: Vec<u32>,
 }
 
-impl Way {
-    fn new(name: &'static str, address: SocketAddr, path: &'static str, through: &[&Process]) -> Self {
+impl Setup {
+    fn new(name: &'static str, address: SocketAddr, path: &'static str, proxies: &[&Process]) -> Self {
         Self {
             name,
             address,
             path,
-            pids: through.iter().map(|process| process.0.id()).collect(),
+            pids: proxies.iter().map(|process| process.0.id()).collect(),
         }
     }
 
@@ -54,45 +54,45 @@ impl Way {
 }
 
 /// All setups, and the processes that serve them.
-pub(crate) struct Ways {
-    pub(crate) direct: Way,
-    pub(crate) nginx: Way,
-    pub(crate) nginx_tls: Way,
-    pub(crate) local: Way,
-    pub(crate) token: Way,
+pub(crate) struct Setups {
+    pub(crate) direct: Setup,
+    pub(crate) nginx: Setup,
+    pub(crate) nginx_tls: Setup,
+    pub(crate) local: Setup,
+    pub(crate) token: Setup,
     /// The gateway in a bramble with 96 nodes and 1000 functions.
-    pub(crate) large: Way,
-    pub(crate) hop: Way,
+    pub(crate) large: Setup,
+    pub(crate) hop: Setup,
     _processes: Vec<Process>,
     _directory: TempDir,
 }
 
-impl Ways {
+impl Setups {
     pub(crate) fn start() -> Result<Self> {
         let directory = tempfile::tempdir()?;
         let folder = |name: &str| directory.path().join(name);
-        let (near_id, far_id) = two_nodes(directory.path())?;
+        let (near_id, far_id) = create_identities(directory.path())?;
         let gateway = |home: &str, replica: &str, others: &str| {
             Process::start(&["gateway", &folder(home).display().to_string(), replica, others])
         };
 
-        let (function, at) = Process::start(&["upstream"])?;
-        let upstream = at[0];
-        let own = format!("{upstream},{near_id}");
-        let (far, far_at) = gateway("far", &own, "0")?;
-        let (large, large_at) = gateway("far", &own, "1000")?;
-        let (near, near_at) = gateway("near", &format!("{far_id}@{}", far_at[1]), "0")?;
-        let (plain, plain_at) = nginx::start(&folder("plain"), upstream, Tls::None)?;
-        let (back, back_at) = nginx::start(&folder("back"), upstream, Tls::FromClients(&folder("far")))?;
-        let (front, front_at) = nginx::start(&folder("front"), back_at, Tls::ToUpstream)?;
+        let (function, addresses) = Process::start(&["upstream"])?;
+        let upstream = addresses[0];
+        let local_replica = format!("{upstream},{near_id}");
+        let (far, far_addresses) = gateway("far", &local_replica, "0")?;
+        let (large, large_addresses) = gateway("far", &local_replica, "1000")?;
+        let (near, near_addresses) = gateway("near", &format!("{far_id}@{}", far_addresses[1]), "0")?;
+        let (plain, plain_address) = nginx::start(&folder("plain"), upstream, Tls::None)?;
+        let (back, back_address) = nginx::start(&folder("back"), upstream, Tls::FromClients(&folder("far")))?;
+        let (front, front_address) = nginx::start(&folder("front"), back_address, Tls::ToUpstream)?;
         Ok(Self {
-            direct: Way::new("function", upstream, "/", &[]),
-            nginx: Way::new("nginx", plain_at, "/", &[&plain]),
-            nginx_tls: Way::new("nginx, TLS", front_at, "/", &[&front, &back]),
-            local: Way::new("local", far_at[0], HELLO, &[&far]),
-            token: Way::new("local, token", far_at[0], PROTECTED, &[&far]),
-            large: Way::new("local, large", large_at[0], HELLO, &[&large]),
-            hop: Way::new("hop", near_at[0], HELLO, &[&near, &far]),
+            direct: Setup::new("function", upstream, "/", &[]),
+            nginx: Setup::new("nginx", plain_address, "/", &[&plain]),
+            nginx_tls: Setup::new("nginx, TLS", front_address, "/", &[&front, &back]),
+            local: Setup::new("local", far_addresses[0], HELLO, &[&far]),
+            token: Setup::new("local, token", far_addresses[0], PROTECTED, &[&far]),
+            large: Setup::new("local, large", large_addresses[0], HELLO, &[&large]),
+            hop: Setup::new("hop", near_addresses[0], HELLO, &[&near, &far]),
             _processes: vec![function, far, large, near, plain, back, front],
             _directory: directory,
         })
@@ -100,7 +100,7 @@ impl Ways {
 }
 
 /// Saves two node identities in the `near` and `far` subdirectories, and returns their ids.
-pub(crate) fn two_nodes(directory: &Path) -> Result<(NodeId, NodeId)> {
+pub(crate) fn create_identities(directory: &Path) -> Result<(NodeId, NodeId)> {
     let authority = Authority::create()?;
     let node = |name| {
         let identity = Identity::issued_by(&authority)?;

@@ -4,14 +4,14 @@ use anyhow::Result;
 
 use crate::{
     median, setting,
-    setups::Ways,
-    wrk::{Figures, measure},
+    setups::Setups,
+    wrk::{Measurement, measure},
 };
 
 const CONNECTIONS: [u32; 3] = [1, 16, 64];
 
-pub(crate) fn run(all: &Ways) -> Result<()> {
-    let ways = [
+pub(crate) fn run(all: &Setups) -> Result<()> {
+    let setups = [
         &all.nginx,
         &all.direct,
         &all.local,
@@ -26,30 +26,30 @@ pub(crate) fn run(all: &Ways) -> Result<()> {
         "conns", "way", "req/s", "p50 ms", "p99 ms", "CPU us/req", "of nginx", "memory kB"
     );
     for connections in CONNECTIONS {
-        let mut runs = ways.map(|_| Vec::new());
+        let mut runs = setups.map(|_| Vec::new());
         for _ in 0..setting("BENCH_ROUNDS", 9) {
-            for (way, runs) in ways.iter().zip(&mut runs) {
-                runs.push(measure(way, connections)?);
+            for (setup, runs) in setups.iter().zip(&mut runs) {
+                runs.push(measure(setup, connections)?);
             }
         }
-        for (way, own) in ways.iter().zip(&runs) {
-            let middle = |of: fn(&Figures) -> f64| median(own.iter().map(of).collect());
+        for (setup, measured) in setups.iter().zip(&runs) {
+            let median_of = |field: fn(&Measurement) -> f64| median(measured.iter().map(field).collect());
             // Compare within each round, because the machine's speed varies between rounds.
-            let ratios = own.iter().zip(&runs[0]);
+            let ratios = measured.iter().zip(&runs[0]);
             let ratio = median(
                 ratios
-                    .map(|(own, nginx)| own.per_second / nginx.per_second)
+                    .map(|(measured, nginx)| measured.per_second / nginx.per_second)
                     .collect(),
             );
             println!(
                 "{connections:>5}  {:<13}{:>10.0}  {:>9.3}{:>9.3}{:>12.1}{:>8.0} %{:>11}",
-                way.name,
-                middle(|figures| figures.per_second),
-                middle(|figures| figures.p50_ms),
-                middle(|figures| figures.p99_ms),
-                middle(|figures| figures.cpu_us),
+                setup.name,
+                median_of(|run| run.per_second),
+                median_of(|run| run.p50_ms),
+                median_of(|run| run.p99_ms),
+                median_of(|run| run.cpu_us),
                 100.0 * ratio,
-                way.memory(),
+                setup.memory(),
             );
         }
     }

@@ -28,11 +28,11 @@ const SUBSCRIBES: Step = Waits(Wait::Subscribe { was_refused: false });
 const SUBSCRIBES_REFUSED: Step = Waits(Wait::Subscribe { was_refused: true });
 
 /// Runs the steps of one call, always choosing the lowest replica that is not skipped.
-fn play(name: &str, (is_short, is_repeatable): Request, steps: &[Step]) {
+fn run_scenario(name: &str, (is_short, is_repeatable): Request, steps: &[Step]) {
     let mut retry = Retry::default();
     let (mut replicas, mut has_turn) = (0, true);
-    for (number, step) in steps.iter().enumerate() {
-        let context = format!("{name}: step {number}, {step:?}");
+    for (index, step) in steps.iter().enumerate() {
+        let context = format!("{name}: step {index}, {step:?}");
         let choose = move |skip| (1..).map(ReplicaId).take(replicas).find(|id| Some(*id) != skip);
         match *step {
             Replicas(count) => replicas = count,
@@ -40,7 +40,7 @@ fn play(name: &str, (is_short, is_repeatable): Request, steps: &[Step]) {
             Waits(wait) => {
                 assert_eq!(retry.next(has_turn, choose), Next::Wait(wait), "{context}");
                 // A change that directly follows a wait happened during that wait.
-                if let Some(Replicas(count)) = steps.get(number + 1) {
+                if let Some(Replicas(count)) = steps.get(index + 1) {
                     replicas = *count;
                 }
                 retry.routes_loaded(replicas);
@@ -117,6 +117,6 @@ fn calls_are_retried_according_to_the_policy() {
         ("an upload to a busy replica is not sent again", UPLOAD, &[Replicas(2), Fails(1, busy_at(0), GiveUp)]),
     ];
     for (name, request, steps) in cases {
-        play(name, *request, steps);
+        run_scenario(name, *request, steps);
     }
 }

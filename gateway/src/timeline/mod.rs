@@ -26,7 +26,7 @@ use crate::{
     Gateway,
     gateway::Inner,
     headers::{NODE, TIMELINE, TRACEPARENT},
-    responses::Answer,
+    responses::BoxedResponse,
 };
 
 pub use span::Step;
@@ -57,14 +57,14 @@ impl OpenTraces {
 /// A recording with its clock.
 #[derive(Debug)]
 struct Recorder {
-    began: Instant,
+    started: Instant,
     recording: Mutex<Recording>,
 }
 
 impl Recorder {
     fn record<T>(&self, change: impl FnOnce(&mut Recording, Duration) -> T) -> T {
         let mut recording = self.recording.lock();
-        change(&mut recording, self.began.elapsed())
+        change(&mut recording, self.started.elapsed())
     }
 }
 
@@ -95,8 +95,8 @@ pub(crate) struct Trace {
 impl Trace {
     /// Starts a trace if a client's prepared `request` asks for one.
     #[cold]
-    pub(crate) fn of_call(gateway: &Inner, request: &mut Headers) -> Option<Box<Self>> {
-        let parent = TraceParent::sampled(request.all(TRACEPARENT))?;
+    pub(crate) fn for_call(gateway: &Inner, request: &mut Headers) -> Option<Box<Self>> {
+        let parent = TraceParent::sampled(request.get_all(TRACEPARENT))?;
         // Join repeated headers, because functions that read environment variables would see only the first.
         let state = joined(request, TRACESTATE);
         if !state.is_empty() {
@@ -110,24 +110,24 @@ impl Trace {
 
     /// Starts a trace for a hop whose sender has asked for one.
     #[cold]
-    pub(crate) fn of_hop(gateway: &Inner, request: &mut Headers) -> Option<Box<Self>> {
-        let parent = TraceParent::sampled(request.all(TRACEPARENT))?;
+    pub(crate) fn for_hop(gateway: &Inner, request: &mut Headers) -> Option<Box<Self>> {
+        let parent = TraceParent::sampled(request.get_all(TRACEPARENT))?;
         Some(Self::begin(gateway, request, parent, None))
     }
 
     fn begin(gateway: &Inner, request: &mut Headers, parent: TraceParent, caller: Option<Slot>) -> Box<Self> {
-        let own = parent.child(fastrand::u64(1..));
-        request.insert(TRACEPARENT, own.to_string());
+        let child = parent.child(fastrand::u64(1..));
+        request.insert(TRACEPARENT, child.to_string());
         let recorder = Arc::new(Recorder {
-            began: Instant::now(),
+            started: Instant::now(),
             recording: Mutex::default(),
         });
         let mut open = gateway.traces.lock();
         if open.len() < MAX_OPEN {
-            open.insert(own.id, recorder.clone());
+            open.insert(child.id, recorder.clone());
         }
         Box::new(Self {
-            id: own.id,
+            id: child.id,
             node: safe_name(gateway.node_name.load().as_bytes()),
             recorder,
             caller,
@@ -136,7 +136,7 @@ impl Trace {
     }
 
     /// Records which function is called. Unknown names are never recorded, because they are arbitrary client input.
-    pub(crate) fn found(&self, function: &FunctionName) {
+    pub(crate) fn set_function(&self, function: &FunctionName) {
         let name = safe_name(function.to_string().as_bytes());
         if let Some(caller) = &self.caller {
             caller.change(|span| span.function.clone_from(&name));
@@ -167,22 +167,22 @@ impl Trace {
     /// Adds the timeline to the response for a client. It comes first, so that a function's malformed metrics cannot
     /// affect it.
     #[cold]
-    pub(crate) fn report_to_client(&self, answer: &mut Answer) {
+    pub(crate) fn report_to_client(&self, response: &mut BoxedResponse) {
         self.recorder
-            .record(|recording, _| recording.status = Some(answer.status.as_u16()));
-        let own = own_metrics(&joined(&answer.headers, SERVER_TIMING));
-        answer
+            .record(|recording, _| recording.status = Some(response.status.as_u16()));
+        let own = own_metrics(&joined(&response.headers, SERVER_TIMING));
+        response
             .headers
             .insert(SERVER_TIMING, self.timeline().into_header());
         if !own.is_empty() {
-            answer.headers.append(SERVER_TIMING, own);
+            response.headers.append(SERVER_TIMING, own);
         }
     }
 
     /// Adds the timeline to the response for another node.
     #[cold]
-    pub(crate) fn report_to_node(&self, answer: &mut Answer) {
-        answer.headers.insert(TIMELINE, self.timeline().into_header());
+    pub(crate) fn report_to_node(&self, response: &mut BoxedResponse) {
+        response.headers.insert(TIMELINE, self.timeline().into_header());
     }
 
     fn timeline(&self) -> Timeline {
@@ -203,14 +203,14 @@ impl Drop for Trace {
 
 /// Returns the values of all headers with this name as one list.
 fn joined(headers: &Headers, name: Name) -> Vec<u8> {
-    headers.all(name).collect::<Vec<_>>().join(&b',')
+    headers.get_all(name).collect::<Vec<_>>().join(&b',')
 }
 
 /// A function's request to one of its node's services, as a step in a timeline. Dropping it ends the step.
 #[derive(Debug)]
 pub struct HelperStep {
     slot: Slot,
-    began: Instant,
+    started: Instant,
 }
 
 impl HelperStep {
@@ -224,7 +224,7 @@ impl HelperStep {
 
 impl Drop for HelperStep {
     fn drop(&mut self) {
-        self.slot.change(|span| span.duration = self.began.elapsed());
+        self.slot.change(|span| span.duration = self.started.elapsed());
     }
 }
 
@@ -234,7 +234,7 @@ impl Gateway {
         let values = request.get_all(TRACEPARENT.as_str()).iter();
         let parent = TraceParent::sampled(values.map(|value| value.as_bytes()))?;
         let slot = self.0.traces.begin_nested(parent, step)?;
-        let began = Instant::now();
-        Some(HelperStep { slot, began })
+        let started = Instant::now();
+        Some(HelperStep { slot, started })
     }
 }

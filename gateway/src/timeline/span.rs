@@ -118,22 +118,22 @@ impl fmt::Display for Span {
             "{PREFIX}{name};dur={:.2};desc=\"{description}",
             ms(self.duration)
         )?;
-        optional(f, " ", self.function.as_ref().filter(|_| self.step == Step::Call))?;
-        optional(
+        write_optional(f, " ", self.function.as_ref().filter(|_| self.step == Step::Call))?;
+        write_optional(
             f,
             if self.step == Step::Hop { " to " } else { " on " },
             self.node.as_ref(),
         )?;
         write!(f, "\";start={:.2}", ms(self.start))?;
-        optional(f, ";depth=", Some(self.depth).filter(|depth| *depth > 0))?;
-        optional(f, ";fn=", self.function.as_ref())?;
-        optional(f, ";node=", self.node.as_ref())?;
-        optional(f, ";status=", self.status)
+        write_optional(f, ";depth=", Some(self.depth).filter(|depth| *depth > 0))?;
+        write_optional(f, ";fn=", self.function.as_ref())?;
+        write_optional(f, ";node=", self.node.as_ref())?;
+        write_optional(f, ";status=", self.status)
     }
 }
 
-fn optional(f: &mut fmt::Formatter<'_>, before: &str, value: Option<impl fmt::Display>) -> fmt::Result {
-    value.map_or(Ok(()), |value| write!(f, "{before}{value}"))
+fn write_optional(f: &mut fmt::Formatter<'_>, prefix: &str, value: Option<impl fmt::Display>) -> fmt::Result {
+    value.map_or(Ok(()), |value| write!(f, "{prefix}{value}"))
 }
 
 fn parameter<T: std::str::FromStr>(metric: &str, key: &str) -> Option<T> {

@@ -13,43 +13,53 @@ use tokio::{
 use transport::Stream as _;
 
 /// Accepts every invocation, and never closes a connection.
-struct Open;
+struct AcceptAll;
 
-impl Admission for Open {
-    fn takes(&self, _: &str) -> bool {
+impl Admission for AcceptAll {
+    fn accepts(&self, _: &str) -> bool {
         true
     }
 
-    fn is_leaving(&self) -> bool {
+    fn is_closing(&self) -> bool {
         false
     }
 
-    fn ends(&self) -> BoxFuture<'_, Duration> {
+    fn wait_for_shutdown(&self) -> BoxFuture<'_, Duration> {
         Box::pin(pending())
     }
 }
 
 /// Serves ordinary invocations on `threads`, and all other requests with hyper on `hyper_runtime`.
-pub(crate) async fn serve(listener: TcpListener, gateway: Gateway, threads: Threads, others: Handle) {
+pub(crate) async fn serve(listener: TcpListener, gateway: Gateway, threads: Threads, hyper_runtime: Handle) {
     while let Ok((socket, client)) = listener.accept().await {
         _ = socket.set_nodelay(true);
-        threads.spawn(serve_one(socket, client, gateway.clone(), others.clone()));
+        threads.spawn(serve_connection(
+            socket,
+            client,
+            gateway.clone(),
+            hyper_runtime.clone(),
+        ));
     }
 }
 
-async fn serve_one(mut socket: TcpStream, client: SocketAddr, gateway: Gateway, others: Handle) {
-    socket.move_here();
+async fn serve_connection(
+    mut socket: TcpStream,
+    client: SocketAddr,
+    gateway: Gateway,
+    hyper_runtime: Handle,
+) {
+    socket.move_to_current_runtime();
     let caller = Caller::new(client, false);
-    let Some(mut rest) = gateway.serve(Box::new(socket), &caller, &Open).await else {
+    let Some(mut unserved) = gateway.serve(Box::new(socket), &caller, &AcceptAll).await else {
         return;
     };
-    others.spawn(async move {
-        rest.get_mut().move_here();
+    hyper_runtime.spawn(async move {
+        unserved.get_mut().move_to_current_runtime();
         let invoke = service_fn(move |request| {
             let gateway = gateway.clone();
             async move { Ok::<_, Infallible>(gateway.invoke(request, client).await) }
         });
-        let connection = http1::Builder::new().serve_connection(TokioIo::new(rest), invoke);
+        let connection = http1::Builder::new().serve_connection(TokioIo::new(unserved), invoke);
         _ = connection.with_upgrades().await;
     });
 }

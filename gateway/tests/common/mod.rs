@@ -47,7 +47,7 @@ pub(crate) struct Node {
     /// Whether other nodes count as members.
     pub(crate) admits: Arc<AtomicBool>,
     /// The number of requests from other nodes that arrived on non-serial connections.
-    pub(crate) by_hyper: Arc<AtomicU32>,
+    pub(crate) hyper_requests: Arc<AtomicU32>,
     pub(crate) stop: CancellationToken,
 }
 
@@ -67,18 +67,18 @@ pub(crate) struct Bramble {
 }
 
 impl Bramble {
-    pub(crate) async fn of(count: usize) -> Self {
-        Self::with(count, GatewayConfig::default()).await
+    pub(crate) async fn start(count: usize) -> Self {
+        Self::with_config(count, GatewayConfig::default()).await
     }
 
-    pub(crate) async fn with(count: usize, config: GatewayConfig) -> Self {
-        let mut bramble = Self::before_any_leader(count, config).await;
-        bramble.tell_all();
+    pub(crate) async fn with_config(count: usize, config: GatewayConfig) -> Self {
+        let mut bramble = Self::without_routes(count, config).await;
+        bramble.publish_routes();
         bramble
     }
 
     /// Starts nodes that have not received any routes yet.
-    pub(crate) async fn before_any_leader(count: usize, config: GatewayConfig) -> Self {
+    pub(crate) async fn without_routes(count: usize, config: GatewayConfig) -> Self {
         let authority = Authority::create().unwrap();
         let mut bramble = Self {
             nodes: Vec::new(),
@@ -95,8 +95,8 @@ impl Bramble {
                 version: "test".to_owned(),
                 ..config.clone()
             };
-            let network = Network::to_cut();
-            let client = Client::new(identity.clone()).over(&network);
+            let network = Network::partitionable();
+            let client = Client::new(identity.clone()).with_network(&network);
             let gateway = Gateway::new(config, client.clone());
             let public = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -108,7 +108,7 @@ impl Bramble {
                 client,
                 network,
                 admits: Arc::new(true.into()),
-                by_hyper: Arc::default(),
+                hyper_requests: Arc::default(),
                 stop: CancellationToken::new(),
             };
             bramble.routes.nodes.insert(node.id, node.address);
@@ -118,19 +118,19 @@ impl Bramble {
                 join: None,
                 serial: Some(gateway.serial_host(threads.clone())),
             };
-            let (admits, by_hyper) = (node.admits.clone(), node.by_hyper.clone());
+            let (admits, hyper_requests) = (node.admits.clone(), node.hyper_requests.clone());
             let latest = bramble.latest.clone();
             let hops = service_fn(move |request: Request<Incoming>| {
-                by_hyper.fetch_add(1, Ordering::SeqCst);
+                hyper_requests.fetch_add(1, Ordering::SeqCst);
                 let (gateway, latest) = (gateway.clone(), latest.load_full());
                 async move {
                     if request.uri().path() == ROUTES_PATH {
                         let latest = latest.map(|revision| encode(&LatestRoutes { revision: *revision }));
                         let status = latest.as_ref().map_or(StatusCode::NOT_FOUND, |_| StatusCode::OK);
-                        let mut answer =
+                        let mut response =
                             Response::new(gateway::Body::from(Bytes::from(latest.unwrap_or_default())));
-                        *answer.status_mut() = status;
-                        return Ok(answer);
+                        *response.status_mut() = status;
+                        return Ok(response);
                     }
                     let PeerId(peer) = *request.extensions().get().unwrap();
                     Ok::<_, Infallible>(gateway.invoke_hop(peer, request).await)
@@ -152,7 +152,7 @@ impl Bramble {
     /// Makes the last node the leader, which reports the latest revision of the routes.
     pub(crate) fn elect(&mut self) {
         self.routes.leader = self.nodes.last().map(|node| node.id);
-        self.tell_all();
+        self.publish_routes();
         self.latest.store(Some(Arc::new(self.routes.revision)));
     }
 
@@ -160,7 +160,7 @@ impl Bramble {
     pub(crate) fn elect_unnoticed(&mut self) {
         self.routes.controllers = self.nodes.last().iter().map(|node| node.id).collect();
         self.routes.leader = Some(NodeId::from_number(1));
-        self.tell_all();
+        self.publish_routes();
         self.latest.store(Some(Arc::new(self.routes.revision)));
     }
 
@@ -170,7 +170,7 @@ impl Bramble {
     }
 
     /// Gives the leader newer routes, which the others have not received yet.
-    pub(crate) fn leader_is_ahead(&self) {
+    pub(crate) fn advance_leader_routes(&self) {
         let number = self.routes.revision.number + 1;
         self.latest.store(Some(Arc::new(Generation { epoch: 1, number })));
     }
@@ -178,62 +178,62 @@ impl Bramble {
     /// Adds `function` to the routes, without replicas.
     pub(crate) fn deploy(&mut self, function: &str) {
         self.routes.functions.entry(name(function)).or_default();
-        self.tell_all();
+        self.publish_routes();
     }
 
     /// Adds replica `id` of `function`, ready on node `node` at `address`.
     pub(crate) fn place(&mut self, function: &str, id: u64, node: usize, address: SocketAddr) {
         self.route(function, id, node);
         self.local[node].insert(ReplicaId(id), Some(address));
-        self.tell_all();
+        self.publish_routes();
     }
 
     /// Marks replica `id` on `node` as stopped until it is placed again.
     pub(crate) fn stop(&mut self, id: u64, node: usize) {
         self.local[node].insert(ReplicaId(id), None);
-        self.tell_all();
+        self.publish_routes();
     }
 
     /// Adds a route to replica `id` on node `node`.
     pub(crate) fn route(&mut self, function: &str, id: u64, node: usize) {
         let route: &mut FunctionRoute = self.routes.functions.entry(name(function)).or_default();
         route.ready.insert(ReplicaId(id), self.nodes[node].id);
-        self.tell_all();
+        self.publish_routes();
     }
 
     /// Limits the concurrent calls of replica `id` of `function`.
-    pub(crate) fn limit(&mut self, function: &str, id: u64, most: u32) {
+    pub(crate) fn limit(&mut self, function: &str, id: u64, max_calls: u32) {
         let route = self.routes.functions.get_mut(&name(function)).unwrap();
-        route.limits.insert(ReplicaId(id), most);
-        self.tell_all();
+        route.limits.insert(ReplicaId(id), max_calls);
+        self.publish_routes();
     }
 
     /// Sets the time limit of `function`, in seconds.
-    pub(crate) fn give_time(&mut self, function: &str, seconds: u32) {
+    pub(crate) fn set_function_timeout(&mut self, function: &str, seconds: u32) {
         let route = self.routes.functions.get_mut(&name(function)).unwrap();
         route.limit_s = Some(seconds);
-        self.tell_all();
+        self.publish_routes();
     }
 
     /// Sets the time limit for all functions.
     pub(crate) fn set_timeout(&mut self, seconds: u32) {
         self.routes.gateway.upstream_timeout_s = Some(seconds);
-        self.tell_all();
+        self.publish_routes();
     }
 
     /// Removes the route to replica `id` of `function`.
     pub(crate) fn unroute(&mut self, function: &str, id: u64) {
         let route = self.routes.functions.get_mut(&name(function)).unwrap();
         route.ready.remove(&ReplicaId(id));
-        self.tell_all();
+        self.publish_routes();
     }
 
     pub(crate) fn remove(&mut self, function: &str) {
         self.routes.functions.remove(&name(function));
-        self.tell_all();
+        self.publish_routes();
     }
 
-    fn tell_all(&mut self) {
+    fn publish_routes(&mut self) {
         let number = self.routes.revision.number + 1;
         self.routes.revision = Generation { epoch: 1, number };
         for (node, local) in self.nodes.iter().zip(&self.local) {
@@ -249,12 +249,12 @@ impl Bramble {
             .find(|counters| counters.function == name(function))
     }
 
-    pub(crate) async fn ask(&self, node: usize, request: Request<Bytes>) -> Answer {
-        ask(self.nodes[node].public, request).await
+    pub(crate) async fn fetch(&self, node: usize, request: Request<Bytes>) -> FullResponse {
+        fetch(self.nodes[node].public, request).await
     }
 
-    pub(crate) async fn get(&self, node: usize, path: &str) -> Answer {
-        self.ask(node, Request::get(path).body(Bytes::new()).unwrap())
+    pub(crate) async fn get(&self, node: usize, path: &str) -> FullResponse {
+        self.fetch(node, Request::get(path).body(Bytes::new()).unwrap())
             .await
     }
 }
@@ -265,13 +265,13 @@ pub(crate) fn name(function: &str) -> FunctionName {
 
 /// A complete response.
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct FullResponse {
     pub(crate) status: StatusCode,
     pub(crate) headers: HeaderMap,
     pub(crate) body: Bytes,
 }
 
-impl Answer {
+impl FullResponse {
     pub(crate) fn text(&self) -> String {
         String::from_utf8(self.body.to_vec()).unwrap()
     }
@@ -282,10 +282,10 @@ impl Answer {
 }
 
 /// Sends one request on a new connection.
-pub(crate) async fn ask(address: SocketAddr, request: Request<Bytes>) -> Answer {
-    let answer = send(address, request.map(Full::new)).await;
-    let (parts, body) = answer.into_parts();
-    Answer {
+pub(crate) async fn fetch(address: SocketAddr, request: Request<Bytes>) -> FullResponse {
+    let response = send(address, request.map(Full::new)).await;
+    let (parts, body) = response.into_parts();
+    FullResponse {
         status: parts.status,
         headers: parts.headers,
         body: body.collect().await.unwrap().to_bytes(),
@@ -335,9 +335,9 @@ impl Drop for Replica {
 }
 
 /// Decrements the count when dropped.
-struct Busy(Arc<AtomicU32>);
+struct CountGuard(Arc<AtomicU32>);
 
-impl Drop for Busy {
+impl Drop for CountGuard {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::SeqCst);
     }
@@ -371,21 +371,21 @@ impl Replica {
                 };
                 connections.fetch_add(1, Ordering::SeqCst);
                 open.fetch_add(1, Ordering::SeqCst);
-                let ends = Busy(open.clone());
+                let open_guard = CountGuard(open.clone());
                 let (calls, busy, sent, stop) = (calls.clone(), busy.clone(), sent.clone(), stop.clone());
                 let released = released.clone();
                 let service = service_fn(move |request| {
                     let released = released.clone();
                     calls.fetch_add(1, Ordering::SeqCst);
                     busy.fetch_add(1, Ordering::SeqCst);
-                    let (guard, sent, calls) = (Busy(busy.clone()), sent.clone(), calls.clone());
+                    let (guard, sent, calls) = (CountGuard(busy.clone()), sent.clone(), calls.clone());
                     async move {
-                        let answer = function(name, request, sent, calls, released).await;
-                        Ok::<_, Infallible>(answer.map(|body| Guarded(body, guard)))
+                        let response = function(name, request, sent, calls, released).await;
+                        Ok::<_, Infallible>(response.map(|body| Guarded(body, guard)))
                     }
                 });
                 tokio::spawn(async move {
-                    let _ends = ends;
+                    let _open_guard = open_guard;
                     let connection = hyper::server::conn::http1::Builder::new()
                         .serve_connection(TokioIo::new(socket), service)
                         .with_upgrades();
@@ -405,16 +405,16 @@ impl Replica {
 
     /// Waits until this many calls are in flight.
     pub(crate) async fn until_busy(&self, calls: u32) {
-        let what = format!("{calls} calls at the replica");
-        wait::until_async(&what, async || self.busy.load(Ordering::SeqCst) == calls).await;
+        let description = format!("{calls} calls at the replica");
+        wait::until_async(&description, async || self.busy.load(Ordering::SeqCst) == calls).await;
     }
 
     /// Waits until the responses to `/endless` have filled every buffer along the path. Panics if that takes
     /// `max_bytes` or more.
-    pub(crate) async fn until_stalled(&self, most: u64) {
+    pub(crate) async fn until_stalled(&self, max_bytes: u64) {
         wait::until_async("the replica to stop sending", async || {
             let before = self.sent.load(Ordering::SeqCst);
-            assert!(before < most, "{before} bytes are buffered on the way");
+            assert!(before < max_bytes, "{before} bytes are buffered on the way");
             tokio::time::sleep(Duration::from_millis(300)).await;
             self.sent.load(Ordering::SeqCst) == before
         })
@@ -435,7 +435,7 @@ pub(crate) async fn until_closed(address: SocketAddr) {
     .await;
 }
 
-struct Guarded(UnsyncBoxBody<Bytes, BoxError>, Busy);
+struct Guarded(UnsyncBoxBody<Bytes, BoxError>, CountGuard);
 
 impl http_body::Body for Guarded {
     type Data = Bytes;
@@ -464,16 +464,16 @@ pub(crate) fn full(text: impl Into<Bytes>) -> UnsyncBoxBody<Bytes, BoxError> {
 }
 
 /// A body that is fed by a channel.
-pub(crate) struct Fed(pub(crate) parking_lot::Mutex<tokio::sync::mpsc::Receiver<Bytes>>);
+pub(crate) struct ChannelBody(pub(crate) parking_lot::Mutex<tokio::sync::mpsc::Receiver<Bytes>>);
 
-impl Fed {
+impl ChannelBody {
     pub(crate) fn new() -> (tokio::sync::mpsc::Sender<Bytes>, Self) {
-        let (feed, fed) = tokio::sync::mpsc::channel(1);
-        (feed, Self(parking_lot::Mutex::new(fed)))
+        let (sender, receiver) = tokio::sync::mpsc::channel(1);
+        (sender, Self(parking_lot::Mutex::new(receiver)))
     }
 }
 
-impl http_body::Body for Fed {
+impl http_body::Body for ChannelBody {
     type Data = Bytes;
     type Error = BoxError;
 
@@ -494,59 +494,59 @@ async fn function(
     released: Arc<Notify>,
 ) -> Response<UnsyncBoxBody<Bytes, BoxError>> {
     let path = request.uri().path().to_owned();
-    let mut answer = Response::new(full(""));
+    let mut response = Response::new(full(""));
     // Each `h=NAME:VALUE` in the query adds a response header, with `~` standing for a space.
     for pair in request.uri().query().unwrap_or_default().split('&') {
         if let Some((header, value)) = pair.strip_prefix("h=").and_then(|pair| pair.split_once(':')) {
             let header: http::HeaderName = header.parse().unwrap();
-            answer
+            response
                 .headers_mut()
                 .append(header, value.replace('~', " ").parse().unwrap());
         }
     }
     match path.as_str() {
-        "/echo" => *answer.body_mut() = request.into_body().map_err(Into::into).boxed_unsync(),
+        "/echo" => *response.body_mut() = request.into_body().map_err(Into::into).boxed_unsync(),
         "/hang" => std::future::pending().await,
         "/slow" => {
             tokio::time::sleep(Duration::from_millis(50)).await;
-            *answer.body_mut() = full(name);
+            *response.body_mut() = full(name);
         }
         "/redirect" => {
-            *answer.status_mut() = StatusCode::FOUND;
-            answer
+            *response.status_mut() = StatusCode::FOUND;
+            response
                 .headers_mut()
                 .insert("location", "http://elsewhere.example/".parse().unwrap());
         }
         "/drip" => {
-            let (feed, fed) = Fed::new();
+            let (sender, stream) = ChannelBody::new();
             tokio::spawn(async move {
-                for piece in ["one", "two", "three"] {
-                    if feed.send(Bytes::from(piece)).await.is_err() {
+                for chunk in ["one", "two", "three"] {
+                    if sender.send(Bytes::from(chunk)).await.is_err() {
                         return;
                     }
                     tokio::time::sleep(Duration::from_millis(300)).await;
                 }
             });
-            *answer.body_mut() = fed.boxed_unsync();
+            *response.body_mut() = stream.boxed_unsync();
         }
         "/held" => {
-            let (feed, fed) = Fed::new();
+            let (sender, stream) = ChannelBody::new();
             tokio::spawn(async move {
-                _ = feed.send(Bytes::from("one")).await;
+                _ = sender.send(Bytes::from("one")).await;
                 released.notified().await;
-                _ = feed.send(Bytes::from("two")).await;
+                _ = sender.send(Bytes::from("two")).await;
             });
-            *answer.body_mut() = fed.boxed_unsync();
+            *response.body_mut() = stream.boxed_unsync();
         }
         "/endless" => {
-            let (feed, fed) = Fed::new();
+            let (sender, stream) = ChannelBody::new();
             tokio::spawn(async move {
-                let piece = Bytes::from(vec![7; 64 << 10]);
-                while feed.send(piece.clone()).await.is_ok() {
-                    sent.fetch_add(piece.len() as u64, Ordering::SeqCst);
+                let chunk = Bytes::from(vec![7; 64 << 10]);
+                while sender.send(chunk.clone()).await.is_ok() {
+                    sent.fetch_add(chunk.len() as u64, Ordering::SeqCst);
                 }
             });
-            *answer.body_mut() = fed.boxed_unsync();
+            *response.body_mut() = stream.boxed_unsync();
         }
         "/socket" => {
             tokio::spawn(async move {
@@ -557,33 +557,33 @@ async fn function(
                     socket.write_all(&word).await.unwrap();
                 }
             });
-            *answer.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
-            answer
+            *response.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
+            response
                 .headers_mut()
                 .insert("connection", "Upgrade".parse().unwrap());
-            answer
+            response
                 .headers_mut()
                 .insert("upgrade", "websocket".parse().unwrap());
         }
         // Holds all responses until this many requests have arrived.
         path if path.starts_with("/together/") => {
-            let all = path["/together/".len()..].parse().unwrap();
-            while calls.load(Ordering::SeqCst) < all {
+            let expected = path["/together/".len()..].parse().unwrap();
+            while calls.load(Ordering::SeqCst) < expected {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         }
         path if path.starts_with("/status/") => {
-            *answer.status_mut() = path["/status/".len()..].parse().unwrap();
-            *answer.body_mut() = full("as you wish");
+            *response.status_mut() = path["/status/".len()..].parse().unwrap();
+            *response.body_mut() = full("as you wish");
         }
-        "/name" => *answer.body_mut() = full(name),
+        "/name" => *response.body_mut() = full(name),
         // The named replica responds as if it had reached its watchdog's concurrency limit.
         path if path.strip_prefix("/busy/") == Some(name) => {
-            *answer.status_mut() = StatusCode::TOO_MANY_REQUESTS;
+            *response.status_mut() = StatusCode::TOO_MANY_REQUESTS;
             let limiter = "faas-middleware".parse().unwrap();
-            answer.headers_mut().insert("x-openfaas-internal", limiter);
+            response.headers_mut().insert("x-openfaas-internal", limiter);
         }
-        path if path.starts_with("/busy/") => *answer.body_mut() = full(name),
+        path if path.starts_with("/busy/") => *response.body_mut() = full(name),
         // Any other path echoes the request as text.
         _ => {
             let mut text = format!("{} {}\n", request.method(), request.uri());
@@ -592,8 +592,8 @@ async fn function(
             }
             let body = request.into_body().collect().await.unwrap().to_bytes();
             text += &format!("body: {}\n", String::from_utf8_lossy(&body));
-            *answer.body_mut() = full(text);
+            *response.body_mut() = full(text);
         }
     }
-    answer
+    response
 }

@@ -7,20 +7,20 @@ use futures_util::future::join_all;
 use http::{Request, StatusCode};
 use tokio::time::sleep;
 
-use crate::common::{Bramble, Replica, ask};
+use crate::common::{Bramble, Replica, fetch};
 
 #[tokio::test]
 async fn call_waits_for_a_late_route_with_or_without_a_leader() {
-    for does_answer in [true, false] {
-        let mut bramble = Bramble::of(2).await;
+    for leader_responds in [true, false] {
+        let mut bramble = Bramble::start(2).await;
         bramble.elect();
-        if does_answer {
-            bramble.leader_is_ahead();
+        if leader_responds {
+            bramble.advance_leader_routes();
         } else {
             bramble.lose_leader();
         }
         let request = Request::get("/function/env/name").body(Bytes::new()).unwrap();
-        let call = tokio::spawn(ask(bramble.nodes[0].public, request));
+        let call = tokio::spawn(fetch(bramble.nodes[0].public, request));
         let replica = Replica::start("new").await;
         // Delay the route's arrival.
         sleep(Duration::from_millis(700)).await;
@@ -31,7 +31,7 @@ async fn call_waits_for_a_late_route_with_or_without_a_leader() {
 
 #[tokio::test]
 async fn without_a_leader_no_function_is_reported_as_unknown() {
-    let mut bramble = Bramble::of(2).await;
+    let mut bramble = Bramble::start(2).await;
     bramble.elect();
     assert_eq!(
         bramble.get(0, "/function/env").await.status,
@@ -39,17 +39,20 @@ async fn without_a_leader_no_function_is_reported_as_unknown() {
     );
     bramble.lose_leader();
     let gateway = &bramble.nodes[0].gateway;
-    let (answer, public) = tokio::join!(
+    let (response, public) = tokio::join!(
         bramble.get(0, "/function/env"),
         gateway.confirm_public("/function/env")
     );
-    assert_eq!((answer.status.as_u16(), answer.header("retry-after")), (503, "2"));
+    assert_eq!(
+        (response.status.as_u16(), response.header("retry-after")),
+        (503, "2")
+    );
     assert_eq!(public.unwrap_err().status(), StatusCode::SERVICE_UNAVAILABLE);
 }
 
 #[tokio::test]
 async fn a_new_leader_is_found_among_the_controllers() {
-    let mut bramble = Bramble::of(2).await;
+    let mut bramble = Bramble::start(2).await;
     bramble.elect_unnoticed();
     assert_eq!(
         bramble.get(0, "/function/env").await.status,
@@ -59,7 +62,7 @@ async fn a_new_leader_is_found_among_the_controllers() {
 
 #[tokio::test]
 async fn concurrent_calls_share_leader_requests() {
-    let mut bramble = Bramble::of(2).await;
+    let mut bramble = Bramble::start(2).await;
     bramble.elect();
     let calls = (0..100).map(|_| bramble.nodes[0].gateway.confirm_public("/function/env"));
     assert!(
@@ -68,5 +71,5 @@ async fn concurrent_calls_share_leader_requests() {
             .iter()
             .all(|public| matches!(public, Ok(false)))
     );
-    assert_eq!(bramble.nodes[1].by_hyper.load(SeqCst), 2);
+    assert_eq!(bramble.nodes[1].hyper_requests.load(SeqCst), 2);
 }

@@ -5,8 +5,8 @@ use http::{Request, StatusCode};
 
 use crate::common::{Bramble, Replica};
 
-async fn world() -> (Bramble, Replica) {
-    let mut bramble = Bramble::of(2).await;
+async fn setup() -> (Bramble, Replica) {
+    let mut bramble = Bramble::start(2).await;
     let replica = Replica::start("evil").await;
     bramble.place("evil", 1, 1, replica.address);
     (bramble, replica)
@@ -20,7 +20,7 @@ fn is_sandboxed(policies: &[&str]) -> bool {
 
 #[tokio::test]
 async fn function_pages_are_sandboxed_regardless_of_their_own_policy() {
-    let (bramble, _replica) = world().await;
+    let (bramble, _replica) = setup().await;
     for node in [0, 1] {
         for query in [
             "h=content-type:text/html",
@@ -28,8 +28,8 @@ async fn function_pages_are_sandboxed_regardless_of_their_own_policy() {
             "h=content-type:image/svg+xml",
             "h=content-type:application/xhtml+xml&h=content-security-policy:default-src~*",
         ] {
-            let answer = bramble.get(node, &format!("/function/evil?{query}")).await;
-            let policies = answer.headers.get_all("content-security-policy");
+            let response = bramble.get(node, &format!("/function/evil?{query}")).await;
+            let policies = response.headers.get_all("content-security-policy");
             let policies: Vec<&str> = policies.iter().map(|policy| policy.to_str().unwrap()).collect();
             assert!(is_sandboxed(&policies), "{query}: {policies:?}");
             assert_eq!(
@@ -42,19 +42,19 @@ async fn function_pages_are_sandboxed_regardless_of_their_own_policy() {
 
 #[tokio::test]
 async fn echoed_content_type_does_not_bypass_the_sandbox() {
-    let (bramble, _replica) = world().await;
+    let (bramble, _replica) = setup().await;
     let request = Request::post("/function/evil/echo")
         .header("content-type", "text/html")
         .body(Bytes::from_static(b"<script>"))
         .unwrap();
-    let answer = bramble.ask(0, request).await;
-    assert_eq!(answer.header("content-type"), "text/html");
-    assert!(is_sandboxed(&[answer.header("content-security-policy")]));
+    let response = bramble.fetch(0, request).await;
+    assert_eq!(response.header("content-type"), "text/html");
+    assert!(is_sandboxed(&[response.header("content-security-policy")]));
 }
 
 #[tokio::test]
 async fn every_response_is_sandboxed_whatever_its_status_or_type() {
-    let (bramble, _replica) = world().await;
+    let (bramble, _replica) = setup().await;
     let paths = [
         "evil?h=content-type:application/json",
         "evil?h=content-type:text/plain;a=b,text/html",
@@ -77,10 +77,10 @@ async fn every_response_is_sandboxed_whatever_its_status_or_type() {
             let request = Request::get(format!("/function/{path}"))
                 .header("connection", connection)
                 .header(upgrade, "websocket");
-            let answer = bramble.ask(node, request.body(Bytes::new()).unwrap()).await;
+            let response = bramble.fetch(node, request.body(Bytes::new()).unwrap()).await;
             assert!(
-                is_sandboxed(&[answer.header("content-security-policy")]),
-                "{path}: {answer:?}"
+                is_sandboxed(&[response.header("content-security-policy")]),
+                "{path}: {response:?}"
             );
         }
     }
@@ -88,22 +88,25 @@ async fn every_response_is_sandboxed_whatever_its_status_or_type() {
 
 #[tokio::test]
 async fn status_304_gets_no_default_content_type() {
-    let (bramble, _replica) = world().await;
+    let (bramble, _replica) = setup().await;
     for node in [0, 1] {
-        let answer = bramble.get(node, "/function/evil/status/304").await;
-        assert_eq!((answer.status.as_u16(), answer.header("content-type")), (304, ""));
+        let response = bramble.get(node, "/function/evil/status/304").await;
+        assert_eq!(
+            (response.status.as_u16(), response.header("content-type")),
+            (304, "")
+        );
     }
 }
 
 #[tokio::test]
 async fn function_can_set_its_own_cookies_but_not_the_session_cookie() {
-    let (bramble, _replica) = world().await;
+    let (bramble, _replica) = setup().await;
     for node in [0, 1] {
         let query =
             "h=set-cookie:mine=1&h=set-cookie:bramble_session=fixed&h=set-cookie:=bramble_session=fixed";
-        let answer = bramble.get(node, &format!("/function/evil?{query}")).await;
+        let response = bramble.get(node, &format!("/function/evil?{query}")).await;
         assert_eq!(
-            answer.headers.get_all("set-cookie").iter().collect::<Vec<_>>(),
+            response.headers.get_all("set-cookie").iter().collect::<Vec<_>>(),
             ["mine=1"]
         );
     }
@@ -111,34 +114,34 @@ async fn function_can_set_its_own_cookies_but_not_the_session_cookie() {
 
 #[tokio::test]
 async fn function_cannot_send_origin_wide_headers() {
-    let (bramble, _replica) = world().await;
-    let answer = bramble
+    let (bramble, _replica) = setup().await;
+    let response = bramble
         .get(0, "/function/evil?h=clear-site-data:x&h=service-worker-allowed:/")
         .await;
-    assert!(!answer.headers.contains_key("clear-site-data"));
-    assert!(!answer.headers.contains_key("service-worker-allowed"));
+    assert!(!response.headers.contains_key("clear-site-data"));
+    assert!(!response.headers.contains_key("service-worker-allowed"));
 }
 
 #[tokio::test]
 async fn a_function_cannot_become_a_service_worker() {
-    let (bramble, replica) = world().await;
+    let (bramble, replica) = setup().await;
     let request = Request::get("/function/evil/worker.js")
         .header("service-worker", "script")
         .body(Bytes::new())
         .unwrap();
-    assert_eq!(bramble.ask(0, request).await.status, StatusCode::FORBIDDEN);
+    assert_eq!(bramble.fetch(0, request).await.status, StatusCode::FORBIDDEN);
     assert_eq!(replica.calls(), 0);
 }
 
 #[tokio::test]
 async fn a_function_never_sees_the_portals_session() {
-    let (bramble, _replica) = world().await;
+    let (bramble, _replica) = setup().await;
     for node in [0, 1] {
         let request = Request::get("/function/evil/x")
             .header("cookie", "theme=dark; bramble_session=secret")
             .body(Bytes::new())
             .unwrap();
-        let seen = bramble.ask(node, request).await.text();
+        let seen = bramble.fetch(node, request).await.text();
         assert!(
             seen.contains("cookie: theme=dark\n") && !seen.contains("secret"),
             "{seen}"
@@ -148,7 +151,7 @@ async fn a_function_never_sees_the_portals_session() {
 
 #[tokio::test]
 async fn only_the_platform_can_set_a_message_id() {
-    let (bramble, _replica) = world().await;
+    let (bramble, _replica) = setup().await;
     for node in [0, 1] {
         let forged = bramble.get(node, "/function/evil?h=x-bramble-i18n:forged").await;
         assert_eq!(forged.status, StatusCode::OK);

@@ -11,7 +11,7 @@ use tokio::{net::TcpStream, task::JoinSet};
 use crate::common::{Bramble, Replica};
 
 /// Runs `clients` concurrent clients, each making `calls` calls on its own connection.
-async fn rush(bramble: &Bramble, clients: usize, calls: usize, method: Method, path: &'static str) {
+async fn burst(bramble: &Bramble, clients: usize, calls: usize, method: Method, path: &'static str) {
     let mut rush = JoinSet::new();
     for _ in 0..clients {
         let (address, method) = (bramble.nodes[0].public, method.clone());
@@ -28,9 +28,9 @@ async fn rush(bramble: &Bramble, clients: usize, calls: usize, method: Method, p
                     .header("host", "bramble.local:8080")
                     .body(Full::new(Bytes::from_static(b"x")))
                     .unwrap();
-                let answer = sender.send_request(request).await.unwrap();
-                assert_eq!(answer.status(), 200);
-                answer.into_body().collect().await.unwrap();
+                let response = sender.send_request(request).await.unwrap();
+                assert_eq!(response.status(), 200);
+                response.into_body().collect().await.unwrap();
             }
         });
     }
@@ -42,28 +42,28 @@ async fn rush(bramble: &Bramble, clients: usize, calls: usize, method: Method, p
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn concurrent_calls_reuse_their_connections() {
     for (method, clients) in [(Method::GET, 64), (Method::POST, 64), (Method::POST, 200)] {
-        let mut bramble = Bramble::of(1).await;
+        let mut bramble = Bramble::start(1).await;
         let replica = Replica::start("slow").await;
         bramble.place("env", 1, 0, replica.address);
 
         // All calls take the same time, so they finish together.
-        rush(&bramble, clients, 10, method, "/function/env/slow").await;
+        burst(&bramble, clients, 10, method, "/function/env/slow").await;
 
-        let made = replica.connections.load(Ordering::SeqCst) as usize;
+        let opened = replica.connections.load(Ordering::SeqCst) as usize;
         // A client's next call may arrive just before the previous call's connection is free.
         assert!(
-            made <= clients + clients / 4,
-            "{made} connections for {clients} calls at once"
+            opened <= clients + clients / 4,
+            "{opened} connections for {clients} calls at once"
         );
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_connections_eventually_close_after_a_burst() {
-    let mut bramble = Bramble::of(1).await;
+    let mut bramble = Bramble::start(1).await;
     let replica = Replica::start("slow").await;
     bramble.place("env", 1, 0, replica.address);
-    rush(&bramble, 200, 1, Method::POST, "/function/env/together/200").await;
+    burst(&bramble, 200, 1, Method::POST, "/function/env/together/200").await;
 
     assert_eq!(replica.connections.load(Ordering::SeqCst), 200);
     // The pool's own tests check when connections are closed, on a paused clock.
@@ -75,16 +75,16 @@ async fn all_connections_eventually_close_after_a_burst() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stale_connections_do_not_prevent_pooling_new_ones() {
-    let mut bramble = Bramble::of(1).await;
+    let mut bramble = Bramble::start(1).await;
     let replica = Replica::start("slow").await;
     bramble.place("env", 1, 0, replica.address);
-    rush(&bramble, 100, 1, Method::GET, "/function/env/slow").await;
+    burst(&bramble, 100, 1, Method::GET, "/function/env/slow").await;
     let before = replica.connections.load(Ordering::SeqCst);
 
     // Wait until the pooled connections are too old for non-idempotent calls.
     tokio::time::sleep(Duration::from_millis(1200)).await;
-    rush(&bramble, 8, 20, Method::POST, "/function/env/name").await;
+    burst(&bramble, 8, 20, Method::POST, "/function/env/name").await;
 
-    let made = replica.connections.load(Ordering::SeqCst) - before;
-    assert!(made <= 12, "{made} connections for 8 calls at once");
+    let opened = replica.connections.load(Ordering::SeqCst) - before;
+    assert!(opened <= 12, "{opened} connections for 8 calls at once");
 }

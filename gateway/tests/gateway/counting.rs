@@ -15,7 +15,7 @@ fn get(path: &str) -> Request<Bytes> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn concurrent_calls_are_each_counted_once() {
-    let mut bramble = Bramble::of(2).await;
+    let mut bramble = Bramble::start(2).await;
     let replicas = [Replica::start("a").await, Replica::start("b").await];
     bramble.place("env", 1, 0, replicas[0].address);
     bramble.place("env", 2, 1, replicas[1].address);
@@ -25,12 +25,12 @@ async fn concurrent_calls_are_each_counted_once() {
             tokio::spawn(async move {
                 for call in 0..50 {
                     let status = [200, 201, 404, 500][call % 4];
-                    let answer = common::ask(
+                    let response = common::fetch(
                         addresses[worker % 2],
                         get(&format!("/function/env/status/{status}")),
                     )
                     .await;
-                    assert_eq!(answer.status.as_u16(), status);
+                    assert_eq!(response.status.as_u16(), status);
                 }
             })
         })
@@ -57,10 +57,10 @@ async fn concurrent_calls_are_each_counted_once() {
 
 #[tokio::test]
 async fn both_gateways_track_a_call_in_flight() {
-    let mut bramble = Bramble::of(2).await;
+    let mut bramble = Bramble::start(2).await;
     let replica = Replica::start("r1").await;
     bramble.place("env", 1, 1, replica.address);
-    let answer = send(
+    let response = send(
         bramble.nodes[0].public,
         get("/function/env/held").map(http_body_util::Full::new),
     )
@@ -74,7 +74,7 @@ async fn both_gateways_track_a_call_in_flight() {
     assert_eq!(bramble.nodes[1].gateway.local_in_flight(ReplicaId(1)), 1);
 
     replica.release();
-    answer.into_body().collect().await.unwrap();
+    response.into_body().collect().await.unwrap();
     wait::until_async("the call to end at the replica", async || {
         bramble.nodes[1].gateway.local_in_flight(ReplicaId(1)) == 0
     })
@@ -88,7 +88,7 @@ async fn both_gateways_track_a_call_in_flight() {
 
 #[tokio::test]
 async fn disconnect_before_the_response_cancels_the_call_and_counts_as_499() {
-    let mut bramble = Bramble::of(2).await;
+    let mut bramble = Bramble::start(2).await;
     let replica = Replica::start("r1").await;
     bramble.place("env", 1, 1, replica.address);
     for node in [1, 0] {
@@ -112,7 +112,7 @@ async fn disconnect_before_the_response_cancels_the_call_and_counts_as_499() {
 
 #[tokio::test]
 async fn disconnect_during_the_response_cancels_the_call() {
-    let mut bramble = Bramble::of(2).await;
+    let mut bramble = Bramble::start(2).await;
     let replica = Replica::start("r1").await;
     bramble.place("env", 1, 1, replica.address);
     for node in [1, 0] {
@@ -132,14 +132,14 @@ async fn disconnect_during_the_response_cancels_the_call() {
 
 #[tokio::test]
 async fn stalled_client_applies_backpressure_to_the_function() {
-    let mut bramble = Bramble::of(2).await;
+    let mut bramble = Bramble::start(2).await;
     let replica = Replica::start("r1").await;
     bramble.place("env", 1, 1, replica.address);
     for node in [1, 0] {
         replica.sent.store(0, Ordering::SeqCst);
         let request = get("/function/env/endless").map(http_body_util::Full::new);
-        let answer = send(bramble.nodes[node].public, request).await;
+        let response = send(bramble.nodes[node].public, request).await;
         replica.until_stalled(32 << 20).await;
-        drop(answer);
+        drop(response);
     }
 }

@@ -20,18 +20,18 @@ use tokio::{
     task::JoinHandle,
 };
 
-use crate::common::{self, Answer, Bramble, Fed, Replica, name, send};
+use crate::common::{self, Bramble, ChannelBody, FullResponse, Replica, name, send};
 
 /// Returns an address where nothing listens, now or later. Each call uses a loopback address that no other test has,
 /// in this process or another.
-async fn nowhere() -> SocketAddr {
+async fn unused_address() -> SocketAddr {
     static NEXT: AtomicU8 = AtomicU8::new(1);
     let [.., high, low] = std::process::id().to_be_bytes();
     let host = Ipv4Addr::new(127, 128 | high, low, NEXT.fetch_add(1, Ordering::Relaxed));
     TcpListener::bind((host, 0)).await.unwrap().local_addr().unwrap()
 }
 
-fn quick() -> GatewayConfig {
+fn short_timeouts() -> GatewayConfig {
     GatewayConfig {
         invoke_limit: Duration::from_millis(300),
         wait_limit: Duration::from_millis(300),
@@ -48,14 +48,14 @@ fn post(path: &str, body: &'static str) -> Request<Bytes> {
 #[tokio::test]
 async fn refused_call_is_retried_on_another_replica_with_its_body() {
     for (dead, alive) in [(1, 1), (1, 0), (0, 1), (0, 0)] {
-        let mut bramble = Bramble::of(2).await;
+        let mut bramble = Bramble::start(2).await;
         let replica = Replica::start("alive").await;
-        bramble.place("env", 1, dead, nowhere().await);
+        bramble.place("env", 1, dead, unused_address().await);
         bramble.place("env", 2, alive, replica.address);
         for _ in 0..10 {
-            let answer = bramble.ask(0, post("/function/env/echo", "all of it")).await;
+            let response = bramble.fetch(0, post("/function/env/echo", "all of it")).await;
             assert_eq!(
-                (answer.status, answer.text().as_str()),
+                (response.status, response.text().as_str()),
                 (StatusCode::OK, "all of it")
             );
         }
@@ -65,69 +65,73 @@ async fn refused_call_is_retried_on_another_replica_with_its_body() {
 
 #[tokio::test]
 async fn a_call_to_a_stopped_replica_waits_for_its_next_address() {
-    for at in [0, 1] {
-        let mut bramble = Bramble::of(2).await;
+    for node in [0, 1] {
+        let mut bramble = Bramble::start(2).await;
         let replica = Replica::start("awake").await;
-        bramble.place("env", 1, at, nowhere().await);
-        bramble.stop(1, at);
-        let (public, gateway) = (bramble.nodes[0].public, bramble.nodes[at].gateway.clone());
-        let call = tokio::spawn(common::ask(public, post("/function/env/echo", "all of it")));
+        bramble.place("env", 1, node, unused_address().await);
+        bramble.stop(1, node);
+        let (public, gateway) = (bramble.nodes[0].public, bramble.nodes[node].gateway.clone());
+        let call = tokio::spawn(common::fetch(public, post("/function/env/echo", "all of it")));
         gateway.needs_start().await;
         assert_eq!(gateway.local_in_flight(ReplicaId(1)), 1);
-        bramble.place("env", 1, at, replica.address);
+        bramble.place("env", 1, node, replica.address);
         assert_eq!(call.await.unwrap().text(), "all of it");
     }
 }
 
 #[tokio::test]
 async fn wait_for_a_stopped_replica_uses_the_configured_timeout() {
-    let mut bramble = Bramble::with(1, quick()).await;
+    let mut bramble = Bramble::with_config(1, short_timeouts()).await;
     let replica = Replica::start("awake").await;
-    bramble.place("env", 1, 0, nowhere().await);
+    bramble.place("env", 1, 0, unused_address().await);
     bramble.stop(1, 0);
     bramble.set_timeout(60);
     let (public, gateway) = (bramble.nodes[0].public, bramble.nodes[0].gateway.clone());
-    let call = tokio::spawn(common::ask(public, post("/function/env/echo", "all of it")));
+    let call = tokio::spawn(common::fetch(public, post("/function/env/echo", "all of it")));
     gateway.needs_start().await;
     // Exceed the timeout that would apply without the setting.
     tokio::time::sleep(Duration::from_millis(400)).await;
-    assert_eq!(gateway.local_in_flight(ReplicaId(1)), 1, "it still waits there");
+    assert_eq!(
+        gateway.local_in_flight(ReplicaId(1)),
+        1,
+        "the call is still waiting"
+    );
     bramble.place("env", 1, 0, replica.address);
     assert_eq!(call.await.unwrap().text(), "all of it");
 }
 
 #[tokio::test]
 async fn calls_fail_over_from_a_stopped_node() {
-    let mut bramble = Bramble::of(3).await;
+    let mut bramble = Bramble::start(3).await;
     let (gone, alive) = (Replica::start("gone").await, Replica::start("alive").await);
     bramble.place("env", 1, 1, gone.address);
     bramble.place("env", 2, 2, alive.address);
     let address = bramble.nodes.remove(1).address;
     common::until_closed(address).await;
     for _ in 0..10 {
-        let answer = bramble.ask(0, post("/function/env/echo", "all of it")).await;
-        assert_eq!(answer.text(), "all of it");
+        let response = bramble.fetch(0, post("/function/env/echo", "all of it")).await;
+        assert_eq!(response.text(), "all of it");
     }
 }
 
 #[tokio::test]
 async fn hop_to_an_unknown_replica_is_retried_on_another_node() {
-    let mut bramble = Bramble::of(3).await;
+    let mut bramble = Bramble::start(3).await;
     let replica = Replica::start("alive").await;
     // Node 1 has stopped replica 1, but node 0 still has a route to it.
     bramble.route("env", 1, 1);
     bramble.place("env", 2, 2, replica.address);
     for _ in 0..10 {
-        let answer = bramble.ask(0, post("/function/env/echo", "all of it")).await;
-        assert_eq!(answer.text(), "all of it");
-        assert_eq!(answer.header("x-bramble-node"), "pi-2");
-        assert_eq!(answer.header("x-bramble-refused"), "");
+        let response = bramble.fetch(0, post("/function/env/echo", "all of it")).await;
+        assert_eq!(response.text(), "all of it");
+        assert_eq!(response.header("x-bramble-node"), "pi-2");
+        assert_eq!(response.header("x-bramble-refused"), "");
     }
 }
 
 #[tokio::test]
 async fn hop_to_a_missing_replica_falls_back_only_to_local_replicas() {
-    let mut bramble = Bramble::of(3).await;
+    let mut bramble = Bramble::start(3).await;
     let (neighbour, elsewhere) = (
         Replica::start("neighbour").await,
         Replica::start("elsewhere").await,
@@ -165,13 +169,13 @@ pub(crate) async fn hop_to(bramble: &Bramble, node: usize, request: Request<Byte
             .serve_connection(socket, service)
             .await
     });
-    let answer = common::ask(address, request).await;
-    (answer.status, answer.text())
+    let response = common::fetch(address, request).await;
+    (response.status, response.text())
 }
 
 #[tokio::test]
 async fn broken_post_returns_502_and_is_not_retried() {
-    let mut bramble = Bramble::of(2).await;
+    let mut bramble = Bramble::start(2).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     bramble.place("env", 1, 1, listener.local_addr().unwrap());
     let calls = Arc::new(AtomicU32::new(0));
@@ -188,20 +192,20 @@ async fn broken_post_returns_502_and_is_not_retried() {
     });
     for node in [1, 0] {
         calls.store(0, Ordering::SeqCst);
-        let answer = bramble.ask(node, post("/function/env", "pay 5")).await;
-        assert_eq!(answer.status, StatusCode::BAD_GATEWAY);
+        let response = bramble.fetch(node, post("/function/env", "pay 5")).await;
+        assert_eq!(response.status, StatusCode::BAD_GATEWAY);
         assert_eq!(
-            answer.text(),
+            response.text(),
             "env closed the connection before responding; check its logs\n"
         );
-        assert_eq!(answer.header("x-openfaas-internal"), "gateway");
+        assert_eq!(response.header("x-openfaas-internal"), "gateway");
         assert_eq!(calls.load(Ordering::SeqCst), 1);
     }
 }
 
 #[tokio::test]
 async fn a_connection_that_the_replica_has_closed_causes_no_error() {
-    let mut bramble = Bramble::of(1).await;
+    let mut bramble = Bramble::start(1).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     bramble.place("env", 1, 0, listener.local_addr().unwrap());
     // The replica implies keep-alive, but closes each connection 0 to 3 ms after its first response.
@@ -220,13 +224,16 @@ async fn a_connection_that_the_replica_has_closed_causes_no_error() {
         }
     });
     for _ in 0..300 {
-        let answer = bramble.get(0, "/function/env").await;
-        assert_eq!((answer.status, answer.text().as_str()), (StatusCode::OK, "ok"));
+        let response = bramble.get(0, "/function/env").await;
+        assert_eq!(
+            (response.status, response.text().as_str()),
+            (StatusCode::OK, "ok")
+        );
     }
     for pause_ms in [5, 10, 20] {
         tokio::time::sleep(Duration::from_millis(pause_ms)).await;
         assert_eq!(
-            bramble.ask(0, post("/function/env", "x")).await.status,
+            bramble.fetch(0, post("/function/env", "x")).await.status,
             StatusCode::OK
         );
     }
@@ -234,14 +241,14 @@ async fn a_connection_that_the_replica_has_closed_causes_no_error() {
 
 #[tokio::test]
 async fn replica_connections_are_reused() {
-    let mut bramble = Bramble::of(2).await;
+    let mut bramble = Bramble::start(2).await;
     let replica = Replica::start("r1").await;
     bramble.place("env", 1, 1, replica.address);
     let watchdog = Replica::start("r2").await;
     bramble.place("framed", 2, 1, watchdog.address);
     for node in [0, 1, 0, 1, 0] {
         assert_eq!(
-            bramble.ask(node, post("/function/env/echo", "x")).await.text(),
+            bramble.fetch(node, post("/function/env/echo", "x")).await.text(),
             "x"
         );
         assert_eq!(
@@ -263,18 +270,18 @@ async fn replica_connections_are_reused() {
 
 #[tokio::test]
 async fn function_timeout_returns_504_with_a_message() {
-    let mut bramble = Bramble::with(2, quick()).await;
+    let mut bramble = Bramble::with_config(2, short_timeouts()).await;
     let replica = Replica::start("r1").await;
     bramble.place("env", 1, 1, replica.address);
     for node in [1, 0] {
-        let answer = bramble.get(node, "/function/env/hang").await;
-        assert_eq!(answer.status, StatusCode::GATEWAY_TIMEOUT);
-        let words = answer.text();
+        let response = bramble.get(node, "/function/env/hang").await;
+        assert_eq!(response.status, StatusCode::GATEWAY_TIMEOUT);
+        let text = response.text();
         assert!(
-            words.contains("within 0.3 s") && words.contains("exec_timeout"),
-            "{words}"
+            text.contains("within 0.3 s") && text.contains("exec_timeout"),
+            "{text}"
         );
-        assert_eq!(answer.header("x-openfaas-internal"), "gateway");
+        assert_eq!(response.header("x-openfaas-internal"), "gateway");
         replica.until_busy(0).await;
     }
 }
@@ -285,57 +292,59 @@ async fn slow_upload_does_not_time_out_while_it_makes_progress() {
         invoke_limit: Duration::from_secs(3),
         ..GatewayConfig::default()
     };
-    let mut bramble = Bramble::with(2, config).await;
+    let mut bramble = Bramble::with_config(2, config).await;
     let replica = Replica::start("r1").await;
     bramble.place("env", 1, 1, replica.address);
     let upload = async |node: usize| {
-        let (feed, body) = Fed::new();
+        let (sender, body) = ChannelBody::new();
         let request = Request::post("/function/env/text").body(body).unwrap();
         tokio::spawn(async move {
             for _ in 0..40 {
-                feed.send(Bytes::from_static(b"piece ")).await.unwrap();
+                sender.send(Bytes::from_static(b"piece ")).await.unwrap();
                 tokio::time::sleep(Duration::from_millis(100)).await;
             }
         });
-        let answer = send(bramble.nodes[node].public, request).await;
-        assert_eq!(answer.status(), StatusCode::OK);
-        let text = answer.into_body().collect().await.unwrap().to_bytes();
+        let response = send(bramble.nodes[node].public, request).await;
+        assert_eq!(response.status(), StatusCode::OK);
+        let text = response.into_body().collect().await.unwrap().to_bytes();
         assert!(text.ends_with(format!("body: {}\n", "piece ".repeat(40)).as_bytes()));
     };
     tokio::join!(upload(1), upload(0));
 }
 
 /// Waits until this many calls to `env` are waiting for a replica.
-async fn waiting(bramble: &Bramble, calls: u32) {
-    let waits = async || {
+async fn until_waiting(bramble: &Bramble, calls: u32) {
+    let is_reached = async || {
         let counters = bramble.counters(0, "env");
         counters.is_some_and(|counters| counters.waiting == calls)
     };
-    wait::until_async(&format!("{calls} waiting calls"), waits).await;
+    wait::until_async(&format!("{calls} waiting calls"), is_reached).await;
 }
 
 /// Starts a call, and returns once it is waiting for a replica.
-async fn held(bramble: &Bramble, request: Request<Bytes>) -> JoinHandle<Answer> {
+async fn spawn_waiting_call(bramble: &Bramble, request: Request<Bytes>) -> JoinHandle<FullResponse> {
     let address = bramble.nodes[0].public;
-    let call = tokio::spawn(async move { common::ask(address, request).await });
-    waiting(bramble, 1).await;
+    let call = tokio::spawn(async move { common::fetch(address, request).await });
+    until_waiting(bramble, 1).await;
     call
 }
 
 #[tokio::test]
 async fn waiting_calls_wake_the_agent_and_resume_when_a_replica_is_ready() {
-    let mut bramble = Bramble::of(2).await;
+    let mut bramble = Bramble::start(2).await;
     let replica = Replica::start("r1").await;
     bramble.deploy("env");
     let gateway = bramble.nodes[0].gateway.clone();
     let address = bramble.nodes[0].public;
     let calls: Vec<_> = (0..3)
-        .map(|_| tokio::spawn(async move { common::ask(address, post("/function/env/echo", "held")).await }))
+        .map(|_| {
+            tokio::spawn(async move { common::fetch(address, post("/function/env/echo", "held")).await })
+        })
         .collect();
     tokio::time::timeout(wait::LIMIT, gateway.woken())
         .await
         .expect("woken");
-    waiting(&bramble, 3).await;
+    until_waiting(&bramble, 3).await;
     assert_eq!(bramble.counters(0, "env").unwrap().in_flight, 0);
 
     bramble.deploy("unrelated");
@@ -354,25 +363,25 @@ async fn waiting_calls_wake_the_agent_and_resume_when_a_replica_is_ready() {
 
 #[tokio::test]
 async fn call_waits_for_the_address_of_a_local_replica() {
-    let mut bramble = Bramble::of(1).await;
+    let mut bramble = Bramble::start(1).await;
     let replica = Replica::start("r1").await;
     bramble.route("env", 1, 0);
-    let call = held(&bramble, post("/function/env/echo", "held")).await;
+    let call = spawn_waiting_call(&bramble, post("/function/env/echo", "held")).await;
     bramble.place("env", 1, 0, replica.address);
     assert_eq!(call.await.unwrap().text(), "held");
 }
 
 #[tokio::test]
 async fn replica_wait_timeout_returns_503_with_a_message() {
-    let mut bramble = Bramble::with(1, quick()).await;
+    let mut bramble = Bramble::with_config(1, short_timeouts()).await;
     bramble.deploy("env");
-    let answer = bramble.get(0, "/function/env").await;
-    assert_eq!(answer.status, StatusCode::SERVICE_UNAVAILABLE);
+    let response = bramble.get(0, "/function/env").await;
+    assert_eq!(response.status, StatusCode::SERVICE_UNAVAILABLE);
     assert_eq!(
-        answer.text(),
+        response.text(),
         "no replica of env.openfaas-fn became ready within 0.3 s\n"
     );
-    assert_eq!(answer.header("x-openfaas-internal"), "gateway");
+    assert_eq!(response.header("x-openfaas-internal"), "gateway");
     let counters = bramble.counters(0, "env").unwrap();
     assert_eq!(counters.finished, [(503, 1)].into());
     assert_eq!(counters.waiting, 0);
@@ -380,19 +389,19 @@ async fn replica_wait_timeout_returns_503_with_a_message() {
 
 #[tokio::test]
 async fn waiting_call_returns_404_if_the_function_is_removed() {
-    let mut bramble = Bramble::of(1).await;
+    let mut bramble = Bramble::start(1).await;
     bramble.deploy("env");
-    let call = held(&bramble, post("/function/env", "")).await;
+    let call = spawn_waiting_call(&bramble, post("/function/env", "")).await;
     bramble.remove("env");
     assert_eq!(call.await.unwrap().status, StatusCode::NOT_FOUND);
 }
 
 #[tokio::test]
 async fn refused_call_waits_for_a_replacement_replica() {
-    let mut bramble = Bramble::of(2).await;
+    let mut bramble = Bramble::start(2).await;
     let replica = Replica::start("new").await;
-    bramble.place("env", 1, 1, nowhere().await);
-    let call = held(&bramble, post("/function/env/echo", "held")).await;
+    bramble.place("env", 1, 1, unused_address().await);
+    let call = spawn_waiting_call(&bramble, post("/function/env/echo", "held")).await;
     bramble.unroute("env", 1);
     bramble.place("env", 2, 1, replica.address);
     assert_eq!(call.await.unwrap().text(), "held");
@@ -400,28 +409,28 @@ async fn refused_call_waits_for_a_replacement_replica() {
 
 #[tokio::test]
 async fn refused_call_reaches_a_restarted_replica_without_new_routes() {
-    let mut bramble = Bramble::of(2).await;
-    let address = nowhere().await;
+    let mut bramble = Bramble::start(2).await;
+    let address = unused_address().await;
     bramble.place("env", 1, 1, address);
-    let call = held(&bramble, post("/function/env/echo", "held")).await;
+    let call = spawn_waiting_call(&bramble, post("/function/env/echo", "held")).await;
     let _replica = Replica::start_at("back", address).await;
     assert_eq!(call.await.unwrap().text(), "held");
 }
 
 #[tokio::test]
 async fn disconnect_while_waiting_cancels_the_call_and_counts_as_499() {
-    let mut bramble = Bramble::of(1).await;
+    let mut bramble = Bramble::start(1).await;
     bramble.deploy("env");
-    let call = held(&bramble, post("/function/env", "")).await;
+    let call = spawn_waiting_call(&bramble, post("/function/env", "")).await;
     call.abort();
     // The client's connection runs in a separate task, which the runtime stops on its next turn.
-    waiting(&bramble, 0).await;
+    until_waiting(&bramble, 0).await;
     assert_eq!(bramble.counters(0, "env").unwrap().finished, [(499, 1)].into());
 }
 
 #[tokio::test]
 async fn calls_are_balanced_across_replicas() {
-    let mut bramble = Bramble::of(3).await;
+    let mut bramble = Bramble::start(3).await;
     let replicas = [
         Replica::start("a").await,
         Replica::start("b").await,
@@ -431,13 +440,13 @@ async fn calls_are_balanced_across_replicas() {
         bramble.place("env", number as u64 + 1, number, replica.address);
     }
     let address = bramble.nodes[0].public;
-    let began = Instant::now();
+    let started = Instant::now();
     let workers: Vec<_> = (0..12)
         .map(|_| {
             tokio::spawn(async move {
                 for _ in 0..10 {
-                    let answer = common::ask(address, post("/function/env/slow", "")).await;
-                    assert_eq!(answer.status, StatusCode::OK);
+                    let response = common::fetch(address, post("/function/env/slow", "")).await;
+                    assert_eq!(response.status, StatusCode::OK);
                 }
             })
         })
@@ -450,7 +459,7 @@ async fn calls_are_balanced_across_replicas() {
             (20..=60).contains(&replica.calls()),
             "{} of 120 in {:?}",
             replica.calls(),
-            began.elapsed()
+            started.elapsed()
         );
     }
     let counters = bramble.counters(0, "env").unwrap();
@@ -464,7 +473,7 @@ async fn calls_are_balanced_across_replicas() {
 
 #[tokio::test]
 async fn early_response_reaches_a_client_that_uploads_before_reading() {
-    let mut bramble = Bramble::of(2).await;
+    let mut bramble = Bramble::start(2).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     bramble.place("env", 1, 1, listener.local_addr().unwrap());
     tokio::spawn(async move {
@@ -489,19 +498,19 @@ async fn early_response_reaches_a_client_that_uploads_before_reading() {
         let head = format!("POST /function/env HTTP/1.1\r\nhost: x\r\ncontent-length: {length}\r\n\r\n");
         socket.write_all(head.as_bytes()).await.unwrap();
         socket.write_all(&vec![7; length]).await.unwrap();
-        let mut answer = [0; 12];
-        socket.read_exact(&mut answer).await.unwrap();
-        assert_eq!(&answer, b"HTTP/1.1 413");
+        let mut response = [0; 12];
+        socket.read_exact(&mut response).await.unwrap();
+        assert_eq!(&response, b"HTTP/1.1 413");
     }
 }
 
 #[tokio::test]
 async fn call_waits_briefly_for_a_pending_route() {
-    for a_leader_says_so in [false, true] {
-        let mut bramble = Bramble::of(2).await;
-        if a_leader_says_so {
+    for has_leader in [false, true] {
+        let mut bramble = Bramble::start(2).await;
+        if has_leader {
             bramble.elect();
-            bramble.leader_is_ahead();
+            bramble.advance_leader_routes();
         }
         let replica = Replica::start("r1").await;
         // The gateway waits on the test's runtime, so the route arrives first even if both timers are late.
@@ -518,7 +527,7 @@ async fn call_waits_briefly_for_a_pending_route() {
                 .await
         });
         let call =
-            tokio::spawn(async move { common::ask(address, post("/function/env/echo", "early")).await });
+            tokio::spawn(async move { common::fetch(address, post("/function/env/echo", "early")).await });
         tokio::time::sleep(Duration::from_millis(100)).await;
         bramble.place("env", 1, 0, replica.address);
         assert_eq!(call.await.unwrap().text(), "early");
@@ -527,22 +536,22 @@ async fn call_waits_briefly_for_a_pending_route() {
 
 #[tokio::test]
 async fn an_unknown_function_is_reported_immediately_if_no_route_is_pending() {
-    let mut bramble = Bramble::of(2).await;
+    let mut bramble = Bramble::start(2).await;
     bramble.elect();
     // A busy machine can delay any call, but a gateway that waits for routes delays every call.
     wait::until_async("a call that is not delayed", async || {
-        let began = Instant::now();
+        let started = Instant::now();
         assert_eq!(
             bramble.get(0, "/function/nobody").await.status,
             StatusCode::NOT_FOUND
         );
-        began.elapsed() < Duration::from_millis(200)
+        started.elapsed() < Duration::from_millis(200)
     })
     .await;
 }
 
 /// Responds as soon as a request's headers arrive, and never reads its body.
-async fn answers_without_reading() -> SocketAddr {
+async fn start_early_responder() -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     tokio::spawn(async move {
@@ -551,9 +560,9 @@ async fn answers_without_reading() -> SocketAddr {
             tokio::spawn(async move {
                 let mut head: Vec<u8> = Vec::new();
                 while !head.windows(4).any(|end| end == b"\r\n\r\n") {
-                    let mut piece = [0; 1024];
-                    let read = stream.read(&mut piece).await.unwrap();
-                    head.extend(&piece[..read]);
+                    let mut chunk = [0; 1024];
+                    let read = stream.read(&mut chunk).await.unwrap();
+                    head.extend(&chunk[..read]);
                 }
                 stream
                     .write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nearly")
@@ -568,26 +577,29 @@ async fn answers_without_reading() -> SocketAddr {
 
 #[tokio::test]
 async fn early_response_reaches_a_client_that_is_still_uploading() {
-    for home in [0, 1] {
-        let mut bramble = Bramble::of(2).await;
-        bramble.place("env", 1, home, answers_without_reading().await);
+    for node in [0, 1] {
+        let mut bramble = Bramble::start(2).await;
+        bramble.place("env", 1, node, start_early_responder().await);
         let body = Bytes::from(vec![7; 5_000_000]);
-        let answer = bramble
-            .ask(0, Request::post("/function/env").body(body).unwrap())
+        let response = bramble
+            .fetch(0, Request::post("/function/env").body(body).unwrap())
             .await;
-        assert_eq!((answer.status, answer.text().as_str()), (StatusCode::OK, "early"));
+        assert_eq!(
+            (response.status, response.text().as_str()),
+            (StatusCode::OK, "early")
+        );
     }
 }
 
 /// Breaks the connection on the first request, and responds to later ones.
-async fn breaks_off_once() -> SocketAddr {
+async fn start_flaky_replica() -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     tokio::spawn(async move {
         for round in 0.. {
             let (mut stream, _) = listener.accept().await.unwrap();
-            let mut piece = [0; 1024];
-            _ = stream.read(&mut piece).await.unwrap();
+            let mut chunk = [0; 1024];
+            _ = stream.read(&mut chunk).await.unwrap();
             if round > 0 {
                 stream
                     .write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\nConnection: close\r\n\r\nok")
@@ -602,8 +614,8 @@ async fn breaks_off_once() -> SocketAddr {
 #[tokio::test]
 async fn only_a_safe_request_is_retried_after_a_connection_broke() {
     for (method, expected) in [("GET", StatusCode::OK), ("POST", StatusCode::BAD_GATEWAY)] {
-        let mut bramble = Bramble::of(1).await;
-        let address = breaks_off_once().await;
+        let mut bramble = Bramble::start(1).await;
+        let address = start_flaky_replica().await;
         bramble.place("env", 1, 0, address);
         bramble.place("env", 2, 0, address);
         let request = Request::builder()
@@ -611,6 +623,6 @@ async fn only_a_safe_request_is_retried_after_a_connection_broke() {
             .uri("/function/env")
             .body(Bytes::new())
             .unwrap();
-        assert_eq!(bramble.ask(0, request).await.status, expected, "{method}");
+        assert_eq!(bramble.fetch(0, request).await.status, expected, "{method}");
     }
 }

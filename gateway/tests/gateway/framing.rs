@@ -29,13 +29,13 @@ const RESPONSES: [(&str, &str); 8] = [
 /// A replica that never reads a request body. For a path that is not in [`RESPONSES`], it returns the head of the
 /// request. The query specifies when it sends the surplus: `now`, on a signal from the test (`says`), or `late`, after
 /// the next request on that connection.
-struct Sloppy {
+struct MisbehavingReplica {
     address: SocketAddr,
     send: Arc<Notify>,
     sent: Arc<Notify>,
 }
 
-impl Sloppy {
+impl MisbehavingReplica {
     async fn start() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
@@ -81,16 +81,16 @@ impl Sloppy {
 
 /// Starts three nodes with a replica on the second. The first node reaches it over a serial connection, and the third
 /// over HTTP/2.
-async fn bramble() -> (Bramble, Sloppy) {
-    let (mut bramble, replica) = (Bramble::of(3).await, Sloppy::start().await);
+async fn bramble() -> (Bramble, MisbehavingReplica) {
+    let (mut bramble, replica) = (Bramble::start(3).await, MisbehavingReplica::start().await);
     bramble.place("env", 1, 1, replica.address);
     open_serial_connection(&bramble).await;
     (bramble, replica)
 }
 
 /// Replaces the replica with a new one that has no history of misbehaving.
-async fn replace(bramble: &mut Bramble) -> Sloppy {
-    let replica = Sloppy::start().await;
+async fn replace(bramble: &mut Bramble) -> MisbehavingReplica {
+    let replica = MisbehavingReplica::start().await;
     bramble.place("env", 1, 1, replica.address);
     replica
 }
@@ -104,11 +104,13 @@ async fn call(bramble: &Bramble, node: usize, target: &str, body: &'static str) 
     let request = Request::builder()
         .method(method)
         .uri(format!("/function/env{target}"));
-    let answer = bramble.ask(node, request.body(Bytes::from(body)).unwrap()).await;
-    (answer.status, answer.text())
+    let response = bramble
+        .fetch(node, request.body(Bytes::from(body)).unwrap())
+        .await;
+    (response.status, response.text())
 }
 
-async fn assert_next_callers_get_their_own(bramble: &Bramble, node: usize, case: &str) {
+async fn assert_responses_match_requests(bramble: &Bramble, node: usize, case: &str) {
     for caller in ["/second", "/third"] {
         let (status, text) = call(bramble, node, caller, "").await;
         assert!(
@@ -138,7 +140,7 @@ async fn no_response_reaches_the_wrong_caller_when_a_function_sends_too_much() {
                     replica.send.notify_one();
                     replica.sent.notified().await;
                 }
-                assert_next_callers_get_their_own(&bramble, node, &target).await;
+                assert_responses_match_requests(&bramble, node, &target).await;
             }
         }
     }
@@ -146,19 +148,19 @@ async fn no_response_reaches_the_wrong_caller_when_a_function_sends_too_much() {
 
 #[tokio::test]
 async fn connections_are_not_reused_after_a_replica_sends_surplus_data() {
-    let mut bramble = Bramble::of(2).await;
+    let mut bramble = Bramble::start(2).await;
     let _replica = replace(&mut bramble).await;
     call(&bramble, 1, "/length?now", "").await;
     call(&bramble, 1, "/length?late", "").await;
-    assert_next_callers_get_their_own(&bramble, 1, "late").await;
+    assert_responses_match_requests(&bramble, 1, "late").await;
 }
 
 #[tokio::test]
 async fn unread_body_cannot_capture_the_next_request() {
-    let mut bramble = Bramble::of(2).await;
+    let mut bramble = Bramble::start(2).await;
     let _replica = replace(&mut bramble).await;
     call(&bramble, 1, "/first", "POST /smuggled HTTP/1.1\r\nx-captured: ").await;
-    assert_next_callers_get_their_own(&bramble, 1, "unread").await;
+    assert_responses_match_requests(&bramble, 1, "unread").await;
 }
 
 /// Sends `requests`, with `|` standing for CRLF, and reads until the connection closes.

@@ -7,11 +7,11 @@ use http_body_util::BodyExt as _;
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use crate::common::{Answer, Bramble, Fed, Replica, ask, send};
+use crate::common::{Bramble, ChannelBody, FullResponse, Replica, fetch, send};
 
 /// Starts two nodes with one replica on node 1, so only calls to node 0 take a hop.
-async fn world() -> (Bramble, Replica) {
-    let mut bramble = Bramble::of(2).await;
+async fn setup() -> (Bramble, Replica) {
+    let mut bramble = Bramble::start(2).await;
     let replica = Replica::start("r1").await;
     bramble.place("env", 1, 1, replica.address);
     (bramble, replica)
@@ -31,9 +31,9 @@ fn request(method: Method, path: &str, body: &'static str) -> Request<Bytes> {
 
 #[tokio::test]
 async fn path_after_the_function_name_is_forwarded_unchanged() {
-    let (bramble, _replica) = world().await;
+    let (bramble, _replica) = setup().await;
     for node in BOTH {
-        for (asked, seen) in [
+        for (path, expected) in [
             ("/function/env", "/"),
             ("/function/env/", "/"),
             ("/function/env/a/b", "/a/b"),
@@ -41,12 +41,12 @@ async fn path_after_the_function_name_is_forwarded_unchanged() {
             ("/function/env?x=1", "/?x=1"),
             ("/function/env/a%2Fb/%25/../c", "/a%2Fb/%25/../c"),
         ] {
-            let answer = bramble.get(node, asked).await;
-            assert_eq!(answer.status, StatusCode::OK);
+            let response = bramble.get(node, path).await;
+            assert_eq!(response.status, StatusCode::OK);
             assert_eq!(
-                answer.text().lines().next().unwrap(),
-                format!("GET {seen}"),
-                "{asked} at {node}"
+                response.text().lines().next().unwrap(),
+                format!("GET {expected}"),
+                "{path} at {node}"
             );
         }
     }
@@ -54,22 +54,22 @@ async fn path_after_the_function_name_is_forwarded_unchanged() {
 
 #[tokio::test]
 async fn only_openfaas_methods_are_forwarded() {
-    let (bramble, replica) = world().await;
+    let (bramble, replica) = setup().await;
     for node in BOTH {
         for verb in ["GET", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"] {
-            let answer = bramble
-                .ask(node, request(verb.parse().unwrap(), "/function/env/x", ""))
+            let response = bramble
+                .fetch(node, request(verb.parse().unwrap(), "/function/env/x", ""))
                 .await;
-            assert_eq!(answer.status, StatusCode::OK);
-            assert!(answer.text().starts_with(verb));
+            assert_eq!(response.status, StatusCode::OK);
+            assert!(response.text().starts_with(verb));
         }
         let before = replica.calls();
         for verb in ["TRACE", "PURGE"] {
-            let answer = bramble
-                .ask(node, request(verb.parse().unwrap(), "/function/env", ""))
+            let response = bramble
+                .fetch(node, request(verb.parse().unwrap(), "/function/env", ""))
                 .await;
-            assert_eq!(answer.status, StatusCode::METHOD_NOT_ALLOWED);
-            assert!(answer.header("allow").contains("PATCH"));
+            assert_eq!(response.status, StatusCode::METHOD_NOT_ALLOWED);
+            assert!(response.header("allow").contains("PATCH"));
         }
         assert_eq!(replica.calls(), before);
     }
@@ -77,19 +77,19 @@ async fn only_openfaas_methods_are_forwarded() {
 
 #[tokio::test]
 async fn head_has_the_headers_of_get_and_no_body() {
-    let (bramble, _replica) = world().await;
+    let (bramble, _replica) = setup().await;
     for node in BOTH {
-        let answer = bramble
-            .ask(node, request(Method::HEAD, "/function/env/name", ""))
+        let response = bramble
+            .fetch(node, request(Method::HEAD, "/function/env/name", ""))
             .await;
-        assert_eq!((answer.status, answer.body.len()), (StatusCode::OK, 0));
-        assert_eq!(answer.header("content-length"), "2");
+        assert_eq!((response.status, response.body.len()), (StatusCode::OK, 0));
+        assert_eq!(response.header("content-length"), "2");
     }
 }
 
 #[tokio::test]
 async fn function_receives_the_documented_headers() {
-    let (bramble, replica) = world().await;
+    let (bramble, replica) = setup().await;
     for node in BOTH {
         let request = Request::post("/function/env/x")
             .header("authorization", "Bearer mine")
@@ -101,9 +101,9 @@ async fn function_receives_the_documented_headers() {
             .header("proxy-authorization", "x")
             .body(Bytes::from_static(b"hello"))
             .unwrap();
-        let seen = bramble.ask(node, request).await.text();
+        let echoed = bramble.fetch(node, request).await.text();
         let line = |name: &str| {
-            let found = seen
+            let found = echoed
                 .lines()
                 .find_map(|line| line.strip_prefix(&format!("{name}: ")));
             found.unwrap_or_default().to_owned()
@@ -119,51 +119,55 @@ async fn function_receives_the_documented_headers() {
         assert_eq!(line("x-call-id").len(), 36);
         assert!(line("x-start-time").parse::<u64>().unwrap() > 1_600_000_000_000_000_000);
         assert_eq!(line("body"), "hello");
-        for gone in [
+        for removed in [
             "x-private",
             "te",
             "proxy-authorization",
             "connection",
             "transfer-encoding",
         ] {
-            assert_eq!(line(gone), "", "{seen}");
+            assert_eq!(line(removed), "", "{echoed}");
         }
     }
 }
 
 #[tokio::test]
 async fn every_response_identifies_its_call_and_its_responder() {
-    let (bramble, _replica) = world().await;
+    let (bramble, _replica) = setup().await;
     for node in BOTH {
-        let answer = bramble.get(node, "/function/env").await;
-        assert_eq!(answer.header("x-call-id").len(), 36);
-        assert!(answer.header("x-start-time").parse::<u64>().is_ok());
-        assert_eq!(answer.header("x-served-by"), "bramble/test");
-        assert_eq!(answer.header("x-bramble-node"), "pi-1");
+        let response = bramble.get(node, "/function/env").await;
+        assert_eq!(response.header("x-call-id").len(), 36);
+        assert!(response.header("x-start-time").parse::<u64>().is_ok());
+        assert_eq!(response.header("x-served-by"), "bramble/test");
+        assert_eq!(response.header("x-bramble-node"), "pi-1");
 
         let request = Request::get("/function/env")
             .header("x-call-id", "mine")
             .body(Bytes::new())
             .unwrap();
-        let answer = bramble.ask(node, request).await;
-        assert_eq!(answer.header("x-call-id"), "mine");
-        assert!(answer.text().contains("x-call-id: mine\n"));
+        let response = bramble.fetch(node, request).await;
+        assert_eq!(response.header("x-call-id"), "mine");
+        assert!(response.text().contains("x-call-id: mine\n"));
     }
 }
 
 #[tokio::test]
 async fn a_node_without_routes_does_not_report_a_function_as_unknown() {
-    let bramble = Bramble::before_any_leader(1, GatewayConfig::default()).await;
-    let answer = bramble.get(0, "/function/env").await;
-    assert_eq!(answer.status, StatusCode::SERVICE_UNAVAILABLE);
-    assert!(answer.text().contains("there is no leader"), "{}", answer.text());
+    let bramble = Bramble::without_routes(1, GatewayConfig::default()).await;
+    let response = bramble.get(0, "/function/env").await;
+    assert_eq!(response.status, StatusCode::SERVICE_UNAVAILABLE);
+    assert!(
+        response.text().contains("there is no leader"),
+        "{}",
+        response.text()
+    );
 }
 
 #[tokio::test]
 async fn a_call_to_a_node_that_has_just_started_waits_for_its_first_routes() {
-    let mut bramble = Bramble::before_any_leader(1, GatewayConfig::default()).await;
+    let mut bramble = Bramble::without_routes(1, GatewayConfig::default()).await;
     let replica = Replica::start("r1").await;
-    let call = ask(bramble.nodes[0].public, request(Method::GET, "/function/env", ""));
+    let call = fetch(bramble.nodes[0].public, request(Method::GET, "/function/env", ""));
     let call = tokio::spawn(call);
     // Exceed the usual wait for a pending route.
     tokio::time::sleep(std::time::Duration::from_millis(600)).await;
@@ -173,21 +177,21 @@ async fn a_call_to_a_node_that_has_just_started_waits_for_its_first_routes() {
 
 #[tokio::test]
 async fn unknown_function_returns_404_with_a_message_and_a_call_id() {
-    let (bramble, _replica) = world().await;
+    let (bramble, _replica) = setup().await;
     for path in [
         "/function/nobody",
         "/function/nobody.openfaas-fn/x",
         "/function/env.other",
     ] {
-        let answer = bramble.get(0, path).await;
-        assert_eq!(answer.status, StatusCode::NOT_FOUND);
+        let response = bramble.get(0, path).await;
+        assert_eq!(response.status, StatusCode::NOT_FOUND);
         assert!(
-            answer.text().starts_with("error finding function "),
+            response.text().starts_with("error finding function "),
             "{}",
-            answer.text()
+            response.text()
         );
-        assert_eq!(answer.header("x-openfaas-internal"), "gateway");
-        assert_eq!(answer.header("x-call-id").len(), 36);
+        assert_eq!(response.header("x-openfaas-internal"), "gateway");
+        assert_eq!(response.header("x-call-id").len(), 36);
     }
     for path in [
         "/function/",
@@ -202,75 +206,82 @@ async fn unknown_function_returns_404_with_a_message_and_a_call_id() {
 
 #[tokio::test]
 async fn the_functions_response_is_forwarded() {
-    let (bramble, _replica) = world().await;
+    let (bramble, _replica) = setup().await;
     for node in BOTH {
         for status in [201, 204, 400, 404, 418, 429, 500, 502, 503, 504] {
-            let answer = bramble.get(node, &format!("/function/env/status/{status}")).await;
-            assert_eq!(answer.status.as_u16(), status);
-            assert_eq!(answer.header("x-openfaas-internal"), "");
+            let response = bramble.get(node, &format!("/function/env/status/{status}")).await;
+            assert_eq!(response.status.as_u16(), status);
+            assert_eq!(response.header("x-openfaas-internal"), "");
         }
         let redirect = bramble.get(node, "/function/env/redirect").await;
         assert_eq!(redirect.status, StatusCode::FOUND);
         assert_eq!(redirect.header("location"), "http://elsewhere.example/");
 
-        let answer = bramble
+        let response = bramble
             .get(
                 node,
                 "/function/env?h=x-many:1&h=x-many:2&h=connection:x-private&h=x-private:1",
             )
             .await;
         assert_eq!(
-            answer.headers.get_all("x-many").iter().collect::<Vec<_>>(),
+            response.headers.get_all("x-many").iter().collect::<Vec<_>>(),
             ["1", "2"]
         );
-        assert!(!answer.headers.contains_key("x-private"));
+        assert!(!response.headers.contains_key("x-private"));
     }
 }
 
 #[tokio::test]
 async fn content_type_defaults_to_the_request_type_then_plain_text() {
-    let (bramble, _replica) = world().await;
+    let (bramble, _replica) = setup().await;
     for node in BOTH {
-        let kind = async |path: &str, sent: Option<&str>| {
+        let content_type = async |path: &str, sent: Option<&str>| {
             let mut request = request(Method::POST, path, "x");
             if let Some(sent) = sent {
                 request
                     .headers_mut()
                     .insert("content-type", sent.parse().unwrap());
             }
-            bramble.ask(node, request).await.header("content-type").to_owned()
+            bramble
+                .fetch(node, request)
+                .await
+                .header("content-type")
+                .to_owned()
         };
-        assert_eq!(kind("/function/env?h=content-type:a/b", Some("c/d")).await, "a/b");
-        assert_eq!(kind("/function/env", Some("c/d")).await, "c/d");
-        assert_eq!(kind("/function/env", None).await, "text/plain");
+        assert_eq!(
+            content_type("/function/env?h=content-type:a/b", Some("c/d")).await,
+            "a/b"
+        );
+        assert_eq!(content_type("/function/env", Some("c/d")).await, "c/d");
+        assert_eq!(content_type("/function/env", None).await, "text/plain");
     }
 }
 
 #[tokio::test]
 async fn chunked_and_fixed_length_bodies_arrive_intact() {
-    let (bramble, _replica) = world().await;
+    let (bramble, _replica) = setup().await;
     for node in BOTH {
-        let (feed, body) = Fed::new();
+        let (sender, body) = ChannelBody::new();
         let request = Request::post("/function/env/echo").body(body).unwrap();
         tokio::spawn(async move {
-            for piece in ["a", "b", "c"] {
-                feed.send(Bytes::from(piece)).await.unwrap();
+            for chunk in ["a", "b", "c"] {
+                sender.send(Bytes::from(chunk)).await.unwrap();
             }
         });
-        let answer = send(bramble.nodes[node].public, request).await;
-        assert_eq!(answer.into_body().collect().await.unwrap().to_bytes(), "abc");
+        let response = send(bramble.nodes[node].public, request).await;
+        assert_eq!(response.into_body().collect().await.unwrap().to_bytes(), "abc");
 
         let large = Bytes::from(vec![b'x'; 5 << 20]);
         let request = Request::post("/function/env/echo").body(large.clone()).unwrap();
-        let answer = bramble.ask(node, request).await;
-        assert_eq!(answer.body, large);
-        assert_eq!(answer.header("content-length"), (5 << 20).to_string());
+        let response = bramble.fetch(node, request).await;
+        assert_eq!(response.body, large);
+        assert_eq!(response.header("content-length"), (5 << 20).to_string());
     }
 }
 
 #[tokio::test]
 async fn response_chunks_are_forwarded_as_they_arrive() {
-    let (bramble, replica) = world().await;
+    let (bramble, replica) = setup().await;
     for node in BOTH {
         let request = Request::get("/function/env/held").body(String::new()).unwrap();
         let mut body = send(bramble.nodes[node].public, request).await.into_body();
@@ -283,16 +294,16 @@ async fn response_chunks_are_forwarded_as_they_arrive() {
 
 #[tokio::test]
 async fn a_client_that_expects_100_continue_gets_it() {
-    let (bramble, _replica) = world().await;
+    let (bramble, _replica) = setup().await;
     for node in BOTH {
         let mut socket = tokio::net::TcpStream::connect(bramble.nodes[node].public)
             .await
             .unwrap();
         let head = "POST /function/env/echo HTTP/1.1\r\nhost: x\r\ncontent-length: 3\r\nexpect: 100-continue\r\nconnection: close\r\n\r\n";
         socket.write_all(head.as_bytes()).await.unwrap();
-        let mut told = [0; 25];
-        socket.read_exact(&mut told).await.unwrap();
-        assert_eq!(&told, b"HTTP/1.1 100 Continue\r\n\r\n");
+        let mut interim = [0; 25];
+        socket.read_exact(&mut interim).await.unwrap();
+        assert_eq!(&interim, b"HTTP/1.1 100 Continue\r\n\r\n");
         socket.write_all(b"yes").await.unwrap();
         let mut rest = String::new();
         socket.read_to_string(&mut rest).await.unwrap();
@@ -302,8 +313,8 @@ async fn a_client_that_expects_100_continue_gets_it() {
 }
 
 #[tokio::test]
-async fn trailers_do_no_harm() {
-    let (bramble, _replica) = world().await;
+async fn request_with_trailers_is_accepted() {
+    let (bramble, _replica) = setup().await;
     for node in BOTH {
         let mut socket = tokio::net::TcpStream::connect(bramble.nodes[node].public)
             .await
@@ -311,35 +322,35 @@ async fn trailers_do_no_harm() {
         let request = "POST /function/env/echo HTTP/1.1\r\nhost: x\r\ntransfer-encoding: chunked\r\ntrailer: x-sum\r\n\
                        connection: close\r\n\r\n3\r\nabc\r\n0\r\nx-sum: 1\r\n\r\n";
         socket.write_all(request.as_bytes()).await.unwrap();
-        let mut answer = String::new();
-        socket.read_to_string(&mut answer).await.unwrap();
+        let mut response = String::new();
+        socket.read_to_string(&mut response).await.unwrap();
         assert!(
-            answer.starts_with("HTTP/1.1 200") && answer.contains("abc"),
-            "{answer}"
+            response.starts_with("HTTP/1.1 200") && response.contains("abc"),
+            "{response}"
         );
     }
 }
 
 #[tokio::test]
 async fn websocket_works_locally_and_over_a_hop() {
-    let (bramble, _replica) = world().await;
+    let (bramble, _replica) = setup().await;
     for node in BOTH {
         let request = Request::get("/function/env/socket")
             .header("connection", "Upgrade")
             .header("upgrade", "websocket")
             .body(String::new())
             .unwrap();
-        let answer = send(bramble.nodes[node].public, request).await;
-        assert_eq!(answer.status(), StatusCode::SWITCHING_PROTOCOLS);
-        assert_eq!(answer.headers()["upgrade"], "websocket");
-        let mut socket = TokioIo::new(hyper::upgrade::on(answer).await.unwrap());
+        let response = send(bramble.nodes[node].public, request).await;
+        assert_eq!(response.status(), StatusCode::SWITCHING_PROTOCOLS);
+        assert_eq!(response.headers()["upgrade"], "websocket");
+        let mut socket = TokioIo::new(hyper::upgrade::on(response).await.unwrap());
         for word in [b"ping", b"1234"] {
             socket.write_all(word).await.unwrap();
-            let mut back = [0; 4];
-            socket.read_exact(&mut back).await.unwrap();
+            let mut received = [0; 4];
+            socket.read_exact(&mut received).await.unwrap();
             let mut expected = *word;
             expected.reverse();
-            assert_eq!(back, expected);
+            assert_eq!(received, expected);
         }
         assert_eq!(bramble.counters(node, "env").unwrap().in_flight, 1);
         assert_eq!(bramble.nodes[1].gateway.local_in_flight(api::ReplicaId(1)), 1);
@@ -354,14 +365,17 @@ async fn websocket_works_locally_and_over_a_hop() {
 
 #[tokio::test]
 async fn an_upgrade_that_the_function_ignores_is_an_ordinary_call() {
-    let (bramble, _replica) = world().await;
+    let (bramble, _replica) = setup().await;
     for node in BOTH {
         let request = Request::get("/function/env/name")
             .header("connection", "Upgrade")
             .header("upgrade", "websocket")
             .body(Bytes::new())
             .unwrap();
-        let answer: Answer = ask(bramble.nodes[node].public, request).await;
-        assert_eq!((answer.status, answer.text().as_str()), (StatusCode::OK, "r1"));
+        let response: FullResponse = fetch(bramble.nodes[node].public, request).await;
+        assert_eq!(
+            (response.status, response.text().as_str()),
+            (StatusCode::OK, "r1")
+        );
     }
 }

@@ -13,16 +13,16 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use crate::common::{self, Answer, Bramble, Replica, send};
+use crate::common::{self, Bramble, FullResponse, Replica, send};
 
 /// Starts a call at `node`. Aborting the task cancels it.
-fn call(bramble: &Bramble, node: usize, path: &'static str) -> JoinHandle<Answer> {
+fn call(bramble: &Bramble, node: usize, path: &'static str) -> JoinHandle<FullResponse> {
     let address = bramble.nodes[node].public;
-    tokio::spawn(async move { common::ask(address, Request::get(path).body(Bytes::new()).unwrap()).await })
+    tokio::spawn(async move { common::fetch(address, Request::get(path).body(Bytes::new()).unwrap()).await })
 }
 
 /// Waits until `node` has this many calls to `env` in flight.
-async fn under_way(bramble: &Bramble, node: usize, calls: u32) {
+async fn until_in_flight(bramble: &Bramble, node: usize, calls: u32) {
     let counted = async || {
         let counters = bramble.counters(node, "env");
         counters.is_some_and(|counters| counters.in_flight == calls)
@@ -32,10 +32,10 @@ async fn under_way(bramble: &Bramble, node: usize, calls: u32) {
 
 #[tokio::test]
 async fn calls_above_the_replica_limit_are_queued_in_order() {
-    for home in [0, 1] {
-        let mut bramble = Bramble::of(2).await;
+    for node in [0, 1] {
+        let mut bramble = Bramble::start(2).await;
         let replica = Replica::start("r1").await;
-        bramble.place("env", 1, home, replica.address);
+        bramble.place("env", 1, node, replica.address);
         bramble.limit("env", 1, 1);
         let first = call(&bramble, 0, "/function/env/hang");
         replica.until_busy(1).await;
@@ -48,7 +48,7 @@ async fn calls_above_the_replica_limit_are_queued_in_order() {
                 assert_eq!(next.await.unwrap().text(), "r1");
                 order.lock().push(number);
             }));
-            under_way(&bramble, 0, number + 2).await;
+            until_in_flight(&bramble, 0, number + 2).await;
         }
         sleep(Duration::from_millis(400)).await;
         assert_eq!(replica.calls(), 1, "the others wait");
@@ -63,7 +63,7 @@ async fn calls_above_the_replica_limit_are_queued_in_order() {
 
 #[tokio::test]
 async fn waiting_call_is_dropped_if_its_client_disconnects() {
-    let mut bramble = Bramble::of(2).await;
+    let mut bramble = Bramble::start(2).await;
     let replica = Replica::start("r1").await;
     bramble.place("env", 1, 1, replica.address);
     bramble.limit("env", 1, 1);
@@ -75,9 +75,9 @@ async fn waiting_call_is_dropped_if_its_client_disconnects() {
         let head = "POST /function/env/name HTTP/1.1\r\nhost: x\r\ncontent-length: 40000\r\n\r\n";
         client.write_all(head.as_bytes()).await.unwrap();
         client.write_all(&vec![b'x'; sent]).await.unwrap();
-        under_way(&bramble, 0, 2).await;
+        until_in_flight(&bramble, 0, 2).await;
         drop(client);
-        under_way(&bramble, 0, 1).await;
+        until_in_flight(&bramble, 0, 1).await;
     }
     first.abort();
     assert_eq!(bramble.get(0, "/function/env/name").await.text(), "r1");
@@ -86,30 +86,30 @@ async fn waiting_call_is_dropped_if_its_client_disconnects() {
 
 #[tokio::test]
 async fn replica_busy_with_another_gateway_is_skipped_if_possible() {
-    let mut bramble = Bramble::of(3).await;
+    let mut bramble = Bramble::start(3).await;
     let (busy, free) = (Replica::start("busy").await, Replica::start("free").await);
     bramble.place("env", 1, 1, busy.address);
     bramble.limit("env", 1, 1);
     let first = call(&bramble, 1, "/function/env/hang");
     busy.until_busy(1).await;
 
-    let waits = call(&bramble, 0, "/function/env/name");
-    under_way(&bramble, 0, 1).await;
+    let waiting = call(&bramble, 0, "/function/env/name");
+    until_in_flight(&bramble, 0, 1).await;
     // Longer than a call waits for its turn at one replica.
     sleep(Duration::from_millis(400)).await;
     assert_eq!(busy.calls(), 1);
     bramble.place("env", 2, 2, free.address);
     bramble.limit("env", 2, 1);
-    assert_eq!(waits.await.unwrap().text(), "free");
+    assert_eq!(waiting.await.unwrap().text(), "free");
     for _ in 0..5 {
         assert_eq!(bramble.get(0, "/function/env/name").await.text(), "free");
     }
 
     bramble.unroute("env", 2);
-    let waits = call(&bramble, 0, "/function/env/name");
-    under_way(&bramble, 0, 1).await;
+    let waiting = call(&bramble, 0, "/function/env/name");
+    until_in_flight(&bramble, 0, 1).await;
     first.abort();
-    assert_eq!(waits.await.unwrap().text(), "busy");
+    assert_eq!(waiting.await.unwrap().text(), "busy");
 }
 
 #[tokio::test]
@@ -118,27 +118,27 @@ async fn call_returns_429_if_all_replicas_stay_busy() {
         wait_limit: Duration::from_secs(2),
         ..GatewayConfig::default()
     };
-    let mut bramble = Bramble::with(2, config).await;
+    let mut bramble = Bramble::with_config(2, config).await;
     let replica = Replica::start("r1").await;
     bramble.place("env", 1, 1, replica.address);
     bramble.limit("env", 1, 1);
     // A one-hour function timeout must not make other calls wait an hour for their turn.
-    bramble.give_time("env", 3600);
+    bramble.set_function_timeout("env", 3600);
     let body = Request::post("/function/env/endless")
         .body(String::new())
         .unwrap();
     let _first = send(bramble.nodes[1].public, body).await;
     for node in [1, 0] {
-        let answer = bramble.get(node, "/function/env/name").await;
-        assert_eq!(answer.status, StatusCode::TOO_MANY_REQUESTS);
-        assert_eq!(answer.header("retry-after"), "2");
-        assert!(answer.text().contains("was busy for"), "{}", answer.text());
+        let response = bramble.get(node, "/function/env/name").await;
+        assert_eq!(response.status, StatusCode::TOO_MANY_REQUESTS);
+        assert_eq!(response.header("retry-after"), "2");
+        assert!(response.text().contains("was busy for"), "{}", response.text());
     }
 }
 
 #[tokio::test]
 async fn throttled_call_is_retried_on_another_replica_if_available() {
-    let mut bramble = Bramble::of(2).await;
+    let mut bramble = Bramble::start(2).await;
     let (a, b) = (Replica::start("a").await, Replica::start("b").await);
     bramble.place("env", 1, 0, a.address);
     let alone = bramble.get(0, "/function/env/busy/a").await;
@@ -150,9 +150,9 @@ async fn throttled_call_is_retried_on_another_replica_if_available() {
         let path = format!("/function/env/busy/{busy}");
         for _ in 0..10 {
             let request = Request::post(&path).body(Bytes::from_static(b"once")).unwrap();
-            let answer = bramble.ask(0, request).await;
-            assert_eq!(answer.status, StatusCode::OK);
-            assert_ne!(answer.text(), busy);
+            let response = bramble.fetch(0, request).await;
+            assert_eq!(response.status, StatusCode::OK);
+            assert_ne!(response.text(), busy);
         }
     }
 }
@@ -163,28 +163,28 @@ async fn exceeding_max_calls_returns_429_for_that_function_only() {
         max_calls: 3,
         ..GatewayConfig::default()
     };
-    let mut bramble = Bramble::with(2, config).await;
+    let mut bramble = Bramble::with_config(2, config).await;
     let (slow, quick) = (Replica::start("slow").await, Replica::start("quick").await);
     bramble.place("env", 1, 1, slow.address);
     bramble.place("other", 2, 1, quick.address);
     let calls: Vec<_> = (0..3).map(|_| call(&bramble, 0, "/function/env/hang")).collect();
     slow.until_busy(3).await;
-    let answer = bramble.get(0, "/function/env/name").await;
-    assert_eq!(answer.status, StatusCode::TOO_MANY_REQUESTS);
-    assert_eq!(answer.header("retry-after"), "2");
+    let response = bramble.get(0, "/function/env/name").await;
+    assert_eq!(response.status, StatusCode::TOO_MANY_REQUESTS);
+    assert_eq!(response.header("retry-after"), "2");
     assert_eq!(
-        answer.text(),
+        response.text(),
         "3 invocations of env are already in progress; try again in a moment\n"
     );
     assert_eq!(bramble.get(0, "/function/other/name").await.text(), "quick");
     calls.iter().for_each(JoinHandle::abort);
-    under_way(&bramble, 0, 0).await;
+    until_in_flight(&bramble, 0, 0).await;
     assert_eq!(bramble.get(0, "/function/env/name").await.text(), "slow");
 }
 
 #[tokio::test]
 async fn stalled_clients_do_not_block_other_functions() {
-    let mut bramble = Bramble::of(2).await;
+    let mut bramble = Bramble::start(2).await;
     let (large, small) = (Replica::start("large").await, Replica::start("small").await);
     bramble.place("env", 1, 1, large.address);
     bramble.place("other", 2, 1, small.address);
@@ -194,6 +194,9 @@ async fn stalled_clients_do_not_block_other_functions() {
         unread.push(send(bramble.nodes[0].public, request).await);
     }
     large.until_stalled(8 * (32 << 20)).await;
-    let answer = timeout(wait::LIMIT, bramble.get(0, "/function/other/name"));
-    assert_eq!(answer.await.expect("it answers").text(), "small");
+    let response = timeout(wait::LIMIT, bramble.get(0, "/function/other/name"));
+    assert_eq!(
+        response.await.expect("the other function should respond").text(),
+        "small"
+    );
 }

@@ -13,7 +13,7 @@ use crate::{
 
 #[tokio::test]
 async fn a_hop_from_a_gateway_that_did_not_check_the_caller_is_refused() {
-    let (mut bramble, replica) = (Bramble::of(2).await, Replica::start("door").await);
+    let (mut bramble, replica) = (Bramble::start(2).await, Replica::start("door").await);
     bramble.place("door", 1, 1, replica.address);
     let gateway = &bramble.nodes[1].gateway;
     let mut routes = (*gateway.routes()).clone();

@@ -10,11 +10,11 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use crate::common::{Answer, Bramble, Replica, ask, send, until_closed};
+use crate::common::{Bramble, FullResponse, Replica, fetch, send, until_closed};
 
 /// Starts three nodes, with the only replica on the second.
 async fn bramble() -> (Bramble, Replica) {
-    let mut bramble = Bramble::of(3).await;
+    let mut bramble = Bramble::start(3).await;
     let replica = Replica::start("far").await;
     bramble.place("env", 1, 1, replica.address);
     (bramble, replica)
@@ -28,16 +28,16 @@ fn post(path: &str, body: impl Into<Bytes>) -> Request<Bytes> {
 
 /// Waits until any of the first node's threads may take an idle connection, then returns the second node's HTTP/2
 /// request count.
-async fn by_hyper(bramble: &Bramble) -> u32 {
+async fn http2_request_count(bramble: &Bramble) -> u32 {
     sleep(Duration::from_millis(150)).await;
-    bramble.nodes[1].by_hyper.load(SeqCst)
+    bramble.nodes[1].hyper_requests.load(SeqCst)
 }
 
 /// Calls the first node. Returns the response, and whether the call reached the second node on a serial connection.
-async fn by_serial(bramble: &Bramble, request: Request<Bytes>) -> (Answer, bool) {
-    let before = by_hyper(bramble).await;
-    let answer = bramble.ask(0, request).await;
-    (answer, bramble.nodes[1].by_hyper.load(SeqCst) == before)
+async fn call_and_detect_serial(bramble: &Bramble, request: Request<Bytes>) -> (FullResponse, bool) {
+    let before = http2_request_count(bramble).await;
+    let response = bramble.fetch(0, request).await;
+    (response, bramble.nodes[1].hyper_requests.load(SeqCst) == before)
 }
 
 /// Creates a bramble whose first node has an idle serial connection to the second.
@@ -52,18 +52,18 @@ pub(crate) async fn open_serial_connection(bramble: &Bramble) {
     wait::until_async("a serial connection", async || {
         let calls = (0..40).map(|_| bramble.get(0, "/function/env/name"));
         futures_util::future::join_all(calls).await;
-        by_serial(bramble, post("/name", "")).await.1
+        call_and_detect_serial(bramble, post("/name", "")).await.1
     })
     .await;
 }
 
 /// Starts a call, and returns once it is in flight on a serial connection.
-async fn under_way(bramble: &Bramble, replica: &Replica, path: &str) -> JoinHandle<Answer> {
+async fn spawn_serial_call(bramble: &Bramble, replica: &Replica, path: &str) -> JoinHandle<FullResponse> {
     replica.until_busy(0).await;
-    let before = by_hyper(bramble).await;
-    let call = tokio::spawn(ask(bramble.nodes[0].public, post(path, "once")));
+    let before = http2_request_count(bramble).await;
+    let call = tokio::spawn(fetch(bramble.nodes[0].public, post(path, "once")));
     replica.until_busy(1).await;
-    assert_eq!(bramble.nodes[1].by_hyper.load(SeqCst), before);
+    assert_eq!(bramble.nodes[1].hyper_requests.load(SeqCst), before);
     call
 }
 
@@ -82,41 +82,46 @@ async fn serial_and_http2_hops_are_equivalent() {
         }
         all
     };
-    let seen = |mut answer: Answer| {
-        let changing = ["date", "x-start-time", "x-forwarded-for", "host"];
-        let text = answer.text();
+    let normalise = |mut response: FullResponse| {
+        let volatile = ["date", "x-start-time", "x-forwarded-for", "host"];
+        let text = response.text();
         let lines = text
             .lines()
-            .filter(|line| !changing.iter().any(|name| line.starts_with(name)));
+            .filter(|line| !volatile.iter().any(|name| line.starts_with(name)));
         let lines: BTreeSet<_> = lines.map(str::to_owned).collect();
-        changing.iter().for_each(|name| _ = answer.headers.remove(*name));
+        volatile
+            .iter()
+            .for_each(|name| _ = response.headers.remove(*name));
         // The length of the last response depends on the port numbers in it.
-        let length = answer
+        let length = response
             .headers
             .remove("content-length")
             .filter(|_| lines.len() < 2);
-        (answer.status, answer.headers, length, lines)
+        (response.status, response.headers, length, lines)
     };
     let ((quiet, _replica), (busy, _other)) = (bramble().await, busy_bramble().await);
     for (one, other) in requests().into_iter().zip(requests()) {
-        let (usual, serial) = (by_serial(&quiet, one).await, by_serial(&busy, other).await);
-        assert_eq!((usual.1, serial.1), (false, true));
-        assert_eq!(seen(usual.0), seen(serial.0));
+        let (http2, serial) = (
+            call_and_detect_serial(&quiet, one).await,
+            call_and_detect_serial(&busy, other).await,
+        );
+        assert_eq!((http2.1, serial.1), (false, true));
+        assert_eq!(normalise(http2.0), normalise(serial.0));
     }
 }
 
 #[tokio::test]
 async fn large_requests_fall_back_to_http2() {
     let (bramble, _replica) = busy_bramble().await;
-    let mut ways = Vec::new();
+    let mut used_serial = Vec::new();
     for length in (15_500..17_000).step_by(100) {
-        let (answer, is_serial) = by_serial(&bramble, post("/echo", vec![7; length])).await;
-        assert_eq!(answer.body.len(), length);
-        ways.push(is_serial);
+        let (response, is_serial) = call_and_detect_serial(&bramble, post("/echo", vec![7; length])).await;
+        assert_eq!(response.body.len(), length);
+        used_serial.push(is_serial);
     }
-    ways.dedup();
-    assert_eq!(ways, [true, false]);
-    assert!(by_serial(&bramble, post("/name", "")).await.1);
+    used_serial.dedup();
+    assert_eq!(used_serial, [true, false]);
+    assert!(call_and_detect_serial(&bramble, post("/name", "")).await.1);
 }
 
 #[tokio::test]
@@ -125,35 +130,35 @@ async fn serial_connection_carries_the_maximum_number_of_headers() {
     // The replica's server adds `Date` and `Content-Length`.
     let count = 1024 - 2;
     let path = format!("/name?{}", "h=x-a:1&".repeat(count));
-    let (answer, is_serial) = by_serial(&bramble, post(&path, "")).await;
-    assert_eq!((answer.status, is_serial), (StatusCode::OK, true));
-    assert_eq!(answer.headers.get_all("x-a").iter().count(), count);
+    let (response, is_serial) = call_and_detect_serial(&bramble, post(&path, "")).await;
+    assert_eq!((response.status, is_serial), (StatusCode::OK, true));
+    assert_eq!(response.headers.get_all("x-a").iter().count(), count);
 
-    let one_more = bramble.ask(0, post(&format!("{path}h=x-a:1"), "")).await;
+    let one_more = bramble.fetch(0, post(&format!("{path}h=x-a:1"), "")).await;
     assert_eq!(one_more.status, StatusCode::BAD_GATEWAY);
 }
 
 #[tokio::test]
 async fn a_path_that_is_too_long_for_the_hop_is_refused_with_a_message() {
     let (bramble, _replica) = bramble().await;
-    let answer = bramble
-        .ask(0, post(&format!("/{}", "a".repeat(65_515)), ""))
+    let response = bramble
+        .fetch(0, post(&format!("/{}", "a".repeat(65_515)), ""))
         .await;
-    assert_eq!(answer.status, StatusCode::URI_TOO_LONG);
-    assert!(answer.text().contains("in the body"), "{}", answer.text());
+    assert_eq!(response.status, StatusCode::URI_TOO_LONG);
+    assert!(response.text().contains("in the body"), "{}", response.text());
 }
 
 #[tokio::test]
 async fn client_disconnect_cancels_the_remote_call() {
     let (bramble, replica) = busy_bramble().await;
-    under_way(&bramble, &replica, "/hang").await.abort();
+    spawn_serial_call(&bramble, &replica, "/hang").await.abort();
     replica.until_busy(0).await;
 }
 
 #[tokio::test]
 async fn stopping_node_finishes_calls_in_flight() {
     let (bramble, replica) = busy_bramble().await;
-    let call = under_way(&bramble, &replica, "/held").await;
+    let call = spawn_serial_call(&bramble, &replica, "/held").await;
     bramble.nodes[1].stop.cancel();
     until_closed(bramble.nodes[1].address).await;
     replica.release();
@@ -167,15 +172,15 @@ async fn rejected_serial_post_falls_back_to_http2_and_runs_once() {
     routes.nodes.remove(&bramble.nodes[0].id);
     bramble.nodes[1].gateway.set_routes(routes);
     let before = replica.calls();
-    let (answer, is_serial) = by_serial(&bramble, post("/echo", "once")).await;
-    assert_eq!((answer.text().as_str(), is_serial), ("once", false));
+    let (response, is_serial) = call_and_detect_serial(&bramble, post("/echo", "once")).await;
+    assert_eq!((response.text().as_str(), is_serial), ("once", false));
     assert_eq!(replica.calls(), before + 1);
 }
 
 #[tokio::test]
 async fn network_loss_returns_502_without_a_retry() {
     let (mut bramble, replica) = busy_bramble().await;
-    let call = under_way(&bramble, &replica, "/hang").await;
+    let call = spawn_serial_call(&bramble, &replica, "/hang").await;
     let other = Replica::start("other").await;
     bramble.place("env", 2, 2, other.address);
     bramble.nodes[0]
@@ -188,17 +193,17 @@ async fn network_loss_returns_502_without_a_retry() {
 
 #[tokio::test]
 async fn download_is_aborted_when_either_node_blocks_the_other() {
-    for is_near in [true, false] {
+    for sender_blocks in [true, false] {
         let (bramble, _replica) = busy_bramble().await;
-        let before = by_hyper(&bramble).await;
-        let answer = send(bramble.nodes[0].public, post("/endless", "").map(Full::new)).await;
-        assert_eq!(bramble.nodes[1].by_hyper.load(SeqCst), before);
-        if is_near {
+        let before = http2_request_count(&bramble).await;
+        let response = send(bramble.nodes[0].public, post("/endless", "").map(Full::new)).await;
+        assert_eq!(bramble.nodes[1].hyper_requests.load(SeqCst), before);
+        if sender_blocks {
             bramble.nodes[0].client.block(&[bramble.nodes[1].id].into());
         } else {
             bramble.nodes[1].admits.store(false, SeqCst);
         }
-        let mut body = answer.into_body();
+        let mut body = response.into_body();
         let cut = async { while body.frame().await.unwrap().is_ok() {} };
         // This is shorter than the first node's own time limit.
         timeout(Duration::from_secs(4), cut).await.unwrap();

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use gateway::GatewayConfig;
 use http::{Request, StatusCode};
 
-use crate::common::{Answer, Bramble, Replica};
+use crate::common::{Bramble, FullResponse, Replica};
 
 const TRACE: &str = "00-0af7651916cd43dd8448eb211c80319c-";
 const SAMPLED: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
@@ -14,28 +14,28 @@ const SAMPLED: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
 const HOP: usize = 0;
 const LOCAL: usize = 1;
 
-async fn world(config: GatewayConfig) -> (Bramble, Replica) {
-    let mut bramble = Bramble::with(2, config).await;
+async fn setup(config: GatewayConfig) -> (Bramble, Replica) {
+    let mut bramble = Bramble::with_config(2, config).await;
     let replica = Replica::start("r1").await;
     bramble.place("env", 1, LOCAL, replica.address);
     (bramble, replica)
 }
 
-async fn call(bramble: &Bramble, node: usize, path: &str, headers: &[(&str, &str)]) -> Answer {
+async fn call(bramble: &Bramble, node: usize, path: &str, headers: &[(&str, &str)]) -> FullResponse {
     let request = Request::get(format!("/function/{path}"));
     let request = headers
         .iter()
         .fold(request, |request, (name, value)| request.header(*name, *value));
-    bramble.ask(node, request.body(Bytes::new()).unwrap()).await
+    bramble.fetch(node, request.body(Bytes::new()).unwrap()).await
 }
 
-async fn traced(bramble: &Bramble, node: usize, path: &str) -> Answer {
+async fn traced(bramble: &Bramble, node: usize, path: &str) -> FullResponse {
     call(bramble, node, path, &[("traceparent", SAMPLED)]).await
 }
 
 /// Returns the names of Bramble's metrics.
-fn steps(answer: &Answer) -> Vec<&str> {
-    let metrics = answer.header("server-timing").split(", ");
+fn steps(response: &FullResponse) -> Vec<&str> {
+    let metrics = response.header("server-timing").split(", ");
     metrics
         .filter_map(|metric| metric.split(';').next()?.strip_prefix("bramble-"))
         .collect()
@@ -43,7 +43,7 @@ fn steps(answer: &Answer) -> Vec<&str> {
 
 #[tokio::test]
 async fn unsampled_calls_get_no_timeline_and_keep_their_headers() {
-    let (bramble, _replica) = world(GatewayConfig::default()).await;
+    let (bramble, _replica) = setup(GatewayConfig::default()).await;
     let unsampled = SAMPLED.replace("-01", "-00");
     for node in [LOCAL, HOP] {
         for header in [
@@ -51,18 +51,18 @@ async fn unsampled_calls_get_no_timeline_and_keep_their_headers() {
             ("traceparent", &unsampled),
             ("traceparent", "nonsense"),
         ] {
-            let answer = call(&bramble, node, "env", &[header, ("x-bramble-timeline", "1")]).await;
-            assert!(!answer.headers.contains_key("server-timing"));
-            assert!(!answer.headers.contains_key("x-bramble-timeline"));
-            assert!(answer.text().contains(&format!("{}: {}\n", header.0, header.1)));
-            assert!(!answer.text().contains("timeline"));
+            let response = call(&bramble, node, "env", &[header, ("x-bramble-timeline", "1")]).await;
+            assert!(!response.headers.contains_key("server-timing"));
+            assert!(!response.headers.contains_key("x-bramble-timeline"));
+            assert!(response.text().contains(&format!("{}: {}\n", header.0, header.1)));
+            assert!(!response.text().contains("timeline"));
         }
     }
 }
 
 #[tokio::test]
 async fn a_timeline_shows_the_hop_and_the_function_joins_the_trace() {
-    let (bramble, _replica) = world(GatewayConfig::default()).await;
+    let (bramble, _replica) = setup(GatewayConfig::default()).await;
     for (node, expected) in [
         (LOCAL, &["total", "function"][..]),
         (HOP, &["total", "hop", "function"]),
@@ -73,19 +73,19 @@ async fn a_timeline_shows_the_hop_and_the_function_joins_the_trace() {
             ("tracestate", "b=2"),
         ];
         let path = "env?h=server-timing:db;dur=5,bramble-call;dur=1&h=x-bramble-timeline:bramble-total";
-        let answer = call(&bramble, node, path, &headers).await;
-        assert_eq!(steps(&answer), expected);
+        let response = call(&bramble, node, path, &headers).await;
+        assert_eq!(steps(&response), expected);
         assert_eq!(
-            answer.headers.get_all("server-timing").iter().nth(1).unwrap(),
+            response.headers.get_all("server-timing").iter().nth(1).unwrap(),
             "db;dur=5"
         );
         assert!(
-            answer
+            response
                 .header("server-timing")
-                .ends_with(&format!("node={}", answer.header("x-bramble-node")))
+                .ends_with(&format!("node={}", response.header("x-bramble-node")))
         );
-        assert!(!answer.headers.contains_key("x-bramble-timeline"));
-        let seen = answer.text();
+        assert!(!response.headers.contains_key("x-bramble-timeline"));
+        let seen = response.text();
         assert!(seen.contains(&format!("traceparent: {TRACE}")) && !seen.contains(SAMPLED));
         assert!(seen.contains("tracestate: a=1,b=2\n"));
     }
@@ -98,7 +98,7 @@ async fn failed_calls_have_a_timeline() {
         wait_limit: Duration::from_millis(50),
         ..GatewayConfig::default()
     };
-    let (mut bramble, _replica) = world(config).await;
+    let (mut bramble, _replica) = setup(config).await;
     bramble.deploy("idle");
     for (node, path, status, expected) in [
         (HOP, "env/status/500", 500, &["total", "hop", "function"][..]),
@@ -106,10 +106,13 @@ async fn failed_calls_have_a_timeline() {
         (HOP, "env/hang", 504, &["total", "remote"]),
         (HOP, "idle", 503, &["total", "wait"]),
     ] {
-        let answer = traced(&bramble, node, path).await;
-        assert_eq!((answer.status.as_u16(), &steps(&answer)[..]), (status, expected));
+        let response = traced(&bramble, node, path).await;
+        assert_eq!(
+            (response.status.as_u16(), &steps(&response)[..]),
+            (status, expected)
+        );
         assert!(
-            answer
+            response
                 .header("server-timing")
                 .contains(&format!(";status={status}"))
         );
@@ -124,9 +127,9 @@ async fn failed_calls_have_a_timeline() {
 
 #[tokio::test]
 async fn timeline_includes_waking_a_replica() {
-    let (bramble, _replica) = world(GatewayConfig::default()).await;
+    let (bramble, _replica) = setup(GatewayConfig::default()).await;
     let hold = bramble.nodes[LOCAL].gateway.hold(api::ReplicaId(1)).unwrap();
     let wake = async move { hold.called().await };
-    let (answer, ()) = tokio::join!(traced(&bramble, HOP, "env"), wake);
-    assert_eq!(steps(&answer), ["total", "hop", "wake", "function"]);
+    let (response, ()) = tokio::join!(traced(&bramble, HOP, "env"), wake);
+    assert_eq!(steps(&response), ["total", "hop", "wake", "function"]);
 }

@@ -9,7 +9,7 @@ use http::{HeaderMap, Request};
 use http_body_util::{BodyExt as _, Full};
 use tokio::task::JoinSet;
 
-use crate::common::{Bramble, Fed, Replica, ask, name, send};
+use crate::common::{Bramble, ChannelBody, Replica, fetch, name, send};
 
 fn get(path: &str) -> Request<Bytes> {
     Request::get(path).body(Bytes::new()).unwrap()
@@ -22,14 +22,14 @@ fn add_unloaded(bramble: &mut Bramble, function: &str, id: u64, node: usize) {
 
 #[tokio::test]
 async fn waiting_call_is_not_sent_to_a_reassigned_address() {
-    let mut bramble = Bramble::of(2).await;
+    let mut bramble = Bramble::start(2).await;
     let (old, new) = (Replica::start("old").await, Replica::start("new").await);
     bramble.place("env", 1, 0, old.address);
     bramble.limit("env", 1, 1);
     let gateway = bramble.nodes[0].gateway.clone();
     let first = send(bramble.nodes[1].public, get("/function/env/held").map(Full::new)).await;
     // This call is routed to the old address and waits for its turn. Its streamed body prevents a retry elsewhere.
-    let (_feed, body) = Fed::new();
+    let (_sender, body) = ChannelBody::new();
     let request = Request::post("/function/env/name").body(body).unwrap();
     let late = tokio::spawn(send(bramble.nodes[0].public, request));
     wait::until_async("both calls", async || gateway.local_in_flight(ReplicaId(1)) == 2).await;
@@ -46,7 +46,7 @@ async fn waiting_call_is_not_sent_to_a_reassigned_address() {
 #[tokio::test]
 async fn job_items_and_console_runs_count_as_calls_and_wake_a_replica() {
     for is_run in [false, true] {
-        let mut bramble = Bramble::of(1).await;
+        let mut bramble = Bramble::start(1).await;
         let replica = Replica::start("awake").await;
         add_unloaded(&mut bramble, "env", 1, 0);
         let gateway = bramble.nodes[0].gateway.clone();
@@ -89,14 +89,14 @@ async fn wake_timeout_reports_overload_unless_another_replica_responds() {
             wait_limit: Duration::from_millis(100),
             ..GatewayConfig::default()
         };
-        let mut bramble = Bramble::with(3, config).await;
+        let mut bramble = Bramble::with_config(3, config).await;
         add_unloaded(&mut bramble, "env", 1, node);
-        let answer = bramble.get(0, "/function/env").await;
+        let response = bramble.get(0, "/function/env").await;
         assert_eq!(
-            (answer.status.as_u16(), answer.header("retry-after")),
+            (response.status.as_u16(), response.header("retry-after")),
             (429, "10")
         );
-        assert!(answer.text().contains("its node is overloaded"), "{answer:?}");
+        assert!(response.text().contains("its node is overloaded"), "{response:?}");
         assert!(bramble.counters(0, "env").unwrap().error.is_none());
 
         let replica = Replica::start("awake").await;
@@ -110,7 +110,7 @@ async fn wake_timeout_reports_overload_unless_another_replica_responds() {
 #[tokio::test]
 async fn sustained_backlog_rejects_cold_calls_but_serves_warm_calls() {
     for is_placed in [false, true] {
-        let mut bramble = Bramble::of(2).await;
+        let mut bramble = Bramble::start(2).await;
         bramble.set_timeout(3600);
         let replica = Replica::start("warm").await;
         bramble.place("warm", 100, 1, replica.address);
@@ -139,7 +139,7 @@ async fn sustained_backlog_rejects_cold_calls_but_serves_warm_calls() {
         assert_eq!(refusal.headers()["retry-after"], "10");
         assert!(calls.try_join_next().is_none(), "the others are still waiting");
         assert_eq!(
-            ask(bramble.nodes[1].public, get("/function/warm/name"))
+            fetch(bramble.nodes[1].public, get("/function/warm/name"))
                 .await
                 .text(),
             "warm"
@@ -158,11 +158,11 @@ fn flood(bramble: &mut Bramble, count: u64, is_placed: bool) -> JoinSet<(u16, Du
         }
         let gateway = bramble.nodes[0].gateway.clone();
         calls.spawn(async move {
-            let began = tokio::time::Instant::now();
+            let started = tokio::time::Instant::now();
             let response = gateway
                 .invoke_queued(get(&format!("/function/f{id}")), Duration::ZERO)
                 .await;
-            (response.status().as_u16(), began.elapsed())
+            (response.status().as_u16(), started.elapsed())
         });
     }
     calls
@@ -170,7 +170,7 @@ fn flood(bramble: &mut Bramble, count: u64, is_placed: bool) -> JoinSet<(u16, Du
 
 #[tokio::test]
 async fn cold_starts_are_throttled_per_namespace() {
-    let mut bramble = Bramble::of(1).await;
+    let mut bramble = Bramble::start(1).await;
     bramble.deploy("first.other");
     tokio::time::pause();
     let _flood = flood(&mut bramble, 120, false);
@@ -202,7 +202,7 @@ async fn cold_starts_are_throttled_per_namespace() {
 #[tokio::test]
 async fn excess_stalled_cold_starts_return_429_after_half_the_timeout() {
     for is_placed in [false, true] {
-        let mut bramble = Bramble::of(1).await;
+        let mut bramble = Bramble::start(1).await;
         tokio::time::pause();
         let calls = flood(&mut bramble, 100, is_placed).join_all().await;
         tokio::time::resume();

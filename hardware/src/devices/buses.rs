@@ -33,13 +33,13 @@ const SERIAL: [u32; 11] = [
 #[derive(Default)]
 struct Controller {
     /// Whether the controller is a USB adapter, or a bus that an overlay drives in software.
-    is_added: bool,
+    is_add_on: bool,
     /// The addresses of the controller and of the buses above it.
     addresses: Vec<u32>,
 }
 
 impl Controller {
-    fn of(root: &Path, class: &str, name: &str) -> Self {
+    fn for_device(root: &Path, class: &str, name: &str) -> Self {
         let sys = root.join("sys").canonicalize().unwrap_or_default();
         let entry = sys.join("class").join(class).join(name);
         let device = entry
@@ -52,7 +52,7 @@ impl Controller {
             let node = directory.join("of_node");
             let compatible = files::text(&node.join("compatible")).unwrap_or_default();
             let name = file_name(directory);
-            controller.is_added |=
+            controller.is_add_on |=
                 is_numbered(name, "usb") || ["i2c-gpio", "spi-gpio"].contains(&compatible.as_str());
             // A platform device is called `fe804000.i2c`, and its node in the device tree `i2c@7e804000`.
             let platform = name
@@ -73,7 +73,7 @@ impl Controller {
     /// Returns whether the controller is an add-on or has one of the `header` addresses. Falls back to
     /// `has_usual_number` if sysfs does not describe the device.
     fn is_external(&self, header: &[u32], has_usual_number: bool) -> bool {
-        self.is_added || self.is_among(header) || self.addresses.is_empty() && has_usual_number
+        self.is_add_on || self.is_among(header) || self.addresses.is_empty() && has_usual_number
     }
 }
 
@@ -100,11 +100,11 @@ pub(super) fn is_internal(root: &Path, name: &str) -> bool {
     };
     if is_numbered(name, "i2c-") {
         let header = [&MAIN_I2C[..], &OTHER_I2C].concat();
-        !Controller::of(root, "i2c-dev", name).is_external(&header, name == "i2c-1")
+        !Controller::for_device(root, "i2c-dev", name).is_external(&header, name == "i2c-1")
     } else if name.starts_with("spidev") {
-        !Controller::of(root, "spidev", name).is_external(&SPI, is_below_ten("spidev"))
+        !Controller::for_device(root, "spidev", name).is_external(&SPI, is_below_ten("spidev"))
     } else if is_numbered(name, "ttyAMA") || is_numbered(name, "ttyS") {
-        let uart = Controller::of(root, "tty", name);
+        let uart = Controller::for_device(root, "tty", name);
         // In Raspberry Pi's trees, this alias names the UART that is not on the header.
         let bluetooth = files::text(&root.join("proc/device-tree/aliases/serial1"));
         let is_bluetooth = uart.is_among(bluetooth.as_deref().and_then(node_address).as_slice());
@@ -116,7 +116,7 @@ pub(super) fn is_internal(root: &Path, name: &str) -> bool {
 
 /// Returns whether `name` is the I²C bus on GPIO 2 and 3.
 pub(super) fn is_main_i2c(root: &Path, name: &str) -> bool {
-    is_numbered(name, "i2c-") && Controller::of(root, "i2c-dev", name).is_among(&MAIN_I2C)
+    is_numbered(name, "i2c-") && Controller::for_device(root, "i2c-dev", name).is_among(&MAIN_I2C)
 }
 
 fn is_console(root: &Path, name: &str) -> bool {

@@ -13,7 +13,7 @@ use crate::{board, files};
 pub const KINDS: [&str; 5] = ["gpio", "i2c", "spi", "camera", "serial"];
 
 /// The kernel's names for video devices that are not cameras: the decoders and image processors that every Pi has.
-const NO_CAMERA: &[&str] = &[
+const NON_CAMERAS: &[&str] = &[
     "bcm2835-codec",
     "bcm2835-isp",
     "rpivid",
@@ -33,7 +33,7 @@ pub fn offered(root: &Path) -> Vec<&'static str> {
         .into_iter()
         .filter(|kind| match *kind {
             "camera" => names.iter().any(|name| is_camera(root, name)),
-            kind => names.iter().any(|name| belongs(kind, name)),
+            kind => names.iter().any(|name| is_of_kind(kind, name)),
         })
         .collect()
 }
@@ -49,7 +49,7 @@ pub fn names_of(root: &Path, kind: &str) -> Vec<String> {
         let heaps = files::entries(&root.join("dev/dma_heap"));
         names.extend(heaps.into_iter().map(|(name, _)| format!("dma_heap/{name}")));
     }
-    names.retain(|name| belongs(kind, name) && (!name.starts_with("video") || is_camera(root, name)));
+    names.retain(|name| is_of_kind(kind, name) && (!name.starts_with("video") || is_camera(root, name)));
     names
 }
 
@@ -92,8 +92,8 @@ fn is_internal_chip(root: &Path, name: &str) -> bool {
     !compatible.split('\0').any(|name| HEADER_CHIPS.contains(&name))
 }
 
-fn belongs(kind: &str, name: &str) -> bool {
-    let numbered = |before: &str| is_numbered(name, before);
+fn is_of_kind(kind: &str, name: &str) -> bool {
+    let numbered = |prefix: &str| is_numbered(name, prefix);
     match kind {
         // On a Pi 5, `gpiomem1` to `gpiomem4` are the processor's internal pins.
         "gpio" => numbered("gpiochip") || name == "gpiomem" || name == "gpiomem0",
@@ -108,13 +108,14 @@ fn belongs(kind: &str, name: &str) -> bool {
 }
 
 fn is_camera(root: &Path, name: &str) -> bool {
-    let told = || files::text(&root.join("sys/class/video4linux").join(name).join("name"));
-    is_numbered(name, "video") && !told().is_some_and(|told| NO_CAMERA.iter().any(|no| told.starts_with(no)))
+    let label = || files::text(&root.join("sys/class/video4linux").join(name).join("name"));
+    is_numbered(name, "video")
+        && !label().is_some_and(|label| NON_CAMERAS.iter().any(|prefix| label.starts_with(prefix)))
 }
 
 /// Returns whether `name` is `prefix` followed by a number.
-fn is_numbered(name: &str, before: &str) -> bool {
-    name.strip_prefix(before)
+fn is_numbered(name: &str, prefix: &str) -> bool {
+    name.strip_prefix(prefix)
         .is_some_and(|rest| !rest.is_empty() && rest.bytes().all(|b| b.is_ascii_digit()))
 }
 

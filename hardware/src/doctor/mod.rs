@@ -43,7 +43,7 @@ pub struct Facts {
     /// The state of the status lights.
     pub light: LightTest,
     /// The errors in the node's settings.
-    pub settings_problems: Vec<Foreign>,
+    pub settings_problems: Vec<RedactedText>,
 }
 
 /// The facts that the kernel provides without a test.
@@ -75,7 +75,7 @@ impl Machine {
     pub fn read(root: &Path, disk: &Path, earlier: &Sensors) -> Self {
         let readings = crate::sensors::read(root, disk);
         let (mut history, now) = History::resume(earlier);
-        history.note(readings.power, now);
+        history.record(readings.power, now);
         let command_line = files::text(&root.join("proc/cmdline")).unwrap_or_default();
         let value = |key: &str| {
             let mut arguments = command_line.split_whitespace();
@@ -160,7 +160,7 @@ pub enum CardTest {
     /// Different data was read back.
     Corrupted,
     /// Writing or reading failed.
-    Failed(Foreign),
+    Failed(RedactedText),
     /// The card did not finish within this time.
     TimedOut(Duration),
 }
@@ -182,7 +182,7 @@ pub struct PeerTest {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DockerTest {
     /// Docker did not respond.
-    Unreachable(Foreign),
+    Unreachable(RedactedText),
     /// The test did not finish within this time.
     TimedOut(Duration),
     /// Docker responded, but the container did not run.
@@ -190,7 +190,7 @@ pub enum DockerTest {
         /// Docker's version.
         version: String,
         /// The cause.
-        error: Foreign,
+        error: RedactedText,
     },
     /// A container ran.
     Ran {
@@ -216,7 +216,7 @@ pub enum LimitTest {
     /// The machine has too little free memory for the test.
     Skipped,
     /// The container did not run as expected.
-    Failed(Foreign),
+    Failed(RedactedText),
 }
 
 /// The state of the status lights during the test.
@@ -227,7 +227,7 @@ pub enum LightTest {
     /// The lights were set to blink.
     Blinked {
         /// The setting of each light, such as `onboard`, and its error if it does not work.
-        lamps: Vec<(String, Option<Foreign>)>,
+        lamps: Vec<(String, Option<RedactedText>)>,
         /// Whether the user saw them blink, once the user has answered.
         seen: Option<bool>,
     },
@@ -238,11 +238,11 @@ pub enum LightTest {
 /// Docker's errors can quote its address, a proxy's URL or an environment variable, so words that look like any of these
 /// are removed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Foreign(String);
+pub struct RedactedText(String);
 
-impl Foreign {
+impl RedactedText {
     /// The maximum length, in characters.
-    const LONGEST: usize = 300;
+    const MAX_CHARS: usize = 300;
 
     /// Redacts and truncates `text`.
     pub fn new(text: &str) -> Self {
@@ -263,12 +263,12 @@ impl Foreign {
             .map(|word| if is_private(word) { "[removed]" } else { word })
             .collect();
         let text = words.join(" ");
-        let letters = text.trim_end_matches('.').chars().filter(|c| !c.is_control());
-        Self(letters.take(Self::LONGEST).collect())
+        let chars = text.trim_end_matches('.').chars().filter(|c| !c.is_control());
+        Self(chars.take(Self::MAX_CHARS).collect())
     }
 }
 
-impl fmt::Display for Foreign {
+impl fmt::Display for RedactedText {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }

@@ -13,7 +13,7 @@ use std::{
 
 use rustix::fs::{Advice, fadvise};
 
-use super::{CardTest, Foreign, Machine};
+use super::{CardTest, Machine, RedactedText};
 use crate::{measure_card, sensors::Power};
 
 /// The amount of data that is written and read back, in MiB.
@@ -23,28 +23,29 @@ pub const CARD_TEST_MIB: usize = 4;
 const CHUNK: usize = 64 << 10;
 
 /// The free space below which the card is not tested, so that the node's own writes still fit.
-const SPARE_BYTES: u64 = 32 << 20;
+const MIN_FREE_BYTES: u64 = 32 << 20;
 
 /// The folder for the test's files, in the node's directory.
 const FOLDER: &str = ".self-test";
 
 /// The duration of the load test. The kernel polls the firmware for undervoltage every two seconds.
-pub const STRESS: Duration = Duration::from_secs(5);
+pub const STRESS_DURATION: Duration = Duration::from_secs(5);
 
 /// The interval between readings of the power supply under load.
-const GLANCE: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Writes to a temporary folder in `directory`, reads the data back from the card, and times small writes.
 pub fn card(machine: &Machine, directory: &Path) -> CardTest {
     let readings = &machine.readings;
-    if readings.disk_read_only || (readings.disk_total_bytes > 0 && readings.disk_free_bytes < SPARE_BYTES) {
+    if readings.disk_read_only || (readings.disk_total_bytes > 0 && readings.disk_free_bytes < MIN_FREE_BYTES)
+    {
         return CardTest::Skipped;
     }
     let folder = directory.join(FOLDER);
     // This also reuses and removes the files of a test that lost power.
-    let tested = fs::create_dir_all(&folder).and_then(|()| write_and_read(&folder));
+    let result = fs::create_dir_all(&folder).and_then(|()| write_and_read(&folder));
     _ = fs::remove_dir_all(&folder);
-    tested.unwrap_or_else(|error| CardTest::Failed(Foreign::new(&error.to_string())))
+    result.unwrap_or_else(|error| CardTest::Failed(RedactedText::new(&error.to_string())))
 }
 
 fn write_and_read(folder: &Path) -> io::Result<CardTest> {
@@ -95,7 +96,7 @@ pub fn stress(machine: &mut Machine, root: &Path, duration: Duration) -> Duratio
             });
         }
         loop {
-            thread::sleep(GLANCE);
+            thread::sleep(POLL_INTERVAL);
             machine.readings.power = Power::read(root);
             if machine.readings.power.is_low() || started.elapsed() >= duration {
                 break;
@@ -103,6 +104,6 @@ pub fn stress(machine: &mut Machine, root: &Path, duration: Duration) -> Duratio
         }
         is_over.store(true, Relaxed);
     });
-    machine.history.note(machine.readings.power, machine.now);
+    machine.history.record(machine.readings.power, machine.now);
     started.elapsed()
 }

@@ -11,7 +11,9 @@ use api::{
     nodes::sensors::Sensors,
 };
 
-use super::{CardTest, DockerTest, Facts, Foreign, LightTest, LimitTest, Machine, PeerTest, probes, report};
+use super::{
+    CardTest, DockerTest, Facts, LightTest, LimitTest, Machine, PeerTest, RedactedText, probes, report,
+};
 use crate::{CardSpeed, board::tests::tree, sensors};
 
 const MS: Duration = Duration::from_millis(1);
@@ -63,13 +65,13 @@ fn docker(limit: LimitTest) -> Option<DockerTest> {
     })
 }
 
-fn light(error: Option<Foreign>, seen: Option<bool>) -> LightTest {
+fn light(error: Option<RedactedText>, seen: Option<bool>) -> LightTest {
     let lamps = vec![("onboard".to_owned(), error)];
     LightTest::Blinked { lamps, seen }
 }
 
-fn error() -> Foreign {
-    Foreign::new("broken")
+fn error() -> RedactedText {
+    RedactedText::new("broken")
 }
 
 fn healthy() -> Facts {
@@ -79,7 +81,7 @@ fn healthy() -> Facts {
         time: Timestamp::from_millis(1_800_000_000_000),
         virtual_board: None,
         machine: machine(PI, &Sensors::default()),
-        stressed_for: Some(probes::STRESS),
+        stressed_for: Some(probes::STRESS_DURATION),
         card: card(4),
         settings_problems: Vec::new(),
         is_leader: false,
@@ -95,7 +97,7 @@ fn healthy() -> Facts {
 }
 
 /// Returns the parts that did not pass.
-fn others(facts: &Facts) -> Vec<(Part, Verdict)> {
+fn not_passed(facts: &Facts) -> Vec<(Part, Verdict)> {
     let checks = report(facts).checks;
     for check in &checks {
         assert!(check.measured.id().is_some(), "{check:?}");
@@ -107,7 +109,7 @@ fn others(facts: &Facts) -> Vec<(Part, Verdict)> {
 
 #[test]
 fn a_healthy_pi_passes_and_its_report_names_the_system() {
-    assert_eq!(others(&healthy()), []);
+    assert_eq!(not_passed(&healthy()), []);
     let text = report(&healthy()).to_string();
     for expected in [
         "Raspberry Pi 4 Model B",
@@ -204,7 +206,7 @@ fn each_fault_affects_only_its_own_part() {
     for (number, (fault, expected)) in cases.iter().enumerate() {
         let mut facts = healthy();
         fault(&mut facts);
-        assert_eq!(others(&facts), *expected, "case {number}");
+        assert_eq!(not_passed(&facts), *expected, "case {number}");
     }
 }
 
@@ -214,7 +216,7 @@ fn hardware_that_a_machine_lacks_is_not_a_problem() {
     facts.machine = machine(&[], &Sensors::default());
     facts.light = light(Some(error()), None);
     assert_eq!(
-        others(&facts),
+        not_passed(&facts),
         [Power, Light, Watchdog].map(|part| (part, NotApplicable))
     );
     assert_eq!(report(&facts).system_slot, None);
@@ -222,7 +224,7 @@ fn hardware_that_a_machine_lacks_is_not_a_problem() {
     facts.virtual_board = Some("Raspberry Pi 5".to_owned());
     facts.machine.readings.disk_read_only = true;
     let absent = [Board, Power, Card, Light, Watchdog];
-    assert_eq!(others(&facts), absent.map(|part| (part, NotApplicable)));
+    assert_eq!(not_passed(&facts), absent.map(|part| (part, NotApplicable)));
 }
 
 #[test]
@@ -235,14 +237,14 @@ fn the_user_is_asked_only_about_a_working_light_and_only_once() {
 #[test]
 fn advice_about_settings_is_not_filtered() {
     let advice = "use `led:NAME`, `gpio:17` or `rgb:17,27,22` (expected `=`)";
-    assert_eq!(Foreign::new(advice).to_string(), advice);
+    assert_eq!(RedactedText::new(advice).to_string(), advice);
 }
 
 #[test]
 fn a_mistake_in_the_settings_is_a_warning_without_addresses() {
     let problem = "bramble.toml, line 2: peers: `192.168.7.20:0` is not a valid address";
     let report = report(&Facts {
-        settings_problems: vec![Foreign::new(problem)],
+        settings_problems: vec![RedactedText::new(problem)],
         ..healthy()
     });
     let card = report.checks.iter().find(|check| check.part == Card).unwrap();
@@ -263,7 +265,7 @@ fn an_earlier_voltage_dip_is_reported_and_prevents_the_load_test() {
     };
     facts.machine = machine(PI, &earlier);
     assert!(!facts.machine.may_be_stressed());
-    assert_eq!(others(&facts), [(Power, Warning)]);
+    assert_eq!(not_passed(&facts), [(Power, Warning)]);
     assert!(report(&facts).to_string().contains("3 minutes ago"));
 }
 
@@ -272,7 +274,7 @@ fn the_load_test_stops_when_the_voltage_drops() {
     let (mut facts, root) = (healthy(), tree(PI));
     fs::write(root.path().join(ALARM), "1\n").unwrap();
     probes::stress(&mut facts.machine, root.path(), Duration::MAX);
-    assert_eq!(others(&facts), [(Power, Failed)]);
+    assert_eq!(not_passed(&facts), [(Power, Failed)]);
 }
 
 #[test]
@@ -300,7 +302,7 @@ fn card_test_leaves_no_files_and_skips_a_full_card() {
 fn a_report_omits_serial_numbers_kernel_arguments_and_credentials_in_errors() {
     let error = "proxyconnect http://anna:hunter2@proxy.example:3128 failed: dial tcp 192.168.7.9:3128, \
                  via (192.168.7.1) [fe80::7] with TOKEN=hunter2 anna:hunter2\x1b: connection refused";
-    let docker = Some(DockerTest::Unreachable(Foreign::new(error)));
+    let docker = Some(DockerTest::Unreachable(RedactedText::new(error)));
     let mut facts = Facts { docker, ..healthy() };
     facts.machine.readings.address_in_use = Some([192, 168, 7, 20].into());
     let report = report(&facts);

@@ -12,7 +12,7 @@ pub struct Rgb {
 }
 
 /// The colour-blind-friendly palette for functions. No two colours differ only in red and green.
-const FUNCTIONS: [Rgb; 8] = [
+const PALETTE: [Rgb; 8] = [
     Rgb::new(0, 40, 255),
     Rgb::new(255, 120, 0),
     Rgb::new(0, 200, 255),
@@ -33,13 +33,13 @@ impl Rgb {
     }
 
     /// Returns the colour for a function name, which is the same on every node and in every version.
-    pub fn of_function(name: &str) -> Self {
+    pub fn for_function(name: &str) -> Self {
         // FNV-1a with an extra mixing step. It is short and will never change.
         let hash = name.bytes().fold(0x811c_9dc5_u32, |hash, byte| {
             (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193)
         });
         let hash = (hash ^ (hash >> 16)).wrapping_mul(0x85eb_ca6b);
-        FUNCTIONS[(hash ^ (hash >> 13)) as usize % FUNCTIONS.len()]
+        PALETTE[(hash ^ (hash >> 13)) as usize % PALETTE.len()]
     }
 
     /// Returns the perceived brightness, from 0 to 25,500.
@@ -70,9 +70,9 @@ impl From<[u8; 3]> for Rgb {
 
 /// Returns `percent` of `value`. The result is at least 1 unless either argument is 0.
 pub(super) fn dimmed(value: u8, percent: u8) -> u8 {
-    let share = u16::from(value) * u16::from(percent.min(100)) / 100;
-    let least = u16::from(value > 0 && percent > 0);
-    u8::try_from(share.max(least)).unwrap_or(u8::MAX)
+    let scaled = u16::from(value) * u16::from(percent.min(100)) / 100;
+    let floor = u16::from(value > 0 && percent > 0);
+    u8::try_from(scaled.max(floor)).unwrap_or(u8::MAX)
 }
 
 #[cfg(test)]
@@ -82,23 +82,23 @@ mod tests {
 
     #[test]
     fn a_functions_colour_never_changes() {
-        assert_eq!(Rgb::of_function("figlet").hex(), "#00c8ff");
-        assert_eq!(Rgb::of_function("hello").hex(), "#ffbeff");
-        assert_eq!(Rgb::of_function("").hex(), "#ff7800");
+        assert_eq!(Rgb::for_function("figlet").hex(), "#00c8ff");
+        assert_eq!(Rgb::for_function("hello").hex(), "#ffbeff");
+        assert_eq!(Rgb::for_function("").hex(), "#ff7800");
     }
 
     #[test]
     fn names_spread_over_all_colours() {
         let used: BTreeSet<String> = (0..100)
-            .map(|n| Rgb::of_function(&format!("function-{n}")).hex())
+            .map(|n| Rgb::for_function(&format!("function-{n}")).hex())
             .collect();
-        assert_eq!(used.len(), FUNCTIONS.len());
+        assert_eq!(used.len(), PALETTE.len());
     }
 
     #[test]
     fn palette_colours_differ_by_more_than_red_and_green() {
-        for (n, one) in FUNCTIONS.iter().enumerate() {
-            for other in &FUNCTIONS[n + 1..] {
+        for (n, one) in PALETTE.iter().enumerate() {
+            for other in &PALETTE[n + 1..] {
                 // Users who cannot distinguish red from green can rely on brightness or blue.
                 let lightness =
                     |c: &Rgb| i32::from(c.red) * 30 + i32::from(c.green) * 59 + i32::from(c.blue) * 11;

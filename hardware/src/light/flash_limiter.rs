@@ -20,7 +20,7 @@ pub(super) struct FlashLimiter([Part; PARTS]);
 #[derive(Clone, Copy, Debug, Default)]
 struct Part {
     /// Whether the last clear change in brightness was a rise.
-    rises: bool,
+    is_rising: bool,
     /// The peak brightness of the current rise, or the minimum of the current fall.
     extreme: u32,
     /// The times of the last three flashes, oldest first.
@@ -29,7 +29,7 @@ struct Part {
 
 impl FlashLimiter {
     /// Returns how long `frame` must be delayed, or `None` if it may be shown at `now`.
-    pub(super) fn holds_back(&self, frame: &Frame, now: Duration) -> Option<Duration> {
+    pub(super) fn required_delay(&self, frame: &Frame, now: Duration) -> Option<Duration> {
         let parts = self.0.iter().zip(brightness(frame));
         parts
             .filter(|(part, value)| part.would_flash(*value))
@@ -39,30 +39,30 @@ impl FlashLimiter {
     }
 
     /// Records the frame that is shown from `now` on.
-    pub(super) fn note(&mut self, frame: &Frame, now: Duration) {
+    pub(super) fn record(&mut self, frame: &Frame, now: Duration) {
         for (part, value) in self.0.iter_mut().zip(brightness(frame)) {
-            part.note(value, now);
+            part.record(value, now);
         }
     }
 }
 
 impl Part {
     fn would_flash(&self, value: u32) -> bool {
-        !self.rises && is_clearly_more(value, self.extreme)
+        !self.is_rising && is_clearly_brighter(value, self.extreme)
     }
 
-    fn note(&mut self, value: u32, now: Duration) {
+    fn record(&mut self, value: u32, now: Duration) {
         if self.would_flash(value) {
             let [_, second, third] = self.flashed;
             *self = Self {
-                rises: true,
+                is_rising: true,
                 extreme: value,
                 flashed: [second, third, Some(now)],
             };
-        } else if !self.rises {
+        } else if !self.is_rising {
             self.extreme = self.extreme.min(value);
-        } else if is_clearly_more(self.extreme, value) {
-            (self.rises, self.extreme) = (false, value);
+        } else if is_clearly_brighter(self.extreme, value) {
+            (self.is_rising, self.extreme) = (false, value);
         } else {
             self.extreme = self.extreme.max(value);
         }
@@ -70,8 +70,8 @@ impl Part {
 }
 
 /// Returns whether `value` exceeds `baseline` by more than 25%. Perceived brightness depends on ratios.
-fn is_clearly_more(one: u32, other: u32) -> bool {
-    one * 4 > other * 5
+fn is_clearly_brighter(value: u32, baseline: u32) -> bool {
+    value * 4 > baseline * 5
 }
 
 /// Returns the brightness of each part of `frame`.
@@ -100,48 +100,58 @@ mod tests {
 
     #[test]
     fn fourth_flash_within_a_second_is_delayed() {
-        let mut calm = FlashLimiter::default();
+        let mut limiter = FlashLimiter::default();
         for start in [0, 100, 200] {
-            assert_eq!(calm.holds_back(&level(255), ms(start)), None);
-            calm.note(&level(255), ms(start));
-            calm.note(&level(0), ms(start + 50));
+            assert_eq!(limiter.required_delay(&level(255), ms(start)), None);
+            limiter.record(&level(255), ms(start));
+            limiter.record(&level(0), ms(start + 50));
         }
-        assert_eq!(calm.holds_back(&level(255), ms(300)), Some(ms(700)));
-        assert_eq!(calm.holds_back(&level(0), ms(300)), None, "darkness is no flash");
-        assert_eq!(calm.holds_back(&level(255), ms(1000)), None);
+        assert_eq!(limiter.required_delay(&level(255), ms(300)), Some(ms(700)));
+        assert_eq!(
+            limiter.required_delay(&level(0), ms(300)),
+            None,
+            "a dark frame is not a flash"
+        );
+        assert_eq!(limiter.required_delay(&level(255), ms(1000)), None);
     }
 
     #[test]
     fn rise_from_dim_to_bright_counts_as_a_flash() {
-        let mut calm = FlashLimiter::default();
+        let mut limiter = FlashLimiter::default();
         for (time, value) in [(0, 100), (50, 40), (100, 100), (150, 40), (200, 100), (250, 40)] {
-            calm.note(&level(value), ms(time));
+            limiter.record(&level(value), ms(time));
         }
-        assert!(calm.holds_back(&level(100), ms(300)).is_some());
-        assert!(calm.holds_back(&level(45), ms(300)).is_none(), "hardly brighter");
+        assert!(limiter.required_delay(&level(100), ms(300)).is_some());
+        assert!(
+            limiter.required_delay(&level(45), ms(300)).is_none(),
+            "hardly brighter"
+        );
     }
 
     #[test]
     fn flashes_on_different_pixels_add_up_but_movement_does_not() {
-        let mut calm = FlashLimiter::default();
+        let mut limiter = FlashLimiter::default();
         let lit = |pixel: usize| {
             let mut strip = [Rgb::OFF; PIXELS];
             strip[pixel] = Rgb::new(255, 255, 255);
             Frame { strip, ..Frame::DARK }
         };
         for (n, time) in [(0, 0), (1, 100), (2, 200)] {
-            calm.note(&lit(n), ms(time));
-            calm.note(&Frame::DARK, ms(time + 50));
+            limiter.record(&lit(n), ms(time));
+            limiter.record(&Frame::DARK, ms(time + 50));
         }
-        assert!(calm.holds_back(&lit(3), ms(300)).is_some(), "the strip flashes");
+        assert!(
+            limiter.required_delay(&lit(3), ms(300)).is_some(),
+            "the strip flashes"
+        );
         let mut steady = FlashLimiter::default();
         for n in 0..8 {
             assert_eq!(
-                steady.holds_back(&lit(n), ms(n as u64 * 100)),
+                steady.required_delay(&lit(n), ms(n as u64 * 100)),
                 None,
-                "it only moves"
+                "a moving pixel is not a flash"
             );
-            steady.note(&lit(n), ms(n as u64 * 100));
+            steady.record(&lit(n), ms(n as u64 * 100));
         }
     }
 }

@@ -34,21 +34,21 @@ impl Frame {
 }
 
 /// The minimum brightness of *Identify*, in percent. It must be visible, because a user requested it.
-const IDENTIFY: u8 = 30;
+const MIN_IDENTIFY_BRIGHTNESS: u8 = 30;
 /// How long each step of a moving strip lasts.
 const STEP_MS: u64 = 250;
 /// The number of steps to the end of the strip and back.
-const RUN: usize = 2 * (PIXELS - 1);
+const SWEEP_STEPS: usize = 2 * (PIXELS - 1);
 /// The blink pattern for the pixel of a starting replica.
-const ARRIVING: Pattern = Pattern(&[500, 500]);
+const REPLICA_STARTING: Pattern = Pattern(&[500, 500]);
 
 /// Returns the frame for `status`, `elapsed` after its signal started.
-pub fn frame(status: &Light, since: Duration) -> Frame {
+pub fn frame(status: &Light, elapsed: Duration) -> Frame {
     let brightness = brightness(status);
     if brightness == 0 {
         return Frame::DARK;
     }
-    let time = ms(since);
+    let time = ms(elapsed);
     let (is_lit, _) = Pattern::of(status.says).at(time);
     let strength = dimmed(strength(status), brightness);
     let steady = Rgb::from(status.says.look().colour).dimmed(strength);
@@ -61,24 +61,24 @@ pub fn frame(status: &Light, since: Duration) -> Frame {
 }
 
 /// Returns how long the frame at `elapsed` stays unchanged, from 1 ms to 1 s.
-pub fn changes_in(status: &Light, since: Duration) -> Duration {
-    const LONGEST_MS: u64 = 1000;
+pub fn changes_in(status: &Light, elapsed: Duration) -> Duration {
+    const MAX_MS: u64 = 1000;
     if brightness(status) == 0 {
-        return Duration::from_millis(LONGEST_MS);
+        return Duration::from_millis(MAX_MS);
     }
-    let time = ms(since);
+    let time = ms(elapsed);
     let (_, rhythm) = Pattern::of(status.says).at(time);
     let pixels = match status.says.look().strip {
         Strip::Filling | Strip::Running => STEP_MS - time % STEP_MS,
-        Strip::Replicas => ARRIVING.at(time).1,
-        Strip::SteadyReplicas | Strip::Whole | Strip::First => LONGEST_MS,
+        Strip::Replicas => REPLICA_STARTING.at(time).1,
+        Strip::SteadyReplicas | Strip::Whole | Strip::First => MAX_MS,
     };
-    Duration::from_millis(rhythm.min(pixels).min(LONGEST_MS))
+    Duration::from_millis(rhythm.min(pixels).min(MAX_MS))
 }
 
 fn brightness(status: &Light) -> u8 {
     match status.says {
-        LightSignal::Identify => status.brightness.clamp(IDENTIFY, 100),
+        LightSignal::Identify => status.brightness.clamp(MIN_IDENTIFY_BRIGHTNESS, 100),
         _ => status.brightness.min(100),
     }
 }
@@ -92,20 +92,20 @@ fn strength(status: &Light) -> u8 {
         Strength::Work => {
             // Perceived brightness is logarithmic, so each tenfold increase adds the same step, up to 1,000 calls per
             // second.
-            let tens = (1.0 + status.calls_per_second.max(0.0)).log10().min(3.0);
+            let decades = (1.0 + status.calls_per_second.max(0.0)).log10().min(3.0);
             #[expect(
                 clippy::cast_possible_truncation,
                 clippy::cast_sign_loss,
                 reason = "between 0 and 60"
             )]
-            let more = (tens * 20.0) as u8;
-            REST + more
+            let boost = (decades * 20.0) as u8;
+            REST + boost
         }
     }
 }
 
 /// Returns the strip's pixels. `current` is the signal's colour right now, and `steady` is its colour when lit.
-fn strip(status: &Light, time: u64, own: Rgb, steady: Rgb, brightness: u8) -> [Rgb; PIXELS] {
+fn strip(status: &Light, time: u64, current: Rgb, steady: Rgb, brightness: u8) -> [Rgb; PIXELS] {
     let mut strip = [Rgb::OFF; PIXELS];
     let step = |steps: usize| usize::try_from(time / STEP_MS % steps as u64).unwrap_or(0);
     let mut replicas = |blinks: bool| {
@@ -113,15 +113,15 @@ fn strip(status: &Light, time: u64, own: Rgb, steady: Rgb, brightness: u8) -> [R
             let colour = colour_of(&replica.function);
             *pixel = colour.dimmed(glow(replica, blinks, time, brightness));
         }
-        strip[REPLICA_PIXELS] = own;
+        strip[REPLICA_PIXELS] = current;
     };
     match status.says.look().strip {
         Strip::Replicas => replicas(true),
         Strip::SteadyReplicas => replicas(false),
-        Strip::Whole => strip.fill(own),
-        Strip::First => strip[0] = own,
+        Strip::Whole => strip.fill(current),
+        Strip::First => strip[0] = current,
         Strip::Filling => strip[..=step(PIXELS)].fill(steady),
-        Strip::Running => strip[step(RUN).min(RUN - step(RUN))] = steady,
+        Strip::Running => strip[step(SWEEP_STEPS).min(SWEEP_STEPS - step(SWEEP_STEPS))] = steady,
     }
     strip
 }
@@ -129,8 +129,8 @@ fn strip(status: &Light, time: u64, own: Rgb, steady: Rgb, brightness: u8) -> [R
 /// Returns a function's colour. Functions with the same name in different namespaces usually get different colours.
 fn colour_of(function: &FunctionName) -> Rgb {
     match function.namespace() {
-        DEFAULT_NAMESPACE => Rgb::of_function(function.name()),
-        _ => Rgb::of_function(&function.to_string()),
+        DEFAULT_NAMESPACE => Rgb::for_function(function.name()),
+        _ => Rgb::for_function(&function.to_string()),
     }
 }
 
@@ -140,7 +140,7 @@ fn glow(replica: &ReplicaLight, blinks: bool, time: u64, brightness: u8) -> u8 {
         Glow::Ready => 100,
         Glow::Asleep => 12,
         Glow::Starting if !blinks => 50,
-        Glow::Starting if ARRIVING.at(time).0 => 100,
+        Glow::Starting if REPLICA_STARTING.at(time).0 => 100,
         Glow::Starting => 0,
     };
     dimmed(brightness, share)
@@ -167,7 +167,7 @@ mod tests {
     #[test]
     fn function_colour_depends_on_the_namespace() {
         let colour = |name: &str| colour_of(&name.parse().unwrap());
-        assert_eq!(colour("hello"), Rgb::of_function("hello"));
+        assert_eq!(colour("hello"), Rgb::for_function("hello"));
         assert_ne!(colour("hello"), colour("hello.lab"));
     }
 }

@@ -10,8 +10,8 @@ pub(super) struct Pattern(pub(super) &'static [u16]);
 
 impl Pattern {
     /// Returns the pattern for `signal`.
-    pub(super) const fn of(says: LightSignal) -> Self {
-        Self(says.look().rhythm_ms)
+    pub(super) const fn of(signal: LightSignal) -> Self {
+        Self(signal.look().rhythm_ms)
     }
 
     /// Returns the length of one cycle.
@@ -45,9 +45,9 @@ mod tests {
     #[test]
     fn pattern_alternates_and_repeats() {
         let pattern = Pattern(&[100, 200, 300, 400]);
-        let seen = [0, 99, 100, 299, 300, 599, 600, 999, 1000, 1100].map(|time| pattern.at(time));
+        let states = [0, 99, 100, 299, 300, 599, 600, 999, 1000, 1100].map(|time| pattern.at(time));
         assert_eq!(
-            seen,
+            states,
             [
                 (true, 100),
                 (true, 1),

@@ -23,11 +23,11 @@ use super::{
 };
 
 /// A status that has not been refreshed for this long is no longer shown.
-const STALE: Duration = Duration::from_millis(1500);
+const STALE_AFTER: Duration = Duration::from_millis(1500);
 /// Time after which a failed light is tried again.
-const RETRY: Duration = Duration::from_secs(60);
+const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 /// How long the thread sleeps while there is no status.
-const IDLE: Duration = Duration::from_secs(3600);
+const IDLE_WAIT: Duration = Duration::from_secs(3600);
 
 /// A light that plays the last status it was given. Dropping it turns the light off and releases it.
 #[derive(Debug)]
@@ -44,7 +44,7 @@ struct Shared {
 
 #[derive(Debug, Default)]
 struct Inbox {
-    said: Option<(Light, Instant)>,
+    status: Option<(Light, Instant)>,
     /// Whether a new status is pending. It may arrive while the thread is writing to the lamp.
     unread: bool,
     stop: bool,
@@ -53,7 +53,7 @@ struct Inbox {
 }
 
 /// Opens the lamp, or reopens it after a failure. Returns `None` if no light is configured.
-type Open = Box<dyn FnMut() -> Result<Option<Box<dyn Lamp>>, LightError> + Send>;
+type OpenFn = Box<dyn FnMut() -> Result<Option<Box<dyn Lamp>>, LightError> + Send>;
 
 impl Player {
     /// Starts a player for the configured light under `root`.
@@ -66,9 +66,9 @@ impl Player {
     pub fn start(
         config: LightConfig,
         root: PathBuf,
-        complain: impl Fn(LightError) + Send + 'static,
+        on_error: impl Fn(LightError) + Send + 'static,
     ) -> io::Result<Self> {
-        Self::playing(Box::new(move || lamp::open(&config, &root)), complain)
+        Self::spawn(Box::new(move || lamp::open(&config, &root)), on_error)
     }
 
     /// Starts a player for `lamp`.
@@ -76,19 +76,22 @@ impl Player {
     /// # Errors
     ///
     /// If the thread cannot be spawned.
-    pub fn on(lamp: Box<dyn Lamp>, complain: impl Fn(LightError) + Send + 'static) -> io::Result<Self> {
+    pub fn with_lamp(
+        lamp: Box<dyn Lamp>,
+        on_error: impl Fn(LightError) + Send + 'static,
+    ) -> io::Result<Self> {
         let mut lamp = Some(lamp);
-        Self::playing(Box::new(move || Ok(lamp.take())), complain)
+        Self::spawn(Box::new(move || Ok(lamp.take())), on_error)
     }
 
-    fn playing(open: Open, complain: impl Fn(LightError) + Send + 'static) -> io::Result<Self> {
+    fn spawn(open: OpenFn, on_error: impl Fn(LightError) + Send + 'static) -> io::Result<Self> {
         let shared = Arc::new(Shared::default());
         let thread = thread::Builder::new()
             .name("light".to_owned())
             .stack_size(128 * 1024)
             .spawn({
                 let shared = Arc::clone(&shared);
-                move || shared.play(OpenLamp::new(open), &complain)
+                move || shared.play(OpenLamp::new(open), &on_error)
             })?;
         Ok(Self {
             shared,
@@ -99,7 +102,7 @@ impl Player {
     /// Sets the status to show. Call this at least once a second, or the light turns off.
     pub fn set(&self, status: Light) {
         let mut inbox = self.shared.lock();
-        inbox.said = Some((status, Instant::now()));
+        inbox.status = Some((status, Instant::now()));
         inbox.unread = true;
         drop(inbox);
         self.shared.wake.notify_one();
@@ -126,26 +129,26 @@ impl Shared {
         self.inbox.lock()
     }
 
-    fn play(&self, mut keeper: OpenLamp, complain: &dyn Fn(LightError)) {
-        let began = Instant::now();
-        let mut show = Show::default();
+    fn play(&self, mut lamp: OpenLamp, on_error: &dyn Fn(LightError)) {
+        let started = Instant::now();
+        let mut animator = Animator::default();
         let mut inbox = self.lock();
         while !inbox.stop {
-            let said = inbox
-                .said
+            let latest = inbox
+                .status
                 .as_ref()
-                .map(|(status, when)| (status, when.saturating_duration_since(began)));
-            let now = began.elapsed();
-            let (frame, wait) = show.at(said, now);
+                .map(|(status, when)| (status, when.saturating_duration_since(started)));
+            let now = started.elapsed();
+            let (frame, wait) = animator.at(latest, now);
             inbox.unread = false;
             drop(inbox);
-            if let Some(error) = keeper.show(&frame, now) {
+            if let Some(error) = lamp.show(&frame, now) {
                 self.lock().problem = Some(api::text::with_causes(&error));
-                complain(error);
+                on_error(error);
             }
-            let took = began.elapsed().saturating_sub(now);
+            let took = started.elapsed().saturating_sub(now);
             inbox = self.lock();
-            if !keeper.complained {
+            if !lamp.error_reported {
                 inbox.problem = None;
             }
             let wait = wait.saturating_sub(took);
@@ -158,36 +161,36 @@ impl Shared {
 /// Schedules frames. It restarts the pattern when the signal changes, turns the light off when the status is stale, and
 /// limits flashes to three per second.
 #[derive(Debug, Default)]
-struct Show {
+struct Animator {
     /// The current signal and its start time.
-    saying: Option<(LightSignal, Duration)>,
+    signal: Option<(LightSignal, Duration)>,
     shown: Frame,
     flash_limiter: FlashLimiter,
 }
 
-impl Show {
+impl Animator {
     /// Returns the frame at `now` and how long it is valid. `latest` is the status and the time when it was last set.
-    fn at(&mut self, said: Option<(&Light, Duration)>, now: Duration) -> (Frame, Duration) {
-        let Some((status, confirmed)) = said else {
-            return (Frame::DARK, IDLE);
+    fn at(&mut self, latest: Option<(&Light, Duration)>, now: Duration) -> (Frame, Duration) {
+        let Some((status, refreshed_at)) = latest else {
+            return (Frame::DARK, IDLE_WAIT);
         };
-        let stale_in = (confirmed + STALE).saturating_sub(now);
+        let stale_in = (refreshed_at + STALE_AFTER).saturating_sub(now);
         if stale_in.is_zero() {
-            (self.saying, self.shown) = (None, Frame::DARK);
-            self.flash_limiter.note(&self.shown, now);
-            return (Frame::DARK, IDLE);
+            (self.signal, self.shown) = (None, Frame::DARK);
+            self.flash_limiter.record(&self.shown, now);
+            return (Frame::DARK, IDLE_WAIT);
         }
-        let since = match self.saying {
-            Some((before, since)) if Pattern::of(status.says) == Pattern::of(before) => since,
+        let since = match self.signal {
+            Some((previous, since)) if Pattern::of(status.says) == Pattern::of(previous) => since,
             _ => now,
         };
-        self.saying = Some((status.says, since));
+        self.signal = Some((status.says, since));
         let frame = frame(status, now - since);
         let wait = changes_in(status, now - since).min(stale_in);
-        if let Some(held) = self.flash_limiter.holds_back(&frame, now) {
-            return (self.shown, wait.min(held));
+        if let Some(delay) = self.flash_limiter.required_delay(&frame, now) {
+            return (self.shown, wait.min(delay));
         }
-        self.flash_limiter.note(&frame, now);
+        self.flash_limiter.record(&frame, now);
         self.shown = frame;
         (frame, wait)
     }
@@ -195,22 +198,22 @@ impl Show {
 
 /// Keeps a lamp open, and handles its errors.
 struct OpenLamp {
-    open: Open,
+    open: OpenFn,
     lamp: Option<Box<dyn Lamp>>,
     shown: Option<Frame>,
     /// When to reopen the lamp, or `None` while it works.
     retry_at: Option<Duration>,
-    complained: bool,
+    error_reported: bool,
 }
 
 impl OpenLamp {
-    fn new(open: Open) -> Self {
+    fn new(open: OpenFn) -> Self {
         Self {
             open,
             lamp: None,
             shown: None,
             retry_at: Some(Duration::ZERO),
-            complained: false,
+            error_reported: false,
         }
     }
 
@@ -230,7 +233,7 @@ impl OpenLamp {
         match lamp.show(frame) {
             Ok(()) => {
                 self.shown = Some(*frame);
-                self.complained = false;
+                self.error_reported = false;
                 None
             }
             Err(error) => self.failed(error, now),
@@ -240,8 +243,8 @@ impl OpenLamp {
     fn failed(&mut self, error: LightError, now: Duration) -> Option<LightError> {
         self.lamp = None;
         self.shown = None;
-        self.retry_at = Some(now + RETRY);
-        (!std::mem::replace(&mut self.complained, true)).then_some(error)
+        self.retry_at = Some(now + RETRY_INTERVAL);
+        (!std::mem::replace(&mut self.error_reported, true)).then_some(error)
     }
 }
 
@@ -261,18 +264,24 @@ mod tests {
     }
 
     /// Plays each signal from its start time in milliseconds, and samples a frame every 10 ms for ten seconds.
-    fn played(said: &[(u64, LightSignal)]) -> Vec<Frame> {
-        let said: Vec<_> = said.iter().map(|(at, says)| (*at, Light::of(*says))).collect();
-        shown(&said)
+    fn play_signals(schedule: &[(u64, LightSignal)]) -> Vec<Frame> {
+        let schedule: Vec<_> = schedule
+            .iter()
+            .map(|(at, signal)| (*at, Light::of(*signal)))
+            .collect();
+        play_statuses(&schedule)
     }
 
-    fn shown(said: &[(u64, Light)]) -> Vec<Frame> {
-        let mut show = Show::default();
+    fn play_statuses(schedule: &[(u64, Light)]) -> Vec<Frame> {
+        let mut animator = Animator::default();
         (0..10_000)
             .step_by(10)
             .map(|time| {
-                let status = said.iter().rfind(|(at, _)| *at <= time).map(|(_, status)| status);
-                show.at(status.map(|status| (status, ms(time))), ms(time)).0
+                let status = schedule
+                    .iter()
+                    .rfind(|(at, _)| *at <= time)
+                    .map(|(_, status)| status);
+                animator.at(status.map(|status| (status, ms(time))), ms(time)).0
             })
             .collect()
     }
@@ -315,7 +324,7 @@ mod tests {
 
     #[test]
     fn pattern_starts_when_the_signal_is_set_and_repeats() {
-        let frames = played(&[(330, LightSignal::Identify)]);
+        let frames = play_signals(&[(330, LightSignal::Identify)]);
         let lit = |time: usize| frames[time / 10].level > 0;
         assert!(!lit(320) && lit(330) && lit(570) && !lit(580) && lit(830));
     }
@@ -326,22 +335,22 @@ mod tests {
             calls_per_second,
             ..Light::of(LightSignal::Working)
         };
-        let frames = shown(&[(0, working(1.0)), (500, working(50.0))]);
+        let frames = play_statuses(&[(0, working(1.0)), (500, working(50.0))]);
         assert!(frames[40].level < frames[60].level);
         assert_eq!((frames[84].level > 0, frames[86].level > 0), (true, false));
     }
 
     #[test]
     fn rapid_signal_changes_flash_at_most_three_times_per_second() {
-        for every in [20, 50, 90, 130, 170, 250, 330, 410] {
+        for interval in [20, 50, 90, 130, 170, 250, 330, 410] {
             for one in LightSignal::ALL.iter().copied() {
                 for other in LightSignal::ALL.iter().copied() {
-                    let said: Vec<_> = (0..10_000 / every)
-                        .map(|n| (n * every, if n % 2 == 0 { one } else { other }))
+                    let schedule: Vec<_> = (0..10_000 / interval)
+                        .map(|n| (n * interval, if n % 2 == 0 { one } else { other }))
                         .collect();
                     assert!(
-                        flashes_in_worst_second(&played(&said)) <= 3,
-                        "{one:?} {other:?} {every}"
+                        flashes_in_worst_second(&play_signals(&schedule)) <= 3,
+                        "{one:?} {other:?} {interval}"
                     );
                 }
             }
@@ -350,7 +359,7 @@ mod tests {
 
     #[test]
     fn rapid_replica_changes_flash_at_most_three_times_per_second() {
-        let with = |says: LightSignal, replicas: usize| Light {
+        let status = |signal: LightSignal, replicas: usize| Light {
             replicas: vec![
                 ReplicaLight {
                     function: FunctionName::new("figlet", "").unwrap(),
@@ -358,20 +367,20 @@ mod tests {
                 };
                 replicas
             ],
-            ..Light::of(says)
+            ..Light::of(signal)
         };
-        for every in [40, 90, 130, 160, 250, 330, 410] {
-            let said: Vec<_> = (0..10_000 / every)
+        for interval in [40, 90, 130, 160, 250, 330, 410] {
+            let schedule: Vec<_> = (0..10_000 / interval)
                 .map(|n| match n % 2 {
-                    0 => (n * every, with(LightSignal::Joined, 1)),
-                    _ => (n * every, with(LightSignal::Starting, 7)),
+                    0 => (n * interval, status(LightSignal::Joined, 1)),
+                    _ => (n * interval, status(LightSignal::Starting, 7)),
                 })
                 .collect();
-            let frames = shown(&said);
-            assert!(flashes_in_worst_second(&frames) <= 3, "{every}");
+            let frames = play_statuses(&schedule);
+            assert!(flashes_in_worst_second(&frames) <= 3, "{interval}");
             assert!(
                 frames.iter().any(|frame| frame.strip[5] != Rgb::OFF),
-                "they are seen, though"
+                "the replicas are still shown"
             );
         }
     }
@@ -379,20 +388,20 @@ mod tests {
     #[test]
     fn stale_status_turns_the_light_off_within_two_seconds() {
         let status = Light::of(LightSignal::Joined);
-        let mut show = Show::default();
-        let mut at = |time| show.at(Some((&status, ms(100))), ms(time)).0;
+        let mut animator = Animator::default();
+        let mut at = |time| animator.at(Some((&status, ms(100))), ms(time)).0;
         assert!(at(100).level > 0 && at(1500).level > 0);
         assert_eq!((at(1700), at(9000)), (Frame::DARK, Frame::DARK));
-        assert!(STALE < ms(2000));
+        assert!(STALE_AFTER < ms(2000));
     }
 
     #[test]
     fn wait_ends_at_the_next_frame_or_when_the_status_expires() {
         let status = Light::of(LightSignal::Booting);
-        let mut show = Show::default();
-        assert_eq!(show.at(None, ms(0)).1, IDLE);
-        assert_eq!(show.at(Some((&status, ms(0))), ms(0)).1, ms(250));
-        assert_eq!(show.at(Some((&status, ms(0))), ms(1400)).1, ms(100));
+        let mut animator = Animator::default();
+        assert_eq!(animator.at(None, ms(0)).1, IDLE_WAIT);
+        assert_eq!(animator.at(Some((&status, ms(0))), ms(0)).1, ms(250));
+        assert_eq!(animator.at(Some((&status, ms(0))), ms(1400)).1, ms(100));
     }
 
     /// A lamp that fails once its receiver is dropped.
@@ -405,49 +414,52 @@ mod tests {
 
     #[test]
     fn failed_light_is_reported_once_and_retried() {
-        let (frames, seen) = mpsc::channel();
+        let (sender, receiver) = mpsc::channel();
         let mut is_broken = [true, true, false, true, false].into_iter();
-        let mut keeper = OpenLamp::new(Box::new(move || match is_broken.next() {
+        let mut lamp = OpenLamp::new(Box::new(move || match is_broken.next() {
             Some(true) => Err(LightError::NoPins),
-            Some(false) => Ok(Some(Box::new(Flaky(frames.clone())))),
+            Some(false) => Ok(Some(Box::new(Flaky(sender.clone())))),
             None => Ok(None),
         }));
-        let minutes = |n: u64| RETRY * u32::try_from(n).unwrap();
+        let minutes = |n: u64| RETRY_INTERVAL * u32::try_from(n).unwrap();
         assert!(
-            keeper.show(&Frame::DARK, ms(0)).is_some(),
-            "the first time it is told"
+            lamp.show(&Frame::DARK, ms(0)).is_some(),
+            "the first failure is reported"
         );
-        assert!(keeper.show(&Frame::DARK, ms(50)).is_none(), "not tried so soon");
-        assert!(keeper.show(&Frame::DARK, minutes(1)).is_none(), "not told twice");
-        assert!(keeper.show(&Frame::DARK, minutes(2)).is_none(), "works");
-        assert_eq!(seen.try_iter().count(), 1);
-        assert!(keeper.show(&Frame::DARK, minutes(3)).is_none());
-        assert_eq!(seen.try_iter().count(), 0, "shown already");
-        drop(seen);
+        assert!(lamp.show(&Frame::DARK, ms(50)).is_none(), "too early for a retry");
+        assert!(
+            lamp.show(&Frame::DARK, minutes(1)).is_none(),
+            "not reported twice"
+        );
+        assert!(lamp.show(&Frame::DARK, minutes(2)).is_none(), "works");
+        assert_eq!(receiver.try_iter().count(), 1);
+        assert!(lamp.show(&Frame::DARK, minutes(3)).is_none());
+        assert_eq!(receiver.try_iter().count(), 0, "shown already");
+        drop(receiver);
         let lit = Frame {
             level: 1,
             ..Frame::DARK
         };
         assert!(
-            keeper.show(&lit, minutes(4)).is_some(),
-            "it worked before: told again"
+            lamp.show(&lit, minutes(4)).is_some(),
+            "a failure after recovery is reported"
         );
-        assert!(keeper.show(&lit, minutes(5)).is_none());
+        assert!(lamp.show(&lit, minutes(5)).is_none());
     }
 
     #[test]
     fn player_shows_a_status_and_then_turns_off() {
         let memory = Memory::default();
-        let player = Player::on(Box::new(memory.clone()), |error| panic!("{error}")).unwrap();
+        let player = Player::with_lamp(Box::new(memory.clone()), |error| panic!("{error}")).unwrap();
         player.set(Light::of(LightSignal::Identify));
         let mut seen = Vec::new();
         wait::until("the light to turn on", || {
-            seen.extend(memory.taken());
+            seen.extend(memory.take_frames());
             seen.iter().any(|frame: &Frame| frame.level > 0)
         });
         // The status is not refreshed, so the light turns off.
         wait::until("the light to stay dark", || {
-            let frames = memory.taken();
+            let frames = memory.take_frames();
             seen.extend(&frames);
             frames.is_empty() && seen.last() == Some(&Frame::DARK)
         });
@@ -463,30 +475,35 @@ mod tests {
                 self.0.send(*frame).map_err(|_| LightError::NoPins)
             }
         }
-        let (frames, shown) = mpsc::sync_channel(0);
-        let player = Player::on(Box::new(Slow(frames)), |_| ()).unwrap();
+        let (sender, receiver) = mpsc::sync_channel(0);
+        let player = Player::with_lamp(Box::new(Slow(sender)), |_| ()).unwrap();
         // Let the lamp block on its first frame, which is dark.
         thread::sleep(ms(50));
         player.set(Light::of(LightSignal::Joined));
-        let next = || shown.recv_timeout(wait::LIMIT).unwrap();
+        let next = || receiver.recv_timeout(wait::LIMIT).unwrap();
         let first = next();
         assert!(first.level > 0 || next().level > 0);
-        drop(shown);
+        drop(receiver);
     }
 
     #[test]
     fn player_with_a_missing_led_reports_it_once_and_stops_cleanly() {
-        let (complaints, heard) = mpsc::channel();
+        let (sender, receiver) = mpsc::channel();
         let root = crate::board::tests::tree(&[]);
         let player = Player::start(LightConfig::Onboard, root.path().to_owned(), move |error| {
-            let _ = complaints.send(error.to_string());
+            let _ = sender.send(error.to_string());
         })
         .unwrap();
         for _ in 0..5 {
             player.set(Light::of(LightSignal::Joined));
         }
-        assert!(heard.recv_timeout(wait::LIMIT).unwrap().contains("no LED named"));
+        assert!(
+            receiver
+                .recv_timeout(wait::LIMIT)
+                .unwrap()
+                .contains("no LED named")
+        );
         drop(player);
-        assert_eq!(heard.iter().count(), 0);
+        assert_eq!(receiver.iter().count(), 0);
     }
 }

@@ -72,7 +72,7 @@ mod tests {
     fn clock_is_trusted_after_time_sync_or_with_a_valid_rtc() {
         let today = SystemTime::UNIX_EPOCH + EARLIEST * 2;
         let waiting = tree(&[("run/systemd/timesync/x", "")]);
-        let answered = tree(&[("run/systemd/timesync/synchronized", "")]);
+        let synced = tree(&[("run/systemd/timesync/synchronized", "")]);
         let with_clock = |seconds: &str| {
             tree(&[
                 ("run/systemd/timesync/x", ""),
@@ -80,7 +80,7 @@ mod tests {
             ])
         };
         assert_eq!(Clock::read(waiting.path(), today), Clock::Restored);
-        assert_eq!(Clock::read(answered.path(), today), Clock::Set);
+        assert_eq!(Clock::read(synced.path(), today), Clock::Set);
         assert_eq!(Clock::read(with_clock("1800000000\n").path(), today), Clock::Set);
         assert_eq!(Clock::read(with_clock("4711\n").path(), today), Clock::Restored);
         assert_eq!(Clock::read(tree(&[]).path(), today), Clock::Set);
@@ -101,10 +101,7 @@ mod tests {
 
     #[test]
     fn year_1970_is_rejected_even_after_time_sync() {
-        let answered = tree(&[("run/systemd/timesync/synchronized", "")]);
-        assert_eq!(
-            Clock::read(answered.path(), SystemTime::UNIX_EPOCH),
-            Clock::NotSet
-        );
+        let synced = tree(&[("run/systemd/timesync/synchronized", "")]);
+        assert_eq!(Clock::read(synced.path(), SystemTime::UNIX_EPOCH), Clock::NotSet);
     }
 }

@@ -71,10 +71,10 @@ fn usb_disk(root: &Path, mounts: &[Mount], name: String, device: &Path) -> Optio
 /// Returns the UUID of the file system on `device`, if udev has found that it was formatted for volumes.
 pub(super) fn volumes_uuid(root: &Path, device: &Path) -> Option<String> {
     let number = files::text(&device.join("dev"))?;
-    let facts = files::text(&root.join(format!("run/udev/data/b{number}")))?;
-    let fact = |key: &str| facts.lines().find_map(|line| line.strip_prefix(key));
-    let is_for_volumes = fact("E:ID_FS_TYPE=")? == "ext4" && fact("E:ID_FS_LABEL=")? == LABEL;
-    fact("E:ID_FS_UUID=")
+    let properties = files::text(&root.join(format!("run/udev/data/b{number}")))?;
+    let property = |key: &str| properties.lines().find_map(|line| line.strip_prefix(key));
+    let is_for_volumes = property("E:ID_FS_TYPE=")? == "ext4" && property("E:ID_FS_LABEL=")? == LABEL;
+    property("E:ID_FS_UUID=")
         .filter(|_| is_for_volumes)
         .map(str::to_owned)
 }

@@ -23,10 +23,10 @@ pub(super) fn temperature_c(root: &Path) -> Option<f64> {
         .filter(|(name, _)| name.starts_with("thermal_zone"))
         .collect();
     let is_cpu = |kind: String| kind.contains("cpu") || kind.contains("x86_pkg");
-    let (of_cpu, others): (Vec<_>, Vec<_>) = zones
+    let (cpu_zones, others): (Vec<_>, Vec<_>) = zones
         .into_iter()
         .partition(|(_, zone)| files::text(&zone.join("type")).is_some_and(is_cpu));
-    let zone = of_cpu
+    let zone = cpu_zones
         .iter()
         .chain(&others)
         .find_map(|(_, zone)| celsius(&zone.join("temp")));
@@ -43,9 +43,9 @@ pub(super) fn temperature_c(root: &Path) -> Option<f64> {
 
 /// Reads a temperature, ignoring the zero or implausible values that missing sensors report.
 fn celsius(file: &Path) -> Option<f64> {
-    let thousandths: f64 = files::number(file)?;
-    let is_sensible = thousandths != 0.0 && (-60_000.0..150_000.0).contains(&thousandths);
-    is_sensible.then_some(thousandths / 1000.0)
+    let millidegrees: f64 = files::number(file)?;
+    let is_plausible = millidegrees != 0.0 && (-60_000.0..150_000.0).contains(&millidegrees);
+    is_plausible.then_some(millidegrees / 1000.0)
 }
 
 /// Whether the kernel can drive a fan. Raspberry Pi's device trees describe the Pi 5's fan even if none is connected.

@@ -30,18 +30,18 @@ mod tests {
                 "#subsys_name\thierarchy\tnum_cgroups\tenabled\ncpu\t3\t40\t1\nmemory\t0\t80\t{enabled}\n"
             )
         };
-        let said = |files: &[(&str, &str)]| memory(tree(files).path());
+        let detect = |files: &[(&str, &str)]| memory(tree(files).path());
         assert_eq!(
-            said(&[("sys/fs/cgroup/cgroup.controllers", "cpu io memory pids\n")]),
+            detect(&[("sys/fs/cgroup/cgroup.controllers", "cpu io memory pids\n")]),
             Some(true)
         );
         assert_eq!(
-            said(&[("sys/fs/cgroup/cgroup.controllers", "cpu io pids\n")]),
+            detect(&[("sys/fs/cgroup/cgroup.controllers", "cpu io pids\n")]),
             Some(false)
         );
-        assert_eq!(said(&[("sys/fs/cgroup/cgroup.controllers", "\n")]), Some(false));
-        assert_eq!(said(&[("proc/cgroups", &v1(1))]), Some(true));
-        assert_eq!(said(&[("proc/cgroups", &v1(0))]), Some(false));
-        assert_eq!(said(&[]), None);
+        assert_eq!(detect(&[("sys/fs/cgroup/cgroup.controllers", "\n")]), Some(false));
+        assert_eq!(detect(&[("proc/cgroups", &v1(1))]), Some(true));
+        assert_eq!(detect(&[("proc/cgroups", &v1(0))]), Some(false));
+        assert_eq!(detect(&[]), None);
     }
 }

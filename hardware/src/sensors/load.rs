@@ -18,15 +18,15 @@ pub(super) struct Load {
 
 impl Load {
     /// Queries the host if `root` is `/`, and otherwise parses the files under `root`.
-    pub(super) fn of(root: &Path) -> Self {
+    pub(super) fn read(root: &Path) -> Self {
         if root == Path::new("/") {
-            Self::of_the_running_machine()
+            Self::from_host()
         } else {
-            Self::in_the_files_below(root)
+            Self::from_files(root)
         }
     }
 
-    fn of_the_running_machine() -> Self {
+    fn from_host() -> Self {
         let mut load = Self {
             uptime_s: System::uptime().unwrap_or(0),
             averages: System::load_average().map_or((0.0, 0.0), |load| (load.one, load.five)),
@@ -40,7 +40,7 @@ impl Load {
         load
     }
 
-    fn in_the_files_below(root: &Path) -> Self {
+    fn from_files(root: &Path) -> Self {
         let uptime = files::text(&root.join("proc/uptime"));
         Self {
             uptime_s: uptime
@@ -55,7 +55,7 @@ impl Load {
 
 fn averages(root: &Path) -> Option<(f64, f64)> {
     let text = files::text(&root.join("proc/loadavg"))?;
-    let mut words = text.split_whitespace().map(files::sensible);
+    let mut words = text.split_whitespace().map(files::parse_load);
     Some((words.next()??, words.next()??))
 }
 
@@ -65,8 +65,8 @@ mod tests {
 
     #[test]
     fn host_query_matches_the_proc_files() {
-        let (asked, read) = (Load::of(Path::new("/")), Load::in_the_files_below(Path::new("/")));
-        assert_eq!(asked.memory_total_bytes, read.memory_total_bytes);
-        assert!(asked.uptime_s.abs_diff(read.uptime_s) <= 2);
+        let (queried, parsed) = (Load::read(Path::new("/")), Load::from_files(Path::new("/")));
+        assert_eq!(queried.memory_total_bytes, parsed.memory_total_bytes);
+        assert!(queried.uptime_s.abs_diff(parsed.uptime_s) <= 2);
     }
 }

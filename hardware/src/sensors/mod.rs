@@ -57,7 +57,7 @@ pub struct Readings {
     /// Whether the root file system is read-only for all processes. This is intentional on some systems.
     pub root_read_only: bool,
     /// Whether the root file system should be writable, but the kernel made it read-only after errors.
-    pub root_gave_up: bool,
+    pub root_failed: bool,
     /// The card or disk that holds the examined file system.
     pub storage: Option<Storage>,
     /// Temperature of the processor, in degrees Celsius.
@@ -99,12 +99,12 @@ impl Readings {
     /// This reads a few dozen small kernel files, but no data from the disk.
     pub fn read(root: &Path, disk: &Path, wall: SystemTime) -> Self {
         let mounts = mounts::read(root);
-        let disk_mount = mounts::holding(&mounts, disk);
+        let disk_mount = mounts::containing(&mounts, disk);
         let (disk_total_bytes, disk_free_bytes) = space(disk).unwrap_or_default();
-        let load = load::Load::of(root);
+        let load = load::Load::read(root);
         let root_read_only =
-            mounts::holding(&mounts, Path::new("/")).is_some_and(|mount| mount.system_read_only);
-        let storage = storage::below(root, disk_mount);
+            mounts::containing(&mounts, Path::new("/")).is_some_and(|mount| mount.system_read_only);
+        let storage = storage::backing_device(root, disk_mount);
         let errors = storage.as_ref().map_or(0, |storage| storage.errors);
         Self {
             uptime_s: load.uptime_s,
@@ -117,9 +117,9 @@ impl Readings {
             disk_total_bytes,
             disk_free_bytes,
             disk_read_only: disk_mount.is_some_and(|mount| mount.read_only)
-                || has_given_up(errors, || File::open(disk)?.sync_all()),
+                || has_failed(errors, || File::open(disk)?.sync_all()),
             root_read_only,
-            root_gave_up: root_read_only && mounts::wants_writable_root(root),
+            root_failed: root_read_only && mounts::wants_writable_root(root),
             storage,
             temperature_c: heat::temperature_c(root),
             frequency: heat::frequency(root),
@@ -134,18 +134,18 @@ impl Readings {
 }
 
 /// Whether a file system has stopped working after `errors`. Linux 6.12 to 6.14 still list it as writable, but refuse to `sync` it.
-fn has_given_up(errors: u64, sync: impl FnOnce() -> io::Result<()>) -> bool {
+fn has_failed(errors: u64, sync: impl FnOnce() -> io::Result<()>) -> bool {
     let is_refusal = |error| matches!(Errno::from_io_error(&error), Some(Errno::IO | Errno::ROFS));
     errors > 0 && sync().is_err_and(is_refusal)
 }
 
 fn pressure(root: &Path) -> Option<Pressure> {
     let text = files::text(&root.join("proc/pressure/memory"))?;
-    let average = |of: &str| -> Option<f64> {
-        let line = text.lines().find_map(|line| line.strip_prefix(of))?;
+    let average = |prefix: &str| -> Option<f64> {
+        let line = text.lines().find_map(|line| line.strip_prefix(prefix))?;
         line.split_whitespace()
             .find_map(|word| word.strip_prefix("avg60="))
-            .and_then(files::sensible)
+            .and_then(files::parse_load)
     };
     Some(Pressure {
         some_60_s: average("some ")?,
@@ -154,10 +154,10 @@ fn pressure(root: &Path) -> Option<Pressure> {
 }
 
 fn space(path: &Path) -> Option<(u64, u64)> {
-    let found = rustix::fs::statvfs(path).ok()?;
+    let stats = rustix::fs::statvfs(path).ok()?;
     Some((
-        found.f_blocks.saturating_mul(found.f_frsize),
-        found.f_bavail.saturating_mul(found.f_frsize),
+        stats.f_blocks.saturating_mul(stats.f_frsize),
+        stats.f_bavail.saturating_mul(stats.f_frsize),
     ))
 }
 
@@ -217,9 +217,9 @@ mod tests {
         assert_eq!(
             readings.temperature_c,
             Some(-5.0),
-            "frost, by the sensor that is there"
+            "a sub-zero reading from the working sensor"
         );
-        assert!(readings.power.is_low(), "told by the second chip");
+        assert!(readings.power.is_low(), "reported by the second chip");
     }
 
     #[test]
@@ -236,10 +236,12 @@ mod tests {
     #[test]
     fn file_system_with_errors_has_failed_only_if_sync_is_refused() {
         for (error, expected) in [(Errno::IO, true), (Errno::ROFS, true), (Errno::MFILE, false)] {
-            assert_eq!(has_given_up(1, || Err(error.into())), expected, "{error}");
+            assert_eq!(has_failed(1, || Err(error.into())), expected, "{error}");
         }
-        assert!(!has_given_up(1, || Ok(())));
-        assert!(!has_given_up(0, || unreachable!("a sound card is left alone")));
+        assert!(!has_failed(1, || Ok(())));
+        assert!(!has_failed(0, || unreachable!(
+            "a card without errors is not synced"
+        )));
     }
 
     #[test]

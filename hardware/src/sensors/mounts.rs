@@ -24,7 +24,7 @@ pub(super) fn read(root: &Path) -> Vec<Mount> {
 }
 
 /// Returns the deepest mount that contains `path`. If several share a mount point, the last one hides the others.
-pub(super) fn holding<'a>(mounts: &'a [Mount], path: &Path) -> Option<&'a Mount> {
+pub(super) fn containing<'a>(mounts: &'a [Mount], path: &Path) -> Option<&'a Mount> {
     mounts
         .iter()
         .filter(|mount| path.starts_with(&mount.point))
@@ -47,8 +47,8 @@ pub(super) fn wants_writable_root(root: &Path) -> bool {
 /// Parses a `mountinfo` line, such as `36 35 179:2 / / rw,noatime shared:1 - ext4 /dev/mmcblk0p2 rw`.
 fn mount(line: &str) -> Option<Mount> {
     let (mount, system) = line.split_once(" - ")?;
-    let mut words = mount.split(' ').skip(2);
-    let (device, _, point, options) = (words.next()?, words.next()?, words.next()?, words.next()?);
+    let mut fields = mount.split(' ').skip(2);
+    let (device, _, point, options) = (fields.next()?, fields.next()?, fields.next()?, fields.next()?);
     // Newer kernels use special options for ext4 after an error.
     let is_read_only = |options: &str| {
         options
@@ -88,14 +88,14 @@ mod tests {
              4 2 8:1 / /media/a\\040stick rw - vfat /dev/sda1 ro,sync\n",
         )]);
         let mounts = read(root.path());
-        let held = |path: &str| {
-            let mount = holding(&mounts, Path::new(path)).unwrap();
+        let resolve = |path: &str| {
+            let mount = containing(&mounts, Path::new(path)).unwrap();
             (mount.device.as_str(), mount.read_only)
         };
-        assert_eq!(held("/etc"), ("179:2", true));
-        assert_eq!(held("/var/lib/bramble"), ("179:3", false));
-        assert_eq!(held("/var/library"), ("179:2", true));
-        assert_eq!(held("/media/a stick/x"), ("8:1", true));
+        assert_eq!(resolve("/etc"), ("179:2", true));
+        assert_eq!(resolve("/var/lib/bramble"), ("179:3", false));
+        assert_eq!(resolve("/var/library"), ("179:2", true));
+        assert_eq!(resolve("/media/a stick/x"), ("8:1", true));
     }
 
     #[test]
@@ -109,7 +109,7 @@ mod tests {
         ] {
             let line = format!("2 1 179:2 / / ro,noatime shared:1 - ext4 /dev/mmcblk0p2 {system}\n");
             let mounts = read(tree(&[("proc/self/mountinfo", &line)]).path());
-            let root = holding(&mounts, Path::new("/")).unwrap();
+            let root = containing(&mounts, Path::new("/")).unwrap();
             assert_eq!(
                 (root.read_only, root.system_read_only),
                 (true, read_only),

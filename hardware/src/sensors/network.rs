@@ -76,8 +76,8 @@ fn default_route(text: &str) -> Option<String> {
     text.lines()
         .skip(1)
         .filter_map(|line| {
-            let words: Vec<&str> = line.split_whitespace().collect();
-            let [link, "00000000", _, _, _, _, metric, "00000000", ..] = words[..] else {
+            let fields: Vec<&str> = line.split_whitespace().collect();
+            let [link, "00000000", _, _, _, _, metric, "00000000", ..] = fields[..] else {
                 return None;
             };
             Some((metric.parse::<u32>().ok()?, link.to_owned()))

@@ -91,7 +91,7 @@ mod tests {
     use crate::board::tests::tree;
 
     /// Returns the flags for undervoltage, throttling, the soft limit, past undervoltage and past throttling.
-    fn meaning(text: &str) -> [bool; 5] {
+    fn flags(text: &str) -> [bool; 5] {
         let bits = Throttled::parse(text).unwrap();
         [
             bits.under_voltage(),
@@ -104,11 +104,11 @@ mod tests {
 
     #[test]
     fn throttled_bits_are_decoded_as_documented() {
-        assert_eq!(meaning("throttled=0x0"), [false; 5]);
-        assert_eq!(meaning("0x50000"), [false, false, false, true, true]);
-        assert_eq!(meaning("throttled=0x50005\n"), [true, true, false, true, true]);
-        assert_eq!(meaning("80008"), [false, false, true, false, false]);
-        assert_eq!(meaning("0xe0008"), [false, false, true, false, true]);
+        assert_eq!(flags("throttled=0x0"), [false; 5]);
+        assert_eq!(flags("0x50000"), [false, false, false, true, true]);
+        assert_eq!(flags("throttled=0x50005\n"), [true, true, false, true, true]);
+        assert_eq!(flags("80008"), [false, false, true, false, false]);
+        assert_eq!(flags("0xe0008"), [false, false, true, false, true]);
         assert_eq!(Throttled::parse("error"), None);
     }
 

@@ -57,21 +57,21 @@ mod tests {
 
     #[test]
     fn mounted_sticks_and_other_devices_are_skipped() {
-        let without = |place: usize, other: (&'static str, &'static str)| {
+        let replacing = |index: usize, replacement: (&'static str, &'static str)| {
             let mut files = STICK;
-            files[place] = other;
+            files[index] = replacement;
             sticks(tree(&files).path())
         };
         assert!(
-            without(0, ("sys/block/sda/removable", "0\n")).is_empty(),
+            replacing(0, ("sys/block/sda/removable", "0\n")).is_empty(),
             "a disk"
         );
         assert!(
-            without(1, ("sys/block/sda/size", "0\n")).is_empty(),
-            "no card in it"
+            replacing(1, ("sys/block/sda/size", "0\n")).is_empty(),
+            "an empty card reader"
         );
         let mounted = "4 2 8:2 / /media/stick rw - vfat /dev/sda2 rw\n";
-        assert!(without(3, ("proc/self/mountinfo", mounted)).is_empty());
+        assert!(replacing(3, ("proc/self/mountinfo", mounted)).is_empty());
         let card = [
             ("sys/block/mmcblk0/removable", "1\n"),
             ("sys/block/mmcblk0/size", "60000000\n"),
@@ -81,9 +81,9 @@ mod tests {
 
     #[test]
     fn stick_formatted_for_volumes_is_skipped_even_if_unmounted() {
-        let facts = "E:ID_FS_TYPE=ext4\nE:ID_FS_LABEL=bramble-apps\nE:ID_FS_UUID=1f-2e\n";
+        let properties = "E:ID_FS_TYPE=ext4\nE:ID_FS_LABEL=bramble-apps\nE:ID_FS_UUID=1f-2e\n";
         let mut files = STICK[..2].to_vec();
-        files.extend([("sys/block/sda/dev", "8:0\n"), ("run/udev/data/b8:0", facts)]);
+        files.extend([("sys/block/sda/dev", "8:0\n"), ("run/udev/data/b8:0", properties)]);
         assert!(sticks(tree(&files).path()).is_empty());
     }
 

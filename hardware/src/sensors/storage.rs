@@ -19,7 +19,7 @@ pub struct Storage {
     /// The manufacturer id, for SD cards and eMMC.
     pub maker_id: Option<u32>,
     /// The date of manufacture, such as `09/2023`.
-    pub made: Option<String>,
+    pub manufactured: Option<String>,
     /// The serial number.
     pub serial: Option<String>,
     /// The card's unique identification register (CID), in hexadecimal.
@@ -76,9 +76,9 @@ impl Storage {
 
 /// Returns the device that holds `mount`. Falls back to the SD card, because overlays and containers hide the real
 /// device.
-pub(super) fn below(root: &Path, mount: Option<&Mount>) -> Option<Storage> {
+pub(super) fn backing_device(root: &Path, mount: Option<&Mount>) -> Option<Storage> {
     let blocks = root.join("sys/block");
-    let named = mount.and_then(|mount| {
+    let mounted_disk = mount.and_then(|mount| {
         let event = files::text(&root.join("sys/dev/block").join(&mount.device).join("uevent"))?;
         let name = event
             .lines()
@@ -91,41 +91,41 @@ pub(super) fn below(root: &Path, mount: Option<&Mount>) -> Option<Storage> {
             .map(|(disk, _)| disk)
     });
     let slot = || Some("mmcblk0".to_owned()).filter(|card| blocks.join(card).exists());
-    let device = named.or_else(slot)?;
+    let device = mounted_disk.or_else(slot)?;
     let block = blocks.join(&device);
-    let facts = block.join("device");
-    let systems: Vec<_> = files::entries(&root.join("sys/fs/ext4"))
+    let attributes = block.join("device");
+    let file_systems: Vec<_> = files::entries(&root.join("sys/fs/ext4"))
         .into_iter()
         .filter(|(system, _)| *system == device || block.join(system).is_dir())
         .map(|(_, path)| path)
         .collect();
-    let of_systems = |file: &str| {
-        let counts: Vec<u64> = systems
+    let sum_counter = |file: &str| {
+        let counts: Vec<u64> = file_systems
             .iter()
             .filter_map(|s| files::number(&s.join(file)))
             .collect();
         (!counts.is_empty()).then(|| counts.into_iter().fold(0, u64::saturating_add))
     };
     Some(Storage {
-        kind: match files::text(&facts.join("type")).as_deref() {
+        kind: match files::text(&attributes.join("type")).as_deref() {
             Some("SD") => StorageKind::SdCard,
             Some("MMC") => StorageKind::Emmc,
             _ => StorageKind::Disk,
         },
-        name: files::text(&facts.join("name")).or_else(|| files::text(&facts.join("model"))),
-        maker_id: files::text(&facts.join("manfid")).and_then(|id| files::hexadecimal(&id)),
-        made: files::text(&facts.join("date")),
-        serial: files::text(&facts.join("serial")),
-        cid: files::text(&facts.join("cid")),
+        name: files::text(&attributes.join("name")).or_else(|| files::text(&attributes.join("model"))),
+        maker_id: files::text(&attributes.join("manfid")).and_then(|id| files::hexadecimal(&id)),
+        manufactured: files::text(&attributes.join("date")),
+        serial: files::text(&attributes.join("serial")),
+        cid: files::text(&attributes.join("cid")),
         size_bytes: files::number::<u64>(&block.join("size"))
             .map_or(0, |sectors| sectors.saturating_mul(512)),
         written_since_boot_bytes: files::text(&block.join("stat"))
             .and_then(|stat| stat.split_whitespace().nth(6)?.parse::<u64>().ok())
             .map(|sectors| sectors.saturating_mul(512)),
-        written_ever_bytes: of_systems("lifetime_write_kbytes").map(|kib| kib.saturating_mul(1024)),
-        errors: of_systems("errors_count").unwrap_or(0),
-        life_used_percent: files::text(&facts.join("life_time")).and_then(|text| life_used(&text)),
-        spare_low: files::text(&facts.join("pre_eol_info"))
+        written_ever_bytes: sum_counter("lifetime_write_kbytes").map(|kib| kib.saturating_mul(1024)),
+        errors: sum_counter("errors_count").unwrap_or(0),
+        life_used_percent: files::text(&attributes.join("life_time")).and_then(|text| life_used(&text)),
+        spare_low: files::text(&attributes.join("pre_eol_info"))
             .and_then(|text| files::hexadecimal(&text))
             .is_some_and(|state| state >= 2),
         device,
@@ -171,15 +171,15 @@ mod tests {
         ("sys/block/sda/sda1/partition", "1\n"),
     ];
 
-    fn found(files: &[(&str, &str)]) -> Option<Storage> {
+    fn read_storage(files: &[(&str, &str)]) -> Option<Storage> {
         let root = tree(files);
         let mounts = mounts::read(root.path());
-        below(root.path(), mounts::holding(&mounts, Path::new("/var")))
+        backing_device(root.path(), mounts::containing(&mounts, Path::new("/var")))
     }
 
     #[test]
     fn sd_card_identity_and_write_counters_are_read() {
-        let card = found(CARD).unwrap();
+        let card = read_storage(CARD).unwrap();
         assert_eq!(
             (card.device.as_str(), card.kind),
             ("mmcblk0", StorageKind::SdCard)
@@ -189,7 +189,7 @@ mod tests {
             (Some("SC32G"), Some("SanDisk"))
         );
         assert_eq!(
-            (card.made.as_deref(), card.serial.as_deref()),
+            (card.manufactured.as_deref(), card.serial.as_deref()),
             (Some("09/2023"), Some("0x1234abcd"))
         );
         assert_eq!(card.cid.as_deref(), Some("035344534333324780abcdef12016900"));
@@ -204,7 +204,7 @@ mod tests {
 
     #[test]
     fn emmc_wear_is_read() {
-        let emmc = found(&[
+        let emmc = read_storage(&[
             ("sys/block/mmcblk0/device/type", "MMC\n"),
             ("sys/block/mmcblk0/device/life_time", "0x02 0x05\n"),
             ("sys/block/mmcblk0/device/pre_eol_info", "0x02\n"),
@@ -217,7 +217,7 @@ mod tests {
 
     #[test]
     fn usb_root_disk_is_reported_instead_of_the_card() {
-        let disk = found(&[
+        let disk = read_storage(&[
             ("proc/self/mountinfo", "1 0 8:1 / / rw - ext4 /dev/sda1 rw\n"),
             ("sys/dev/block/8:1/uevent", "DEVNAME=sda1\n"),
             ("sys/block/sda/sda1/partition", "1\n"),
@@ -231,6 +231,6 @@ mod tests {
 
     #[test]
     fn missing_storage_returns_none() {
-        assert_eq!(found(&[]), None);
+        assert_eq!(read_storage(&[]), None);
     }
 }

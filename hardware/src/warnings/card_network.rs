@@ -2,10 +2,10 @@
 
 use api::{message, nodes::sensors::ACCESS_POINT_LIMIT};
 
-use super::{Code, Known, rules::Found};
+use super::{Code, WarningContext, rules::Finding};
 use crate::Readings;
 
-pub(super) fn access_point(readings: &Readings, _: &Known<'_>) -> Option<Found> {
+pub(super) fn access_point(readings: &Readings, _: &WarningContext<'_>) -> Option<Finding> {
     let clients = readings.wifi_clients?;
     let (code, sentence) = if clients < ACCESS_POINT_LIMIT - 1 {
         (
@@ -35,7 +35,7 @@ pub(super) fn access_point(readings: &Readings, _: &Known<'_>) -> Option<Found> 
     Some((code, sentence, fix))
 }
 
-pub(super) fn address_in_use(readings: &Readings, _: &Known<'_>) -> Option<Found> {
+pub(super) fn address_in_use(readings: &Readings, _: &WarningContext<'_>) -> Option<Finding> {
     Some((
         Code::AddressInUse,
         message!(

@@ -28,7 +28,7 @@ pub struct Warning {
     /// The problem, in one sentence.
     pub sentence: Message,
     /// How to fix the problem.
-    pub cure: Message,
+    pub fix: Message,
 }
 
 macro_rules! codes {
@@ -119,13 +119,13 @@ impl fmt::Display for Code {
 /// The problem, followed by the fix.
 impl fmt::Display for Warning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.sentence, self.cure)
+        write!(f, "{} {}", self.sentence, self.fix)
     }
 }
 
 /// The inputs to the warning rules, other than the current readings.
 #[derive(Clone, Copy, Debug)]
-pub struct Known<'a> {
+pub struct WarningContext<'a> {
     /// The board.
     pub board: &'a Board,
     /// The operating system.
@@ -139,12 +139,12 @@ pub struct Known<'a> {
 }
 
 /// Returns the machine's warnings, most severe first.
-pub fn warnings(readings: &Readings, known: &Known<'_>) -> Vec<Warning> {
+pub fn warnings(readings: &Readings, context: &WarningContext<'_>) -> Vec<Warning> {
     let mut found: Vec<Warning> = rules::ALL
         .iter()
         .filter_map(|rule| {
-            let (code, sentence, cure) = rule(readings, known)?;
-            Some(Warning { code, sentence, cure })
+            let (code, sentence, fix) = rule(readings, context)?;
+            Some(Warning { code, sentence, fix })
         })
         .collect();
     found.sort_by_key(|warning| (std::cmp::Reverse(warning.code.severity()), warning.code));

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use api::{Message, message};
 
-use super::{Code, Known, card_network};
+use super::{Code, WarningContext, card_network};
 use crate::sensors::{Clock, LinkKind, Readings, StorageKind, Throttled};
 
 /// A problem's code, description and fix.
-pub(super) type Found = (Code, Message, Message);
-type Rule = fn(&Readings, &Known<'_>) -> Option<Found>;
+pub(super) type Finding = (Code, Message, Message);
+type Rule = fn(&Readings, &WarningContext<'_>) -> Option<Finding>;
 
 pub(super) const ALL: &[Rule] = &[
     power,
@@ -39,9 +39,9 @@ const GIB: u64 = 1024 * MIB;
 const HOUR: Duration = Duration::from_secs(3600);
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
-fn power(readings: &Readings, known: &Known<'_>) -> Option<Found> {
-    let event = known.history.low_power;
-    let (code, sentence) = match event.ago(known.now) {
+fn power(readings: &Readings, context: &WarningContext<'_>) -> Option<Finding> {
+    let event = context.history.low_power;
+    let (code, sentence) = match event.ago(context.now) {
         _ if readings.power.is_low() => (
             Code::PowerLow,
             message!(
@@ -66,18 +66,18 @@ fn power(readings: &Readings, known: &Known<'_>) -> Option<Found> {
         ),
         _ => return None,
     };
-    let cure = message!(
+    let fix = message!(
         "hardware.power-fix",
         "Use a dedicated power supply designed for this model, with a short, thick cable. Try \
                  unplugging USB devices."
     );
-    Some((code, sentence, cure))
+    Some((code, sentence, fix))
 }
 
-fn heat(readings: &Readings, known: &Known<'_>) -> Option<Found> {
+fn heat(readings: &Readings, context: &WarningContext<'_>) -> Option<Finding> {
     let celsius = readings.temperature_c?;
     // A temperature that slows a Pi down is normal for a laptop.
-    let (hot, too_hot) = match known.board.processor {
+    let (hot, too_hot) = match context.board.processor {
         Some(_) => (80.0, 85.0),
         None => (95.0, 100.0),
     };
@@ -103,7 +103,7 @@ fn heat(readings: &Readings, known: &Known<'_>) -> Option<Found> {
             ),
         ),
     };
-    let cure = if known.board.lacks_fan_driver(readings) {
+    let fix = if context.board.lacks_fan_driver(readings) {
         message!(
             "hardware.heat-fix-no-fan-driver",
             "This image cannot drive the Pi 5's fan, so the firmware slows the Pi down instead. Add a large \
@@ -115,16 +115,16 @@ fn heat(readings: &Readings, known: &Known<'_>) -> Option<Found> {
             "Add a heat sink or a fan, or leave more space around it."
         )
     };
-    Some((code, sentence, cure))
+    Some((code, sentence, fix))
 }
 
 /// The boards with a soft limit at 60 °C.
-const SOFT_LIMIT: &[&str] = &["pi-3b-plus", "pi-3a-plus"];
+const SOFT_LIMIT_BOARDS: &[&str] = &["pi-3b-plus", "pi-3a-plus"];
 
-fn slowed(readings: &Readings, known: &Known<'_>) -> Option<Found> {
-    let firmware = |says: fn(Throttled) -> bool| readings.power.throttled.is_some_and(says);
+fn slowed(readings: &Readings, context: &WarningContext<'_>) -> Option<Finding> {
+    let firmware = |flag: fn(Throttled) -> bool| readings.power.throttled.is_some_and(flag);
     let is_cooler_than = |limit: f64| readings.temperature_c.is_none_or(|celsius| celsius < limit);
-    let has_soft_limit = SOFT_LIMIT.contains(&known.board.short.as_str());
+    let has_soft_limit = SOFT_LIMIT_BOARDS.contains(&context.board.short.as_str());
     if firmware(Throttled::soft_limit) || (has_soft_limit && !is_cooler_than(60.0)) {
         return is_cooler_than(80.0).then(|| {
             let sentence = message!(
@@ -159,9 +159,9 @@ fn slowed(readings: &Readings, known: &Known<'_>) -> Option<Found> {
     })
 }
 
-fn root(readings: &Readings, _: &Known<'_>) -> Option<Found> {
+fn root(readings: &Readings, _: &WarningContext<'_>) -> Option<Finding> {
     // If the data is on the root file system, the `ReadOnly` warning is more useful.
-    (readings.root_gave_up && !readings.disk_read_only).then(|| {
+    (readings.root_failed && !readings.disk_read_only).then(|| {
         let sentence = message!(
             "hardware.root-read-only",
             "This Pi's system partition has become read-only, because its files are corrupt or the SD \
@@ -178,7 +178,7 @@ fn root(readings: &Readings, _: &Known<'_>) -> Option<Found> {
     })
 }
 
-fn read_only(readings: &Readings, _: &Known<'_>) -> Option<Found> {
+fn read_only(readings: &Readings, _: &WarningContext<'_>) -> Option<Finding> {
     readings.disk_read_only.then(|| {
         let sentence = message!(
             "hardware.card-read-only",
@@ -196,7 +196,7 @@ fn read_only(readings: &Readings, _: &Known<'_>) -> Option<Found> {
     })
 }
 
-fn card_errors(readings: &Readings, _: &Known<'_>) -> Option<Found> {
+fn card_errors(readings: &Readings, _: &WarningContext<'_>) -> Option<Finding> {
     let errors = readings.storage.as_ref()?.errors;
     (errors > 0).then(|| {
         (
@@ -218,7 +218,7 @@ fn card_errors(readings: &Readings, _: &Known<'_>) -> Option<Found> {
     })
 }
 
-fn disk_space(readings: &Readings, _: &Known<'_>) -> Option<Found> {
+fn disk_space(readings: &Readings, _: &WarningContext<'_>) -> Option<Finding> {
     let (free, total) = (readings.disk_free_bytes, readings.disk_total_bytes);
     let code = match free {
         _ if total == 0 => return None,
@@ -240,7 +240,7 @@ fn disk_space(readings: &Readings, _: &Known<'_>) -> Option<Found> {
     ))
 }
 
-fn card_worn(readings: &Readings, _: &Known<'_>) -> Option<Found> {
+fn card_worn(readings: &Readings, _: &WarningContext<'_>) -> Option<Finding> {
     let storage = readings.storage.as_ref()?;
     let used = storage.life_used_percent.filter(|used| *used >= 90);
     let sentence = match used {
@@ -269,12 +269,12 @@ fn card_worn(readings: &Readings, _: &Known<'_>) -> Option<Found> {
 
 /// These thresholds match those for choosing controllers, so that the warning explains why a Pi was not chosen.
 /// `tests/tests/e2e/brambles/lights.rs` checks that they agree.
-const SLOW: Duration = Duration::from_millis(50);
-const STALLING: Duration = Duration::from_millis(200);
+const SLOW_P50: Duration = Duration::from_millis(50);
+const SLOW_P99: Duration = Duration::from_millis(200);
 
-fn card_slow(_: &Readings, known: &Known<'_>) -> Option<Found> {
-    let speed = known.card_speed?;
-    let is_slow = speed.p50 > SLOW || speed.p99 > STALLING;
+fn card_slow(_: &Readings, context: &WarningContext<'_>) -> Option<Finding> {
+    let speed = context.card_speed?;
+    let is_slow = speed.p50 > SLOW_P50 || speed.p99 > SLOW_P99;
     is_slow.then(|| {
         (
             Code::CardSlow,
@@ -285,7 +285,7 @@ fn card_slow(_: &Readings, known: &Known<'_>) -> Option<Found> {
     })
 }
 
-fn card_busy(readings: &Readings, _: &Known<'_>) -> Option<Found> {
+fn card_busy(readings: &Readings, _: &WarningContext<'_>) -> Option<Finding> {
     let storage = readings
         .storage
         .as_ref()
@@ -318,7 +318,7 @@ fn reduce_load() -> Message {
     )
 }
 
-fn memory(readings: &Readings, _: &Known<'_>) -> Option<Found> {
+fn memory(readings: &Readings, _: &WarningContext<'_>) -> Option<Finding> {
     let (free, total) = (readings.memory_available_bytes, readings.memory_total_bytes);
     (total > 0 && free < (total / 20).clamp(32 * MIB, 256 * MIB).min(total)).then(|| {
         let sentence = message!(
@@ -330,7 +330,7 @@ fn memory(readings: &Readings, _: &Known<'_>) -> Option<Found> {
     })
 }
 
-fn pressure(readings: &Readings, _: &Known<'_>) -> Option<Found> {
+fn pressure(readings: &Readings, _: &WarningContext<'_>) -> Option<Finding> {
     let waited = readings.memory_pressure?.some_60_s;
     (waited >= 20.0).then(|| {
         let sentence = message!(
@@ -342,8 +342,8 @@ fn pressure(readings: &Readings, _: &Known<'_>) -> Option<Found> {
     })
 }
 
-fn load(readings: &Readings, known: &Known<'_>) -> Option<Found> {
-    let cores = f64::from(known.system.cores);
+fn load(readings: &Readings, context: &WarningContext<'_>) -> Option<Finding> {
+    let cores = f64::from(context.system.cores);
     (readings.load_5_min > 4.0 * cores).then(|| {
         (
             Code::Overloaded,
@@ -358,7 +358,7 @@ fn load(readings: &Readings, known: &Known<'_>) -> Option<Found> {
     })
 }
 
-fn limits(readings: &Readings, _: &Known<'_>) -> Option<Found> {
+fn limits(readings: &Readings, _: &WarningContext<'_>) -> Option<Finding> {
     (readings.memory_limits == Some(false)).then(|| {
         (
             Code::MemoryLimitsOff,
@@ -375,7 +375,7 @@ fn limits(readings: &Readings, _: &Known<'_>) -> Option<Found> {
     })
 }
 
-fn cable(readings: &Readings, _: &Known<'_>) -> Option<Found> {
+fn cable(readings: &Readings, _: &WarningContext<'_>) -> Option<Finding> {
     let speed = readings.links.iter().find_map(|link| match link.kind {
         LinkKind::Wired { speed_mbit } if link.up => speed_mbit.filter(|speed| *speed <= 10),
         _ => None,
@@ -394,7 +394,7 @@ fn cable(readings: &Readings, _: &Known<'_>) -> Option<Found> {
     ))
 }
 
-fn signal(readings: &Readings, _: &Known<'_>) -> Option<Found> {
+fn signal(readings: &Readings, _: &WarningContext<'_>) -> Option<Finding> {
     let is_wired = |kind| matches!(kind, LinkKind::Wired { .. });
     // Weak Wi-Fi does not matter if a cable is connected.
     if readings.links.iter().any(|link| link.up && is_wired(link.kind)) {
@@ -418,7 +418,7 @@ fn signal(readings: &Readings, _: &Known<'_>) -> Option<Found> {
     ))
 }
 
-fn clock(readings: &Readings, _: &Known<'_>) -> Option<Found> {
+fn clock(readings: &Readings, _: &WarningContext<'_>) -> Option<Finding> {
     // Allow time servers two minutes to respond.
     let is_unknown = readings.clock == Clock::NotSet || readings.clock == Clock::Restored;
     (is_unknown && readings.uptime_s > 120).then(|| {
@@ -438,9 +438,9 @@ fn clock(readings: &Readings, _: &Known<'_>) -> Option<Found> {
     })
 }
 
-fn pages(_: &Readings, known: &Known<'_>) -> Option<Found> {
-    let bytes = known.system.page_bytes;
-    (bytes > 4096 && known.board.processor.is_some()).then(|| {
+fn pages(_: &Readings, context: &WarningContext<'_>) -> Option<Finding> {
+    let bytes = context.system.page_bytes;
+    (bytes > 4096 && context.board.processor.is_some()).then(|| {
         (
             Code::LargePages,
             message!("hardware.large-pages", "This Pi's kernel uses {size} KiB memory pages, so 32-bit images and a few others cannot run.", size = bytes / 1024),

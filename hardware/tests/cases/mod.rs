@@ -7,13 +7,13 @@ pub(crate) type Files = &'static [(&'static str, &'static str)];
 
 /// A fault to apply to a healthy board.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Sick {
+pub(crate) enum Fault {
     /// Overwrites these kernel files.
     Files(Files),
     /// Removes this file.
-    Without(&'static str),
+    MissingFile(&'static str),
     /// Sets the free bytes on a 30 GB card. This cannot be faked with a file, because it comes from `statvfs`.
-    Free(#[allow(dead_code, reason = "tests of whole brambles cannot fill a card")] u64),
+    FreeSpace(#[allow(dead_code, reason = "tests of whole brambles cannot fill a card")] u64),
     /// A card that was measured at this speed. The node stores the result in a separate file.
     Card {
         /// Median time of small writes.
@@ -24,7 +24,7 @@ pub(crate) enum Sick {
 }
 
 /// The files of a healthy Pi 4 B with Raspberry Pi's kernel.
-pub(crate) const WELL: Files = &[
+pub(crate) const HEALTHY: Files = &[
     (
         "proc/cpuinfo",
         "Revision : b03114\nModel : Raspberry Pi 4 Model B Rev 1.4\n",
@@ -70,52 +70,52 @@ const THROTTLED: &str = "sys/bus/platform/drivers/raspberrypi-firmware/soc:firmw
 pub(crate) const TEMPERATURE: &str = "sys/class/thermal/thermal_zone0/temp";
 
 /// A simulated fault, the resulting warning, and a fragment of its text.
-pub(crate) type Case = (Sick, Code, &'static str);
+pub(crate) type Case = (Fault, Code, &'static str);
 
 /// One case for each fault.
 pub(crate) const CASES: &[Case] = &[
     (
-        Sick::Files(&[("sys/class/hwmon/hwmon1/in0_lcrit_alarm", "1\n")]),
+        Fault::Files(&[("sys/class/hwmon/hwmon1/in0_lcrit_alarm", "1\n")]),
         Code::PowerLow,
         "is too weak. The Pi may crash",
     ),
     (
-        Sick::Files(&[(THROTTLED, "50005\n")]),
+        Fault::Files(&[(THROTTLED, "50005\n")]),
         Code::PowerLow,
         "power supply designed for this model",
     ),
     (
-        Sick::Files(&[(THROTTLED, "50000\n")]),
+        Fault::Files(&[(THROTTLED, "50000\n")]),
         Code::PowerDipped,
         "at some point since it started",
     ),
     (
-        Sick::Files(&[(TEMPERATURE, "80200\n")]),
+        Fault::Files(&[(TEMPERATURE, "80200\n")]),
         Code::Hot,
         "80 °C and will soon have to slow down",
     ),
     (
-        Sick::Files(&[(TEMPERATURE, "86000\n")]),
+        Fault::Files(&[(TEMPERATURE, "86000\n")]),
         Code::TooHot,
         "heat sink or a fan",
     ),
     (
-        Sick::Files(&[(THROTTLED, "80008\n")]),
+        Fault::Files(&[(THROTTLED, "80008\n")]),
         Code::Slowed,
         "does no harm",
     ),
     (
-        Sick::Files(&[(THROTTLED, "4\n")]),
+        Fault::Files(&[(THROTTLED, "4\n")]),
         Code::Slowed,
         "firmware has slowed it down",
     ),
     (
-        Sick::Files(&[("proc/cpuinfo", "Revision : a020d3\n"), (TEMPERATURE, "63000\n")]),
+        Fault::Files(&[("proc/cpuinfo", "Revision : a020d3\n"), (TEMPERATURE, "63000\n")]),
         Code::Slowed,
         "above 60 °C",
     ),
     (
-        Sick::Files(&[(
+        Fault::Files(&[(
             "proc/self/mountinfo",
             "1 0 179:2 / / rw - ext4 /dev/root ro,errors=remount-ro\n",
         )]),
@@ -123,7 +123,7 @@ pub(crate) const CASES: &[Case] = &[
         "write the image to a new card",
     ),
     (
-        Sick::Files(&[
+        Fault::Files(&[
             (
                 "etc/fstab",
                 "# all\nPARTUUID=ab-02  /  ext4  defaults,noatime  0  1\n",
@@ -137,17 +137,17 @@ pub(crate) const CASES: &[Case] = &[
         "system partition has become read-only",
     ),
     (
-        Sick::Files(&[("sys/fs/ext4/mmcblk0p2/errors_count", "1\n")]),
+        Fault::Files(&[("sys/fs/ext4/mmcblk0p2/errors_count", "1\n")]),
         Code::CardErrors,
         "A file system error was found",
     ),
     (
-        Sick::Files(&[("sys/fs/ext4/mmcblk0p2/errors_count", "7\n")]),
+        Fault::Files(&[("sys/fs/ext4/mmcblk0p2/errors_count", "7\n")]),
         Code::CardErrors,
         "7 file system errors were found",
     ),
     (
-        Sick::Files(&[
+        Fault::Files(&[
             ("sys/block/mmcblk0/device/type", "MMC\n"),
             ("sys/block/mmcblk0/device/life_time", "0x02 0x09\n"),
         ]),
@@ -155,7 +155,7 @@ pub(crate) const CASES: &[Case] = &[
         "used 90% of its rated life",
     ),
     (
-        Sick::Files(&[
+        Fault::Files(&[
             ("sys/block/mmcblk0/device/type", "MMC\n"),
             ("sys/block/mmcblk0/device/pre_eol_info", "0x02\n"),
         ]),
@@ -163,17 +163,17 @@ pub(crate) const CASES: &[Case] = &[
         "almost no spare blocks",
     ),
     (
-        Sick::Files(&[("sys/block/mmcblk0/stat", "0 0 0 0 0 0 90000000 0\n")]),
+        Fault::Files(&[("sys/block/mmcblk0/stat", "0 0 0 0 0 0 90000000 0\n")]),
         Code::CardBusy,
         "42.9 GiB since it started",
     ),
     (
-        Sick::Files(&[("proc/meminfo", "MemTotal:  1900000 kB\nMemAvailable:  50000 kB\n")]),
+        Fault::Files(&[("proc/meminfo", "MemTotal:  1900000 kB\nMemAvailable:  50000 kB\n")]),
         Code::MemoryLow,
         "with 48 MiB left. Scale down",
     ),
     (
-        Sick::Files(&[(
+        Fault::Files(&[(
             "proc/pressure/memory",
             "some avg10=0.00 avg60=34.20 avg300=0.00 total=0\n",
         )]),
@@ -181,22 +181,22 @@ pub(crate) const CASES: &[Case] = &[
         "34% of their time waiting for memory",
     ),
     (
-        Sick::Files(&[("proc/loadavg", "3000.00 2100.00 900.00 9/100 1000\n")]),
+        Fault::Files(&[("proc/loadavg", "3000.00 2100.00 900.00 9/100 1000\n")]),
         Code::Overloaded,
         "2100 processes are competing for ",
     ),
     (
-        Sick::Files(&[("sys/fs/cgroup/cgroup.controllers", "cpuset cpu io pids\n")]),
+        Fault::Files(&[("sys/fs/cgroup/cgroup.controllers", "cpuset cpu io pids\n")]),
         Code::MemoryLimitsOff,
         "cgroup_enable=memory",
     ),
     (
-        Sick::Files(&[("sys/class/net/eth0/speed", "10\n")]),
+        Fault::Files(&[("sys/class/net/eth0/speed", "10\n")]),
         Code::NetworkSlow,
         "only 10 Mbit/s. Try another cable",
     ),
     (
-        Sick::Files(&[
+        Fault::Files(&[
             ("sys/class/net/eth0/operstate", "down\n"),
             ("sys/class/net/eth0/speed", "-1\n"),
             ("sys/class/net/wlan0/device/uevent", ""),
@@ -208,43 +208,43 @@ pub(crate) const CASES: &[Case] = &[
         "weak (-82 dBm). Move it closer",
     ),
     (
-        Sick::Files(&[("run/bramble/wifi-clients", "6")]),
+        Fault::Files(&[("run/bramble/wifi-clients", "6")]),
         Code::AccessPointLimit,
         "supports about 8 devices",
     ),
     (
-        Sick::Files(&[("run/bramble/wifi-clients", "7")]),
+        Fault::Files(&[("run/bramble/wifi-clients", "7")]),
         Code::AccessPointFull,
         "7 devices are connected",
     ),
     (
-        Sick::Files(&[("run/bramble/address-in-use", "192.168.1.21")]),
+        Fault::Files(&[("run/bramble/address-in-use", "192.168.1.21")]),
         Code::AddressInUse,
         "192.168.1.21 is already in use",
     ),
     (
-        Sick::Files(&[("proc/self/smaps", "KernelPageSize:       16 kB\n")]),
+        Fault::Files(&[("proc/self/smaps", "KernelPageSize:       16 kB\n")]),
         Code::LargePages,
         "kernel=kernel8.img",
     ),
     (
-        Sick::Without("run/systemd/timesync/synchronized"),
+        Fault::MissingFile("run/systemd/timesync/synchronized"),
         Code::ClockNotSet,
         "no time server has responded",
     ),
     (
-        Sick::Free(900_000_000),
+        Fault::FreeSpace(900_000_000),
         Code::DiskNearlyFull,
         "nearly full, with 858 MiB left. Remove unused functions",
     ),
     (
-        Sick::Free(100_000_000),
+        Fault::FreeSpace(100_000_000),
         Code::DiskFull,
         "nearly full, with 95 MiB left",
     ),
-    (Sick::Free(0), Code::DiskFull, "with 0 MiB left"),
+    (Fault::FreeSpace(0), Code::DiskFull, "with 0 MiB left"),
     (
-        Sick::Card {
+        Fault::Card {
             p50_ms: 51,
             p99_ms: 90,
         },
@@ -252,7 +252,7 @@ pub(crate) const CASES: &[Case] = &[
         "takes 51 ms, and sometimes 90 ms",
     ),
     (
-        Sick::Card {
+        Fault::Card {
             p50_ms: 9,
             p99_ms: 900,
         },

@@ -19,7 +19,7 @@ fn working(calls_per_second: f64) -> Light {
     }
 }
 
-fn busy(says: LightSignal) -> Light {
+fn busy(signal: LightSignal) -> Light {
     let glows = [
         Glow::Ready,
         Glow::Starting,
@@ -29,7 +29,7 @@ fn busy(says: LightSignal) -> Light {
         Glow::Asleep,
     ];
     Light {
-        says,
+        says: signal,
         calls_per_second: 10.0,
         replicas: glows
             .into_iter()
@@ -43,14 +43,14 @@ fn busy(says: LightSignal) -> Light {
     }
 }
 
-fn watched(status: &Light, seconds: usize) -> Vec<Frame> {
+fn sample(status: &Light, seconds: usize) -> Vec<Frame> {
     (0..seconds * SECOND)
         .map(|n| frame(status, Duration::from_millis((n * STEP_MS) as u64)))
         .collect()
 }
 
-fn lit(says: LightSignal, seconds: usize) -> Vec<bool> {
-    watched(&Light::of(says), seconds)
+fn lit(signal: LightSignal, seconds: usize) -> Vec<bool> {
+    sample(&Light::of(signal), seconds)
         .iter()
         .map(|frame| frame.level > 0)
         .collect()
@@ -88,22 +88,25 @@ fn flashes_in_worst_second(light: &[u32]) -> usize {
 
 #[test]
 fn nothing_flashes_more_than_three_times_in_any_second() {
-    for says in LightSignal::ALL.iter().copied() {
-        let frames = watched(&busy(says), 60);
+    for signal in LightSignal::ALL.iter().copied() {
+        let frames = sample(&busy(signal), 60);
         let led: Vec<u32> = frames.iter().map(|frame| u32::from(frame.level)).collect();
-        assert!(flashes_in_worst_second(&led) <= 3, "{says:?}");
+        assert!(flashes_in_worst_second(&led) <= 3, "{signal:?}");
         for pixel in 0..PIXELS {
             let light: Vec<u32> = frames
                 .iter()
                 .map(|frame| brightness(frame.strip[pixel]))
                 .collect();
-            assert!(flashes_in_worst_second(&light) <= 3, "{says:?}, pixel {pixel}");
+            assert!(flashes_in_worst_second(&light) <= 3, "{signal:?}, pixel {pixel}");
         }
         let strip: Vec<u32> = frames
             .iter()
             .map(|frame| frame.strip.iter().map(|p| brightness(*p)).sum())
             .collect();
-        assert!(flashes_in_worst_second(&strip) <= 3, "{says:?}, the whole strip");
+        assert!(
+            flashes_in_worst_second(&strip) <= 3,
+            "{signal:?}, the whole strip"
+        );
     }
 }
 
@@ -114,7 +117,7 @@ fn signals_are_distinguishable_by_blink_pattern_alone() {
         for other in &LightSignal::ALL[n + 1..] {
             let (one_lit, other_lit) = (lit(one, SECONDS + 10), lit(*other, SECONDS));
             // The two signals must differ at least 5% of the time, at any offset.
-            let least = (0..10 * SECOND)
+            let min_difference = (0..10 * SECOND)
                 .map(|shift| {
                     one_lit[shift..]
                         .iter()
@@ -124,23 +127,27 @@ fn signals_are_distinguishable_by_blink_pattern_alone() {
                 })
                 .min()
                 .unwrap();
-            assert!(least * 20 >= other_lit.len(), "{one:?} and {other:?} look alike");
+            assert!(
+                min_difference * 20 >= other_lit.len(),
+                "{one:?} and {other:?} look alike"
+            );
         }
     }
 }
 
 /// Returns the alternating on and off durations in milliseconds, starting with on.
-fn runs(says: LightSignal) -> Vec<usize> {
-    let seen = lit(says, 60);
-    seen.chunk_by(|a, b| a == b)
+fn runs(signal: LightSignal) -> Vec<usize> {
+    let samples = lit(signal, 60);
+    samples
+        .chunk_by(|a, b| a == b)
         .map(|run| run.len() * STEP_MS)
         .collect()
 }
 
 #[test]
 fn no_signal_resembles_a_firmware_error_code() {
-    for says in LightSignal::ALL.iter().copied() {
-        let runs = runs(says);
+    for signal in LightSignal::ALL.iter().copied() {
+        let runs = runs(signal);
         // The firmware flashes a few times, long ones first, and is then dark for two seconds.
         let mut group = Vec::new();
         for pair in runs.chunks_exact(2) {
@@ -148,7 +155,7 @@ fn no_signal_resembles_a_firmware_error_code() {
             if pair[1] >= 1500 {
                 assert!(
                     group.len() < 2,
-                    "{says:?}: {group:?}, then dark for {} ms",
+                    "{signal:?}: {group:?}, then dark for {} ms",
                     pair[1]
                 );
                 group.clear();
@@ -166,59 +173,59 @@ fn no_signal_resembles_a_firmware_error_code() {
             .max()
             .unwrap_or(0);
         assert!(
-            longest < 3 || says == LightSignal::Identify,
-            "{says:?}: {longest} short flashes in a row"
+            longest < 3 || signal == LightSignal::Identify,
+            "{signal:?}: {longest} short flashes in a row"
         );
     }
 }
 
 #[test]
 fn every_signal_changes_within_two_seconds() {
-    for says in LightSignal::ALL.iter().copied() {
-        let longest = runs(says).into_iter().max().unwrap();
-        assert!(longest < 2000, "{says:?} stands still for {longest} ms");
+    for signal in LightSignal::ALL.iter().copied() {
+        let longest = runs(signal).into_iter().max().unwrap();
+        assert!(longest < 2000, "{signal:?} is unchanged for {longest} ms");
     }
 }
 
 #[test]
 fn shutdown_signal_is_mostly_lit() {
-    let seen = lit(LightSignal::ShuttingDown, 60);
-    let share = seen.iter().filter(|lit| **lit).count() * 100 / seen.len();
+    let samples = lit(LightSignal::ShuttingDown, 60);
+    let share = samples.iter().filter(|lit| **lit).count() * 100 / samples.len();
     assert!(share >= 70, "lit for {share} % of the time");
-    let darkest = runs(LightSignal::ShuttingDown)
+    let longest_gap = runs(LightSignal::ShuttingDown)
         .chunks_exact(2)
         .map(|pair| pair[1])
         .max();
-    assert!(darkest <= Some(500), "dark for {darkest:?} ms");
+    assert!(longest_gap <= Some(500), "dark for {longest_gap:?} ms");
 }
 
 #[test]
 fn brightness_dims_signals_and_zero_hides_all_but_identify() {
-    for says in LightSignal::ALL.iter().copied() {
-        let with = |brightness| Light {
+    for signal in LightSignal::ALL.iter().copied() {
+        let status = |brightness| Light {
             brightness,
-            ..busy(says)
+            ..busy(signal)
         };
-        let most = |brightness| {
-            watched(&with(brightness), 6)
+        let peak = |brightness| {
+            sample(&status(brightness), 6)
                 .iter()
                 .map(|f| f.level)
                 .max()
                 .unwrap()
         };
-        if says == LightSignal::Identify {
-            assert!(most(0) > 0 && most(0) < most(100));
+        if signal == LightSignal::Identify {
+            assert!(peak(0) > 0 && peak(0) < peak(100));
         } else {
             assert!(
-                watched(&with(0), 6).iter().all(|frame| *frame == Frame::DARK),
-                "{says:?}"
+                sample(&status(0), 6).iter().all(|frame| *frame == Frame::DARK),
+                "{signal:?}"
             );
             assert!(
-                most(10) > 0 && most(10) < most(50) && most(50) < most(100),
-                "{says:?}"
+                peak(10) > 0 && peak(10) < peak(50) && peak(50) < peak(100),
+                "{signal:?}"
             );
         }
-        assert_eq!(watched(&with(255), 6), watched(&with(100), 6));
+        assert_eq!(sample(&status(255), 6), sample(&status(100), 6));
     }
 }
 
@@ -231,7 +238,7 @@ fn working_signal_brightens_with_the_call_rate() {
 #[test]
 fn each_replica_has_a_pixel_in_its_functions_colour() {
     let at = |ms| frame(&busy(LightSignal::Joined), Duration::from_millis(ms)).strip;
-    let colour = |n: usize| Rgb::of_function(&format!("function-{n}"));
+    let colour = |n: usize| Rgb::for_function(&format!("function-{n}"));
     assert_eq!(
         (at(0)[0], at(0)[4]),
         (colour(0), colour(4)),
@@ -244,7 +251,7 @@ fn each_replica_has_a_pixel_in_its_functions_colour() {
         "starting: blinking"
     );
     assert_eq!(at(0)[6], Rgb::OFF, "no replica");
-    assert_ne!(at(0)[7], Rgb::OFF, "the node's own");
+    assert_ne!(at(0)[7], Rgb::OFF, "the node's status pixel");
 }
 
 #[test]
@@ -258,17 +265,18 @@ fn last_pixel_is_reserved_for_the_node_status() {
 
 #[test]
 fn frame_is_constant_for_its_reported_duration() {
-    for says in LightSignal::ALL.iter().copied() {
-        let status = busy(says);
+    for signal in LightSignal::ALL.iter().copied() {
+        let status = busy(signal);
         let mut time = 0;
         while time < 20_000 {
             let at = |ms: u64| frame(&status, Duration::from_millis(ms));
-            let holds = u64::try_from(changes_in(&status, Duration::from_millis(time)).as_millis()).unwrap();
-            assert!((1..=1000).contains(&holds));
-            for later in time..time + holds {
-                assert_eq!(at(later), at(time), "{says:?} at {later} ms");
+            let duration_ms =
+                u64::try_from(changes_in(&status, Duration::from_millis(time)).as_millis()).unwrap();
+            assert!((1..=1000).contains(&duration_ms));
+            for later in time..time + duration_ms {
+                assert_eq!(at(later), at(time), "{signal:?} at {later} ms");
             }
-            time += holds;
+            time += duration_ms;
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Tests hardware detection, warnings, status lights and the generated drawings.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on should say where")]
+#![expect(clippy::unwrap_used, reason = "a failing test should show where it failed")]
 
 mod drawings;
 mod frames;

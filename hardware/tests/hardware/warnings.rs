@@ -5,8 +5,8 @@ use std::{collections::BTreeSet, fs, path::Path, time::Duration, time::SystemTim
 #[path = "../cases/mod.rs"]
 mod cases;
 
-use cases::{CASES, Files, Sick, TEMPERATURE, WELL};
-use hardware::{Board, CardSpeed, Code, History, Known, Readings, System, Warning, board, warnings};
+use cases::{CASES, Fault, Files, HEALTHY, TEMPERATURE};
+use hardware::{Board, CardSpeed, Code, History, Readings, System, Warning, WarningContext, board, warnings};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -37,7 +37,7 @@ fn speed(p50_ms: u64, p99_ms: u64) -> CardSpeed {
 impl Pi {
     fn with(files: Files) -> Self {
         let root = tempfile::tempdir().unwrap();
-        write(root.path(), WELL);
+        write(root.path(), HEALTHY);
         write(root.path(), files);
         Self {
             root,
@@ -48,37 +48,37 @@ impl Pi {
         }
     }
 
-    fn that_is(sick: Sick) -> Self {
+    fn with_fault(fault: Fault) -> Self {
         let mut pi = Self::with(&[]);
-        match sick {
-            Sick::Files(files) => write(pi.root.path(), files),
-            Sick::Without(file) => fs::remove_file(pi.root.path().join(file)).unwrap(),
-            Sick::Free(free) => pi.free = free,
-            Sick::Card { p50_ms, p99_ms } => pi.card_speed = Some(speed(p50_ms, p99_ms)),
+        match fault {
+            Fault::Files(files) => write(pi.root.path(), files),
+            Fault::MissingFile(file) => fs::remove_file(pi.root.path().join(file)).unwrap(),
+            Fault::FreeSpace(free) => pi.free = free,
+            Fault::Card { p50_ms, p99_ms } => pi.card_speed = Some(speed(p50_ms, p99_ms)),
         }
         pi
     }
 
     fn readings(&self) -> Readings {
-        let midsummer = SystemTime::UNIX_EPOCH + Duration::from_secs(1_800_000_000);
-        let mut readings = Readings::read(self.root.path(), Path::new("/tmp"), midsummer);
+        let wall_time = SystemTime::UNIX_EPOCH + Duration::from_secs(1_800_000_000);
+        let mut readings = Readings::read(self.root.path(), Path::new("/tmp"), wall_time);
         // Override the disk space, which would otherwise be the test host's.
         (readings.disk_total_bytes, readings.disk_free_bytes) = (30_000_000_000, self.free);
         readings
     }
 
-    fn look(&mut self) -> Vec<Warning> {
+    fn poll(&mut self) -> Vec<Warning> {
         let readings = self.readings();
-        self.history.note(readings.power, self.now);
-        self.judge(&readings)
+        self.history.record(readings.power, self.now);
+        self.evaluate(&readings)
     }
 
-    fn judge(&self, readings: &Readings) -> Vec<Warning> {
+    fn evaluate(&self, readings: &Readings) -> Vec<Warning> {
         let board: Board = board::read(self.root.path());
         let system = System::read(self.root.path());
         warnings(
             readings,
-            &Known {
+            &WarningContext {
                 board: &board,
                 system: &System { cores: 4, ..system },
                 history: &self.history,
@@ -91,17 +91,17 @@ impl Pi {
 
 #[test]
 fn healthy_board_has_no_warnings() {
-    assert_eq!(Pi::with(&[]).look(), []);
+    assert_eq!(Pi::with(&[]).poll(), []);
 }
 
 #[test]
 fn each_fault_raises_only_its_expected_warning() {
-    for (sick, code, words) in CASES {
-        let found = Pi::that_is(*sick).look();
+    for (fault, code, fragment) in CASES {
+        let found = Pi::with_fault(*fault).poll();
         let codes: Vec<Code> = found.iter().map(|warning| warning.code).collect();
-        assert_eq!(codes, [*code], "{sick:?}");
+        assert_eq!(codes, [*code], "{fault:?}");
         let text = found[0].to_string();
-        assert!(text.contains(words), "{text}");
+        assert!(text.contains(fragment), "{text}");
     }
 }
 
@@ -110,7 +110,7 @@ fn card_with_enough_space_and_speed_has_no_warnings() {
     let mut pi = Pi::with(&[]);
     pi.free = 2_000_000_000;
     pi.card_speed = Some(speed(50, 200));
-    assert_eq!(pi.look(), []);
+    assert_eq!(pi.poll(), []);
 }
 
 #[test]
@@ -118,20 +118,20 @@ fn unset_clock_is_reported_after_two_minutes() {
     let unset: Files = &[("proc/uptime", "100.00 1.00\n")];
     let mut pi = Pi::with(unset);
     fs::remove_file(pi.root.path().join("run/systemd/timesync/synchronized")).unwrap();
-    assert_eq!(pi.look(), []);
+    assert_eq!(pi.poll(), []);
     write(pi.root.path(), &[("proc/uptime", "130.00 1.00\n")]);
-    assert_eq!(pi.look()[0].code, Code::ClockNotSet);
+    assert_eq!(pi.poll()[0].code, Code::ClockNotSet);
 }
 
 #[test]
 fn voltage_dip_is_reported_with_its_age_for_a_day() {
     let mut pi = Pi::with(&[("sys/class/hwmon/hwmon1/in0_lcrit_alarm", "1\n")]);
-    pi.look();
+    pi.poll();
     write(
         pi.root.path(),
         &[("sys/class/hwmon/hwmon1/in0_lcrit_alarm", "0\n")],
     );
-    for (minutes, words) in [
+    for (minutes, age) in [
         (0, "less than a minute ago"),
         (1, "a minute ago"),
         (14, "14 minutes ago"),
@@ -140,15 +140,15 @@ fn voltage_dip_is_reported_with_its_age_for_a_day() {
         (24 * 60, "24 hours ago"),
     ] {
         pi.now = (1 + minutes) * MINUTE;
-        let found = pi.look();
+        let found = pi.poll();
         assert_eq!(found[0].code, Code::PowerDipped);
         assert_eq!(
             found[0].sentence,
-            format!("This Pi's power supply was too weak {words}.")
+            format!("This Pi's power supply was too weak {age}.")
         );
     }
     pi.now = 26 * 60 * MINUTE;
-    assert_eq!(pi.look(), []);
+    assert_eq!(pi.poll(), []);
 }
 
 #[test]
@@ -159,18 +159,18 @@ fn weak_wifi_is_ignored_when_a_cable_is_connected() {
         ("sys/class/net/wlan0/operstate", "up\n"),
         ("proc/net/wireless", " wlan0: 0000   20.  -82.  -256\n"),
     ])
-    .look();
+    .poll();
     assert_eq!(found, []);
 }
 
 #[test]
-fn the_worst_comes_first() {
+fn warnings_are_sorted_by_severity() {
     let found = Pi::with(&[
         ("proc/self/smaps", "KernelPageSize:       16 kB\n"),
         (TEMPERATURE, "81000\n"),
         ("sys/class/hwmon/hwmon1/in0_lcrit_alarm", "1\n"),
     ])
-    .look();
+    .poll();
     let codes: Vec<&str> = found.iter().map(|warning| warning.code.as_str()).collect();
     assert_eq!(codes, ["power-low", "hot", "large-pages"]);
 }
@@ -186,11 +186,11 @@ fn every_code_has_a_test_case_and_a_unique_name() {
 #[test]
 fn machine_without_sensors_has_no_warnings() {
     let root = tempfile::tempdir().unwrap();
-    let midsummer = SystemTime::UNIX_EPOCH + Duration::from_secs(1_800_000_000);
-    let readings = Readings::read(root.path(), Path::new("/nonexistent"), midsummer);
+    let wall_time = SystemTime::UNIX_EPOCH + Duration::from_secs(1_800_000_000);
+    let readings = Readings::read(root.path(), Path::new("/nonexistent"), wall_time);
     let found = warnings(
         &readings,
-        &Known {
+        &WarningContext {
             board: &board::read(root.path()),
             system: &System::read(root.path()),
             history: &History::default(),

@@ -36,7 +36,7 @@ const KERNELS: &str = "usr/lib/kernels";
 pub fn fill(arch: Arch, version: &str, root: &Path, boot: &Path) -> Result<String> {
     let mut names = fs::read_dir(boot)?.flatten().map(|entry| entry.file_name());
     ensure!(
-        !names.any(|name| Arch::of_kernel(&name.to_string_lossy()).is_some()),
+        !names.any(|name| Arch::from_kernel_name(&name.to_string_lossy()).is_some()),
         "this Debian system was built for cards without system slots; omit --base to build a new one"
     );
     let slot = boot.join(FIRST_SLOT);

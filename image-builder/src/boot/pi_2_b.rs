@@ -35,7 +35,7 @@ mod tests {
     use super::*;
 
     /// The relevant part of a 3 B's tree.
-    const A_3_B: &str = r#"/dts-v1/; / {
+    const PI_3_B_TREE: &str = r#"/dts-v1/; / {
         model = "Raspberry Pi 3 Model B"; compatible = "raspberrypi,3-model-b", "brcm,bcm2837";
         leds { led-act { gpios = <&more 2 0>; }; led-pwr { gpios = <&pins 35 0>; }; };
         wifi-pwrseq { reset-gpios = <&more 1 1>; };
@@ -65,13 +65,13 @@ mod tests {
             "gpios" | "hpd-gpios" | "phandle" => "i",
             _ => "s",
         };
-        let done = Command::new("fdtget")
+        let output = Command::new("fdtget")
             .args(["-t", kind])
             .arg(tree)
             .args([node, property])
             .output()
             .unwrap();
-        String::from_utf8(done.stdout).unwrap().trim().to_owned()
+        String::from_utf8(output.stdout).unwrap().trim().to_owned()
     }
 
     #[test]
@@ -80,13 +80,13 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let boot = root.path().join("boot/firmware");
         fs::create_dir_all(&boot).unwrap();
-        compile(A_3_B, &boot.join("bcm2837-rpi-3-b.dtb"));
-        let done = Command::new("sh")
+        compile(PI_3_B_TREE, &boot.join("bcm2837-rpi-3-b.dtb"));
+        let status = Command::new("sh")
             .args(["-c", SCRIPT, "sh"])
             .arg(&boot)
             .status()
             .unwrap();
-        assert!(done.success());
+        assert!(status.success());
         let tree = boot.join(NAME);
         assert_eq!(get(&tree, "/", "model"), "Raspberry Pi 2 Model B Rev 1.2");
         assert_eq!(
@@ -104,7 +104,7 @@ mod tests {
         assert_eq!(
             get(&tree, "/soc/mmc@7e202000", "status"),
             "okay",
-            "where the card is"
+            "the SD card controller must stay enabled"
         );
         assert!(CONFIG.contains(&format!("device_tree={NAME}\n")));
     }

@@ -20,11 +20,11 @@ use crate::{
 pub(super) const MANIFEST: &str = ".rpi-imager-manifest";
 
 /// Checks that `out` is a valid output path for an image built from `base`.
-pub(super) fn is_a_name_for_an_image(out: &Path, base: Option<&Path>) -> Result<()> {
-    names::tools_can_take(out)?;
-    if let Some(end) = names::packed_by_its_name(out).filter(|end| *end != "xz") {
+pub(super) fn check_output_path(out: &Path, base: Option<&Path>) -> Result<()> {
+    names::check_tool_path(out)?;
+    if let Some(extension) = names::compression_extension(out).filter(|extension| *extension != "xz") {
         bail!(
-            "{} would be compressed as .{end}, which is not supported: use a name that ends in .img.xz, or in .img for an \
+            "{} would be compressed as .{extension}, which is not supported: use a name that ends in .img.xz, or in .img for an \
              uncompressed image",
             out.display()
         );
@@ -32,10 +32,10 @@ pub(super) fn is_a_name_for_an_image(out: &Path, base: Option<&Path>) -> Result<
     if out.file_name().is_none() || out.is_dir() {
         bail!("{} is a folder: specify a file in it", out.display());
     }
-    let Ok(there) = fs::metadata(out) else {
+    let Ok(existing) = fs::metadata(out) else {
         return Ok(());
     };
-    if !there.is_file() {
+    if !existing.is_file() {
         bail!(
             "{} is not a regular file: build an image, such as bramble.img.xz, then flash it with Raspberry \
              Pi Imager",
@@ -43,7 +43,7 @@ pub(super) fn is_a_name_for_an_image(out: &Path, base: Option<&Path>) -> Result<
         );
     }
     let base = base.and_then(|base| fs::metadata(base).ok());
-    if base.is_some_and(|base| (base.dev(), base.ino()) == (there.dev(), there.ino())) {
+    if base.is_some_and(|base| (base.dev(), base.ino()) == (existing.dev(), existing.ino())) {
         bail!(
             "{} is the system given with --base: choose another name for the image",
             out.display()
@@ -60,7 +60,7 @@ pub(super) struct OutputStaging {
     /// The name of the uncompressed image.
     pub image: String,
     /// Whether a compressed image is also written.
-    pub packed: bool,
+    pub compressed: bool,
     target: PathBuf,
 }
 
@@ -72,8 +72,8 @@ impl OutputStaging {
     /// If another process is building the same image, compressed or not, or the folder cannot be created.
     pub(super) fn new(out: &Path) -> Result<Self> {
         let target = names::folder(out).to_owned();
-        let packed = names::end(out) == "xz";
-        let image = if packed {
+        let compressed = names::extension(out) == "xz";
+        let image = if compressed {
             file_name(&out.with_extension(""))
         } else {
             file_name(out)
@@ -81,26 +81,26 @@ impl OutputStaging {
         Ok(Self {
             folder: Folder::beside(&target.join(&image))?,
             image,
-            packed,
+            compressed,
             target,
         })
     }
 
     /// Returns the final path of the companion file with this suffix.
-    pub(super) fn target(&self, end: &str) -> PathBuf {
-        self.target.join(format!("{}{end}", self.image))
+    pub(super) fn target(&self, suffix: &str) -> PathBuf {
+        self.target.join(format!("{}{suffix}", self.image))
     }
 
     /// Writes the companion file with this suffix.
-    pub(super) fn write(&self, end: &str, text: &str) -> Result<()> {
-        write(&self.folder.path().join(format!("{}{end}", self.image)), text)
+    pub(super) fn write(&self, suffix: &str, text: &str) -> Result<()> {
+        write(&self.folder.path().join(format!("{}{suffix}", self.image)), text)
     }
 
     /// Returns the manifests of all images in the output folder, sorted by name, using `own` for this image.
     pub(super) fn manifests(&self, own: Value) -> Result<Vec<Value>> {
         let mut all = BTreeMap::new();
-        for there in fs::read_dir(&self.target)? {
-            let path = there?.path();
+        for entry in fs::read_dir(&self.target)? {
+            let path = entry?.path();
             let name = file_name(&path);
             // Skip manifests that cannot be read or parsed.
             if name.ends_with(MANIFEST)
@@ -118,10 +118,10 @@ impl OutputStaging {
 
     /// Renames all files to their final names.
     pub(super) fn finish(self) -> Result<()> {
-        for made in fs::read_dir(self.folder.path())? {
-            let made = made?;
-            let name = self.target.join(made.file_name());
-            fs::rename(made.path(), &name).with_context(|| format!("cannot write {}", name.display()))?;
+        for entry in fs::read_dir(self.folder.path())? {
+            let entry = entry?;
+            let name = self.target.join(entry.file_name());
+            fs::rename(entry.path(), &name).with_context(|| format!("cannot write {}", name.display()))?;
         }
         Ok(())
     }
@@ -141,16 +141,14 @@ mod tests {
     #[test]
     fn unsupported_compression_is_rejected_and_xz_is_suggested() {
         for name in ["x.img.gz", "x.IMG.ZST", "x.zip"] {
-            let error = is_a_name_for_an_image(Path::new(name), None)
-                .unwrap_err()
-                .to_string();
+            let error = check_output_path(Path::new(name), None).unwrap_err().to_string();
             assert!(error.contains(".img.xz"), "{error}");
         }
         for name in ["x.img", "x.img.xz", "x"] {
-            is_a_name_for_an_image(Path::new(name), None).unwrap();
+            check_output_path(Path::new(name), None).unwrap();
         }
         let folder = tempfile::tempdir().unwrap();
-        is_a_name_for_an_image(folder.path(), None).unwrap_err();
+        check_output_path(folder.path(), None).unwrap_err();
     }
 
     #[test]
@@ -159,13 +157,13 @@ mod tests {
         // A socket stands in for a card reader, because neither is a regular file.
         let card = folder.path().join("card");
         let _card = UnixListener::bind(&card).unwrap();
-        let said = is_a_name_for_an_image(&card, None).unwrap_err().to_string();
-        assert!(said.contains("Raspberry Pi Imager"), "{said}");
+        let error = check_output_path(&card, None).unwrap_err().to_string();
+        assert!(error.contains("Raspberry Pi Imager"), "{error}");
         let base = folder.path().join("system");
         fs::write(&base, "x").unwrap();
-        is_a_name_for_an_image(&base, None).unwrap();
-        let said = is_a_name_for_an_image(&folder.path().join("./system"), Some(&base)).unwrap_err();
-        assert!(said.to_string().contains("--base"), "{said}");
+        check_output_path(&base, None).unwrap();
+        let error = check_output_path(&folder.path().join("./system"), Some(&base)).unwrap_err();
+        assert!(error.to_string().contains("--base"), "{error}");
     }
 
     #[test]
@@ -174,40 +172,40 @@ mod tests {
         let out = folder.path().join("my.img.xz");
         fs::create_dir(folder.path().join("my.work")).unwrap();
         fs::write(folder.path().join("my.img.bmap"), "old").unwrap();
-        let there = || fs::read_dir(folder.path()).unwrap().count();
-        let made = OutputStaging::new(&out).unwrap();
-        made.write(".bmap", "new").unwrap();
-        drop(made);
-        assert_eq!(there(), 2);
+        let entry_count = || fs::read_dir(folder.path()).unwrap().count();
+        let staging = OutputStaging::new(&out).unwrap();
+        staging.write(".bmap", "new").unwrap();
+        drop(staging);
+        assert_eq!(entry_count(), 2);
         assert_eq!(fs::read(folder.path().join("my.img.bmap")).unwrap(), b"old");
-        let made = OutputStaging::new(&out).unwrap();
-        made.write(".bmap", "new").unwrap();
-        made.finish().unwrap();
-        assert_eq!(there(), 2);
+        let staging = OutputStaging::new(&out).unwrap();
+        staging.write(".bmap", "new").unwrap();
+        staging.finish().unwrap();
+        assert_eq!(entry_count(), 2);
         assert_eq!(fs::read(folder.path().join("my.img.bmap")).unwrap(), b"new");
     }
 
     #[test]
     fn staging_removes_leftovers_and_rejects_concurrent_builds() {
         let folder = tempfile::tempdir().unwrap();
-        let left = folder.path().join(".my.img.making");
-        fs::create_dir_all(left.join("work/root")).unwrap();
-        fs::write(left.join("my.img"), "half").unwrap();
-        let made = OutputStaging::new(&folder.path().join("my.img.xz")).unwrap();
-        assert_eq!(made.folder.path(), left);
+        let leftover = folder.path().join(".my.img.making");
+        fs::create_dir_all(leftover.join("work/root")).unwrap();
+        fs::write(leftover.join("my.img"), "half").unwrap();
+        let staging = OutputStaging::new(&folder.path().join("my.img.xz")).unwrap();
+        assert_eq!(staging.folder.path(), leftover);
         for name in ["my.img", "my.img.xz"] {
-            let said = OutputStaging::new(&folder.path().join(name))
+            let error = OutputStaging::new(&folder.path().join(name))
                 .unwrap_err()
                 .to_string();
             assert!(
-                said.contains("my.img is being written by another program"),
-                "{said}"
+                error.contains("my.img is being written by another program"),
+                "{error}"
             );
         }
-        made.write(".bmap", "new").unwrap();
-        made.finish().unwrap();
-        let mut there = fs::read_dir(folder.path()).unwrap();
-        assert_eq!(there.next().unwrap().unwrap().file_name(), "my.img.bmap");
-        assert!(there.next().is_none());
+        staging.write(".bmap", "new").unwrap();
+        staging.finish().unwrap();
+        let mut entries = fs::read_dir(folder.path()).unwrap();
+        assert_eq!(entries.next().unwrap().unwrap().file_name(), "my.img.bmap");
+        assert!(entries.next().is_none());
     }
 }

@@ -25,9 +25,9 @@ pub struct Changes {
     /// The join key, shared by all cards. Any node that has it may join.
     pub join_key: Option<String>,
     /// A join key from the environment, which may have been left there by accident.
-    pub left_join_key: Option<String>,
+    pub env_join_key: Option<String>,
     /// How the first user signs in.
-    pub way_in: Option<AdminSignIn>,
+    pub sign_in: Option<AdminSignIn>,
     /// Another name for the portal.
     pub portal: Option<String>,
     /// The status lights, as named in docs/operating/lights.
@@ -60,14 +60,14 @@ impl Changes {
     ///
     /// # Errors
     /// If a value is invalid.
-    pub fn to(&self, there: Settings, zones: &Path) -> Result<(String, Settings)> {
-        let Settings { mut node, mut card } = there;
-        let or = |given: &Option<String>, there: Option<String>| given.clone().or(there);
+    pub fn apply_to(&self, existing: Settings, zones: &Path) -> Result<(String, Settings)> {
+        let Settings { mut node, mut card } = existing;
+        let or = |given: &Option<String>, existing: Option<String>| given.clone().or(existing);
         node.bramble = or(&self.bramble, node.bramble).or_else(|| Some(DEFAULT_NAME.to_owned()));
         node.portal = or(&self.portal, node.portal);
         node.join_key = Some(self.join_key(node.join_key)?);
         // Keep only one sign-in method, because a code has no effect once a password is set.
-        match &self.way_in {
+        match &self.sign_in {
             Some(AdminSignIn::Code(code)) => {
                 (node.first_visit_code, node.admin_password_hash) = (Some(code.clone()), None);
             }
@@ -99,19 +99,22 @@ impl Changes {
             enterprise,
             &known,
         )?;
-        let made = network(
+        let access_point = network(
             "access-point",
             self.access_point.as_ref(),
             self.access_point_password.as_ref(),
             EnterpriseFields::default(),
             &known,
         )?;
-        if made.as_ref().is_some_and(|made| made.password.is_none()) {
+        if access_point
+            .as_ref()
+            .is_some_and(|access_point| access_point.password.is_none())
+        {
             bail!("an access point needs a password: add --access-point-password");
         }
         // A Pi either joins a network or creates one, never both.
-        if joined.is_some() || made.is_some() || self.no_wifi {
-            (card.wifi, card.access_point) = (joined.into_iter().collect(), made);
+        if joined.is_some() || access_point.is_some() || self.no_wifi {
+            (card.wifi, card.access_point) = (joined.into_iter().collect(), access_point);
         }
         self.network.apply(&mut card.network)?;
         card.country = or(&self.country, card.country);
@@ -125,15 +128,15 @@ impl Changes {
     }
 
     /// Returns the requested join key, or else the existing one, or else a new one.
-    fn join_key(&self, there: Option<String>) -> Result<String> {
-        match (&self.join_key, &self.left_join_key, there) {
-            (Some(asked), _, _) => Ok(asked.clone()),
-            (None, Some(left), Some(there)) if *left != there => bail!(
+    fn join_key(&self, existing: Option<String>) -> Result<String> {
+        match (&self.join_key, &self.env_join_key, existing) {
+            (Some(requested), _, _) => Ok(requested.clone()),
+            (None, Some(from_env), Some(existing)) if *from_env != existing => bail!(
                 "BRAMBLE_JOIN_KEY differs from the image's join key, which existing cards may be using. To \
                  keep that key: unset BRAMBLE_JOIN_KEY. To replace it: --join-key \"$BRAMBLE_JOIN_KEY\""
             ),
-            (None, Some(left), _) => Ok(left.clone()),
-            (None, None, Some(there)) => Ok(there),
+            (None, Some(from_env), _) => Ok(from_env.clone()),
+            (None, None, Some(existing)) => Ok(existing),
             (None, None, None) => secret(5),
         }
     }
@@ -141,7 +144,7 @@ impl Changes {
     /// Returns one-line warnings about values in the resulting `settings` that may be unintended.
     pub(super) fn notes(&self, settings: &Settings) -> Vec<String> {
         let mut notes = Vec::new();
-        if self.join_key.is_none() && self.left_join_key.is_some() {
+        if self.join_key.is_none() && self.env_join_key.is_some() {
             notes.push("join key: from BRAMBLE_JOIN_KEY".to_owned());
         }
         let join_key = settings.node.join_key.as_deref();
@@ -213,25 +216,25 @@ fn network(
         }
         return Ok(None);
     };
-    let there = known.iter().find(|wifi| wifi.ssid == name.as_bytes());
+    let existing = known.iter().find(|wifi| wifi.ssid == name.as_bytes());
     let password = password
         .cloned()
-        .or_else(|| there.and_then(|wifi| wifi.password.clone()));
-    let hidden = there.is_some_and(|wifi| wifi.hidden);
+        .or_else(|| existing.and_then(|wifi| wifi.password.clone()));
+    let hidden = existing.is_some_and(|wifi| wifi.hidden);
     Wifi::with_enterprise(name.clone().into_bytes(), password, hidden, enterprise)
         .map(Some)
-        .map_err(|words| anyhow::anyhow!("--{option}: {words}"))
+        .map_err(|error| anyhow::anyhow!("--{option}: {error}"))
 }
 
 fn keys(file: &[u8]) -> Result<Vec<String>> {
-    let (good, wrong) = ssh_keys(&text::decode(file).0);
-    if !wrong.is_empty() {
-        bail!("{}", wrong.join("\n"));
+    let (valid, errors) = ssh_keys(&text::decode(file).0);
+    if !errors.is_empty() {
+        bail!("{}", errors.join("\n"));
     }
-    if good.is_empty() {
+    if valid.is_empty() {
         bail!("the file given with --ssh-keys contains no key: it must contain the line from a .pub file");
     }
-    Ok(good)
+    Ok(valid)
 }
 
 /// Returns whether `path` is a time zone file. The same folder also holds tables and lists.
@@ -245,7 +248,7 @@ fn is_zone(path: &Path) -> bool {
 ///
 /// # Errors
 /// If the password cannot be read or is not acceptable.
-pub fn hash_of_password(file: &Path) -> Result<String> {
+pub fn hash_password_file(file: &Path) -> Result<String> {
     let bytes = if file == Path::new("-") {
         let mut bytes = Vec::new();
         std::io::stdin()
@@ -263,12 +266,12 @@ pub fn hash_of_password(file: &Path) -> Result<String> {
 
 #[cfg(test)]
 mod tests {
-    use appliance::apply::Found;
+    use appliance::apply::CardInput;
 
     use super::*;
 
-    fn to(changes: &Changes, there: Settings) -> Result<(String, Settings)> {
-        changes.to(there, Path::new("/nonexistent"))
+    fn apply(changes: &Changes, existing: Settings) -> Result<(String, Settings)> {
+        changes.apply_to(existing, Path::new("/nonexistent"))
     }
 
     #[test]
@@ -280,10 +283,10 @@ mod tests {
             country: Some("gb".to_owned()),
             ..Changes::default()
         };
-        let (text, settings) = to(&changes, Settings::default()).unwrap();
-        let written = Found {
+        let (text, settings) = apply(&changes, Settings::default()).unwrap();
+        let written = CardInput {
             files: [("bramble.toml".to_owned(), text.into_bytes())].into(),
-            ..Found::default()
+            ..CardInput::default()
         };
         assert_eq!(Settings::read(&written).unwrap().0, settings);
         assert_eq!(settings.address(), "http://class-4b.local/");
@@ -296,13 +299,13 @@ mod tests {
     #[test]
     fn admin_password_is_stored_only_as_a_hash() {
         let changes = Changes {
-            way_in: Some(AdminSignIn::Password(password::hash("correct horse").unwrap())),
+            sign_in: Some(AdminSignIn::Password(password::hash("correct horse").unwrap())),
             ..Changes::default()
         };
-        let (_, there) = to(&Changes::default(), Settings::default()).unwrap();
-        let (text, settings) = to(&changes, there).unwrap();
+        let (_, existing) = apply(&Changes::default(), Settings::default()).unwrap();
+        let (text, settings) = apply(&changes, existing).unwrap();
         assert!(!text.contains("correct horse") && !text.contains("first_visit_code"));
-        assert!(password::is(
+        assert!(password::verify(
             "correct horse",
             &settings.node.admin_password_hash.unwrap()
         ));
@@ -315,7 +318,7 @@ mod tests {
             wifi_password: Some(password.to_owned()),
             ..Changes::default()
         };
-        let makes = Changes {
+        let hotspot = Changes {
             access_point: Some("Class".to_owned()),
             access_point_password: Some("otter paper".to_owned()),
             ..Changes::default()
@@ -324,13 +327,13 @@ mod tests {
             no_wifi: true,
             ..Changes::default()
         };
-        let (_, joins) = to(&wifi("School", ""), Settings::default()).unwrap();
-        assert_eq!(joins.card.wifi[0].password, None);
-        let (_, makes) = to(&makes, joins).unwrap();
-        assert!(makes.card.wifi.is_empty() && makes.card.access_point.is_some());
-        let (_, joins) = to(&wifi("School", "correct horse"), makes.clone()).unwrap();
-        assert!(joins.card.access_point.is_none() && joins.card.wifi.len() == 1);
-        let (_, cable) = to(&none, makes).unwrap();
+        let (_, client) = apply(&wifi("School", ""), Settings::default()).unwrap();
+        assert_eq!(client.card.wifi[0].password, None);
+        let (_, hotspot) = apply(&hotspot, client).unwrap();
+        assert!(hotspot.card.wifi.is_empty() && hotspot.card.access_point.is_some());
+        let (_, client) = apply(&wifi("School", "correct horse"), hotspot.clone()).unwrap();
+        assert!(client.card.access_point.is_none() && client.card.wifi.len() == 1);
+        let (_, cable) = apply(&none, hotspot).unwrap();
         assert_eq!(cable.network(), None);
     }
 }

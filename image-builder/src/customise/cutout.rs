@@ -11,12 +11,12 @@ const WIDTH: f64 = 520.0;
 const HEIGHT: f64 = 216.0;
 const MARGIN: f64 = 8.0;
 /// The side length of the QR code.
-const CODE: f64 = 200.0;
+const QR_SIZE: f64 = 200.0;
 /// The left edge and the width of the text.
-const LEFT: f64 = MARGIN + CODE + 12.0;
-const ROOM: f64 = WIDTH - LEFT - 12.0;
+const TEXT_LEFT: f64 = MARGIN + QR_SIZE + 12.0;
+const TEXT_WIDTH: f64 = WIDTH - TEXT_LEFT - 12.0;
 /// The blank border, in modules, that cameras need to detect the QR code.
-const QUIET: usize = 4;
+const QUIET_ZONE: usize = 4;
 
 /// The SVG's title, which also identifies a file as a generated card.
 pub(super) const TITLE: &str = "<title>Card of a Bramble to cut out</title>";
@@ -39,7 +39,7 @@ pub(super) fn draw(settings: &Settings) -> Result<String> {
         .iter()
         .map(|Line { y, size, weight, text }| {
             let text = escaped(text);
-            format!("<text x=\"{LEFT}\" y=\"{y:.1}\" font-size=\"{size:.1}\" font-weight=\"{weight}\">{text}</text>\n")
+            format!("<text x=\"{TEXT_LEFT}\" y=\"{y:.1}\" font-size=\"{size:.1}\" font-weight=\"{weight}\">{text}</text>\n")
         })
         .collect();
     let code = code(&settings.address())?;
@@ -57,20 +57,20 @@ pub(super) fn draw(settings: &Settings) -> Result<String> {
 /// Draws the QR code as a nested SVG of fixed size, in which one unit is one module.
 fn code(address: &str) -> Result<String> {
     let code = QrCode::new(address)?;
-    let side = code.width() + 2 * QUIET;
+    let side = code.width() + 2 * QUIET_ZONE;
     let mut path = String::new();
     for (y, row) in code.to_colors().chunks(code.width()).enumerate() {
         let mut x = 0;
         for run in row.chunk_by(|one, other| one == other) {
             if run[0] == Color::Dark {
-                let (x, y, length) = (x + QUIET, y + QUIET, run.len());
+                let (x, y, length) = (x + QUIET_ZONE, y + QUIET_ZONE, run.len());
                 path += &format!("M{x} {y}h{length}v1h-{length}z");
             }
             x += run.len();
         }
     }
     Ok(format!(
-        "<svg x=\"{MARGIN}\" y=\"{MARGIN}\" width=\"{CODE}\" height=\"{CODE}\" viewBox=\"0 0 {side} {side}\" shape-rendering=\"crispEdges\">\
+        "<svg x=\"{MARGIN}\" y=\"{MARGIN}\" width=\"{QR_SIZE}\" height=\"{QR_SIZE}\" viewBox=\"0 0 {side} {side}\" shape-rendering=\"crispEdges\">\
          <rect width=\"{side}\" height=\"{side}\" fill=\"#fff\"/><path d=\"{path}\"/></svg>\n"
     ))
 }
@@ -89,10 +89,10 @@ fn lines(settings: &Settings) -> (Vec<Line>, f64) {
         (11.0, 11.0, "normal", Some(NAME_TAKEN.to_owned())),
     ];
     let (mut lines, mut y) = (Vec::new(), 44.0);
-    for (wanted, least, weight, text) in texts {
+    for (max_size, min_size, weight, text) in texts {
         let Some(text) = text else { continue };
-        let size = (ROOM / ems(&text)).clamp(least, wanted);
-        for text in wrapped(&text, ROOM / size) {
+        let size = (TEXT_WIDTH / ems(&text)).clamp(min_size, max_size);
+        for text in wrap(&text, TEXT_WIDTH / size) {
             lines.push(Line {
                 y,
                 size,
@@ -108,16 +108,16 @@ fn lines(settings: &Settings) -> (Vec<Line>, f64) {
 }
 
 /// Splits `text` into lines that fit.
-fn wrapped(text: &str, room: f64) -> Vec<String> {
+fn wrap(text: &str, max_width: f64) -> Vec<String> {
     let mut parts = vec![String::new()];
-    let mut taken = 0.0;
+    let mut line_width = 0.0;
     for letter in text.chars() {
-        let wide = width(letter);
-        if taken + wide > room && taken > 0.0 {
+        let letter_width = width(letter);
+        if line_width + letter_width > max_width && line_width > 0.0 {
             parts.push(String::new());
-            taken = 0.0;
+            line_width = 0.0;
         }
-        taken += wide;
+        line_width += letter_width;
         parts.last_mut().expect("begins with one").push(letter);
     }
     parts

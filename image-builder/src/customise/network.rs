@@ -79,27 +79,27 @@ impl NetworkChanges {
                 }
                 Ok(())
             };
-        change("time_servers", "time-server", &self.time_server, |it| {
-            it.time_servers.clear()
+        change("time_servers", "time-server", &self.time_server, |config| {
+            config.time_servers.clear()
         })?;
-        change("address", "address", &self.address, |it| {
-            (it.address, it.addresses) = (None, Vec::new())
+        change("address", "address", &self.address, |config| {
+            (config.address, config.addresses) = (None, Vec::new())
         })?;
-        change("gateway", "gateway", self.gateway.as_slice(), |it| {
-            it.gateway = None
+        change("gateway", "gateway", self.gateway.as_slice(), |config| {
+            config.gateway = None
         })?;
-        change("dns_servers", "dns-server", &self.dns_server, |it| {
-            it.dns_servers.clear()
+        change("dns_servers", "dns-server", &self.dns_server, |config| {
+            config.dns_servers.clear()
         })?;
-        change("proxy", "proxy", proxy.as_slice(), |it| it.proxy = None)?;
+        change("proxy", "proxy", proxy.as_slice(), |config| config.proxy = None)?;
         change(
             "proxy_exceptions",
             "proxy-exception",
             &self.proxy_exception,
-            |it| it.proxy_exceptions.clear(),
+            |config| config.proxy_exceptions.clear(),
         )?;
-        change("proxy_ca", "proxy-ca", proxy_ca.as_slice(), |it| {
-            it.proxy_ca = None
+        change("proxy_ca", "proxy-ca", proxy_ca.as_slice(), |config| {
+            config.proxy_ca = None
         })?;
         // Removing a setting also removes those that depend on it.
         if self.address == [NONE] && self.gateway.is_none() {
@@ -141,7 +141,7 @@ fn certificate(option: &str) -> Result<String> {
 }
 
 /// Returns the lines for `bramble.toml`.
-pub(super) fn written(network: &Network) -> String {
+pub(super) fn to_toml(network: &Network) -> String {
     fn texts(values: &[impl ToString]) -> Vec<String> {
         values.iter().map(ToString::to_string).collect()
     }
@@ -200,7 +200,7 @@ mod tests {
             network,
             ..Changes::default()
         };
-        Ok(changes.to(before, Path::new("/nonexistent"))?.1)
+        Ok(changes.apply_to(before, Path::new("/nonexistent"))?.1)
     }
 
     #[test]

@@ -15,7 +15,7 @@ use tempfile::NamedTempFile;
 use super::{cutout, stale};
 use crate::{
     holes,
-    names::{self, beside, folder, for_shell},
+    names::{self, folder, for_shell, with_suffix},
     partial,
 };
 
@@ -23,7 +23,7 @@ use crate::{
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum WriteTarget {
     /// The source image file, changed in place.
-    Itself,
+    InPlace,
     /// An SD card, changed in place.
     Card,
     /// A copy of the source image.
@@ -35,16 +35,16 @@ pub(super) enum WriteTarget {
 
 impl WriteTarget {
     /// Decides how to write `image` to `out`. Files are compared by identity, because a file can have several paths.
-    pub(super) fn of(image: &Path, out: &Path, force: bool) -> Result<Self> {
+    pub(super) fn resolve(image: &Path, out: &Path, force: bool) -> Result<Self> {
         let from = fs::metadata(image).with_context(|| format!("cannot open {}", image.display()))?;
         let is_card = from.file_type().is_block_device();
         let to = match fs::metadata(out) {
             Ok(to) => to,
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 if is_card {
-                    bail!("{}", cards_are_written_in_place(image));
+                    bail!("{}", in_place_only_message(image));
                 }
-                may_be_called(out)?;
+                check_output_name(out)?;
                 let folder = folder(out);
                 if !folder.is_dir() {
                     bail!("folder {} does not exist", folder.display());
@@ -53,11 +53,11 @@ impl WriteTarget {
             }
             Err(error) => return Err(error).with_context(|| format!("cannot write {}", out.display())),
         };
-        if is_same(&from, &to) {
-            return Ok(if is_card { Self::Card } else { Self::Itself });
+        if is_same_file(&from, &to) {
+            return Ok(if is_card { Self::Card } else { Self::InPlace });
         }
         if is_card {
-            bail!("{}", cards_are_written_in_place(image));
+            bail!("{}", in_place_only_message(image));
         }
         if to.is_dir() {
             bail!(
@@ -72,7 +72,7 @@ impl WriteTarget {
                 out.display()
             );
         }
-        may_be_called(out)?;
+        check_output_name(out)?;
         if !force {
             bail!(
                 "{} already exists. To change it: bramble-image customise {1} --out {1} …; --force replaces \
@@ -86,20 +86,20 @@ impl WriteTarget {
 
     /// Locks the image against other writers until the result is dropped. A copy is locked through its temporary file
     /// instead.
-    pub(super) fn hold(self, out: &Path) -> Result<Option<File>> {
+    pub(super) fn lock(self, out: &Path) -> Result<Option<File>> {
         match self {
-            Self::Itself | Self::Card => partial::hold(out).map(Some),
+            Self::InPlace | Self::Card => partial::lock_in_place(out).map(Some),
             Self::Copy { .. } => Ok(None),
         }
     }
 
     /// Returns the path of the printable card, which is beside the image, or in the current folder for an SD card.
-    pub(super) fn card(self, out: &Path, bramble: &str) -> PathBuf {
-        match (self, out.extension().is_some_and(|end| end == "img")) {
-            (Self::Card, _) => format!("{bramble}.svg").into(),
-            (_, true) => out.with_extension("svg"),
+    pub(super) fn card_path(self, out: &Path, bramble: &str) -> PathBuf {
+        match self {
+            Self::Card => format!("{bramble}.svg").into(),
+            _ if out.extension().is_some_and(|extension| extension == "img") => out.with_extension("svg"),
             // Append the suffix, so that class.4a and class.4b get separate cards.
-            (_, false) => beside(out, "svg"),
+            _ => with_suffix(out, "svg"),
         }
     }
 
@@ -109,14 +109,14 @@ impl WriteTarget {
         self,
         image: &Path,
         out: &Path,
-        put: impl Fn(&Path) -> Result<()>,
+        write_settings: impl Fn(&Path) -> Result<()>,
     ) -> Result<Vec<String>> {
         match self {
             Self::Card => {
-                put(out)?;
+                write_settings(out)?;
                 Ok(Vec::new())
             }
-            Self::Itself => {
+            Self::InPlace => {
                 let mut notes = Vec::new();
                 let mode = fs::metadata(out)?.mode() & 0o777;
                 if mode & 0o077 != 0
@@ -129,7 +129,7 @@ impl WriteTarget {
                 }
                 // Remove checksums before changing the image, so that a power cut cannot leave a stale one.
                 notes.extend(stale::remove(out)?);
-                put(out)?;
+                write_settings(out)?;
                 Ok(notes)
             }
             Self::Copy { force } => {
@@ -137,7 +137,7 @@ impl WriteTarget {
                 File::open(image)
                     .and_then(|mut image| holes::copy(&mut image, temporary.as_file_mut()))
                     .with_context(|| format!("cannot copy {} to {}", image.display(), out.display()))?;
-                put(temporary.path())?;
+                write_settings(temporary.path())?;
                 if force {
                     temporary.persist(out)
                 } else {
@@ -152,14 +152,14 @@ impl WriteTarget {
     }
 }
 
-fn cards_are_written_in_place(card: &Path) -> String {
+fn in_place_only_message(card: &Path) -> String {
     format!(
         "{0} is a card, which can only be customised in place: bramble-image customise {0} --out {0}",
         card.display()
     )
 }
 
-fn is_same(one: &Metadata, other: &Metadata) -> bool {
+fn is_same_file(one: &Metadata, other: &Metadata) -> bool {
     let devices = one.file_type().is_block_device() && other.file_type().is_block_device();
     if devices {
         one.rdev() == other.rdev()
@@ -169,15 +169,15 @@ fn is_same(one: &Metadata, other: &Metadata) -> bool {
 }
 
 /// Rejects output names that belong to a compressed image or a printable card.
-fn may_be_called(out: &Path) -> Result<()> {
-    if names::packed_by_its_name(out).is_some() {
+fn check_output_name(out: &Path) -> Result<()> {
+    if names::compression_extension(out).is_some() {
         bail!(
             "{} is the name of a compressed image, but the image is written uncompressed: use --out {}",
             out.display(),
             out.with_extension("").display()
         );
     }
-    if names::end(out) == "svg" {
+    if names::extension(out) == "svg" {
         bail!(
             "{} is the name of the printable card: use --out {}",
             out.display(),
@@ -189,22 +189,22 @@ fn may_be_called(out: &Path) -> Result<()> {
 
 /// Checks that the printable card may be written. Without `force`, it may only replace a generated card. It never
 /// replaces the image.
-pub(super) fn may_draw(card: &Path, image: &Path, force: bool) -> Result<()> {
-    let Ok(there) = fs::metadata(card) else {
+pub(super) fn check_card_path(card: &Path, image: &Path, force: bool) -> Result<()> {
+    let Ok(existing) = fs::metadata(card) else {
         return Ok(());
     };
-    if fs::metadata(image).is_ok_and(|image| is_same(&there, &image)) {
+    if fs::metadata(image).is_ok_and(|image| is_same_file(&existing, &image)) {
         bail!(
             "the printable card would overwrite the image {}: choose another name",
             card.display()
         );
     }
-    let is_ours = || {
-        let mut begins = Vec::new();
-        let read = File::open(card).and_then(|file| file.take(1024).read_to_end(&mut begins));
-        read.is_ok() && String::from_utf8_lossy(&begins).contains(cutout::TITLE)
+    let is_generated = || {
+        let mut head = Vec::new();
+        let read = File::open(card).and_then(|file| file.take(1024).read_to_end(&mut head));
+        read.is_ok() && String::from_utf8_lossy(&head).contains(cutout::TITLE)
     };
-    if !there.is_file() || !force && !is_ours() {
+    if !existing.is_file() || !force && !is_generated() {
         bail!(
             "the printable card would overwrite another file, {}: choose another name, or use --force",
             card.display()
@@ -215,21 +215,21 @@ pub(super) fn may_draw(card: &Path, image: &Path, force: bool) -> Result<()> {
 
 /// Writes the printable card to a temporary file beside its final path. The file gets the owner of the existing card,
 /// or else of the folder, because root customises SD cards on another user's behalf.
-pub(super) fn draw(card: &Path, drawing: &str) -> Result<NamedTempFile> {
-    let words = || format!("cannot write {}", card.display());
-    let mut drawn = partial::file(card)?;
-    drawn.write_all(drawing.as_bytes()).with_context(words)?;
+pub(super) fn stage_card(card: &Path, drawing: &str) -> Result<NamedTempFile> {
+    let context = || format!("cannot write {}", card.display());
+    let mut staged = partial::file(card)?;
+    staged.write_all(drawing.as_bytes()).with_context(context)?;
     if let Ok(before) = fs::metadata(card).or_else(|_| fs::metadata(folder(card))) {
         // Only root can do this, and only root needs to.
-        _ = fchown(drawn.as_file(), Some(before.uid()), Some(before.gid()));
+        _ = fchown(staged.as_file(), Some(before.uid()), Some(before.gid()));
     }
-    drawn.as_file().sync_all().with_context(words)?;
-    Ok(drawn)
+    staged.as_file().sync_all().with_context(context)?;
+    Ok(staged)
 }
 
 /// Moves the staged card to its final path.
-pub(super) fn show(drawn: NamedTempFile, card: &Path) -> Result<()> {
-    drawn
+pub(super) fn persist_card(staged: NamedTempFile, card: &Path) -> Result<()> {
+    staged
         .persist(card)
         .map_err(|error| error.error)
         .with_context(|| format!("cannot write {}", card.display()))?;

@@ -3,10 +3,10 @@
 use anyhow::{Result, bail};
 use api::{
     nodes::facts::EngineKind,
-    settings::file::{self as node, DEFAULT_NAME, Peer, SettingsProblem, Written},
+    settings::file::{self as node, DEFAULT_NAME, LocatedString, Peer, SettingsProblem},
 };
 use appliance::{
-    apply::{self, Found, SettingsFile},
+    apply::{self, CardInput, SettingsFile},
     card::{self, Card, EnterpriseFields, Wifi},
 };
 
@@ -30,30 +30,35 @@ impl Settings {
     ///
     /// # Errors
     /// Returns a message for each invalid line, because rewriting would lose those lines too.
-    pub fn read(found: &Found) -> Result<(Self, bool), Vec<String>> {
+    pub fn read(found: &CardInput) -> Result<(Self, bool), Vec<String>> {
         // Ignore harmless quirks in the file, because rewriting removes them.
-        let SettingsFile { text, doubts, .. } = apply::settings_file(found);
-        let (settings, wrong) = Self::understood(&text);
-        let wrong: Vec<String> = wrong.iter().map(ToString::to_string).chain(doubts).collect();
-        if !wrong.is_empty() {
-            return Err(wrong);
+        let SettingsFile {
+            text,
+            warnings: doubts,
+            ..
+        } = apply::settings_file(found);
+        let (settings, errors) = Self::parse(&text);
+        let errors: Vec<String> = errors.iter().map(ToString::to_string).chain(doubts).collect();
+        if !errors.is_empty() {
+            return Err(errors);
         }
-        let of_ours = overlay::settings();
-        let comments = text
-            .lines()
-            .map(str::trim)
-            .any(|line| line.starts_with('#') && line != HEADER && !of_ours.lines().any(|ours| ours == line));
+        let example = overlay::settings();
+        let has_comments = text.lines().map(str::trim).any(|line| {
+            line.starts_with('#')
+                && line != HEADER
+                && !example.lines().any(|example_line| example_line == line)
+        });
         // If nothing is set, the comments come from the example file, possibly of another version.
-        let loses_comments = comments && settings != Self::default();
+        let loses_comments = has_comments && settings != Self::default();
         Ok((settings, loses_comments))
     }
 
-    fn understood(text: &str) -> (Self, Vec<SettingsProblem>) {
+    fn parse(text: &str) -> (Self, Vec<SettingsProblem>) {
         let (for_node, for_card) = node::parts::split(text);
-        let (node, mut wrong) = node::read(&for_node);
-        let (card, wrong_card) = card::read(&for_card);
-        wrong.extend(wrong_card);
-        (Self { node, card }, wrong)
+        let (node, mut errors) = node::read(&for_node);
+        let (card, card_errors) = card::read(&for_card);
+        errors.extend(card_errors);
+        (Self { node, card }, errors)
     }
 
     /// Returns the text of `bramble.toml`, and the settings as parsed back from it, for example with names in lower
@@ -62,20 +67,20 @@ impl Settings {
     /// # Errors
     /// If the settings are invalid or too large.
     pub fn toml(&self) -> Result<(String, Self)> {
-        let text = self.written();
-        let (understood, wrong) = Self::understood(&text);
+        let text = self.render();
+        let (parsed, errors) = Self::parse(&text);
         // Omit line numbers, because the mistake was made on the command line.
-        let mut wrong: Vec<String> = wrong.into_iter().map(|it| it.words).collect();
-        if text.len() > apply::MOST_BYTES {
-            wrong.push("the settings are larger than 64 KiB: use fewer certificates or keys".to_owned());
+        let mut errors: Vec<String> = errors.into_iter().map(|problem| problem.message).collect();
+        if text.len() > apply::MAX_FILE_BYTES {
+            errors.push("the settings are larger than 64 KiB: use fewer certificates or keys".to_owned());
         }
-        if !wrong.is_empty() {
-            bail!("{}", wrong.join("\n"));
+        if !errors.is_empty() {
+            bail!("{}", errors.join("\n"));
         }
-        Ok((text, understood))
+        Ok((text, parsed))
     }
 
-    fn written(&self) -> String {
+    fn render(&self) -> String {
         let Self { node, card } = self;
         let engine = node.engine.as_ref().map(EngineKind::to_string);
         let block = card
@@ -93,7 +98,7 @@ impl Settings {
         text += &line("docker", node.docker.as_deref());
         text += &line("engine", engine.as_deref());
         text += &list("interfaces", &texts(&node.interfaces));
-        text += &list("peers", &node.peers.iter().map(place_of).collect::<Vec<_>>());
+        text += &list("peers", &node.peers.iter().map(peer_address).collect::<Vec<_>>());
         text += &list(
             "light",
             &Vec::from_iter(node.lights.iter().map(ToString::to_string)),
@@ -106,13 +111,13 @@ impl Settings {
         if !networks.is_empty() {
             text += &format!("wifi = [{}]\n", networks.join(", "));
         }
-        if let Some(made) = &card.access_point {
-            text += &format!("access_point = {}\n", network(made));
+        if let Some(access_point) = &card.access_point {
+            text += &format!("access_point = {}\n", network(access_point));
         }
         text += &line("country", card.country.as_deref());
         text += &line("time_zone", card.time_zone.as_deref());
         text += &line("container_addresses", block.as_deref());
-        text += &super::network::written(&card.network);
+        text += &super::network::to_toml(&card.network);
         text + &list("ssh_keys", &card.ssh_keys)
     }
 
@@ -145,15 +150,15 @@ impl Settings {
     }
 }
 
-fn texts(written: &[Written]) -> Vec<String> {
+fn texts(written: &[LocatedString]) -> Vec<String> {
     written.iter().map(|written| written.text.clone()).collect()
 }
 
-fn place_of(peer: &Peer) -> String {
-    if peer.place.contains(':') {
-        format!("[{}]:{}", peer.place, peer.port)
+fn peer_address(peer: &Peer) -> String {
+    if peer.host.contains(':') {
+        format!("[{}]:{}", peer.host, peer.port)
     } else {
-        format!("{}:{}", peer.place, peer.port)
+        format!("{}:{}", peer.host, peer.port)
     }
 }
 
@@ -216,9 +221,9 @@ mod tests {
 
     /// Reads the settings of a card that holds only this file.
     fn read(name: &str, bytes: &[u8]) -> Result<(Settings, bool), Vec<String>> {
-        Settings::read(&Found {
+        Settings::read(&CardInput {
             files: [(name.to_owned(), bytes.to_vec())].into(),
-            ..Found::default()
+            ..CardInput::default()
         })
     }
 
@@ -231,7 +236,7 @@ mod tests {
 
     #[test]
     fn every_setting_round_trips() {
-        let used: String = overlay::settings()
+        let uncommented: String = overlay::settings()
             .lines()
             .map(|line| line.strip_prefix("#: ").unwrap_or(line).to_owned() + "\n")
             .collect::<String>()
@@ -243,7 +248,7 @@ mod tests {
                 "ssid = \"School\"",
                 "hidden = true, ssid = \" Tom & \\\"Jerry\\\"\\\\ \"",
             );
-        let (before, lost) = read(node::FILE_NAME, used.as_bytes()).unwrap();
+        let (before, lost) = read(node::FILE_NAME, uncommented.as_bytes()).unwrap();
         assert!(!lost);
         assert_eq!((before.node.peers.len(), before.card.wifi[0].hidden), (4, true));
         let (text, after) = before.toml().unwrap();
@@ -288,7 +293,7 @@ mod tests {
             assert_eq!(settings.name(), "class-4b", "{name}");
         }
         assert_eq!(
-            Settings::read(&Found::default()),
+            Settings::read(&CardInput::default()),
             Ok((Settings::default(), false))
         );
     }
@@ -296,11 +301,11 @@ mod tests {
     #[test]
     fn oversized_and_wrongly_encoded_files_are_rejected() {
         for name in [node::FILE_NAME, apply::MISNAMED] {
-            let long = "#".repeat(apply::MOST_BYTES + 1);
-            let wrong = read(name, long.as_bytes()).unwrap_err();
-            assert!(wrong[0].contains("larger than 64 KiB"), "{wrong:?}");
-            let wrong = read(name, b"node_name = \"k\"\n# K\xe4se\n").unwrap_err();
-            assert!(wrong[0].contains("not encoded as UTF-8"), "{wrong:?}");
+            let long = "#".repeat(apply::MAX_FILE_BYTES + 1);
+            let errors = read(name, long.as_bytes()).unwrap_err();
+            assert!(errors[0].contains("larger than 64 KiB"), "{errors:?}");
+            let errors = read(name, b"node_name = \"k\"\n# K\xe4se\n").unwrap_err();
+            assert!(errors[0].contains("not encoded as UTF-8"), "{errors:?}");
         }
     }
 }

@@ -9,23 +9,27 @@ use anyhow::{Context, Result};
 use serde_json::Value;
 
 use crate::{
-    names::{beside, folder},
+    names::{folder, with_suffix},
     release::{self, combined},
 };
 
 /// Suffixes of files that depend on the bytes of an image.
-const TOLD_BY_ITS_BYTES: [&str; 2] = ["sha256", "bmap"];
+const DERIVED_SUFFIXES: [&str; 2] = ["sha256", "bmap"];
 
 /// Suffixes of manifests, which become stale only if they list the uncompressed image.
 const MANIFESTS: [&str; 2] = ["rpi-imager-manifest", "json"];
 
 /// Removes files that describe the image as it was before, and returns a note about them.
 pub(super) fn remove(image: &Path) -> Result<Vec<String>> {
-    let mut stale: Vec<PathBuf> = TOLD_BY_ITS_BYTES.iter().map(|end| beside(image, end)).collect();
-    let manifests = MANIFESTS.iter().map(|end| beside(image, end));
+    let mut stale: Vec<PathBuf> = DERIVED_SUFFIXES
+        .iter()
+        .map(|suffix| with_suffix(image, suffix))
+        .collect();
+    let manifests = MANIFESTS.iter().map(|suffix| with_suffix(image, suffix));
     // A compressed image's manifest stays valid.
-    stale
-        .extend(manifests.filter(|path| read(path).is_some_and(|manifest| release::is_of(&manifest, image))));
+    stale.extend(
+        manifests.filter(|path| read(path).is_some_and(|manifest| release::describes(&manifest, image))),
+    );
     let mut notes = Vec::new();
     for path in stale {
         match fs::remove_file(&path) {
@@ -40,20 +44,20 @@ pub(super) fn remove(image: &Path) -> Result<Vec<String>> {
             }
         }
     }
-    no_longer_offer(image)?;
+    remove_from_manifest(image)?;
     Ok(notes)
 }
 
 /// Removes the image from its folder's combined manifest.
-fn no_longer_offer(image: &Path) -> Result<()> {
+fn remove_from_manifest(image: &Path) -> Result<()> {
     let path = folder(image).join(combined::NAME);
-    let Some(left) = read(&path).and_then(|all| combined::without(all, image)) else {
+    let Some(remaining) = read(&path).and_then(|all| combined::without(all, image)) else {
         return Ok(());
     };
-    if combined::is_empty(&left) {
+    if combined::is_empty(&remaining) {
         fs::remove_file(&path)
     } else {
-        fs::write(&path, format!("{left:#}\n"))
+        fs::write(&path, format!("{remaining:#}\n"))
     }
     .with_context(|| format!("{} is out of date, but cannot be changed", path.display()))
 }

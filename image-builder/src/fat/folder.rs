@@ -8,7 +8,7 @@ pub(super) struct Entry {
     /// Whether the entry is a folder.
     pub is_folder: bool,
     /// The first cluster, or 0 for an empty file.
-    pub first: u32,
+    pub first_cluster: u32,
     /// The size in bytes, or 0 for a folder.
     pub size: u32,
 }
@@ -35,7 +35,7 @@ pub(super) fn entries(bytes: &[u8]) -> Vec<Entry> {
                 }
                 let letters: Vec<u16> = [1..11, 14..26, 28..32]
                     .into_iter()
-                    .flat_map(|place| slot[place].chunks_exact(2))
+                    .flat_map(|range| slot[range].chunks_exact(2))
                     .map(|letter| u16::from_le_bytes([letter[0], letter[1]]))
                     .take_while(|letter| *letter != 0)
                     .collect();
@@ -46,7 +46,7 @@ pub(super) fn entries(bytes: &[u8]) -> Vec<Entry> {
                 if first == b'.' || kind & IS_LABEL != 0 {
                     continue;
                 }
-                let name = if !letters.is_empty() && sum == short_sum(&slot[..11]) {
+                let name = if !letters.is_empty() && sum == short_name_checksum(&slot[..11]) {
                     String::from_utf16_lossy(&letters)
                 } else {
                     short_name(slot)
@@ -55,7 +55,7 @@ pub(super) fn entries(bytes: &[u8]) -> Vec<Entry> {
                 found.push(Entry {
                     name,
                     is_folder: kind & IS_FOLDER != 0,
-                    first: u32::from_le_bytes(cluster),
+                    first_cluster: u32::from_le_bytes(cluster),
                     size: u32::from_le_bytes([slot[28], slot[29], slot[30], slot[31]]),
                 });
             }
@@ -65,7 +65,7 @@ pub(super) fn entries(bytes: &[u8]) -> Vec<Entry> {
 }
 
 /// Returns whether all entries are well formed. fatfs does not check this before writing.
-pub(super) fn is_sound(bytes: &[u8]) -> bool {
+pub(super) fn is_valid(bytes: &[u8]) -> bool {
     bytes
         .chunks_exact(SLOT)
         .take_while(|slot| slot[0] != 0)
@@ -78,31 +78,35 @@ pub(super) fn is_sound(bytes: &[u8]) -> bool {
         })
 }
 
-fn short_sum(name: &[u8]) -> u8 {
+fn short_name_checksum(name: &[u8]) -> u8 {
     name.iter()
         .fold(0_u8, |sum, letter| sum.rotate_right(1).wrapping_add(*letter))
 }
 
 /// Decodes an 8.3 name. Flag bits mark the stem and the extension as lower case.
 fn short_name(slot: &[u8]) -> String {
-    let part = |letters: &[u8], small: bool| -> String {
+    let part = |letters: &[u8], lower_case: bool| -> String {
         let letters = letters.trim_ascii_end().iter();
         letters
-            .map(|letter| match letter.is_ascii() {
-                true if small => char::from(letter.to_ascii_lowercase()),
-                true => char::from(*letter),
-                false => '\u{fffd}',
+            .map(|letter| {
+                if !letter.is_ascii() {
+                    '\u{fffd}'
+                } else if lower_case {
+                    char::from(letter.to_ascii_lowercase())
+                } else {
+                    char::from(*letter)
+                }
             })
             .collect()
     };
-    let (name, end) = (
+    let (name, extension) = (
         part(&slot[..8], slot[12] & 0x08 != 0),
         part(&slot[8..11], slot[12] & 0x10 != 0),
     );
-    if end.is_empty() {
+    if extension.is_empty() {
         name
     } else {
-        format!("{name}.{end}")
+        format!("{name}.{extension}")
     }
 }
 
@@ -110,10 +114,10 @@ fn short_name(slot: &[u8]) -> String {
 mod tests {
     use super::*;
 
-    fn slot(name: &[u8; 11], kind: u8, small: u8) -> Vec<u8> {
+    fn slot(name: &[u8; 11], kind: u8, case_flags: u8) -> Vec<u8> {
         let mut slot = vec![0; SLOT];
         slot[..11].copy_from_slice(name);
-        (slot[11], slot[12], slot[26], slot[28]) = (kind, small, 7, 9);
+        (slot[11], slot[12], slot[26], slot[28]) = (kind, case_flags, 7, 9);
         slot
     }
 
@@ -132,7 +136,7 @@ mod tests {
         let found = entries(&bytes);
         assert_eq!(found.len(), 2);
         assert_eq!(
-            (found[0].name.as_str(), found[0].first, found[0].size),
+            (found[0].name.as_str(), found[0].first_cluster, found[0].size),
             ("config.txt", 7, 9)
         );
         assert!(found[1].name == "OVERLAYS" && found[1].is_folder);
@@ -146,16 +150,16 @@ mod tests {
             .encode_utf16()
             .flat_map(u16::to_le_bytes)
             .collect();
-        (long[0], long[11], long[12], long[13]) = (0x41, IS_LONG_NAME, 0, short_sum(&short[..11]));
+        (long[0], long[11], long[12], long[13]) = (0x41, IS_LONG_NAME, 0, short_name_checksum(&short[..11]));
         long[1..11].copy_from_slice(&letters[..10]);
         long[14..26].copy_from_slice(&letters[10..22]);
         long[26..28].fill(0);
         long[28..32].copy_from_slice(&letters[22..26]);
         assert_eq!(entries(&[long.clone(), short].concat())[0].name, "bramble.toml");
-        assert!(is_sound(&[long.clone(), slot(b"A          ", 0x20, 0)].concat()));
-        let mut unheard = long.clone();
-        unheard[0] = 0x55;
-        assert!(!is_sound(&unheard) && !is_sound(&slot(b"A\x01         ", 0x20, 0)));
+        assert!(is_valid(&[long.clone(), slot(b"A          ", 0x20, 0)].concat()));
+        let mut invalid = long.clone();
+        invalid[0] = 0x55;
+        assert!(!is_valid(&invalid) && !is_valid(&slot(b"A\x01         ", 0x20, 0)));
         assert_eq!(
             entries(&[long, slot(b"OTHER      ", 0x20, 0)].concat())[0].name,
             "OTHER"

@@ -14,7 +14,7 @@ use anyhow::{Result, bail};
 
 use crate::{
     base::EPOCH,
-    layout::{LABEL_ID, Part, SECTOR},
+    layout::{LABEL_ID, Partition, SECTOR},
     tools,
 };
 
@@ -22,8 +22,8 @@ use crate::{
 ///
 /// # Errors
 /// When they do not fit, or a tool fails.
-pub fn make(image: &Path, part: Part, folder: &Path) -> Result<()> {
-    let mut format = dated("mkfs.vfat");
+pub fn make(image: &Path, part: Partition, folder: &Path) -> Result<()> {
+    let mut format = reproducible_command("mkfs.vfat");
     format
         // Use small clusters, because 256 MiB has too few for FAT32 at the usual size and 512 MiB would waste space.
         .args(["--invariant", "-F", "32", "-S", "512", "-s", "2", "-n", "BRAMBLE"])
@@ -36,7 +36,7 @@ pub fn make(image: &Path, part: Part, folder: &Path) -> Result<()> {
     fill(&format!("{}@@{}", image.display(), part.start), folder, "")
 }
 
-fn fill(at: &str, folder: &Path, below: &str) -> Result<()> {
+fn fill(device: &str, folder: &Path, prefix: &str) -> Result<()> {
     let mut entries = fs::read_dir(folder)?.collect::<Result<Vec<_>, _>>()?;
     // Files are stored in the order in which they are written.
     entries.sort_by_key(fs::DirEntry::file_name);
@@ -54,28 +54,32 @@ fn fill(at: &str, folder: &Path, below: &str) -> Result<()> {
             );
         }
         if entry.file_type()?.is_dir() {
-            folders.push((format!("{below}{name}"), entry.path()))
+            folders.push((format!("{prefix}{name}"), entry.path()))
         } else {
             files.push(entry.path())
         }
     }
     // `-D s` stops the tools from prompting about name clashes.
     if !files.is_empty() {
-        let mut copy = dated("mcopy");
-        copy.args(["-D", "s", "-i", at])
+        let mut copy = reproducible_command("mcopy");
+        copy.args(["-D", "s", "-i", device])
             .args(files)
-            .arg(format!("::{below}"));
+            .arg(format!("::{prefix}"));
         tools::run(&mut copy)?;
     }
     for (name, path) in folders {
-        tools::run(dated("mmd").args(["-D", "s", "-i", at]).arg(format!("::{name}")))?;
-        fill(at, &path, &format!("{name}/"))?;
+        tools::run(
+            reproducible_command("mmd")
+                .args(["-D", "s", "-i", device])
+                .arg(format!("::{name}")),
+        )?;
+        fill(device, &path, &format!("{name}/"))?;
     }
     Ok(())
 }
 
 /// Returns a command that uses a fixed timestamp and ignores user configuration.
-fn dated(name: &str) -> Command {
+fn reproducible_command(name: &str) -> Command {
     let mut command = tools::command(name);
     command
         .env("SOURCE_DATE_EPOCH", EPOCH.to_string())

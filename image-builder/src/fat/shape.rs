@@ -7,17 +7,17 @@ use std::{io, ops::Range};
 
 /// The layout of a FAT32 file system. All offsets are in bytes from its start, and lie within it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Shape {
+pub(super) struct Geometry {
     /// The offset of the first allocation table.
-    pub table: u64,
+    pub table_offset: u64,
     /// Whether that table is the active one. Linux always reads the first; fatfs writes the one that the first sector names.
     pub is_table_active: bool,
     /// The offset of the FSInfo sector, which holds the free cluster count.
-    pub summary: u64,
+    pub fs_info_offset: u64,
     /// The offset of the first cluster, which is number 2.
-    data: u64,
+    data_offset: u64,
     /// Size of a cluster in bytes.
-    pub cluster: u64,
+    pub cluster_bytes: u64,
     /// The number of clusters.
     clusters: u32,
     /// The root folder's first cluster.
@@ -29,7 +29,7 @@ const FIRST: u32 = 2;
 /// Table entries at or above this value end a chain.
 const END: u32 = 0x0fff_fff8;
 
-impl Shape {
+impl Geometry {
     /// Parses the first sector of a file system of `length` bytes.
     ///
     /// # Errors
@@ -37,38 +37,39 @@ impl Shape {
     pub(super) fn read(sector: &[u8; 512], length: u64) -> io::Result<Self> {
         let short = |at: usize| u64::from(u16::from_le_bytes([sector[at], sector[at + 1]]));
         let long = |at: usize| short(at) | short(at + 2) << 16;
-        let wrong = |what: &str| {
+        let invalid = |reason: &str| {
             Err(damaged(&format!(
-                "its first sector is not valid for FAT32: {what}"
+                "its first sector is not valid for FAT32: {reason}"
             )))
         };
         let (sector_bytes, cluster_sectors) = (short(11), u64::from(sector[13]));
         if sector[510..] != [0x55, 0xaa] {
-            return wrong("its signature is missing");
+            return invalid("its signature is missing");
         }
         if ![512, 1024, 2048, 4096].contains(&sector_bytes) || !cluster_sectors.is_power_of_two() {
-            return wrong("the sector or cluster size is invalid");
+            return invalid("the sector or cluster size is invalid");
         }
         let (reserved, tables, table_sectors) = (short(14), u64::from(sector[16]), long(36));
         if reserved == 0 || tables == 0 || table_sectors == 0 || short(17) != 0 || short(22) != 0 {
-            return wrong("it has no allocation table");
+            return invalid("it has no allocation table");
         }
-        let (all, before) = (long(32), reserved + tables * table_sectors);
-        if all * sector_bytes > length || all <= before {
-            return wrong("it is larger than its partition");
+        let (total_sectors, data_start) = (long(32), reserved + tables * table_sectors);
+        if total_sectors * sector_bytes > length || total_sectors <= data_start {
+            return invalid("it is larger than its partition");
         }
-        let clusters = ((all - before) / cluster_sectors).min(table_sectors * sector_bytes / 4 - 2);
+        let clusters =
+            ((total_sectors - data_start) / cluster_sectors).min(table_sectors * sector_bytes / 4 - 2);
         let shape = Self {
-            table: reserved * sector_bytes,
+            table_offset: reserved * sector_bytes,
             is_table_active: sector[40] & 0x80 == 0 || sector[40] & 0x0f == 0,
-            summary: short(48) * sector_bytes,
-            data: before * sector_bytes,
-            cluster: cluster_sectors * sector_bytes,
+            fs_info_offset: short(48) * sector_bytes,
+            data_offset: data_start * sector_bytes,
+            cluster_bytes: cluster_sectors * sector_bytes,
             clusters: u32::try_from(clusters).unwrap_or(u32::MAX).min(END - FIRST - 8),
             root: u32::from_le_bytes([sector[44], sector[45], sector[46], sector[47]]),
         };
         if short(48) >= reserved || !shape.is_cluster(shape.root) {
-            return wrong("it has no root folder");
+            return invalid("it has no root folder");
         }
         Ok(shape)
     }
@@ -79,8 +80,8 @@ impl Shape {
     }
 
     /// Returns a cluster's byte offset.
-    pub(super) fn place(&self, cluster: u32) -> u64 {
-        self.data + u64::from(cluster.saturating_sub(FIRST)) * self.cluster
+    pub(super) fn cluster_offset(&self, cluster: u32) -> u64 {
+        self.data_offset + u64::from(cluster.saturating_sub(FIRST)) * self.cluster_bytes
     }
 
     fn is_cluster(&self, number: u32) -> bool {
@@ -91,13 +92,13 @@ impl Shape {
 /// The allocation table, which maps each cluster to the next in its chain.
 #[derive(Clone, Debug)]
 pub(super) struct Table {
-    shape: Shape,
+    shape: Geometry,
     next: Vec<u32>,
 }
 
 impl Table {
     /// Reads the table from its bytes.
-    pub(super) fn read(shape: Shape, bytes: &[u8]) -> Self {
+    pub(super) fn read(shape: Geometry, bytes: &[u8]) -> Self {
         let next = bytes
             .chunks_exact(4)
             // The four upper bits are unused.
@@ -111,9 +112,9 @@ impl Table {
     /// # Errors
     /// If the chain contains an invalid cluster or a loop.
     pub(super) fn chain(&self, first: u32) -> io::Result<Vec<u32>> {
-        let (mut chain, mut at) = (Vec::new(), first);
-        while at < END {
-            if !self.shape.is_cluster(at) {
+        let (mut chain, mut cluster) = (Vec::new(), first);
+        while cluster < END {
+            if !self.shape.is_cluster(cluster) {
                 return Err(damaged(
                     "a file or folder refers to a cluster that does not exist",
                 ));
@@ -121,8 +122,8 @@ impl Table {
             if chain.len() >= self.next.len() {
                 return Err(damaged("the clusters of a file or folder form a loop"));
             }
-            chain.push(at);
-            at = self.next.get(at as usize).copied().unwrap_or(0);
+            chain.push(cluster);
+            cluster = self.next.get(cluster as usize).copied().unwrap_or(0);
         }
         Ok(chain)
     }
@@ -142,8 +143,8 @@ impl Table {
     pub(super) fn free_ranges(&self) -> Vec<Range<u64>> {
         let mut ranges: Vec<Range<u64>> = Vec::new();
         for (cluster, _) in self.clusters().filter(|(_, next)| *next == 0) {
-            let start = self.shape.place(cluster);
-            let end = start + self.shape.cluster;
+            let start = self.shape.cluster_offset(cluster);
+            let end = start + self.shape.cluster_bytes;
             match ranges.last_mut() {
                 Some(last) if last.end == start => last.end = end,
                 _ => ranges.push(start..end),
@@ -158,8 +159,8 @@ impl Table {
 }
 
 /// The error for a damaged file system.
-pub(super) fn damaged(what: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, format!("it is damaged: {what}"))
+pub(super) fn damaged(reason: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, format!("it is damaged: {reason}"))
 }
 
 #[cfg(test)]
@@ -186,7 +187,7 @@ mod tests {
     }
 
     fn table(entries: &[u32]) -> Table {
-        let shape = Shape::read(&sector(), 19 * 512).unwrap();
+        let shape = Geometry::read(&sector(), 19 * 512).unwrap();
         let mut bytes: Vec<u8> = entries.iter().flat_map(|entry| entry.to_le_bytes()).collect();
         bytes.resize(shape.table_bytes(), 0);
         Table::read(shape, &bytes)
@@ -203,29 +204,29 @@ mod tests {
     #[test]
     fn looping_and_out_of_range_chains_are_rejected() {
         let table = table(&[0, 0, 3, 2, 18, 0x0fff_fff7]);
-        for (first, what) in [
+        for (first, expected) in [
             (2, "loop"),
             (4, "does not exist"),
             (5, "does not exist"),
             (0, "does not exist"),
         ] {
             let error = table.chain(first).unwrap_err().to_string();
-            assert!(error.contains(what), "{error}");
+            assert!(error.contains(expected), "{error}");
         }
     }
 
     #[test]
     fn corrupt_boot_sector_does_not_panic() {
         let good = sector();
-        Shape::read(&good, 19 * 512).unwrap();
-        Shape::read(&good, 18 * 512).unwrap_err();
+        Geometry::read(&good, 19 * 512).unwrap();
+        Geometry::read(&good, 18 * 512).unwrap_err();
         for at in 0..512 {
             for value in [0, 1, 0x7f, 0x80, 0xff] {
                 let mut sector = good;
                 sector[at] = value;
-                _ = Shape::read(&sector, 19 * 512);
+                _ = Geometry::read(&sector, 19 * 512);
                 sector[11..].fill(value);
-                _ = Shape::read(&sector, u64::MAX);
+                _ = Geometry::read(&sector, u64::MAX);
             }
         }
     }

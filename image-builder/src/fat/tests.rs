@@ -6,10 +6,10 @@ use super::*;
 use crate::{layout, tools};
 
 /// Creates a card whose first partition has `config.txt` and a folder.
-fn card() -> (tempfile::TempDir, File, Part) {
-    let bench = tempfile::tempdir().unwrap();
+fn card() -> (tempfile::TempDir, File, Partition) {
+    let dir = tempfile::tempdir().unwrap();
     let [part, root, ..] = layout::plan(layout::MIB, layout::MIB);
-    let image = bench.path().join("card.img");
+    let image = dir.path().join("card.img");
     let file = File::options()
         .read(true)
         .write(true)
@@ -17,18 +17,18 @@ fn card() -> (tempfile::TempDir, File, Part) {
         .open(&image)
         .unwrap();
     file.set_len(root.end()).unwrap();
-    let boot = bench.path().join("boot");
+    let boot = dir.path().join("boot");
     fs::create_dir_all(boot.join("overlays")).unwrap();
     fs::write(boot.join("config.txt"), "gpu_mem=16\n").unwrap();
     fs::write(boot.join("overlays/A rather long name.dtbo"), "x").unwrap();
     make(&image, part, &boot).unwrap();
-    (bench, file, part)
+    (dir, file, part)
 }
 
-fn complaints(file: &File, part: Part) -> String {
-    let alone = tempfile::NamedTempFile::new().unwrap();
-    io::copy(&mut Window::new(file, part), &mut alone.as_file()).unwrap();
-    match tools::run(tools::command("fsck.vfat").arg("-n").arg(alone.path())) {
+fn fsck_errors(file: &File, part: Partition) -> String {
+    let partition = tempfile::NamedTempFile::new().unwrap();
+    io::copy(&mut Window::new(file, part), &mut partition.as_file()).unwrap();
+    match tools::run(tools::command("fsck.vfat").arg("-n").arg(partition.path())) {
         Ok(_) => String::new(),
         Err(error) => error.to_string(),
     }
@@ -37,7 +37,7 @@ fn complaints(file: &File, part: Part) -> String {
 #[test]
 #[ignore = "needs dosfstools and mtools; `make test` runs it"]
 fn files_round_trip_without_writes_outside_the_partition() {
-    let (_bench, file, part) = card();
+    let (_dir, file, part) = card();
     let fat = Fat::open(&file, part).unwrap();
     let before = fat.free().unwrap();
     fat.write("bramble.toml", &[b'#'; 5000]).unwrap();
@@ -53,9 +53,13 @@ fn files_round_trip_without_writes_outside_the_partition() {
             ("overlays/A rather long name.dtbo".to_owned(), 1)
         ]
     );
-    assert_eq!(fat.free().unwrap(), before, "one file came, one lost its cluster");
+    assert_eq!(
+        fat.free().unwrap(),
+        before,
+        "one cluster was allocated and one was freed"
+    );
     fat.close().unwrap();
-    assert_eq!(complaints(&file, part), "");
+    assert_eq!(fsck_errors(&file, part), "");
 
     let mut before = vec![1; usize::try_from(part.start).unwrap()];
     (&file).seek(SeekFrom::Start(0)).unwrap();
@@ -66,7 +70,7 @@ fn files_round_trip_without_writes_outside_the_partition() {
 #[test]
 #[ignore = "needs dosfstools and mtools; `make test` runs it"]
 fn failed_write_keeps_the_old_file_and_leaves_no_temporary_file() {
-    let (_bench, file, part) = card();
+    let (_dir, file, part) = card();
     let fat = Fat::open(&file, part).unwrap();
     fat.write("bramble.toml", b"old").unwrap();
     // All but one cluster is used.
@@ -81,25 +85,25 @@ fn failed_write_keeps_the_old_file_and_leaves_no_temporary_file() {
     fat.write("bramble.toml", b"new").unwrap();
     assert_eq!(fat.read("bramble.toml").unwrap(), b"new");
     assert_eq!(fat.free().unwrap(), before.1);
-    assert_eq!(complaints(&file, part), "");
+    assert_eq!(fsck_errors(&file, part), "");
 }
 
 #[test]
 #[ignore = "needs dosfstools and mtools; `make test` runs it"]
 fn leftover_temporary_file_is_overwritten() {
-    let (_bench, file, part) = card();
+    let (_dir, file, part) = card();
     let fat = Fat::open(&file, part).unwrap();
     fat.write("bramble.toml.new", &[b'#'; 5000]).unwrap();
     fat.write("bramble.toml", b"short").unwrap();
     assert_eq!(fat.read("bramble.toml").unwrap(), b"short");
     fat.read("bramble.toml.new").unwrap_err();
-    assert_eq!(complaints(&file, part), "");
+    assert_eq!(fsck_errors(&file, part), "");
 }
 
 #[test]
 #[ignore = "needs dosfstools and mtools; `make test` runs it"]
 fn removing_a_file_frees_its_space() {
-    let (_bench, file, part) = card();
+    let (_dir, file, part) = card();
     let fat = Fat::open(&file, part).unwrap();
     let before = (fat.files().unwrap(), fat.free().unwrap());
     fat.write("bramble.toml.txt", &[b'#'; 5000]).unwrap();
@@ -107,17 +111,17 @@ fn removing_a_file_frees_its_space() {
     assert_eq!((fat.files().unwrap(), fat.free().unwrap()), before);
     let error = fat.remove("bramble.toml.txt").unwrap_err();
     assert_eq!(error.kind(), io::ErrorKind::NotFound);
-    assert_eq!(complaints(&file, part), "");
+    assert_eq!(fsck_errors(&file, part), "");
 }
 
 #[test]
 #[ignore = "needs dosfstools and mtools; `make test` runs it"]
 fn names_that_differ_only_in_case_are_rejected() {
-    let bench = tempfile::tempdir().unwrap();
-    let image = bench.path().join("card.img");
+    let dir = tempfile::tempdir().unwrap();
+    let image = dir.path().join("card.img");
     let [part, root, ..] = layout::plan(layout::MIB, layout::MIB);
     File::create(&image).unwrap().set_len(root.end()).unwrap();
-    let boot = bench.path().join("boot");
+    let boot = dir.path().join("boot");
     fs::create_dir(&boot).unwrap();
     for name in ["config.txt", "CONFIG.txt"] {
         fs::write(boot.join(name), "x").unwrap();
@@ -129,27 +133,30 @@ fn names_that_differ_only_in_case_are_rejected() {
 #[test]
 #[ignore = "needs dosfstools and mtools; `make test` runs it"]
 fn a_root_folder_that_is_full_grows() {
-    let (_bench, file, part) = card();
+    let (_dir, file, part) = card();
     let fat = Fat::open(&file, part).unwrap();
     for number in 0..60 {
         fat.write(&format!("settings of class {number}"), b"x").unwrap();
     }
     assert_eq!(fat.files().unwrap().len(), 62);
-    assert_eq!(complaints(&file, part), "");
+    assert_eq!(fsck_errors(&file, part), "");
 }
 
 #[test]
 #[ignore = "needs dosfstools and mtools; `make test` runs it"]
 fn folder_cycle_is_reported_as_damage() {
-    let (_bench, file, part) = card();
+    let (_dir, file, part) = card();
     let mut tables = Fat { file: &file, part }.tables().unwrap();
-    let place = tables.shape.place(tables.shape.root);
+    let root_offset = tables.shape.cluster_offset(tables.shape.root);
     let root = {
         let chain = tables.table.chain(tables.shape.root).unwrap();
         tables.clusters(&chain).unwrap()
     };
     let at = root.windows(8).position(|name| name == b"OVERLAYS").unwrap() as u64;
-    tables.window.seek(SeekFrom::Start(place + at + 26)).unwrap();
+    tables
+        .window
+        .seek(SeekFrom::Start(root_offset + at + 26))
+        .unwrap();
     tables.window.write_all(&2_u16.to_le_bytes()).unwrap();
     let error = Fat::open(&file, part).unwrap().files().unwrap_err().to_string();
     assert!(error.contains("overlays contains itself"), "{error}");
@@ -158,20 +165,23 @@ fn folder_cycle_is_reported_as_damage() {
 #[test]
 #[ignore = "needs dosfstools and mtools; `make test` runs it"]
 fn a_file_that_shares_clusters_with_another_is_not_changed() {
-    let (_bench, file, part) = card();
+    let (_dir, file, part) = card();
     let fat = Fat::open(&file, part).unwrap();
     fat.write("A.TXT", b"a").unwrap();
     let mut tables = fat.tables().unwrap();
     let root = tables.folder_bytes(tables.shape.root).unwrap();
     let at = root.windows(11).position(|name| name == b"A       TXT").unwrap() as u64;
-    let field = tables.shape.place(tables.shape.root) + at + 26;
+    let field = tables.shape.cluster_offset(tables.shape.root) + at + 26;
     // Try the clusters of a sibling file, a folder, a file in that folder, and the root folder.
     let others = tables
         .walk()
         .unwrap()
         .into_iter()
         .filter(|(path, _)| path != "A.TXT");
-    for cluster in others.map(|(_, entry)| entry.first).chain([tables.shape.root]) {
+    for cluster in others
+        .map(|(_, entry)| entry.first_cluster)
+        .chain([tables.shape.root])
+    {
         tables.window.seek(SeekFrom::Start(field)).unwrap();
         tables.window.write_all(&cluster.to_le_bytes()[..2]).unwrap();
         for refused in [fat.write("A.TXT", b"b"), fat.remove("A.TXT")] {
@@ -185,7 +195,7 @@ fn a_file_that_shares_clusters_with_another_is_not_changed() {
 #[test]
 #[ignore = "needs dosfstools and mtools; `make test` runs it"]
 fn write_fails_if_the_first_allocation_table_is_inactive() {
-    let (_bench, file, part) = card();
+    let (_dir, file, part) = card();
     let fat = Fat::open(&file, part).unwrap();
     for flags in [0x81, 0xff] {
         let mut window = Window::new(&file, part);
@@ -200,18 +210,18 @@ fn write_fails_if_the_first_allocation_table_is_inactive() {
 #[test]
 #[ignore = "needs dosfstools and mtools; `make test` runs it"]
 fn random_data_in_the_root_folder_does_not_panic() {
-    let (_bench, file, part) = card();
+    let (_dir, file, part) = card();
     let fat = Fat::open(&file, part).unwrap();
     let mut tables = fat.tables().unwrap();
     let mut state = 1_u32;
     for _ in 0..200 {
-        let noise: Vec<u8> = (0..tables.shape.cluster)
+        let noise: Vec<u8> = (0..tables.shape.cluster_bytes)
             .map(|_| {
                 state = state.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
                 state.to_le_bytes()[3]
             })
             .collect();
-        let root = tables.shape.place(tables.shape.root);
+        let root = tables.shape.cluster_offset(tables.shape.root);
         tables.window.seek(SeekFrom::Start(root)).unwrap();
         tables.window.write_all(&noise).unwrap();
         _ = fat.files();

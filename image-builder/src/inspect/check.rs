@@ -12,7 +12,7 @@ use crate::{
     ext4,
     fat::{Fat, Window},
     holes,
-    layout::Part,
+    layout::Partition,
     names, squashfs, tools,
 };
 
@@ -44,14 +44,14 @@ const HARMLESS: &[&str] = &[
 ];
 
 /// The maximum number of lines quoted from a tool's output.
-const MOST_LINES: usize = 6;
+const MAX_LINES: usize = 6;
 
 /// Returns the faults of an image or a card, or an empty list if it is intact.
 ///
 /// # Errors
 /// If the image cannot be opened, or a tool is missing.
 pub fn check(path: &Path) -> Result<Vec<String>> {
-    names::tools_can_take(path)?;
+    names::check_tool_path(path)?;
     tools::check(&[
         ("fsck.vfat", "dosfstools"),
         ("e2fsck", "e2fsprogs"),
@@ -83,12 +83,12 @@ pub fn check(path: &Path) -> Result<Vec<String>> {
     // The last partition is writable. It holds /var, or the root on Raspberry Pi OS. After a power cut, its journal
     // holds unfinished writes, which a read-only e2fsck ignores. The Pi replays them at its next boot, so they are not
     // a fault.
-    let written = image.parts.len() - 1;
-    let first_ext4 = if image.has_slots() { written } else { 1 };
+    let writable = image.parts.len() - 1;
+    let first_ext4 = if image.has_slots() { writable } else { 1 };
     for (number, part) in image.parts.iter().enumerate().skip(first_ext4) {
-        let at = format!("{}?offset={}", path.display(), part.start);
-        if let Err(error) = tools::run(tools::command("e2fsck").arg("-fn").arg(&at))
-            && !(number == written && ext4::has_a_journal_to_finish(path, *part))
+        let device = format!("{}?offset={}", path.display(), part.start);
+        if let Err(error) = tools::run(tools::command("e2fsck").arg("-fn").arg(&device))
+            && !(number == writable && ext4::needs_journal_replay(path, *part))
         {
             faults.push(format!("partition {}: {error:#}", number + 1));
         }
@@ -122,15 +122,15 @@ fn is_altered(path: &Path, image: &Image, fat: &Fat<'_>) -> bool {
 }
 
 /// Returns the [`ROOT_FILES`] that are missing from the partition `system`.
-fn missing_files(path: &Path, image: &Image, system: Part) -> Result<Vec<&'static str>> {
+fn missing_files(path: &Path, image: &Image, system: Partition) -> Result<Vec<&'static str>> {
     let mut missing = ROOT_FILES.to_vec();
     if image.has_slots() {
         let present = squashfs::paths(path, system)?;
         missing.retain(|file| !present.iter().any(|other| other == file));
     } else {
-        let at = format!("{}?offset={}", path.display(), system.start);
+        let device = format!("{}?offset={}", path.display(), system.start);
         missing.retain(|file| {
-            let status = tools::run(tools::command("debugfs").args(["-R", &format!("stat {file}"), &at]));
+            let status = tools::run(tools::command("debugfs").args(["-R", &format!("stat {file}"), &device]));
             !status.is_ok_and(|status| status.contains("Inode:"))
         });
     }
@@ -144,20 +144,20 @@ fn boot_faults(fat: &Fat<'_>, config: &str, root: &str, faults: &mut Vec<String>
         Err(error) => return faults.push(format!("partition 1: {error}: flash the card again")),
     };
     // Other systems may write a name in capitals, and FAT ignores case.
-    let is_there = |wanted: &str| files.iter().any(|(name, _)| name.eq_ignore_ascii_case(wanted));
-    for wanted in BOOT_FILES {
-        if !is_there(wanted) {
-            faults.push(format!("{wanted} is not on the first partition"));
+    let exists = |required: &str| files.iter().any(|(name, _)| name.eq_ignore_ascii_case(required));
+    for required in BOOT_FILES {
+        if !exists(required) {
+            faults.push(format!("{required} is not on the first partition"));
         }
     }
     let prefix = printable(boot::prefix(config));
     let loaded = boot::loaded(config);
     // The boot files of other systems are unknown.
     let arch = arch(fat).filter(|_| !loaded.is_empty());
-    let mut trees = arch.map(Arch::trees).unwrap_or_default().to_vec();
+    let mut trees = arch.map(Arch::device_trees).unwrap_or_default().to_vec();
     trees.extend(loaded.contains(&"vmlinuz-pi5").then_some(PI_5_TREE));
     for tree in trees {
-        if !is_there(&format!("{prefix}{tree}")) {
+        if !exists(&format!("{prefix}{tree}")) {
             faults.push(format!(
                 "{prefix}{tree} is not on the first partition, so that board will not boot"
             ));
@@ -165,7 +165,7 @@ fn boot_faults(fat: &Fat<'_>, config: &str, root: &str, faults: &mut Vec<String>
     }
     for name in loaded {
         let name = format!("{prefix}{}", printable(name));
-        if !is_there(&name) {
+        if !exists(&name) {
             faults.push(format!(
                 "config.txt refers to {name}, which is not on the first partition, so a board will not boot"
             ));
@@ -192,36 +192,37 @@ fn boot_faults(fat: &Fat<'_>, config: &str, root: &str, faults: &mut Vec<String>
 }
 
 /// Returns the damage that fsck.vfat finds. It runs on a copy, because it does not support partitions within files.
-fn fat_damage(file: &File, part: Part) -> Result<Option<String>> {
-    let mut alone = tempfile::NamedTempFile::new().context("cannot write a file for fsck.vfat")?;
-    holes::copy(&mut Window::new(file, part), alone.as_file_mut()).context(
+fn fat_damage(file: &File, part: Partition) -> Result<Option<String>> {
+    let mut partition = tempfile::NamedTempFile::new().context("cannot write a file for fsck.vfat")?;
+    holes::copy(&mut Window::new(file, part), partition.as_file_mut()).context(
         "cannot copy the first partition for fsck.vfat: check the free space in the temporary folder",
     )?;
-    let done = tools::command("fsck.vfat")
+    let output = tools::command("fsck.vfat")
         .arg("-n")
-        .arg(alone.path())
+        .arg(partition.path())
         .output()
         .context("cannot start fsck.vfat")?;
-    if done.status.success() {
+    if output.status.success() {
         return Ok(None);
     }
-    let said = String::from_utf8_lossy(&done.stdout).into_owned() + &String::from_utf8_lossy(&done.stderr);
-    Ok(damage(&said, &alone.path().to_string_lossy()))
+    let report =
+        String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
+    Ok(damage(&report, &partition.path().to_string_lossy()))
 }
 
 /// Extracts real damage from fsck.vfat's output for the file `name`.
-fn damage(said: &str, name: &str) -> Option<String> {
-    let mut lines = said
+fn damage(output: &str, name: &str) -> Option<String> {
+    let mut lines = output
         .lines()
         .map(str::trim)
         .filter(|line| !line.is_empty() && !line.starts_with(name))
         .filter(|line| !HARMLESS.iter().any(|harmless| line.starts_with(harmless)))
         .peekable();
     lines.peek()?;
-    let said: Vec<&str> = lines.take(MOST_LINES).collect();
+    let output: Vec<&str> = lines.take(MAX_LINES).collect();
     Some(format!(
         "partition 1 is damaged; flash the card again. fsck.vfat reports:\n  {}",
-        said.join("\n  ")
+        output.join("\n  ")
     ))
 }
 

@@ -12,7 +12,7 @@ use rustix::fs::OFlags;
 
 use crate::{
     fat::Fat,
-    layout::{self, Part},
+    layout::{self, Partition},
     names,
 };
 
@@ -22,7 +22,7 @@ pub struct Image {
     /// The image file or block device.
     pub file: File,
     /// The partitions, in table order.
-    pub parts: Vec<Part>,
+    pub parts: Vec<Partition>,
     /// The first sector.
     table: [u8; 512],
 }
@@ -37,19 +37,19 @@ impl Image {
         if path.is_dir() {
             bail!("{} is a folder: specify the image in it", path.display());
         }
-        let is_card = fs::metadata(path).is_ok_and(|there| there.file_type().is_block_device());
+        let is_card = fs::metadata(path).is_ok_and(|metadata| metadata.file_type().is_block_device());
         let mut file = File::options()
             .read(true)
             .write(write)
             .custom_flags(flags(is_card, write))
             .open(path)
-            .map_err(|error| not_opened(path, error))?;
+            .map_err(|error| open_error(path, error))?;
         let mut sector = Vec::new();
         (&file)
             .take(layout::SECTOR)
             .read_to_end(&mut sector)
             .with_context(|| format!("cannot read {}", path.display()))?;
-        if let Some(unpack) = names::how_to_unpack(&sector) {
+        if let Some(unpack) = names::unpack_command(&sector) {
             bail!("{0} is compressed; unpack it first: {unpack} {0}", path.display());
         }
         let Ok(sector) = <[u8; 512]>::try_from(sector) else {
@@ -87,7 +87,7 @@ impl Image {
 
     /// Returns the PARTUUID of the partition at `index`, counted from 0.
     pub fn partition_id(&self, index: usize) -> String {
-        layout::name(&self.table, index + 1)
+        layout::partuuid(&self.table, index + 1)
     }
 
     /// Opens the boot partition.
@@ -113,7 +113,7 @@ fn flags(is_card: bool, write: bool) -> i32 {
 }
 
 /// Explains a failure to open a file or card, with the fix if it is mounted.
-fn not_opened(path: &Path, error: io::Error) -> anyhow::Error {
+fn open_error(path: &Path, error: io::Error) -> anyhow::Error {
     match error.kind() {
         io::ErrorKind::ResourceBusy => anyhow!(
             "{0} is in use, so nothing was written to it. Unmount it first: umount {0}*",
@@ -139,13 +139,13 @@ mod tests {
     #[test]
     fn error_for_mounted_card_suggests_umount() {
         let busy = io::Error::from_raw_os_error(rustix::io::Errno::BUSY.raw_os_error());
-        let said = format!("{:#}", not_opened(Path::new("/dev/sdb"), busy));
+        let message = format!("{:#}", open_error(Path::new("/dev/sdb"), busy));
         assert!(
-            said.starts_with("/dev/sdb is in use") && said.ends_with("umount /dev/sdb*"),
-            "{said}"
+            message.starts_with("/dev/sdb is in use") && message.ends_with("umount /dev/sdb*"),
+            "{message}"
         );
         let other = io::Error::from(io::ErrorKind::PermissionDenied);
-        let said = format!("{:#}", not_opened(Path::new("/dev/sdb"), other));
-        assert_eq!(said, "cannot open /dev/sdb: permission denied");
+        let message = format!("{:#}", open_error(Path::new("/dev/sdb"), other));
+        assert_eq!(message, "cannot open /dev/sdb: permission denied");
     }
 }

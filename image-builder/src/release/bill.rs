@@ -6,7 +6,7 @@ use anyhow::{Context, Result};
 use percent_encoding::utf8_percent_encode;
 use serde_json::{Value, json};
 
-use super::{Facts, PLAIN};
+use super::{ImageInfo, PLAIN};
 
 /// Every crate that is built from this repository.
 const LOCK: &str = include_str!("../../../Cargo.lock");
@@ -18,7 +18,7 @@ const ON_THE_CARD: &[&str] = &["appliance", "bramble", "functions", "watchdog"];
 ///
 /// # Errors
 /// If the embedded `Cargo.lock` cannot be parsed.
-pub fn bill(facts: &Facts, dpkg_status: &str, os_release: &str) -> Result<Value> {
+pub fn bill(info: &ImageInfo, dpkg_status: &str, os_release: &str) -> Result<Value> {
     let mut packages = Vec::new();
     let mut relationships = vec![json!({
         "spdxElementId": "SPDXRef-DOCUMENT", "relationshipType": "DESCRIBES", "relatedSpdxElement": "SPDXRef-bramble",
@@ -42,7 +42,7 @@ pub fn bill(facts: &Facts, dpkg_status: &str, os_release: &str) -> Result<Value>
     add(
         "SPDXRef-bramble",
         "bramble",
-        &facts.version,
+        &info.version,
         "Apache-2.0 OR MIT",
         None,
     );
@@ -50,7 +50,7 @@ pub fn bill(facts: &Facts, dpkg_status: &str, os_release: &str) -> Result<Value>
     // Scanners need the distribution to find the right list of vulnerabilities.
     let distribution = distribution(os_release).map_or_else(String::new, |name| format!("&distro={name}"));
     for (name, version) in installed(dpkg_status) {
-        let arch = facts.arch.name();
+        let arch = info.arch.name();
         let purl = format!(
             "pkg:deb/debian/{}@{}?arch={arch}{distribution}",
             encoded(name),
@@ -70,11 +70,11 @@ pub fn bill(facts: &Facts, dpkg_status: &str, os_release: &str) -> Result<Value>
     }
     Ok(json!({
         "spdxVersion": "SPDX-2.3", "dataLicense": "CC0-1.0", "SPDXID": "SPDXRef-DOCUMENT",
-        "name": format!("bramble-{}-{}", facts.version, facts.arch.name()),
-        "documentNamespace": format!("urn:sha256:{}", facts.image.1),
+        "name": format!("bramble-{}-{}", info.version, info.arch.name()),
+        "documentNamespace": format!("urn:sha256:{}", info.image.1),
         "creationInfo": {
-            "created": facts.date.to_rfc3339(),
-            "creators": [format!("Tool: bramble-image-{}", facts.version)],
+            "created": info.date.to_rfc3339(),
+            "creators": [format!("Tool: bramble-image-{}", info.version)],
         },
         "packages": packages,
         "relationships": relationships,
@@ -104,8 +104,8 @@ pub fn installed(dpkg_status: &str) -> Vec<(&str, &str)> {
         .split("\n\n")
         .filter_map(|entry| {
             let field = |name: &str| entry.lines().find_map(|line| line.strip_prefix(name));
-            let is_there = field("Status: ")?.split(' ').next_back() == Some("installed");
-            Some((field("Package: ")?, field("Version: ")?)).filter(|_| is_there)
+            let is_installed = field("Status: ")?.split(' ').next_back() == Some("installed");
+            Some((field("Package: ")?, field("Version: ")?)).filter(|_| is_installed)
         })
         .collect();
     found.sort_unstable();
@@ -125,24 +125,24 @@ fn crates(lock: &str, roots: &[&str]) -> Result<BTreeSet<(String, String)>> {
     }
     let mut found = BTreeSet::new();
     let mut seen = BTreeSet::new();
-    let mut left: Vec<&str> = roots.to_vec();
-    while let Some(wanted) = left.pop() {
-        if !seen.insert(wanted) {
+    let mut pending: Vec<&str> = roots.to_vec();
+    while let Some(dependency) = pending.pop() {
+        if !seen.insert(dependency) {
             continue;
         }
         // A dependency is "name", or "name version" if there are several versions.
-        let (name, version) = wanted.split_once(' ').unwrap_or((wanted, ""));
+        let (name, version) = dependency.split_once(' ').unwrap_or((dependency, ""));
         for package in known.get(name).into_iter().flatten() {
-            let its_version = text(package, "version").unwrap_or_default();
-            if !version.is_empty() && !version.split(' ').any(|word| word == its_version) {
+            let package_version = text(package, "version").unwrap_or_default();
+            if !version.is_empty() && !version.split(' ').any(|word| word == package_version) {
                 continue;
             }
             // Workspace crates have no source.
             if package.get("source").is_some() {
-                found.insert((name.to_owned(), its_version.to_owned()));
+                found.insert((name.to_owned(), package_version.to_owned()));
             }
             let needed = package.get("dependencies").and_then(toml::Value::as_array);
-            left.extend(needed.into_iter().flatten().filter_map(toml::Value::as_str));
+            pending.extend(needed.into_iter().flatten().filter_map(toml::Value::as_str));
         }
     }
     Ok(found)
@@ -161,8 +161,8 @@ mod tests {
         Package: gone\nStatus: deinstall ok config-files\nVersion: 1\n\n\
         Package: g++\nStatus: hold ok installed\nVersion: 4\n";
 
-    fn bill_of_a_small_system() -> Value {
-        let facts = Facts {
+    fn sample_bill() -> Value {
+        let info = ImageInfo {
             arch: Arch::Arm64,
             version: "0.1.0".to_owned(),
             url: String::new(),
@@ -172,7 +172,7 @@ mod tests {
             download: (512, "b".to_owned()),
         };
         bill(
-            &facts,
+            &info,
             STATUS,
             "NAME=\"Debian GNU/Linux\"\nVERSION_ID=\"13\"\nID=debian\n",
         )
@@ -182,7 +182,7 @@ mod tests {
     #[test]
     fn sbom_lists_only_installed_packages() {
         assert_eq!(installed(STATUS), [("g++", "4"), ("zlib", "1:1.3+dfsg~1")]);
-        let bill = bill_of_a_small_system();
+        let bill = sample_bill();
         assert_eq!(bill["packages"][1]["SPDXID"], "SPDXRef-deb-g-plus-plus");
         assert_eq!(
             bill["packages"][2]["externalRefs"][0]["referenceLocator"],
@@ -193,7 +193,7 @@ mod tests {
 
     #[test]
     fn sbom_ids_are_unique_valid_and_referenced() {
-        let bill = bill_of_a_small_system();
+        let bill = sample_bill();
         let packages = bill["packages"].as_array().unwrap();
         let ids: BTreeSet<&str> = packages
             .iter()

@@ -18,7 +18,7 @@ use ring::digest::{self, SHA256};
 use crate::{
     ext4,
     inspect::Image,
-    layout::{MIB, Part},
+    layout::{MIB, Partition},
     squashfs,
 };
 
@@ -32,13 +32,13 @@ const BLOCK: u64 = 4096;
 pub fn block_map(path: &Path) -> Result<String> {
     let mut file = File::open(path)?;
     let size = file.metadata()?.len();
-    Ok(map(&mut file, size, &needless(path)?)?)
+    Ok(map(&mut file, size, &unused_ranges(path)?)?)
 }
 
 /// Returns the sorted byte ranges that need not be written to a card.
-fn needless(path: &Path) -> Result<Vec<Range<u64>>> {
+fn unused_ranges(path: &Path) -> Result<Vec<Range<u64>>> {
     let image = Image::open(path, false)?;
-    let mut ranges = between(&image.parts);
+    let mut ranges = gaps(&image.parts);
     for (index, part) in image.parts.iter().enumerate() {
         let free = match index {
             0 => image.fat()?.free_ranges()?,
@@ -57,7 +57,7 @@ fn needless(path: &Path) -> Result<Vec<Range<u64>>> {
 }
 
 /// Returns the gaps between partitions. Excludes the first MiB, so that old partition tables are overwritten.
-fn between(parts: &[Part]) -> Vec<Range<u64>> {
+fn gaps(parts: &[Partition]) -> Vec<Range<u64>> {
     let mut parts = parts.to_vec();
     parts.sort_by_key(|part| part.start);
     let ends = [MIB].into_iter().chain(parts.iter().map(|part| part.end()));
@@ -68,10 +68,10 @@ fn between(parts: &[Part]) -> Vec<Range<u64>> {
 }
 
 /// Renders the map for `size` bytes, omitting blocks that lie entirely within `unused`.
-fn map(image: &mut impl Read, size: u64, needless: &[Range<u64>]) -> io::Result<String> {
+fn map(image: &mut impl Read, size: u64, unused: &[Range<u64>]) -> io::Result<String> {
     let count = size.div_ceil(BLOCK);
     let mut needed = vec![true; usize::try_from(count).map_err(io::Error::other)?];
-    for range in needless {
+    for range in unused {
         for block in range.start.div_ceil(BLOCK)..range.end / BLOCK {
             if let Some(needed) = usize::try_from(block).ok().and_then(|at| needed.get_mut(at)) {
                 *needed = false;
@@ -121,8 +121,8 @@ mod tests {
     #[test]
     fn block_map_includes_zero_blocks_but_not_free_blocks() {
         let image = vec![0; 6 * 4096];
-        let needless = [0..4096, 3 * 4096 - 1..4 * 4096 + 1];
-        let map = map(&mut image.as_slice(), 6 * 4096, &needless).unwrap();
+        let unused = [0..4096, 3 * 4096 - 1..4 * 4096 + 1];
+        let map = map(&mut image.as_slice(), 6 * 4096, &unused).unwrap();
         assert!(
             map.contains("> 1-2 </Range>") && map.contains("> 4-5 </Range>"),
             "{map}"
@@ -134,9 +134,6 @@ mod tests {
     fn partition_gaps_exclude_the_first_mebibyte() {
         let [fat, mut root, var, _] = layout::plan(2 * MIB, MIB);
         root.length = MIB;
-        assert_eq!(
-            between(&[fat, root, var]),
-            [MIB..fat.start, root.end()..var.start]
-        );
+        assert_eq!(gaps(&[fat, root, var]), [MIB..fat.start, root.end()..var.start]);
     }
 }

@@ -14,8 +14,8 @@ pub const NAME: &str = "bramble.rpi-imager-manifest";
 pub fn merge(manifests: &[Value]) -> Value {
     let (mut devices, mut images) = (Vec::new(), Vec::new());
     for manifest in manifests {
-        let of = |value: &Value| value.as_array().cloned().unwrap_or_default();
-        for device in of(&manifest["imager"]["devices"]) {
+        let items = |value: &Value| value.as_array().cloned().unwrap_or_default();
+        for device in items(&manifest["imager"]["devices"]) {
             // Compare tags only, because a board's icon URL differs between images.
             if !devices
                 .iter()
@@ -24,7 +24,7 @@ pub fn merge(manifests: &[Value]) -> Value {
                 devices.push(device);
             }
         }
-        images.extend(of(&manifest["os_list"]));
+        images.extend(items(&manifest["os_list"]));
     }
     json!({ "imager": { "devices": devices }, "os_list": images })
 }

@@ -16,7 +16,7 @@ pub(crate) fn bench() -> TempDir {
 }
 
 /// Like [`bench`], but first calls `add_files` with the system's root.
-pub(crate) fn bench_with(more: impl FnOnce(&Path)) -> TempDir {
+pub(crate) fn bench_with(add_files: impl FnOnce(&Path)) -> TempDir {
     let bench = tempfile::tempdir().unwrap();
     let root = bench.path().join("system");
     for (path, content) in [
@@ -32,7 +32,7 @@ pub(crate) fn bench_with(more: impl FnOnce(&Path)) -> TempDir {
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(path, content).unwrap();
     }
-    more(&root);
+    add_files(&root);
     for program in [
         "bramble",
         "bramble-firstboot",
@@ -69,21 +69,21 @@ pub(crate) fn text(path: &Path) -> &str {
 }
 
 /// Returns the command line that builds an image of `bench`. Its files belong to root, so other users need fakeroot.
-pub(crate) fn build_command(bench: &TempDir, out: &Path, more: &[&str]) -> Vec<String> {
+pub(crate) fn build_command(bench: &TempDir, out: &Path, extra_args: &[&str]) -> Vec<String> {
     let (base, dist) = (bench.path().join("system.tar"), bench.path().join("dist"));
     let is_root = fs::metadata("/proc/self").unwrap().uid() == 0;
-    let mut words = if is_root { vec![] } else { vec!["fakeroot", "--"] };
-    words.extend([env!("CARGO_BIN_EXE_bramble-image"), "build", "--arch", "arm64"]);
-    words.extend(["--base", text(&base), "--dist", text(&dist), "--out", text(out)]);
-    words.extend(["--slot-size", "8"]);
-    words.extend(more);
-    words.into_iter().map(str::to_owned).collect()
+    let mut args = if is_root { vec![] } else { vec!["fakeroot", "--"] };
+    args.extend([env!("CARGO_BIN_EXE_bramble-image"), "build", "--arch", "arm64"]);
+    args.extend(["--base", text(&base), "--dist", text(&dist), "--out", text(out)]);
+    args.extend(["--slot-size", "8"]);
+    args.extend(extra_args);
+    args.into_iter().map(str::to_owned).collect()
 }
 
 /// Tries to build an image of `bench`.
-pub(crate) fn try_build(bench: &TempDir, out: &Path, more: &[&str]) -> Output {
-    let words = build_command(bench, out, more);
-    Command::new(&words[0]).args(&words[1..]).output().expect(
+pub(crate) fn try_build(bench: &TempDir, out: &Path, extra_args: &[&str]) -> Output {
+    let args = build_command(bench, out, extra_args);
+    Command::new(&args[0]).args(&args[1..]).output().expect(
         "images are built by root or with fakeroot: run the tests as root, or apt-get install fakeroot",
     )
 }
@@ -153,16 +153,19 @@ pub(crate) fn copy(from: &Path, to: &Path) {
 
 /// Runs `bramble-image check`, and returns whether it passed along with its output.
 pub(crate) fn check(image: &Path) -> (bool, String) {
-    let done = bramble_image(&["check", text(image)]);
-    let said = [done.stdout, done.stderr].concat();
-    (done.status.success(), String::from_utf8(said).unwrap())
+    let output = bramble_image(&["check", text(image)]);
+    let report = [output.stdout, output.stderr].concat();
+    (output.status.success(), String::from_utf8(report).unwrap())
 }
 
 /// Asserts that checking the image fails with a message containing `expected`.
-pub(crate) fn assert_refused(image: &Path, words: &str) {
-    let (content, said) = check(image);
-    assert!(!content && said.contains(words), "no `{words}` in:\n{said}");
-    assert!(!said.contains("panicked"), "{said}");
+pub(crate) fn assert_refused(image: &Path, expected: &str) {
+    let (passed, report) = check(image);
+    assert!(
+        !passed && report.contains(expected),
+        "no `{expected}` in:\n{report}"
+    );
+    assert!(!report.contains("panicked"), "{report}");
 }
 
 /// Writes a file to the first partition.
@@ -197,7 +200,7 @@ pub(crate) fn image_without_slots(partitions: usize) -> (TempDir, PathBuf) {
         ])
         .output();
     assert!(unpacked.unwrap().status.success());
-    let system = layout::Part {
+    let system = layout::Partition {
         start: opened.parts[3].end(),
         ..opened.parts[3]
     };

@@ -15,7 +15,7 @@ fn assert_intact(image: &Path) {
 /// Adds a kernel and the device trees of all boards to `folder`, except for the last tree, whose name it returns.
 fn add_kernel(image: &Path, folder: &str) -> &'static str {
     write_nested(image, &format!("{folder}vmlinuz-6.12.1+deb13-arm64"), b"kernel");
-    let (last, others) = Arch::Arm64.trees().split_last().unwrap();
+    let (last, others) = Arch::Arm64.device_trees().split_last().unwrap();
     for tree in others {
         write_nested(image, &format!("{folder}{tree}"), b"tree");
     }
@@ -68,14 +68,17 @@ fn a_system_that_does_not_fit_its_slot_fails_the_build() {
         std::io::copy(&mut noise, &mut fs::File::create(root.join("noise")).unwrap()).unwrap();
     });
     let built = bench::try_build(&bench, &bench.path().join("x.img"), &["--quick"]);
-    let said = String::from_utf8_lossy(&built.stderr);
-    assert!(!built.status.success() && said.contains("--slot-size"), "{said}");
+    let stderr = String::from_utf8_lossy(&built.stderr);
+    assert!(
+        !built.status.success() && stderr.contains("--slot-size"),
+        "{stderr}"
+    );
 }
 
 #[test]
 fn the_kernel_command_line_must_name_the_system_partition() {
     let (_bench, image) = image();
-    for (root, whole) in [
+    for (root, is_valid) in [
         ("PARTUUID=5049434C-02", true),
         ("/dev/mmcblk0p2", true),
         ("PARTUUID=5049434c-03", false),
@@ -86,7 +89,7 @@ fn the_kernel_command_line_must_name_the_system_partition() {
             "a/cmdline.txt",
             format!("quiet root={root} ro\n").as_bytes(),
         );
-        if whole {
+        if is_valid {
             assert!(check(&image).0, "{root}")
         } else {
             assert_refused(&image, "PARTUUID=5049434c-02")
@@ -112,8 +115,8 @@ fn damage_that_the_file_system_check_misses_is_detected() {
                 .unwrap()
         };
         let set = |byte: u8| {
-            let place = opened.parts[1].start + at as u64;
-            opened.file.write_all_at(&[byte], place).unwrap();
+            let offset = opened.parts[1].start + at as u64;
+            opened.file.write_all_at(&[byte], offset).unwrap();
         };
         set(!system[at]);
         assert_refused(&image, "partition 2: it differs from the system that was built");
@@ -152,7 +155,7 @@ fn a_file_name_that_the_tools_would_misread_is_refused() {
         assert_refused(&odd, "? or @@");
         fs::rename(&odd, &image).unwrap();
         let built = bench::try_build(&bench, &odd, &[]);
-        let said = String::from_utf8_lossy(&built.stderr);
-        assert!(!built.status.success() && said.contains("? or @@"), "{said}");
+        let stderr = String::from_utf8_lossy(&built.stderr);
+        assert!(!built.status.success() && stderr.contains("? or @@"), "{stderr}");
     }
 }

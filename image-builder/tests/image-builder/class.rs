@@ -43,15 +43,15 @@ pub(crate) fn image_with(path: &Path, files: &[(&str, &str)]) {
 }
 
 /// Runs `bramble-image customise` in the folder, splitting `args` at spaces.
-pub(crate) fn customise(folder: &TempDir, words: &str) -> Output {
-    command(folder, words).output().unwrap()
+pub(crate) fn customise(folder: &TempDir, args: &str) -> Output {
+    command(folder, args).output().unwrap()
 }
 
-pub(crate) fn command(folder: &TempDir, words: &str) -> Command {
+pub(crate) fn command(folder: &TempDir, args: &str) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_bramble-image"));
     command
         .arg("customise")
-        .args(words.split_whitespace())
+        .args(args.split_whitespace())
         .current_dir(folder)
         .env_remove("BRAMBLE_WIFI_PASSWORD")
         .env_remove("BRAMBLE_ACCESS_POINT_PASSWORD")
@@ -61,23 +61,23 @@ pub(crate) fn command(folder: &TempDir, words: &str) -> Command {
 
 /// Asserts that the command succeeded, and returns its standard error.
 #[track_caller]
-pub(crate) fn done(output: &Output) -> String {
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(output.status.success(), "{said}");
-    said
+pub(crate) fn expect_success(output: &Output) -> String {
+    let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+    assert!(output.status.success(), "{stderr}");
+    stderr
 }
 
 /// Asserts that the command failed, and returns its standard error.
 #[track_caller]
-pub(crate) fn refused(output: &Output) -> String {
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(!output.status.success(), "not refused: {said}");
-    said
+pub(crate) fn expect_failure(output: &Output) -> String {
+    let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+    assert!(!output.status.success(), "not refused: {stderr}");
+    stderr
 }
 
 /// Reads `bramble.toml` from an image in the folder.
 #[track_caller]
-pub(crate) fn on(folder: &TempDir, name: &str) -> String {
+pub(crate) fn read_settings(folder: &TempDir, name: &str) -> String {
     let opened = Image::open(&folder.path().join(name), false).unwrap();
     let fat = opened.fat().unwrap();
     String::from_utf8(fat.read("bramble.toml").unwrap()).unwrap()

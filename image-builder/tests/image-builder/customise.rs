@@ -10,11 +10,14 @@ use std::{
 use image_builder::{
     arch::Arch,
     layout, overlay,
-    release::{self, Facts},
+    release::{self, ImageInfo},
 };
 use tempfile::TempDir;
 
-use crate::class::{customise, done, files, fill, folder, image, image_with, line, names, on, refused};
+use crate::class::{
+    customise, expect_failure, expect_success, files, fill, folder, image, image_with, line, names,
+    read_settings,
+};
 
 #[test]
 fn output_path_that_aliases_the_input_is_changed_in_place() {
@@ -25,7 +28,7 @@ fn output_path_that_aliases_the_input_is_changed_in_place() {
         let length = fs::metadata(folder.path().join("bramble.img")).unwrap().len();
         let name = folder.path().file_name().unwrap().to_str().unwrap();
         let other = other.replace("FOLDER", name);
-        done(&customise(
+        expect_success(&customise(
             &folder,
             &format!("bramble.img --out {other} --bramble class-4b"),
         ));
@@ -33,23 +36,26 @@ fn output_path_that_aliases_the_input_is_changed_in_place() {
             fs::metadata(folder.path().join("bramble.img")).unwrap().len(),
             length
         );
-        assert!(on(&folder, "bramble.img").contains("class-4b"), "{other}");
+        assert!(
+            read_settings(&folder, "bramble.img").contains("class-4b"),
+            "{other}"
+        );
     }
 }
 
 #[test]
 fn customising_again_changes_only_the_given_settings() {
     let folder = folder();
-    done(&customise(
+    expect_success(&customise(
         &folder,
         "bramble.img --out class.img --bramble class-4b --wifi School --wifi-password correct-horse --country GB --light gpio:17",
     ));
-    let before = on(&folder, "class.img");
-    done(&customise(
+    let before = read_settings(&folder, "class.img");
+    expect_success(&customise(
         &folder,
         "class.img --out class.img --time-zone Europe/London",
     ));
-    let after = on(&folder, "class.img");
+    let after = read_settings(&folder, "class.img");
     for key in [
         "bramble",
         "join_key",
@@ -65,17 +71,17 @@ fn customising_again_changes_only_the_given_settings() {
 
     // A new way to sign in replaces the old one.
     fs::write(folder.path().join("password"), "correct horse\n").unwrap();
-    done(&customise(
+    expect_success(&customise(
         &folder,
         "class.img --out class.img --admin-password-file password",
     ));
-    let after = on(&folder, "class.img");
+    let after = read_settings(&folder, "class.img");
     assert!(line(&after, "first_visit_code").is_empty() && !line(&after, "admin_password_hash").is_empty());
 
-    done(&customise(&folder, "class.img --out class.img --anew"));
-    let anew = on(&folder, "class.img");
-    assert_ne!(line(&before, "join_key"), line(&anew, "join_key"));
-    assert!(line(&anew, "wifi").is_empty() && line(&anew, "admin_password_hash").is_empty());
+    expect_success(&customise(&folder, "class.img --out class.img --anew"));
+    let reset = read_settings(&folder, "class.img");
+    assert_ne!(line(&before, "join_key"), line(&reset, "join_key"));
+    assert!(line(&reset, "wifi").is_empty() && line(&reset, "admin_password_hash").is_empty());
 }
 
 #[test]
@@ -85,36 +91,42 @@ fn invalid_settings_on_the_image_are_not_discarded_silently() {
         &folder.path().join("hand.img"),
         "brambel = \"class-4b\"\n# mine\nlight = \"gpio:17\"\n",
     );
-    let said = refused(&customise(&folder, "hand.img --out hand.img"));
+    let stderr = expect_failure(&customise(&folder, "hand.img --out hand.img"));
     assert!(
-        said.contains("line 1") && said.contains("`bramble`") && said.contains("--anew"),
-        "{said}"
+        stderr.contains("line 1") && stderr.contains("`bramble`") && stderr.contains("--anew"),
+        "{stderr}"
     );
-    assert!(on(&folder, "hand.img").contains("# mine"));
-    done(&customise(&folder, "hand.img --out hand.img --anew"));
+    assert!(read_settings(&folder, "hand.img").contains("# mine"));
+    expect_success(&customise(&folder, "hand.img --out hand.img --anew"));
 
     image(&folder.path().join("good.img"), "# mine\nlight = \"gpio:17\"\n");
-    let said = done(&customise(&folder, "good.img --out good.img"));
-    assert!(said.contains("comments"), "{said}");
-    assert_eq!(line(&on(&folder, "good.img"), "light"), "light = [\"gpio:17\"]");
+    let stderr = expect_success(&customise(&folder, "good.img --out good.img"));
+    assert!(stderr.contains("comments"), "{stderr}");
+    assert_eq!(
+        line(&read_settings(&folder, "good.img"), "light"),
+        "light = [\"gpio:17\"]"
+    );
     // Losing the builder's own comments needs no warning.
-    assert!(!done(&customise(&folder, "bramble.img --out bramble.img")).contains("comments"));
+    assert!(!expect_success(&customise(&folder, "bramble.img --out bramble.img")).contains("comments"));
 }
 
 #[test]
 fn a_second_image_copies_the_settings_of_the_first() {
     let folder = folder();
     image(&folder.path().join("armhf.img"), &overlay::settings());
-    let said = done(&customise(
+    let stderr = expect_success(&customise(
         &folder,
         "bramble.img --out one.img --bramble class-4b --access-point Class --access-point-password otter-paper",
     ));
-    assert!(said.contains("--like one.img --wifi 'Class'"), "{said}");
-    done(&customise(
+    assert!(stderr.contains("--like one.img --wifi 'Class'"), "{stderr}");
+    expect_success(&customise(
         &folder,
         "armhf.img --out two.img --like one.img --wifi Class",
     ));
-    let (one, two) = (on(&folder, "one.img"), on(&folder, "two.img"));
+    let (one, two) = (
+        read_settings(&folder, "one.img"),
+        read_settings(&folder, "two.img"),
+    );
     for key in ["bramble", "join_key", "first_visit_code"] {
         assert_eq!(line(&one, key), line(&two, key));
     }
@@ -125,11 +137,11 @@ fn a_second_image_copies_the_settings_of_the_first() {
         "wifi = [{ ssid = \"Class\", password = \"otter-paper\" }]"
     );
 
-    let said = refused(&customise(
+    let stderr = expect_failure(&customise(
         &folder,
         "bramble.img --out three.img --like armhf.img",
     ));
-    assert!(said.contains("has no join key"), "{said}");
+    assert!(stderr.contains("has no join key"), "{stderr}");
 }
 
 #[test]
@@ -137,18 +149,18 @@ fn files_with_secrets_are_readable_only_by_their_owner() {
     let folder = folder();
     let mode = |name: &str| fs::metadata(folder.path().join(name)).unwrap().mode() & 0o777;
     fs::set_permissions(folder.path().join("bramble.img"), Permissions::from_mode(0o444)).unwrap();
-    done(&customise(&folder, "bramble.img --out class.img"));
+    expect_success(&customise(&folder, "bramble.img --out class.img"));
     assert_eq!((mode("class.img"), mode("class.svg")), (0o600, 0o600));
     assert_eq!(mode("bramble.img"), 0o444);
     fs::set_permissions(folder.path().join("bramble.img"), Permissions::from_mode(0o644)).unwrap();
-    done(&customise(&folder, "bramble.img --out bramble.img"));
+    expect_success(&customise(&folder, "bramble.img --out bramble.img"));
     assert_eq!(mode("bramble.img"), 0o600);
 }
 
 #[test]
 fn customised_copy_is_sparse() {
     let folder = folder();
-    done(&customise(&folder, "bramble.img --out class.img"));
+    expect_success(&customise(&folder, "bramble.img --out class.img"));
     let (from, to) = ("bramble.img", "class.img");
     let [from, to] = [from, to].map(|name| fs::metadata(folder.path().join(name)).unwrap());
     assert_eq!(from.len(), to.len());
@@ -163,15 +175,15 @@ fn customised_copy_is_sparse() {
 fn existing_files_are_overwritten_only_with_force() {
     let folder = folder();
     fs::write(folder.path().join("other.img"), "somebody's").unwrap();
-    let said = refused(&customise(&folder, "bramble.img --out other.img"));
-    assert!(said.contains("--force"), "{said}");
+    let stderr = expect_failure(&customise(&folder, "bramble.img --out other.img"));
+    assert!(stderr.contains("--force"), "{stderr}");
     assert_eq!(fs::read(folder.path().join("other.img")).unwrap(), b"somebody's");
-    done(&customise(&folder, "bramble.img --out other.img --force"));
-    assert!(on(&folder, "other.img").contains("join_key"));
+    expect_success(&customise(&folder, "bramble.img --out other.img --force"));
+    assert!(read_settings(&folder, "other.img").contains("join_key"));
 
     fs::write(folder.path().join("notes.svg"), "my drawing").unwrap();
-    let said = refused(&customise(&folder, "bramble.img --out notes.img"));
-    assert!(said.contains("notes.svg"), "{said}");
+    let stderr = expect_failure(&customise(&folder, "bramble.img --out notes.img"));
+    assert!(stderr.contains("notes.svg"), "{stderr}");
     assert!(!folder.path().join("notes.img").exists());
 }
 
@@ -180,7 +192,7 @@ fn invalid_file_names_are_refused_before_anything_is_copied() {
     let folder = folder();
     fs::copy(folder.path().join("bramble.img"), folder.path().join("odd.svg")).unwrap();
     let before = names(&folder);
-    for (words, cure) in [
+    for (args, hint) in [
         ("bramble.img --out class.img.xz", "class.img"),
         ("bramble.img --out class.svg", ".img"),
         ("odd.svg --out odd.img", "odd.svg"),
@@ -188,9 +200,9 @@ fn invalid_file_names_are_refused_before_anything_is_copied() {
         ("bramble.img --out /dev/null", "bramble-image"),
         ("bramble.img --out no/such/class.img", "no/such"),
     ] {
-        let said = refused(&customise(&folder, words));
-        assert!(said.contains(cure), "{words}: {said}");
-        assert_eq!(names(&folder), before, "{words}");
+        let stderr = expect_failure(&customise(&folder, args));
+        assert!(stderr.contains(hint), "{args}: {stderr}");
+        assert_eq!(names(&folder), before, "{args}");
     }
 }
 
@@ -200,27 +212,30 @@ fn failed_customisation_leaves_no_files_behind() {
     // Fill the boot partition, so that there is no room for settings.
     fill(&folder, "bramble.img", 0);
     let before = names(&folder);
-    refused(&customise(&folder, "bramble.img --out class.img"));
+    expect_failure(&customise(&folder, "bramble.img --out class.img"));
     assert_eq!(names(&folder), before);
 }
 
 #[test]
 fn a_full_partition_keeps_its_existing_settings() {
-    let mine = "bramble = \"class-4b\"\njoin_key = \"otter paper violet engine soup\"\n";
+    let original = "bramble = \"class-4b\"\njoin_key = \"otter paper violet engine soup\"\n";
     // Try with no free space, then with just enough for the example file.
     for left in [0, overlay::settings().len().next_multiple_of(1024)] {
         let folder = folder();
-        image(&folder.path().join("mine.img"), mine);
+        image(&folder.path().join("mine.img"), original);
         fill(&folder, "mine.img", left);
-        let said = refused(&customise(&folder, "mine.img --out mine.img --country GB"));
+        let stderr = expect_failure(&customise(&folder, "mine.img --out mine.img --country GB"));
         assert!(
-            said.contains("cannot write the settings to the first partition"),
-            "{said}"
+            stderr.contains("cannot write the settings to the first partition"),
+            "{stderr}"
         );
-        assert_eq!(on(&folder, "mine.img"), mine);
-        let there = files(&folder, "mine.img");
-        assert!(!there.iter().any(|name| name.contains("new")), "{there:?}");
-        assert_eq!(there.len(), if left == 0 { 2 } else { 3 }, "{there:?}");
+        assert_eq!(read_settings(&folder, "mine.img"), original);
+        let remaining = files(&folder, "mine.img");
+        assert!(
+            !remaining.iter().any(|name| name.contains("new")),
+            "{remaining:?}"
+        );
+        assert_eq!(remaining.len(), if left == 0 { 2 } else { 3 }, "{remaining:?}");
     }
 }
 
@@ -232,16 +247,16 @@ fn an_interrupted_copy_is_cleaned_up_and_concurrent_copies_are_refused() {
     fs::set_permissions(&part, Permissions::from_mode(0o644)).unwrap();
     let other = File::open(&part).unwrap();
     other.lock().unwrap();
-    let said = refused(&customise(&folder, "bramble.img --out class.img"));
+    let stderr = expect_failure(&customise(&folder, "bramble.img --out class.img"));
     assert!(
-        said.contains("class.img is being written by another program"),
-        "{said}"
+        stderr.contains("class.img is being written by another program"),
+        "{stderr}"
     );
     assert_eq!(fs::read(&part).unwrap(), b"secrets of last time");
     drop(other);
-    done(&customise(&folder, "bramble.img --out class.img"));
+    expect_success(&customise(&folder, "bramble.img --out class.img"));
     assert_eq!(names(&folder), ["bramble.img", "class.img", "class.svg"]);
-    assert!(on(&folder, "class.img").contains("join_key"));
+    assert!(read_settings(&folder, "class.img").contains("join_key"));
     let mode = fs::metadata(folder.path().join("class.img")).unwrap().mode();
     assert_eq!(mode & 0o777, 0o600);
 }
@@ -251,8 +266,8 @@ fn settings_saved_with_a_txt_extension_keep_their_join_key() {
     let folder = folder();
     let text = "bramble = ‘class-4b’\njoin_key = \"otter paper violet engine soup\"\n";
     image_with(&folder.path().join("txt.img"), &[("bramble.toml.txt", text)]);
-    done(&customise(&folder, "txt.img --out txt.img --country GB"));
-    let after = on(&folder, "txt.img");
+    expect_success(&customise(&folder, "txt.img --out txt.img --country GB"));
+    let after = read_settings(&folder, "txt.img");
     assert_eq!(line(&after, "bramble"), "bramble = \"class-4b\"");
     assert_eq!(
         line(&after, "join_key"),
@@ -272,43 +287,52 @@ fn settings_saved_with_a_txt_extension_keep_their_join_key() {
             ("bramble.toml.txt", text),
         ],
     );
-    done(&customise(&folder, "both.img --out both.img"));
-    assert_eq!(line(&on(&folder, "both.img"), "bramble"), "bramble = \"garden\"");
+    expect_success(&customise(&folder, "both.img --out both.img"));
+    assert_eq!(
+        line(&read_settings(&folder, "both.img"), "bramble"),
+        "bramble = \"garden\""
+    );
     assert!(files(&folder, "both.img").contains(&"bramble.toml.txt".to_owned()));
 
     let long = "#".repeat(100_000);
     image_with(&folder.path().join("long.img"), &[("bramble.toml.txt", &long)]);
-    let said = refused(&customise(&folder, "long.img --out long.img"));
-    assert!(said.contains("larger than 64 KiB"), "{said}");
+    let stderr = expect_failure(&customise(&folder, "long.img --out long.img"));
+    assert!(stderr.contains("larger than 64 KiB"), "{stderr}");
 }
 
 #[test]
 fn password_of_a_known_network_is_reused() {
     let folder = folder();
-    done(&customise(
+    expect_success(&customise(
         &folder,
         "bramble.img --out first.img --access-point Class --access-point-password otter-paper",
     ));
-    let made = line(&on(&folder, "first.img"), "access_point");
-    done(&customise(
+    let access_point = line(&read_settings(&folder, "first.img"), "access_point");
+    expect_success(&customise(
         &folder,
         "first.img --out first.img --access-point Class",
     ));
-    assert_eq!(line(&on(&folder, "first.img"), "access_point"), made);
-    done(&customise(
+    assert_eq!(
+        line(&read_settings(&folder, "first.img"), "access_point"),
+        access_point
+    );
+    expect_success(&customise(
         &folder,
         "bramble.img --out joins.img --like first.img --wifi Class",
     ));
-    done(&customise(
+    expect_success(&customise(
         &folder,
         "bramble.img --out second.img --like joins.img --access-point Class",
     ));
-    assert_eq!(line(&on(&folder, "second.img"), "access_point"), made);
+    assert_eq!(
+        line(&read_settings(&folder, "second.img"), "access_point"),
+        access_point
+    );
 }
 
 /// Returns the Imager manifest that `build` would write for the image `name`.
 fn manifest(folder: &TempDir, base: Option<&str>, name: &str) -> String {
-    let facts = Facts {
+    let info = ImageInfo {
         date: api::Timestamp::default(),
         arch: Arch::Arm64,
         version: "0.1.0".to_owned(),
@@ -317,27 +341,27 @@ fn manifest(folder: &TempDir, base: Option<&str>, name: &str) -> String {
         image: (1024, "a".to_owned()),
         download: (512, "b".to_owned()),
     };
-    release::manifest(&facts).to_string()
+    release::manifest(&info).to_string()
 }
 
 #[test]
 fn outdated_checksums_are_removed_and_reported() {
     for base in [None, Some("https://school.example/pi")] {
         let folder = folder();
-        let of_packed = manifest(&folder, base, "bramble.img.xz");
+        let xz_manifest = manifest(&folder, base, "bramble.img.xz");
         for (name, text) in [
             ("bramble.img.sha256", "sum"),
             ("bramble.img.bmap", "map"),
             ("bramble.img.xz.sha256", "of the packed one"),
-            ("bramble.img.rpi-imager-manifest", &of_packed),
-            ("bramble.img.json", &of_packed),
+            ("bramble.img.rpi-imager-manifest", &xz_manifest),
+            ("bramble.img.json", &xz_manifest),
         ] {
             fs::write(folder.path().join(name), text).unwrap();
         }
-        let said = done(&customise(&folder, "bramble.img --out bramble.img"));
+        let stderr = expect_success(&customise(&folder, "bramble.img --out bramble.img"));
         assert!(
-            said.contains("bramble.img.sha256") && said.contains("bramble.img.bmap"),
-            "{said}"
+            stderr.contains("bramble.img.sha256") && stderr.contains("bramble.img.bmap"),
+            "{stderr}"
         );
         assert_eq!(
             names(&folder),
@@ -351,15 +375,15 @@ fn outdated_checksums_are_removed_and_reported() {
         );
         let manifests = ["bramble.img.rpi-imager-manifest", "bramble.img.json"];
         for name in manifests {
-            let of_image = manifest(&folder, base, "bramble.img");
-            fs::write(folder.path().join(name), of_image).unwrap();
+            let image_manifest = manifest(&folder, base, "bramble.img");
+            fs::write(folder.path().join(name), image_manifest).unwrap();
         }
-        let said = done(&customise(&folder, "bramble.img --out bramble.img"));
+        let stderr = expect_success(&customise(&folder, "bramble.img --out bramble.img"));
         for name in manifests {
             assert!(!folder.path().join(name).exists(), "{name}");
             assert!(
-                said.contains(&format!("{name}, which described the previous image")),
-                "{said}"
+                stderr.contains(&format!("{name}, which described the previous image")),
+                "{stderr}"
             );
         }
     }
@@ -371,7 +395,7 @@ fn invalid_options_are_refused_and_nothing_is_written() {
     fs::write(folder.path().join("remarks.pub"), "# keys of the class\n\n").unwrap();
     fs::write(folder.path().join("half.pub"), "ssh-ed25519 notbase64!!!\n").unwrap();
     let before = names(&folder);
-    for (words, cure) in [
+    for (args, hint) in [
         ("--light nonsense", "unknown light"),
         ("--country XX", "country"),
         ("--country UK", "the United Kingdom is GB"),
@@ -385,19 +409,19 @@ fn invalid_options_are_refused_and_nothing_is_written() {
         ("--bramble LocalHost", "localhost"),
         ("--time-zone ../../etc/passwd", "Europe/London"),
     ] {
-        let said = refused(&customise(
+        let stderr = expect_failure(&customise(
             &folder,
-            &format!("bramble.img --out class.img {words}"),
+            &format!("bramble.img --out class.img {args}"),
         ));
-        assert!(said.contains(cure), "{words}: {said}");
-        assert_eq!(names(&folder), before, "{words}");
+        assert!(stderr.contains(hint), "{args}: {stderr}");
+        assert_eq!(names(&folder), before, "{args}");
     }
     if Path::new("/usr/share/zoneinfo/Europe/London").exists() {
-        let said = refused(&customise(
+        let stderr = expect_failure(&customise(
             &folder,
             "bramble.img --out class.img --time-zone Europe/Lundon",
         ));
-        assert!(said.contains("Europe/Lundon"), "{said}");
+        assert!(stderr.contains("Europe/Lundon"), "{stderr}");
     }
 }
 
@@ -407,12 +431,12 @@ fn ssh_keys_are_read_with_a_bom_comments_and_crlf() {
     let key = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIK6bDBEguIbC1Z3HuVD+EJJO/k9lGuxifmHL/jPp1sfp";
     let keys = format!("\u{feff}# home\r\n{key} teacher\r\nno-port-forwarding {key}\r\n");
     fs::write(folder.path().join("keys.pub"), keys).unwrap();
-    done(&customise(
+    expect_success(&customise(
         &folder,
         "bramble.img --out class.img --ssh-keys keys.pub",
     ));
     assert_eq!(
-        line(&on(&folder, "class.img"), "ssh_keys"),
+        line(&read_settings(&folder, "class.img"), "ssh_keys"),
         format!("ssh_keys = [\"{key} teacher\", \"no-port-forwarding {key}\"]")
     );
 }
@@ -420,13 +444,13 @@ fn ssh_keys_are_read_with_a_bom_comments_and_crlf() {
 #[test]
 fn a_name_is_shown_in_lower_case_everywhere() {
     let folder = folder();
-    let said = done(&customise(
+    let stderr = expect_success(&customise(
         &folder,
         "bramble.img --out class.img --bramble CLASS-4B",
     ));
     assert!(
-        said.contains("http://class-4b.local/") && !said.contains("CLASS"),
-        "{said}"
+        stderr.contains("http://class-4b.local/") && !stderr.contains("CLASS"),
+        "{stderr}"
     );
     let card = fs::read_to_string(folder.path().join("class.svg")).unwrap();
     assert!(card.contains(">http://class-4b.local/<") && !card.contains("CLASS"));
@@ -438,11 +462,11 @@ fn an_update_key_is_written_and_copied_but_a_private_key_is_refused() {
                   -----END PUBLIC KEY-----\n";
     let folder = folder();
     fs::write(folder.path().join("key.pub"), public).unwrap();
-    done(&customise(
+    expect_success(&customise(
         &folder,
         "bramble.img --out class.img --update-key key.pub",
     ));
-    done(&customise(
+    expect_success(&customise(
         &folder,
         "bramble.img --out other.img --like class.img",
     ));

@@ -35,16 +35,16 @@ fn tools(arch_test: &str) -> TempDir {
 }
 
 /// Builds an image without `--base`, so Debian is built or taken from the cache.
-fn build(bench: &TempDir, out: &Path, more: &[&str]) -> Output {
+fn build(bench: &TempDir, out: &Path, extra_args: &[&str]) -> Output {
     let cache = bench.path().join("cache");
-    let mut words = build_command(bench, out, &["--cache", text(&cache)]);
-    let base = words.iter().position(|word| word == "--base").unwrap();
-    words.drain(base..base + 2);
+    let mut args = build_command(bench, out, &["--cache", text(&cache)]);
+    let base = args.iter().position(|arg| arg == "--base").unwrap();
+    args.drain(base..base + 2);
     let path = format!("{}/tools:{}", bench.path().display(), env::var("PATH").unwrap());
-    let mut command = Command::new(&words[0]);
+    let mut command = Command::new(&args[0]);
     command
-        .args(&words[1..])
-        .args(more)
+        .args(&args[1..])
+        .args(extra_args)
         .env("PATH", path)
         .output()
         .unwrap()
@@ -65,9 +65,13 @@ fn cached(bench: &TempDir, name: &str) -> PathBuf {
 fn the_debian_system_is_cached_locked_and_rebuilt_with_fresh() {
     let bench = tools("#!/bin/sh\n");
     let out = bench.path().join("a.img");
-    for more in [&[][..], &[], &["--fresh"]] {
-        let done = build(&bench, &out, more);
-        assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
+    for extra_args in [&[][..], &[], &["--fresh"]] {
+        let output = build(&bench, &out, extra_args);
+        assert!(
+            output.status.success(),
+            "{}",
+            String::from_utf8_lossy(&output.stderr)
+        );
     }
     assert_eq!(calls(&bench), 2 * 3);
 
@@ -77,13 +81,13 @@ fn the_debian_system_is_cached_locked_and_rebuilt_with_fresh() {
 
     let system = cached(&bench, "system");
     let name = system.file_name().unwrap().to_str().unwrap();
-    let others = File::create(system.with_file_name(format!(".{name}.part"))).unwrap();
-    others.lock().unwrap();
-    let done = build(&bench, &out, &["--fresh"]);
-    let said = String::from_utf8_lossy(&done.stderr);
+    let other_build = File::create(system.with_file_name(format!(".{name}.part"))).unwrap();
+    other_build.lock().unwrap();
+    let output = build(&bench, &out, &["--fresh"]);
+    let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(
-        !done.status.success() && said.contains("is being written by another program"),
-        "{said}"
+        !output.status.success() && stderr.contains("is being written by another program"),
+        "{stderr}"
     );
     assert_eq!(calls(&bench), 7);
 }
@@ -91,17 +95,20 @@ fn the_debian_system_is_cached_locked_and_rebuilt_with_fresh() {
 #[test]
 fn problems_are_reported_before_debian_is_built() {
     let bench = tools("#!/bin/sh\n");
-    let done = build(&bench, &bench.path().join("no/such/x.img"), &[]);
-    let said = String::from_utf8_lossy(&done.stderr);
-    assert!(!done.status.success() && said.contains("no/such/x.img"), "{said}");
+    let output = build(&bench, &bench.path().join("no/such/x.img"), &[]);
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(
+        !output.status.success() && stderr.contains("no/such/x.img"),
+        "{stderr}"
+    );
     assert_eq!(calls(&bench), 0);
 
     let bench = tools("#!/bin/sh\n[ $1 != arm64 ]\n");
-    let done = build(&bench, &bench.path().join("x.img"), &[]);
-    let said = String::from_utf8_lossy(&done.stderr);
+    let output = build(&bench, &bench.path().join("x.img"), &[]);
+    let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(
-        !done.status.success() && said.contains("scripts/dist-emulate"),
-        "{said}"
+        !output.status.success() && stderr.contains("scripts/dist-emulate"),
+        "{stderr}"
     );
     assert_eq!(calls(&bench), 0);
 }

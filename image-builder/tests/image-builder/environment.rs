@@ -2,7 +2,7 @@
 
 use std::{ffi::OsStr, os::unix::ffi::OsStrExt};
 
-use crate::class::{command, customise, done, folder, line, on, refused};
+use crate::class::{command, customise, expect_failure, expect_success, folder, line, read_settings};
 
 #[test]
 fn secrets_may_come_from_the_environment() {
@@ -12,8 +12,8 @@ fn secrets_may_come_from_the_environment() {
         .env("BRAMBLE_JOIN_KEY", "otter paper violet engine soup")
         .output()
         .unwrap();
-    done(&output);
-    let text = on(&folder, "class.img");
+    expect_success(&output);
+    let text = read_settings(&folder, "class.img");
     assert_eq!(
         line(&text, "join_key"),
         "join_key = \"otter paper violet engine soup\""
@@ -26,53 +26,53 @@ fn secrets_may_come_from_the_environment() {
         .env("BRAMBLE_ACCESS_POINT_PASSWORD", "violet-engine")
         .output()
         .unwrap();
-    done(&output);
-    assert_eq!(on(&folder, "other.img"), text);
+    expect_success(&output);
+    assert_eq!(read_settings(&folder, "other.img"), text);
 }
 
 #[test]
 fn join_key_variable_does_not_replace_an_existing_key() {
     let folder = folder();
-    done(&customise(&folder, "bramble.img --out class.img"));
-    let before = on(&folder, "class.img");
-    let with_key = |words: &str| {
-        command(&folder, words)
+    expect_success(&customise(&folder, "bramble.img --out class.img"));
+    let before = read_settings(&folder, "class.img");
+    let with_key = |args: &str| {
+        command(&folder, args)
             .env("BRAMBLE_JOIN_KEY", "otter paper violet engine soup")
             .output()
             .unwrap()
     };
-    for words in [
+    for args in [
         "bramble.img --out other.img --like class.img",
         "class.img --out class.img",
     ] {
-        let said = refused(&with_key(words));
-        assert!(said.contains("unset BRAMBLE_JOIN_KEY"), "{said}");
-        assert_eq!(on(&folder, "class.img"), before);
+        let stderr = expect_failure(&with_key(args));
+        assert!(stderr.contains("unset BRAMBLE_JOIN_KEY"), "{stderr}");
+        assert_eq!(read_settings(&folder, "class.img"), before);
     }
     // If the image has no key yet, the variable is used and this is reported.
-    let said = done(&with_key("bramble.img --out mine.img"));
-    assert!(said.contains("join key: from BRAMBLE_JOIN_KEY\n"), "{said}");
-    done(&with_key("mine.img --out mine.img"));
+    let stderr = expect_success(&with_key("bramble.img --out mine.img"));
+    assert!(stderr.contains("join key: from BRAMBLE_JOIN_KEY\n"), "{stderr}");
+    expect_success(&with_key("mine.img --out mine.img"));
     // An option on the command line is intentional.
-    done(&with_key(
+    expect_success(&with_key(
         "mine.img --out mine.img --join-key five-other-random-words-here",
     ));
-    assert!(line(&on(&folder, "mine.img"), "join_key").contains("five-other"));
+    assert!(line(&read_settings(&folder, "mine.img"), "join_key").contains("five-other"));
 }
 
 #[test]
 fn a_network_without_a_password_is_reported_as_open() {
     let folder = folder();
     let open = "School will be joined as an open network because no password was given (BRAMBLE_WIFI_PASSWORD is not set)";
-    let said = done(&customise(&folder, "bramble.img --out a.img --wifi School"));
-    assert!(said.contains(open), "{said}");
-    for words in [
+    let stderr = expect_success(&customise(&folder, "bramble.img --out a.img --wifi School"));
+    assert!(stderr.contains(open), "{stderr}");
+    for args in [
         "bramble.img --out b.img --wifi School --wifi-password correct-horse",
         "bramble.img --out c.img --like b.img --wifi School",
         "bramble.img --out d.img",
     ] {
-        let said = done(&customise(&folder, words));
-        assert!(!said.contains("open network"), "{words}: {said}");
+        let stderr = expect_success(&customise(&folder, args));
+        assert!(!stderr.contains("open network"), "{args}: {stderr}");
     }
 }
 
@@ -83,10 +83,10 @@ fn a_password_that_is_not_utf_8_is_refused_rather_than_ignored() {
         .env("BRAMBLE_WIFI_PASSWORD", OsStr::from_bytes(b"K\xe4sebrot"))
         .output()
         .unwrap();
-    let said = refused(&output);
+    let stderr = expect_failure(&output);
     assert!(
-        said.contains("BRAMBLE_WIFI_PASSWORD") && said.contains("UTF-8"),
-        "{said}"
+        stderr.contains("BRAMBLE_WIFI_PASSWORD") && stderr.contains("UTF-8"),
+        "{stderr}"
     );
     assert!(!folder.path().join("class.img").exists());
 }

@@ -25,12 +25,16 @@ fn build_is_reproducible() {
     // Build again at a later time (FAT timestamps have a two-second resolution) and with a stricter umask.
     std::thread::sleep(std::time::Duration::from_millis(2100));
     let other = bench.path().join("other.img");
-    let done = Command::new("sh")
+    let output = Command::new("sh")
         .args(["-c", "umask 077; exec \"$@\"", "sh"])
         .args(bench::build_command(&bench, &other, &[]))
         .output()
         .unwrap();
-    assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     assert_identical(&one, &other);
 }
 
@@ -44,8 +48,12 @@ fn build_is_reproducible_across_file_systems() {
     });
     let one = build(&bench, "one.img");
     let other = elsewhere.path().join("other.img");
-    let done = try_build(&bench, &other, &[]);
-    assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
+    let output = try_build(&bench, &other, &[]);
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     assert_identical(&one, &other);
 }
 
@@ -88,7 +96,7 @@ fn build_writes_checksums_manifest_sbom_and_block_map() {
 fn customised_image_is_intact_and_has_the_requested_settings() {
     let (bench, image) = bench::image();
     let class = bench.path().join("class.img");
-    let done = bramble_image(&[
+    let output = bramble_image(&[
         "customise",
         text(&image),
         "--out",
@@ -102,7 +110,11 @@ fn customised_image_is_intact_and_has_the_requested_settings() {
         "--country",
         "gb",
     ]);
-    assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     let shown = String::from_utf8(bramble_image(&["inspect", text(&class)]).stdout).unwrap();
     for line in [
         "bramble       class-4b",
@@ -156,13 +168,16 @@ fn password_from_stdin_is_stored_only_as_a_hash() {
             .unwrap()
             .write_all(password.as_bytes())
             .unwrap();
-        let done = child.wait_with_output().unwrap();
-        (done.status.success(), String::from_utf8(done.stderr).unwrap())
+        let outcome = child.wait_with_output().unwrap();
+        (
+            outcome.status.success(),
+            String::from_utf8(outcome.stderr).unwrap(),
+        )
     };
-    let (done, said) = customise("short\n");
-    assert!(!done && said.contains("at least 8 characters"), "{said}");
-    let (done, said) = customise("correct horse\n");
-    assert!(done && said.contains("sign in as admin"), "{said}");
+    let (outcome, stderr) = customise("short\n");
+    assert!(!outcome && stderr.contains("at least 8 characters"), "{stderr}");
+    let (outcome, stderr) = customise("correct horse\n");
+    assert!(outcome && stderr.contains("sign in as admin"), "{stderr}");
     let shown = String::from_utf8(bramble_image(&["inspect", text(&image)]).stdout).unwrap();
     assert!(
         shown.contains("password      set\n") && shown.contains("first visit   none\n"),
@@ -181,7 +196,7 @@ fn password_from_stdin_is_stored_only_as_a_hash() {
 fn wrong_settings_are_refused_before_anything_is_written() {
     let (bench, image) = bench::image();
     let out = bench.path().join("class.img");
-    let done = bramble_image(&[
+    let output = bramble_image(&[
         "customise",
         text(&image),
         "--out",
@@ -189,16 +204,20 @@ fn wrong_settings_are_refused_before_anything_is_written() {
         "--country",
         "England",
     ]);
-    assert!(!done.status.success() && !out.exists());
-    assert!(String::from_utf8_lossy(&done.stderr).contains("two letters"));
+    assert!(!output.status.success() && !out.exists());
+    assert!(String::from_utf8_lossy(&output.stderr).contains("two letters"));
 }
 
 #[test]
 fn imager_manifest_uses_the_given_url() {
     let bench = bench();
     let out = bench.path().join("bramble.img");
-    let done = try_build(&bench, &out, &["--url", "https://school.example/pi"]);
-    assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
+    let output = try_build(&bench, &out, &["--url", "https://school.example/pi"]);
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     let manifest = fs::read_to_string(bench.path().join("bramble.img.rpi-imager-manifest")).unwrap();
     assert!(
         manifest.contains("\"https://school.example/pi/bramble.img\""),
@@ -210,9 +229,9 @@ fn imager_manifest_uses_the_given_url() {
 #[test]
 fn combined_manifest_lists_every_image_in_the_folder() {
     let bench = bench();
-    let together = bench.path().join("bramble.rpi-imager-manifest");
+    let combined = bench.path().join("bramble.rpi-imager-manifest");
     let offered = || -> Vec<String> {
-        let manifest: serde_json::Value = serde_json::from_slice(&fs::read(&together).unwrap()).unwrap();
+        let manifest: serde_json::Value = serde_json::from_slice(&fs::read(&combined).unwrap()).unwrap();
         let urls = manifest["os_list"].as_array().unwrap().iter();
         urls.map(|entry| {
             entry["url"]
@@ -232,17 +251,21 @@ fn combined_manifest_lists_every_image_in_the_folder() {
     assert_eq!(offered(), ["one.img", "two.img"]);
     // Customising an image removes it from the manifest.
     let one = bench.path().join("one.img");
-    for left in [1, 0] {
-        let image = if left == 1 {
+    for remaining in [1, 0] {
+        let image = if remaining == 1 {
             &one
         } else {
             &bench.path().join("two.img")
         };
-        let done = bramble_image(&["customise", text(image), "--out", text(image)]);
-        assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
-        match left {
+        let output = bramble_image(&["customise", text(image), "--out", text(image)]);
+        assert!(
+            output.status.success(),
+            "{}",
+            String::from_utf8_lossy(&output.stderr)
+        );
+        match remaining {
             1 => assert_eq!(offered(), ["two.img"]),
-            _ => assert!(!together.exists()),
+            _ => assert!(!combined.exists()),
         }
     }
 }
@@ -253,7 +276,7 @@ fn a_build_keeps_other_files_and_a_failed_one_leaves_nothing() {
     let folder = bench.path().join("images");
     fs::create_dir_all(folder.join("my.work/precious")).unwrap();
     fs::write(folder.join("my.img"), "the one of last week").unwrap();
-    let there = || {
+    let list_folder = || {
         let mut names: Vec<_> = fs::read_dir(&folder)
             .unwrap()
             .map(|entry| entry.unwrap().file_name().into_string().unwrap())
@@ -266,22 +289,26 @@ fn a_build_keeps_other_files_and_a_failed_one_leaves_nothing() {
     let good = fs::read(&system).unwrap();
     fs::write(&system, "no tar file").unwrap();
     let failed = try_build(&bench, &out, &[]);
-    let said = String::from_utf8_lossy(&failed.stderr);
-    assert!(!failed.status.success() && said.contains("--fresh"), "{said}");
-    assert_eq!(there(), ["my.img", "my.work"]);
+    let stderr = String::from_utf8_lossy(&failed.stderr);
+    assert!(!failed.status.success() && stderr.contains("--fresh"), "{stderr}");
+    assert_eq!(list_folder(), ["my.img", "my.work"]);
     assert_eq!(fs::read(&out).unwrap(), b"the one of last week");
     fs::write(&system, good).unwrap();
     assert!(try_build(&bench, &out, &[]).status.success());
     assert!(folder.join("my.work/precious").is_dir());
     assert!(fs::metadata(&out).unwrap().len() > 1 << 20);
-    assert!(!there().iter().any(|name| name.starts_with('.')), "{:?}", there());
+    assert!(
+        !list_folder().iter().any(|name| name.starts_with('.')),
+        "{:?}",
+        list_folder()
+    );
 }
 
 #[test]
 fn an_unsupported_compression_suffix_is_refused() {
     let bench = bench();
     let out = bench.path().join("bramble.img.gz");
-    let done = try_build(&bench, &out, &[]);
-    assert!(!done.status.success() && !out.exists());
-    assert!(String::from_utf8_lossy(&done.stderr).contains(".img.xz"));
+    let output = try_build(&bench, &out, &[]);
+    assert!(!output.status.success() && !out.exists());
+    assert!(String::from_utf8_lossy(&output.stderr).contains(".img.xz"));
 }

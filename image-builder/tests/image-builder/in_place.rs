@@ -6,7 +6,9 @@ use std::{
     os::unix::fs::{MetadataExt, chown},
 };
 
-use crate::class::{self, command, customise, done, files, folder, image_with, line, on, refused};
+use crate::class::{
+    self, command, customise, expect_failure, expect_success, files, folder, image_with, line, read_settings,
+};
 
 const KEY: &str = "join_key = \"otter paper violet engine soup\"";
 
@@ -17,8 +19,8 @@ fn settings_from_an_interrupted_write_are_recovered() {
         &folder.path().join("cut.img"),
         &[("bramble.toml.new", &format!("{KEY}\n"))],
     );
-    done(&customise(&folder, "cut.img --out cut.img --country GB"));
-    assert_eq!(line(&on(&folder, "cut.img"), "join_key"), KEY);
+    expect_success(&customise(&folder, "cut.img --out cut.img --country GB"));
+    assert_eq!(line(&read_settings(&folder, "cut.img"), "join_key"), KEY);
     assert_eq!(
         files(&folder, "cut.img"),
         ["bramble-example.toml", "bramble.toml"]
@@ -31,21 +33,21 @@ fn settings_from_an_interrupted_write_survive_a_full_partition() {
     let text = format!("{KEY}\n");
     image_with(&folder.path().join("cut.img"), &[("bramble.toml.new", &text)]);
     class::fill(&folder, "cut.img", 0);
-    refused(&customise(&folder, "cut.img --out cut.img --country GB"));
-    assert_eq!(on(&folder, "cut.img"), text);
+    expect_failure(&customise(&folder, "cut.img --out cut.img --country GB"));
+    assert_eq!(read_settings(&folder, "cut.img"), text);
 }
 
 #[test]
 fn an_image_without_settings_gets_new_ones_only_on_request() {
     let folder = folder();
     image_with(&folder.path().join("other.img"), &[("config.txt", "")]);
-    let said = refused(&customise(&folder, "other.img --out other.img"));
+    let stderr = expect_failure(&customise(&folder, "other.img --out other.img"));
     assert!(
-        said.contains("other.img is not a Bramble image; if it is one, use --anew"),
-        "{said}"
+        stderr.contains("other.img is not a Bramble image; if it is one, use --anew"),
+        "{stderr}"
     );
-    done(&customise(&folder, "other.img --out other.img --anew"));
-    assert!(on(&folder, "other.img").contains("join_key"));
+    expect_success(&customise(&folder, "other.img --out other.img --anew"));
+    assert!(read_settings(&folder, "other.img").contains("join_key"));
 }
 
 #[test]
@@ -53,25 +55,25 @@ fn an_image_is_changed_by_one_program_at_a_time() {
     let folder = folder();
     let image = File::open(folder.path().join("bramble.img")).unwrap();
     image.lock().unwrap();
-    let before = on(&folder, "bramble.img");
-    let said = refused(&customise(&folder, "bramble.img --out bramble.img"));
+    let before = read_settings(&folder, "bramble.img");
+    let stderr = expect_failure(&customise(&folder, "bramble.img --out bramble.img"));
     assert!(
-        said.contains("bramble.img is being written by another program"),
-        "{said}"
+        stderr.contains("bramble.img is being written by another program"),
+        "{stderr}"
     );
-    assert_eq!(on(&folder, "bramble.img"), before);
+    assert_eq!(read_settings(&folder, "bramble.img"), before);
     // Unlock explicitly, because a process that another test is spawning may have inherited the descriptor.
     image.unlock().unwrap();
-    done(&customise(&folder, "bramble.img --out bramble.img"));
+    expect_success(&customise(&folder, "bramble.img --out bramble.img"));
 }
 
 #[test]
 fn image_is_unchanged_if_the_printable_card_cannot_be_written() {
     let folder = folder();
-    let before = on(&folder, "bramble.img");
+    let before = read_settings(&folder, "bramble.img");
     fs::create_dir_all(folder.path().join(".bramble.svg.part/in the way")).unwrap();
-    refused(&customise(&folder, "bramble.img --out bramble.img"));
-    assert_eq!(on(&folder, "bramble.img"), before);
+    expect_failure(&customise(&folder, "bramble.img --out bramble.img"));
+    assert_eq!(read_settings(&folder, "bramble.img"), before);
 }
 
 #[test]
@@ -83,45 +85,48 @@ fn printable_card_is_owned_by_its_previous_owner_or_the_folder_owner() {
     }
     let drawing = folder.path().join("bramble.svg");
     let owner = || {
-        let facts = fs::metadata(&drawing).unwrap();
-        (facts.uid(), facts.gid(), facts.mode() & 0o777)
+        let metadata = fs::metadata(&drawing).unwrap();
+        (metadata.uid(), metadata.gid(), metadata.mode() & 0o777)
     };
     chown(folder.path(), Some(1234), Some(1235)).unwrap();
-    done(&customise(&folder, "bramble.img --out bramble.img"));
+    expect_success(&customise(&folder, "bramble.img --out bramble.img"));
     assert_eq!(owner(), (1234, 1235, 0o600));
     chown(&drawing, Some(2345), Some(2346)).unwrap();
-    done(&customise(&folder, "bramble.img --out bramble.img"));
+    expect_success(&customise(&folder, "bramble.img --out bramble.img"));
     assert_eq!(owner(), (2345, 2346, 0o600));
 }
 
 #[test]
 fn unrelated_svg_is_overwritten_only_with_force() {
     let folder = folder();
-    let mine = "<svg xmlns=\"http://www.w3.org/2000/svg\"><title>My cat</title></svg>";
-    fs::write(folder.path().join("bramble.svg"), mine).unwrap();
-    let said = refused(&customise(&folder, "bramble.img --out bramble.img"));
-    assert!(said.contains("bramble.svg") && said.contains("--force"), "{said}");
+    let unrelated = "<svg xmlns=\"http://www.w3.org/2000/svg\"><title>My cat</title></svg>";
+    fs::write(folder.path().join("bramble.svg"), unrelated).unwrap();
+    let stderr = expect_failure(&customise(&folder, "bramble.img --out bramble.img"));
+    assert!(
+        stderr.contains("bramble.svg") && stderr.contains("--force"),
+        "{stderr}"
+    );
     assert_eq!(
         fs::read_to_string(folder.path().join("bramble.svg")).unwrap(),
-        mine
+        unrelated
     );
-    done(&customise(&folder, "bramble.img --out bramble.img --force"));
-    done(&customise(&folder, "bramble.img --out bramble.img"));
+    expect_success(&customise(&folder, "bramble.img --out bramble.img --force"));
+    expect_success(&customise(&folder, "bramble.img --out bramble.img"));
 }
 
 #[test]
 fn the_error_for_an_existing_image_explains_how_to_change_it() {
     let folder = folder();
-    let customise = |words: [&str; 3]| command(&folder, "").args(words).output().unwrap();
-    let said = done(&customise(["bramble.img", "--out", "my class.img"]));
-    assert!(said.contains("--like 'my class.img'"), "{said}");
-    let said = refused(&customise(["bramble.img", "--out", "my class.img"]));
+    let customise = |args: [&str; 3]| command(&folder, "").args(args).output().unwrap();
+    let stderr = expect_success(&customise(["bramble.img", "--out", "my class.img"]));
+    assert!(stderr.contains("--like 'my class.img'"), "{stderr}");
+    let stderr = expect_failure(&customise(["bramble.img", "--out", "my class.img"]));
     assert!(
-        said.contains("bramble-image customise 'my class.img' --out 'my class.img' …"),
-        "{said}"
+        stderr.contains("bramble-image customise 'my class.img' --out 'my class.img' …"),
+        "{stderr}"
     );
     assert!(
-        said.contains("--force replaces it") && said.contains("no longer match"),
-        "{said}"
+        stderr.contains("--force replaces it") && stderr.contains("no longer match"),
+        "{stderr}"
     );
 }

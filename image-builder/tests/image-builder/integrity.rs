@@ -16,19 +16,23 @@ use crate::bench::{
 
 fn fsck(image: &Path) -> Output {
     let opened = Image::open(image, false).unwrap();
-    let alone = image.with_extension("fat");
+    let extracted = image.with_extension("fat");
     let mut partition = Window::new(&opened.file, opened.parts[0]);
-    holes::copy(&mut partition, &mut File::create(&alone).unwrap()).unwrap();
+    holes::copy(&mut partition, &mut File::create(&extracted).unwrap()).unwrap();
     Command::new("/usr/sbin/fsck.vfat")
         .arg("-n")
-        .arg(&alone)
+        .arg(&extracted)
         .output()
         .unwrap()
 }
 
-fn assert_fat_is_whole(image: &Path) {
-    let done = fsck(image);
-    assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stdout));
+fn assert_fat_is_intact(image: &Path) {
+    let output = fsck(image);
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stdout)
+    );
 }
 
 /// Overwrites the first partition, from the offset `at`.
@@ -52,25 +56,29 @@ fn noise(length: usize) -> Vec<u8> {
 #[test]
 fn the_boot_partition_passes_fsck_before_and_after_customising() {
     let (bench, image) = image();
-    assert_fat_is_whole(&image);
+    assert_fat_is_intact(&image);
     let class = bench.path().join("class.img");
-    let done = bramble_image(&["customise", text(&image), "--out", text(&class)]);
-    assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
-    assert_fat_is_whole(&class);
+    let output = bramble_image(&["customise", text(&image), "--out", text(&class)]);
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    assert_fat_is_intact(&class);
     assert_eq!(check(&class), (true, format!("{} is intact\n", class.display())));
     // Files have the image's fixed date, and the free cluster count is set.
-    let at = Image::open(&class, false).unwrap().parts[0].start;
-    let told = Command::new("mdir")
-        .args(["-i", &format!("{}@@{at}", class.display()), "::"])
+    let offset = Image::open(&class, false).unwrap().parts[0].start;
+    let listing = Command::new("mdir")
+        .args(["-i", &format!("{}@@{offset}", class.display()), "::"])
         .env("TZ", "UTC")
         .output()
         .unwrap();
-    let told = String::from_utf8(told.stdout).unwrap();
-    assert_eq!(told.matches("2025-12-01").count(), 6, "{told}");
+    let listing = String::from_utf8(listing.stdout).unwrap();
+    assert_eq!(listing.matches("2025-12-01").count(), 6, "{listing}");
     let mut summary = [0; 4];
     File::open(&class)
         .unwrap()
-        .read_exact_at(&mut summary, at + 512 + 488)
+        .read_exact_at(&mut summary, offset + 512 + 488)
         .unwrap();
     assert!((1..262_144).contains(&u32::from_le_bytes(summary)));
 }
@@ -103,16 +111,16 @@ fn a_used_card_is_intact_after_writing_only_the_mapped_blocks() {
         assert!(head.contains(&release::sum(&part).unwrap().1), "{range}");
     }
     assert!(written < 96 << 20, "{written} bytes of a small system");
-    assert_fat_is_whole(&card);
+    assert_fat_is_intact(&card);
     assert_eq!(check(&card), (true, format!("{} is intact\n", card.display())));
 }
 
 #[test]
 fn an_image_is_a_sparse_file() {
-    let facts = fs::metadata(shared_build().join("bramble.img")).unwrap();
+    let metadata = fs::metadata(shared_build().join("bramble.img")).unwrap();
     assert!(
-        facts.len() > 300 << 20 && facts.blocks() * 512 < 96 << 20,
-        "{facts:?}"
+        metadata.len() > 300 << 20 && metadata.blocks() * 512 < 96 << 20,
+        "{metadata:?}"
     );
 }
 
@@ -141,7 +149,7 @@ fn a_damaged_boot_partition_is_reported_without_a_panic() {
         root + (u64::from(entries[at + 26]) - 2) * 1024
     };
     let damaged = bench.path().join("damaged.img");
-    for (what, at, length) in [
+    for (case, at, length) in [
         ("the first sector", 0, 510),
         ("the first table", table, 4096),
         ("both tables", table, usize::try_from(2 * tables).unwrap()),
@@ -150,16 +158,16 @@ fn a_damaged_boot_partition_is_reported_without_a_panic() {
     ] {
         copy(&image, &damaged);
         damage(&damaged, at, &noise(length));
-        let (content, said) = check(&damaged);
-        assert!(!content && said.contains("partition"), "{what}: {said}");
+        let (passed, report) = check(&damaged);
+        assert!(!passed && report.contains("partition"), "{case}: {report}");
         for command in ["check", "inspect"] {
-            let done = bramble_image(&[command, text(&damaged)]);
-            let said = String::from_utf8_lossy(&done.stderr).into_owned();
+            let output = bramble_image(&[command, text(&damaged)]);
+            let report = String::from_utf8_lossy(&output.stderr).into_owned();
             assert!(
-                done.status.code().is_some_and(|code| code < 2),
-                "{command}, {what}: {said}"
+                output.status.code().is_some_and(|code| code < 2),
+                "{command}, {case}: {report}"
             );
-            assert!(!said.contains("panicked"), "{command}, {what}: {said}");
+            assert!(!report.contains("panicked"), "{command}, {case}: {report}");
         }
     }
 }
@@ -206,18 +214,27 @@ fn upper_case_names_and_utf_16_text_are_read_as_a_pi_reads_them() {
 
 /// Runs a debugfs request on the partition at index `part`.
 fn debugfs(image: &Path, part: usize, request: &str) {
-    let at = Image::open(image, false).unwrap().parts[part].start;
-    let done = Command::new("/usr/sbin/debugfs")
-        .args(["-w", "-R", request, &format!("{}?offset={at}", image.display())])
+    let offset = Image::open(image, false).unwrap().parts[part].start;
+    let output = Command::new("/usr/sbin/debugfs")
+        .args([
+            "-w",
+            "-R",
+            request,
+            &format!("{}?offset={offset}", image.display()),
+        ])
         .output()
         .unwrap();
-    assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
 }
 
 #[test]
 fn a_card_is_intact_after_a_power_cut_but_not_with_a_damaged_root() {
     // Partitions are counted from 0. Only the last one is writable.
-    for ((_bench, card), part, is_written) in [
+    for ((_bench, card), part, is_writable) in [
         (image(), 3, true),
         (image_without_slots(3), 1, false),
         (image_without_slots(3), 2, true),
@@ -228,7 +245,7 @@ fn a_card_is_intact_after_a_power_cut_but_not_with_a_damaged_root() {
         debugfs(&card, part, "clri <11>");
         assert_refused(&card, &fault);
         debugfs(&card, part, "feature +needs_recovery");
-        if is_written {
+        if is_writable {
             // The error is tolerated, because the journal may hold the rest of an unfinished write.
             assert_eq!(check(&card), (true, format!("{} is intact\n", card.display())))
         } else {
@@ -254,19 +271,19 @@ fn the_data_partition_has_a_journal_for_a_full_size_card() {
 fn unreadable_settings_are_not_shown_as_empty() {
     let (_bench, image) = image();
     // Break the file's chain at its first cluster, in both allocation tables.
-    let at = Image::open(&image, false).unwrap().parts[0].start;
-    let told = Command::new("mshowfat")
-        .args(["-i", &format!("{}@@{at}", image.display()), "::bramble.toml"])
+    let offset = Image::open(&image, false).unwrap().parts[0].start;
+    let output = Command::new("mshowfat")
+        .args(["-i", &format!("{}@@{offset}", image.display()), "::bramble.toml"])
         .output()
         .unwrap();
-    let told = String::from_utf8(told.stdout).unwrap();
-    let first = told.split('<').nth(1).unwrap();
+    let output = String::from_utf8(output.stdout).unwrap();
+    let first = output.split('<').nth(1).unwrap();
     let first: u64 = first.split(['-', '>']).next().unwrap().parse().unwrap();
-    let mut begin = [0; 40];
+    let mut header = [0; 40];
     let file = File::open(&image).unwrap();
-    file.read_exact_at(&mut begin, at).unwrap();
-    let table = u64::from(u16::from_le_bytes([begin[14], begin[15]])) * 512;
-    let length = u64::from(u32::from_le_bytes(begin[36..].try_into().unwrap())) * 512;
+    file.read_exact_at(&mut header, offset).unwrap();
+    let table = u64::from(u16::from_le_bytes([header[14], header[15]])) * 512;
+    let length = u64::from(u32::from_le_bytes(header[36..].try_into().unwrap())) * 512;
     for table in [table, table + length] {
         damage(&image, table + 4 * first, &[0; 4]);
     }
@@ -340,15 +357,18 @@ fn inspect_shows_the_details_of_a_card_without_control_characters() {
 fn a_closed_output_pipe_is_not_an_error() {
     let (_bench, image) = image();
     for command in ["inspect", "check"] {
-        let (gone, output) = std::io::pipe().unwrap();
-        drop(gone);
-        let done = Command::new(env!("CARGO_BIN_EXE_bramble-image"))
+        let (reader, output) = std::io::pipe().unwrap();
+        drop(reader);
+        let result = Command::new(env!("CARGO_BIN_EXE_bramble-image"))
             .args([command, text(&image)])
             .stdout(output)
             .output()
             .unwrap();
-        let said = String::from_utf8_lossy(&done.stderr);
-        assert!(done.status.success() && said.is_empty(), "{command}: {said}");
+        let stderr = String::from_utf8_lossy(&result.stderr);
+        assert!(
+            result.status.success() && stderr.is_empty(),
+            "{command}: {stderr}"
+        );
     }
 }
 

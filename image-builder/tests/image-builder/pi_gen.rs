@@ -17,7 +17,7 @@ fn link(root: &Path, path: &str) -> Option<PathBuf> {
 }
 
 /// Raspberry Pi OS manages its own partitions.
-const NOT_THERE: &str = "bramble-grow.service";
+const OMITTED_UNIT: &str = "bramble-grow.service";
 
 #[test]
 fn pi_gen_stage_installs_the_same_files_as_the_builder() {
@@ -30,18 +30,23 @@ fn pi_gen_stage_installs_the_same_files_as_the_builder() {
     let folder = tempfile::tempdir().unwrap();
     let root = folder.path().join("root");
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/pi-gen-try");
-    let tried = Command::new(script)
+    let output = Command::new(script)
         .arg("small")
         .env("ROOT", &root)
         .output()
         .unwrap();
-    let said = String::from_utf8_lossy(&tried.stderr);
-    assert!(tried.status.success(), "{said}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{stderr}");
 
     for file in files::FILES {
-        let there = fs::read_to_string(root.join(file.path)).ok();
-        let wanted = !file.path.ends_with(NOT_THERE);
-        assert_eq!(there.as_deref(), wanted.then_some(file.content), "{}", file.path);
+        let actual = fs::read_to_string(root.join(file.path)).ok();
+        let is_expected = !file.path.ends_with(OMITTED_UNIT);
+        assert_eq!(
+            actual.as_deref(),
+            is_expected.then_some(file.content),
+            "{}",
+            file.path
+        );
     }
     let wants = |unit: &str| {
         fs::read_dir(root.join("etc/systemd/system"))
@@ -49,20 +54,20 @@ fn pi_gen_stage_installs_the_same_files_as_the_builder() {
             .any(|target| fs::symlink_metadata(target.unwrap().path().join(unit)).is_ok())
     };
     for (_, unit) in files::ENABLED {
-        assert_eq!(wants(unit), *unit != NOT_THERE, "{unit}");
+        assert_eq!(wants(unit), *unit != OMITTED_UNIT, "{unit}");
     }
     for unit in files::MASKED {
-        let there = link(&root, &format!("etc/systemd/system/{unit}"));
-        assert_eq!(there.as_deref(), Some(Path::new("/dev/null")), "{unit}");
+        let actual = link(&root, &format!("etc/systemd/system/{unit}"));
+        assert_eq!(actual.as_deref(), Some(Path::new("/dev/null")), "{unit}");
     }
     for (path, target) in files::LINKS {
         if *path == "etc/resolv.conf" {
             // pi-gen overwrites this file after the stage, so the link is created at each boot.
-            let made = fs::read_to_string(root.join("etc/tmpfiles.d/bramble-resolver.conf")).unwrap();
-            assert_eq!(made, format!("L+ /{path} - - - - {target}\n"));
+            let rule = fs::read_to_string(root.join("etc/tmpfiles.d/bramble-resolver.conf")).unwrap();
+            assert_eq!(rule, format!("L+ /{path} - - - - {target}\n"));
             continue;
         }
-        let there = link(&root, path);
-        assert_eq!(there.as_deref(), Some(Path::new(target)), "{path}");
+        let actual = link(&root, path);
+        assert_eq!(actual.as_deref(), Some(Path::new(target)), "{path}");
     }
 }

@@ -20,12 +20,16 @@ fn release_try(class: &str) -> Command {
 }
 
 fn assert_passes(command: &mut Command) {
-    let done = command
+    let output = command
         .output()
         .expect("run the tests as root, or install fakeroot");
     // The script reports here what it could not run.
-    io::stdout().write_all(&done.stdout).unwrap();
-    assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
+    io::stdout().write_all(&output.stdout).unwrap();
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
 }
 
 #[test]

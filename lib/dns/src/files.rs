@@ -6,7 +6,7 @@ use std::time::Duration;
 use simple_dns::Name;
 
 /// The C library uses the same limit.
-const MOST_SERVERS: usize = 3;
+const MAX_SERVERS: usize = 3;
 
 /// The settings in `resolv.conf`.
 #[derive(Debug, PartialEq, Eq)]
@@ -14,7 +14,7 @@ pub(super) struct Settings {
     pub(super) servers: Vec<IpAddr>,
     search: Vec<String>,
     /// A name with at least this many dots is tried unchanged before the search list.
-    dots: usize,
+    ndots: usize,
     /// The timeout for one query to one server.
     pub(super) timeout: Duration,
     /// The number of rounds in which all servers are queried.
@@ -27,7 +27,7 @@ impl Settings {
         let mut settings = Self {
             servers: Vec::new(),
             search: Vec::new(),
-            dots: 1,
+            ndots: 1,
             timeout: Duration::from_secs(5),
             attempts: 2,
         };
@@ -39,29 +39,29 @@ impl Settings {
                 .split_whitespace();
             match words.next() {
                 Some("nameserver") => {
-                    let server = words.next().and_then(address);
+                    let server = words.next().and_then(parse_address);
                     settings.servers.extend(server);
                 }
                 Some("search" | "domain") => settings.search = words.map(str::to_owned).collect(),
-                Some("options") => words.for_each(|option| settings.option(option)),
+                Some("options") => words.for_each(|option| settings.apply_option(option)),
                 _ => {}
             }
         }
-        settings.servers.truncate(MOST_SERVERS);
+        settings.servers.truncate(MAX_SERVERS);
         if settings.servers.is_empty() {
             settings.servers.push(Ipv4Addr::LOCALHOST.into());
         }
         settings
     }
 
-    fn option(&mut self, option: &str) {
+    fn apply_option(&mut self, option: &str) {
         let Some((name, value)) = option.split_once(':') else {
             return;
         };
         let Ok(value) = value.parse::<u8>() else { return };
         // These bounds match the C library.
         match name {
-            "ndots" => self.dots = usize::from(value.min(15)),
+            "ndots" => self.ndots = usize::from(value.min(15)),
             "timeout" => self.timeout = Duration::from_secs(u64::from(value.clamp(1, 30))),
             "attempts" => self.attempts = usize::from(value.clamp(1, 5)),
             _ => {}
@@ -74,26 +74,26 @@ impl Settings {
             return vec![full.to_owned()];
         }
         let domains = self.search.iter().map(|domain| domain.trim_matches('.'));
-        let longer = domains
+        let qualified = domains
             .filter(|domain| !domain.is_empty())
             .map(|domain| format!("{name}.{domain}"))
             // An invalid name would fail the whole look-up.
-            .filter(|longer| Name::new(longer).is_ok());
-        let mut candidates: Vec<String> = longer.collect();
+            .filter(|qualified| Name::new(qualified).is_ok());
+        let mut candidates: Vec<String> = qualified.collect();
         let dots = name.matches('.').count();
-        let place = if dots >= self.dots { 0 } else { candidates.len() };
-        candidates.insert(place, name.to_owned());
+        let index = if dots >= self.ndots { 0 } else { candidates.len() };
+        candidates.insert(index, name.to_owned());
         candidates
     }
 }
 
 /// Parses an address, ignoring any `%interface` suffix.
-fn address(word: &str) -> Option<IpAddr> {
+fn parse_address(word: &str) -> Option<IpAddr> {
     word.split('%').next()?.parse().ok()
 }
 
 /// Returns the addresses for `name` in a hosts file, IPv4 first.
-pub(super) fn in_hosts(text: &str, name: &str) -> Vec<IpAddr> {
+pub(super) fn find_in_hosts(text: &str, name: &str) -> Vec<IpAddr> {
     let name = name.trim_end_matches('.');
     // `localhost` always resolves to loopback, regardless of the file.
     if name.eq_ignore_ascii_case("localhost") {
@@ -102,7 +102,7 @@ pub(super) fn in_hosts(text: &str, name: &str) -> Vec<IpAddr> {
     let mut found = Vec::new();
     for line in text.lines() {
         let mut words = line.split('#').next().unwrap_or_default().split_whitespace();
-        let Some(address) = words.next().and_then(address) else {
+        let Some(address) = words.next().and_then(parse_address) else {
             continue;
         };
         if words.any(|word| word.eq_ignore_ascii_case(name)) && !found.contains(&address) {
@@ -136,12 +136,12 @@ mod tests {
         let text = "127.0.0.1 localhost\n::1\tlocalhost ip6-localhost # as Debian has it\n\
             fd00::7 db\n10.0.0.7   db.example.org Db # the second one\n10.0.0.7 db\nnonsense db\n#10.0.0.8 db\n";
 
-        assert_eq!(in_hosts(text, "DB"), [ip("10.0.0.7"), ip("fd00::7")]);
+        assert_eq!(find_in_hosts(text, "DB"), [ip("10.0.0.7"), ip("fd00::7")]);
         for file in [text, ""] {
-            assert_eq!(in_hosts(file, "localhost."), [ip("127.0.0.1"), ip("::1")]);
+            assert_eq!(find_in_hosts(file, "localhost."), [ip("127.0.0.1"), ip("::1")]);
         }
-        assert_eq!(in_hosts(text, "second"), Vec::<IpAddr>::new());
-        assert_eq!(in_hosts(text, "10.0.0.7"), Vec::<IpAddr>::new());
+        assert_eq!(find_in_hosts(text, "second"), Vec::<IpAddr>::new());
+        assert_eq!(find_in_hosts(text, "10.0.0.7"), Vec::<IpAddr>::new());
     }
 
     #[test]
@@ -155,7 +155,7 @@ mod tests {
             Settings {
                 servers: vec![ip("127.0.0.11"), ip("fe80::1"), ip("10.0.0.1")],
                 search: vec!["school.example".to_owned(), "lan".to_owned()],
-                dots: 2,
+                ndots: 2,
                 timeout: Duration::from_secs(1),
                 attempts: 5,
             }

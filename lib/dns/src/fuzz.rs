@@ -3,7 +3,7 @@
 use simple_dns::TYPE;
 
 use crate::{
-    files::{Settings, in_hosts},
+    files::{Settings, find_in_hosts},
     question::{Datagram, Query, Records},
 };
 
@@ -11,10 +11,10 @@ use crate::{
 pub const QUERY_ID: u16 = 0x1234;
 
 /// Parses `packet` as the response to an A query for `name`. Returns the results of the UDP and TCP parsers.
-pub fn answer(name: &str, packet: &[u8]) -> (Option<Records>, Option<Records>) {
+pub fn parse_response(name: &str, packet: &[u8]) -> (Option<Records>, Option<Records>) {
     let query = Query::new(QUERY_ID, name, TYPE::A).expect("the name is valid");
     let udp = match query.read_datagram(packet) {
-        Ok(Datagram::Answer(records)) => Some(records),
+        Ok(Datagram::Response(records)) => Some(records),
         _ => None,
     };
     (udp, query.read_message(packet).ok())
@@ -23,7 +23,7 @@ pub fn answer(name: &str, packet: &[u8]) -> (Option<Records>, Option<Records>) {
 /// Parses `text` as both `hosts` and `resolv.conf`, and returns the names that a look-up of `name` tries. Panics if any
 /// name is invalid, or if there is no server to query.
 pub fn candidates(name: &str, text: &str) -> Vec<String> {
-    in_hosts(text, name);
+    find_in_hosts(text, name);
     let settings = Settings::parse(text);
     assert!(!settings.servers.is_empty() && settings.attempts > 0);
     let candidates = settings.candidates(name);

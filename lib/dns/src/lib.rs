@@ -29,25 +29,25 @@ use tokio::time::timeout;
 
 pub use self::listen::listen;
 use self::{
-    files::{Settings, in_hosts},
-    question::ask,
+    files::{Settings, find_in_hosts},
+    question::send_query,
 };
-pub use question::Trouble;
+pub use question::QueryError;
 
 /// A host name resolver.
 #[derive(Clone, Debug)]
-pub struct Names {
+pub struct Resolver {
     hosts: PathBuf,
     settings: PathBuf,
     /// The port of name servers; `resolv.conf` cannot set it.
     port: u16,
     /// The upper limit for the query timeout in `resolv.conf`.
-    patience: Duration,
+    max_timeout: Duration,
 }
 
 /// Why a look-up found nothing.
 #[derive(Debug, thiserror::Error)]
-pub enum NamesError {
+pub enum ResolveError {
     /// The name does not exist, or has no records of the requested type.
     #[error("the name `{0}` is unknown: it was not found in /etc/hosts or by the name servers")]
     Unknown(String),
@@ -55,23 +55,23 @@ pub enum NamesError {
     #[error("`{0}` is not a valid host name: the limits are 63 characters per label and 255 in total")]
     Invalid(String),
     /// No server sent a usable response.
-    #[error("cannot resolve `{name}`: name server {ip}: {trouble}", ip = server.ip())]
-    Unanswered {
+    #[error("cannot resolve `{name}`: name server {ip}: {error}", ip = server.ip())]
+    QueryFailed {
         /// The name.
         name: String,
         /// The last server that was queried.
         server: SocketAddr,
         /// Why the last query failed.
         #[source]
-        trouble: Trouble,
+        error: QueryError,
     },
 }
 
-impl From<NamesError> for io::Error {
-    fn from(error: NamesError) -> Self {
+impl From<ResolveError> for io::Error {
+    fn from(error: ResolveError) -> Self {
         let kind = match error {
-            NamesError::Unknown(_) | NamesError::Invalid(_) => io::ErrorKind::NotFound,
-            NamesError::Unanswered { .. } => io::ErrorKind::TimedOut,
+            ResolveError::Unknown(_) | ResolveError::Invalid(_) => io::ErrorKind::NotFound,
+            ResolveError::QueryFailed { .. } => io::ErrorKind::TimedOut,
         };
         Self::new(kind, error)
     }
@@ -79,21 +79,21 @@ impl From<NamesError> for io::Error {
 
 /// The result of a successful look-up, which has at least one record.
 #[derive(Debug)]
-pub struct Found {
+pub struct Lookup {
     /// The record data, including aliases.
     pub records: Vec<RData<'static>>,
     /// The server that responded, or `None` for `/etc/hosts`.
     pub server: Option<SocketAddr>,
 }
 
-impl Names {
+impl Resolver {
     /// Creates a resolver that uses the system's configuration. Each query waits for at most `max_timeout`.
-    pub fn of_system(patience: Duration) -> Self {
+    pub fn system(max_timeout: Duration) -> Self {
         Self {
             hosts: "/etc/hosts".into(),
             settings: "/etc/resolv.conf".into(),
             port: 53,
-            patience,
+            max_timeout,
         }
     }
 
@@ -101,7 +101,7 @@ impl Names {
     ///
     /// # Errors
     /// [`ResolveError`] if the name is unknown or no server responds.
-    pub async fn addresses(&self, name: &str) -> Result<Vec<IpAddr>, NamesError> {
+    pub async fn addresses(&self, name: &str) -> Result<Vec<IpAddr>, ResolveError> {
         let found = self.records(name, None, None).await?;
         Ok(found.records.iter().filter_map(address_in).collect())
     }
@@ -116,20 +116,20 @@ impl Names {
         name: &str,
         kind: Option<TYPE>,
         server: Option<SocketAddr>,
-    ) -> Result<Found, NamesError> {
+    ) -> Result<Lookup, ResolveError> {
         if kind.is_none() && server.is_none() {
-            let known = in_hosts(&text(&self.hosts), name);
+            let known = find_in_hosts(&read_or_empty(&self.hosts), name);
             if !known.is_empty() {
-                return Ok(Found {
+                return Ok(Lookup {
                     records: known.into_iter().map(record_of).collect(),
                     server: None,
                 });
             }
         }
         if Name::new(name.trim_end_matches('.')).is_err() {
-            return Err(NamesError::Invalid(name.to_owned()));
+            return Err(ResolveError::Invalid(name.to_owned()));
         }
-        let settings = Settings::parse(&text(&self.settings));
+        let settings = Settings::parse(&read_or_empty(&self.settings));
         let servers = match server {
             Some(server) => vec![server],
             None => {
@@ -138,65 +138,65 @@ impl Names {
             }
         };
         for candidate in settings.candidates(name) {
-            let found = self.ask_servers(&settings, &servers, &candidate, kind).await?;
+            let found = self.query_servers(&settings, &servers, &candidate, kind).await?;
             if !found.records.is_empty() {
                 return Ok(found);
             }
         }
-        Err(NamesError::Unknown(name.to_owned()))
+        Err(ResolveError::Unknown(name.to_owned()))
     }
 
     /// Queries the servers in turn until one responds. The result is empty if that server has no matching records.
-    async fn ask_servers(
+    async fn query_servers(
         &self,
         settings: &Settings,
         servers: &[SocketAddr],
         name: &str,
         kind: Option<TYPE>,
-    ) -> Result<Found, NamesError> {
-        let patience = settings.timeout.min(self.patience);
-        let mut last = None;
+    ) -> Result<Lookup, ResolveError> {
+        let query_timeout = settings.timeout.min(self.max_timeout);
+        let mut last_failure = None;
         for _ in 0..settings.attempts {
             for server in servers {
-                match ask_one(*server, name, kind, patience).await {
+                match query_server(*server, name, kind, query_timeout).await {
                     Ok(records) => {
                         let server = Some(*server);
-                        return Ok(Found { records, server });
+                        return Ok(Lookup { records, server });
                     }
-                    Err(trouble) => last = Some((*server, trouble)),
+                    Err(error) => last_failure = Some((*server, error)),
                 }
             }
         }
-        let (server, trouble) = last.expect("there is a server, and at least one attempt");
-        Err(NamesError::Unanswered {
+        let (server, error) = last_failure.expect("there is a server, and at least one attempt");
+        Err(ResolveError::QueryFailed {
             name: name.to_owned(),
             server,
-            trouble,
+            error,
         })
     }
 }
 
 /// Queries one server. Without a `kind`, it sends A and AAAA queries concurrently. Only one has to succeed, because not
 /// every server handles AAAA queries.
-async fn ask_one(
+async fn query_server(
     server: SocketAddr,
     name: &str,
     kind: Option<TYPE>,
-    patience: Duration,
-) -> Result<Vec<RData<'static>>, Trouble> {
-    let one = |kind| async move {
-        let answer = timeout(patience, ask(server, name, kind)).await;
-        answer.unwrap_or(Err(Trouble::Silent))
+    query_timeout: Duration,
+) -> Result<Vec<RData<'static>>, QueryError> {
+    let query_kind = |kind| async move {
+        let response = timeout(query_timeout, send_query(server, name, kind)).await;
+        response.unwrap_or(Err(QueryError::TimedOut))
     };
     if let Some(kind) = kind {
-        return one(kind).await;
+        return query_kind(kind).await;
     }
     let has_address = |found: &[RData<'_>]| found.iter().any(|record| address_in(record).is_some());
-    match tokio::join!(one(TYPE::A), one(TYPE::AAAA)) {
+    match tokio::join!(query_kind(TYPE::A), query_kind(TYPE::AAAA)) {
         (Ok(found), Err(_)) | (Err(_), Ok(found)) if has_address(&found) => Ok(found),
-        (Err(trouble), _) | (_, Err(trouble)) => Err(trouble),
-        (Ok(four), Ok(six)) => {
-            let found = [four, six].concat();
+        (Err(error), _) | (_, Err(error)) => Err(error),
+        (Ok(ipv4), Ok(ipv6)) => {
+            let found = [ipv4, ipv6].concat();
             // Discard aliases that do not resolve to an address.
             Ok(if has_address(&found) { found } else { Vec::new() })
         }
@@ -220,7 +220,7 @@ fn record_of(address: IpAddr) -> RData<'static> {
 }
 
 /// Reads a file, or returns an empty string if it is missing, as it is in some images.
-fn text(path: &Path) -> String {
+fn read_or_empty(path: &Path) -> String {
     std::fs::read(path).map_or_else(
         |_| String::new(),
         |bytes| String::from_utf8_lossy(&bytes).into_owned(),

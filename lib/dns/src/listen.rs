@@ -17,15 +17,15 @@ const BACKLOG: u32 = 1024;
 /// If binding fails.
 pub fn listen(address: Option<SocketAddr>, port: u16) -> io::Result<TcpListener> {
     match address {
-        Some(address) => on(address),
+        Some(address) => bind(address),
         // An IPv6 socket also accepts IPv4. Fall back to IPv4 if the system has no IPv6.
         None => {
-            on((Ipv6Addr::UNSPECIFIED, port).into()).or_else(|_| on((Ipv4Addr::UNSPECIFIED, port).into()))
+            bind((Ipv6Addr::UNSPECIFIED, port).into()).or_else(|_| bind((Ipv4Addr::UNSPECIFIED, port).into()))
         }
     }
 }
 
-fn on(address: SocketAddr) -> io::Result<TcpListener> {
+fn bind(address: SocketAddr) -> io::Result<TcpListener> {
     let socket = match address {
         SocketAddr::V4(_) => TcpSocket::new_v4()?,
         SocketAddr::V6(_) => TcpSocket::new_v6()?,

@@ -16,7 +16,7 @@ use super::*;
 
 /// How the fake server responds to a query.
 #[derive(Clone)]
-enum Says {
+enum Behaviour {
     Addresses(Vec<IpAddr>),
     /// This many IPv4 addresses, which do not fit into a UDP packet.
     Many(u8),
@@ -31,7 +31,7 @@ enum Says {
 
 /// A name server, and the queries that it received.
 struct Server {
-    asked: Arc<Mutex<Vec<String>>>,
+    queries: Arc<Mutex<Vec<String>>>,
     port: u16,
 }
 
@@ -40,7 +40,7 @@ impl Server {
     fn start(
         address: Ipv4Addr,
         port: u16,
-        says: impl Fn(&str, bool) -> Says + Clone + Send + 'static,
+        behaviour: impl Fn(&str, bool) -> Behaviour + Clone + Send + 'static,
     ) -> Self {
         // Retry until the port is free for both UDP and TCP.
         let (udp, tcp, port) = loop {
@@ -50,17 +50,17 @@ impl Server {
                 break (udp, tcp, port);
             }
         };
-        let asked = Arc::new(Mutex::new(Vec::new()));
-        let (log, says_by_tcp) = (asked.clone(), says.clone());
+        let queries = Arc::new(Mutex::new(Vec::new()));
+        let (log, tcp_behaviour) = (queries.clone(), behaviour.clone());
         thread::spawn(move || {
             let mut bytes = [0; 512];
             while let Ok((length, client)) = udp.recv_from(&mut bytes) {
-                for answer in answers(&bytes[..length], &says, false, &log) {
-                    udp.send_to(&answer, client).unwrap();
+                for response in build_responses(&bytes[..length], &behaviour, false, &log) {
+                    udp.send_to(&response, client).unwrap();
                 }
             }
         });
-        let log = asked.clone();
+        let log = queries.clone();
         thread::spawn(move || {
             for stream in tcp.incoming() {
                 let mut stream = stream.unwrap();
@@ -68,24 +68,24 @@ impl Server {
                 stream.read_exact(&mut length).unwrap();
                 let mut bytes = vec![0; usize::from(u16::from_be_bytes(length))];
                 stream.read_exact(&mut bytes).unwrap();
-                for answer in answers(&bytes, &says_by_tcp, true, &log) {
-                    let length = u16::try_from(answer.len()).unwrap().to_be_bytes();
-                    stream.write_all(&[&length, &answer[..]].concat()).unwrap();
+                for response in build_responses(&bytes, &tcp_behaviour, true, &log) {
+                    let length = u16::try_from(response.len()).unwrap().to_be_bytes();
+                    stream.write_all(&[&length, &response[..]].concat()).unwrap();
                 }
             }
         });
-        Self { asked, port }
+        Self { queries, port }
     }
 
-    fn asked(&self) -> Vec<String> {
-        self.asked.lock().clone()
+    fn queries(&self) -> Vec<String> {
+        self.queries.lock().clone()
     }
 }
 
-fn answers(
+fn build_responses(
     bytes: &[u8],
-    says: &impl Fn(&str, bool) -> Says,
-    by_tcp: bool,
+    behaviour: &impl Fn(&str, bool) -> Behaviour,
+    over_tcp: bool,
     log: &Mutex<Vec<String>>,
 ) -> Vec<Vec<u8>> {
     let query = Packet::parse(bytes).unwrap();
@@ -96,13 +96,13 @@ fn answers(
     log.lock().push(format!(
         "{name} {}{}",
         if is_v6 { "AAAA" } else { "A" },
-        if by_tcp { " by TCP" } else { "" }
+        if over_tcp { " by TCP" } else { "" }
     ));
     let id = query.id();
-    let mut answer = query.clone().into_reply();
-    let add = |answer: &mut Packet<'_>, name: &str, data: RData<'static>| {
+    let mut response = query.clone().into_reply();
+    let add = |response: &mut Packet<'_>, name: &str, data: RData<'static>| {
         let name = Name::new(name).unwrap().into_owned();
-        answer
+        response
             .answers
             .push(ResourceRecord::new(name, CLASS::IN, 60, data));
     };
@@ -110,57 +110,57 @@ fn answers(
         IpAddr::V4(address) => RData::A(A::from(*address)),
         IpAddr::V6(address) => RData::AAAA(AAAA::from(*address)),
     };
-    match says(&name, is_v6) {
-        Says::Addresses(addresses) => {
+    match behaviour(&name, is_v6) {
+        Behaviour::Addresses(addresses) => {
             for address in addresses.iter().filter(|address| address.is_ipv6() == is_v6) {
-                add(&mut answer, &name, data(address));
+                add(&mut response, &name, data(address));
             }
         }
-        Says::Many(count) if !is_v6 => {
+        Behaviour::Many(count) if !is_v6 => {
             for last in 1..=count {
-                add(&mut answer, &name, data(&Ipv4Addr::new(10, 0, 0, last).into()));
+                add(&mut response, &name, data(&Ipv4Addr::new(10, 0, 0, last).into()));
             }
-            if !by_tcp {
+            if !over_tcp {
                 // Truncate in the middle of a record, as some real servers do.
-                let mut bytes = answer.build_bytes_vec().unwrap();
+                let mut bytes = response.build_bytes_vec().unwrap();
                 bytes.truncate(512);
                 bytes[2] |= 2;
                 return vec![bytes];
             }
         }
-        Says::AfterForgery(address) if !is_v6 => {
+        Behaviour::AfterForgery(address) if !is_v6 => {
             let mut forged = Packet::new_reply(id.wrapping_add(1));
             forged.set_flags(PacketFlag::RESPONSE);
             add(&mut forged, &name, data(&Ipv4Addr::new(6, 6, 6, 6).into()));
-            add(&mut answer, &name, data(&address));
+            add(&mut response, &name, data(&address));
             let noise = b"not a packet".to_vec();
             return vec![
                 noise,
                 forged.build_bytes_vec().unwrap(),
-                answer.build_bytes_vec().unwrap(),
+                response.build_bytes_vec().unwrap(),
             ];
         }
-        Says::Alias(address) if !is_v6 => {
+        Behaviour::Alias(address) if !is_v6 => {
             let alias = RData::CNAME(CNAME(Name::new("real.example").unwrap()));
-            add(&mut answer, &name, alias);
-            add(&mut answer, "real.example", data(&address));
+            add(&mut response, &name, alias);
+            add(&mut response, "real.example", data(&address));
         }
-        Says::Many(_) | Says::AfterForgery(_) | Says::Alias(_) => {}
-        Says::NoSuchName => *answer.rcode_mut() = RCODE::NameError,
-        Says::Failure => *answer.rcode_mut() = RCODE::ServerFailure,
-        Says::Silence => return Vec::new(),
+        Behaviour::Many(_) | Behaviour::AfterForgery(_) | Behaviour::Alias(_) => {}
+        Behaviour::NoSuchName => *response.rcode_mut() = RCODE::NameError,
+        Behaviour::Failure => *response.rcode_mut() = RCODE::ServerFailure,
+        Behaviour::Silence => return Vec::new(),
     }
-    vec![answer.build_bytes_vec_compressed().unwrap()]
+    vec![response.build_bytes_vec_compressed().unwrap()]
 }
 
 /// Creates a resolver with the given `hosts` and `resolv.conf` contents.
-fn names(port: u16, hosts: &str, settings: &str) -> (TempDir, Names) {
+fn resolver(port: u16, hosts: &str, settings: &str) -> (TempDir, Resolver) {
     let folder = TempDir::new().unwrap();
-    let names = Names {
+    let names = Resolver {
         hosts: folder.path().join("hosts"),
         settings: folder.path().join("resolv.conf"),
         port,
-        patience: Duration::from_secs(30),
+        max_timeout: Duration::from_secs(30),
     };
     fs::write(&names.hosts, hosts).unwrap();
     fs::write(&names.settings, settings).unwrap();
@@ -171,148 +171,150 @@ fn ip(text: &str) -> IpAddr {
     text.parse().unwrap()
 }
 
-fn look_up(names: &Names, name: &str) -> Result<Vec<IpAddr>, NamesError> {
+fn look_up(resolver: &Resolver, name: &str) -> Result<Vec<IpAddr>, ResolveError> {
     tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .unwrap()
-        .block_on(names.addresses(name))
+        .block_on(resolver.addresses(name))
 }
 
-const HERE: &str = "nameserver 127.0.0.1\noptions timeout:1 attempts:1\n";
+const LOCAL_SETTINGS: &str = "nameserver 127.0.0.1\noptions timeout:1 attempts:1\n";
 
 #[test]
 fn lookup_queries_both_a_and_aaaa_records() {
     let server = Server::start(Ipv4Addr::LOCALHOST, 0, |_, _| {
-        Says::Addresses(vec![ip("fd00::7"), ip("10.0.0.7"), ip("10.0.0.8")])
+        Behaviour::Addresses(vec![ip("fd00::7"), ip("10.0.0.7"), ip("10.0.0.8")])
     });
-    let (_folder, names) = names(server.port, "", HERE);
+    let (_folder, resolver) = resolver(server.port, "", LOCAL_SETTINGS);
 
-    let found = look_up(&names, "db.room.one").unwrap();
+    let found = look_up(&resolver, "db.room.one").unwrap();
 
     assert_eq!(found, [ip("10.0.0.7"), ip("10.0.0.8"), ip("fd00::7")]);
-    let mut asked = server.asked();
-    asked.sort();
-    assert_eq!(asked, ["db.room.one A", "db.room.one AAAA"]);
+    let mut queries = server.queries();
+    queries.sort();
+    assert_eq!(queries, ["db.room.one A", "db.room.one AAAA"]);
 }
 
 #[test]
 fn a_name_in_the_hosts_file_needs_no_query() {
-    let server = Server::start(Ipv4Addr::LOCALHOST, 0, |_, _| Says::Failure);
-    let (_folder, names) = names(server.port, "10.1.1.1 db", HERE);
+    let server = Server::start(Ipv4Addr::LOCALHOST, 0, |_, _| Behaviour::Failure);
+    let (_folder, resolver) = resolver(server.port, "10.1.1.1 db", LOCAL_SETTINGS);
 
-    assert_eq!(look_up(&names, "db").unwrap(), [ip("10.1.1.1")]);
-    assert!(server.asked().is_empty());
+    assert_eq!(look_up(&resolver, "db").unwrap(), [ip("10.1.1.1")]);
+    assert!(server.queries().is_empty());
 }
 
 #[test]
 fn resolver_queries_localhost_if_config_files_are_missing() {
     let server = Server::start(Ipv4Addr::LOCALHOST, 0, |_, _| {
-        Says::Addresses(vec![ip("10.0.0.7")])
+        Behaviour::Addresses(vec![ip("10.0.0.7")])
     });
-    let (folder, names) = names(server.port, "", "");
+    let (folder, resolver) = resolver(server.port, "", "");
     fs::remove_file(folder.path().join("hosts")).unwrap();
     fs::remove_file(folder.path().join("resolv.conf")).unwrap();
 
-    assert_eq!(look_up(&names, "db").unwrap(), [ip("10.0.0.7")]);
+    assert_eq!(look_up(&resolver, "db").unwrap(), [ip("10.0.0.7")]);
 }
 
 #[test]
 fn the_search_list_is_tried_until_a_name_resolves() {
     let server = Server::start(Ipv4Addr::LOCALHOST, 0, |name, _| match name {
-        "db.school.example" => Says::Addresses(vec![ip("10.0.0.7")]),
-        _ => Says::NoSuchName,
+        "db.school.example" => Behaviour::Addresses(vec![ip("10.0.0.7")]),
+        _ => Behaviour::NoSuchName,
     });
-    let settings = format!("{HERE}search lan school.example\n");
-    let (_folder, names) = names(server.port, "", &settings);
+    let settings = format!("{LOCAL_SETTINGS}search lan school.example\n");
+    let (_folder, resolver) = resolver(server.port, "", &settings);
 
-    assert_eq!(look_up(&names, "db").unwrap(), [ip("10.0.0.7")]);
-    let unknown = look_up(&names, "web").unwrap_err();
+    assert_eq!(look_up(&resolver, "db").unwrap(), [ip("10.0.0.7")]);
+    let unknown = look_up(&resolver, "web").unwrap_err();
     assert!(
         unknown.to_string().contains("the name `web` is unknown"),
         "{unknown}"
     );
-    let asked = server.asked();
-    assert!(asked.contains(&"db.lan A".to_owned()), "{asked:?}");
-    assert!(!asked.contains(&"db A".to_owned()), "{asked:?}");
-    assert!(asked.contains(&"web A".to_owned()), "{asked:?}");
+    let queries = server.queries();
+    assert!(queries.contains(&"db.lan A".to_owned()), "{queries:?}");
+    assert!(!queries.contains(&"db A".to_owned()), "{queries:?}");
+    assert!(queries.contains(&"web A".to_owned()), "{queries:?}");
 }
 
 #[test]
 fn truncated_response_is_retried_over_tcp() {
-    let server = Server::start(Ipv4Addr::LOCALHOST, 0, |_, _| Says::Many(100));
-    let (_folder, names) = names(server.port, "", HERE);
+    let server = Server::start(Ipv4Addr::LOCALHOST, 0, |_, _| Behaviour::Many(100));
+    let (_folder, resolver) = resolver(server.port, "", LOCAL_SETTINGS);
 
-    let found = look_up(&names, "db").unwrap();
+    let found = look_up(&resolver, "db").unwrap();
 
     assert_eq!(found.len(), 100);
     assert!(
-        server.asked().contains(&"db A by TCP".to_owned()),
+        server.queries().contains(&"db A by TCP".to_owned()),
         "{:?}",
-        server.asked()
+        server.queries()
     );
 }
 
 #[test]
 fn only_a_response_that_matches_the_question_is_accepted() {
-    let server = Server::start(Ipv4Addr::LOCALHOST, 0, |_, _| Says::AfterForgery(ip("10.0.0.7")));
-    let (_folder, names) = names(server.port, "", HERE);
+    let server = Server::start(Ipv4Addr::LOCALHOST, 0, |_, _| {
+        Behaviour::AfterForgery(ip("10.0.0.7"))
+    });
+    let (_folder, resolver) = resolver(server.port, "", LOCAL_SETTINGS);
 
-    assert_eq!(look_up(&names, "db").unwrap(), [ip("10.0.0.7")]);
+    assert_eq!(look_up(&resolver, "db").unwrap(), [ip("10.0.0.7")]);
 }
 
 #[test]
 fn cname_resolves_to_its_targets_addresses() {
-    let server = Server::start(Ipv4Addr::LOCALHOST, 0, |_, _| Says::Alias(ip("10.0.0.7")));
-    let (_folder, names) = names(server.port, "", HERE);
+    let server = Server::start(Ipv4Addr::LOCALHOST, 0, |_, _| Behaviour::Alias(ip("10.0.0.7")));
+    let (_folder, resolver) = resolver(server.port, "", LOCAL_SETTINGS);
 
-    assert_eq!(look_up(&names, "www.example").unwrap(), [ip("10.0.0.7")]);
+    assert_eq!(look_up(&resolver, "www.example").unwrap(), [ip("10.0.0.7")]);
 }
 
 #[test]
 fn next_server_is_tried_after_an_error_or_timeout() {
-    for first in [Says::Failure, Says::Silence] {
+    for first in [Behaviour::Failure, Behaviour::Silence] {
         let second = Server::start(Ipv4Addr::new(127, 0, 0, 53), 0, |_, _| {
-            Says::Addresses(vec![ip("10.0.0.7")])
+            Behaviour::Addresses(vec![ip("10.0.0.7")])
         });
         let first = Server::start(Ipv4Addr::LOCALHOST, second.port, move |_, _| first.clone());
-        let settings = format!("{HERE}nameserver 127.0.0.53\n");
-        let (_folder, names) = names(second.port, "", &settings);
+        let settings = format!("{LOCAL_SETTINGS}nameserver 127.0.0.53\n");
+        let (_folder, resolver) = resolver(second.port, "", &settings);
 
-        assert_eq!(look_up(&names, "db").unwrap(), [ip("10.0.0.7")]);
-        assert!(first.asked().contains(&"db A".to_owned()));
+        assert_eq!(look_up(&resolver, "db").unwrap(), [ip("10.0.0.7")]);
+        assert!(first.queries().contains(&"db A".to_owned()));
     }
 }
 
 #[test]
 fn the_last_servers_error_is_reported_if_none_responds() {
-    let failing = Server::start(Ipv4Addr::LOCALHOST, 0, |_, _| Says::Failure);
-    let (_folder, names) = names(failing.port, "", HERE);
-    let why = look_up(&names, "db").unwrap_err().to_string();
+    let failing = Server::start(Ipv4Addr::LOCALHOST, 0, |_, _| Behaviour::Failure);
+    let (_folder, resolver) = resolver(failing.port, "", LOCAL_SETTINGS);
+    let error = look_up(&resolver, "db").unwrap_err().to_string();
     assert!(
-        why.contains("`db`") && why.contains("127.0.0.1") && why.contains("ServerFailure"),
-        "{why}"
+        error.contains("`db`") && error.contains("127.0.0.1") && error.contains("ServerFailure"),
+        "{error}"
     );
 
-    let silent = Server::start(Ipv4Addr::LOCALHOST, 0, |_, _| Says::Silence);
-    let names = Names {
+    let silent = Server::start(Ipv4Addr::LOCALHOST, 0, |_, _| Behaviour::Silence);
+    let resolver = Resolver {
         port: silent.port,
-        ..names
+        ..resolver
     };
-    let why = look_up(&names, "db").unwrap_err().to_string();
-    assert!(why.contains("the query timed out"), "{why}");
+    let error = look_up(&resolver, "db").unwrap_err().to_string();
+    assert!(error.contains("the query timed out"), "{error}");
 }
 
 #[test]
 fn lookup_succeeds_if_only_the_aaaa_query_fails() {
     let server = Server::start(Ipv4Addr::LOCALHOST, 0, |_, is_v6| {
         if is_v6 {
-            Says::Failure
+            Behaviour::Failure
         } else {
-            Says::Addresses(vec![ip("10.0.0.7")])
+            Behaviour::Addresses(vec![ip("10.0.0.7")])
         }
     });
-    let (_folder, names) = names(server.port, "", HERE);
+    let (_folder, resolver) = resolver(server.port, "", LOCAL_SETTINGS);
 
-    assert_eq!(look_up(&names, "db").unwrap(), [ip("10.0.0.7")]);
+    assert_eq!(look_up(&resolver, "db").unwrap(), [ip("10.0.0.7")]);
 }

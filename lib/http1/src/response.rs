@@ -52,11 +52,11 @@ impl<B> From<http::Response<B>> for Response<B> {
 }
 
 impl<B> From<Response<B>> for http::Response<B> {
-    fn from(own: Response<B>) -> Self {
-        let mut response = Self::new(own.body);
-        *response.status_mut() = own.status;
-        *response.headers_mut() = own.headers.into();
-        *response.extensions_mut() = own.extensions;
+    fn from(source: Response<B>) -> Self {
+        let mut response = Self::new(source.body);
+        *response.status_mut() = source.status;
+        *response.headers_mut() = source.headers.into();
+        *response.extensions_mut() = source.extensions;
         response
     }
 }

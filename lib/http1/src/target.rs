@@ -49,12 +49,12 @@ pub fn restore<'a>(target: &'a str, headers: &Headers) -> Cow<'a, str> {
 fn unescape(mut target: &str, marks: &[u8]) -> String {
     let mut reversed = Vec::new();
     for mark in marks.iter().rev() {
-        let Some(place) = target.rfind('%') else { break };
-        let (before, piece) = target.split_at(place);
+        let Some(index) = target.rfind('%') else { break };
+        let (before, tail) = target.split_at(index);
         let mut escapes = REFUSED.iter().filter(|_| *mark == b'1');
-        match escapes.find_map(|(character, escape)| Some((piece.strip_prefix(escape)?, character))) {
+        match escapes.find_map(|(character, escape)| Some((tail.strip_prefix(escape)?, character))) {
             Some((rest, character)) => reversed.extend(rest.chars().rev().chain([*character])),
-            None => reversed.extend(piece.chars().rev()),
+            None => reversed.extend(tail.chars().rev()),
         }
         target = before;
     }

@@ -29,7 +29,7 @@ pub fn parse(text: &str) -> Option<Duration> {
 }
 
 /// Converts a duration to Go's syntax. For example, `1 min 30 s` becomes `1m30s`.
-pub fn for_go(text: &str) -> Option<String> {
+pub fn to_go_syntax(text: &str) -> Option<String> {
     parse(text)?;
     let text = text.trim();
     match text.parse::<u32>() {
@@ -46,14 +46,14 @@ fn parts(text: &str) -> Option<Vec<(&str, &'static str, f64)>> {
     let mut rest = text.strip_prefix('+').unwrap_or(text);
     let mut parts = Vec::new();
     while !rest.is_empty() {
-        let number_ends = rest.find(|c: char| !c.is_ascii_digit() && c != '.')?;
-        let (number, after) = rest.split_at(number_ends);
+        let number_end = rest.find(|c: char| !c.is_ascii_digit() && c != '.')?;
+        let (number, after) = rest.split_at(number_end);
         let after = after.trim_start();
-        let unit_ends = after.find(|c: char| !c.is_alphabetic()).unwrap_or(after.len());
-        let (unit, after) = after.split_at(unit_ends);
+        let unit_end = after.find(|c: char| !c.is_alphabetic()).unwrap_or(after.len());
+        let (unit, after) = after.split_at(unit_end);
         let unit = unit.to_lowercase();
-        let known = |(short, _, words): &&Unit| *short == unit || words.contains(&unit.as_str());
-        let (short, seconds, _) = UNITS.iter().find(known)?;
+        let is_match = |(short, _, aliases): &&Unit| *short == unit || aliases.contains(&unit.as_str());
+        let (short, seconds, _) = UNITS.iter().find(is_match)?;
         parts.push((number, *short, *seconds));
         rest = after.trim_start();
     }
@@ -103,10 +103,10 @@ mod tests {
             ("1m30s", "1m30s"),
             ("10 µs", "10us"),
         ] {
-            assert_eq!(for_go(text).as_deref(), Some(go), "{text:?}");
+            assert_eq!(to_go_syntax(text).as_deref(), Some(go), "{text:?}");
             assert_eq!(parse(text), parse(go), "{text:?}");
             assert!(parse(text).is_some(), "{text:?}");
         }
-        assert_eq!(for_go("soon"), None);
+        assert_eq!(to_go_syntax("soon"), None);
     }
 }

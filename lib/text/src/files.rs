@@ -7,50 +7,53 @@ use std::borrow::Cow;
 
 /// Decodes a settings file. Also returns any problem with its encoding.
 pub fn decode(bytes: &[u8]) -> (String, Option<&'static str>) {
-    let (text, mut wrong) = letters(bytes);
+    let (text, mut warning) = decode_verbatim(bytes);
     if text.contains('\0') {
-        wrong = Some(
+        warning = Some(
             "the file contains zero bytes, which can happen if a card is removed during a write: save the file again",
         );
     }
     // Normalise line endings, because TOML and YAML do not accept a lone \r.
     let text = text.replace('\0', " ").replace("\r\n", "\n").replace('\r', "\n");
-    if text.contains(NO_BREAK) {
+    if text.contains(NO_BREAK_SPACE) {
         (
-            text.split('\n').map(plain_spaces).collect::<Vec<_>>().join("\n"),
-            wrong,
+            text.split('\n')
+                .map(normalise_spaces)
+                .collect::<Vec<_>>()
+                .join("\n"),
+            warning,
         )
     } else {
-        (text, wrong)
+        (text, warning)
     }
 }
 
-const NO_BREAK: char = '\u{a0}';
+const NO_BREAK_SPACE: char = '\u{a0}';
 
 /// Removes the no-break spaces that text copied from a web page may have around a line, or between a name and its
 /// value. TOML and YAML need plain spaces there. Values are left unchanged.
-fn plain_spaces(line: &str) -> String {
-    let line = line.trim_end_matches(NO_BREAK);
+fn normalise_spaces(line: &str) -> String {
+    let line = line.trim_end_matches(NO_BREAK_SPACE);
     let after_name = line.find([':', '=']).map(|at| at + 1);
     let after_name = after_name.filter(|at| !line[..*at].contains(['"', '\'', '#']));
     let (name, value) = line.split_at(after_name.unwrap_or_default());
-    let written = value.trim_start_matches([' ', NO_BREAK, '-']);
-    let (space, written) = value.split_at(value.len() - written.len());
-    format!("{name}{space}").replace(NO_BREAK, " ") + written
+    let content = value.trim_start_matches([' ', NO_BREAK_SPACE, '-']);
+    let (space, content) = value.split_at(value.len() - content.len());
+    format!("{name}{space}").replace(NO_BREAK_SPACE, " ") + content
 }
 
 /// Decodes `bytes` and strips any byte order mark, without normalising the text. Also returns any problem with the
 /// encoding.
-pub fn letters(bytes: &[u8]) -> (Cow<'_, str>, Option<&'static str>) {
+pub fn decode_verbatim(bytes: &[u8]) -> (Cow<'_, str>, Option<&'static str>) {
     if let Some(text) = as_utf16(bytes) {
         return (text.into(), None);
     }
     match str::from_utf8(bytes) {
-        Ok(text) => (text.trim_start_matches(MARK).into(), None),
+        Ok(text) => (text.trim_start_matches(BOM).into(), None),
         // An incomplete last character means that the file was truncated, not that it has another encoding.
         Err(error) if error.error_len().is_none() => (
             String::from_utf8_lossy(bytes)
-                .trim_start_matches(MARK)
+                .trim_start_matches(BOM)
                 .to_owned()
                 .into(),
             Some("the file ends in the middle of a character: save the file again"),
@@ -64,33 +67,33 @@ pub fn letters(bytes: &[u8]) -> (Cow<'_, str>, Option<&'static str>) {
 
 /// Returns the text without its byte order mark, if `bytes` has one and is certainly text. Safe for data that might be
 /// a picture or a key, which must not be altered.
-pub fn marked(bytes: &[u8]) -> Option<String> {
+pub fn decode_with_bom(bytes: &[u8]) -> Option<String> {
     let text = match bytes {
         [0xef, 0xbb, 0xbf, ..] => str::from_utf8(bytes).ok()?.to_owned(),
         [0xff, 0xfe, ..] | [0xfe, 0xff, ..] if bytes.len().is_multiple_of(2) => {
-            as_utf16(bytes).filter(|text| is_common(text))?
+            as_utf16(bytes).filter(|text| is_plausible_text(text))?
         }
         _ => return None,
     };
-    Some(text.trim_start_matches(MARK).to_owned())
+    Some(text.trim_start_matches(BOM).to_owned())
 }
 
 /// Whether `bytes` is UTF-16 text without a byte order mark, which most programs would misread. Fewer than four
 /// characters could be binary data and do not qualify.
-pub fn is_unmarked_utf16(bytes: &[u8]) -> bool {
-    let is_marked = matches!(bytes, [0xff, 0xfe, ..] | [0xfe, 0xff, ..]);
-    let may_be = bytes.len() >= 8 && bytes.len().is_multiple_of(2) && !is_marked;
-    may_be && as_utf16(bytes).is_some_and(|text| is_common(&text))
+pub fn is_utf16_without_bom(bytes: &[u8]) -> bool {
+    let has_bom = matches!(bytes, [0xff, 0xfe, ..] | [0xfe, 0xff, ..]);
+    let is_candidate = bytes.len() >= 8 && bytes.len().is_multiple_of(2) && !has_bom;
+    is_candidate && as_utf16(bytes).is_some_and(|text| is_plausible_text(&text))
 }
 
 /// Returns whether `text` stays within a few common Unicode blocks. Random bytes that are read as UTF-16 almost never
 /// do.
-fn is_common(text: &str) -> bool {
+fn is_plausible_text(text: &str) -> bool {
     text.chars()
         .all(|c| matches!(c, '\t' | '\n' | '\r' | ' '..='\u{5ff}' | '\u{2010}'..='\u{20bf}'))
 }
 
-const MARK: char = '\u{feff}';
+const BOM: char = '\u{feff}';
 
 /// Decodes `bytes` if they appear to be UTF-16, and strips any byte order mark.
 fn as_utf16(bytes: &[u8]) -> Option<String> {
@@ -100,7 +103,7 @@ fn as_utf16(bytes: &[u8]) -> Option<String> {
         _ => {}
     }
     // Without a byte order mark, Latin text in UTF-16 is recognisable because almost every second byte is zero.
-    let empty = |first: usize| {
+    let count_zeros = |first: usize| {
         bytes
             .iter()
             .skip(first)
@@ -108,11 +111,13 @@ fn as_utf16(bytes: &[u8]) -> Option<String> {
             .filter(|byte| **byte == 0)
             .count()
     };
-    let (even, odd, many) = (empty(0), empty(1), bytes.len().div_ceil(4));
-    match bytes.is_empty() {
-        false if odd >= many && even < odd / 4 => Some(utf16(bytes, u16::from_le_bytes)),
-        false if even >= many && odd < even / 4 => Some(utf16(bytes, u16::from_be_bytes)),
-        _ => None,
+    let (even, odd, threshold) = (count_zeros(0), count_zeros(1), bytes.len().div_ceil(4));
+    if odd >= threshold && even < odd / 4 {
+        Some(utf16(bytes, u16::from_le_bytes))
+    } else if even >= threshold && odd < even / 4 {
+        Some(utf16(bytes, u16::from_be_bytes))
+    } else {
+        None
     }
 }
 
@@ -156,8 +161,11 @@ mod tests {
     #[test]
     fn decode_with_bom_rejects_binary_data_and_missing_bom() {
         let notepad = utf16("\u{feff}s3cret-käy €\r\n", u16::to_le_bytes);
-        assert_eq!(marked(&notepad).as_deref(), Some("s3cret-käy €\r\n"));
-        assert_eq!(marked("\u{feff}s3cret".as_bytes()).as_deref(), Some("s3cret"));
+        assert_eq!(decode_with_bom(&notepad).as_deref(), Some("s3cret-käy €\r\n"));
+        assert_eq!(
+            decode_with_bom("\u{feff}s3cret".as_bytes()).as_deref(),
+            Some("s3cret")
+        );
         let random = b"\xff\xfe\x8c\x11\x93\x70\x0d\x62\x27\x48\xf1\x05\x3a\x9e\x61\x33";
         for bytes in [
             &random[..],
@@ -167,14 +175,14 @@ mod tests {
             b"\x30\x82",
             b"",
         ] {
-            assert_eq!(marked(bytes), None, "{bytes:?}");
+            assert_eq!(decode_with_bom(bytes), None, "{bytes:?}");
         }
     }
 
     #[test]
     fn utf_16_without_bom_is_distinguished_from_binary_data() {
         for bytes in [u16::to_le_bytes, u16::to_be_bytes] {
-            assert!(is_unmarked_utf16(&utf16("s3cret-käy €\r\n", bytes)));
+            assert!(is_utf16_without_bom(&utf16("s3cret-käy €\r\n", bytes)));
         }
         let random = b"\x8c\x11\x93\x00\x0d\x62\x27\x48\xf1\x05\x00\x9e\x61\x33";
         let numbers = [7, 0, 1, 0, 2, 0, 3, 0, 4, 0];
@@ -188,22 +196,22 @@ mod tests {
             b"s3cret-k3y",
             b"",
         ] {
-            assert!(!is_unmarked_utf16(other), "{other:?}");
+            assert!(!is_utf16_without_bom(other), "{other:?}");
         }
     }
 
     #[test]
     fn a_legacy_windows_encoding_is_guessed_and_reported() {
-        let (text, wrong) = decode(b"ssid = \"K\xe4se \x80\"");
+        let (text, warning) = decode(b"ssid = \"K\xe4se \x80\"");
         assert_eq!(text, "ssid = \"Käse €\"");
-        assert!(wrong.unwrap().contains("save it as UTF-8"));
+        assert!(warning.unwrap().contains("save it as UTF-8"));
     }
 
     #[test]
     fn a_truncated_last_character_does_not_affect_the_others() {
-        let (text, wrong) = decode("ssid = \"Käse\"\n# ä".as_bytes().split_last().unwrap().1);
+        let (text, warning) = decode("ssid = \"Käse\"\n# ä".as_bytes().split_last().unwrap().1);
         assert!(text.starts_with("ssid = \"Käse\"\n"), "{text}");
-        assert!(wrong.unwrap().contains("save the file again"));
+        assert!(warning.unwrap().contains("save the file again"));
     }
 
     #[test]

@@ -8,17 +8,17 @@ pub type Pattern = Vec<Part>;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Part {
     /// A literal character.
-    One(char),
+    Literal(char),
     /// Any single character.
     Any,
     /// Any number of characters.
-    Many,
+    Star,
     /// A character class.
-    Of {
+    Class {
         /// The inclusive character ranges.
         ranges: Vec<(char, char)>,
         /// Whether the class matches characters outside the ranges instead.
-        not: bool,
+        negated: bool,
     },
 }
 
@@ -28,33 +28,33 @@ pub fn parse(text: &str) -> Pattern {
     let mut rest = text.chars();
     while let Some(c) = rest.next() {
         pattern.push(match c {
-            '*' => Part::Many,
+            '*' => Part::Star,
             '?' => Part::Any,
-            '\\' => Part::One(rest.next().unwrap_or('\\')),
-            '[' => match bracket(rest.as_str()) {
+            '\\' => Part::Literal(rest.next().unwrap_or('\\')),
+            '[' => match parse_class(rest.as_str()) {
                 Some((part, after)) => {
                     rest = after.chars();
                     part
                 }
-                None => Part::One('['),
+                None => Part::Literal('['),
             },
-            c => Part::One(c),
+            c => Part::Literal(c),
         });
     }
     pattern
 }
 
 /// Parses a character class, starting after its `[`. Also returns the text after the `]`.
-fn bracket(text: &str) -> Option<(Part, &str)> {
+fn parse_class(text: &str) -> Option<(Part, &str)> {
     let mut rest = text.chars();
-    let not = text.starts_with(['^', '!']);
-    if not {
+    let negated = text.starts_with(['^', '!']);
+    if negated {
         rest.next();
     }
     let mut ranges = Vec::new();
     loop {
         let low = match rest.next()? {
-            ']' if !ranges.is_empty() => return Some((Part::Of { ranges, not }, rest.as_str())),
+            ']' if !ranges.is_empty() => return Some((Part::Class { ranges, negated }, rest.as_str())),
             '\\' => rest.next()?,
             c => c,
         };
@@ -78,33 +78,35 @@ pub fn matches(pattern: &[Part], text: &str) -> bool {
     let mut retry = None;
     while t < text.len() {
         match pattern.get(p) {
-            Some(Part::Many) => {
+            Some(Part::Star) => {
                 retry = Some((p, t));
                 p += 1;
             }
-            Some(part) if fits(part, text[t]) => {
+            Some(part) if matches_char(part, text[t]) => {
                 p += 1;
                 t += 1;
             }
             _ => match retry {
-                Some((star, taken)) => {
-                    retry = Some((star, taken + 1));
+                Some((star, consumed)) => {
+                    retry = Some((star, consumed + 1));
                     p = star + 1;
-                    t = taken + 1;
+                    t = consumed + 1;
                 }
                 None => return false,
             },
         }
     }
-    pattern[p..].iter().all(|part| *part == Part::Many)
+    pattern[p..].iter().all(|part| *part == Part::Star)
 }
 
-fn fits(part: &Part, c: char) -> bool {
+fn matches_char(part: &Part, c: char) -> bool {
     match part {
-        Part::One(one) => *one == c,
+        Part::Literal(literal) => *literal == c,
         Part::Any => true,
-        Part::Many => false,
-        Part::Of { ranges, not } => ranges.iter().any(|(low, high)| (*low..=*high).contains(&c)) != *not,
+        Part::Star => false,
+        Part::Class { ranges, negated } => {
+            ranges.iter().any(|(low, high)| (*low..=*high).contains(&c)) != *negated
+        }
     }
 }
 
@@ -113,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn patterns_match_as_expected() {
+    fn wildcards_classes_and_escapes_match() {
         let rows = [
             ("", "", true),
             ("*", "", true),

@@ -7,7 +7,7 @@ use crate::glob::{self, Pattern};
 
 /// The rules of a `.dockerignore` file, in order.
 #[derive(Debug, Default)]
-pub struct Ignored(Vec<Rule>);
+pub struct IgnoreRules(Vec<Rule>);
 
 #[derive(Debug)]
 struct Rule {
@@ -17,9 +17,9 @@ struct Rule {
     parts: Vec<Option<Pattern>>,
 }
 
-impl Ignored {
+impl IgnoreRules {
     /// Parses the contents of a `.dockerignore` file.
-    pub fn read(text: &str) -> Self {
+    pub fn parse(text: &str) -> Self {
         let rules = text.lines().map(str::trim).filter(|line| !line.starts_with('#'));
         let rules = rules.map(|line| {
             let (is_exception, path) = match line.strip_prefix('!') {
@@ -38,32 +38,36 @@ impl Ignored {
     }
 
     /// Returns whether the file at `path` is ignored. The last matching rule wins.
-    pub fn has(&self, path: &str) -> bool {
-        let names: Vec<&str> = path.split('/').collect();
-        let last = self.0.iter().rev().find(|rule| rule.fits(&names));
+    pub fn is_ignored(&self, path: &str) -> bool {
+        let components: Vec<&str> = path.split('/').collect();
+        let last = self.0.iter().rev().find(|rule| rule.matches(&components));
         last.is_some_and(|rule| !rule.is_exception)
     }
 }
 
 impl Rule {
     /// Returns whether the rule matches the path or one of its parent directories.
-    fn fits(&self, names: &[&str]) -> bool {
+    fn matches(&self, components: &[&str]) -> bool {
         // The lengths of the path prefixes that match the parts so far.
-        let mut taken = BTreeSet::from([0]);
+        let mut matched = BTreeSet::from([0]);
         for part in &self.parts {
-            let Some(least) = taken.first().copied() else {
+            let Some(shortest) = matched.first().copied() else {
                 return false;
             };
-            taken = match part {
-                None => (least..=names.len()).collect(),
-                Some(pattern) => taken
+            matched = match part {
+                None => (shortest..=components.len()).collect(),
+                Some(pattern) => matched
                     .into_iter()
-                    .filter(|at| names.get(*at).is_some_and(|name| glob::matches(pattern, name)))
+                    .filter(|at| {
+                        components
+                            .get(*at)
+                            .is_some_and(|name| glob::matches(pattern, name))
+                    })
                     .map(|at| at + 1)
                     .collect(),
             };
         }
-        !taken.is_empty()
+        !matched.is_empty()
     }
 }
 
@@ -73,7 +77,7 @@ mod tests {
 
     #[test]
     fn ignore_rules_match_dockers_behaviour() {
-        let ignored = Ignored::read(
+        let rules = IgnoreRules::parse(
             "# packages of this computer\n*/node_modules\n\n/build/\n**/*.pyc\n*.md\n!README.md\nsecret?.txt\n.\n",
         );
         for path in [
@@ -85,7 +89,7 @@ mod tests {
             "CHANGES.md",
             "secret1.txt",
         ] {
-            assert!(ignored.has(path), "{path}");
+            assert!(rules.is_ignored(path), "{path}");
         }
         for path in [
             "node_modules/x",
@@ -95,13 +99,13 @@ mod tests {
             "secret10.txt",
             "Dockerfile",
         ] {
-            assert!(!ignored.has(path), "{path}");
+            assert!(!rules.is_ignored(path), "{path}");
         }
     }
 
     #[test]
     fn rules_with_many_stars_finish_quickly() {
-        let ignored = Ignored::read(&"**/a/".repeat(40));
-        assert!(!ignored.has(&format!("{}b", "a/".repeat(39))));
+        let rules = IgnoreRules::parse(&"**/a/".repeat(40));
+        assert!(!rules.is_ignored(&format!("{}b", "a/".repeat(39))));
     }
 }

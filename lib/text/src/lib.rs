@@ -16,6 +16,6 @@ pub mod metrics;
 mod replace;
 
 pub use causes::with_causes;
-pub use files::{decode, is_unmarked_utf16, letters, marked};
+pub use files::{decode, decode_verbatim, decode_with_bom, is_utf16_without_bom};
 pub use hex::{hex, unhex};
 pub use replace::replace;

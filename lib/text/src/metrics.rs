@@ -14,9 +14,9 @@ pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 pub const BUCKETS: [f64; 11] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
 
 /// Returns the bucket index for a duration, or `None` if it exceeds the last bound.
-pub fn bucket(took: Duration) -> Option<usize> {
-    let seconds = took.as_secs_f64();
-    BUCKETS.iter().position(|end| seconds <= *end)
+pub fn bucket(duration: Duration) -> Option<usize> {
+    let seconds = duration.as_secs_f64();
+    BUCKETS.iter().position(|bound| seconds <= *bound)
 }
 
 /// A histogram of durations.
@@ -32,10 +32,10 @@ pub struct Durations {
 
 impl Durations {
     /// Records one duration.
-    pub fn record(&mut self, took: Duration) {
+    pub fn record(&mut self, duration: Duration) {
         self.count += 1;
-        self.sum += took;
-        if let Some(bucket) = bucket(took) {
+        self.sum += duration;
+        if let Some(bucket) = bucket(duration) {
             self.buckets[bucket] += 1;
         }
     }
@@ -43,18 +43,18 @@ impl Durations {
 
 /// Estimates a quantile in the same way as Prometheus's `histogram_quantile`. `counts` has one entry for each of
 /// [`BUCKETS`], plus one for longer calls, which are treated as equal to the last bound.
-pub fn quantile(counts: &[u64], part: f64) -> Option<Duration> {
-    let all: f64 = counts.iter().map(|count| *count as f64).sum();
+pub fn quantile(counts: &[u64], fraction: f64) -> Option<Duration> {
+    let total: f64 = counts.iter().map(|count| *count as f64).sum();
     let (mut below, mut start) = (0.0, 0.0);
     for (end, count) in BUCKETS.iter().zip(counts) {
         let count = *count as f64;
-        if count > 0.0 && below + count >= part * all {
-            let within = (part * all - below) / count;
+        if count > 0.0 && below + count >= fraction * total {
+            let within = (fraction * total - below) / count;
             return Some(Duration::from_secs_f64(start + (end - start) * within));
         }
         (below, start) = (below + count, *end);
     }
-    (all > 0.0).then(|| Duration::from_secs_f64(start))
+    (total > 0.0).then(|| Duration::from_secs_f64(start))
 }
 
 /// Metrics in the text format.
@@ -92,7 +92,7 @@ impl Metrics {
         if self.omits(labels) {
             return;
         }
-        let labels = written(labels, None);
+        let labels = format_labels(labels, None);
         self.line(format_args!("{name}{labels} {value}"));
     }
 
@@ -101,15 +101,15 @@ impl Metrics {
         if self.omits(labels) {
             return;
         }
-        let mut up_to = 0;
-        for (end, count) in BUCKETS.iter().zip(durations.buckets) {
-            up_to += count;
-            let labels = written(labels, Some(&end.to_string()));
-            self.line(format_args!("{name}_bucket{labels} {up_to}"));
+        let mut cumulative = 0;
+        for (bound, count) in BUCKETS.iter().zip(durations.buckets) {
+            cumulative += count;
+            let labels = format_labels(labels, Some(&bound.to_string()));
+            self.line(format_args!("{name}_bucket{labels} {cumulative}"));
         }
-        let all = written(labels, Some("+Inf"));
-        self.line(format_args!("{name}_bucket{all} {}", durations.count));
-        let labels = written(labels, None);
+        let inf_labels = format_labels(labels, Some("+Inf"));
+        self.line(format_args!("{name}_bucket{inf_labels} {}", durations.count));
+        let labels = format_labels(labels, None);
         self.line(format_args!("{name}_sum{labels} {}", durations.sum.as_secs_f64()));
         self.line(format_args!("{name}_count{labels} {}", durations.count));
     }
@@ -125,9 +125,9 @@ impl Metrics {
 }
 
 /// Formats the labels that follow a metric's name. `upper_bound` adds a bucket's `le` label.
-fn written(labels: &[(&str, &str)], up_to: Option<&str>) -> String {
-    let end = up_to.map(|end| ("le", end));
-    let labels = labels.iter().copied().chain(end);
+fn format_labels(labels: &[(&str, &str)], upper_bound: Option<&str>) -> String {
+    let bound = upper_bound.map(|bound| ("le", bound));
+    let labels = labels.iter().copied().chain(bound);
     let labels: Vec<String> = labels
         .map(|(name, value)| {
             let value = value

@@ -16,11 +16,11 @@ pub fn replace(path: &Path, mode: u32, write: impl FnOnce(&mut File) -> io::Resu
     let (Some(folder), Some(name)) = (path.parent(), path.file_name()) else {
         return Err(io::ErrorKind::InvalidFilename.into());
     };
-    let mut unfinished = std::ffi::OsString::from(".");
-    unfinished.push(name);
-    let unfinished = folder.join(unfinished);
+    let mut temporary = std::ffi::OsString::from(".");
+    temporary.push(name);
+    let temporary = folder.join(temporary);
     // Remove any leftover from an interrupted write, because its permissions are unknown.
-    match fs::remove_file(&unfinished) {
+    match fs::remove_file(&temporary) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}
     }
@@ -28,10 +28,10 @@ pub fn replace(path: &Path, mode: u32, write: impl FnOnce(&mut File) -> io::Resu
         .write(true)
         .create_new(true)
         .mode(mode)
-        .open(&unfinished)?;
+        .open(&temporary)?;
     write(&mut file)?;
     file.sync_all()?;
-    fs::rename(&unfinished, path)?;
+    fs::rename(&temporary, path)?;
     File::open(folder)?.sync_all()
 }
 

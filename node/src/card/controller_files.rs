@@ -20,7 +20,7 @@ use std::{
 use anyhow::{Context, Result};
 use api::{NodeId, nodes::join::BrambleId};
 use cluster::{Recovery, State};
-use raft::{Store, begin_alone, begin_successor, log::RealDisk, others_have_it};
+use raft::{StoreCondition, create_successor, has_other_voters, log::RealDisk, recover_as_sole_voter};
 
 use crate::card::home::NodeDirectory;
 
@@ -68,7 +68,7 @@ impl NodeDirectory {
         if self.raft_dir().exists() {
             return Ok(());
         }
-        match self.next() {
+        match self.next_log() {
             Ok((_, next)) if next.exists() => self.rename(&next, &self.raft_dir()),
             next => next.map(drop),
         }
@@ -79,7 +79,7 @@ impl NodeDirectory {
         let new = self.path().join("raft-recovering");
         remove(&new)?;
         let disk = |path: &Path| Ok::<_, io::Error>(Arc::new(RealDisk::new(path)?));
-        begin_alone::<State>(recovery.on, disk(&self.raft_dir())?, disk(&new)?, |state| {
+        recover_as_sole_voter::<State>(recovery.on, disk(&self.raft_dir())?, disk(&new)?, |state| {
             state.recover(recovery)
         })
         .context("failed to recover the bramble from this Pi's copy")?;
@@ -90,7 +90,7 @@ impl NodeDirectory {
     pub(crate) fn forget_controller(&self) -> Result<()> {
         remove(&self.recovered_dir())?;
         if self.raft_dir().exists() {
-            self.begin_next(Store::Whole)?;
+            self.create_next_log(StoreCondition::Intact)?;
             remove(&self.damaged_dir())?;
             self.rename(&self.raft_dir(), &self.damaged_dir())?;
         }
@@ -101,11 +101,11 @@ impl NodeDirectory {
 
     /// Replaces a damaged log with a new one if other controllers can resend everything. Returns `false` otherwise.
     pub(crate) fn renew_controller(&self) -> Result<bool> {
-        let (node, _) = self.next()?;
-        if !others_have_it::<State>(node, &RealDisk::new(&self.raft_dir())?) {
+        let (node, _) = self.next_log()?;
+        if !has_other_voters::<State>(node, &RealDisk::new(&self.raft_dir())?) {
             return Ok(false);
         }
-        let next = self.begin_next(Store::Damaged)?;
+        let next = self.create_next_log(StoreCondition::Damaged)?;
         remove(&self.damaged_dir())?;
         self.rename(&self.raft_dir(), &self.damaged_dir())?;
         self.rename(&next, &self.raft_dir())?;
@@ -113,23 +113,23 @@ impl NodeDirectory {
     }
 
     /// Returns this node's id, and the directory that holds the start of its next log.
-    fn next(&self) -> Result<(NodeId, PathBuf)> {
+    fn next_log(&self) -> Result<(NodeId, PathBuf)> {
         let (identity, _) = self.membership()?.context("this node is not part of a bramble")?;
         let bramble = BrambleId::from_authority(identity.authority()).to_string();
         Ok((identity.id(), self.path().join("raft-next").join(bramble)))
     }
 
-    fn begin_next(&self, state: Store) -> Result<PathBuf> {
-        let (node, next) = self.next()?;
+    fn create_next_log(&self, state: StoreCondition) -> Result<PathBuf> {
+        let (node, next) = self.next_log()?;
         remove(&next)?;
         let last = RealDisk::new(&self.raft_dir())?;
-        begin_successor::<State>(node, &last, state, Arc::new(RealDisk::new(&next)?))
+        create_successor::<State>(node, &last, state, Arc::new(RealDisk::new(&next)?))
             .context("failed to start the controller's new log")?;
         Ok(next)
     }
 
     fn rename(&self, from: &Path, to: &Path) -> Result<()> {
-        let safely = || {
+        let rename_and_sync = || {
             // New directory names must be synced to disk before anything else is removed.
             if let Some(parent) = from.parent() {
                 File::open(parent)?.sync_all()?;
@@ -137,7 +137,7 @@ impl NodeDirectory {
             fs::rename(from, to)?;
             File::open(self.path())?.sync_all()
         };
-        safely().with_context(|| format!("failed to rename {} to {}", from.display(), to.display()))
+        rename_and_sync().with_context(|| format!("failed to rename {} to {}", from.display(), to.display()))
     }
 }
 
@@ -156,7 +156,7 @@ mod tests {
     use raft::log::{Disk, sim::SimDisk};
 
     use super::*;
-    use crate::card::home::tests::{home, joins};
+    use crate::card::home::tests::{home, join_new_bramble};
 
     /// Returns the contents of the log, or an empty string if it does not exist.
     fn log(home: &NodeDirectory) -> String {
@@ -174,9 +174,9 @@ mod tests {
     #[test]
     fn raft_promises_survive_leaving_and_rejoining() {
         let (_folder, home) = home();
-        let (identity, membership) = joins(&home);
+        let (identity, membership) = join_new_bramble(&home);
         let promised = Arc::new(RealDisk::new(&home.raft_dir()).unwrap());
-        begin_successor::<State>(identity.id(), &SimDisk::new(), Store::Damaged, promised).unwrap();
+        create_successor::<State>(identity.id(), &SimDisk::new(), StoreCondition::Damaged, promised).unwrap();
         let before = log(&home);
         assert!(before.contains("acknowledged"), "{before}");
 
@@ -188,7 +188,7 @@ mod tests {
 
         // A promise to one bramble does not bind the node in another.
         home.leave().unwrap();
-        joins(&home);
+        join_new_bramble(&home);
         home.resume_controller().unwrap();
         assert!(!home.has_controller());
     }
@@ -196,18 +196,19 @@ mod tests {
     #[test]
     fn a_recovered_bramble_replaces_the_old_one_even_after_a_power_cut() {
         let (_folder, home) = home();
-        let (identity, _) = joins(&home);
+        let (identity, _) = join_new_bramble(&home);
         let recovery = Recovery {
             on: identity.id(),
             by: "ada".to_owned(),
             at: api::Timestamp::default(),
             after: 0,
-            luck: 0,
+            tie_breaker: 0,
         };
         for is_cut in [false, true] {
             let old = Arc::new(RealDisk::new(&home.raft_dir()).unwrap());
             if old.list().unwrap().is_empty() {
-                begin_successor::<State>(identity.id(), &SimDisk::new(), Store::Damaged, old).unwrap();
+                create_successor::<State>(identity.id(), &SimDisk::new(), StoreCondition::Damaged, old)
+                    .unwrap();
             }
             home.recover_controller(&recovery).unwrap();
             assert!(!log(&home).contains("was recovered"), "nothing has changed yet");
@@ -226,7 +227,7 @@ mod tests {
     #[test]
     fn a_damaged_log_is_retained_if_there_is_no_other_copy() {
         let (_folder, home) = home();
-        joins(&home);
+        join_new_bramble(&home);
         fs::create_dir(home.raft_dir()).unwrap();
         fs::write(home.raft_dir().join("log-0000000000000001"), "rubbish").unwrap();
         assert!(!home.renew_controller().unwrap());

@@ -9,43 +9,43 @@ use transport::Authority;
 
 use crate::card::home::{
     NodeDirectory,
-    tests::{home, joins},
+    tests::{home, join_new_bramble},
 };
 
 /// The expected result of reading a damaged file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Then {
+enum Outcome {
     /// The data is unchanged.
-    Same,
+    Unchanged,
     /// The file is treated as missing.
-    Without,
+    Missing,
 }
 
 /// A file, the function that reads it, and the expected outcome.
-type Row = (&'static str, fn(&NodeDirectory) -> Option<String>, Then);
+type Row = (&'static str, fn(&NodeDirectory) -> Option<String>, Outcome);
 
 const FILES: &[Row] = &[
     // Each of these files has a copy.
-    ("identity/key.pem", member, Then::Same),
-    ("identity/certificate.pem", member, Then::Same),
-    ("identity/authority.pem", member, Then::Same),
-    ("identity/copy/key.pem", member, Then::Same),
-    ("identity/copy/certificate.pem", member, Then::Same),
-    ("identity/copy/authority.pem", member, Then::Same),
-    ("identity/copy/member.toml", member, Then::Same),
-    ("member.toml", member, Then::Same),
+    ("identity/key.pem", member, Outcome::Unchanged),
+    ("identity/certificate.pem", member, Outcome::Unchanged),
+    ("identity/authority.pem", member, Outcome::Unchanged),
+    ("identity/copy/key.pem", member, Outcome::Unchanged),
+    ("identity/copy/certificate.pem", member, Outcome::Unchanged),
+    ("identity/copy/authority.pem", member, Outcome::Unchanged),
+    ("identity/copy/member.toml", member, Outcome::Unchanged),
+    ("member.toml", member, Outcome::Unchanged),
     // The file is rewritten.
-    ("name", name, Then::Same),
+    ("name", name, Outcome::Unchanged),
     // Only the file's existence matters.
-    ("removed", removed, Then::Same),
+    ("removed", removed, Outcome::Unchanged),
     // The leader sends the list again.
-    ("nodes", members, Then::Without),
+    ("nodes", members, Outcome::Missing),
     // The leader sends a new certificate.
-    ("https", certificates, Then::Without),
+    ("https", certificates, Outcome::Missing),
     // The leader sends the current names again.
-    ("app-names", app_names, Then::Without),
+    ("app-names", app_names, Outcome::Missing),
     // The bramble has no other members yet, so a new one is founded.
-    ("founding.pem", authority, Then::Without),
+    ("founding.pem", authority, Outcome::Missing),
 ];
 
 fn member(home: &NodeDirectory) -> Option<String> {
@@ -64,7 +64,7 @@ fn removed(home: &NodeDirectory) -> Option<String> {
 }
 
 fn members(home: &NodeDirectory) -> Option<String> {
-    Some(format!("{:?}", home.known().ok()??))
+    Some(format!("{:?}", home.saved_members().ok()??))
 }
 
 fn certificates(home: &NodeDirectory) -> Option<String> {
@@ -95,14 +95,14 @@ fn files(folder: &Path, home: &Path) -> BTreeSet<String> {
 #[test]
 fn flipped_bits_and_truncated_files_never_change_the_node_identity() {
     let (_folder, home) = home();
-    joins(&home);
-    home.note_name("window").unwrap();
+    join_new_bramble(&home);
+    home.save_name("window").unwrap();
     let known = SavedMembers {
         nodes: [NodeId::from_number(1), NodeId::from_number(2)].into(),
         removed: [NodeId::from_number(3)].into(),
         epoch: 1,
     };
-    home.keep_known(&known).unwrap();
+    home.save_members(&known).unwrap();
     let certificates = Certificates {
         revision: 7,
         only: true,
@@ -110,40 +110,40 @@ fn flipped_bits_and_truncated_files_never_change_the_node_identity() {
         own: transport::https::new_authority("garden").unwrap(),
         given: None,
     };
-    home.keep_certificates(&certificates).unwrap();
+    home.save_certificates(&certificates).unwrap();
     let names = ["shop-garden", "wiki-garden"].map(str::to_owned);
-    home.keep_app_names(&names).unwrap();
+    home.save_app_names(&names).unwrap();
     assert_eq!(home.app_names(), names);
-    home.note_removed("garden").unwrap();
+    home.mark_removed("garden").unwrap();
     home.begin_founding(&Authority::create().unwrap()).unwrap();
     let listed: BTreeSet<String> = FILES.iter().map(|(file, ..)| (*file).to_owned()).collect();
     assert_eq!(files(home.path(), home.path()), listed, "each file has a row");
 
-    for (file, read, then) in FILES {
+    for (file, read, outcome) in FILES {
         let path = home.path().join(file);
-        let whole = fs::read(&path).unwrap();
+        let original = fs::read(&path).unwrap();
         let before = read(&home);
         assert!(before.is_some(), "{file}");
         // A sample is enough, because `api::encoding::checksum` and `api::encoding::versioned` test every bit and
         // length.
-        for at in (0..whole.len()).step_by(whole.len() / 25 + 1) {
-            let mut flipped = whole.clone();
+        for at in (0..original.len()).step_by(original.len() / 25 + 1) {
+            let mut flipped = original.clone();
             flipped[at] ^= 1 << (at % 8);
-            for damaged in [&whole[..at], &flipped] {
+            for damaged in [&original[..at], &flipped] {
                 fs::write(&path, damaged).unwrap();
                 let after = read(&home);
-                let is_right = after == before || (after.is_none() && *then == Then::Without);
-                assert!(is_right, "{file}, byte {at}: {after:?}");
+                let is_expected = after == before || (after.is_none() && *outcome == Outcome::Missing);
+                assert!(is_expected, "{file}, byte {at}: {after:?}");
             }
         }
-        fs::write(&path, whole).unwrap();
+        fs::write(&path, original).unwrap();
     }
 }
 
 #[test]
 fn a_founder_with_a_damaged_authority_starts_over_as_the_same_node() {
     let (_folder, home) = home();
-    let (identity, _) = joins(&home);
+    let (identity, _) = join_new_bramble(&home);
     home.begin_founding(&Authority::create().unwrap()).unwrap();
     fs::write(home.path().join("founding.pem"), "damaged").unwrap();
     let home = NodeDirectory::open(home.path()).unwrap();

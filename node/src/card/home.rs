@@ -86,17 +86,17 @@ impl Membership {
 impl NodeDirectory {
     /// Opens the directory `path`, creating it if necessary.
     pub(crate) fn open(path: &Path) -> Result<Self> {
-        let doing = || format!("failed to use {} as this node's state directory", path.display());
+        let context = || format!("failed to use {} as this node's state directory", path.display());
         fs::DirBuilder::new()
             .recursive(true)
             .mode(0o700)
             .create(path)
-            .with_context(doing)?;
-        let home = Self(path.canonicalize().with_context(doing)?);
+            .with_context(context)?;
+        let home = Self(path.canonicalize().with_context(context)?);
         if home.leaving_file().exists() {
             home.leave()?;
         }
-        identity_copy::keep(&home);
+        identity_copy::sync(&home);
         if home.founding_file().exists() && home.founding().is_none() && !home.has_controller() {
             // That bramble never had another member, so this node founds a new one.
             home.leave()?;
@@ -158,12 +158,12 @@ impl NodeDirectory {
     pub(crate) fn key(&self) -> Result<NodeKey> {
         let directory = self.identity_dir();
         if directory.join("key.pem").exists() {
-            let key = identity_copy::whole(&directory, NodeKey::load);
+            let key = identity_copy::load_with_fallback(&directory, NodeKey::load);
             return key.context("failed to read the node's key");
         }
         let key = NodeKey::generate().context("failed to generate the node's key")?;
         key.save(&directory).context("failed to save the node's key")?;
-        identity_copy::keep(self);
+        identity_copy::sync(self);
         Ok(key)
     }
 
@@ -177,9 +177,9 @@ impl NodeDirectory {
         if matches!(file.try_exists(), Ok(false)) {
             return Ok(None);
         }
-        let identity = identity_copy::whole(&directory, Identity::load);
+        let identity = identity_copy::load_with_fallback(&directory, Identity::load);
         let identity = identity.context("failed to read the node's identity")?;
-        let membership = [file, identity_copy::of_membership(&directory)];
+        let membership = [file, identity_copy::membership_path(&directory)];
         let membership = membership.iter().find_map(|file| Membership::read(file));
         let membership = membership.unwrap_or_else(|| {
             warn!("member.toml is damaged; this node has to rediscover the other members of its bramble");
@@ -200,28 +200,28 @@ impl NodeDirectory {
     }
 
     /// Records that a user has changed something in the bramble. This is written once per membership.
-    pub(crate) fn note_modified(&self) -> Result<()> {
-        self.note(|membership| membership.work = true)
+    pub(crate) fn mark_modified(&self) -> Result<()> {
+        self.update_membership(|membership| membership.work = true)
     }
 
     /// Saves this node's name in the bramble.
-    pub(crate) fn note_name(&self, name: &str) -> Result<()> {
-        self.note(|membership| membership.node_name = Some(name.to_owned()))?;
+    pub(crate) fn save_name(&self, name: &str) -> Result<()> {
+        self.update_membership(|membership| membership.node_name = Some(name.to_owned()))?;
         self.save_host_name(name)
     }
 
     /// Saves the bramble's `.local` name, so that it applies after a restart without a leader.
-    pub(crate) fn note_local_name(&self, name: Option<LocalName>) -> Result<()> {
-        self.note(|membership| membership.local_name = name)
+    pub(crate) fn save_local_name(&self, name: Option<LocalName>) -> Result<()> {
+        self.update_membership(|membership| membership.local_name = name)
     }
 
     /// Saves the system's host name, which is the name assigned by the bramble or else `default`. Writes only if it has
     /// changed.
-    pub(crate) fn save_host_name(&self, own: &str) -> Result<()> {
-        let given = self
+    pub(crate) fn save_host_name(&self, default: &str) -> Result<()> {
+        let assigned = self
             .membership()?
             .and_then(|(_, membership)| membership.node_name);
-        let line = format!("{}\n", given.as_deref().unwrap_or(own));
+        let line = format!("{}\n", assigned.as_deref().unwrap_or(default));
         let file = self.0.join("name");
         match fs::read_to_string(&file) {
             Ok(before) if before == line => Ok(()),
@@ -230,7 +230,7 @@ impl NodeDirectory {
     }
 
     /// Updates the membership, if there is one. Writes only if it has changed.
-    fn note(&self, change: impl FnOnce(&mut Membership)) -> Result<()> {
+    fn update_membership(&self, change: impl FnOnce(&mut Membership)) -> Result<()> {
         let Some((_, before)) = self.membership()? else {
             return Ok(());
         };
@@ -240,12 +240,12 @@ impl NodeDirectory {
             return Ok(());
         }
         self.save_membership(&membership)?;
-        identity_copy::keep(self);
+        identity_copy::sync(self);
         Ok(())
     }
 
     /// Returns the last known members of the bramble, or `None` if none have been received yet.
-    pub(crate) fn known(&self) -> Result<Option<SavedMembers>> {
+    pub(crate) fn saved_members(&self) -> Result<Option<SavedMembers>> {
         match fs::read(self.nodes_file()) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             text => {
@@ -255,8 +255,8 @@ impl NodeDirectory {
         }
     }
 
-    pub(crate) fn keep_known(&self, known: &SavedMembers) -> Result<()> {
-        let text = String::from_utf8(encode_checked(known)).expect("JSON is text");
+    pub(crate) fn save_members(&self, members: &SavedMembers) -> Result<()> {
+        let text = String::from_utf8(encode_checked(members)).expect("JSON is text");
         write(&self.nodes_file(), &text)
     }
 
@@ -267,7 +267,7 @@ impl NodeDirectory {
     }
 
     /// Saves the HTTPS certificates.
-    pub(crate) fn keep_certificates(&self, certificates: &Certificates) -> Result<()> {
+    pub(crate) fn save_certificates(&self, certificates: &Certificates) -> Result<()> {
         let text = String::from_utf8(encode_checked(certificates)).expect("JSON is text");
         write(&self.https_file(), &text)
     }
@@ -283,12 +283,12 @@ impl NodeDirectory {
     }
 
     /// Saves the current and former names of apps.
-    pub(crate) fn keep_app_names(&self, names: &[String]) -> Result<()> {
+    pub(crate) fn save_app_names(&self, names: &[String]) -> Result<()> {
         write(&self.app_names_file(), &checksum::add(&names.join("\n")))
     }
 
     /// Records that this node was removed from the named bramble.
-    pub(crate) fn note_removed(&self, bramble: &str) -> Result<()> {
+    pub(crate) fn mark_removed(&self, bramble: &str) -> Result<()> {
         write(&self.removed_file(), bramble)
     }
 
@@ -308,7 +308,7 @@ impl NodeDirectory {
         let identity = self.identity_dir();
         for file in [
             self.founding_file(),
-            identity_copy::of_membership(&identity),
+            identity_copy::membership_path(&identity),
             self.membership_file(),
             self.https_file(),
             self.app_names_file(),
@@ -328,7 +328,7 @@ impl NodeDirectory {
         identity
             .save(&self.identity_dir())
             .context("failed to save the node's certificate")?;
-        identity_copy::keep(self);
+        identity_copy::sync(self);
         remove(&self.removed_file())
     }
 
@@ -401,15 +401,15 @@ pub(crate) mod tests {
         assert!(home.founding().is_none());
         let authority = Authority::create().unwrap();
         home.begin_founding(&authority).unwrap();
-        let again = home.founding().unwrap();
-        assert_eq!(again.certificate(), authority.certificate());
+        let reloaded = home.founding().unwrap();
+        assert_eq!(reloaded.certificate(), authority.certificate());
         home.end_founding().unwrap();
         home.end_founding().unwrap();
         assert!(home.founding().is_none());
     }
 
     /// Makes the node the only member of a new bramble.
-    pub(crate) fn joins(home: &NodeDirectory) -> (Identity, Membership) {
+    pub(crate) fn join_new_bramble(home: &NodeDirectory) -> (Identity, Membership) {
         let authority = Authority::create().unwrap();
         let key = home.key().unwrap();
         let (_, certificate) = authority.issue(&key.request().unwrap()).unwrap();
@@ -431,47 +431,50 @@ pub(crate) mod tests {
     #[test]
     fn membership_survives_a_restart() {
         let (_folder, home) = home();
-        let (identity, membership) = joins(&home);
-        let (kept, again) = home.membership().unwrap().unwrap();
-        assert_eq!((kept.id(), again), (identity.id(), membership));
+        let (identity, membership) = join_new_bramble(&home);
+        let (saved_identity, saved_membership) = home.membership().unwrap().unwrap();
+        assert_eq!(
+            (saved_identity.id(), saved_membership),
+            (identity.id(), membership)
+        );
     }
 
     #[test]
     fn a_member_with_a_damaged_file_does_not_found_a_new_bramble() {
         let (_folder, home) = home();
-        let (identity, _) = joins(&home);
+        let (identity, _) = join_new_bramble(&home);
         for damaged in [&b"name = \"g\xe1rden\""[..], b"\0\0\0", b""] {
             for file in ["member.toml", "identity/copy/member.toml"] {
                 fs::write(home.path().join(file), damaged).unwrap();
             }
-            let (kept, membership) = home.membership().unwrap().unwrap();
-            assert!(kept.id() == identity.id() && membership.work);
+            let (saved_identity, membership) = home.membership().unwrap().unwrap();
+            assert!(saved_identity.id() == identity.id() && membership.work);
         }
     }
 
     #[test]
     fn members_are_saved_until_the_node_leaves() {
         let (_folder, home) = home();
-        joins(&home);
-        assert_eq!(home.known().unwrap(), None);
+        join_new_bramble(&home);
+        assert_eq!(home.saved_members().unwrap(), None);
         let known = SavedMembers {
             nodes: [NodeId::from_number(1)].into(),
             removed: [NodeId::from_number(2)].into(),
             epoch: 1,
         };
-        home.keep_known(&known).unwrap();
-        assert_eq!(home.known().unwrap(), Some(known));
+        home.save_members(&known).unwrap();
+        assert_eq!(home.saved_members().unwrap(), Some(known));
         home.leave().unwrap();
-        assert_eq!(home.known().unwrap(), None);
+        assert_eq!(home.saved_members().unwrap(), None);
     }
 
     #[test]
     fn the_modified_flag_and_node_name_are_saved() {
         let (_folder, home) = home();
-        joins(&home);
-        home.note_modified().unwrap();
-        home.note_name("window").unwrap();
-        home.note_modified().unwrap();
+        join_new_bramble(&home);
+        home.mark_modified().unwrap();
+        home.save_name("window").unwrap();
+        home.mark_modified().unwrap();
         let (_, membership) = home.membership().unwrap().unwrap();
         assert!(membership.work && membership.node_name.as_deref() == Some("window"));
         assert_eq!(membership.controllers.len(), 1);
@@ -480,22 +483,22 @@ pub(crate) mod tests {
     #[test]
     fn the_host_name_is_the_assigned_name_or_else_the_default() {
         let (_folder, home) = home();
-        let told = || fs::read_to_string(home.path().join("name")).unwrap();
+        let host_name = || fs::read_to_string(home.path().join("name")).unwrap();
         home.save_host_name("pi-4b-7f2a").unwrap();
-        assert_eq!(told(), "pi-4b-7f2a\n");
-        joins(&home);
-        home.note_name("window").unwrap();
+        assert_eq!(host_name(), "pi-4b-7f2a\n");
+        join_new_bramble(&home);
+        home.save_name("window").unwrap();
         home.save_host_name("pi-4b-7f2a").unwrap();
-        assert_eq!(told(), "window\n");
+        assert_eq!(host_name(), "window\n");
         home.leave().unwrap();
         home.save_host_name("pi-4b-7f2a").unwrap();
-        assert_eq!(told(), "pi-4b-7f2a\n");
+        assert_eq!(host_name(), "pi-4b-7f2a\n");
     }
 
     #[test]
     fn leaving_deletes_the_membership_but_keeps_the_key() {
         let (_folder, home) = home();
-        let (identity, _) = joins(&home);
+        let (identity, _) = join_new_bramble(&home);
         fs::create_dir_all(home.raft_dir().join("log")).unwrap();
         home.begin_founding(&Authority::create().unwrap()).unwrap();
         home.leave().unwrap();
@@ -507,22 +510,22 @@ pub(crate) mod tests {
     #[test]
     fn a_removal_is_remembered_until_the_node_is_readmitted() {
         let (_folder, home) = home();
-        joins(&home);
-        home.note_removed("garden").unwrap();
+        join_new_bramble(&home);
+        home.mark_removed("garden").unwrap();
         home.leave().unwrap();
         assert_eq!(home.removed_from().as_deref(), Some("garden"));
-        joins(&home);
+        join_new_bramble(&home);
         assert_eq!(home.removed_from(), None);
     }
 
     #[test]
     fn an_interrupted_leave_resumes_at_the_next_start() {
         let (_folder, home) = home();
-        joins(&home);
+        join_new_bramble(&home);
         fs::create_dir_all(home.raft_dir()).unwrap();
         write(&home.leaving_file(), "").unwrap();
-        let again = NodeDirectory::open(home.path()).unwrap();
-        assert!(again.membership().unwrap().is_none() && !again.has_controller());
-        assert!(!again.leaving_file().exists());
+        let reopened = NodeDirectory::open(home.path()).unwrap();
+        assert!(reopened.membership().unwrap().is_none() && !reopened.has_controller());
+        assert!(!reopened.leaving_file().exists());
     }
 }

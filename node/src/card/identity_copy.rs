@@ -20,23 +20,26 @@ const COPY: &str = "copy";
 
 /// Restores damaged files from the copy, or else refreshes the copy. Writes only files that differ. A failed write does
 /// not stop the node.
-pub(crate) fn keep(home: &NodeDirectory) {
-    let kept = restore_missing(home)
-        .and_then(|()| keep_identity(&home.identity_dir()))
-        .and_then(|()| keep_membership(home));
-    if let Err(error) = kept {
+pub(crate) fn sync(home: &NodeDirectory) {
+    let result = restore_missing(home)
+        .and_then(|()| sync_identity(&home.identity_dir()))
+        .and_then(|()| sync_membership(home));
+    if let Err(error) = result {
         warn!(error = %format!("{error:#}"), "failed to copy the node's identity");
     }
 }
 
 /// Loads the identity in `directory`, falling back to its copy. The fallback is needed because a damaged file cannot be
 /// repaired on a card that has become read-only.
-pub(crate) fn whole<T, E>(directory: &Path, load: impl Fn(&Path) -> Result<T, E>) -> Result<T, E> {
+pub(crate) fn load_with_fallback<T, E>(
+    directory: &Path,
+    load: impl Fn(&Path) -> Result<T, E>,
+) -> Result<T, E> {
     load(directory).or_else(|error| load(&directory.join(COPY)).map_err(|_| error))
 }
 
 /// Returns the path of the membership copy for the identity in `directory`.
-pub(crate) fn of_membership(directory: &Path) -> PathBuf {
+pub(crate) fn membership_path(directory: &Path) -> PathBuf {
     directory.join(COPY).join("member.toml")
 }
 
@@ -44,14 +47,14 @@ pub(crate) fn of_membership(directory: &Path) -> PathBuf {
 /// deletes the membership copy.
 fn restore_missing(home: &NodeDirectory) -> Result<()> {
     let directory = home.identity_dir();
-    let membership = of_membership(&directory);
+    let membership = membership_path(&directory);
     if !membership.exists() {
         return Ok(());
     }
     let files = FILES.map(|file| (directory.join(file), directory.join(COPY).join(file)));
     for (file, copy) in files.into_iter().chain([(home.membership_file(), membership)]) {
         if !file.exists()
-            && let Some(text) = text_in(&copy)
+            && let Some(text) = read_verified(&copy)
         {
             write(&file, &text)?;
         }
@@ -59,9 +62,9 @@ fn restore_missing(home: &NodeDirectory) -> Result<()> {
     Ok(())
 }
 
-fn keep_identity(directory: &Path) -> Result<()> {
+fn sync_identity(directory: &Path) -> Result<()> {
     let copy = directory.join(COPY);
-    let (from, to) = match (is_whole(directory), is_whole(&copy)) {
+    let (from, to) = match (is_intact(directory), is_intact(&copy)) {
         (true, _) => (directory, copy.as_path()),
         (false, true) if directory.join(FILES[0]).exists() => {
             warn!("the node's identity on the card is damaged; using the backup copy");
@@ -71,10 +74,10 @@ fn keep_identity(directory: &Path) -> Result<()> {
     };
     for file in FILES {
         let other = to.join(file);
-        match text_in(&from.join(file)) {
+        match read_verified(&from.join(file)) {
             Some(text) => {
-                put(&from.join(file), &text)?;
-                put(&other, &text)?;
+                write_if_changed(&from.join(file), &text)?;
+                write_if_changed(&other, &text)?;
             }
             None if other.exists() => remove(&other)?,
             None => {}
@@ -83,31 +86,32 @@ fn keep_identity(directory: &Path) -> Result<()> {
     Ok(())
 }
 
-fn keep_membership(home: &NodeDirectory) -> Result<()> {
-    let (file, copy) = (home.membership_file(), of_membership(&home.identity_dir()));
-    match file.exists() {
-        true => {
-            let both = [&file, &copy];
-            let whole = both.into_iter().find(|file| Membership::read(file).is_some());
-            let text = whole.and_then(|file| text_in(file));
-            text.map_or(Ok(()), |text| {
-                both.into_iter().try_for_each(|file| put(file, &text))
-            })
-        }
-        false if copy.exists() => remove(&copy),
-        false => Ok(()),
+fn sync_membership(home: &NodeDirectory) -> Result<()> {
+    let (file, copy) = (home.membership_file(), membership_path(&home.identity_dir()));
+    if file.exists() {
+        let both = [&file, &copy];
+        let intact = both.into_iter().find(|file| Membership::read(file).is_some());
+        let text = intact.and_then(|file| read_verified(file));
+        text.map_or(Ok(()), |text| {
+            both.into_iter()
+                .try_for_each(|file| write_if_changed(file, &text))
+        })
+    } else if copy.exists() {
+        remove(&copy)
+    } else {
+        Ok(())
     }
 }
 
 /// Reads a file and verifies its checksum, which files from earlier versions lack. Returns `None` if it is damaged or
 /// missing.
-fn text_in(file: &Path) -> Option<String> {
+fn read_verified(file: &Path) -> Option<String> {
     checksum::check(&fs::read_to_string(file).ok()?).map(checksum::add)
 }
 
 /// Writes a file, unless it already has this content.
-fn put(file: &Path, text: &str) -> Result<()> {
-    if fs::read(file).is_ok_and(|there| there == text.as_bytes()) {
+fn write_if_changed(file: &Path, text: &str) -> Result<()> {
+    if fs::read(file).is_ok_and(|current| current == text.as_bytes()) {
         return Ok(());
     }
     if let Some(folder) = file.parent() {
@@ -116,7 +120,7 @@ fn put(file: &Path, text: &str) -> Result<()> {
     write(file, text)
 }
 
-fn is_whole(directory: &Path) -> bool {
+fn is_intact(directory: &Path) -> bool {
     let is_member = FILES[1..].iter().all(|file| directory.join(file).exists());
     if is_member {
         Identity::load(directory).is_ok()
@@ -128,12 +132,12 @@ fn is_whole(directory: &Path) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::card::home::tests::{home, joins};
+    use crate::card::home::tests::{home, join_new_bramble};
 
     #[test]
     fn the_identity_survives_a_flipped_bit() {
         let (_folder, home) = home();
-        let (identity, membership) = joins(&home);
+        let (identity, membership) = join_new_bramble(&home);
         for file in FILES {
             let path = home.path().join("identity").join(file);
             let mut bytes = fs::read(&path).unwrap();
@@ -141,28 +145,36 @@ mod tests {
             bytes[middle] ^= 0x80;
             fs::write(&path, bytes).unwrap();
             let home = NodeDirectory::open(home.path()).unwrap();
-            let (kept, again) = home.membership().unwrap().unwrap();
-            assert_eq!((kept.id(), &again), (identity.id(), &membership), "{file}");
+            let (saved_identity, saved_membership) = home.membership().unwrap().unwrap();
+            assert_eq!(
+                (saved_identity.id(), &saved_membership),
+                (identity.id(), &membership),
+                "{file}"
+            );
         }
     }
 
     #[test]
     fn the_identity_survives_a_missing_file() {
         let (_folder, home) = home();
-        let (identity, membership) = joins(&home);
+        let (identity, membership) = join_new_bramble(&home);
         let files = FILES.map(|file| home.identity_dir().join(file));
         for file in files.into_iter().chain([home.membership_file()]) {
             fs::remove_file(&file).unwrap();
             let home = NodeDirectory::open(home.path()).unwrap();
-            let (kept, again) = home.membership().unwrap().unwrap();
-            assert_eq!((kept.id(), &again), (identity.id(), &membership), "{file:?}");
+            let (saved_identity, saved_membership) = home.membership().unwrap().unwrap();
+            assert_eq!(
+                (saved_identity.id(), &saved_membership),
+                (identity.id(), &membership),
+                "{file:?}"
+            );
         }
     }
 
     #[test]
     fn leaving_also_deletes_the_membership_copy() {
         let (_folder, home) = home();
-        joins(&home);
+        join_new_bramble(&home);
         home.leave().unwrap();
         let home = NodeDirectory::open(home.path()).unwrap();
         assert!(home.membership().unwrap().is_none());

@@ -14,7 +14,7 @@ use tracing::{info, warn};
 use transport::join::JoinSecret;
 
 /// The default locations of the file. The first one that exists is used.
-const PLACES: [&str; 3] = [
+const DEFAULT_PATHS: [&str; 3] = [
     "/boot/firmware/bramble.toml",
     "/boot/bramble.toml",
     "/etc/bramble/bramble.toml",
@@ -27,21 +27,21 @@ const MAX_PROBLEM_CHARS: usize = 300;
 const CARD_SETTINGS_UNUSED: &str = "the [card] settings, such as wifi, apply only to a Bramble SD card: configure this computer itself instead";
 
 /// Reads the settings, from the given file if there is one. Also logs and returns the mistakes on the card.
-pub fn read(told: Option<PathBuf>) -> (Settings, Vec<String>) {
-    let place = told.or_else(|| PLACES.iter().map(PathBuf::from).find(|place| place.exists()));
-    let Some(place) = place else {
+pub fn read(explicit_path: Option<PathBuf>) -> (Settings, Vec<String>) {
+    let path = explicit_path.or_else(|| DEFAULT_PATHS.iter().map(PathBuf::from).find(|path| path.exists()));
+    let Some(path) = path else {
         info!("no bramble.toml found; using the defaults");
         return Default::default();
     };
-    let (settings, mut problems) = match fs::read(&place) {
-        Ok(bytes) => understand(&bytes),
+    let (settings, mut problems) = match fs::read(&path) {
+        Ok(bytes) => parse(&bytes),
         Err(error) => {
-            warn!(place = %place.display(), %error, "failed to read bramble.toml; using the defaults");
+            warn!(place = %path.display(), %error, "failed to read bramble.toml; using the defaults");
             return Default::default();
         }
     };
     // `bramble-firstboot` passes on only the node's settings, but lists the problems for the whole card.
-    if let Ok(all) = fs::read_to_string(place.with_extension("problems")) {
+    if let Ok(all) = fs::read_to_string(path.with_extension("problems")) {
         problems = all.lines().map(str::to_owned).collect();
     }
     problems.iter().for_each(|problem| warn!("{problem}"));
@@ -52,7 +52,7 @@ pub fn read(told: Option<PathBuf>) -> (Settings, Vec<String>) {
 }
 
 /// Returns the settings and mistakes in a file.
-fn understand(bytes: &[u8]) -> (Settings, Vec<String>) {
+fn parse(bytes: &[u8]) -> (Settings, Vec<String>) {
     let decoded = editors::decode(bytes);
     let (for_node, for_card) = parts::split(&decoded.text);
     let (settings, problems) = file::read(&for_node);
@@ -71,30 +71,30 @@ fn understand(bytes: &[u8]) -> (Settings, Vec<String>) {
 /// Logs any configured interfaces that do not exist. They are used as soon as they appear, because a Wi-Fi adapter may
 /// be plugged in later.
 pub(crate) fn check_interfaces(settings: &Settings) {
-    let there = agent::discovery::interfaces::all();
-    for written in &settings.interfaces {
-        if !there.contains(&written.text) {
+    let available = agent::discovery::interfaces::all();
+    for interface in &settings.interfaces {
+        if !available.contains(&interface.text) {
             let problem = SettingsProblem {
-                line: written.line,
-                words: not_there(&written.text, &there),
+                line: interface.line,
+                message: missing_interface_warning(&interface.text, &available),
             };
             warn!("{problem}");
         }
     }
 }
 
-fn not_there(name: &str, there: &BTreeSet<String>) -> String {
-    let there: Vec<_> = there
+fn missing_interface_warning(name: &str, available: &BTreeSet<String>) -> String {
+    let available: Vec<_> = available
         .iter()
         .filter(|name| *name != "lo")
         .map(String::as_str)
         .collect();
-    let there = if there.is_empty() {
+    let available = if available.is_empty() {
         "this machine has none".to_owned()
     } else {
-        format!("available: {}", there.join(", "))
+        format!("available: {}", available.join(", "))
     };
-    format!("interfaces: `{name}` does not currently exist ({there}); check the spelling, or plug it in")
+    format!("interfaces: `{name}` does not currently exist ({available}); check the spelling, or plug it in")
 }
 
 /// Returns the join key, ready for use. A key that is too short is reported and ignored.
@@ -120,17 +120,14 @@ mod tests {
     #[test]
     fn a_join_key_does_not_depend_on_how_the_file_was_saved() {
         let clean = "bramble = \"klasse-4b\"\njoin_key = \"Müller Straße fünf rote Äpfel\"\nnode_name = \"fenster\"\n";
-        let (expected, doubts) = understand(clean.as_bytes());
-        assert_eq!(doubts, [] as [&str; 0]);
+        let (expected, problems) = parse(clean.as_bytes());
+        assert_eq!(problems, [] as [&str; 0]);
         assert_eq!(
             expected.join_key.as_deref(),
             Some("Müller Straße fünf rote Äpfel")
         );
         let windows = clean.replace('\n', "\r\n");
-        let windows: Vec<u8> = windows
-            .chars()
-            .map(|letter| u8::try_from(letter).unwrap())
-            .collect();
+        let windows: Vec<u8> = windows.chars().map(|c| u8::try_from(c).unwrap()).collect();
         let notepad = [0xfeff].into_iter().chain(clean.encode_utf16());
         let notepad: Vec<u8> = notepad.flat_map(u16::to_le_bytes).collect();
         let phone = clean.replace("= \"", "= “").replace("\"\n", "”\n").into_bytes();
@@ -150,27 +147,27 @@ mod tests {
         let expected = read(expected);
         assert_eq!(expected.1.node_name.as_deref(), Some("fenster"));
         for saved in [windows, notepad, phone, mac, page] {
-            assert_eq!(read(understand(&saved).0), expected, "{saved:?}");
+            assert_eq!(read(parse(&saved).0), expected, "{saved:?}");
         }
     }
 
     #[test]
     fn card_settings_on_another_computer_are_reported_once() {
         let (settings, problems) =
-            understand(b"portal = 'lab'\n[card]\ncountry = 'DE'\nwifi = [\n{ ssid = 'A' },\n]\n");
+            parse(b"portal = 'lab'\n[card]\ncountry = 'DE'\nwifi = [\n{ ssid = 'A' },\n]\n");
         assert_eq!(settings.portal.as_deref(), Some("lab"));
         assert_eq!(problems, [format!("bramble.toml: {CARD_SETTINGS_UNUSED}")]);
-        assert_eq!(understand(b"[card]\n# country = 'DE'\n").1, [] as [&str; 0]);
+        assert_eq!(parse(b"[card]\n# country = 'DE'\n").1, [] as [&str; 0]);
     }
 
     #[test]
     fn the_warning_for_a_missing_interface_lists_the_available_ones() {
-        let there = ["eth0", "lo", "wlan0"].map(str::to_owned).into();
+        let available = ["eth0", "lo", "wlan0"].map(str::to_owned).into();
         assert_eq!(
-            not_there("eht0", &there),
+            missing_interface_warning("eht0", &available),
             "interfaces: `eht0` does not currently exist (available: eth0, wlan0); check the spelling, or plug it in"
         );
-        let warning = not_there("eth0", &["lo".to_owned()].into());
+        let warning = missing_interface_warning("eth0", &["lo".to_owned()].into());
         assert!(warning.contains("this machine has none"), "{warning}");
     }
 }

@@ -16,9 +16,9 @@ pub(crate) async fn controller(
 ) -> Option<Response<Body>> {
     if peer.id == client.id() {
         let controller = local_controller.controller()?;
-        let answer = controller.node_request(peer.id, request.map(axum::body::Body::from));
-        return Some(answer.await.map(Body::other));
+        let response = controller.node_request(peer.id, request.map(axum::body::Body::from));
+        return Some(response.await.map(Body::other));
     }
-    let answer = client.request(peer, request.map(transport::Body::from));
-    Some(answer.await.ok()?.map(Body::from))
+    let response = client.request(peer, request.map(transport::Body::from));
+    Some(response.await.ok()?.map(Body::from))
 }

@@ -13,7 +13,7 @@ use transport::{Client, Peer};
 use crate::control::supervisor::LocalController;
 
 /// The delay before trying the controllers again.
-const AGAIN: Duration = Duration::from_secs(2);
+const RETRY_DELAY: Duration = Duration::from_secs(2);
 
 /// Sends `password` until a leader responds.
 pub(crate) async fn send(
@@ -24,8 +24,8 @@ pub(crate) async fn send(
 ) {
     loop {
         for (id, address) in members.controllers() {
-            let answer = ask(&password, Peer { id, address }, &client, &local_controller).await;
-            match answer {
+            let response = send_to(&password, Peer { id, address }, &client, &local_controller).await;
+            match response {
                 Some((StatusCode::CREATED, _)) => info!("the admin password was set from bramble.toml"),
                 Some((StatusCode::OK, _)) => info!(
                     "admin_password in bramble.toml was already applied and no longer has any effect; remove the \
@@ -38,12 +38,12 @@ pub(crate) async fn send(
             }
             return;
         }
-        sleep(AGAIN).await;
+        sleep(RETRY_DELAY).await;
     }
 }
 
 /// Sends the password to one controller, and returns the response's status and text.
-async fn ask(
+async fn send_to(
     password: &str,
     peer: Peer,
     client: &Client,

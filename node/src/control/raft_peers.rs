@@ -12,7 +12,7 @@ use raft::{BoxFuture, Peers};
 use transport::{Body, Client, ClientError, ConnectError, Peer};
 
 /// The maximum size of a response, in bytes. Responses contain only acknowledgements and log positions.
-const MAX_ANSWER_BYTES: usize = 1 << 20;
+const MAX_RESPONSE_BYTES: usize = 1 << 20;
 
 /// Calls other controllers by id; the list of members has their addresses.
 pub(crate) struct RaftPeers {
@@ -44,7 +44,7 @@ fn kind(error: &ClientError) -> io::ErrorKind {
     {
         return io::ErrorKind::ConnectionRefused;
     }
-    if error.nothing_was_begun() {
+    if error.is_safe_to_retry() {
         io::ErrorKind::NotConnected
     } else {
         io::ErrorKind::Other
@@ -64,14 +64,16 @@ impl Peers for RaftPeers {
             let response = self.client.request(peer, request).await;
             let response = response.map_err(|error| io::Error::new(kind(&error), error))?;
             let status = response.status();
-            let answer = Limited::new(response.into_body(), MAX_ANSWER_BYTES)
+            let response_body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES)
                 .collect()
                 .await;
-            let answer = answer.map_err(io::Error::other)?.to_bytes();
+            let response_body = response_body.map_err(io::Error::other)?.to_bytes();
             if status.is_success() {
-                Ok(answer)
+                Ok(response_body)
             } else {
-                Err(io::Error::other(String::from_utf8_lossy(&answer).into_owned()))
+                Err(io::Error::other(
+                    String::from_utf8_lossy(&response_body).into_owned(),
+                ))
             }
         })
     }

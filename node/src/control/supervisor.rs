@@ -22,33 +22,33 @@ use crate::{
 };
 
 /// The interval between checks of whether this node should run a controller.
-const LOOK: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The delay before restarting a controller that failed.
-const AGAIN: Duration = Duration::from_secs(10);
+const RESTART_DELAY: Duration = Duration::from_secs(10);
 
 /// The delay before restarting an outdated controller. An update restarts the whole process, so this matters only if
 /// the other nodes were rolled back.
-const AFTER_UPDATE: Duration = Duration::from_secs(600);
+const OUTDATED_RESTART_DELAY: Duration = Duration::from_secs(600);
 
 /// The time that a damaged controller waits for a leader before it reports a problem.
-const WITHOUT_LEADER: Duration = Duration::from_secs(60);
+const NO_LEADER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A controller and its HTTP router.
 #[derive(Clone, Debug)]
-struct Served {
+struct RunningController {
     controller: Controller,
     router: Router,
 }
 
 /// Provides access to this node's controller while one is running.
 #[derive(Clone, Debug)]
-pub(crate) struct LocalController(watch::Receiver<Option<Served>>);
+pub(crate) struct LocalController(watch::Receiver<Option<RunningController>>);
 
 impl LocalController {
     /// Returns the controller, if one is running.
     pub(crate) fn controller(&self) -> Option<Controller> {
-        self.0.borrow().as_ref().map(|served| served.controller.clone())
+        self.0.borrow().as_ref().map(|running| running.controller.clone())
     }
 
     /// Returns whether this node's controller believes that it is the leader.
@@ -60,10 +60,12 @@ impl LocalController {
     /// Returns the router for the management API and the portal, and whether the controller is the leader. Returns
     /// `None` unless the controller has a complete copy of the state.
     pub(crate) fn router(&self) -> Option<(Router, bool)> {
-        let served = self.0.borrow();
-        let served = served.as_ref().filter(|served| !served.controller.is_behind())?;
-        let leads = served.controller.leadership().borrow().is_me;
-        Some((served.router.clone(), leads))
+        let running = self.0.borrow();
+        let running = running
+            .as_ref()
+            .filter(|running| !running.controller.is_behind())?;
+        let is_leader = running.controller.leadership().borrow().is_me;
+        Some((running.router.clone(), is_leader))
     }
 }
 
@@ -89,7 +91,7 @@ impl OwnController for LocalController {
 
 /// Holds the running controller. The supervisor writes to it, and each [`LocalController`] reads from it.
 #[derive(Debug, Default)]
-pub(crate) struct ControllerSlot(watch::Sender<Option<Served>>);
+pub(crate) struct ControllerSlot(watch::Sender<Option<RunningController>>);
 
 impl ControllerSlot {
     pub(crate) fn subscribe(&self) -> LocalController {
@@ -105,13 +107,13 @@ impl Drop for ControllerSlot {
 }
 
 /// The reason for stopping a working controller.
-enum Ending {
+enum StopReason {
     /// This node should no longer run a controller, or its log is unusable.
     Unwanted,
     /// The controller still acts as the leader, although the bramble was recovered without it.
-    Misleads,
+    StaleLeader,
     /// A user asked to recover the bramble from this controller's copy of the state.
-    Recovers(Recovery),
+    Recover(Recovery),
 }
 
 /// Starts and stops the controller.
@@ -155,7 +157,7 @@ impl ControllerSupervisor {
     /// Starts and stops the controller as required, until `stop` is cancelled.
     pub(crate) async fn run(mut self, stop: CancellationToken) -> Result<()> {
         while !stop.is_cancelled() {
-            let mut pause = LOOK;
+            let mut pause = POLL_INTERVAL;
             if self.is_wanted() {
                 match self.run_controller(&stop).await {
                     Ok(()) => {
@@ -183,23 +185,23 @@ impl ControllerSupervisor {
             None
         };
         let (warning, pause) = match renewed {
-            Some(Ok(true)) => (warnings::fetches(), Duration::ZERO),
+            Some(Ok(true)) => (warnings::fetching_copy(), Duration::ZERO),
             Some(Ok(false)) => {
                 let damage = error.downcast_ref().map(ControllerError::reason);
                 (
                     warnings::lost(&damage.unwrap_or_default(), &self.config.dir),
-                    AGAIN,
+                    RESTART_DELAY,
                 )
             }
-            Some(Err(error)) => (warnings::stopped(&format!("{reason}; {error:#}")), AGAIN),
-            None if is(ControllerError::is_outdated) => (warnings::outdated(), AFTER_UPDATE),
-            None => (warnings::stopped(&reason), AGAIN),
+            Some(Err(error)) => (warnings::stopped(&format!("{reason}; {error:#}")), RESTART_DELAY),
+            None if is(ControllerError::is_outdated) => (warnings::outdated(), OUTDATED_RESTART_DELAY),
+            None => (warnings::stopped(&reason), RESTART_DELAY),
         };
         // Repeats are not logged, to limit writes to the SD card.
-        let is_news = self
+        let changed = self
             .warning
             .send_if_modified(|last| last.replace(warning.clone()) != Some(warning.clone()));
-        if is_news {
+        if changed {
             warn!(reason, "{warning}");
         }
         pause
@@ -227,7 +229,7 @@ impl ControllerSupervisor {
         if let Some(plugs) = &self.plugs {
             router = router.layer(Extension(Arc::clone(plugs)));
         }
-        self.slot.0.send_replace(Some(Served {
+        self.slot.0.send_replace(Some(RunningController {
             controller: controller.clone(),
             router,
         }));
@@ -241,57 +243,59 @@ impl ControllerSupervisor {
         let mut standing = std::pin::pin!(controller.stand());
         let mut founded = false;
         let mut leadership = controller.leadership();
-        let began = Instant::now();
-        let mut led = began;
-        let ending = loop {
+        let started = Instant::now();
+        let mut leader_last_seen = started;
+        let stop_reason = loop {
             tokio::select! {
-                ended = &mut running => {
+                result = &mut running => {
                     self.members.set_leader(None);
                     self.slot.0.send_replace(None);
-                    return Ok(ended.context("the controller crashed")??);
+                    return Ok(result.context("the controller crashed")??);
                 }
                 () = &mut founding, if !founded => founded = true,
-                () = &mut standing => break Ending::Misleads,
-                recovery = controller.asked_to_recover() => break Ending::Recovers(recovery),
+                () = &mut standing => break StopReason::StaleLeader,
+                recovery = controller.wait_for_recovery_request() => break StopReason::Recover(recovery),
                 Ok(()) = leadership.changed() => {}
-                () = tick::next(LOOK) => {}
+                () = tick::next(POLL_INTERVAL) => {}
             }
             let leader = leadership.borrow_and_update().leader;
             self.members.set_leader(leader);
             if leader.is_some() {
-                led = Instant::now();
+                leader_last_seen = Instant::now();
             }
-            let is_news = self.warning.send_if_modified(|warning| {
-                let now = match (&warning, controller.is_behind()) {
-                    _ if controller.card_stalls() => Some(warnings::stalls()),
-                    (_, true) if led.elapsed() >= WITHOUT_LEADER && self.home.had_damage() => {
+            let changed = self.warning.send_if_modified(|warning| {
+                let current = match (&warning, controller.is_behind()) {
+                    _ if controller.is_card_stalled() => Some(warnings::card_stalled()),
+                    (_, true)
+                        if leader_last_seen.elapsed() >= NO_LEADER_TIMEOUT && self.home.had_damage() =>
+                    {
                         Some(warnings::no_leader(&self.config.dir))
                     }
-                    (Some(_), true) => Some(warnings::fetches()),
-                    (Some(_), false) if began.elapsed() < AGAIN => return false,
+                    (Some(_), true) => Some(warnings::fetching_copy()),
+                    (Some(_), false) if started.elapsed() < RESTART_DELAY => return false,
                     _ => None,
                 };
-                std::mem::replace(warning, now.clone()) != now
+                std::mem::replace(warning, current.clone()) != current
             });
-            if is_news && let Some(warning) = &*self.warning.borrow() {
+            if changed && let Some(warning) = &*self.warning.borrow() {
                 warn!("{warning}");
             }
             // The routes show this only after the other controllers have removed this one.
             if self.members.is_controller(self.config.id) == Some(false) || controller.is_left_behind() {
-                break Ending::Unwanted;
+                break StopReason::Unwanted;
             }
         };
         self.slot.0.send_replace(None);
         stop_controller.cancel();
         running.await.context("the controller crashed")??;
         self.members.set_leader(None);
-        match ending {
-            Ending::Unwanted => {
+        match stop_reason {
+            StopReason::Unwanted => {
                 info!("stopped the controller");
                 self.home.run_blocking(NodeDirectory::forget_controller).await
             }
-            Ending::Misleads => Ok(()),
-            Ending::Recovers(recovery) => {
+            StopReason::StaleLeader => Ok(()),
+            StopReason::Recover(recovery) => {
                 let recover = move |home: &NodeDirectory| home.recover_controller(&recovery);
                 self.home.run_blocking(recover).await
             }
@@ -303,7 +307,7 @@ impl ControllerSupervisor {
         if self.config.founding.is_none() {
             return std::future::pending().await;
         }
-        controller.keeps_authority().await;
+        controller.wait_for_authority().await;
         if let Err(error) = self.home.end_founding() {
             warn!(error = %format!("{error:#}"), "failed to delete the founding files; retrying at the next start");
         }

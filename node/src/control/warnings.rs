@@ -10,10 +10,10 @@ use api::{
     },
 };
 
-fn warning(code: &str, severity: Severity, sentence: Message, cure: Message) -> Warning {
+fn warning(code: &str, severity: Severity, message: Message, fix: Message) -> Warning {
     Warning {
         light: Some(LightSignal::WarningCard),
-        ..Warning::new(code, severity, sentence, cure)
+        ..Warning::new(code, severity, message, fix)
     }
 }
 
@@ -21,12 +21,12 @@ fn warning(code: &str, severity: Severity, sentence: Message, cure: Message) -> 
 const LOST: &str = "controller-lost";
 
 /// Returns whether the warning means that no controller has a complete copy of the state.
-pub(crate) fn is_lost(trouble: &Warning) -> bool {
-    trouble.code == LOST
+pub(crate) fn is_lost(warning: &Warning) -> bool {
+    warning.code == LOST
 }
 
 /// The local copy of the state was damaged, and the other controllers are sending a new one.
-pub(crate) fn fetches() -> Warning {
+pub(crate) fn fetching_copy() -> Warning {
     warning(
         "controller-damaged",
         Severity::Warning,
@@ -103,7 +103,7 @@ pub(crate) fn outdated() -> Warning {
 }
 
 /// The controller is waiting for the card.
-pub(crate) fn stalls() -> Warning {
+pub(crate) fn card_stalled() -> Warning {
     warning(
         "card-stalls",
         Severity::Serious,

@@ -19,7 +19,7 @@ use http::{
 use hyper::body::Incoming;
 use tokio::sync::{Mutex, watch};
 
-use crate::names::apps::{AppNames, Named, label};
+use crate::names::apps::{AppNames, NameTarget, label};
 
 /// Recognises apps' names, and opens connections to the apps.
 #[derive(Clone, Debug)]
@@ -35,21 +35,21 @@ pub(crate) struct AppSession(Mutex<Option<WebClient>>);
 
 impl AppRequests {
     /// Looks up the value of a `Host` header.
-    pub(crate) fn find(&self, host: &[u8]) -> Option<Named> {
+    pub(crate) fn find(&self, host: &[u8]) -> Option<NameTarget> {
         let label = label(host)?;
         self.names.borrow().find(&label)
     }
 
     /// Looks up the app named in a request's URI or `Host` header.
-    pub(crate) fn named_in<B>(&self, request: &Request<B>) -> Option<Named> {
+    pub(crate) fn find_for_request<B>(&self, request: &Request<B>) -> Option<NameTarget> {
         let in_target = request.uri().host().and_then(|host| self.find(host.as_bytes()));
         in_target.or_else(|| self.find(request.headers().get(HOST)?.as_bytes()))
     }
 
     /// Responds to a request from `client`.
-    pub(crate) async fn answer(
+    pub(crate) async fn handle(
         &self,
-        named: Named,
+        named: NameTarget,
         request: Request<Incoming>,
         client: IpAddr,
         settings: &GatewaySettings,
@@ -67,15 +67,15 @@ impl AppRequests {
         }
         let web = session.get_or_insert_with(|| self.apps.web_client());
         let app = match named {
-            Named::App(app) => app,
-            Named::Retired => {
+            NameTarget::App(app) => app,
+            NameTarget::Retired => {
                 let reason = message!(
                     "http.app-name-retired",
                     "no app has this name any more; look up its address on the portal's Apps page"
                 );
                 return refusal(StatusCode::NOT_FOUND, &reason);
             }
-            Named::Pending => {
+            NameTarget::Pending => {
                 let reason = message!(
                     "http.app-name-pending",
                     "this Pi has not reached the leader yet, so it cannot find apps; try again in a moment"

@@ -16,10 +16,10 @@ use http::{
 use tokio::time::{Instant, sleep};
 
 /// How long to wait for an unknown replica, which may send a request before this node has seen it start.
-const RECOGNISED_WITHIN: Duration = Duration::from_secs(2);
+const IDENTIFY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The interval between attempts to identify the replica.
-const AGAIN: Duration = Duration::from_millis(50);
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// Sets [`CALLING_FUNCTION`] if a function at `client` queues a call, and [`CALLER`] if its network rules apply to a
 /// callback. Removes both headers otherwise.
@@ -69,12 +69,12 @@ fn needs_identity<B>(request: &Request<B>, routes: &Routes) -> bool {
 
 /// Retries `recognise` briefly, until it finds the caller.
 pub(crate) async fn wait_for<T>(recognise: impl Fn() -> Option<T>) -> Option<T> {
-    let deadline = Instant::now() + RECOGNISED_WITHIN;
+    let deadline = Instant::now() + IDENTIFY_TIMEOUT;
     loop {
         let found = recognise();
         if found.is_some() || Instant::now() >= deadline {
             return found;
         }
-        sleep(AGAIN).await;
+        sleep(RETRY_DELAY).await;
     }
 }

@@ -22,10 +22,10 @@ use tokio_util::sync::PollSemaphore;
 use crate::http::connections::{Connection, Connections};
 
 /// The maximum size of a short request, in bytes.
-const SHORT: usize = 16 << 10;
+const MAX_SHORT_BYTES: usize = 16 << 10;
 
 /// The total time to wait for a long request's data. Each byte received restores a millisecond.
-const PATIENCE: Duration = Duration::from_secs(30);
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A client's connection.
 pub(crate) struct ClientStream<S> {
@@ -33,16 +33,16 @@ pub(crate) struct ClientStream<S> {
     connection: Arc<Connection>,
     connections: Connections,
     /// Set while the connection is waiting for a long-request permit.
-    line: Option<PollSemaphore>,
-    turn: Option<Turn>,
+    acquiring: Option<PollSemaphore>,
+    long_request: Option<LongRequest>,
 }
 
 /// The permit and remaining time of a long request.
-struct Turn {
+struct LongRequest {
     _permit: OwnedSemaphorePermit,
-    patience: Duration,
+    time_left: Duration,
     /// The timer for the current wait, or `None` if no data is expected.
-    waits: Option<Pin<Box<Sleep>>>,
+    timer: Option<Pin<Box<Sleep>>>,
 }
 
 impl<S: AsyncRead> ClientStream<S> {
@@ -51,34 +51,34 @@ impl<S: AsyncRead> ClientStream<S> {
             stream: stream.take(0),
             connection,
             connections,
-            line: None,
-            turn: None,
+            acquiring: None,
+            long_request: None,
         }
     }
 }
 
-impl Turn {
+impl LongRequest {
     fn new(permit: OwnedSemaphorePermit) -> Self {
         Self {
             _permit: permit,
-            patience: PATIENCE,
-            waits: None,
+            time_left: READ_TIMEOUT,
+            timer: None,
         }
     }
 
     /// Records that `bytes` arrived. If none did, closes the connection once the time limit has passed.
     fn read(&mut self, bytes: Option<usize>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let Some(bytes) = bytes else {
-            let patience = self.patience;
-            let waits = self.waits.get_or_insert_with(|| Box::pin(sleep(patience)));
-            ready!(waits.as_mut().poll(context));
+            let time_left = self.time_left;
+            let timer = self.timer.get_or_insert_with(|| Box::pin(sleep(time_left)));
+            ready!(timer.as_mut().poll(context));
             return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
         };
-        if let Some(waits) = self.waits.take() {
-            self.patience = waits.deadline().saturating_duration_since(Instant::now());
+        if let Some(timer) = self.timer.take() {
+            self.time_left = timer.deadline().saturating_duration_since(Instant::now());
         }
-        let back = Duration::from_millis(u64::try_from(bytes).unwrap_or(u64::MAX));
-        self.patience = self.patience.saturating_add(back).min(PATIENCE);
+        let credit = Duration::from_millis(u64::try_from(bytes).unwrap_or(u64::MAX));
+        self.time_left = self.time_left.saturating_add(credit).min(READ_TIMEOUT);
         Poll::Ready(Ok(()))
     }
 }
@@ -91,31 +91,31 @@ impl<S: AsyncRead + Unpin> AsyncRead for ClientStream<S> {
     ) -> Poll<io::Result<()>> {
         let this = &mut *self;
         let is_invocation = this.connection.is_invocation.load(Relaxed);
-        let kept = this.connection.kept.load(Relaxed);
+        let buffered = this.connection.buffered.load(Relaxed);
         // Otherwise, hyper would read up to the size of its header buffer, which is far larger.
-        let mut most = this.connections.piece();
-        if is_invocation || kept < SHORT || this.connection.is_whole.load(Relaxed) {
-            (this.line, this.turn) = (None, None);
+        let mut limit = this.connections.chunk_size();
+        if is_invocation || buffered < MAX_SHORT_BYTES || this.connection.is_complete.load(Relaxed) {
+            (this.acquiring, this.long_request) = (None, None);
             if !is_invocation {
-                most = SHORT - kept % SHORT;
+                limit = MAX_SHORT_BYTES - buffered % MAX_SHORT_BYTES;
             }
-        } else if this.turn.is_none() {
-            let turns = this.connections.turns();
-            let line = this
-                .line
-                .get_or_insert_with(|| PollSemaphore::new(Arc::clone(turns)));
-            this.turn = ready!(line.poll_acquire(context)).map(Turn::new);
-            this.line = None;
+        } else if this.long_request.is_none() {
+            let permits = this.connections.permits();
+            let semaphore = this
+                .acquiring
+                .get_or_insert_with(|| PollSemaphore::new(Arc::clone(permits)));
+            this.long_request = ready!(semaphore.poll_acquire(context)).map(LongRequest::new);
+            this.acquiring = None;
         }
-        this.stream.set_limit(most as u64);
+        this.stream.set_limit(limit as u64);
         let before = buffer.filled().len();
         let read = Pin::new(&mut this.stream).poll_read(context, buffer);
         let bytes = read.is_ready().then(|| buffer.filled().len() - before);
         if !is_invocation {
-            this.connection.kept.fetch_add(bytes.unwrap_or(0), Relaxed);
+            this.connection.buffered.fetch_add(bytes.unwrap_or(0), Relaxed);
         }
-        match &mut this.turn {
-            Some(turn) if !matches!(read, Poll::Ready(Err(_))) => turn.read(bytes, context),
+        match &mut this.long_request {
+            Some(long_request) if !matches!(read, Poll::Ready(Err(_))) => long_request.read(bytes, context),
             _ => read,
         }
     }
@@ -128,17 +128,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for ClientStream<S> {
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         let written = ready!(Pin::new(self.stream.get_mut()).poll_write(context, bytes))?;
-        self.connection.sent(written);
+        self.connection.record_sent(written);
         Poll::Ready(Ok(written))
     }
 
     fn poll_write_vectored(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
-        pieces: &[io::IoSlice<'_>],
+        chunks: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let written = ready!(Pin::new(self.stream.get_mut()).poll_write_vectored(context, pieces))?;
-        self.connection.sent(written);
+        let written = ready!(Pin::new(self.stream.get_mut()).poll_write_vectored(context, chunks))?;
+        self.connection.record_sent(written);
         Poll::Ready(Ok(written))
     }
 
@@ -178,7 +178,7 @@ mod tests {
     }
 
     /// Returns whether `bytes` bytes can be read within a second.
-    async fn comes(stream: &mut ClientStream<TcpStream>, bytes: usize) -> bool {
+    async fn can_read(stream: &mut ClientStream<TcpStream>, bytes: usize) -> bool {
         let mut read = vec![0; bytes];
         let read = timeout(Duration::from_secs(1), stream.read_exact(&mut read));
         read.await.is_ok_and(|read| read.is_ok())
@@ -187,23 +187,23 @@ mod tests {
     #[tokio::test]
     async fn only_long_requests_wait_for_a_permit() {
         let connections = Connections::new(1);
-        let free = || connections.turns().available_permits();
+        let free = || connections.permits().available_permits();
         let (mut long, mut first) = connected(&connections).await;
-        long.write_all(&[7; 3 * SHORT]).await.unwrap();
-        assert!(comes(&mut first, 3 * SHORT).await);
-        assert_eq!(free(), 0, "it has the only turn");
+        long.write_all(&[7; 3 * MAX_SHORT_BYTES]).await.unwrap();
+        assert!(can_read(&mut first, 3 * MAX_SHORT_BYTES).await);
+        assert_eq!(free(), 0, "the long request holds the only permit");
 
         let (mut short, mut second) = connected(&connections).await;
-        short.write_all(&[7; SHORT]).await.unwrap();
-        assert!(comes(&mut second, SHORT).await);
+        short.write_all(&[7; MAX_SHORT_BYTES]).await.unwrap();
+        assert!(can_read(&mut second, MAX_SHORT_BYTES).await);
         short.write_all(&[7]).await.unwrap();
-        assert!(!comes(&mut second, 1).await, "the request is now a long one");
+        assert!(!can_read(&mut second, 1).await, "the request is now a long one");
         second.connection.is_invocation.store(true, Relaxed);
-        assert!(comes(&mut second, 1).await);
+        assert!(can_read(&mut second, 1).await);
 
-        first.connection.is_whole.store(true, Relaxed);
+        first.connection.is_complete.store(true, Relaxed);
         assert!(
-            !comes(&mut first, 1).await,
+            !can_read(&mut first, 1).await,
             "the client is only waiting for its response"
         );
         assert_eq!(free(), 1);
@@ -211,16 +211,18 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_trickling_request_is_cut_off_but_a_slow_one_is_not() {
-        for (bytes, is_cut) in [(1, true), (8_000, false)] {
+        for (bytes, should_time_out) in [(1, true), (8_000, false)] {
             let permit = Arc::new(Semaphore::new(1)).try_acquire_owned().unwrap();
-            let mut turn = Turn::new(permit);
-            let mut was_cut = false;
+            let mut long_request = LongRequest::new(permit);
+            let mut timed_out = false;
             for _ in 0..20 {
-                let nothing = poll_fn(|context| turn.read(None, context));
-                was_cut |= timeout(Duration::from_secs(5), nothing).await.is_ok();
-                poll_fn(|context| turn.read(Some(bytes), context)).await.unwrap();
+                let idle_read = poll_fn(|context| long_request.read(None, context));
+                timed_out |= timeout(Duration::from_secs(5), idle_read).await.is_ok();
+                poll_fn(|context| long_request.read(Some(bytes), context))
+                    .await
+                    .unwrap();
             }
-            assert_eq!(was_cut, is_cut, "{bytes} bytes at a time");
+            assert_eq!(timed_out, should_time_out, "{bytes} bytes at a time");
         }
     }
 }

@@ -33,26 +33,26 @@ use crate::http::client_stream::ClientStream;
 
 /// The maximum number of open connections. A connection served by hyper uses about 15 kB between requests, and up to 30
 /// kB while headers arrive.
-const MOST: usize = 2048;
+const MAX_CONNECTIONS: usize = 2048;
 
 /// The number of additional connections allowed while others are closing to make room.
-const SPARE: usize = 512;
+const SPARE_CONNECTIONS: usize = 512;
 
 /// The maximum number of long requests buffered at once. Each has up to 1 MB of headers, and usually up to 1 MB of
 /// body.
-const LONG_REQUESTS: usize = 32;
+const MAX_LONG_REQUESTS: usize = 32;
 
 /// The number of connections up to which invocations pass through hyper in 64 KB chunks. Above it, chunks are small,
 /// because some stay in memory if the function or client reads slowly.
-const FEW: usize = 256;
-const LARGE_PIECE: usize = 64 << 10;
-const SMALL_PIECE: usize = 4 << 10;
+const BUSY_THRESHOLD: usize = 256;
+const LARGE_CHUNK: usize = 64 << 10;
+const SMALL_CHUNK: usize = 4 << 10;
 
 /// How long an invocation may continue after its connection is evicted.
-const MAKING_ROOM: Duration = Duration::from_secs(30);
+const EVICTION_GRACE: Duration = Duration::from_secs(30);
 
 /// How long connections may take to finish when the node stops.
-const DRAIN: Duration = Duration::from_secs(5);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The connections of one listener. Clones share them.
 #[derive(Clone, Debug)]
@@ -64,50 +64,50 @@ struct Inner {
     /// The number of connections. It changes only while `open` is locked.
     count: AtomicUsize,
     /// Whether the listener is about to stop.
-    is_leaving: AtomicBool,
+    is_draining: AtomicBool,
     /// The permits for long requests.
-    turns: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
 }
 
 #[derive(Debug, Default)]
 struct Open {
     /// The connections that are not closing, by source address and oldest first.
-    staying: HashMap<IpAddr, BTreeMap<u64, Arc<Connection>>>,
-    next: u64,
+    active: HashMap<IpAddr, BTreeMap<u64, Arc<Connection>>>,
+    next_id: u64,
 }
 
 /// The state of a connection's current request.
 #[derive(Debug, Default)]
 pub(crate) struct Connection {
     /// Notified when the connection must close.
-    end: Notify,
+    close: Notify,
     /// Whether the request is an invocation, which is streamed through the node.
     pub(crate) is_invocation: AtomicBool,
     /// The number of buffered bytes, from headers or from a request that is not an invocation.
-    pub(crate) kept: AtomicUsize,
+    pub(crate) buffered: AtomicUsize,
     /// Whether the buffered request has been read completely.
-    pub(crate) is_whole: AtomicBool,
+    pub(crate) is_complete: AtomicBool,
     /// The number of response bytes that are waiting to be sent.
     unsent: AtomicUsize,
     /// Resumes the response when the client has read part of it.
-    answering: AtomicWaker,
+    response_waker: AtomicWaker,
 }
 
 impl Connection {
     /// Records that these bytes were sent to the client.
-    pub(crate) fn sent(&self, bytes: usize) {
+    pub(crate) fn record_sent(&self, bytes: usize) {
         let before = self.unsent.load(Relaxed);
         if before > 0 {
             // Only this connection's task changes the value. Headers are not included in the count.
             self.unsent.store(before.saturating_sub(bytes), Relaxed);
-            self.answering.wake();
+            self.response_waker.wake();
         }
     }
 }
 
 impl Default for Connections {
     fn default() -> Self {
-        Self::new(LONG_REQUESTS)
+        Self::new(MAX_LONG_REQUESTS)
     }
 }
 
@@ -117,44 +117,44 @@ impl Connections {
         Self(Arc::new(Inner {
             open: Mutex::default(),
             count: AtomicUsize::new(0),
-            is_leaving: AtomicBool::new(false),
-            turns: Arc::new(Semaphore::new(long_requests)),
+            is_draining: AtomicBool::new(false),
+            permits: Arc::new(Semaphore::new(long_requests)),
         }))
     }
 
     /// Returns the permits for long requests.
-    pub(crate) fn turns(&self) -> &Arc<Semaphore> {
-        &self.0.turns
+    pub(crate) fn permits(&self) -> &Arc<Semaphore> {
+        &self.0.permits
     }
 
     /// Returns the number of bytes that may be buffered in each direction of an invocation.
-    pub(crate) fn piece(&self) -> usize {
-        if self.0.count.load(Relaxed) > FEW {
-            SMALL_PIECE
+    pub(crate) fn chunk_size(&self) -> usize {
+        if self.0.count.load(Relaxed) > BUSY_THRESHOLD {
+            SMALL_CHUNK
         } else {
-            LARGE_PIECE
+            LARGE_CHUNK
         }
     }
 
     /// Admits a connection from `address`. Returns `None` if the limit is reached and too many evicted connections are
     /// still open.
-    pub(crate) fn admit(&self, address: IpAddr) -> Option<Place> {
+    pub(crate) fn admit(&self, address: IpAddr) -> Option<ConnectionSlot> {
         let from = origin(address);
         let mut open = self.0.open.lock();
         let count = self.0.count.load(Relaxed);
-        if count >= MOST {
+        if count >= MAX_CONNECTIONS {
             open.make_room();
         }
-        if count >= MOST + SPARE {
+        if count >= MAX_CONNECTIONS + SPARE_CONNECTIONS {
             return None;
         }
         self.0.count.store(count + 1, Relaxed);
         let connection = Arc::<Connection>::default();
-        let number = open.next;
-        open.next += 1;
-        let its = open.staying.entry(from).or_default();
-        its.insert(number, Arc::clone(&connection));
-        Some(Place {
+        let number = open.next_id;
+        open.next_id += 1;
+        let same_origin = open.active.entry(from).or_default();
+        same_origin.insert(number, Arc::clone(&connection));
+        Some(ConnectionSlot {
             connections: self.clone(),
             from,
             number,
@@ -168,28 +168,31 @@ impl Connections {
     }
 
     /// Marks every further response as the last one on its connection.
-    pub(crate) fn leave(&self) {
-        self.0.is_leaving.store(true, Relaxed);
+    pub(crate) fn start_draining(&self) {
+        self.0.is_draining.store(true, Relaxed);
     }
 
-    pub(crate) fn is_leaving(&self) -> bool {
-        self.0.is_leaving.load(Relaxed)
+    pub(crate) fn is_draining(&self) -> bool {
+        self.0.is_draining.load(Relaxed)
     }
 
     /// Closes all connections after their current requests.
-    pub(crate) fn end(&self) {
-        let staying = std::mem::take(&mut self.0.open.lock().staying);
-        let all = staying.values().flat_map(BTreeMap::values);
-        all.for_each(|connection| connection.end.notify_one());
+    pub(crate) fn close_all(&self) {
+        let active = std::mem::take(&mut self.0.open.lock().active);
+        let all = active.values().flat_map(BTreeMap::values);
+        all.for_each(|connection| connection.close.notify_one());
     }
 }
 
 impl Open {
     /// Closes the oldest connection from the address that has the most.
     fn make_room(&mut self) {
-        let most = self.staying.values_mut().max_by_key(|its| its.len());
-        if let Some((_, oldest)) = most.and_then(BTreeMap::pop_first) {
-            oldest.end.notify_one();
+        let busiest = self
+            .active
+            .values_mut()
+            .max_by_key(|connections| connections.len());
+        if let Some((_, oldest)) = busiest.and_then(BTreeMap::pop_first) {
+            oldest.close.notify_one();
         }
     }
 }
@@ -204,32 +207,32 @@ fn origin(address: IpAddr) -> IpAddr {
 
 /// A connection's slot, which is released on drop.
 #[derive(Debug)]
-pub(crate) struct Place {
+pub(crate) struct ConnectionSlot {
     connections: Connections,
     from: IpAddr,
     number: u64,
     connection: Arc<Connection>,
 }
 
-impl Place {
+impl ConnectionSlot {
     /// Waits until the connection must close. May be called repeatedly.
-    pub(crate) async fn ends(&self) {
-        self.connection.end.notified().await;
-        self.connection.end.notify_one();
+    pub(crate) async fn close_requested(&self) {
+        self.connection.close.notified().await;
+        self.connection.close.notify_one();
     }
 
     /// Returns how long the current request may continue, or `None` if the connection must close immediately.
-    pub(crate) fn patience(&self) -> Option<Duration> {
-        let may_continue = self.connections.is_leaving() || self.connection.is_invocation.load(Relaxed);
-        may_continue.then(|| self.invocation_patience())
+    pub(crate) fn grace_period(&self) -> Option<Duration> {
+        let may_continue = self.connections.is_draining() || self.connection.is_invocation.load(Relaxed);
+        may_continue.then(|| self.invocation_grace_period())
     }
 
     /// Returns how long the current request may continue if it is an invocation.
-    pub(crate) fn invocation_patience(&self) -> Duration {
-        if self.connections.is_leaving() {
-            DRAIN
+    pub(crate) fn invocation_grace_period(&self) -> Duration {
+        if self.connections.is_draining() {
+            DRAIN_TIMEOUT
         } else {
-            MAKING_ROOM
+            EVICTION_GRACE
         }
     }
 
@@ -247,14 +250,14 @@ impl Place {
     }
 }
 
-impl Drop for Place {
+impl Drop for ConnectionSlot {
     fn drop(&mut self) {
         let mut open = self.connections.0.open.lock();
         self.connections.0.count.fetch_sub(1, Relaxed);
-        if let Some(its) = open.staying.get_mut(&self.from) {
-            its.remove(&self.number);
-            if its.is_empty() {
-                open.staying.remove(&self.from);
+        if let Some(same_origin) = open.active.get_mut(&self.from) {
+            same_origin.remove(&self.number);
+            if same_origin.is_empty() {
+                open.active.remove(&self.from);
             }
         }
     }
@@ -271,12 +274,12 @@ impl Requests {
     /// Records the start of a request.
     pub(crate) fn begin(&self, is_invocation: bool) -> Exchange {
         self.connection.is_invocation.store(is_invocation, Relaxed);
-        self.connection.is_whole.store(false, Relaxed);
+        self.connection.is_complete.store(false, Relaxed);
         self.connection.unsent.store(0, Relaxed);
         Exchange {
             connection: Arc::clone(&self.connection),
-            is_last: self.connections.is_leaving(),
-            most_unsent: self.connections.piece(),
+            is_last: self.connections.is_draining(),
+            max_unsent: self.connections.chunk_size(),
         }
     }
 }
@@ -286,7 +289,7 @@ impl Requests {
 pub(crate) struct Exchange {
     connection: Arc<Connection>,
     is_last: bool,
-    most_unsent: usize,
+    max_unsent: usize,
 }
 
 /// A guard that marks the request as completely read when dropped.
@@ -295,7 +298,7 @@ pub(crate) struct RequestInProgress(Arc<Connection>);
 
 impl Drop for RequestInProgress {
     fn drop(&mut self) {
-        self.0.is_whole.store(true, Relaxed);
+        self.0.is_complete.store(true, Relaxed);
     }
 }
 
@@ -306,44 +309,44 @@ impl Exchange {
     }
 
     /// Finishes the exchange when the response body is dropped.
-    pub(crate) fn answer(self, mut answer: Response<Body>) -> Response<Answer> {
-        let is_tunnel = answer.status() == StatusCode::SWITCHING_PROTOCOLS;
+    pub(crate) fn response(self, mut response: Response<Body>) -> Response<ResponseBody> {
+        let is_tunnel = response.status() == StatusCode::SWITCHING_PROTOCOLS;
         if self.is_last && !is_tunnel {
             let close = HeaderValue::from_static("close");
-            answer.headers_mut().insert(CONNECTION, close);
+            response.headers_mut().insert(CONNECTION, close);
         }
         // Tunnelled data is never buffered, and its end is not tracked here.
-        let exchange = (!is_tunnel).then(|| Ending(self.connection));
-        answer.map(|body| Answer {
+        let exchange = (!is_tunnel).then(|| ExchangeGuard(self.connection));
+        response.map(|body| ResponseBody {
             body,
             exchange,
-            most_unsent: self.most_unsent,
+            max_unsent: self.max_unsent,
         })
     }
 }
 
 /// Marks the end of an exchange when dropped. The next bytes are the headers of a new request.
 #[derive(Debug)]
-struct Ending(Arc<Connection>);
+struct ExchangeGuard(Arc<Connection>);
 
-impl Drop for Ending {
+impl Drop for ExchangeGuard {
     fn drop(&mut self) {
         self.0.is_invocation.store(false, Relaxed);
-        self.0.is_whole.store(false, Relaxed);
-        self.0.kept.store(0, Relaxed);
+        self.0.is_complete.store(false, Relaxed);
+        self.0.buffered.store(0, Relaxed);
     }
 }
 
 /// A response body that pauses while the client is slow to read it.
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct ResponseBody {
     body: Body,
-    exchange: Option<Ending>,
+    exchange: Option<ExchangeGuard>,
     /// The number of unsent bytes at which the body is no longer polled.
-    most_unsent: usize,
+    max_unsent: usize,
 }
 
-impl HttpBody for Answer {
+impl HttpBody for ResponseBody {
     type Data = Bytes;
     type Error = <Body as HttpBody>::Error;
 
@@ -352,11 +355,11 @@ impl HttpBody for Answer {
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
         let this = &mut *self;
-        let Some(Ending(connection)) = &this.exchange else {
+        let Some(ExchangeGuard(connection)) = &this.exchange else {
             return Pin::new(&mut this.body).poll_frame(context);
         };
-        if connection.unsent.load(Relaxed) >= this.most_unsent {
-            connection.answering.register(context.waker());
+        if connection.unsent.load(Relaxed) >= this.max_unsent {
+            connection.response_waker.register(context.waker());
             return Poll::Pending;
         }
         let frame = Pin::new(&mut this.body).poll_frame(context);
@@ -387,76 +390,76 @@ mod tests {
         IpAddr::from([10, 0, 0, last])
     }
 
-    async fn ends(place: &Place) -> bool {
-        timeout(Duration::ZERO, place.ends()).await.is_ok()
+    async fn must_close(slot: &ConnectionSlot) -> bool {
+        timeout(Duration::ZERO, slot.close_requested()).await.is_ok()
     }
 
     #[tokio::test]
     async fn the_oldest_connection_from_the_busiest_address_is_evicted() {
         let connections = Connections::default();
         let quiet = connections.admit(address(1)).unwrap();
-        let mut many: Vec<_> = (1..MOST)
+        let mut many: Vec<_> = (1..MAX_CONNECTIONS)
             .map(|_| connections.admit(address(2)).unwrap())
             .collect();
-        assert!(!ends(&many[0]).await);
+        assert!(!must_close(&many[0]).await);
         let other = connections.admit(address(3)).unwrap();
-        assert!(ends(&many[0]).await && !ends(&many[1]).await);
-        assert!(!ends(&quiet).await && !ends(&other).await);
-        assert_eq!(many[0].patience(), None, "it has no invocation");
+        assert!(must_close(&many[0]).await && !must_close(&many[1]).await);
+        assert!(!must_close(&quiet).await && !must_close(&other).await);
+        assert_eq!(many[0].grace_period(), None, "no invocation is in flight");
 
         // Connections with an invocation in flight block new ones only if there are very many.
-        many.extend((1..SPARE).map(|_| connections.admit(address(2)).unwrap()));
+        many.extend((1..SPARE_CONNECTIONS).map(|_| connections.admit(address(2)).unwrap()));
         assert!(connections.admit(address(3)).is_none());
         many.clear();
         assert!(connections.admit(address(3)).is_some());
         drop((quiet, other));
-        assert!(connections.0.open.lock().staying.is_empty());
+        assert!(connections.0.open.lock().active.is_empty());
         assert_eq!(connections.0.count.load(Relaxed), 0);
     }
 
     #[tokio::test]
     async fn connections_close_after_their_requests_when_the_node_stops() {
         let connections = Connections::default();
-        let place = connections.admit(address(1)).unwrap();
-        let answer = |exchange: Exchange| exchange.answer(Response::new(Body::empty()));
-        let usual = answer(place.requests().begin(true));
-        assert!(usual.headers().is_empty());
-        connections.leave();
-        let last = answer(place.requests().begin(true));
+        let slot = connections.admit(address(1)).unwrap();
+        let respond = |exchange: Exchange| exchange.response(Response::new(Body::empty()));
+        let normal = respond(slot.requests().begin(true));
+        assert!(normal.headers().is_empty());
+        connections.start_draining();
+        let last = respond(slot.requests().begin(true));
         assert_eq!(last.headers()["connection"], "close");
-        assert!(!ends(&place).await);
-        connections.end();
-        assert!(ends(&place).await && place.patience() == Some(DRAIN));
+        assert!(!must_close(&slot).await);
+        connections.close_all();
+        assert!(must_close(&slot).await && slot.grace_period() == Some(DRAIN_TIMEOUT));
     }
 
     #[test]
     fn a_tunnel_is_treated_as_an_invocation_until_it_closes() {
         let connections = Connections::default();
-        let place = connections.admit(address(1)).unwrap();
-        let is_invocation = || place.connection.is_invocation.load(Relaxed);
-        for (status, stays) in [(StatusCode::OK, false), (StatusCode::SWITCHING_PROTOCOLS, true)] {
-            let mut answer = Response::new(Body::empty());
-            *answer.status_mut() = status;
-            let answer = place.requests().begin(true).answer(answer);
+        let slot = connections.admit(address(1)).unwrap();
+        let is_invocation = || slot.connection.is_invocation.load(Relaxed);
+        for (status, expected) in [(StatusCode::OK, false), (StatusCode::SWITCHING_PROTOCOLS, true)] {
+            let mut response = Response::new(Body::empty());
+            *response.status_mut() = status;
+            let response = slot.requests().begin(true).response(response);
             assert!(is_invocation());
-            drop(answer);
-            assert_eq!(is_invocation(), stays, "{status}");
+            drop(response);
+            assert_eq!(is_invocation(), expected, "{status}");
         }
     }
 
     #[tokio::test]
     async fn an_unread_response_is_not_buffered() {
         let connections = Connections::default();
-        let place = connections.admit(address(1)).unwrap();
-        let pieces = (0..4).map(|_| Ok::<_, std::io::Error>(Frame::data(Bytes::from(vec![0; LARGE_PIECE]))));
-        let endless = Body::other(StreamBody::new(futures_util::stream::iter(pieces)));
-        let mut answer = place.requests().begin(true).answer(Response::new(endless));
-        let body = answer.body_mut();
+        let slot = connections.admit(address(1)).unwrap();
+        let chunks = (0..4).map(|_| Ok::<_, std::io::Error>(Frame::data(Bytes::from(vec![0; LARGE_CHUNK]))));
+        let large_body = Body::other(StreamBody::new(futures_util::stream::iter(chunks)));
+        let mut response = slot.requests().begin(true).response(Response::new(large_body));
+        let body = response.body_mut();
         assert!(body.frame().await.is_some());
         let next = timeout(Duration::from_millis(50), body.frame()).await;
         assert!(next.is_err(), "the first chunk has not been read yet");
         let (next, ()) = tokio::join!(timeout(Duration::from_secs(5), body.frame()), async {
-            place.connection.sent(1000);
+            slot.connection.record_sent(1000);
         });
         assert!(next.is_ok_and(|frame| frame.is_some()));
     }

@@ -20,22 +20,22 @@ use transport::{Body, Client, Peer};
 const PATH: &str = "/v1/http/api/v1/leader";
 
 /// The head start of the last known leader, and the pause before a controller is asked again.
-const PAUSE: Duration = Duration::from_millis(100);
+const PROBE_DELAY: Duration = Duration::from_millis(100);
 
 /// Returns the leader, which may be this node. Gives up after `time_limit`, or as soon as quorum is known to be lost or
 /// no controller is reachable.
-pub(super) async fn find_leader(client: &Client, members: &Members, patience: Duration) -> Option<Peer> {
+pub(super) async fn find_leader(client: &Client, members: &Members, time_limit: Duration) -> Option<Peer> {
     let controllers = members.controllers();
     let reachable = &AtomicUsize::new(controllers.len());
-    let ask = |(place, (id, address))| async move {
+    let poll_controller = |(index, (id, address))| async move {
         let (peer, mut has_failed) = (Peer { id, address }, false);
-        if place > 0 {
-            sleep(PAUSE).await;
+        if index > 0 {
+            sleep(PROBE_DELAY).await;
         }
         loop {
             let mut is_electing = false;
             // Cancelling a request resets its stream, and a stalled peer closes the connection after twenty resets.
-            let probe = tokio::spawn(timeout(patience, probe(client.clone(), peer)));
+            let probe = tokio::spawn(timeout(time_limit, probe(client.clone(), peer)));
             if let Ok(Ok(Some(head))) = probe.await {
                 match head.status {
                     StatusCode::OK => return Some(peer),
@@ -49,11 +49,11 @@ pub(super) async fn find_leader(client: &Client, members: &Members, patience: Du
                     return None;
                 }
             }
-            sleep(PAUSE).await;
+            sleep(PROBE_DELAY).await;
         }
     };
-    let mut asked: FuturesUnordered<_> = controllers.into_iter().enumerate().map(ask).collect();
-    timeout(patience, asked.next()).await.ok()??
+    let mut probes: FuturesUnordered<_> = controllers.into_iter().enumerate().map(poll_controller).collect();
+    timeout(time_limit, probes.next()).await.ok()??
 }
 
 async fn probe(client: Client, peer: Peer) -> Option<Parts> {

@@ -4,7 +4,7 @@ use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use agent::{LeaderNotice, Members};
 use api::{NodeId, message, nodes::sensors::Warning};
-use cluster::nodes::standstill::UNHEARD;
+use cluster::nodes::standstill::SILENCE_THRESHOLD;
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use gateway::{Body, DrainedBody, RequestBody, RequestSource, message_response};
 use http::{HeaderName, HeaderValue, Request, Response, StatusCode, Uri, request::Parts, uri::PathAndQuery};
@@ -12,7 +12,7 @@ use hyper::upgrade::OnUpgrade;
 use parking_lot::Mutex;
 use tokio::{sync::watch, time::sleep};
 use transport::{Client, ClientError, Peer, frames};
-use web::meanwhile::Meanwhile;
+use web::meanwhile::Unavailable;
 
 use crate::{
     control::warnings,
@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// Time between checks for a new leader.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The time for which a replaced leader's response is still awaited.
 const OLD_LEADER_GRACE: Duration = Duration::from_millis(500);
@@ -29,7 +29,7 @@ const OLD_LEADER_GRACE: Duration = Duration::from_millis(500);
 const HEAD_START: Duration = Duration::from_millis(300);
 
 /// How long changes wait for an election, counted from the last contact with a leader.
-const ELECTION: Duration = Duration::from_secs(12);
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(12);
 
 /// Prefix of the path of a forwarded request.
 pub(crate) const PREFIX: &str = "/v1/http";
@@ -48,12 +48,12 @@ pub(crate) struct Forwarder {
     client: Client,
     members: Members,
     /// The problem that prevents this node's controller from running.
-    trouble: watch::Receiver<Option<Warning>>,
+    controller_warning: watch::Receiver<Option<Warning>>,
     /// The latest notice that this node's agent received from a leader.
-    told: watch::Receiver<LeaderNotice>,
+    leader_notice: watch::Receiver<LeaderNotice>,
     /// The controller that responded last. It stays in use while there is no leader, because a session created there is
     /// valid only there.
-    answered: Arc<Mutex<Option<NodeId>>>,
+    last_responder: Arc<Mutex<Option<NodeId>>>,
 }
 
 impl Forwarder {
@@ -61,16 +61,16 @@ impl Forwarder {
         bramble: &str,
         client: Client,
         members: Members,
-        trouble: watch::Receiver<Option<Warning>>,
-        told: watch::Receiver<LeaderNotice>,
+        controller_warning: watch::Receiver<Option<Warning>>,
+        leader_notice: watch::Receiver<LeaderNotice>,
     ) -> Self {
         Self {
             bramble: bramble.into(),
             client,
             members,
-            trouble,
-            told,
-            answered: Arc::default(),
+            controller_warning,
+            leader_notice,
+            last_responder: Arc::default(),
         }
     }
 
@@ -81,7 +81,7 @@ impl Forwarder {
         let mut all = self.members.controllers();
         all.retain(|(id, _)| *id != me);
         if self.leader().is_none() {
-            let last = *self.answered.lock();
+            let last = *self.last_responder.lock();
             all.sort_by_key(|(id, _)| Some(*id) != last);
         }
         all.into_iter()
@@ -91,7 +91,10 @@ impl Forwarder {
 
     /// Returns the leader, if it is another node and was heard from recently.
     pub(crate) fn leader(&self) -> Option<Peer> {
-        let leader = self.members.leader().filter(|_| self.silence() < UNHEARD);
+        let leader = self
+            .members
+            .leader()
+            .filter(|_| self.since_leader_contact() < SILENCE_THRESHOLD);
         let id = leader.filter(|leader| *leader != self.client.id())?;
         let address = self.members.address(id)?;
         Some(Peer { id, address })
@@ -99,12 +102,17 @@ impl Forwarder {
 
     /// Returns the leader once it has responded, which may take an election. It may be this node.
     pub(crate) async fn confirmed_leader(&self) -> Option<Peer> {
-        find_leader(&self.client, &self.members, ELECTION.checked_sub(self.silence())?).await
+        find_leader(
+            &self.client,
+            &self.members,
+            ELECTION_TIMEOUT.checked_sub(self.since_leader_contact())?,
+        )
+        .await
     }
 
     /// Returns the time since this node's last contact with a leader.
-    fn silence(&self) -> Duration {
-        self.told.borrow().heard.elapsed()
+    fn since_leader_contact(&self) -> Duration {
+        self.leader_notice.borrow().last_contact.elapsed()
     }
 
     /// Sends a request from `visitor` to `leader` or, if there is none and `any` is set, to any controller. Returns
@@ -147,30 +155,30 @@ impl Forwarder {
         }
         let source = RequestSource::new(body);
         // Read-only requests are safe to retry.
-        let only_asks = parts.method.is_safe() && matches!(source, RequestSource::Empty);
-        let answer = if only_asks {
-            self.ask(&parts, leader, any).await
+        let is_read_only = parts.method.is_safe() && matches!(source, RequestSource::Empty);
+        let response = if is_read_only {
+            self.send_read(&parts, leader, any).await
         } else {
-            self.order(&parts, &source, leader, any).await
+            self.send_write(&parts, &source, leader, any).await
         };
-        if let Some(answer) = answer {
-            return Ok(answer);
+        if let Some(response) = response {
+            return Ok(response);
         }
         match source.reader() {
             Some(body) => Err(Box::new(Request::from_parts(original, body))),
             // The start of the request body is no longer available.
-            None => Ok(self.answer_without_controller(original).await),
+            None => Ok(self.respond_without_controller(original).await),
         }
     }
 
     /// Sends a read-only request to the leader, or without one to the fastest controller.
-    async fn ask(&self, parts: &Parts, leader: Option<Peer>, any: bool) -> Option<Response<Body>> {
+    async fn send_read(&self, parts: &Parts, leader: Option<Peer>, any: bool) -> Option<Response<Body>> {
         if let Some(leader) = leader {
             tokio::select! {
-                answer = self.attempt(leader, parts, transport::Body::empty()) => if let Ok(Some(answer)) = answer {
-                    return Some(answer);
+                response = self.attempt(leader, parts, transport::Body::empty()) => if let Ok(Some(response)) = response {
+                    return Some(response);
                 },
-                () = self.gone(leader) => {}
+                () = self.leader_lost(leader) => {}
             }
         }
         if !any {
@@ -178,23 +186,23 @@ impl Forwarder {
         }
         let mut others = self.candidates();
         others.retain(|peer| leader.is_none_or(|leader| leader.id != peer.id));
-        let mut asked = FuturesUnordered::new();
-        for (place, peer) in (0..).zip(others) {
-            asked.push(async move {
-                sleep(HEAD_START * place).await;
+        let mut attempts = FuturesUnordered::new();
+        for (index, peer) in (0..).zip(others) {
+            attempts.push(async move {
+                sleep(HEAD_START * index).await;
                 self.attempt(peer, parts, transport::Body::empty()).await
             });
         }
-        while let Some(answer) = asked.next().await {
-            if let Ok(Some(answer)) = answer {
-                return Some(answer);
+        while let Some(response) = attempts.next().await {
+            if let Ok(Some(response)) = response {
+                return Some(response);
             }
         }
         None
     }
 
     /// Sends a request that may change state, and must therefore not be processed twice.
-    async fn order(
+    async fn send_write(
         &self,
         parts: &Parts,
         source: &RequestSource,
@@ -206,13 +214,13 @@ impl Forwarder {
         for peer in leader.into_iter().chain(others) {
             let body = source.reader()?;
             match self.attempt(peer, parts, body.into()).await {
-                Ok(Some(answer)) => {
+                Ok(Some(response)) => {
                     source.settle();
-                    return Some(answer);
+                    return Some(response);
                 }
                 Ok(None) => {}
                 // A follower is better placed than the client to wait for a new leader.
-                Err(error) if error.nothing_was_begun() => {}
+                Err(error) if error.is_safe_to_retry() => {}
                 Err(_) => {
                     return Some(message_response(
                         StatusCode::SERVICE_UNAVAILABLE,
@@ -239,64 +247,67 @@ impl Forwarder {
         *request.method_mut() = parts.method.clone();
         *request.uri_mut() = parts.uri.clone();
         *request.headers_mut() = parts.headers.clone();
-        let answer = match parts.extensions.get::<OnUpgrade>() {
+        let response = match parts.extensions.get::<OnUpgrade>() {
             Some(visitor) => {
-                let mut answer = Box::pin(self.client.upgrade(peer, request)).await?;
-                if answer.status() == StatusCode::SWITCHING_PROTOCOLS {
-                    tokio::spawn(frames::splice(visitor.clone(), hyper::upgrade::on(&mut answer)));
+                let mut response = Box::pin(self.client.upgrade(peer, request)).await?;
+                if response.status() == StatusCode::SWITCHING_PROTOCOLS {
+                    tokio::spawn(frames::splice(visitor.clone(), hyper::upgrade::on(&mut response)));
                 }
-                answer
+                response
             }
             None => self.client.request(peer, request).await?,
         };
-        if answer.status() == NO_CONTROLLER {
+        if response.status() == NO_CONTROLLER {
             return Ok(None);
         }
-        *self.answered.lock() = Some(peer.id);
-        Ok(Some(answer.map(Body::from)))
+        *self.last_responder.lock() = Some(peer.id);
+        Ok(Some(response.map(Body::from)))
     }
 
     /// Returns whether this node's controller lacks a complete copy of the state, with no leader to send one.
     pub(crate) fn is_lost(&self) -> bool {
-        self.trouble.borrow().as_ref().is_some_and(warnings::is_lost)
+        self.controller_warning
+            .borrow()
+            .as_ref()
+            .is_some_and(warnings::is_lost)
     }
 
     /// Responds with this node's own view of the bramble when no controller is available.
-    pub(crate) async fn answer_without_controller(&self, request: Parts) -> Response<Body> {
+    pub(crate) async fn respond_without_controller(&self, request: Parts) -> Response<Body> {
         if let Some(file) = meanwhile::file(&request).await {
             return file;
         }
         let routes = self.members.gateway().routes();
-        let mut asked = FuturesUnordered::new();
+        let mut probes = FuturesUnordered::new();
         for (id, address) in routes.nodes.iter().filter(|(id, _)| **id != self.client.id()) {
             let (id, address) = (*id, *address);
-            asked.push(async move { (id, self.client.is_there(Peer { id, address }).await) });
+            probes.push(async move { (id, self.client.is_reachable(Peer { id, address }).await) });
         }
-        let mut alone = NoController {
+        let mut status = NoController {
             me: self.client.id(),
-            there: [self.client.id()].into(),
-            trouble: self.trouble.borrow().clone(),
-            silence: self.silence(),
+            reachable: [self.client.id()].into(),
+            controller_warning: self.controller_warning.borrow().clone(),
+            silence: self.since_leader_contact(),
             routes: &routes,
         };
-        while let Some((id, is_there)) = asked.next().await {
+        while let Some((id, is_there)) = probes.next().await {
             if is_there {
-                alone.there.insert(id);
+                status.reachable.insert(id);
             }
         }
-        meanwhile::answer(
+        meanwhile::respond(
             request,
             &self.bramble,
-            Meanwhile::Alone(alone.page()),
-            alone.why(),
+            Unavailable::Alone(status.page()),
+            status.reason(),
         )
         .await
     }
 
     /// Completes shortly after `leader` is replaced or stops responding.
-    async fn gone(&self, leader: Peer) {
-        while self.leader().is_some_and(|now| now.id == leader.id) {
-            sleep(LOOK).await;
+    async fn leader_lost(&self, leader: Peer) {
+        while self.leader().is_some_and(|current| current.id == leader.id) {
+            sleep(POLL_INTERVAL).await;
         }
         sleep(OLD_LEADER_GRACE).await;
     }

@@ -13,7 +13,7 @@ use gateway::{Body, DrainedBody, FromFunction, line_response};
 use http::{HeaderValue, Method, Request, Response, StatusCode, Uri, header::ALLOW, request::Parts};
 use http_body_util::BodyExt;
 
-use super::kv::{KeyValueRequests, NoBody, Unanswered, below, receive};
+use super::kv::{BodyError, KeyValueRequests, LeaderError, below, receive};
 
 /// The path for calling a function.
 pub(crate) const CALL: &str = "/system/call";
@@ -28,7 +28,7 @@ pub(super) fn refusal(status: StatusCode, message: &Message) -> Refusal {
 }
 
 /// Turns a request for [`CALL`] into the invocation of the function that it names.
-pub(crate) async fn address_call(
+pub(crate) async fn resolve_call(
     store: &KeyValueRequests,
     routes: &Routes,
     parts: &mut Parts,
@@ -46,13 +46,15 @@ pub(crate) async fn address_call(
         None => {
             let (lookup, ()) = Request::new(()).into_parts();
             let path = format!("{HELPERS_PREFIX}call/{caller}?{query}");
-            let answer = store.ask_leader(&lookup, &path, &Bytes::new()).await;
-            let answer = answer.map_err(unanswered)?;
-            if !answer.status().is_success() {
-                return Err(Box::new(answer));
+            let response = store.send_to_leader(&lookup, &path, &Bytes::new()).await;
+            let response = response.map_err(leader_error_response)?;
+            if !response.status().is_success() {
+                return Err(Box::new(response));
             }
-            let found = answer.into_body().collect().await;
-            found.map_err(|_| unanswered(Unanswered::NoLeader))?.to_bytes()
+            let found = response.into_body().collect().await;
+            found
+                .map_err(|_| leader_error_response(LeaderError::NoLeader))?
+                .to_bytes()
         }
     };
     parts.uri = Uri::from_maybe_shared(path).map_err(|_| {
@@ -97,9 +99,9 @@ pub(crate) async fn publish(
             .insert(ALLOW, HeaderValue::from_static("POST"));
         return Err(refusal);
     }
-    let _turn = store.turn(&caller).await;
+    let _permit = store.acquire_permit(&caller).await;
     let body = receive(body, MAX_BYTES).await.map_err(|error| match error {
-        NoBody::TooLarge => refusal(
+        BodyError::TooLarge => refusal(
             StatusCode::PAYLOAD_TOO_LARGE,
             &message!(
                 "helpers.message-too-large",
@@ -107,7 +109,7 @@ pub(crate) async fn publish(
                 size = MAX_BYTES >> 10
             ),
         ),
-        NoBody::Incomplete => refusal(
+        BodyError::Incomplete => refusal(
             StatusCode::REQUEST_TIMEOUT,
             &message!(
                 "helpers.message-incomplete",
@@ -117,7 +119,10 @@ pub(crate) async fn publish(
     })?;
     let query = parts.uri.query().unwrap_or_default();
     let path = format!("{HELPERS_PREFIX}publish/{caller}?{query}");
-    store.ask_leader(&parts, &path, &body).await.map_err(unanswered)
+    store
+        .send_to_leader(&parts, &path, &body)
+        .await
+        .map_err(leader_error_response)
 }
 
 /// Identifies the function that has sent a request for the path `base`.
@@ -139,23 +144,23 @@ async fn caller(
     Ok(function)
 }
 
-pub(super) fn unanswered(reason: Unanswered) -> Refusal {
+pub(super) fn leader_error_response(reason: LeaderError) -> Refusal {
     match reason {
-        Unanswered::NoLeader => refusal(
+        LeaderError::NoLeader => refusal(
             StatusCode::SERVICE_UNAVAILABLE,
             &message!(
                 "helpers.no-leader",
                 "there is currently no leader; try again in a moment"
             ),
         ),
-        Unanswered::Interrupted => refusal(
+        LeaderError::Interrupted => refusal(
             StatusCode::SERVICE_UNAVAILABLE,
             &message!(
                 "helpers.outcome-unknown",
                 "the leader stopped responding, so the message may or may not have been published"
             ),
         ),
-        Unanswered::TooOld => refusal(
+        LeaderError::TooOld => refusal(
             StatusCode::NOT_IMPLEMENTED,
             &message!(
                 "helpers.leader-too-old",

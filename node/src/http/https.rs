@@ -22,13 +22,13 @@ use tokio::{
 use tokio_rustls::{TlsAcceptor, rustls::ServerConfig, server::TlsStream};
 
 /// The maximum number of bytes that TLS buffers for a slow client, equal to one record.
-const UNSENT: usize = 16 << 10;
+const MAX_UNSENT_BYTES: usize = 16 << 10;
 
 /// Returns the HTTPS port, given the `setting` and the `http` addresses. A node that does not use port 80 shares its
 /// machine, possibly with an Internet-facing proxy, so it does not use 443 either.
 pub(crate) fn port(setting: Option<u16>, http: &[SocketAddr]) -> Option<u16> {
-    let is_usual = http.iter().any(|address| address.port() == 80);
-    setting.or(is_usual.then_some(PORT)).filter(|port| *port != 0)
+    let uses_port_80 = http.iter().any(|address| address.port() == 80);
+    setting.or(uses_port_80.then_some(PORT)).filter(|port| *port != 0)
 }
 
 /// This node's HTTPS state. Clones share it.
@@ -42,7 +42,7 @@ struct Inner {
     /// Notified when a client is waiting for a certificate.
     wanted: Notify,
     /// Whether the bramble is set to serve only HTTPS.
-    only: AtomicBool,
+    https_only: AtomicBool,
     /// The port that the node listens on, or 0 if it is not listening.
     port: AtomicU16,
 }
@@ -53,14 +53,14 @@ impl Https {
         Some(self.0.port.load(Relaxed)).filter(|port| *port != 0)
     }
 
-    pub(crate) fn listens_on(&self, port: u16) {
+    pub(crate) fn set_port(&self, port: u16) {
         self.0.port.store(port, Relaxed);
     }
 
     /// Returns the port to which plain HTTP is redirected. A node without an HTTPS port serves HTTP regardless of the
     /// setting, so that users can regain access.
-    pub(crate) fn only_port(&self) -> Option<u16> {
-        self.0.only.load(Relaxed).then(|| self.port()).flatten()
+    pub(crate) fn redirect_port(&self) -> Option<u16> {
+        self.0.https_only.load(Relaxed).then(|| self.port()).flatten()
     }
 
     /// Waits for a certificate, then performs the TLS handshake with a client.
@@ -71,7 +71,7 @@ impl Https {
         }
         let config = config.wait_for(Option::is_some).await.ok()?.clone()?;
         let mut stream = TlsAcceptor::from(config).accept(stream).await.ok()?;
-        stream.get_mut().1.set_buffer_limit(Some(UNSENT));
+        stream.get_mut().1.set_buffer_limit(Some(MAX_UNSENT_BYTES));
         Some(stream)
     }
 }

@@ -7,7 +7,7 @@ use agent::{Callers, Members, engine::CallerIdentity};
 use api::{FunctionName, message};
 use bytes::Bytes;
 use cluster::{helpers::DEPTH, kv::MAX_VALUE};
-use controller::{KV_ANSWER, KV_PREFIX};
+use controller::{KV_PREFIX, KV_RESPONSE_HEADER};
 use gateway::{Body, DrainedBody, line_response};
 use http::{HeaderName, HeaderValue, Request, Response, StatusCode, header, request::Parts};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
@@ -29,17 +29,17 @@ use crate::{
 const PATH: &str = "/kv";
 
 /// The maximum number of concurrent requests that a node forwards per function. Each may hold a whole value in memory.
-const AT_ONCE: usize = 32;
+const MAX_CONCURRENT: usize = 32;
 
 /// The time limit for receiving a value.
-const BODY_LIMIT: Duration = Duration::from_secs(10);
+const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long a request waits for a leader. This allows for several elections, but is shorter than the default timeout
 /// for source code, so that the failure is not blamed on the user's program.
-const PATIENCE: Duration = Duration::from_secs(8);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Time between two attempts to reach the leader.
-const AGAIN: Duration = Duration::from_millis(50);
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// Forwards requests to the leader. Clones share the limits.
 #[derive(Clone, Debug)]
@@ -48,7 +48,7 @@ pub(crate) struct KeyValueRequests {
     members: Members,
     local_controller: LocalController,
     callers: Callers,
-    turns: Arc<Mutex<BTreeMap<FunctionName, Arc<Semaphore>>>>,
+    permits: Arc<Mutex<BTreeMap<FunctionName, Arc<Semaphore>>>>,
     pub(super) deadlines: Deadlines,
 }
 
@@ -75,7 +75,7 @@ impl KeyValueRequests {
             members,
             local_controller,
             callers,
-            turns: Arc::default(),
+            permits: Arc::default(),
             deadlines: Deadlines::default(),
         }
     }
@@ -89,7 +89,7 @@ impl KeyValueRequests {
     }
 
     /// Handles a request from `client`.
-    pub(crate) async fn answer(&self, request: Request<DrainedBody>, client: IpAddr) -> Response<Body> {
+    pub(crate) async fn handle(&self, request: Request<DrainedBody>, client: IpAddr) -> Response<Body> {
         let (parts, body) = request.into_parts();
         let rest = below(parts.uri.path(), PATH).unwrap_or_default();
         let Some((function, key)) = self.recognise(client, rest).await else {
@@ -102,10 +102,10 @@ impl KeyValueRequests {
                 ),
             );
         };
-        let _turn = self.turn(&function).await;
+        let _permit = self.acquire_permit(&function).await;
         let body = match receive(body, MAX_VALUE).await {
             Ok(body) => body,
-            Err(NoBody::TooLarge) => {
+            Err(BodyError::TooLarge) => {
                 let message = message!(
                     "kv.body-too-large",
                     "the value is larger than {size} KB; split it across several keys",
@@ -113,7 +113,7 @@ impl KeyValueRequests {
                 );
                 return line_response(StatusCode::PAYLOAD_TOO_LARGE, &message);
             }
-            Err(NoBody::Incomplete) => {
+            Err(BodyError::Incomplete) => {
                 return line_response(
                     StatusCode::REQUEST_TIMEOUT,
                     &message!(
@@ -128,9 +128,9 @@ impl KeyValueRequests {
             .query()
             .map_or_else(String::new, |query| format!("?{query}"));
         let path = format!("{KV_PREFIX}{function}/{key}{query}");
-        self.ask_leader(&parts, &path, &body)
+        self.send_to_leader(&parts, &path, &body)
             .await
-            .unwrap_or_else(unanswered)
+            .unwrap_or_else(leader_error_response)
     }
 
     /// Returns the calling function, and the part of `rest` after its token. `rest` is the result of [`below`].
@@ -143,77 +143,77 @@ impl KeyValueRequests {
         let token = rest
             .strip_prefix('~')
             .map(|rest| rest.split_once('/').unwrap_or((rest, "")));
-        let look = || {
+        let lookup = || {
             if let Some(function) = self.callers.function(CallerIdentity::Address(client)) {
                 return Some((function, rest));
             }
             let (token, key) = token.filter(|_| client.is_loopback())?;
             Some((self.callers.function(CallerIdentity::Token(token))?, key))
         };
-        caller::wait_for(look).await
+        caller::wait_for(lookup).await
     }
 
     /// Waits until `function` may have another request in progress.
-    pub(super) async fn turn(&self, function: &FunctionName) -> OwnedSemaphorePermit {
-        let turns = {
-            let mut turns = self.turns.lock();
-            if !turns.contains_key(function) {
+    pub(super) async fn acquire_permit(&self, function: &FunctionName) -> OwnedSemaphorePermit {
+        let permits = {
+            let mut permits = self.permits.lock();
+            if !permits.contains_key(function) {
                 // Requests hold a reference, so this drops the entries of idle and removed functions.
-                turns.retain(|_, semaphore| Arc::strong_count(semaphore) > 1);
+                permits.retain(|_, semaphore| Arc::strong_count(semaphore) > 1);
             }
-            let its = turns.entry(function.clone());
-            Arc::clone(its.or_insert_with(|| Arc::new(Semaphore::new(AT_ONCE))))
+            let entry = permits.entry(function.clone());
+            Arc::clone(entry.or_insert_with(|| Arc::new(Semaphore::new(MAX_CONCURRENT))))
         };
-        turns
+        permits
             .acquire_owned()
             .await
             .expect("the semaphore is never closed")
     }
 
     /// Sends a function's request to `path` on the leader's node port.
-    pub(super) async fn ask_leader(
+    pub(super) async fn send_to_leader(
         &self,
         parts: &Parts,
         path: &str,
         body: &Bytes,
-    ) -> Result<Response<Body>, Unanswered> {
-        let deadline = Instant::now() + PATIENCE;
+    ) -> Result<Response<Body>, LeaderError> {
+        let deadline = Instant::now() + LEADER_TIMEOUT;
         // A read can be repeated, so it need not wait until the leader is confirmed.
         let mut confirmed = if parts.method.is_safe() || self.local_controller.is_leader() {
             None
         } else {
-            find_leader(&self.client, &self.members, PATIENCE).await
+            find_leader(&self.client, &self.members, LEADER_TIMEOUT).await
         };
         while confirmed.is_some() || Instant::now() < deadline {
             let mut is_too_old = false;
             // The last known leader comes first. The other controllers respond that they are not the leader.
             let first = confirmed.take().map(|peer| (peer.id, peer.address));
             for (id, address) in first.into_iter().chain(self.members.controllers()) {
-                match self.ask(Peer { id, address }, parts, path, body).await {
-                    Err(Unanswered::NoLeader) => {}
-                    Err(Unanswered::TooOld) => is_too_old = true,
+                match self.send_to(Peer { id, address }, parts, path, body).await {
+                    Err(LeaderError::NoLeader) => {}
+                    Err(LeaderError::TooOld) => is_too_old = true,
                     result => return result,
                 }
             }
             if is_too_old {
-                return Err(Unanswered::TooOld);
+                return Err(LeaderError::TooOld);
             }
-            sleep(AGAIN).await;
+            sleep(RETRY_DELAY).await;
         }
-        Err(Unanswered::NoLeader)
+        Err(LeaderError::NoLeader)
     }
 
     /// Sends the request to one controller. Fails unless that controller is the leader.
-    async fn ask(
+    async fn send_to(
         &self,
         peer: Peer,
         parts: &Parts,
         path: &str,
         body: &Bytes,
-    ) -> Result<Response<Body>, Unanswered> {
+    ) -> Result<Response<Body>, LeaderError> {
         let mut request = Request::new(body.clone());
         *request.method_mut() = parts.method.clone();
-        *request.uri_mut() = path.parse().map_err(|_| Unanswered::NoLeader)?;
+        *request.uri_mut() = path.parse().map_err(|_| LeaderError::NoLeader)?;
         for name in [
             header::IF_MATCH,
             header::IF_NONE_MATCH,
@@ -223,36 +223,39 @@ impl KeyValueRequests {
                 request.headers_mut().insert(name, value.clone());
             }
         }
-        let mut answer = if peer.id == self.client.id() {
-            let controller = self.local_controller.controller().ok_or(Unanswered::NoLeader)?;
-            let answer = controller
+        let mut response = if peer.id == self.client.id() {
+            let controller = self.local_controller.controller().ok_or(LeaderError::NoLeader)?;
+            let response = controller
                 .node_request(peer.id, request.map(axum::body::Body::from))
                 .await;
-            answer.map(Body::other)
+            response.map(Body::other)
         } else {
             match self
                 .client
                 .request(peer, request.map(transport::Body::from))
                 .await
             {
-                Ok(answer) => answer.map(Body::from),
-                Err(error) if parts.method.is_safe() || error.nothing_was_begun() => {
-                    return Err(Unanswered::NoLeader);
+                Ok(response) => response.map(Body::from),
+                Err(error) if parts.method.is_safe() || error.is_safe_to_retry() => {
+                    return Err(LeaderError::NoLeader);
                 }
-                Err(_) => return Err(Unanswered::Interrupted),
+                Err(_) => return Err(LeaderError::Interrupted),
             }
         };
-        if answer.status() == NO_CONTROLLER {
-            return Err(Unanswered::NoLeader);
+        if response.status() == NO_CONTROLLER {
+            return Err(LeaderError::NoLeader);
         }
-        answer.headers_mut().remove(KV_ANSWER).ok_or(Unanswered::TooOld)?;
-        Ok(answer)
+        response
+            .headers_mut()
+            .remove(KV_RESPONSE_HEADER)
+            .ok_or(LeaderError::TooOld)?;
+        Ok(response)
     }
 }
 
 /// Why the leader did not respond to a request.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Unanswered {
+pub(super) enum LeaderError {
     /// The request certainly had no effect.
     NoLeader,
     /// The request may have had an effect.
@@ -261,19 +264,19 @@ pub(super) enum Unanswered {
     TooOld,
 }
 
-fn unanswered(reason: Unanswered) -> Response<Body> {
+fn leader_error_response(reason: LeaderError) -> Response<Body> {
     match reason {
-        Unanswered::NoLeader => {
+        LeaderError::NoLeader => {
             let message = message!(
                 "kv.no-leader-reached",
                 "there is currently no leader, so nothing was read or written; try again in a moment"
             );
-            let mut answer = line_response(StatusCode::SERVICE_UNAVAILABLE, &message);
-            let soon = HeaderValue::from_static("1");
-            answer.headers_mut().insert(header::RETRY_AFTER, soon);
-            answer
+            let mut response = line_response(StatusCode::SERVICE_UNAVAILABLE, &message);
+            let retry_after = HeaderValue::from_static("1");
+            response.headers_mut().insert(header::RETRY_AFTER, retry_after);
+            response
         }
-        Unanswered::Interrupted => line_response(
+        LeaderError::Interrupted => line_response(
             StatusCode::SERVICE_UNAVAILABLE,
             &message!(
                 "kv.forward-outcome-unknown",
@@ -281,7 +284,7 @@ fn unanswered(reason: Unanswered) -> Response<Body> {
                  write it again"
             ),
         ),
-        Unanswered::TooOld => line_response(
+        LeaderError::TooOld => line_response(
             StatusCode::NOT_IMPLEMENTED,
             &message!(
                 "kv.leader-too-old",
@@ -293,17 +296,17 @@ fn unanswered(reason: Unanswered) -> Response<Body> {
 
 /// Why a request's body was not received.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum NoBody {
+pub(super) enum BodyError {
     TooLarge,
     Incomplete,
 }
 
 /// Receives a body of up to `limit` bytes.
-pub(super) async fn receive(body: DrainedBody, limit: usize) -> Result<Bytes, NoBody> {
-    match timeout(BODY_LIMIT, Limited::new(body, limit).collect()).await {
+pub(super) async fn receive(body: DrainedBody, limit: usize) -> Result<Bytes, BodyError> {
+    match timeout(BODY_TIMEOUT, Limited::new(body, limit).collect()).await {
         Ok(Ok(body)) => Ok(body.to_bytes()),
-        Ok(Err(error)) if error.is::<LengthLimitError>() => Err(NoBody::TooLarge),
-        _ => Err(NoBody::Incomplete),
+        Ok(Err(error)) if error.is::<LengthLimitError>() => Err(BodyError::TooLarge),
+        _ => Err(BodyError::Incomplete),
     }
 }
 

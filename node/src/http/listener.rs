@@ -14,7 +14,7 @@ use std::{
 use anyhow::{Context, Result};
 use api::FunctionName;
 use futures_util::future::BoxFuture;
-use gateway::{Admission, Caller, IDLE_PATIENCE};
+use gateway::{Admission, Caller, IDLE_TIMEOUT};
 use hyper::{Request, body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::{
@@ -34,7 +34,7 @@ use transport::Stream;
 
 use crate::http::{
     apps::AppSession,
-    connections::{Connections, Place},
+    connections::{ConnectionSlot, Connections},
     router::{ListenerKind, RequestRouter},
 };
 
@@ -45,7 +45,7 @@ const MAX_HEADER_BYTES: usize = (1 << 20) + 4096;
 const MAX_HEADERS: usize = 1024;
 
 /// The time for which a stopping node still accepts requests. Its responses ask clients to close the connection.
-const LEAVING: Duration = Duration::from_millis(250);
+const SHUTDOWN_GRACE: Duration = Duration::from_millis(250);
 
 /// The delay before retrying an HTTPS or public port that another program was using.
 const PORT_RETRY: Duration = Duration::from_secs(10);
@@ -60,13 +60,13 @@ pub(crate) async fn serve(
     stop: CancellationToken,
 ) -> Result<()> {
     // WebSockets to apps have no idle timeout, so dead peers must be detected.
-    agent::apps::detect_vanished_peers(&listener);
+    agent::apps::enable_keepalive(&listener);
     let (listener, invocations) = (listener.into_std()?, router.invocations().first().clone());
     let shared = Arc::new(Shared {
         router,
         connections: Connections::default(),
         serving: TaskTracker::new(),
-        others: Handle::current(),
+        main_runtime: Handle::current(),
     });
     AbortOnDropHandle::new(invocations.spawn(shared.listen(listener, stop))).await?
 }
@@ -77,25 +77,25 @@ struct Shared {
     connections: Connections,
     serving: TaskTracker,
     /// The runtime for everything except ordinary invocations.
-    others: Handle,
+    main_runtime: Handle,
 }
 
 /// One connection of a listener.
 struct Accepted {
     listener: Arc<Shared>,
     client: SocketAddr,
-    place: Place,
-    at: Instant,
+    slot: ConnectionSlot,
+    accepted_at: Instant,
 }
 
 impl Shared {
     async fn listen(self: Arc<Self>, listener: std::net::TcpListener, stop: CancellationToken) -> Result<()> {
         let listener = TcpListener::from_std(listener)?;
         stop.run_until_cancelled(self.accept(&listener)).await;
-        self.connections.leave();
-        _ = timeout(LEAVING, self.accept(&listener)).await;
+        self.connections.start_draining();
+        _ = timeout(SHUTDOWN_GRACE, self.accept(&listener)).await;
         drop(listener);
-        self.connections.end();
+        self.connections.close_all();
         self.serving.close();
         self.serving.wait().await;
         Ok(())
@@ -106,19 +106,21 @@ impl Shared {
         loop {
             match listener.accept().await {
                 Ok((stream, client)) => {
-                    let Some(place) = self.connections.admit(client.ip()) else {
+                    let Some(slot) = self.connections.admit(client.ip()) else {
                         continue;
                     };
                     _ = stream.set_nodelay(true);
                     let accepted = Accepted {
                         listener: Arc::clone(self),
                         client,
-                        place,
-                        at: Instant::now(),
+                        slot,
+                        accepted_at: Instant::now(),
                     };
                     match self.router.listener_kind() {
                         ListenerKind::Encrypted => {
-                            _ = self.serving.spawn_on(accepted.handshake(stream), &self.others)
+                            _ = self
+                                .serving
+                                .spawn_on(accepted.handshake(stream), &self.main_runtime)
                         }
                         ListenerKind::Plain | ListenerKind::Public => accepted.start(Box::new(stream)),
                     }
@@ -137,14 +139,14 @@ impl Shared {
 impl Accepted {
     async fn handshake(self, mut stream: TcpStream) {
         let listener = Arc::clone(&self.listener);
-        stream.move_here();
+        stream.move_to_current_runtime();
         let handshake = async {
             stream.readable().await.ok()?;
             listener.router.https().accept(stream).await
         };
         let stream = tokio::select! {
-            made = timeout(IDLE_PATIENCE, handshake) => made.ok().flatten(),
-            () = self.place.ends() => None,
+            result = timeout(IDLE_TIMEOUT, handshake) => result.ok().flatten(),
+            () = self.slot.close_requested() => None,
         };
         if let Some(stream) = stream {
             self.start(Box::new(stream));
@@ -163,7 +165,7 @@ impl Accepted {
     /// other request arrives.
     async fn serve(self, mut stream: Box<dyn Stream>, from: runtime::Id) {
         if from != Handle::current().id() {
-            stream.move_here();
+            stream.move_to_current_runtime();
         }
         let listener = Arc::clone(&self.listener);
         let kind = listener.router.listener_kind();
@@ -171,24 +173,24 @@ impl Accepted {
             Caller::new(self.client, kind == ListenerKind::Encrypted).outside(kind == ListenerKind::Public);
         if let Some(mut rest) = listener.router.gateway().serve(stream, &caller, &self).await {
             let serve = async move {
-                rest.get_mut().move_here();
+                rest.get_mut().move_to_current_runtime();
                 let router = self
                     .listener
                     .router
-                    .for_connection(rest.get_mut().socket(), self.at);
-                serve_requests(rest, self.client, self.place, router).await;
+                    .for_connection(rest.get_mut().socket(), self.accepted_at);
+                serve_requests(rest, self.client, self.slot, router).await;
             };
-            listener.serving.spawn_on(serve, &listener.others);
+            listener.serving.spawn_on(serve, &listener.main_runtime);
         }
     }
 }
 
 impl Admission for Accepted {
-    fn takes(&self, path: &str) -> bool {
-        self.listener.router.invokes_at_once(path)
+    fn accepts(&self, path: &str) -> bool {
+        self.listener.router.invokes_directly(path)
     }
 
-    fn takes_host(&self, host: &[u8]) -> bool {
+    fn accepts_host(&self, host: &[u8]) -> bool {
         let apps = self.listener.router.apps();
         apps.is_none_or(|apps| apps.find(host).is_none())
     }
@@ -197,45 +199,45 @@ impl Admission for Accepted {
         self.listener
             .router
             .callers()
-            .function_since(self.client.ip(), self.at)
+            .function_since(self.client.ip(), self.accepted_at)
     }
 
-    fn is_leaving(&self) -> bool {
-        self.listener.connections.is_leaving()
+    fn is_closing(&self) -> bool {
+        self.listener.connections.is_draining()
     }
 
-    fn ends(&self) -> BoxFuture<'_, Duration> {
+    fn wait_for_shutdown(&self) -> BoxFuture<'_, Duration> {
         Box::pin(async {
-            self.place.ends().await;
-            self.place.invocation_patience()
+            self.slot.close_requested().await;
+            self.slot.invocation_grace_period()
         })
     }
 }
 
 /// Serves all kinds of requests with hyper.
-async fn serve_requests<S>(stream: S, client: SocketAddr, place: Place, router: RequestRouter)
+async fn serve_requests<S>(stream: S, client: SocketAddr, slot: ConnectionSlot, router: RequestRouter)
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let requests = place.requests();
+    let requests = slot.requests();
     let session = Arc::new(AppSession::default());
     let service = service_fn(move |request: Request<Incoming>| {
-        let app = router.apps().and_then(|apps| apps.named_in(&request));
+        let app = router.apps().and_then(|apps| apps.find_for_request(&request));
         let app = app.map(|named| (named, Arc::clone(&session)));
         // A request to an app is streamed, like an invocation.
         let is_invocation = app.is_some() || router.is_invocation(request.uri().path());
         let exchange = requests.begin(is_invocation);
         let in_progress = (!is_invocation).then(|| exchange.in_progress());
-        let answer = router.clone().answer(request, client, app, in_progress);
-        async move { Ok::<_, Infallible>(exchange.answer(answer.await)) }
+        let response = router.clone().handle(request, client, app, in_progress);
+        async move { Ok::<_, Infallible>(exchange.response(response.await)) }
     });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
-        .header_read_timeout(IDLE_PATIENCE)
+        .header_read_timeout(IDLE_TIMEOUT)
         .max_buf_size(MAX_HEADER_BYTES)
         .max_header_size(MAX_HEADER_BYTES)
         .max_headers(MAX_HEADERS)
-        .serve_connection(TokioIo::new(place.limit(stream)), service)
+        .serve_connection(TokioIo::new(slot.limit(stream)), service)
         .with_upgrades();
     let mut connection = pin!(connection);
     tokio::select! {
@@ -243,16 +245,16 @@ where
         biased;
         // It is normal for clients to disconnect early.
         _ = connection.as_mut() => {}
-        () = place.ends() => if let Some(patience) = place.patience() {
+        () = slot.close_requested() => if let Some(grace_period) = slot.grace_period() {
             connection.as_mut().graceful_shutdown();
-            _ = timeout(patience, connection).await;
+            _ = timeout(grace_period, connection).await;
         }
     }
 }
 
 /// Serves `router` inside the node's container network, at the address in `bridge`, so that functions reach
 /// `http://gateway:8080`.
-pub(crate) async fn serve_inside(
+pub(crate) async fn serve_container_network(
     mut bridge: watch::Receiver<Option<IpAddr>>,
     router: RequestRouter,
     stop: CancellationToken,
@@ -275,7 +277,7 @@ pub(crate) async fn serve_inside(
                 stop.cancelled().await;
             }
         };
-        serve_during(changed, listeners, &router, &stop).await;
+        serve_until(changed, listeners, &router, &stop).await;
     }
     Ok(())
 }
@@ -288,15 +290,15 @@ pub(crate) async fn serve_https(
     router: RequestRouter,
     stop: CancellationToken,
 ) -> Result<()> {
-    let mut is_told = false;
+    let mut has_warned = false;
     while !stop.is_cancelled() {
         match bind(address.map(|address| SocketAddr::new(address, port)), port) {
             Ok(listener) => {
-                router.https().listens_on(port);
-                return serve(listener, router.at(ListenerKind::Encrypted), stop).await;
+                router.https().set_port(port);
+                return serve(listener, router.for_listener(ListenerKind::Encrypted), stop).await;
             }
             // Logged only once, to limit writes to the SD card.
-            Err(error) if !std::mem::replace(&mut is_told, true) => {
+            Err(error) if !std::mem::replace(&mut has_warned, true) => {
                 warn!(port, cause = %error.root_cause(), "HTTPS is unavailable; free the port, or set https_port in bramble.toml");
             }
             Err(_) => {}
@@ -313,11 +315,11 @@ pub(crate) async fn serve_public(
     router: RequestRouter,
     stop: CancellationToken,
 ) -> Result<()> {
-    let router = router.at(ListenerKind::Public);
+    let router = router.for_listener(ListenerKind::Public);
     let mut changes = router.gateway().changes();
     let wanted = || router.gateway().routes().gateway.public_port;
     // The port that another program is using. It is logged only once, to limit writes to the SD card.
-    let mut taken = None;
+    let mut port_in_use = None;
     while !stop.is_cancelled() {
         changes.mark_unchanged();
         let port = wanted();
@@ -325,49 +327,50 @@ pub(crate) async fn serve_public(
             Some(port) => match bind(address.map(|address| SocketAddr::new(address, port)), port) {
                 Ok(listener) => Some(listener),
                 Err(error) => {
-                    if taken != Some(port) {
+                    if port_in_use != Some(port) {
                         warn!(
                             error = format!("{error:#}"),
                             "the port for public functions is unavailable"
                         );
                     }
-                    taken = Some(port);
+                    port_in_use = Some(port);
                     None
                 }
             },
             None => None,
         };
-        let patience = match (port, &listener) {
+        let retry_delay = match (port, &listener) {
             (Some(_), None) => PORT_RETRY,
             _ => Duration::MAX,
         };
         let changed = async { while wanted() == port && changes.changed().await.is_ok() {} };
-        let changed = async { _ = timeout(patience, changed).await };
-        serve_during(changed, listener.into_iter().collect(), &router, &stop).await;
+        let changed = async { _ = timeout(retry_delay, changed).await };
+        serve_until(changed, listener.into_iter().collect(), &router, &stop).await;
     }
     Ok(())
 }
 
 /// Serves `router` on `listeners` until `changed` completes, or until `stop`; then lets connections finish.
-async fn serve_during(
+async fn serve_until(
     changed: impl Future<Output = ()>,
     listeners: Vec<TcpListener>,
     router: &RequestRouter,
     stop: &CancellationToken,
 ) {
-    let stop_these = stop.child_token();
+    let stop_listeners = stop.child_token();
     let mut serving = JoinSet::new();
     for listener in listeners {
-        serving.spawn(serve(listener, router.clone(), stop_these.clone()));
+        serving.spawn(serve(listener, router.clone(), stop_listeners.clone()));
     }
     stop.run_until_cancelled(changed).await;
-    stop_these.cancel();
+    stop_listeners.cancel();
     while serving.join_next().await.is_some() {}
 }
 
 /// Listens at the given address, or else on `port` on all addresses, including IPv6 if available.
 pub(crate) fn bind(address: Option<SocketAddr>, port: u16) -> Result<TcpListener> {
-    let listened = dns::listen(address, port);
-    let place = address.map_or_else(|| format!("port {port}"), |address| address.to_string());
-    listened.with_context(|| format!("failed to listen on {place}: is another node running on this machine?"))
+    let result = dns::listen(address, port);
+    let endpoint = address.map_or_else(|| format!("port {port}"), |address| address.to_string());
+    result
+        .with_context(|| format!("failed to listen on {endpoint}: is another node running on this machine?"))
 }

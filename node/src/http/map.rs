@@ -26,8 +26,8 @@ use http_body_util::BodyExt;
 use tokio::time::{Instant, timeout};
 
 use super::{
-    helpers::{Refusal, refusal, time_left, unanswered},
-    kv::{KeyValueRequests, Unanswered, below},
+    helpers::{Refusal, leader_error_response, refusal, time_left},
+    kv::{KeyValueRequests, LeaderError, below},
 };
 use crate::jobs::{Coordinator, Leader, Options};
 
@@ -35,7 +35,7 @@ use crate::jobs::{Coordinator, Leader, Options};
 pub(crate) const PATH: &str = "/map";
 
 /// The timeout for sending a progress report to the leader.
-const REPORT_LIMIT: Duration = Duration::from_secs(3);
+const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Starts a job, and returns the response that streams its results.
 pub(crate) async fn start(
@@ -64,7 +64,7 @@ pub(crate) async fn start(
     let (caller, name) = identify(store, &parts, client).await;
     let left = match &caller {
         Some(caller) => {
-            store.deadlines.note_job(caller, &gateway.routes());
+            store.deadlines.record_job(caller, &gateway.routes());
             time_left(store, caller, &parts)?
         }
         None => None,
@@ -85,7 +85,7 @@ pub(crate) async fn start(
         nodes: options.nodes,
         watch: options.watch.clone(),
     };
-    let ticket: Ticket = ask(store, START_PATH, encode(&start)).await?;
+    let ticket: Ticket = call_leader(store, START_PATH, encode(&start)).await?;
 
     // Only a function's own code may choose which part of that code runs.
     let is_own = start.caller.as_ref() == Some(&ticket.function);
@@ -156,7 +156,7 @@ fn leader(store: KeyValueRequests) -> Leader {
     Box::new(move |report| {
         let store = store.clone();
         Box::pin(async move {
-            timeout(REPORT_LIMIT, ask(&store, REPORT_PATH, encode(&report)))
+            timeout(REPORT_TIMEOUT, call_leader(&store, REPORT_PATH, encode(&report)))
                 .await
                 .ok()?
                 .ok()
@@ -165,16 +165,20 @@ fn leader(store: KeyValueRequests) -> Leader {
 }
 
 /// Sends an idempotent request to the leader.
-async fn ask<T: Versioned>(store: &KeyValueRequests, path: &str, body: Vec<u8>) -> Result<T, Refusal> {
+async fn call_leader<T: Versioned>(
+    store: &KeyValueRequests,
+    path: &str,
+    body: Vec<u8>,
+) -> Result<T, Refusal> {
     let (parts, ()) = Request::new(()).into_parts();
     let response = store
-        .ask_leader(&parts, path, &body.into())
+        .send_to_leader(&parts, path, &body.into())
         .await
-        .map_err(unanswered)?;
+        .map_err(leader_error_response)?;
     if !response.status().is_success() {
         return Err(Box::new(response));
     }
     let body = response.into_body().collect().await.ok();
     body.and_then(|body| decode(&body.to_bytes()).ok())
-        .ok_or_else(|| unanswered(Unanswered::NoLeader))
+        .ok_or_else(|| leader_error_response(LeaderError::NoLeader))
 }

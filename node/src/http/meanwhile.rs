@@ -14,7 +14,7 @@ use hyper::{
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::{net::TcpListener, time::sleep};
 use tokio_util::sync::CancellationToken;
-use web::meanwhile::{self, Meanwhile};
+use web::meanwhile::{self, Unavailable};
 
 use crate::membership::search::Search;
 
@@ -28,18 +28,18 @@ pub(crate) async fn file(request: &http::request::Parts) -> Option<Response<Body
 }
 
 /// Responds on behalf of the bramble `name`, with `page` for browsers or `message` for programs.
-pub(crate) async fn answer(
+pub(crate) async fn respond(
     request: http::request::Parts,
     name: &str,
-    page: Meanwhile,
+    page: Unavailable,
     message: Message,
 ) -> Response<Body> {
     if meanwhile::is_for_page(&request) {
         return meanwhile::page(request, name, page).await.map(Body::other);
     }
     let mut response = message_response(StatusCode::SERVICE_UNAVAILABLE, &message);
-    let soon = HeaderValue::from_static("3");
-    response.headers_mut().insert(header::RETRY_AFTER, soon);
+    let retry_after = HeaderValue::from_static("3");
+    response.headers_mut().insert(header::RETRY_AFTER, retry_after);
     response
 }
 
@@ -63,13 +63,13 @@ pub(crate) async fn show(listener: TcpListener, search: Search, stop: Cancellati
                 if let Some(file) = file(&request).await {
                     return Ok::<_, Infallible>(file);
                 }
-                let (joining, message) = search.shown();
-                Ok(answer(request, search.bramble(), Meanwhile::Joining(joining), message).await)
+                let (joining, message) = search.status();
+                Ok(respond(request, search.bramble(), Unavailable::Joining(joining), message).await)
             }
         });
         let connection = hyper::server::conn::http1::Builder::new()
             .timer(TokioTimer::new())
-            .header_read_timeout(gateway::IDLE_PATIENCE)
+            .header_read_timeout(gateway::IDLE_TIMEOUT)
             .keep_alive(false)
             .serve_connection(TokioIo::new(stream), service);
         tokio::spawn(stop.clone().run_until_cancelled_owned(connection));

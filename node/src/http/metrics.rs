@@ -22,7 +22,7 @@ use tokio_util::sync::CancellationToken;
 use crate::control::supervisor::LocalController;
 
 /// The maximum lifetime of a connection. Scrapers reconnect automatically.
-const LONGEST: Duration = Duration::from_secs(60);
+const MAX_CONNECTION_AGE: Duration = Duration::from_secs(60);
 
 /// Serves requests until `stop` is cancelled.
 pub(crate) async fn serve(
@@ -39,18 +39,22 @@ pub(crate) async fn serve(
             };
             let (gateway, local_controller) = (gateway.clone(), local_controller.clone());
             let service = service_fn(move |request: Request<Incoming>| {
-                ready(Ok::<_, Infallible>(answer(&request, &gateway, &local_controller)))
+                ready(Ok::<_, Infallible>(respond(
+                    &request,
+                    &gateway,
+                    &local_controller,
+                )))
             });
             let connection = http1::Builder::new()
                 .timer(TokioTimer::new())
                 .serve_connection(TokioIo::new(stream), service);
-            tokio::spawn(timeout(LONGEST, connection));
+            tokio::spawn(timeout(MAX_CONNECTION_AGE, connection));
         }
     };
     stop.run_until_cancelled(accept).await;
 }
 
-fn answer(
+fn respond(
     request: &Request<Incoming>,
     gateway: &Gateway,
     local_controller: &LocalController,

@@ -6,7 +6,7 @@ use api::{
     Message, NodeId, ToMessage, ids::DEFAULT_NAMESPACE, leader::sync::Routes, message,
     nodes::sensors::Warning,
 };
-use cluster::nodes::standstill::{Standstill, UNHEARD};
+use cluster::nodes::standstill::{SILENCE_THRESHOLD, Standstill};
 use web::meanwhile::{self, KnownPi};
 
 use crate::control::warnings;
@@ -16,9 +16,9 @@ use crate::control::warnings;
 pub(crate) struct NoController<'a> {
     pub(crate) me: NodeId,
     /// The nodes that respond, including this one.
-    pub(crate) there: BTreeSet<NodeId>,
+    pub(crate) reachable: BTreeSet<NodeId>,
     /// The problem that prevents this node's controller from running.
-    pub(crate) trouble: Option<Warning>,
+    pub(crate) controller_warning: Option<Warning>,
     /// The time since the node's last contact with a leader.
     pub(crate) silence: Duration,
     /// The last routes from the leader.
@@ -28,16 +28,16 @@ pub(crate) struct NoController<'a> {
 impl NoController<'_> {
     /// Returns why there is no leader, or `None` if one may be about to be elected.
     fn standstill(&self) -> Option<Standstill> {
-        let silent = |id: &&NodeId| !self.there.contains(id);
-        let missed: Vec<&NodeId> = self.routes.controllers.iter().filter(silent).collect();
-        let is_lost = self.trouble.as_ref().is_some_and(warnings::is_lost);
-        let too_few = !is_lost && (!missed.is_empty() || self.routes.controllers.is_empty());
-        let names = missed.iter().filter_map(|id| self.routes.names.get(id).cloned());
-        (self.silence >= UNHEARD).then(|| Standstill::new(too_few, names.collect(), self.silence))
+        let is_unreachable = |id: &&NodeId| !self.reachable.contains(id);
+        let missing: Vec<&NodeId> = self.routes.controllers.iter().filter(is_unreachable).collect();
+        let is_lost = self.controller_warning.as_ref().is_some_and(warnings::is_lost);
+        let too_few = !is_lost && (!missing.is_empty() || self.routes.controllers.is_empty());
+        let names = missing.iter().filter_map(|id| self.routes.names.get(id).cloned());
+        (self.silence >= SILENCE_THRESHOLD).then(|| Standstill::new(too_few, names.collect(), self.silence))
     }
 
     /// Explains why changes are impossible.
-    pub(crate) fn why(&self) -> Message {
+    pub(crate) fn reason(&self) -> Message {
         let status = match self.standstill() {
             Some(standstill) => standstill.message(),
             None => message!(
@@ -45,17 +45,17 @@ impl NoController<'_> {
                 "No controller is responding at the moment. Functions keep running."
             ),
         };
-        let trouble = self.trouble.as_ref().map(Warning::message);
-        Message::join("\n", [status].into_iter().chain(trouble))
+        let warning = self.controller_warning.as_ref().map(Warning::message);
+        Message::join("\n", [status].into_iter().chain(warning))
     }
 
     /// Returns the data for the page, with all nodes and the functions that can still be called. Anyone can
     /// open it, so private functions are left out.
     pub(crate) fn page(&self) -> meanwhile::Alone {
-        let is_there = |node: &NodeId| self.there.contains(node);
+        let is_reachable = |node: &NodeId| self.reachable.contains(node);
         let functions = self.routes.functions.iter();
         let functions: Vec<String> = functions
-            .filter(|(_, route)| !route.private && route.ready.values().any(is_there))
+            .filter(|(_, route)| !route.private && route.ready.values().any(is_reachable))
             .map(|(name, _)| match name.namespace() {
                 DEFAULT_NAMESPACE => name.name().to_owned(),
                 _ => name.to_string(),
@@ -65,14 +65,14 @@ impl NoController<'_> {
             // A leader that runs an earlier version sends only the names of controllers.
             name: self.routes.names.get(id).cloned().unwrap_or_else(|| id.tail()),
             address: address.ip(),
-            answers: is_there(id),
+            answers: is_reachable(id),
             is_me: *id == self.me,
         };
         let mut pis: Vec<KnownPi> = self.routes.nodes.iter().map(pi).collect();
-        pis.sort_by(|one, other| one.name.cmp(&other.name));
+        pis.sort_by(|a, b| a.name.cmp(&b.name));
         meanwhile::Alone {
             standstill: self.standstill(),
-            trouble: self.trouble.as_ref().map(Warning::message),
+            trouble: self.controller_warning.as_ref().map(Warning::message),
             silence: self.silence,
             pis,
             functions,
@@ -118,11 +118,11 @@ mod tests {
         }
     }
 
-    fn alone<'a>(routes: &'a Routes, there: &[u128], seconds: u64) -> NoController<'a> {
+    fn no_controller<'a>(routes: &'a Routes, reachable: &[u128], seconds: u64) -> NoController<'a> {
         NoController {
             me: id(1),
-            there: there.iter().copied().map(id).collect(),
-            trouble: None,
+            reachable: reachable.iter().copied().map(id).collect(),
+            controller_warning: None,
             silence: Duration::from_secs(seconds),
             routes,
         }
@@ -131,17 +131,17 @@ mod tests {
     #[test]
     fn a_node_without_controllers_names_the_missing_ones() {
         let routes = routes();
-        let why = |there: &[u128], seconds| alone(&routes, there, seconds).why();
-        assert!(why(&[1], 1).starts_with("No controller is responding"));
-        assert!(why(&[1, 2], 5).ends_with("Plug one of the Pis back in. Missing: desk."));
-        assert!(why(&[1], 5).ends_with("Plug one of the Pis back in. Missing: window, desk."));
+        let reason = |reachable: &[u128], seconds| no_controller(&routes, reachable, seconds).reason();
+        assert!(reason(&[1], 1).starts_with("No controller is responding"));
+        assert!(reason(&[1, 2], 5).ends_with("Plug one of the Pis back in. Missing: desk."));
+        assert!(reason(&[1], 5).ends_with("Plug one of the Pis back in. Missing: window, desk."));
         assert!(
-            why(&[1, 2, 3], 5).starts_with("The bramble currently has no leader"),
+            reason(&[1, 2, 3], 5).starts_with("The bramble currently has no leader"),
             "the nodes are online, but their controllers are not running"
         );
         assert!(
-            alone(&Routes::default(), &[1], 5)
-                .why()
+            no_controller(&Routes::default(), &[1], 5)
+                .reason()
                 .starts_with("Too many Pis are offline")
         );
     }
@@ -149,8 +149,8 @@ mod tests {
     #[test]
     fn the_page_lists_available_functions_and_nodes() {
         let routes = routes();
-        assert_eq!(alone(&routes, &[1], 5).page().functions, ["cows"]);
-        let page = alone(&routes, &[1, 3], 5).page();
+        assert_eq!(no_controller(&routes, &[1], 5).page().functions, ["cows"]);
+        let page = no_controller(&routes, &[1, 3], 5).page();
         assert_eq!(page.functions, ["env.lab", "cows"]);
         let pis = page.pis.iter().map(|pi| (pi.name.as_str(), pi.answers, pi.is_me));
         assert_eq!(

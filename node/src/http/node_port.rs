@@ -81,7 +81,7 @@ impl NodePort {
         }
     }
 
-    async fn answer(self, mut request: Request<Incoming>) -> Result<Response<Body>, Infallible> {
+    async fn handle(self, mut request: Request<Incoming>) -> Result<Response<Body>, Infallible> {
         let Some(PeerId(peer)) = request.extensions().get().copied() else {
             return Ok(empty(StatusCode::FORBIDDEN));
         };
@@ -120,7 +120,7 @@ impl NodePort {
             )))));
         }
         if path.starts_with(api::apps::sync::NODE_PREFIX) {
-            return Ok(Box::pin(self.apps.answer(peer, request)).await);
+            return Ok(Box::pin(self.apps.handle(peer, request)).await);
         }
         if path == api::runs::NODE_PATH {
             if !self.gateway.routes().controllers.contains(&peer) {
@@ -136,23 +136,23 @@ impl NodePort {
             });
         }
         if path == LOGS_PATH {
-            return Ok(self.answer_logs(peer, request).await);
+            return Ok(self.stream_logs(peer, request).await);
         }
         if path.starts_with(SELF_TEST_PATH) {
-            return Ok(self.doctor.answer(peer, request).await);
+            return Ok(self.doctor.handle(peer, request).await);
         }
         if path.starts_with(UPDATE_PATH) {
             let from_controller = self.gateway.routes().controllers.contains(&peer);
-            return Ok(self.updates.answer(request, from_controller).await);
+            return Ok(self.updates.respond(request, from_controller).await);
         }
         if path == CLOCK_PATH {
             let from_controller = self.gateway.routes().controllers.contains(&peer);
-            return Ok(self.clock.answer(request, from_controller).await);
+            return Ok(self.clock.handle(request, from_controller).await);
         }
         if path == STICK_UPDATE_PATH {
             return Ok(if self.gateway.routes().controllers.contains(&peer) {
                 self.sticks
-                    .answer(request.uri().query().and_then(|id| id.parse().ok()))
+                    .handle(request.uri().query().and_then(|id| id.parse().ok()))
                     .await
             } else {
                 empty(StatusCode::FORBIDDEN)
@@ -165,8 +165,8 @@ impl NodePort {
         {
             return Ok(empty(forward::NO_CONTROLLER));
         }
-        let request = match self.images.answer(peer, request).await {
-            Ok(answer) => return Ok(answer),
+        let request = match self.images.handle(peer, request).await {
+            Ok(response) => return Ok(response),
             Err(request) => request,
         };
         match self.local_controller.controller() {
@@ -182,20 +182,20 @@ impl NodePort {
 impl NodePort {
     /// Streams the logs of local replicas as JSON lines. Only controllers may request them, because they authorise the
     /// user.
-    async fn answer_logs(&self, peer: NodeId, request: Request<Incoming>) -> Response<Body> {
+    async fn stream_logs(&self, peer: NodeId, request: Request<Incoming>) -> Response<Body> {
         if !self.gateway.routes().controllers.contains(&peer) {
             return empty(StatusCode::FORBIDDEN);
         }
         let body = Limited::new(request.into_body(), MAX_LOGS_REQUEST_BYTES)
             .collect()
             .await;
-        let Some(wanted) = body
+        let Some(query) = body
             .ok()
             .and_then(|body| decode::<LogsRequest>(&body.to_bytes()).ok())
         else {
             return empty(StatusCode::BAD_REQUEST);
         };
-        let lines = self.logs.read(wanted).map(|line| {
+        let lines = self.logs.read(query).map(|line| {
             let mut line = serde_json::to_vec(&line)?;
             line.push(b'\n');
             Ok::<_, serde_json::Error>(Frame::data(Bytes::from(line)))
@@ -225,7 +225,7 @@ pub(crate) async fn serve(
     stop: CancellationToken,
 ) -> Result<()> {
     let admitted = move |node| members.status(node);
-    let service = service_fn(move |request| port.clone().answer(request));
+    let service = service_fn(move |request| port.clone().handle(request));
     transport::serve_with(listener, identity, admitted, service, hosts, stop).await;
     Ok(())
 }

@@ -34,13 +34,13 @@ const MAX_PAGE_BYTES: usize = 4 << 20;
 /// Strips the base path from a request's URI. Returns `None` if the URI does not start with it.
 pub(crate) fn without_base_path(uri: &Uri, settings: &GatewaySettings) -> Option<Uri> {
     settings
-        .below_base_path(uri.path_and_query()?.as_str())?
+        .strip_base_path(uri.path_and_query()?.as_str())?
         .parse()
         .ok()
 }
 
 /// Returns whether a proxy reports that its client used HTTPS.
-pub(crate) fn says_https(headers: &HeaderMap) -> bool {
+pub(crate) fn is_forwarded_https(headers: &HeaderMap) -> bool {
     headers.get(FORWARDED_PROTO).is_some_and(|kind| kind == "https")
 }
 
@@ -62,7 +62,7 @@ fn take_secure_session(headers: &mut HeaderMap) {
 
 /// The properties of a request that are needed to adapt its response.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Way {
+pub(crate) struct ProxyContext {
     /// The base path, or an empty string if there is none.
     base: String,
     is_https: bool,
@@ -70,24 +70,24 @@ pub(crate) struct Way {
     is_own_https: bool,
 }
 
-impl Way {
+impl ProxyContext {
     /// Normalises the headers of a request from `client`, and also returns the original visitor's address.
-    pub(crate) fn of<B>(
+    pub(crate) fn from_request<B>(
         request: &mut Request<B>,
         client: IpAddr,
         settings: &GatewaySettings,
     ) -> (Self, IpAddr) {
         let own_https = request.extensions().get::<OverHttps>().is_some();
         let headers = request.headers_mut();
-        let mut way = Self::default();
+        let mut context = Self::default();
         let mut visitor = client;
         if settings.trusts(client) {
-            let said = headers.get_all(FORWARDED_FOR).iter();
-            let said: Vec<_> = said
+            let forwarded_for = headers.get_all(FORWARDED_FOR).iter();
+            let forwarded_for: Vec<_> = forwarded_for
                 .map(|value| String::from_utf8_lossy(value.as_bytes()))
                 .collect();
-            visitor = settings.visitor(client, &said.join(","));
-            way.is_https = says_https(headers);
+            visitor = settings.visitor(client, &forwarded_for.join(","));
+            context.is_https = is_forwarded_https(headers);
             // The host that the browser used, which is needed to detect cross-origin requests.
             if let Some(host) = headers.get(FORWARDED_HOST).cloned() {
                 headers.insert(HOST, host);
@@ -98,42 +98,42 @@ impl Way {
         if own_https && !headers.contains_key(FORWARDED_PROTO) {
             headers.insert(FORWARDED_PROTO, HeaderValue::from_static("https"));
             take_secure_session(headers);
-            (way.is_https, way.is_own_https) = (true, true);
+            (context.is_https, context.is_own_https) = (true, true);
         }
         headers.remove(FORWARDED_PREFIX);
         if let Some(base) = &settings.base_path
             && let Ok(prefix) = HeaderValue::from_str(base)
         {
-            way.base.clone_from(base);
+            context.base.clone_from(base);
             headers.insert(FORWARDED_PREFIX, prefix);
             // A compressed page could not be rewritten.
             headers.remove(ACCEPT_ENCODING);
         }
-        (way, visitor)
+        (context, visitor)
     }
 
     /// Adds the base path to a response's links, redirects and cookies, and restricts cookies from HTTPS to HTTPS.
-    pub(crate) async fn back(self, mut answer: Response<Body>) -> Response<Body> {
-        self.correct(answer.headers_mut());
-        let kind = answer.headers().get(CONTENT_TYPE);
-        let has_links = kind.is_some_and(|kind| {
-            let kind = kind.as_bytes();
-            kind.starts_with(b"text/html") || kind.starts_with(b"text/javascript")
+    pub(crate) async fn adapt_response(self, mut response: Response<Body>) -> Response<Body> {
+        self.rewrite_headers(response.headers_mut());
+        let content_type = response.headers().get(CONTENT_TYPE);
+        let has_links = content_type.is_some_and(|content_type| {
+            let content_type = content_type.as_bytes();
+            content_type.starts_with(b"text/html") || content_type.starts_with(b"text/javascript")
         });
         if self.base.is_empty() || !has_links {
-            return answer;
+            return response;
         }
-        let (mut parts, body) = answer.into_parts();
+        let (mut parts, body) = response.into_parts();
         let Ok(page) = Limited::new(body, MAX_PAGE_BYTES).collect().await else {
             parts.status = StatusCode::BAD_GATEWAY;
             return Response::from_parts(parts, Body::empty());
         };
         let page = String::from_utf8_lossy(&page.to_bytes()).into_owned();
         parts.headers.remove(CONTENT_LENGTH);
-        Response::from_parts(parts, Body::from(Bytes::from(self.place_links(&page))))
+        Response::from_parts(parts, Body::from(Bytes::from(self.rewrite_links(&page))))
     }
 
-    fn correct(&self, headers: &mut HeaderMap) {
+    fn rewrite_headers(&self, headers: &mut HeaderMap) {
         let text = |value: &HeaderValue| value.to_str().unwrap_or_default().to_owned();
         let location = headers.get(LOCATION).map(text);
         if let Some(path) = location.filter(|path| path.starts_with('/') && !path.starts_with("//"))
@@ -162,31 +162,32 @@ impl Way {
     }
 
     /// Adds the base path to each of the bramble's own URLs in a page or module. These are always in quotes.
-    fn place_links(&self, page: &str) -> String {
-        let mut placed = String::with_capacity(page.len() + 4096);
+    fn rewrite_links(&self, page: &str) -> String {
+        let mut output = String::with_capacity(page.len() + 4096);
         let mut rest = page;
         while let Some((before, after)) = rest.split_once('/') {
-            placed.push_str(before);
+            output.push_str(before);
             // A form value is not a link.
             let is_quoted = before.ends_with(['"', '\'', '`']) && !before.ends_with("value=\"");
-            if is_quoted && is_own(after) {
-                placed.push_str(&self.base);
+            if is_quoted && is_own_path(after) {
+                output.push_str(&self.base);
             }
-            placed.push('/');
+            output.push('/');
             rest = after;
         }
-        placed + rest
+        output + rest
     }
 }
 
 /// Whether a path, after its first slash, is one of the bramble's own.
-fn is_own(path: &str) -> bool {
-    let ends = |rest: &str| !rest.starts_with(|next: char| next.is_ascii_alphanumeric() || next == '-');
+fn is_own_path(path: &str) -> bool {
+    let is_boundary =
+        |rest: &str| !rest.starts_with(|next: char| next.is_ascii_alphanumeric() || next == '-');
     // `map` is not in the list, because earlier releases accept it as a base path.
     OWN_PATHS
         .iter()
         .chain(&["map"])
-        .any(|own| path.strip_prefix(own).is_some_and(ends))
+        .any(|own| path.strip_prefix(own).is_some_and(is_boundary))
 }
 
 #[cfg(test)]
@@ -214,23 +215,24 @@ mod tests {
 
     #[test]
     fn forwarding_headers_are_accepted_only_from_trusted_proxies() {
-        let mut asked = request();
-        let (way, visitor) = Way::of(&mut asked, "10.0.0.1".parse().unwrap(), &settings());
+        let mut incoming = request();
+        let (context, visitor) =
+            ProxyContext::from_request(&mut incoming, "10.0.0.1".parse().unwrap(), &settings());
         assert_eq!(visitor.to_string(), "203.0.113.7");
-        assert!(way.is_https);
-        assert_eq!(asked.headers()["host"], "home.example");
-        assert_eq!(asked.headers()["x-forwarded-prefix"], "/bramble");
+        assert!(context.is_https);
+        assert_eq!(incoming.headers()["host"], "home.example");
+        assert_eq!(incoming.headers()["x-forwarded-prefix"], "/bramble");
 
-        let mut asked = request();
-        let (way, visitor) = Way::of(
-            &mut asked,
+        let mut incoming = request();
+        let (context, visitor) = ProxyContext::from_request(
+            &mut incoming,
             "10.0.0.2".parse().unwrap(),
             &GatewaySettings::default(),
         );
         assert_eq!(visitor.to_string(), "10.0.0.2");
-        assert_eq!(way, Way::default());
-        assert_eq!(asked.headers().len(), 1, "{:?}", asked.headers());
-        assert_eq!(asked.headers()["host"], "10.0.0.5:8080");
+        assert_eq!(context, ProxyContext::default());
+        assert_eq!(incoming.headers().len(), 1, "{:?}", incoming.headers());
+        assert_eq!(incoming.headers()["host"], "10.0.0.5:8080");
     }
 
     #[test]
@@ -249,36 +251,42 @@ mod tests {
 
     #[tokio::test]
     async fn the_base_path_is_added_to_links_redirects_and_cookies() {
-        let way = || Way {
+        let context = || ProxyContext {
             base: "/bramble".to_owned(),
             is_https: true,
             is_own_https: false,
         };
-        let mut answer = Response::new(Body::empty());
-        let headers = answer.headers_mut();
+        let mut response = Response::new(Body::empty());
+        let headers = response.headers_mut();
         headers.insert("location", "/ui/store".parse().unwrap());
         headers.append(
             "set-cookie",
             "bramble_session=a; Path=/; HttpOnly".parse().unwrap(),
         );
-        let answer = way().back(answer).await;
-        assert_eq!(answer.headers()["location"], "/bramble/ui/store");
+        let response = context().adapt_response(response).await;
+        assert_eq!(response.headers()["location"], "/bramble/ui/store");
         assert_eq!(
-            answer.headers()["set-cookie"],
+            response.headers()["set-cookie"],
             "bramble_session=a; Path=/bramble; HttpOnly; Secure"
         );
 
         let page = r#"<a href="/ui/">a</a><input name="to" value="/ui/store"><b>/ui/ "/uid" '/other'</b>"#;
-        let placed = page.replace("href=\"/ui/", "href=\"/bramble/ui/");
-        let mut answer = Response::new(Body::from(Bytes::from(page)));
+        let expected = page.replace("href=\"/ui/", "href=\"/bramble/ui/");
+        let mut response = Response::new(Body::from(Bytes::from(page)));
         let html = "text/html; charset=utf-8".parse().unwrap();
-        answer.headers_mut().insert("content-type", html);
-        let body = way().back(answer).await.into_body().collect().await.unwrap();
-        assert_eq!(body.to_bytes(), placed);
+        response.headers_mut().insert("content-type", html);
+        let body = context()
+            .adapt_response(response)
+            .await
+            .into_body()
+            .collect()
+            .await
+            .unwrap();
+        assert_eq!(body.to_bytes(), expected);
 
         let module = "get(`/api/v1/nodes/${name}`); get(\"/store.json\"); import \"./dom.js\"; a / b";
         assert_eq!(
-            way().place_links(module),
+            context().rewrite_links(module),
             "get(`/bramble/api/v1/nodes/${name}`); get(\"/bramble/store.json\"); import \"./dom.js\"; a / b"
         );
     }

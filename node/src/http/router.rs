@@ -24,9 +24,9 @@ use crate::{
         https::{Https, plain},
         kv::{KeyValueRequests, below, is_for_store},
         map,
-        proxy::{self, Way},
+        proxy::{self, ProxyContext},
     },
-    names::{ADDRESS_PATH, VisitorAddress, apps::Named},
+    names::{ADDRESS_PATH, VisitorAddress, apps::NameTarget},
 };
 use controller::{HTTPS_PORT, RECOVER_PATH, Visitor};
 use gateway::{
@@ -112,7 +112,7 @@ impl RequestRouter {
     }
 
     /// Returns a copy of this router for another kind of listener.
-    pub(crate) fn at(&self, listener_kind: ListenerKind) -> Self {
+    pub(crate) fn for_listener(&self, listener_kind: ListenerKind) -> Self {
         Self {
             listener_kind,
             ..self.clone()
@@ -141,9 +141,9 @@ impl RequestRouter {
     }
 
     /// Returns whether [`Self::handle`] would pass an invocation of `path` straight to the gateway.
-    pub(crate) fn invokes_at_once(&self, path: &str) -> bool {
+    pub(crate) fn invokes_directly(&self, path: &str) -> bool {
         match self.listener_kind {
-            ListenerKind::Plain => self.https.only_port().is_none(),
+            ListenerKind::Plain => self.https.redirect_port().is_none(),
             ListenerKind::Encrypted => true,
             ListenerKind::Public => self.gateway.is_public(path),
         }
@@ -153,7 +153,7 @@ impl RequestRouter {
     pub(crate) fn is_invocation(&self, path: &str) -> bool {
         let below_base_path = || {
             let routes = self.gateway.routes();
-            let path = routes.gateway.below_base_path(path);
+            let path = routes.gateway.strip_base_path(path);
             path.is_some_and(|path| path.starts_with(INVOCATIONS) || below(path, map::PATH).is_some())
         };
         path.starts_with(INVOCATIONS)
@@ -164,44 +164,48 @@ impl RequestRouter {
     }
 
     /// Returns a copy of this router for one connection.
-    pub(crate) fn for_connection(&self, socket: &tokio::net::TcpStream, at: std::time::Instant) -> Self {
+    pub(crate) fn for_connection(
+        &self,
+        socket: &tokio::net::TcpStream,
+        accepted_at: std::time::Instant,
+    ) -> Self {
         let mut router = self.clone();
-        router.kv.callers_mut().set_connection(socket, at);
+        router.kv.callers_mut().set_connection(socket, accepted_at);
         router
     }
 
     /// Handles a request from `client`, which is for `app` if that is set. Unless it is streamed, `in_progress` is dropped
     /// once the request has been read.
-    pub(crate) async fn answer(
+    pub(crate) async fn handle(
         self,
         mut request: Request<Incoming>,
         client: SocketAddr,
-        app: Option<(Named, Arc<AppSession>)>,
+        app: Option<(NameTarget, Arc<AppSession>)>,
         in_progress: Option<RequestInProgress>,
     ) -> Response<Body> {
-        if let Some(answer) = refuse_bad_host(&request) {
+        if let Some(response) = refuse_bad_host(&request) {
             drop(request.map(DrainedBody::from));
-            return answer;
+            return response;
         }
         if self.listener_kind == ListenerKind::Encrypted {
             request.extensions_mut().insert(OverHttps);
         } else if self.listener_kind == ListenerKind::Plain
-            && let Some(port) = self.https.only_port()
-            && let Some(answer) =
+            && let Some(port) = self.https.redirect_port()
+            && let Some(response) =
                 plain::redirect_or_refuse(&request, client.ip(), port, &self.gateway.routes().gateway)
         {
             drop(request.map(DrainedBody::from));
-            return answer;
+            return response;
         }
         if let Some(((named, session), apps)) = app.zip(self.apps()) {
             let settings = self.gateway.routes().gateway.clone();
-            return Box::pin(apps.answer(named, request, client.ip(), &settings, &session)).await;
+            return Box::pin(apps.handle(named, request, client.ip(), &settings, &session)).await;
         }
         if request.uri().path().starts_with(INVOCATIONS) {
             self.invoke(request, client).await
         } else {
             // Boxed, so that invocations do not pay for this future's size.
-            Box::pin(self.answer_other(request, client, in_progress)).await
+            Box::pin(self.handle_other(request, client, in_progress)).await
         }
     }
 
@@ -210,10 +214,10 @@ impl RequestRouter {
             request.extensions_mut().insert(FromOutside);
             match Box::pin(self.gateway.confirm_public(request.uri().path())).await {
                 Ok(true) => {}
-                Ok(false) => return nothing_here(request.map(DrainedBody::from)),
-                Err(answer) => {
+                Ok(false) => return not_found(request.map(DrainedBody::from)),
+                Err(response) => {
                     drop(request.map(DrainedBody::from));
-                    return *answer;
+                    return *response;
                 }
             }
         }
@@ -224,7 +228,7 @@ impl RequestRouter {
         self.gateway.invoke_from(request, client, &recognise).await
     }
 
-    async fn answer_other(
+    async fn handle_other(
         &self,
         mut request: Request<Incoming>,
         client: SocketAddr,
@@ -241,7 +245,7 @@ impl RequestRouter {
         if self.listener_kind != ListenerKind::Public && below(request.uri().path(), helpers::CALL).is_some()
         {
             let (mut parts, body) = request.into_parts();
-            if let Err(refusal) = helpers::address_call(&self.kv, &routes, &mut parts, client.ip()).await {
+            if let Err(refusal) = helpers::resolve_call(&self.kv, &routes, &mut parts, client.ip()).await {
                 drop(DrainedBody::from(body));
                 if let Some(step) = self.gateway.helper_step(&parts.headers, Step::Call) {
                     step.end(refusal.status());
@@ -253,7 +257,7 @@ impl RequestRouter {
         }
         let mut request = request.map(|body| DrainedBody::from(body).with_guard(in_progress));
         if self.listener_kind == ListenerKind::Public {
-            return nothing_here(request);
+            return not_found(request);
         }
         if request.uri().path() == ADDRESS_PATH {
             return self
@@ -263,28 +267,28 @@ impl RequestRouter {
         if is_for_store(request.uri().path()) {
             // The step's status is not recorded, because it would reveal whether a key exists.
             let _step = self.gateway.helper_step(request.headers(), Step::Store);
-            let mut answer = self.kv.answer(request, client.ip()).await;
-            sandbox_data(answer.headers_mut());
-            return answer;
+            let mut response = self.kv.handle(request, client.ip()).await;
+            sandbox_data(response.headers_mut());
+            return response;
         }
         if below(request.uri().path(), helpers::PUBLISH).is_some() {
             let step = self.gateway.helper_step(request.headers(), Step::Publish);
-            let answer = helpers::publish(&self.kv, request, client.ip()).await;
-            let answer = answer.unwrap_or_else(|refusal| *refusal);
+            let response = helpers::publish(&self.kv, request, client.ip()).await;
+            let response = response.unwrap_or_else(|refusal| *refusal);
             if let Some(step) = step {
-                step.end(answer.status());
+                step.end(response.status());
             }
-            return answer;
+            return response;
         }
-        let (way, visitor) = Way::of(&mut request, client.ip(), &routes.gateway);
+        let (proxy_context, visitor) = ProxyContext::from_request(&mut request, client.ip(), &routes.gateway);
         drop(routes);
         if below(request.uri().path(), map::PATH).is_some() {
             let step = self.gateway.helper_step(request.headers(), Step::Map);
-            let answer = map::start(&self.gateway, &self.kv, request, client, visitor).await;
-            let answer = answer.unwrap_or_else(|refusal| *refusal);
+            let response = map::start(&self.gateway, &self.kv, request, client, visitor).await;
+            let response = response.unwrap_or_else(|refusal| *refusal);
             return match step {
-                Some(step) => end_with_body(step, answer),
-                None => answer,
+                Some(step) => end_with_body(step, response),
+                None => response,
             };
         }
         // Only nodes may set this header, for the visitors whose requests they pass on.
@@ -300,38 +304,42 @@ impl RequestRouter {
             None => request.headers_mut().remove(HTTPS_PORT),
         };
         // Recovery runs on a node that has a copy of the state, regardless of the leader.
-        let recovers = request.uri().path() == RECOVER_PATH;
-        let confirmed = if request.method().is_safe() || recovers || self.local_controller.is_leader() {
+        let is_recovery = request.uri().path() == RECOVER_PATH;
+        let confirmed = if request.method().is_safe() || is_recovery || self.local_controller.is_leader() {
             None
         } else {
             self.forwarder.confirmed_leader().await
         };
         let leader = confirmed.or_else(|| self.forwarder.leader());
-        let (own, is_led) = (self.local_controller.router(), leader.is_some());
-        let answer = match own {
-            Some((router, leads)) if leads || recovers => answer_here(router, request).await,
-            _ if !is_led && !recovers && self.forwarder.is_lost() => {
+        let (local, has_leader) = (self.local_controller.router(), leader.is_some());
+        let response = match local {
+            Some((router, is_leader)) if is_leader || is_recovery => handle_locally(router, request).await,
+            _ if !has_leader && !is_recovery && self.forwarder.is_lost() => {
                 self.forwarder
-                    .answer_without_controller(request.into_parts().0)
+                    .respond_without_controller(request.into_parts().0)
                     .await
             }
-            Some((router, _)) if !is_led => answer_here(router, request).await,
-            own => match (
-                self.forwarder.send(request, visitor, leader, own.is_none()).await,
-                own,
+            Some((router, _)) if !has_leader => handle_locally(router, request).await,
+            local => match (
+                self.forwarder
+                    .send(request, visitor, leader, local.is_none())
+                    .await,
+                local,
             ) {
-                (Ok(answer), _) => answer,
+                (Ok(response), _) => response,
                 // The local controller can wait for the next leader as well as any other follower can.
-                (Err(request), Some((router, _))) => answer_here(router, *request).await,
-                (Err(_), None) if recovers => message_response(StatusCode::SERVICE_UNAVAILABLE, &no_copy()),
+                (Err(request), Some((router, _))) => handle_locally(router, *request).await,
+                (Err(_), None) if is_recovery => {
+                    message_response(StatusCode::SERVICE_UNAVAILABLE, &no_copy())
+                }
                 (Err(request), None) => {
                     self.forwarder
-                        .answer_without_controller(request.into_parts().0)
+                        .respond_without_controller(request.into_parts().0)
                         .await
                 }
             },
         };
-        way.back(answer).await
+        proxy_context.adapt_response(response).await
     }
 }
 
@@ -350,7 +358,7 @@ fn end_with_body(step: HelperStep, response: Response<Body>) -> Response<Body> {
 }
 
 /// Passes a request to the local controller.
-async fn answer_here<B>(router: Router, request: Request<B>) -> Response<Body>
+async fn handle_locally<B>(router: Router, request: Request<B>) -> Response<Body>
 where
     B: hyper::body::Body<Data = Bytes> + Send + 'static,
     B::Error: Into<axum::BoxError>,
@@ -363,7 +371,7 @@ where
 }
 
 /// Rejects any other request on the public port, without revealing what exists.
-fn nothing_here(request: Request<DrainedBody>) -> Response<Body> {
+fn not_found(request: Request<DrainedBody>) -> Response<Body> {
     drop(request);
     text_response(StatusCode::NOT_FOUND, "not found\n")
 }

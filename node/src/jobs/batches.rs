@@ -132,7 +132,7 @@ mod tests {
     use super::*;
     use crate::jobs::{Options, input::Input};
 
-    const ASKS: &str = "application/json; next=batch";
+    const BATCH_CONTENT_TYPE: &str = "application/json; next=batch";
 
     struct Job(Batches, Ledger);
 
@@ -183,11 +183,11 @@ mod tests {
     #[test]
     fn batching_requires_worker_opt_in_and_enough_items() {
         for (are_allowed, total, content_type, expected) in [
-            (true, Some(100), ASKS, 16),
-            (true, Some(7), ASKS, 3),
-            (true, None, ASKS, 1),
+            (true, Some(100), BATCH_CONTENT_TYPE, 16),
+            (true, Some(7), BATCH_CONTENT_TYPE, 3),
+            (true, None, BATCH_CONTENT_TYPE, 1),
             (true, Some(100), "application/json", 1),
-            (false, Some(100), ASKS, 1),
+            (false, Some(100), BATCH_CONTENT_TYPE, 1),
         ] {
             let body = Job::new(are_allowed, total, content_type).call(Err(NoResponse::Refused));
             assert_eq!(body.split(|byte| *byte == b'\n').count(), expected);
@@ -196,8 +196,11 @@ mod tests {
 
     #[test]
     fn partial_batch_records_spans_and_requeues_remaining_items() {
-        let mut job = Job::new(true, Some(9), ASKS);
-        assert_eq!(job.call(response(200, ASKS, "4 [1]\n99 [2]\n")), "1\n2\n3\n4");
+        let mut job = Job::new(true, Some(9), BATCH_CONTENT_TYPE);
+        assert_eq!(
+            job.call(response(200, BATCH_CONTENT_TYPE, "4 [1]\n99 [2]\n")),
+            "1\n2\n3\n4"
+        );
         let spans = job.1.spans[1..]
             .iter()
             .map(|span| (span.index, span.start_ms, span.ms));
@@ -210,13 +213,16 @@ mod tests {
     fn after_a_failed_batch_items_run_separately() {
         for failure in [
             response(504, "text/plain", "10 seconds have passed"),
-            response(200, ASKS, "no time"),
-            response(200, ASKS, ""),
+            response(200, BATCH_CONTENT_TYPE, "no time"),
+            response(200, BATCH_CONTENT_TYPE, ""),
             Err(NoResponse::Lost),
         ] {
-            let mut job = Job::new(true, Some(100), ASKS);
+            let mut job = Job::new(true, Some(100), BATCH_CONTENT_TYPE);
             job.call(failure);
-            assert_eq!([(); 2].map(|()| job.call(response(200, ASKS, "0"))), ["1", "2"]);
+            assert_eq!(
+                [(); 2].map(|()| job.call(response(200, BATCH_CONTENT_TYPE, "0"))),
+                ["1", "2"]
+            );
             assert_eq!(job.1.progress.failed, 0);
         }
     }

@@ -34,22 +34,22 @@ use super::{
 };
 
 /// The shortest and the longest time between reports. They start out frequent, so that new workers are used at once.
-const FIRST_PAUSE: Duration = Duration::from_millis(15);
-const LONGEST_PAUSE: Duration = Duration::from_millis(250);
+const MIN_REPORT_INTERVAL: Duration = Duration::from_millis(15);
+const MAX_REPORT_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A job with one worker has no cores to release, so it reports only once in this many ticks. A class may run thirty
 /// such jobs at once.
-const QUIET_PAUSES: u64 = 4;
+const QUIET_TICKS: u64 = 4;
 
 /// How long the response waits for the first item, so that invalid input can be refused with a status.
-const FIRST_ITEM: Duration = Duration::from_secs(1);
+const FIRST_ITEM_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long items may wait while no worker accepts one.
-const NO_WORKER: Duration = Duration::from_secs(60);
+const NO_WORKER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How often the last report is repeated while there is no leader, and the pause before each attempt.
-const LATE_REPORTS: u32 = 30;
-const LATE_PAUSE: Duration = Duration::from_secs(1);
+const FINAL_REPORT_RETRIES: u32 = 30;
+const FINAL_REPORT_DELAY: Duration = Duration::from_secs(1);
 
 const CANCELLED: u16 = 409;
 
@@ -63,9 +63,9 @@ pub(crate) struct Coordinator {
     leader: Leader,
     ticket: Ticket,
     calls: Arc<JobCalls>,
-    began: Instant,
+    started: Instant,
     /// When a worker last responded, or none was needed.
-    served: Instant,
+    last_progress: Instant,
     ledger: Ledger,
     lanes: Lanes,
     batches: Batches,
@@ -100,8 +100,8 @@ impl Coordinator {
             // Watched jobs, such as races, are not batched, so that each item appears as soon as it is done.
             batches: Batches::new(calls.task.is_some() && options.watch.is_none()),
             calls: Arc::new(calls),
-            began: Instant::now(),
-            served: Instant::now(),
+            started: Instant::now(),
+            last_progress: Instant::now(),
             ledger: Ledger::new(Input::new(content_type), options),
             lanes: Lanes::default(),
             attempts: FuturesUnordered::new(),
@@ -112,7 +112,7 @@ impl Coordinator {
 
     /// Starts the job, and returns its results. Dropping them cancels the job.
     pub(crate) async fn start(mut self, mut body: DrainedBody) -> Result<Body, JobFailure> {
-        if let Ok(Err(failure)) = timeout(FIRST_ITEM, self.read_first_item(&mut body)).await {
+        if let Ok(Err(failure)) = timeout(FIRST_ITEM_TIMEOUT, self.read_first_item(&mut body)).await {
             self.finish(JobState::Failed).await;
             return Err(failure);
         }
@@ -153,8 +153,8 @@ impl Coordinator {
 
     async fn run(&mut self, mut body: DrainedBody, output: &mpsc::Sender<String>) -> Result<(), JobFailure> {
         let mut reporting = self.report().fuse();
-        let mut tick = pin!(sleep(FIRST_PAUSE));
-        let mut pauses = 0;
+        let mut tick = pin!(sleep(MIN_REPORT_INTERVAL));
+        let mut ticks = 0;
         loop {
             if let Some(end) = self.ledger.end() {
                 return end.map(drop);
@@ -165,22 +165,22 @@ impl Coordinator {
                 Ok(slot) = output.reserve(), if self.ledger.has_output() => slot.send(self.ledger.output()),
                 frame = body.frame(), if self.ledger.input.wants_bytes() => self.receive(frame)?,
                 Some(attempt) = self.attempts.next() => self.record(attempt),
-                Some(grant) = &mut reporting => self.follow(grant)?,
+                Some(grant) = &mut reporting => self.apply_grant(grant)?,
                 () = &mut tick => {
                     self.check_time()?;
-                    pauses += 1;
+                    ticks += 1;
                     let is_quiet = self.lanes.workers() == 1 && !self.attempts.is_empty() && self.ticket.watch.is_none();
-                    if reporting.is_terminated() && (!is_quiet || pauses % QUIET_PAUSES == 0) {
+                    if reporting.is_terminated() && (!is_quiet || ticks % QUIET_TICKS == 0) {
                         reporting = self.report().fuse();
                     }
-                    tick.set(sleep((self.began.elapsed() / 8).clamp(FIRST_PAUSE, LONGEST_PAUSE)));
+                    tick.set(sleep((self.started.elapsed() / 8).clamp(MIN_REPORT_INTERVAL, MAX_REPORT_INTERVAL)));
                 }
             }
         }
     }
 
     fn now(&self) -> u64 {
-        u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX)
+        u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
     /// Gives work to each free worker.
@@ -218,7 +218,7 @@ impl Coordinator {
     fn record(&mut self, (worker, items, mut span, outcome): Attempt) {
         let (now, failure) = (self.now(), outcome.as_ref().err().copied());
         if failure != Some(NoResponse::Refused) {
-            self.served = Instant::now();
+            self.last_progress = Instant::now();
         }
         span.ms = now - span.start_ms;
         self.lanes.release(worker, failure, now);
@@ -226,7 +226,7 @@ impl Coordinator {
             .record(&mut self.ledger, worker, items, &span, outcome);
     }
 
-    fn follow(&mut self, grant: Grant) -> Result<(), JobFailure> {
+    fn apply_grant(&mut self, grant: Grant) -> Result<(), JobFailure> {
         for abort in grant.down.iter().filter_map(|node| self.aborts.remove(node)) {
             abort.cancel();
         }
@@ -241,7 +241,7 @@ impl Coordinator {
             .calls
             .deadline
             .is_some_and(|deadline| deadline <= Instant::now());
-        if is_overdue || self.began.elapsed().as_secs() >= seconds.into() {
+        if is_overdue || self.started.elapsed().as_secs() >= seconds.into() {
             let message = message!(
                 "jobs.timed-out",
                 "the job did not finish within {seconds} s; use fewer items, or ask an admin to raise the time limit for jobs",
@@ -253,18 +253,18 @@ impl Coordinator {
             return Ok(());
         }
         if !self.ledger.has_work() {
-            self.served = Instant::now();
+            self.last_progress = Instant::now();
         } else if self.lanes.all_lack_the_code() {
             let message = message!(
                 "jobs.code-replaced",
                 "the function's code was changed while this program or job was running; start it again"
             );
             return Err(JobFailure::new(410, message));
-        } else if self.served.elapsed() >= NO_WORKER {
+        } else if self.last_progress.elapsed() >= NO_WORKER_TIMEOUT {
             let message = message!(
                 "jobs.no-worker",
                 "no worker accepted an item for {seconds} s; check the function's status and its max_inflight variable",
-                seconds = NO_WORKER.as_secs()
+                seconds = NO_WORKER_TIMEOUT.as_secs()
             );
             return Err(JobFailure::new(503, message));
         }
@@ -303,8 +303,8 @@ impl Coordinator {
         // Retry in the background. The client need not wait for an election, but without the final report the leader
         // would list the job as failed.
         tokio::spawn(async move {
-            for _ in 0..LATE_REPORTS {
-                sleep(LATE_PAUSE).await;
+            for _ in 0..FINAL_REPORT_RETRIES {
+                sleep(FINAL_REPORT_DELAY).await;
                 if self.send_last_report().await {
                     return;
                 }

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 pub(crate) struct Deadlines(Arc<Mutex<BTreeMap<FunctionName, u64>>>);
 
 impl Deadlines {
-    pub(crate) fn note_job(&self, caller: &FunctionName, routes: &Routes) {
+    pub(crate) fn record_job(&self, caller: &FunctionName, routes: &Routes) {
         let mut jobs = self.0.lock();
         jobs.retain(|function, _| routes.functions.contains_key(function));
         jobs.extend(uptime_ms().map(|now| (caller.clone(), now)));
@@ -25,7 +25,7 @@ impl Deadlines {
             .and_then(|stamp| Stamp::parse(stamp.to_str().ok()?));
         let last_job = self.0.lock().get(caller).copied();
         stamp
-            .and_then(|stamp| Some(stamp.left(uptime_ms()?, last_job)))
+            .and_then(|stamp| Some(stamp.remaining_ms(uptime_ms()?, last_job)))
             .transpose()
     }
 }

@@ -11,7 +11,7 @@ use serde_json::value::RawValue;
 const READ_AHEAD: usize = 2 << 20;
 
 /// How much input is examined to tell an array from lines of arrays.
-const SNIFF: usize = 16 << 10;
+const SNIFF_BYTES: usize = 16 << 10;
 
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
@@ -203,7 +203,7 @@ impl Input {
             }
         }
         let is_certain =
-            self.is_complete || self.buffer.len() > SNIFF || self.content_type == "application/json";
+            self.is_complete || self.buffer.len() > SNIFF_BYTES || self.content_type == "application/json";
         is_certain.then_some(Format::Array)
     }
 }
@@ -238,9 +238,9 @@ mod tests {
     use super::*;
 
     /// Feeds `text` in chunks. Returns the items, and the status of the error if there is one.
-    fn split(content_type: &str, text: &[u8], piece: usize) -> (Vec<String>, Option<u16>) {
+    fn split(content_type: &str, text: &[u8], chunk_size: usize) -> (Vec<String>, Option<u16>) {
         let (mut input, mut items) = (Input::new(content_type), Vec::new());
-        for bytes in text.chunks(piece).map(Some).chain([None]) {
+        for bytes in text.chunks(chunk_size).map(Some).chain([None]) {
             input.push(bytes);
             while let Some(item) = input.take() {
                 items.push(String::from_utf8(item.body.into()).unwrap());
@@ -277,11 +277,11 @@ mod tests {
             ("[", &[], Some(400)),
         ];
         for (text, expected, status) in cases {
-            for piece in 1..=text.len() {
-                let (items, failure) = split("", text.as_bytes(), piece);
+            for chunk_size in 1..=text.len() {
+                let (items, failure) = split("", text.as_bytes(), chunk_size);
                 assert!(
                     items == expected && failure == status,
-                    "{text:?} in pieces of {piece}: {items:?}, {failure:?}"
+                    "{text:?} in chunks of {chunk_size}: {items:?}, {failure:?}"
                 );
             }
         }
@@ -308,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn memory_is_bounded() {
+    fn item_size_and_read_ahead_are_limited() {
         let mut input = Input::new("");
         input.push(Some(&vec![b'1'; MAX_ITEM_BYTES + 1]));
         assert!(matches!(input.end(), Some(Err(JobFailure { status: 413, .. }))));

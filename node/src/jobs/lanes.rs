@@ -6,8 +6,8 @@ use api::{NodeId, jobs::protocol::Worker};
 use gateway::NoResponse;
 
 /// The initial and maximum pause for a worker that keeps refusing items. A new worker may not be in the routes yet.
-const FIRST_PAUSE_MS: u64 = 20;
-const LONGEST_PAUSE_MS: u64 = 2000;
+const MIN_PAUSE_MS: u64 = 20;
+const MAX_PAUSE_MS: u64 = 2000;
 
 /// The pause for a whole node after one of its workers was lost, so that the item goes to another node.
 const AFTER_LOSS_MS: u64 = 1000;
@@ -52,7 +52,7 @@ impl Lanes {
         let is_taken = |lane| {
             self.busy
                 .iter()
-                .any(|(other, its)| other.node == worker.node && *its == lane)
+                .any(|(other, other_lane)| other.node == worker.node && *other_lane == lane)
         };
         let lane = (0..u32::MAX).find(|lane| !is_taken(*lane))?;
         self.busy.insert(worker, lane);
@@ -66,7 +66,7 @@ impl Lanes {
             None => {}
             Some(NoResponse::OtherVersion) => _ = self.unfit.insert(worker),
             Some(NoResponse::Refused) => {
-                let pause = before.map_or(FIRST_PAUSE_MS, |(_, pause)| (pause * 2).min(LONGEST_PAUSE_MS));
+                let pause = before.map_or(MIN_PAUSE_MS, |(_, pause)| (pause * 2).min(MAX_PAUSE_MS));
                 self.paused.insert(worker, (now + pause, pause));
             }
             Some(NoResponse::Lost) => {

@@ -39,7 +39,7 @@ pub(super) struct Ledger {
     watch_budget: usize,
     /// The number of items taken from the input.
     taken: u64,
-    to_repeat: BTreeMap<u64, Item>,
+    retries: BTreeMap<u64, Item>,
     /// Result lines, by their position in the output.
     unsent: BTreeMap<u64, String>,
     unsent_bytes: usize,
@@ -68,12 +68,12 @@ impl Ledger {
     pub(super) fn has_work(&self) -> bool {
         let has_room = self.unsent.len() < MAX_UNSENT && self.unsent_bytes < MAX_UNSENT_BYTES;
         // Retries ignore the limit, because the unsent results may be waiting for them.
-        !self.to_repeat.is_empty() || (has_room && self.input.has_item())
+        !self.retries.is_empty() || (has_room && self.input.has_item())
     }
 
     /// Returns the number of items that are known to need a worker.
     pub(super) fn waiting(&self) -> u64 {
-        self.progress.total.unwrap_or(0).saturating_sub(self.taken) + self.to_repeat.len() as u64
+        self.progress.total.unwrap_or(0).saturating_sub(self.taken) + self.retries.len() as u64
     }
 
     /// Returns the next item to run. It must come back through [`Self::record`].
@@ -81,7 +81,7 @@ impl Ledger {
         if !self.has_work() {
             return None;
         }
-        let repeat = self.to_repeat.pop_first().map(|(_, item)| item);
+        let repeat = self.retries.pop_first().map(|(_, item)| item);
         repeat.or_else(|| self.input.take().inspect(|_| self.taken += 1))
     }
 
@@ -104,7 +104,7 @@ impl Ledger {
                     item.losses += 1;
                     self.add_span(span);
                 }
-                self.to_repeat.insert(item.index, item);
+                self.retries.insert(item.index, item);
                 return;
             }
         };

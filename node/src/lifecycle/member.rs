@@ -11,7 +11,7 @@ mod presence;
 
 use std::{sync::Arc, time::Duration};
 
-use ::agent::{AgentConfig, BeforeStart, Members, Stage};
+use ::agent::{AgentConfig, Members, SavedCluster, Stage};
 use anyhow::{Context, Result};
 use api::{
     NodeId,
@@ -41,9 +41,9 @@ const STOP_GRACE: Duration = Duration::from_secs(8);
 
 /// The reason why a node stopped taking part in its bramble.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Ended {
+pub(super) enum MemberExit {
     /// The process was asked to stop.
-    AskedTo,
+    Requested,
     /// The node left the bramble and will look for another one.
     Left,
     /// The machine must shut down or reboot.
@@ -77,9 +77,9 @@ impl Node {
         membership: &Membership,
         is_new: bool,
         config: AgentConfig,
-    ) -> Result<Ended> {
-        self.light.stage(Stage::Member);
-        self.screen_message.say(None);
+    ) -> Result<MemberExit> {
+        self.light.set_stage(Stage::Member);
+        self.screen_message.show(None);
         let slot = ControllerSlot::default();
         let member = Member::new(self, identity, membership, is_new, slot.subscribe());
         let stop = &member.stop;
@@ -103,7 +103,7 @@ impl Node {
         spawn_infallible(&mut tasks, saver);
         tasks.spawn(supervisor.run(stop.clone()));
 
-        let power = power::ordered(
+        let power = power::wait_for_order(
             agent.leader_notice(),
             member.controller.clone(),
             self.light.clone(),
@@ -114,8 +114,8 @@ impl Node {
         let presence = tokio::spawn(presence.run(stop.clone()));
 
         let outcome = self.supervise(tasks, presence, power, stop).await;
-        if !matches!(outcome, Ok(Ended::Left)) {
-            counts.keep();
+        if !matches!(outcome, Ok(MemberExit::Left)) {
+            counts.save();
         }
         outcome
     }
@@ -127,34 +127,34 @@ impl Node {
         mut presence: JoinHandle<bool>,
         power: impl Future<Output = PowerAction>,
         stop: &CancellationToken,
-    ) -> Result<Ended> {
+    ) -> Result<MemberExit> {
         let outcome = tokio::select! {
-            ended = tasks.join_next() => match ended {
-                Some(ended) => ended
+            result = tasks.join_next() => match result {
+                Some(result) => result
                     .context("a node task crashed")?
                     .context("a node task exited unexpectedly")
-                    .map(|()| Ended::AskedTo),
-                None => Ok(Ended::AskedTo),
+                    .map(|()| MemberExit::Requested),
+                None => Ok(MemberExit::Requested),
             },
-            left = &mut presence => left.context("a node task crashed").map(|_| Ended::Left),
-            () = self.asked_to_end.cancelled() => Ok(Ended::AskedTo),
-            action = power => Ok(Ended::Power(action)),
+            left = &mut presence => left.context("a node task crashed").map(|_| MemberExit::Left),
+            () = self.shutdown.cancelled() => Ok(MemberExit::Requested),
+            action = power => Ok(MemberExit::Power(action)),
         };
-        if matches!(outcome, Ok(Ended::Left)) {
-            self.light.stage(Stage::Looking);
+        if matches!(outcome, Ok(MemberExit::Left)) {
+            self.light.set_stage(Stage::Looking);
         } else {
             info!("stops");
-            self.light.stage(Stage::Leaving);
+            self.light.set_stage(Stage::Leaving);
         }
         stop.cancel();
-        let end = async {
+        let join_tasks = async {
             while tasks.join_next().await.is_some() {}
             // Wait for the presence task to withdraw the node's announcement.
             if !presence.is_finished() {
                 _ = presence.await;
             }
         };
-        _ = tokio::time::timeout(STOP_GRACE, end).await;
+        _ = tokio::time::timeout(STOP_GRACE, join_tasks).await;
         outcome
     }
 
@@ -165,16 +165,16 @@ impl Node {
 
     /// Returns the saved information about the bramble. A node with a controller lists itself first, because it may be
     /// the only one.
-    fn before_start(&self, membership: &Membership, id: NodeId) -> BeforeStart {
+    fn before_start(&self, membership: &Membership, id: NodeId) -> SavedCluster {
         let mut controllers: Vec<_> = membership
             .controllers
             .iter()
             .map(|contact| (contact.id, contact.address))
             .collect();
         if self.home.has_controller() || membership.controllers.is_empty() {
-            controllers.insert(0, (id, self.address.now()));
+            controllers.insert(0, (id, self.address.current()));
         }
-        BeforeStart {
+        SavedCluster {
             controllers,
             members: saved::load(&self.home),
         }

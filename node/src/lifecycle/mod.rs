@@ -28,7 +28,7 @@ use crate::{
     NodeConfig,
     card::{self, home::NodeDirectory},
     http::{listener::bind, meanwhile},
-    lifecycle::member::Ended,
+    lifecycle::member::MemberExit,
     machine::{
         lights::{self, Lights},
         systemd,
@@ -46,13 +46,13 @@ const HTTP_PORT: u16 = 8080;
 
 /// The reason why a node stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum End {
+pub enum ExitReason {
     /// The node was asked to stop.
-    Asked,
+    Requested,
     /// The machine must shut down or reboot, which is the responsibility of the caller and its supervisor.
     Power(PowerAction),
     /// Another version must start in place of this one (`agent::updates`).
-    ForAnotherVersion,
+    VersionChange,
 }
 
 /// Runs a node until `stop` is cancelled, the machine must shut down, or another version must start.
@@ -61,27 +61,27 @@ pub enum End {
 ///
 /// # Errors
 /// Fails if the node's directory or ports cannot be used, or if one of its tasks fails.
-pub fn run(config: NodeConfig, stop: CancellationToken) -> BoxFuture<'static, Result<End>> {
+pub fn run(config: NodeConfig, stop: CancellationToken) -> BoxFuture<'static, Result<ExitReason>> {
     Box::pin(run_prepared(config, stop))
 }
 
-async fn run_prepared(config: NodeConfig, stop: CancellationToken) -> Result<End> {
+async fn run_prepared(config: NodeConfig, stop: CancellationToken) -> Result<ExitReason> {
     let mut node = Node::prepare(config, stop.child_token()).await?;
-    let (updates, asked) = (node.updates.clone(), stop.clone());
+    let (updates, stop_requested) = (node.updates.clone(), stop.clone());
     tokio::spawn(stop.run_until_cancelled_owned(updates.clone().watch_trial()));
-    let wanted = lights::wanted(&node.config.lights, &node.config.settings.lights);
+    let wanted = lights::select(&node.config.lights, &node.config.settings.lights);
     let lights = Lights::start(wanted, &node.config.root);
     node.light = lights.light();
     let outcome = node.run().await;
     if matches!(outcome, Ok(Some(PowerAction::Reboot))) {
         updates.prepare_reboot().await;
     }
-    lights.go_dark().await;
+    lights.turn_off().await;
     outcome.map(|power| match power {
-        Some(action) => End::Power(action),
+        Some(action) => ExitReason::Power(action),
         // A request to stop takes precedence over starting another version.
-        None if updates.is_due() && !asked.is_cancelled() => End::ForAnotherVersion,
-        None => End::Asked,
+        None if updates.needs_restart() && !stop_requested.is_cancelled() => ExitReason::VersionChange,
+        None => ExitReason::Requested,
     })
 }
 
@@ -105,12 +105,12 @@ struct Node {
     /// Signals to a supervisor that this program is alive.
     heartbeat: Heartbeat,
     /// Cancelled when the node is asked to stop.
-    asked_to_end: CancellationToken,
+    shutdown: CancellationToken,
     updates: Updates,
 }
 
 impl Node {
-    async fn prepare(config: NodeConfig, asked_to_end: CancellationToken) -> Result<Self> {
+    async fn prepare(config: NodeConfig, shutdown: CancellationToken) -> Result<Self> {
         let settings = config.settings.clone();
         let secret = tokio::task::spawn_blocking(move || card::join_secret(&settings)).await?;
         let home = NodeDirectory::open(&config.state)?;
@@ -123,13 +123,17 @@ impl Node {
         let name = settings.node_name.clone();
         let name = name.unwrap_or_else(|| format!("{short}-{}", key.id().tail()));
         let interfaces = Interfaces {
-            only: settings.interfaces.iter().map(|one| one.text.clone()).collect(),
+            only: settings
+                .interfaces
+                .iter()
+                .map(|interface| interface.text.clone())
+                .collect(),
             loopback: false,
         };
         let port = config.node_port.map_or(NODE_PORT, |address| address.port());
         let address = match config.node_port {
             Some(address) if !address.ip().is_unspecified() => OwnAddress::Fixed(address),
-            _ => OwnAddress::Of(interfaces.clone(), port),
+            _ => OwnAddress::Dynamic(interfaces.clone(), port),
         };
         card::check_interfaces(settings);
         let peers = settings.peers.iter().chain(&config.peers).cloned().collect();
@@ -150,7 +154,7 @@ impl Node {
         // A virtual Pi must not update the system of its host.
         let is_own_machine = config.virtual_board.is_none() || config.root != std::path::Path::new("/");
         let root = is_own_machine.then_some(config.root.as_path());
-        let updates = Updates::new(home.path(), root, config.program.clone(), asked_to_end.clone());
+        let updates = Updates::new(home.path(), root, config.program.clone(), shutdown.clone());
         Ok(Self {
             config,
             home,
@@ -165,14 +169,14 @@ impl Node {
             name_message: ScreenMessage::new(name_file),
             rejected_peers: RejectedPeers::default(),
             heartbeat: systemd::heartbeat(),
-            asked_to_end,
+            shutdown,
             updates,
         })
     }
 
     /// Joins a bramble if necessary and takes part in it, repeating whenever the node leaves.
     async fn run(self) -> Result<Option<PowerAction>> {
-        let mut formerly = None;
+        let mut previous_bramble = None;
         loop {
             if let Err(error) = self.home.save_host_name(&self.name) {
                 warn!(error = %format!("{error:#}"), "failed to save the system host name");
@@ -182,23 +186,25 @@ impl Node {
             let is_new = self.home.membership()?.is_none();
             if is_new {
                 let joined = tokio::select! {
-                    joined = self.become_member(listener, &config, formerly) => joined?,
-                    () = self.asked_to_end.cancelled() => None,
+                    joined = self.become_member(listener, &config, previous_bramble) => joined?,
+                    () = self.shutdown.cancelled() => None,
                 };
-                let Some(kept) = joined else { return Ok(None) };
-                listener = kept;
+                let Some(same_listener) = joined else {
+                    return Ok(None);
+                };
+                listener = same_listener;
             }
             let (identity, membership) = self.home.membership()?.context(
                 "the node's certificate is missing; check whether its state directory was modified",
             )?;
-            formerly = Some(BrambleId::from_authority(identity.authority()));
+            previous_bramble = Some(BrambleId::from_authority(identity.authority()));
             match self
                 .run_member(listener, Arc::new(identity), &membership, is_new, config)
                 .await?
             {
-                Ended::AskedTo => return Ok(None),
-                Ended::Power(action) => return Ok(Some(action)),
-                Ended::Left => {
+                MemberExit::Requested => return Ok(None),
+                MemberExit::Power(action) => return Ok(Some(action)),
+                MemberExit::Left => {
                     // The next bramble may have different code under the same function name and version number.
                     traces::forget_secrets(self.key.id());
                     self.home.leave()?;
@@ -212,11 +218,11 @@ impl Node {
         &self,
         listener: TcpListener,
         config: &AgentConfig,
-        formerly: Option<BrambleId>,
+        previous_bramble: Option<BrambleId>,
     ) -> Result<Option<TcpListener>> {
         let stop = CancellationToken::new();
         let _stop_when_dropped = stop.clone().drop_guard();
-        self.name_message.say(None);
+        self.name_message.show(None);
         let removed_from = self.home.removed_from();
         let search = Search::new(
             self.config.settings.bramble.as_deref().unwrap_or(DEFAULT_NAME),
@@ -226,11 +232,15 @@ impl Node {
         if let Some(bramble) = &removed_from {
             search.removed_from(bramble);
         }
-        let stop_showing = stop.child_token();
-        self.light.stage(Stage::Looking);
-        let mut showing = JoinSet::new();
+        let stop_progress_page = stop.child_token();
+        self.light.set_stage(Stage::Looking);
+        let mut progress_servers = JoinSet::new();
         for listener in self.http_listeners()? {
-            showing.spawn(meanwhile::show(listener, search.clone(), stop_showing.clone()));
+            progress_servers.spawn(meanwhile::show(
+                listener,
+                search.clone(),
+                stop_progress_page.clone(),
+            ));
         }
         let candidate = Candidate {
             home: &self.home,
@@ -243,12 +253,12 @@ impl Node {
             light: self.light.clone(),
             rejected_peers: self.rejected_peers.clone(),
             heartbeat: self.heartbeat.clone(),
-            formerly,
+            previous_bramble,
             was_removed: removed_from.is_some(),
         };
         let listener = candidate.run(listener, stop.child_token()).await;
-        stop_showing.cancel();
-        while showing.join_next().await.is_some() {}
+        stop_progress_page.cancel();
+        while progress_servers.join_next().await.is_some() {}
         listener
     }
 
@@ -281,9 +291,9 @@ impl Node {
             return None;
         }
         let listener = bind(self.config.metrics, controller::METRICS_PORT);
-        let complain =
+        let log_error =
             |error: &anyhow::Error| warn!(error = format!("{error:#}"), "Prometheus metrics are unavailable");
-        listener.inspect_err(complain).ok()
+        listener.inspect_err(log_error).ok()
     }
 
     fn agent_config(&self) -> AgentConfig {

@@ -11,18 +11,18 @@ use tokio_util::sync::CancellationToken;
 #[derive(Debug)]
 pub(crate) struct Lights {
     light: NodeLight,
-    dark: CancellationToken,
-    shining: JoinSet<()>,
+    stop: CancellationToken,
+    drivers: JoinSet<()>,
 }
 
 impl Lights {
     /// Starts the configured lights on the machine whose file system is at `root`.
     pub(crate) fn start(configs: Vec<LightConfig>, root: &Path) -> Self {
-        let (light, dark, mut shining) = (NodeLight::default(), CancellationToken::new(), JoinSet::new());
+        let (light, stop, mut drivers) = (NodeLight::default(), CancellationToken::new(), JoinSet::new());
         for config in configs {
-            shining.spawn(light.clone().drive(config, root.to_owned(), dark.clone()));
+            drivers.spawn(light.clone().drive(config, root.to_owned(), stop.clone()));
         }
-        Self { light, dark, shining }
+        Self { light, stop, drivers }
     }
 
     /// Returns the handle that controls all the lights.
@@ -32,16 +32,16 @@ impl Lights {
 
     /// Turns the lights off, and returns control of the LEDs to the kernel. This is the node's last action, although
     /// the system may still be running.
-    pub(crate) async fn go_dark(mut self) {
-        self.light.stage(Stage::Leaving);
-        self.dark.cancel();
-        while self.shining.join_next().await.is_some() {}
+    pub(crate) async fn turn_off(mut self) {
+        self.light.set_stage(Stage::Leaving);
+        self.stop.cancel();
+        while self.drivers.join_next().await.is_some() {}
     }
 }
 
 /// Selects the lights from the command line, or else from the SD card, or else the board's own.
-pub(crate) fn wanted(told: &[LightConfig], card: &[LightConfig]) -> Vec<LightConfig> {
-    let chosen = [told, card].into_iter().find(|lights| !lights.is_empty());
+pub(crate) fn select(command_line: &[LightConfig], card: &[LightConfig]) -> Vec<LightConfig> {
+    let chosen = [command_line, card].into_iter().find(|lights| !lights.is_empty());
     chosen.unwrap_or(&[LightConfig::Onboard]).to_vec()
 }
 
@@ -52,8 +52,8 @@ mod tests {
     #[test]
     fn light_precedence_is_command_line_then_card_then_onboard() {
         let card = [LightConfig::Blinkt];
-        assert_eq!(wanted(&[], &[]), [LightConfig::Onboard]);
-        assert_eq!(wanted(&[], &card), card);
-        assert_eq!(wanted(&[LightConfig::None], &card), [LightConfig::None]);
+        assert_eq!(select(&[], &[]), [LightConfig::Onboard]);
+        assert_eq!(select(&[], &card), card);
+        assert_eq!(select(&[LightConfig::None], &card), [LightConfig::None]);
     }
 }

@@ -8,13 +8,13 @@ use api::nodes::power::PowerAction;
 use tokio::{sync::watch, time::sleep};
 use tracing::info;
 
-use crate::{control::supervisor::LocalController, membership::presence::stays};
+use crate::{control::supervisor::LocalController, membership::presence::linger_time};
 
 /// The time allowed for all gateways to learn that they must avoid this node.
-const PASSED_OVER: Duration = Duration::from_secs(1);
+const REROUTE_DELAY: Duration = Duration::from_secs(1);
 
 /// Completes when the node must stop for a shutdown or reboot. The leader stops last.
-pub(crate) async fn ordered(
+pub(crate) async fn wait_for_order(
     mut notice: watch::Receiver<LeaderNotice>,
     local_controller: LocalController,
     light: NodeLight,
@@ -25,7 +25,7 @@ pub(crate) async fn ordered(
         return std::future::pending().await;
     };
     info!("stopping so that this machine can {action}");
-    light.stage(Stage::Leaving);
-    sleep(stays(&local_controller).max(PASSED_OVER)).await;
+    light.set_stage(Stage::Leaving);
+    sleep(linger_time(&local_controller).max(REROUTE_DELAY)).await;
     action
 }

@@ -22,12 +22,12 @@ pub(crate) fn ready() {
 /// Returns a heartbeat for systemd's watchdog, if it is enabled. systemd restarts the node if no beat arrives within
 /// the unit's timeout. Beats are forwarded four times per timeout, however often they occur.
 pub(crate) fn heartbeat() -> Heartbeat {
-    let Some(patience) = sd_notify::watchdog_enabled() else {
+    let Some(timeout) = sd_notify::watchdog_enabled() else {
         return Heartbeat::default();
     };
-    let often = RateLimit::new(patience / 4);
+    let rate_limit = RateLimit::new(timeout / 4);
     Heartbeat::new(move || {
-        if often.is_due(Instant::now()) {
+        if rate_limit.is_due(Instant::now()) {
             notify(NotifyState::Watchdog);
             raise_default_weight(Path::new(CPU_WEIGHT));
         }
@@ -51,14 +51,14 @@ fn notify(state: NotifyState<'_>) {
 
 /// Lets one call through per interval.
 struct RateLimit {
-    pause: Duration,
+    interval: Duration,
     last: Mutex<Option<Instant>>,
 }
 
 impl RateLimit {
-    fn new(pause: Duration) -> Self {
+    fn new(interval: Duration) -> Self {
         Self {
-            pause,
+            interval,
             last: Mutex::new(None),
         }
     }
@@ -68,7 +68,7 @@ impl RateLimit {
         let Some(mut last) = self.last.try_lock() else {
             return false;
         };
-        let due = last.is_none_or(|last| now.duration_since(last) >= self.pause);
+        let due = last.is_none_or(|last| now.duration_since(last) >= self.interval);
         if due {
             *last = Some(now);
         }
@@ -92,9 +92,9 @@ mod tests {
 
     #[test]
     fn one_beat_is_forwarded_per_interval() {
-        let often = RateLimit::new(Duration::from_secs(20));
-        let began = Instant::now();
-        let passed = (0..100).filter(|second| often.is_due(began + Duration::from_secs(*second)));
+        let rate_limit = RateLimit::new(Duration::from_secs(20));
+        let started = Instant::now();
+        let passed = (0..100).filter(|second| rate_limit.is_due(started + Duration::from_secs(*second)));
         assert_eq!(passed.collect::<Vec<_>>(), [0, 20, 40, 60, 80]);
     }
 }

@@ -8,12 +8,12 @@ use agent::{AgentConfig, Heartbeat, NodeLight, RejectedPeers, Stage, discovery::
 use anyhow::{Context, Result};
 use api::{
     NodeId, ToMessage,
-    leader::sync::{RejectedPeer, Wanted},
+    leader::sync::{PeerIntent, RejectedPeer},
     nodes::join::{Announcement, BrambleId, Sighting, Standing},
 };
 use cluster::{
     Moment,
-    leader::lights::LONGEST_IDENTIFY,
+    leader::lights::MAX_IDENTIFY_DURATION,
     nodes::bootstrap::{self, Bootstrap, BootstrapStep, BootstrapTimings, Decision},
 };
 use futures_util::future::BoxFuture;
@@ -27,8 +27,8 @@ use tracing::{debug, info, warn};
 use transport::{
     Authority, Identity, NodeKey,
     join::{
-        Admission, Admitted, Answer, Attempt, Decision as Decided, HostSelf, Introduction, JoinAttempt,
-        JoinHost, JoinRequest, JoinSecret, Refusal, request_join, serve_candidate,
+        Admission, Admitted, Attempt, Decision as Decided, HostInfo, Introduction, JoinAttempt, JoinHost,
+        JoinOutcome, JoinRequest, JoinSecret, Refusal, request_join, serve_candidate,
     },
 };
 
@@ -41,7 +41,7 @@ use crate::{
 };
 
 /// The interval between link checks, and between polls of the listed addresses.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The parts that a node needs to join a bramble.
 pub(crate) struct Candidate<'a> {
@@ -61,7 +61,7 @@ pub(crate) struct Candidate<'a> {
     /// The peers that this node rejected. They are reported once it belongs to a bramble.
     pub(crate) rejected_peers: RejectedPeers,
     /// The bramble that this node belonged to earlier in this run of the program.
-    pub(crate) formerly: Option<BrambleId>,
+    pub(crate) previous_bramble: Option<BrambleId>,
     /// Whether this node was removed from a bramble. If so, it asks to be admitted, and does not found a bramble that
     /// others would join.
     pub(crate) was_removed: bool,
@@ -70,10 +70,10 @@ pub(crate) struct Candidate<'a> {
 /// An event while this node is a candidate.
 enum CandidateEvent {
     JoinRequested(Sighting, bool),
-    Answered(NodeId, bootstrap::Answer),
+    Responded(NodeId, bootstrap::JoinResult),
     Admitted(Box<Admitted>),
     /// This node is waiting for admission at the given node, with this fingerprint.
-    Waits(NodeId, String),
+    Waiting(NodeId, String),
     /// The given node refused this one, for this reason.
     Refused(NodeId, Refusal),
     Identify(Duration),
@@ -84,20 +84,20 @@ pub(crate) fn rejected_peer(attempt: &Attempt) -> RejectedPeer {
     RejectedPeer {
         from: attempt.from.ip(),
         node: attempt.node,
-        wanted: Wanted::In,
-        why: attempt.why.clone(),
+        wanted: PeerIntent::In,
+        why: attempt.reason.clone(),
     }
 }
 
 /// Passes on the join attempts of other candidates.
 struct CandidateJoinHandler {
-    me: HostSelf,
+    me: HostInfo,
     rejected_peers: RejectedPeers,
-    news: mpsc::UnboundedSender<CandidateEvent>,
+    events: mpsc::UnboundedSender<CandidateEvent>,
 }
 
 impl Admission for CandidateJoinHandler {
-    fn host(&self) -> HostSelf {
+    fn host(&self) -> HostInfo {
         self.me.clone()
     }
 
@@ -105,7 +105,7 @@ impl Admission for CandidateJoinHandler {
         // Candidates without a key also found a bramble together. A candidate with a key accepts only those that have
         // the same key.
         if request.proved || self.me.secret.is_none() {
-            _ = self.news.send(CandidateEvent::JoinRequested(
+            _ = self.events.send(CandidateEvent::JoinRequested(
                 request.sighting.clone(),
                 request.vote,
             ));
@@ -113,19 +113,19 @@ impl Admission for CandidateJoinHandler {
         Box::pin(std::future::ready(Decided::NotYet))
     }
 
-    fn refused(&self, attempt: &Attempt) {
-        if self.rejected_peers.note(rejected_peer(attempt)) {
-            info!(from = %attempt.from, why = %attempt.why, "rejected a join request");
+    fn on_refused(&self, attempt: &Attempt) {
+        if self.rejected_peers.record(rejected_peer(attempt)) {
+            info!(from = %attempt.from, why = %attempt.reason, "rejected a join request");
         }
     }
 
-    fn waits_no_longer(&self, _: NodeId) {}
+    fn on_wait_ended(&self, _: NodeId) {}
 }
 
 /// Returns the node's timings, which are shorter if all nodes start at once on one machine.
 pub(crate) fn timings(fast_start: bool) -> BootstrapTimings {
     if fast_start {
-        BootstrapTimings::brisk()
+        BootstrapTimings::fast()
     } else {
         BootstrapTimings::usual()
     }
@@ -139,12 +139,12 @@ impl Candidate<'_> {
         listener: TcpListener,
         stop: CancellationToken,
     ) -> Result<Option<TcpListener>> {
-        let began = Instant::now();
-        let now = || Moment::new(began.elapsed());
+        let started = Instant::now();
+        let now = || Moment::new(started.elapsed());
         let timings = timings(self.fast_start);
         let tag = self.secret.as_ref().map(|secret| secret.tag());
         let mut candidate = Bootstrap::new(self.key.id(), tag, timings);
-        if self.formerly.is_some() {
+        if self.previous_bramble.is_some() {
             candidate.left_bramble(now());
         }
         // Polling a list is slower than multicast, and may work in one direction only, which could prevent a merge.
@@ -165,40 +165,44 @@ impl Candidate<'_> {
             port: self.discovery_config.port,
             serial: facts.serial.clone(),
             facts,
-            formerly: self.formerly,
+            previous_bramble: self.previous_bramble,
         });
         info!(
             join_key = self.secret.is_some(),
             "not part of a bramble yet; searching for one"
         );
 
-        let (tell, mut news) = mpsc::unbounded_channel();
+        let (sender, mut incoming) = mpsc::unbounded_channel();
         let join_handler = CandidateJoinHandler {
-            me: HostSelf {
+            me: HostInfo {
                 announcement: me.clone(),
                 authority: None,
                 secret: self.secret.clone(),
             },
             rejected_peers: self.rejected_peers.clone(),
-            news: tell.clone(),
+            events: sender.clone(),
         };
-        let host = JoinHost::of_candidate(&self.key, Arc::new(join_handler))
+        let host = JoinHost::for_candidate(&self.key, Arc::new(join_handler))
             .context("failed to prepare for join requests")?;
         let stop_listening = stop.child_token();
         let listening = tokio::spawn({
             let (was_removed, stop) = (self.was_removed, stop_listening.clone());
             async move {
                 if was_removed {
-                    turn_away(listener, stop).await
+                    reject_connections(listener, stop).await
                 } else {
                     serve_candidate(listener, host, stop).await
                 }
             }
         });
-        let pause = if self.fast_start { LOOK / 4 } else { LOOK * 3 };
-        let mut looking = NodeDiscovery::start(self.discovery_config, &self.key, pause);
+        let pause = if self.fast_start {
+            POLL_INTERVAL / 4
+        } else {
+            POLL_INTERVAL * 3
+        };
+        let mut discovery = NodeDiscovery::start(self.discovery_config, &self.key, pause);
         if !self.was_removed {
-            looking.announce(&me);
+            discovery.announce(&me);
         }
 
         let mut link_was_up = self.link_is_up();
@@ -206,62 +210,62 @@ impl Candidate<'_> {
             self.heartbeat.beat();
             let link_is_up = self.link_is_up();
             if link_is_up && !link_was_up {
-                looking.refresh();
+                discovery.refresh();
             }
             link_was_up = link_is_up;
             candidate.link(link_is_up, now());
-            self.search.link(link_is_up);
+            self.search.set_link_up(link_is_up);
             let decision = candidate.decide(now());
-            match self.carry_out(&decision, &introduction, &tell) {
-                CandidateStep::On => {}
-                CandidateStep::Again => continue,
-                CandidateStep::Founds => {
+            match self.execute(&decision, &introduction, &sender) {
+                CandidateStep::Wait => {}
+                CandidateStep::DecideAgain => continue,
+                CandidateStep::Found => {
                     stop_listening.cancel();
                     self.found()?;
                     break;
                 }
             }
-            let until = decision.until.map_or(LOOK, |until| until.since(now()));
+            let until = decision.until.map_or(POLL_INTERVAL, |until| until.since(now()));
             tokio::select! {
                 () = stop.cancelled() => return Ok(None),
-                event = looking.next() => match event {
+                event = discovery.next() => match event {
                     Event::Sighted(sighting) => {
                         self.compare_keys(&sighting.announcement);
                         self.search.found(&sighting.announcement);
-                        candidate.sighted(&sighting, now());
+                        candidate.record_sighting(&sighting, now());
                     }
                     Event::Lost(node) => {
                         self.search.lost(node);
                         candidate.lost(node);
                     }
                 },
-                Some(news) = news.recv() => match news {
+                Some(incoming) = incoming.recv() => match incoming {
                     CandidateEvent::JoinRequested(sighting, vote) => {
                         self.search.found(&sighting.announcement);
                         candidate.join_requested(&sighting, vote, now());
                     }
-                    CandidateEvent::Answered(node, answer) => {
-                        if answer == bootstrap::Answer::Unreachable {
+                    CandidateEvent::Responded(node, response) => {
+                        if response == bootstrap::JoinResult::Unreachable {
                             self.search.unreachable(node);
                         }
-                        candidate.answered(node, &answer, now());
+                        candidate.record_result(node, &response, now());
                     }
-                    CandidateEvent::Waits(at, fingerprint) => {
-                        self.light.stage(Stage::Waiting);
-                        self.search.waits(at, fingerprint);
+                    CandidateEvent::Waiting(at, fingerprint) => {
+                        self.light.set_stage(Stage::Waiting);
+                        self.search.waiting(at, fingerprint);
                     }
                     CandidateEvent::Refused(by, reason) => {
-                        self.light.stage(Stage::Waiting);
+                        self.light.set_stage(Stage::Waiting);
                         self.search.refused(by, reason);
                     }
-                    CandidateEvent::Identify(long) => self.light.identify(long.min(LONGEST_IDENTIFY)),
+                    CandidateEvent::Identify(duration) => self.light.identify(duration.min(MAX_IDENTIFY_DURATION)),
                     CandidateEvent::Admitted(admitted) => {
                         stop_listening.cancel();
                         self.join(*admitted)?;
                         break;
                     }
                 },
-                () = sleep(until.min(LOOK)) => {}
+                () = sleep(until.min(POLL_INTERVAL)) => {}
             }
         }
         Ok(Some(listening.await.context("the join listener crashed")?))
@@ -284,11 +288,11 @@ impl Candidate<'_> {
         }
     }
 
-    fn carry_out(
+    fn execute(
         &self,
         decision: &Decision,
         introduction: &Arc<Introduction>,
-        tell: &mpsc::UnboundedSender<CandidateEvent>,
+        sender: &mpsc::UnboundedSender<CandidateEvent>,
     ) -> CandidateStep {
         match &decision.step {
             BootstrapStep::Join {
@@ -306,13 +310,13 @@ impl Candidate<'_> {
                         vote: *vote,
                     },
                     self.rejected_peers.clone(),
-                    tell.clone(),
+                    sender.clone(),
                 ));
-                CandidateStep::Again
+                CandidateStep::DecideAgain
             }
-            BootstrapStep::Found if self.was_removed => CandidateStep::On,
-            BootstrapStep::Found => CandidateStep::Founds,
-            BootstrapStep::Sleep | BootstrapStep::Wait { .. } => CandidateStep::On,
+            BootstrapStep::Found if self.was_removed => CandidateStep::Wait,
+            BootstrapStep::Found => CandidateStep::Found,
+            BootstrapStep::Sleep | BootstrapStep::Wait { .. } => CandidateStep::Wait,
         }
     }
 
@@ -360,21 +364,21 @@ impl Candidate<'_> {
 }
 
 /// Ignores join attempts until `stop` is cancelled, then returns the listener.
-async fn turn_away(listener: TcpListener, stop: CancellationToken) -> TcpListener {
+async fn reject_connections(listener: TcpListener, stop: CancellationToken) -> TcpListener {
     loop {
         tokio::select! {
             () = stop.cancelled() => return listener,
-            taken = listener.accept() => if taken.is_err() {
-                sleep(LOOK).await;
+            accepted = listener.accept() => if accepted.is_err() {
+                sleep(POLL_INTERVAL).await;
             },
         }
     }
 }
 
 enum CandidateStep {
-    On,
-    Again,
-    Founds,
+    Wait,
+    DecideAgain,
+    Found,
 }
 
 struct OngoingJoin {
@@ -390,73 +394,74 @@ async fn try_join(
     introduction: Arc<Introduction>,
     joining: OngoingJoin,
     rejected_peers: RejectedPeers,
-    tell: mpsc::UnboundedSender<CandidateEvent>,
+    sender: mpsc::UnboundedSender<CandidateEvent>,
 ) {
     let node = joining.node;
-    let mut answer = bootstrap::Answer::Unreachable;
+    let mut response = bootstrap::JoinResult::Unreachable;
     for to in &joining.addresses {
-        let join_requested = request_join(JoinAttempt {
+        let result = request_join(JoinAttempt {
             key: &key,
             to: *to,
-            meant: Some(node),
+            expected_host: Some(node),
             secret: secret.clone(),
             introduction: &introduction,
             vote: joining.vote,
         })
         .await;
-        let join_requested = match join_requested {
-            Ok(Answer::Waiting(line)) => {
-                let fingerprint = line.fingerprint();
-                let bramble = line.bramble();
+        let result = match result {
+            Ok(JoinOutcome::Waiting(pending)) => {
+                let fingerprint = pending.fingerprint();
+                let bramble = pending.bramble();
                 debug!(%fingerprint, %bramble, "waiting to be admitted in the portal");
-                _ = tell.send(CandidateEvent::Waits(node, fingerprint.to_string()));
-                _ = tell.send(CandidateEvent::Answered(
+                _ = sender.send(CandidateEvent::Waiting(node, fingerprint.to_string()));
+                _ = sender.send(CandidateEvent::Responded(
                     node,
-                    bootstrap::Answer::Waiting { bramble },
+                    bootstrap::JoinResult::Waiting { bramble },
                 ));
-                line.decided(|long| _ = tell.send(CandidateEvent::Identify(long)))
+                pending
+                    .wait_for_decision(|duration| _ = sender.send(CandidateEvent::Identify(duration)))
                     .await
             }
-            join_requested => join_requested,
+            result => result,
         };
-        answer = match join_requested {
-            Ok(Answer::Admitted(mut admitted)) => {
+        response = match result {
+            Ok(JoinOutcome::Admitted(mut admitted)) => {
                 // The admitting node runs a controller, and was reached at this address.
                 if !admitted.controllers.iter().any(|(id, _)| *id == node) {
                     admitted.controllers.push((node, *to));
                 }
-                _ = tell.send(CandidateEvent::Admitted(admitted));
+                _ = sender.send(CandidateEvent::Admitted(admitted));
                 return;
             }
-            Ok(Answer::NotYet(_)) => bootstrap::Answer::NotYet,
-            Ok(Answer::Elsewhere(controllers)) => bootstrap::Answer::Elsewhere(controllers),
-            Ok(Answer::Refused(refusal)) => {
-                _ = tell.send(CandidateEvent::Refused(node, refusal));
+            Ok(JoinOutcome::NotYet(_)) => bootstrap::JoinResult::NotYet,
+            Ok(JoinOutcome::Elsewhere(controllers)) => bootstrap::JoinResult::Elsewhere(controllers),
+            Ok(JoinOutcome::Refused(refusal)) => {
+                _ = sender.send(CandidateEvent::Refused(node, refusal));
                 match refusal {
-                    Refusal::Busy => bootstrap::Answer::Busy,
-                    _ => bootstrap::Answer::Refused,
+                    Refusal::Busy => bootstrap::JoinResult::Busy,
+                    _ => bootstrap::JoinResult::Refused,
                 }
             }
             // The request is repeated after an inconclusive response.
-            Ok(Answer::Waiting(_)) => bootstrap::Answer::Unreachable,
-            Err(error) if error.is_distrust() => {
+            Ok(JoinOutcome::Waiting(_)) => bootstrap::JoinResult::Unreachable,
+            Err(error) if error.is_untrusted_host() => {
                 warn!(%error, address = %to, "the responding node is not trusted");
-                rejected_peers.note(RejectedPeer {
+                rejected_peers.record(RejectedPeer {
                     from: to.ip(),
                     node: Some(node),
-                    wanted: Wanted::Trust,
+                    wanted: PeerIntent::Trust,
                     why: error.message(),
                 });
-                bootstrap::Answer::Distrusted
+                bootstrap::JoinResult::Distrusted
             }
             Err(error) => {
                 debug!(%error, address = %to, "failed to send a join request");
-                bootstrap::Answer::Unreachable
+                bootstrap::JoinResult::Unreachable
             }
         };
-        if answer != bootstrap::Answer::Unreachable {
+        if response != bootstrap::JoinResult::Unreachable {
             break;
         }
     }
-    _ = tell.send(CandidateEvent::Answered(node, answer));
+    _ = sender.send(CandidateEvent::Responded(node, response));
 }

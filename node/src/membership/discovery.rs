@@ -34,7 +34,11 @@ pub(crate) struct NodeDiscovery {
 
 impl NodeDiscovery {
     /// Starts discovery. A machine without multicast uses the list alone.
-    pub(crate) fn start(discovery_config: &DiscoveryConfig, key: &Arc<NodeKey>, pause: Duration) -> Self {
+    pub(crate) fn start(
+        discovery_config: &DiscoveryConfig,
+        key: &Arc<NodeKey>,
+        poll_interval: Duration,
+    ) -> Self {
         let mdns = discovery_config.multicast.clone().and_then(|interfaces| {
             Mdns::start(interfaces, &discovery_config.name, discovery_config.port)
                 .inspect_err(|error| warn!(%error, "multicast is unavailable on this machine"))
@@ -42,7 +46,11 @@ impl NodeDiscovery {
         });
         Self {
             mdns,
-            peers: Peers::start(Arc::clone(key), discovery_config.peers.iter().cloned(), pause),
+            peers: Peers::start(
+                Arc::clone(key),
+                discovery_config.peers.iter().cloned(),
+                poll_interval,
+            ),
             secret: discovery_config.secret.clone(),
         }
     }
@@ -80,7 +88,7 @@ impl NodeDiscovery {
             },
         };
         if let (Event::Sighted(sighting), Some(secret)) = (&mut event, &self.secret) {
-            secret.recognise(&mut sighting.announcement.standing);
+            secret.normalise_tag(&mut sighting.announcement.standing);
         }
         event
     }

@@ -8,7 +8,7 @@ use controller::Controller;
 use futures_util::future::BoxFuture;
 use rustls_pki_types::CertificateDer;
 use tracing::info;
-use transport::join::{Admission, Attempt, Decision, HostSelf, JoinRequest, JoinSecret, Refusal};
+use transport::join::{Admission, Attempt, Decision, HostInfo, JoinRequest, JoinSecret, Refusal};
 
 use crate::{
     control::supervisor::LocalController, membership::candidate::rejected_peer, names::OwnAnnouncement,
@@ -28,14 +28,14 @@ pub(crate) struct MemberJoinHandler {
 impl MemberJoinHandler {
     /// Returns this node's controller, if it is the leader.
     fn leader(&self) -> Option<Controller> {
-        let leads = |controller: &Controller| controller.leadership().borrow().is_me;
-        self.local_controller.controller().filter(leads)
+        let is_leader = |controller: &Controller| controller.leadership().borrow().is_me;
+        self.local_controller.controller().filter(is_leader)
     }
 }
 
 impl Admission for MemberJoinHandler {
-    fn host(&self) -> HostSelf {
-        HostSelf {
+    fn host(&self) -> HostInfo {
+        HostInfo {
             announcement: self.announced.read().clone(),
             authority: Some(self.authority.clone()),
             secret: self.secret.clone(),
@@ -50,7 +50,12 @@ impl Admission for MemberJoinHandler {
             let mut controllers = self.members.controllers();
             for (id, address) in &mut controllers {
                 // The candidate has not discovered the nodes itself.
-                *address = self.members.seen_at(*id).first().copied().unwrap_or(*address);
+                *address = self
+                    .members
+                    .discovered_addresses(*id)
+                    .first()
+                    .copied()
+                    .unwrap_or(*address);
             }
             if controllers.is_empty() {
                 Decision::Refused(Refusal::Busy)
@@ -60,25 +65,25 @@ impl Admission for MemberJoinHandler {
         })
     }
 
-    fn refused(&self, attempt: &Attempt) {
+    fn on_refused(&self, attempt: &Attempt) {
         // A newly admitted node may connect before this node's member list includes it.
-        let strange = |node: NodeId| !attempt.certified || self.members.is_removed(node);
-        if !attempt.node.is_none_or(strange) {
+        let is_outsider = |node: NodeId| !attempt.certified || self.members.is_removed(node);
+        if !attempt.node.is_none_or(is_outsider) {
             return;
         }
         match self.leader() {
             Some(leader) => leader.record_rejected_peer(&rejected_peer(attempt)),
             None => {
-                if self.rejected_peers.note(rejected_peer(attempt)) {
-                    info!(from = %attempt.from, why = %attempt.why, "rejected a join request");
+                if self.rejected_peers.record(rejected_peer(attempt)) {
+                    info!(from = %attempt.from, why = %attempt.reason, "rejected a join request");
                 }
             }
         }
     }
 
-    fn waits_no_longer(&self, node: NodeId) {
+    fn on_wait_ended(&self, node: NodeId) {
         if let Some(controller) = self.local_controller.controller() {
-            controller.waits_no_longer(node);
+            controller.remove_waiting_node(node);
         }
     }
 }

@@ -18,7 +18,7 @@ use api::{
     v1,
 };
 use cluster::nodes::bootstrap::{
-    BootstrapTimings, MAX_IN_SIGHT, Meeting, SeenBramble, is_destination, meet, should_switch,
+    BootstrapTimings, MAX_SEEN_NODES, Meeting, SeenBramble, is_destination, meet, should_switch,
 };
 use controller::Controller;
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
@@ -27,14 +27,14 @@ use tokio::task::JoinSet;
 use tracing::{info, warn};
 use transport::{
     NodeKey,
-    join::{JoinSecret, look, prove},
+    join::{JoinSecret, fetch_announcement, verify_host},
 };
 
 /// The maximum number of addresses at which one node is contacted.
 const MAX_ADDRESSES: usize = 6;
 
 /// The maximum number of brambles that are asked for proof per round.
-const MAX_ASKED: usize = 4;
+const MAX_CHECKS_PER_ROUND: usize = 4;
 
 /// The discovered nodes of other brambles.
 #[derive(Debug)]
@@ -42,10 +42,10 @@ pub(crate) struct Meetings {
     key: Arc<NodeKey>,
     secret: Option<Arc<JoinSecret>>,
     http_port: u16,
-    in_sight: BTreeMap<NodeId, Sighting>,
+    sightings: BTreeMap<NodeId, Sighting>,
     /// The bramble that was checked last. The next round starts after it, so that fake brambles cannot starve a real
     /// one.
-    asked_last: Arc<Mutex<Option<BrambleId>>>,
+    last_checked: Arc<Mutex<Option<BrambleId>>>,
 }
 
 /// The state of this node's own bramble, to compare with others.
@@ -71,67 +71,67 @@ impl Meetings {
             key,
             secret,
             http_port,
-            in_sight: BTreeMap::new(),
-            asked_last: Arc::default(),
+            sightings: BTreeMap::new(),
+            last_checked: Arc::default(),
         }
     }
 
     /// Records a discovered node. `own` is this node's bramble. Returns whether the node belongs to another one.
-    pub(crate) fn sighted(&mut self, sighting: &Sighting, own: BrambleId) -> bool {
+    pub(crate) fn add_sighting(&mut self, sighting: &Sighting, own: BrambleId) -> bool {
         let node = sighting.announcement.node;
         match SeenBramble::of(&sighting.announcement.standing) {
-            Some(theirs) if theirs.bramble != own => {
-                if self.in_sight.len() < MAX_IN_SIGHT || self.in_sight.contains_key(&node) {
-                    self.in_sight.insert(node, sighting.clone());
+            Some(other) if other.bramble != own => {
+                if self.sightings.len() < MAX_SEEN_NODES || self.sightings.contains_key(&node) {
+                    self.sightings.insert(node, sighting.clone());
                 }
             }
-            _ => self.lost(node),
+            _ => self.remove_sighting(node),
         }
-        self.in_sight.contains_key(&node)
+        self.sightings.contains_key(&node)
     }
 
     /// Forgets a node that disappeared.
-    pub(crate) fn lost(&mut self, node: NodeId) {
-        self.in_sight.remove(&node);
+    pub(crate) fn remove_sighting(&mut self, node: NodeId) {
+        self.sightings.remove(&node);
     }
 
     /// Starts checking all discovered brambles.
-    pub(crate) fn look(&self, own: OwnBramble) -> MeetingChecks {
+    pub(crate) fn start_checks(&self, own: OwnBramble) -> MeetingChecks {
         let mut brambles: BTreeMap<BrambleId, Vec<Sighting>> = BTreeMap::new();
-        for sighting in self.in_sight.values() {
-            if let Some(theirs) = SeenBramble::of(&sighting.announcement.standing) {
-                brambles.entry(theirs.bramble).or_default().push(sighting.clone());
+        for sighting in self.sightings.values() {
+            if let Some(other) = SeenBramble::of(&sighting.announcement.standing) {
+                brambles.entry(other.bramble).or_default().push(sighting.clone());
             }
         }
         let (key, secret, http_port) = (Arc::clone(&self.key), self.secret.clone(), self.http_port);
-        let asked_last = Arc::clone(&self.asked_last);
-        let mut look = JoinSet::new();
-        look.spawn(async move {
-            let (mut asks, mut asked) = (Vec::new(), 0);
-            let last = *asked_last.lock();
-            for (bramble, sightings) in in_turn(brambles, last) {
-                let claims = sightings.iter().map(|one| &one.announcement.standing);
+        let last_checked = Arc::clone(&self.last_checked);
+        let mut checks = JoinSet::new();
+        checks.spawn(async move {
+            let (mut entries, mut checked) = (Vec::new(), 0);
+            let last = *last_checked.lock();
+            for (bramble, sightings) in rotate_after(brambles, last) {
+                let claims = sightings.iter().map(|seen| &seen.announcement.standing);
                 // Use the most informative claim. Some nodes may not know yet that a user has modified their bramble,
                 // and only its leader knows its age.
-                let theirs = claims
+                let other = claims
                     .filter_map(|claim| Some((SeenBramble::of(claim)?, is_destination(claim))))
                     .max_by_key(|(claim, is_destination)| (claim.modified_by_user, *is_destination));
-                let Some((theirs, is_destination)) = theirs else {
+                let Some((other, is_destination)) = other else {
                     continue;
                 };
-                let meeting = own.leader.as_ref().filter(|_| is_destination).map(|_| meet(own.bramble, theirs));
+                let meeting = own.leader.as_ref().filter(|_| is_destination).map(|_| meet(own.bramble, other));
                 let alone = own.leader.is_none()
-                    && should_switch(own.bramble, own.silence, own.runs_controller, theirs, &own.timings);
+                    && should_switch(own.bramble, own.silence, own.runs_controller, other, &own.timings);
                 if !alone && !matches!(meeting, Some(Meeting::Dissolve | Meeting::Ask)) {
                     continue;
                 }
-                if asked == MAX_ASKED {
+                if checked == MAX_CHECKS_PER_ROUND {
                     break;
                 }
-                asked += 1;
-                *asked_last.lock() = Some(bramble);
+                checked += 1;
+                *last_checked.lock() = Some(bramble);
                 let confirms = |standing: &Standing| match meeting {
-                    Some(Meeting::Dissolve) => justifies_dissolving(own.bramble, theirs, standing),
+                    Some(Meeting::Dissolve) => justifies_dissolving(own.bramble, other, standing),
                     _ => SeenBramble::of(standing).is_some_and(|now| now.bramble == bramble),
                 };
                 if !is_confirmed(&key, secret.as_ref(), &sightings, confirms).await {
@@ -145,7 +145,7 @@ impl Meetings {
                             Err(error) => info!(%bramble, error, "cannot dissolve this bramble yet"),
                         }
                     }
-                    (Some(_), _) => asks.push(entry(bramble, &sightings, http_port)),
+                    (Some(_), _) => entries.push(entry(bramble, &sightings, http_port)),
                     (None, _) => {
                         warn!(%bramble, "this node's bramble is unreachable; joining another one with the same join key");
                         return true;
@@ -153,21 +153,21 @@ impl Meetings {
                 }
             }
             if let Some(controller) = &own.leader {
-                controller.meets(asks);
+                controller.set_nearby_brambles(entries);
             }
             false
         });
-        look
+        checks
     }
 }
 
 /// Returns all brambles, starting after `last`.
-fn in_turn<T>(mut brambles: BTreeMap<BrambleId, T>, last: Option<BrambleId>) -> Vec<(BrambleId, T)> {
-    let behind = match last {
+fn rotate_after<T>(mut brambles: BTreeMap<BrambleId, T>, last: Option<BrambleId>) -> Vec<(BrambleId, T)> {
+    let later = match last {
         Some(last) => brambles.extract_if(.., |id, _| *id > last).collect(),
         None => Vec::new(),
     };
-    behind.into_iter().chain(brambles).collect()
+    later.into_iter().chain(brambles).collect()
 }
 
 /// Returns whether a freshly reported `standing` confirms that our bramble must dissolve into the `announced` one.
@@ -198,13 +198,17 @@ async fn is_confirmed(
         for to in sighting.addresses.iter().copied().take(MAX_ADDRESSES) {
             responses.push(async move {
                 match secret {
-                    Some(secret) => prove(key, to, Some(node), Arc::clone(secret)).await,
-                    None => look(key, to).await.map(|sighting| sighting.announcement),
+                    Some(secret) => verify_host(key, to, Some(node), Arc::clone(secret)).await,
+                    None => fetch_announcement(key, to)
+                        .await
+                        .map(|sighting| sighting.announcement),
                 }
             });
         }
         while let Some(response) = responses.next().await {
-            if response.is_ok_and(|said| said.node == node && confirms(&said.standing)) {
+            if response
+                .is_ok_and(|announcement| announcement.node == node && confirms(&announcement.standing))
+            {
                 return true;
             }
         }
@@ -214,14 +218,14 @@ async fn is_confirmed(
 
 /// Builds the entry that users see for a bramble.
 fn entry(bramble: BrambleId, sightings: &[Sighting], http_port: u16) -> v1::Meeting {
-    let places: BTreeSet<_> = sightings
+    let nodes: BTreeSet<_> = sightings
         .iter()
-        .filter_map(|one| Some((one.addresses.first()?.ip(), &one.announcement.board)))
+        .filter_map(|sighting| Some((sighting.addresses.first()?.ip(), &sighting.announcement.board)))
         .collect();
-    let address = places.first().map(|(ip, _)| SocketAddr::new(*ip, http_port));
+    let address = nodes.first().map(|(ip, _)| SocketAddr::new(*ip, http_port));
     v1::Meeting {
         bramble,
-        boards: places.into_iter().map(|(_, board)| board.clone()).collect(),
+        boards: nodes.into_iter().map(|(_, board)| board.clone()).collect(),
         address: address.map_or_else(String::new, |address| address.to_string()),
     }
 }
@@ -266,12 +270,12 @@ mod tests {
             numbers.iter().copied().map(BrambleId::from_number).collect()
         };
         let brambles: BTreeMap<_, _> = ids(&[1, 2, 3]).into_iter().map(|id| (id, ())).collect();
-        let turn = |last: Option<u128>| -> Vec<BrambleId> {
-            let all = in_turn(brambles.clone(), last.map(BrambleId::from_number));
+        let order = |last: Option<u128>| -> Vec<BrambleId> {
+            let all = rotate_after(brambles.clone(), last.map(BrambleId::from_number));
             all.into_iter().map(|(id, ())| id).collect()
         };
-        assert_eq!(turn(None), ids(&[1, 2, 3]));
-        assert_eq!(turn(Some(1)), ids(&[2, 3, 1]));
-        assert_eq!(turn(Some(3)), ids(&[1, 2, 3]));
+        assert_eq!(order(None), ids(&[1, 2, 3]));
+        assert_eq!(order(Some(1)), ids(&[2, 3, 1]));
+        assert_eq!(order(Some(3)), ids(&[1, 2, 3]));
     }
 }

@@ -30,27 +30,27 @@ use crate::{
 };
 
 /// The interval between checks for changes to this node's announcement.
-const LOOK: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Time between checks of other brambles.
-const MEET_EVERY: Duration = Duration::from_secs(5);
+const MEETING_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The minimum time between checks of other brambles when their announcements change.
-const MEET_SOON: Duration = Duration::from_secs(1);
+const MIN_MEETING_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long a departing leader keeps running to notify the other nodes. The other controllers also wait, because the
 /// leader needs them for that.
-const LEADER_STAYS: Duration = Duration::from_secs(5);
-const CONTROLLER_STAYS: Duration = Duration::from_secs(3);
+const LEADER_LINGER: Duration = Duration::from_secs(5);
+const CONTROLLER_LINGER: Duration = Duration::from_secs(3);
 
 /// The time limit for stopping the remaining replicas when the node leaves.
-const STOPPING: Duration = Duration::from_secs(30);
+const REPLICA_STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Returns how long this node keeps running when several nodes leave together.
-pub(crate) fn stays(local_controller: &LocalController) -> Duration {
+pub(crate) fn linger_time(local_controller: &LocalController) -> Duration {
     match local_controller.controller() {
-        Some(controller) if controller.leadership().borrow().is_me => LEADER_STAYS,
-        Some(_) => CONTROLLER_STAYS,
+        Some(controller) if controller.leadership().borrow().is_me => LEADER_LINGER,
+        Some(_) => CONTROLLER_LINGER,
         None => Duration::ZERO,
     }
 }
@@ -120,22 +120,22 @@ impl Presence {
         if alone {
             // Nothing else stops the replicas when the node leaves on its own.
             self.leave.leave();
-            return self.stopped().await;
+            return self.wait_for_replicas().await;
         }
         if self.notice.borrow().removed {
             // Saved before the certificate is deleted, so that a node that is interrupted here is informed again.
-            if let Err(error) = self.home.note_removed(&self.names.current()) {
+            if let Err(error) = self.home.mark_removed(&self.names.current()) {
                 warn!(%error, "failed to record that this node was removed");
             }
-            return self.stopped().await;
+            return self.wait_for_replicas().await;
         }
         info!("the bramble was dissolved to join another one");
         self.stop_claiming_leadership();
         let controller = self.local_controller.controller();
         if controller.is_some_and(|controller| controller.state().nodes().len() > 1) {
-            sleep(stays(&self.local_controller)).await;
+            sleep(linger_time(&self.local_controller)).await;
         }
-        self.stopped().await
+        self.wait_for_replicas().await
     }
 
     /// Prevents other brambles from dissolving into this one after it has ended.
@@ -147,19 +147,19 @@ impl Presence {
     }
 
     /// Completes once all local replicas have stopped, or cannot be stopped.
-    async fn stopped(self) -> bool {
-        if timeout(STOPPING, self.empty).await.is_err() {
+    async fn wait_for_replicas(self) -> bool {
+        if timeout(REPLICA_STOP_TIMEOUT, self.empty).await.is_err() {
             warn!("some replicas did not stop");
         }
         true
     }
 
     /// Returns the current state of this node's bramble.
-    fn own(&self, standing: Standing) -> Option<meetings::OwnBramble> {
+    fn own_bramble(&self, standing: Standing) -> Option<meetings::OwnBramble> {
         let controller = self.local_controller.controller();
         Some(meetings::OwnBramble {
             bramble: SeenBramble::of(&standing)?,
-            silence: self.notice.borrow().heard.elapsed(),
+            silence: self.notice.borrow().last_contact.elapsed(),
             runs_controller: controller.is_some() || self.home.has_controller(),
             leader: controller.filter(|controller| controller.leadership().borrow().is_me),
             timings: self.timings,
@@ -167,10 +167,10 @@ impl Presence {
     }
 
     fn update_clients(&self, node: NodeId) {
-        let addresses = self.members.seen_at(node);
+        let addresses = self.members.discovered_addresses(node);
         self.clients
             .iter()
-            .for_each(|client| client.seen_at(node, &addresses));
+            .for_each(|client| client.set_discovered_addresses(node, &addresses));
     }
 
     /// Records a discovery event. Returns whether it concerns a node of another bramble.
@@ -180,12 +180,12 @@ impl Presence {
             Event::Sighted(sighting) => {
                 self.members.add_sighting(sighting, self.bramble);
                 self.update_clients(sighting.announcement.node);
-                self.meetings.sighted(sighting, self.bramble)
+                self.meetings.add_sighting(sighting, self.bramble)
             }
             Event::Lost(node) => {
                 self.members.remove_sighting(*node);
                 self.update_clients(*node);
-                self.meetings.lost(*node);
+                self.meetings.remove_sighting(*node);
                 false
             }
         }
@@ -193,29 +193,29 @@ impl Presence {
 
     /// Runs until the bramble is dissolved or this node is removed. Returns `true` if the node leaves on its own.
     async fn watch_membership(&mut self) -> bool {
-        let began = Instant::now();
-        let mut looking = NodeDiscovery::start(&self.discovery_config, &self.key, MEMBER_POLL_INTERVAL);
-        looking.announce(&self.announcement());
-        let mut look = tick::every(LOOK);
-        let mut meet = interval(MEET_EVERY);
+        let started = Instant::now();
+        let mut discovery = NodeDiscovery::start(&self.discovery_config, &self.key, MEMBER_POLL_INTERVAL);
+        discovery.announce(&self.announcement());
+        let mut poll = tick::every(POLL_INTERVAL);
+        let mut meet = interval(MEETING_INTERVAL);
         meet.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut meeting = meetings::MeetingChecks::new();
-        let (mut met, mut searched) = (began, began);
+        let (mut last_meeting, mut last_search) = (started, started);
         loop {
             tokio::select! {
-                event = looking.next() => if self.observe(&event) {
-                    meet.reset_at(met + MEET_SOON);
+                event = discovery.next() => if self.observe(&event) {
+                    meet.reset_at(last_meeting + MIN_MEETING_INTERVAL);
                 },
-                Some(goes_over) = meeting.join_next() => if goes_over.unwrap_or(false) {
+                Some(should_switch) = meeting.join_next() => if should_switch.unwrap_or(false) {
                     return true;
                 },
                 _ = meet.tick(), if meeting.is_empty() => {
-                    met = Instant::now();
-                    if let Some(own) = self.own(self.announcement().standing) {
-                        meeting = self.meetings.look(own);
+                    last_meeting = Instant::now();
+                    if let Some(own) = self.own_bramble(self.announcement().standing) {
+                        meeting = self.meetings.start_checks(own);
                     }
                 }
-                _ = look.tick() => {}
+                _ = poll.tick() => {}
             }
             let notice = self.notice.borrow().clone();
             if notice.dissolved.is_some() || notice.removed {
@@ -223,19 +223,19 @@ impl Presence {
             }
             if let Some(name) = notice.name.filter(|name| *name != self.discovery_config.name) {
                 info!(name, "this node was renamed");
-                let note = {
+                let save = {
                     let name = name.clone();
-                    move |home: &NodeDirectory| home.note_name(&name)
+                    move |home: &NodeDirectory| home.save_name(&name)
                 };
-                if let Err(error) = self.home.run_blocking(note).await {
+                if let Err(error) = self.home.run_blocking(save).await {
                     warn!(%error, "failed to save this node's name");
                 }
-                looking.rename(&name);
+                discovery.rename(&name);
                 self.gateway.rename(&name);
                 self.discovery_config.name = name;
             }
             let before = self.announcement();
-            let standing = self.standing(before.standing, began.elapsed());
+            let standing = self.standing(before.standing, started.elapsed());
             if matches!(
                 standing,
                 Standing::Member {
@@ -243,26 +243,26 @@ impl Presence {
                     ..
                 }
             ) && !std::mem::replace(&mut self.modification_saved, true)
-                && let Err(error) = self.home.run_blocking(NodeDirectory::note_modified).await
+                && let Err(error) = self.home.run_blocking(NodeDirectory::mark_modified).await
             {
                 warn!(%error, "failed to record that this bramble is in use");
             }
             if standing != before.standing {
                 let now = Announcement { standing, ..before };
                 *self.announced.write() = now.clone();
-                looking.announce(&now);
-                meet.reset_at(met + MEET_SOON);
+                discovery.announce(&now);
+                meet.reset_at(last_meeting + MIN_MEETING_INTERVAL);
             }
             if let Standing::Member {
                 role: Role::Leader(_),
                 ..
             } = standing
                 && let Some(ours) = SeenBramble::of(&standing)
-                && search_interval(ours, began.elapsed(), &self.timings)
-                    .is_some_and(|pause| searched.elapsed() >= pause)
+                && search_interval(ours, started.elapsed(), &self.timings)
+                    .is_some_and(|pause| last_search.elapsed() >= pause)
             {
-                searched = Instant::now();
-                looking.refresh();
+                last_search = Instant::now();
+                discovery.refresh();
             }
             self.names.update().await;
         }

@@ -11,11 +11,11 @@ use transport::Client;
 use crate::card::home::NodeDirectory;
 
 /// The interval between checks for changed members. A removed node must be cut off within a second.
-const LOOK: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Loads the saved members. Returns `None` if they cannot be read.
 pub(crate) fn load(home: &NodeDirectory) -> Option<SavedMembers> {
-    home.known().unwrap_or_else(|error| {
+    home.saved_members().unwrap_or_else(|error| {
         warn!(error = %format!("{error:#}"), "failed to read the saved member list; waiting for the leader's");
         None
     })
@@ -29,32 +29,32 @@ pub(crate) async fn run(
     clients: Vec<Client>,
     stop: CancellationToken,
 ) {
-    if let Some(before) = members.before() {
+    if let Some(before) = members.saved_members() {
         clients.iter().for_each(|client| client.block(&before.removed));
     }
-    let mut look = tick::every(LOOK);
-    let (mut kept, mut seen) = (members.before().cloned(), Generation::default());
+    let mut poll = tick::every(POLL_INTERVAL);
+    let (mut saved, mut last_revision) = (members.saved_members().cloned(), Generation::default());
     loop {
         tokio::select! {
             () = stop.cancelled() => return,
-            _ = look.tick() => {}
+            _ = poll.tick() => {}
         }
         let routes = members.gateway().routes();
-        if routes.nodes.is_empty() || routes.revision == seen {
+        if routes.nodes.is_empty() || routes.revision == last_revision {
             continue;
         }
-        seen = routes.revision;
+        last_revision = routes.revision;
         clients.iter().for_each(|client| client.block(&routes.removed));
-        let known = SavedMembers::from(&*routes);
-        if kept.as_ref() == Some(&known) {
+        let current = SavedMembers::from(&*routes);
+        if saved.as_ref() == Some(&current) {
             continue;
         }
-        let (home, keep) = (home.clone(), known.clone());
-        let written = tokio::task::spawn_blocking(move || home.keep_known(&keep)).await;
+        let (home, to_save) = (home.clone(), current.clone());
+        let written = tokio::task::spawn_blocking(move || home.save_members(&to_save)).await;
         let Ok(written) = written else { return };
         if let Err(error) = written {
             warn!(error = %format!("{error:#}"), "failed to save the list of members");
         }
-        kept = Some(known);
+        saved = Some(current);
     }
 }

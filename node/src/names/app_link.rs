@@ -72,9 +72,9 @@ impl AppLink {
     }
 
     /// Records the result of a lookup.
-    pub(super) fn looked_up(&mut self, name: &str, responders: BTreeSet<IpAddr>) {
+    pub(super) fn record_lookup(&mut self, name: &str, responders: BTreeSet<IpAddr>) {
         if let Some(state) = self.states.get_mut(name) {
-            state.looked_up(responders);
+            state.record_lookup(responders);
         }
     }
 
@@ -109,8 +109,8 @@ mod tests {
         assert!(link.decide(&names, &deferred, |_| false).is_empty());
         assert!(link.needs_lookup(Duration::ZERO));
         for _ in 0..2 {
-            link.looked_up("free", BTreeSet::new());
-            link.looked_up("taken", [IpAddr::from([10, 0, 0, 9])].into());
+            link.record_lookup("free", BTreeSet::new());
+            link.record_lookup("taken", [IpAddr::from([10, 0, 0, 9])].into());
             assert_eq!(
                 Vec::from_iter(link.decide(&names, &deferred, |_| false)),
                 ["free"]

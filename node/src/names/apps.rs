@@ -23,7 +23,7 @@ const MAX_RETIRED: usize = 4 * MAX_APPS;
 
 /// The target of an app's name. It is never the portal, because the app's scripts would share the portal's origin.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Named {
+pub(crate) enum NameTarget {
     /// The name belongs to this app.
     App(String),
     /// The app was removed or renamed.
@@ -87,22 +87,22 @@ impl AppNames {
     }
 
     /// Looks up a name from [`label`]. Returns `None` if it is not an app's.
-    pub(crate) fn find(&self, label: &str) -> Option<Named> {
+    pub(crate) fn find(&self, label: &str) -> Option<NameTarget> {
         if self.reserved.contains(label) {
             None
         } else if let Some(app) = self.apps.get(label) {
-            Some(Named::App(app.clone()))
+            Some(NameTarget::App(app.clone()))
         } else if self
             .pending
             .as_deref()
-            .is_some_and(|ending| label.ends_with(ending))
+            .is_some_and(|suffix| label.ends_with(suffix))
         {
-            Some(Named::Pending)
+            Some(NameTarget::Pending)
         } else {
             self.retired
                 .iter()
                 .any(|name| name == label)
-                .then_some(Named::Retired)
+                .then_some(NameTarget::Retired)
         }
     }
 }
@@ -162,7 +162,7 @@ pub(crate) async fn follow(
         let names = channels.apps.borrow().names_to_save();
         if names != saved {
             saved.clone_from(&names);
-            if let Err(error) = home.run_blocking(move |home| home.keep_app_names(&names)).await {
+            if let Err(error) = home.run_blocking(move |home| home.save_app_names(&names)).await {
                 warn!(%error, "failed to save the names of apps");
             }
         }
@@ -206,9 +206,9 @@ mod tests {
 
     #[test]
     fn node_names_lead_to_the_portal_but_app_names_never_do() {
-        let shop = Some(Named::App("shop".to_owned()));
+        let shop = Some(NameTarget::App("shop".to_owned()));
         let starting = AppNames::new("home", Vec::new()).next("home", nodes(), None);
-        assert_eq!(starting.find("shop-home"), Some(Named::Pending));
+        assert_eq!(starting.find("shop-home"), Some(NameTarget::Pending));
         assert_eq!(starting.find("pi-home"), None);
 
         let running = starting.next("home", nodes(), Some(vec!["shop", "pi"]));
@@ -220,7 +220,7 @@ mod tests {
         assert_eq!(renamed.find("shop-lab"), shop);
         let removed = renamed.next("lab", nodes(), Some(Vec::new()));
         for name in ["shop-home", "shop-lab"] {
-            assert_eq!(removed.find(name), Some(Named::Retired), "{name}");
+            assert_eq!(removed.find(name), Some(NameTarget::Retired), "{name}");
         }
         assert_eq!(removed.next("lab", nodes(), Some(Vec::new())), removed);
         assert_eq!(
@@ -237,11 +237,14 @@ mod tests {
         let saved = running.next("lab", nodes(), Some(vec!["shop"])).names_to_save();
 
         let starting = AppNames::new("lab", saved.clone()).next("lab", nodes(), None);
-        assert_eq!(starting.find("shop-lab"), Some(Named::Pending));
+        assert_eq!(starting.find("shop-lab"), Some(NameTarget::Pending));
         let restarted = starting.next("lab", nodes(), Some(vec!["shop"]));
-        assert_eq!(restarted.find("shop-lab"), Some(Named::App("shop".to_owned())));
+        assert_eq!(
+            restarted.find("shop-lab"),
+            Some(NameTarget::App("shop".to_owned()))
+        );
         for table in [starting, restarted] {
-            assert_eq!(table.find("blog-home"), Some(Named::Retired));
+            assert_eq!(table.find("blog-home"), Some(NameTarget::Retired));
             assert_eq!(
                 table.names_to_save(),
                 saved,

@@ -7,13 +7,13 @@ use cluster::nodes::bootstrap::{Meeting, SeenBramble, meet};
 
 /// The number of consecutive lookups needed to confirm a conflict. One is not enough, because a responder may be a
 /// member that discovery has not reported yet.
-const CONFIRMED: u32 = 2;
+const CONFIRM_LOOKUPS: u32 = 2;
 
 /// The number of lookups after which a bramble stops waiting for a junior bramble to give up the name.
-const PATIENCE: u32 = 4;
+const MAX_WAIT_LOOKUPS: u32 = 4;
 
 /// The interval between lookups during a conflict.
-const RECHECK: Duration = Duration::from_secs(15);
+const RECHECK_INTERVAL: Duration = Duration::from_secs(15);
 
 /// Another device that uses the bramble's name.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,7 +49,7 @@ pub(super) struct NameState {
 
 impl NameState {
     /// Records the result of a lookup.
-    pub(super) fn looked_up(&mut self, mut responders: BTreeSet<IpAddr>) {
+    pub(super) fn record_lookup(&mut self, mut responders: BTreeSet<IpAddr>) {
         // Discovery may not know all of a member's IPv6 addresses.
         if responders.iter().any(IpAddr::is_ipv4) {
             responders.retain(IpAddr::is_ipv4);
@@ -83,18 +83,21 @@ impl NameState {
     pub(super) fn needs_lookup(&self, since_last: Duration) -> bool {
         match self.rival_lookups {
             0 => self.rivals.is_none(),
-            1..CONFIRMED => true,
-            _ => since_last >= RECHECK,
+            1..CONFIRM_LOOKUPS => true,
+            _ => since_last >= RECHECK_INTERVAL,
         }
     }
 
     /// Returns the confirmed conflict, if there is one.
     pub(super) fn conflict(&mut self, name: &str, is_junior: impl Fn(IpAddr) -> bool) -> Option<Conflict> {
-        let rivals = self.rivals.as_ref().filter(|_| self.rival_lookups >= CONFIRMED)?;
+        let rivals = self
+            .rivals
+            .as_ref()
+            .filter(|_| self.rival_lookups >= CONFIRM_LOOKUPS)?;
         let were_junior = *self
             .were_junior
             .get_or_insert_with(|| rivals.iter().all(|rival| is_junior(*rival)));
-        let waits = self.is_held && self.rival_lookups < PATIENCE && were_junior;
+        let waits = self.is_held && self.rival_lookups < MAX_WAIT_LOOKUPS && were_junior;
         Some(Conflict {
             name: name.to_owned(),
             rival: *rivals.first()?,
@@ -111,10 +114,11 @@ pub(super) struct Surroundings<'a> {
 
 impl Surroundings<'_> {
     fn standings_at(&self, address: IpAddr) -> impl Iterator<Item = &Standing> {
-        let is_there = move |sighting: &&&Sighting| sighting.addresses.iter().any(|its| its.ip() == address);
+        let has_address =
+            move |sighting: &&&Sighting| sighting.addresses.iter().any(|other| other.ip() == address);
         self.sightings
             .iter()
-            .filter(is_there)
+            .filter(has_address)
             .map(|sighting| &sighting.announcement.standing)
     }
 
@@ -122,9 +126,9 @@ impl Surroundings<'_> {
     pub(super) fn is_friend(&self, address: IpAddr) -> bool {
         self.standings_at(address).any(|standing| {
             match (SeenBramble::of(&self.own), SeenBramble::of(standing)) {
-                (Some(ours), Some(theirs)) => {
-                    ours.bramble == theirs.bramble
-                        || matches!(meet(ours, theirs), Meeting::Dissolve | Meeting::TheyDissolve)
+                (Some(ours), Some(other)) => {
+                    ours.bramble == other.bramble
+                        || matches!(meet(ours, other), Meeting::Dissolve | Meeting::TheyDissolve)
                 }
                 // The node has just left a bramble that dissolved.
                 _ => true,
@@ -134,24 +138,24 @@ impl Surroundings<'_> {
 
     /// Returns whether `address` belongs to a bramble that should give way to this one. Both sides reach the same verdict.
     pub(super) fn is_junior(&self, address: IpAddr) -> bool {
-        let seniority = |of: SeenBramble| {
+        let seniority = |seen: SeenBramble| {
             let standings = self
                 .sightings
                 .iter()
                 .map(|sighting| &sighting.announcement.standing);
             let nodes = standings.chain([&self.own]).filter_map(SeenBramble::of);
-            let nodes: Vec<_> = nodes.filter(|node| node.bramble == of.bramble).collect();
+            let nodes: Vec<_> = nodes.filter(|node| node.bramble == seen.bramble).collect();
             let is_modified = nodes.iter().any(|node| node.modified_by_user);
             (
                 is_modified,
                 nodes.iter().any(|node| node.young != Some(true)),
-                Reverse(of.bramble),
+                Reverse(seen.bramble),
             )
         };
-        let theirs = self.standings_at(address).find_map(SeenBramble::of);
+        let other = self.standings_at(address).find_map(SeenBramble::of);
         SeenBramble::of(&self.own)
-            .zip(theirs)
-            .is_some_and(|(ours, theirs)| seniority(ours) > seniority(theirs))
+            .zip(other)
+            .is_some_and(|(ours, other)| seniority(ours) > seniority(other))
     }
 }
 
@@ -170,7 +174,7 @@ mod tests {
     const RIVAL: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 2));
 
     fn after_lookup(state: &mut NameState, responders: &[IpAddr]) -> Step {
-        state.looked_up(responders.iter().copied().collect());
+        state.record_lookup(responders.iter().copied().collect());
         state.decide(false, |address| address == FRIEND)
     }
 
@@ -189,7 +193,7 @@ mod tests {
         assert_eq!(yields(&mut state, true), None, "it is not confirmed yet");
         assert_eq!(after_lookup(&mut state, &[RIVAL]), Step::Withhold);
         assert_eq!(yields(&mut state, true), Some(true));
-        assert!(!state.needs_lookup(Duration::ZERO) && state.needs_lookup(RECHECK));
+        assert!(!state.needs_lookup(Duration::ZERO) && state.needs_lookup(RECHECK_INTERVAL));
         assert_eq!(after_lookup(&mut state, &[]), Step::Publish);
         assert_eq!(yields(&mut state, true), None);
         assert!(!state.needs_lookup(Duration::MAX));
@@ -213,7 +217,7 @@ mod tests {
     #[test]
     fn name_holder_waits_for_a_junior_bramble_to_yield() {
         let mut state = NameState::default();
-        for _ in 0..CONFIRMED {
+        for _ in 0..CONFIRM_LOOKUPS {
             assert_eq!(after_lookup(&mut state, &[FRIEND, RIVAL]), Step::Publish);
         }
         assert_eq!(yields(&mut state, true), Some(false));
@@ -222,7 +226,7 @@ mod tests {
             Some(false),
             "only a new lookup changes the verdict"
         );
-        for _ in CONFIRMED..PATIENCE {
+        for _ in CONFIRM_LOOKUPS..MAX_WAIT_LOOKUPS {
             after_lookup(&mut state, &[FRIEND, RIVAL]);
         }
         assert_eq!(yields(&mut state, true), Some(true));

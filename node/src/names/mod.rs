@@ -73,7 +73,7 @@ impl NameChannels {
 struct Neighbours {
     sightings: BTreeMap<NodeId, Sighting>,
     /// When a node of another bramble last appeared or changed.
-    stranger_seen: Option<Instant>,
+    other_bramble_seen: Option<Instant>,
 }
 
 /// Tracks the name that the leader reports, and warns users about conflicts.
@@ -153,7 +153,7 @@ impl Names {
             Event::Sighted(sighting) => {
                 let announcement = &sighting.announcement;
                 if matches!(announcement.standing, Standing::Member { bramble, .. } if bramble != own) {
-                    neighbours.stranger_seen = Some(Instant::now());
+                    neighbours.other_bramble_seen = Some(Instant::now());
                 }
                 neighbours.sightings.insert(announcement.node, sighting.clone());
             }
@@ -171,7 +171,7 @@ impl Names {
             self.local.clone_from(&local);
             if let Err(error) = self
                 .home
-                .run_blocking(move |home| home.note_local_name(local))
+                .run_blocking(move |home| home.save_local_name(local))
                 .await
             {
                 warn!(%error, "failed to save the bramble's name");
@@ -210,7 +210,7 @@ impl Names {
         if is_renamed || *self.channels.status.borrow() != status {
             let notes = status.warnings.iter().map(ToString::to_string);
             let lines: Vec<String> = [name.clone()].into_iter().chain(notes).collect();
-            self.screen.say(Some(&lines.join("\n")));
+            self.screen.show(Some(&lines.join("\n")));
             self.channels.status.send_replace(status);
         }
     }

@@ -43,17 +43,17 @@ const INTERVAL: Duration = Duration::from_millis(500);
 
 /// The time after which a higher-ranked member is considered offline. A false alarm is harmless, because every member
 /// serves the portal.
-const RESPONSE_LIMIT: Duration = Duration::from_secs(1);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The time after which a request is cancelled. It exceeds the response timeout, so that a slow Pi can finish its TLS
 /// handshake.
-const REQUEST_LIMIT: Duration = Duration::from_secs(3);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The delay before the number of queried members is doubled.
 const HEAD_START: Duration = Duration::from_millis(200);
 
 /// The time that another bramble needs to publish its name after it appears.
-const STRANGER_SETTLES: Duration = Duration::from_secs(4);
+const OTHER_BRAMBLE_DELAY: Duration = Duration::from_secs(4);
 
 const MAX_CLAIM_BYTES: usize = 64 * 1024;
 
@@ -102,12 +102,12 @@ impl Publisher {
             let settled = self
                 .neighbours
                 .borrow()
-                .stranger_seen
-                .map(|seen| seen + STRANGER_SETTLES);
-            let has_new_stranger =
+                .other_bramble_seen
+                .map(|seen| seen + OTHER_BRAMBLE_DELAY);
+            let has_new_bramble =
                 settled.is_some_and(|settled| (lookup_started..Instant::now()).contains(&settled));
             let since_last = lookup_ended.elapsed();
-            let is_due = has_new_stranger
+            let is_due = has_new_bramble
                 || links
                     .values()
                     .any(|link| link.state.needs_lookup(since_last) || link.apps.needs_lookup(since_last));
@@ -122,11 +122,11 @@ impl Publisher {
                 _ = rounds.tick() => {}
                 Some(Ok(Ok(results))) = lookups.join_next() => {
                     lookup_ended = Instant::now();
-                    for (asked, by_network) in results {
+                    for (queried, by_network) in results {
                         for (index, responders) in by_network {
                             match links.get_mut(&index) {
-                                Some(link) if asked == name => link.state.looked_up(responders),
-                                Some(link) => link.apps.looked_up(&asked, responders),
+                                Some(link) if queried == name => link.state.record_lookup(responders),
+                                Some(link) => link.apps.record_lookup(&queried, responders),
                                 None => {}
                             }
                         }
@@ -266,11 +266,14 @@ impl Publisher {
             self.neighbours.borrow().sightings.values().filter(is_member),
         );
         let mut verdicts = FuturesUnordered::new();
-        for (place, superior) in (1_u32..).zip(superiors) {
+        for (position, superior) in (1_u32..).zip(superiors) {
             verdicts.push(async move {
-                sleep(HEAD_START * place.ilog2()).await;
-                let request = tokio::spawn(timeout(REQUEST_LIMIT, ask(client.clone(), superior.peer)));
-                let Ok(Ok(Ok(Some(response)))) = timeout(RESPONSE_LIMIT, request).await else {
+                sleep(HEAD_START * position.ilog2()).await;
+                let request = tokio::spawn(timeout(
+                    REQUEST_TIMEOUT,
+                    fetch_claim(client.clone(), superior.peer),
+                ));
+                let Ok(Ok(Ok(Some(response)))) = timeout(RESPONSE_TIMEOUT, request).await else {
                     return Vec::new();
                 };
                 let claimed = apps
@@ -295,7 +298,7 @@ impl Publisher {
 }
 
 /// Requests a member's claim.
-async fn ask(client: Client, peer: Peer) -> Option<Response> {
+async fn fetch_claim(client: Client, peer: Peer) -> Option<Response> {
     let request = Request::get(CLAIM_PATH).body(Body::empty()).ok()?;
     let response = client.request(peer, request).await.ok()?;
     if response.status() == StatusCode::NOT_FOUND {

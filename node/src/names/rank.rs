@@ -97,17 +97,17 @@ pub(super) fn defers(
     let mut shared = claim
         .networks
         .iter()
-        .filter(|theirs| theirs.addresses.contains(&address.ip()));
-    shared.any(|theirs| {
-        let rank = Rank::new(id, claim.term, theirs.addresses.iter().copied());
+        .filter(|claimed| claimed.addresses.contains(&address.ip()));
+    shared.any(|claimed| {
+        let rank = Rank::new(id, claim.term, claimed.addresses.iter().copied());
         // A Pi whose fixed address is in the wrong subnet must not hide one that clients can reach.
-        let mut best = theirs
+        let mut best = claimed
             .addresses
             .iter()
             .filter(|address| Some(Reach::of(**address)) == rank.reach);
         let is_as_reachable =
-            rank.reach > own.reach || best.any(|address| network.address_beside(*address).is_some());
-        theirs.names.contains(name) && rank > own && is_as_reachable
+            rank.reach > own.reach || best.any(|address| network.address_in_subnet_of(*address).is_some());
+        claimed.names.contains(name) && rank > own && is_as_reachable
     })
 }
 
@@ -296,10 +296,11 @@ mod tests {
         };
         let own = Rank::new(pi(1).id(), None, [v4, v6]);
         let superior = superiors(own, &network, [leader(2).sighting()].iter())[0];
-        let is_left = |name: &str, response: Response| defers_app(own, &network, name, &superior, &response);
-        assert!(is_left("bramble", leader(2).response()));
-        assert!(!is_left("shop-bramble", leader(2).response()));
-        assert!(!is_left("shop-bramble", Response::Unsupported));
+        let is_deferred =
+            |name: &str, response: Response| defers_app(own, &network, name, &superior, &response);
+        assert!(is_deferred("bramble", leader(2).response()));
+        assert!(!is_deferred("shop-bramble", leader(2).response()));
+        assert!(!is_deferred("shop-bramble", Response::Unsupported));
     }
 
     #[test]

@@ -108,10 +108,10 @@ impl Bramble {
     /// Runs `work`, and then prints how the nodes coped with it.
     pub(crate) fn watch(&self, work: impl FnOnce()) {
         // Read the logs, because replica starts push older entries out of the event list.
-        let troubles = || ["became the leader", " as down"].map(|text| self.times_logged(text));
-        let (before, pids, kills) = (troubles(), self.pids(), oom_kills());
+        let count_incidents = || ["became the leader", " as down"].map(|text| self.times_logged(text));
+        let (before, pids, kills) = (count_incidents(), self.pids(), oom_kills());
         work();
-        let after = troubles();
+        let after = count_incidents();
         table::unwanted("Elections", after[0] - before[0]);
         let restarted = self.pids().iter().filter(|pid| !pids.contains(pid)).count();
         table::unwanted(

@@ -45,7 +45,7 @@ pub(crate) fn run() {
 
 fn burst(bramble: &Bramble, name: &str, functions: &[Function]) {
     let docker_run = bramble.docker_run_at_rest();
-    let began = Instant::now();
+    let started = Instant::now();
     let start = |function: &Function| {
         change(
             &bramble.admin,
@@ -53,7 +53,7 @@ fn burst(bramble: &Bramble, name: &str, functions: &[Function]) {
             "/system/functions",
             &function.deployment(json!({})),
         );
-        runtime().block_on(Call::send(&bramble.admin, function, began))
+        runtime().block_on(Call::send(&bramble.admin, function, started))
     };
     let calls: Vec<_> = thread::scope(|scope| {
         let threads: Vec<_> = functions

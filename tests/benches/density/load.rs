@@ -7,7 +7,7 @@ use std::{
 };
 
 use tests::{
-    demo::{Answer, Client},
+    demo::{Client, TestResponse},
     http_client::runtime,
     timing,
 };
@@ -21,7 +21,7 @@ const TIME_LIMIT: Duration = Duration::from_secs(60);
 pub(crate) struct Call {
     /// The latency from the scheduled start, which includes any delay in sending.
     pub(crate) milliseconds: f64,
-    answer: Option<Answer>,
+    response: Option<TestResponse>,
     pub(crate) is_correct: bool,
 }
 
@@ -35,22 +35,22 @@ impl Call {
         let expected = function.response_to(&body);
         let exchange = gateway.exchange("POST", &function.path(), body.into());
         async move {
-            let patience = TIME_LIMIT + Duration::from_secs(5);
-            let answer = tokio::time::timeout(patience, exchange).await.ok().flatten();
+            let timeout = TIME_LIMIT + Duration::from_secs(5);
+            let response = tokio::time::timeout(timeout, exchange).await.ok().flatten();
             Self {
                 milliseconds: due.elapsed().as_secs_f64() * 1000.0,
-                is_correct: answer
+                is_correct: response
                     .as_ref()
-                    .is_some_and(|answer| answer.status == 200 && answer.body == expected),
-                answer,
+                    .is_some_and(|response| response.status == 200 && response.body == expected),
+                response,
             }
         }
     }
 
     /// Returns whether the response is 429 or 503, with `Retry-After`.
     pub(crate) fn is_refused(&self) -> bool {
-        self.answer.as_ref().is_some_and(|answer| {
-            matches!(answer.status.as_u16(), 429 | 503) && !answer.header("retry-after").is_empty()
+        self.response.as_ref().is_some_and(|response| {
+            matches!(response.status.as_u16(), 429 | 503) && !response.header("retry-after").is_empty()
         })
     }
 }
@@ -68,11 +68,11 @@ pub(crate) fn run<'a>(
     per_second: u32,
     seconds: u32,
 ) -> Vec<Call> {
-    let began = Instant::now();
+    let started = Instant::now();
     let mut calls = Vec::new();
     for (number, (function, gateway)) in (0..per_second * seconds).zip(functions.zip(gateways.iter().cycle()))
     {
-        let due = began + Duration::from_secs(number.into()) / per_second;
+        let due = started + Duration::from_secs(number.into()) / per_second;
         thread::sleep(due.saturating_duration_since(Instant::now()));
         calls.push(runtime().spawn(Call::send(gateway, function, due)));
     }
@@ -106,8 +106,8 @@ pub(crate) fn latency(calls: &[Call]) -> String {
 pub(crate) fn print_failures(name: &str, calls: &[Call]) {
     let mut by_status = BTreeMap::<_, Vec<_>>::new();
     for call in calls.iter().filter(|call| !call.is_correct) {
-        let (status, text) = match &call.answer {
-            Some(answer) => (answer.status.to_string(), answer.text()),
+        let (status, text) = match &call.response {
+            Some(response) => (response.status.to_string(), response.text()),
             None => ("No response".to_owned(), String::new()),
         };
         by_status.entry(status).or_default().push(text);

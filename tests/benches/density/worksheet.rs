@@ -20,7 +20,7 @@ use crate::{
     table::{self, verdict},
 };
 
-const ANSWER: &str = include_str!("../../../web/course/en/04-faster-together/teacher/answer.py");
+const MODEL_ANSWER: &str = include_str!("../../../web/course/en/04-faster-together/teacher/answer.py");
 const EXPECTED: &str = "There are 41538 primes below 500000.";
 
 /// Replaces the worksheet's handler with one that does the same work without a job, and returns its CPU time.
@@ -34,9 +34,9 @@ def handle(event, context):
 ";
 
 /// Only the default namespace may run thirty jobs at once.
-const DEFAULT: &str = "openfaas-fn";
+const DEFAULT_NAMESPACE: &str = "openfaas-fn";
 const RUNS: usize = 30;
-const ARRIVALS: Duration = Duration::from_secs(6);
+const ARRIVAL_PERIOD: Duration = Duration::from_secs(6);
 const ROUNDS: usize = 3;
 
 struct Bench {
@@ -47,7 +47,7 @@ struct Bench {
 impl Bench {
     fn start(cpu: &str) -> Self {
         let bramble = Bramble::start(options::measured().cpu(cpu), 1);
-        let client = bramble.admin.clone().patient(Duration::from_secs(120));
+        let client = bramble.admin.clone().with_timeout(Duration::from_secs(120));
         Self { bramble, client }
     }
 
@@ -66,30 +66,31 @@ impl Bench {
         ));
         let cores = thread::available_parallelism().map_or(1, usize::from).min(16);
         let stopwatches: Vec<_> = (0..cores)
-            .map(|at| {
+            .map(|index| {
                 self.deploy(
-                    &format!("stopwatch-{at}"),
-                    &namespaces[at],
-                    &[ANSWER, STOPWATCH].concat(),
+                    &format!("stopwatch-{index}"),
+                    &namespaces[index],
+                    &[MODEL_ANSWER, STOPWATCH].concat(),
                 )
             })
             .collect();
         let paths: Vec<_> = (0..RUNS)
-            .map(|at| self.deploy(&format!("primes-{at}"), &namespaces[at], ANSWER))
+            .map(|index| self.deploy(&format!("primes-{index}"), &namespaces[index], MODEL_ANSWER))
             .collect();
         self.bramble.demo().wait_for_stable_containers();
         // A core is slower while the others are busy too.
         let cpu_time = |path: &str| self.client.get(path).text().parse().expect("it returns a number");
         let cpu_times = [(); ROUNDS].map(|()| staggered(&stopwatches, Duration::ZERO, cpu_time));
-        let each = median(cpu_times.concat()) / cores as f64;
-        let interval = ARRIVALS.div_f64(RUNS as f64);
+        let seconds_per_run = median(cpu_times.concat()) / cores as f64;
+        let interval = ARRIVAL_PERIOD.div_f64(RUNS as f64);
         // A fast computer has to wait for the last run to arrive.
-        let needed = (each * RUNS as f64).max((ARRIVALS - interval).as_secs_f64() + each);
+        let needed =
+            (seconds_per_run * RUNS as f64).max((ARRIVAL_PERIOD - interval).as_secs_f64() + seconds_per_run);
 
-        let (meter, began) = (Meter::start(&self.bramble), Instant::now());
+        let (meter, started) = (Meter::start(&self.bramble), Instant::now());
         let before = meter.read();
         let outcomes = staggered(&paths, interval, |path| is_correct(&self.client, path));
-        let seconds = began.elapsed().as_secs_f64();
+        let seconds = started.elapsed().as_secs_f64();
         let ratio = seconds / needed;
         table::row(
             "Until the last response",
@@ -107,15 +108,15 @@ impl Bench {
 
     /// Returns the seconds that a new function's first run takes on this many nodes, including the start of its workers.
     fn first_run(&self, name: &str, nodes: usize) -> f64 {
-        let path = self.deploy(name, &namespace(0), ANSWER);
+        let path = self.deploy(name, &namespace(0), MODEL_ANSWER);
         self.bramble.demo().wait_for_stable_containers();
         let client = self
             .client
             .clone()
             .with("x-bramble-race", &format!("nodes={nodes}"));
-        let began = Instant::now();
+        let started = Instant::now();
         assert!(is_correct(&client, &path), "the worksheet failed");
-        let seconds = began.elapsed().as_secs_f64();
+        let seconds = started.elapsed().as_secs_f64();
         let removal = json!({"functionName": name, "namespace": namespace(0)});
         change(&self.client, "DELETE", "/system/functions", &removal);
         seconds
@@ -145,10 +146,10 @@ fn is_correct(client: &Client, path: &str) -> bool {
 
 /// Starts `call` for one path per `interval`, without waiting for earlier calls.
 fn staggered<T: Send>(paths: &[String], interval: Duration, call: impl Fn(&str) -> T + Sync) -> Vec<T> {
-    let (began, call) = (Instant::now(), &call);
+    let (started, call) = (Instant::now(), &call);
     thread::scope(|scope| {
-        let threads = (0..).zip(paths).map(|(at, path)| {
-            sleep((interval * at).saturating_sub(began.elapsed()));
+        let threads = (0..).zip(paths).map(|(index, path)| {
+            sleep((interval * index).saturating_sub(started.elapsed()));
             scope.spawn(move || call(path))
         });
         let threads: Vec<_> = threads.collect();
@@ -163,6 +164,6 @@ pub(crate) fn run() {
     let lesson = Bench::start("off");
     lesson.thirty_runs("in a lesson", &lesson.bramble.demo().open_lesson(RUNS).1);
     drop(lesson);
-    Bench::start("off").thirty_runs("in one namespace", &vec![DEFAULT.to_owned(); RUNS]);
+    Bench::start("off").thirty_runs("in one namespace", &vec![DEFAULT_NAMESPACE.to_owned(); RUNS]);
     Bench::start("0.35").speed_up();
 }

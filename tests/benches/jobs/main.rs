@@ -26,7 +26,7 @@ const SECTIONS: [(&str, fn()); 4] = [
     ("memory", memory),
 ];
 
-const HERE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/benches/jobs");
+const BENCH_FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/benches/jobs");
 
 /// The number of cores, and therefore of workers, on a virtual Pi.
 const CORES: usize = 4;
@@ -70,11 +70,13 @@ struct Run {
 }
 
 impl Run {
-    fn of(demo: &Demo, target: &str, items: u32) -> Self {
-        let client = demo.node_client(&demo.leader()).patient(Duration::from_secs(180));
-        let began = Instant::now();
+    fn measure(demo: &Demo, target: &str, items: u32) -> Self {
+        let client = demo
+            .node_client(&demo.leader())
+            .with_timeout(Duration::from_secs(180));
+        let started = Instant::now();
         let text = client.post(&format!("/map/{target}"), numbers(items)).text();
-        let seconds = began.elapsed().as_secs_f64();
+        let seconds = started.elapsed().as_secs_f64();
         assert_eq!(text.lines().count(), items as usize, "{text}");
         let cpu_seconds = text.lines().filter_map(|line| result(line)["cpu"].as_f64()).sum();
         Self {
@@ -110,7 +112,7 @@ fn prepare(demo: &Demo, name: &str, code: &str, only: Option<&str>) {
         202
     );
     demo.wait_for_ready(name, workers);
-    Run::of(demo, name, workers.try_into().expect("there are few workers"));
+    Run::measure(demo, name, workers.try_into().expect("there are few workers"));
     // Lets the nodes refill their pools of sandboxes.
     thread::sleep(Duration::from_secs(1));
 }
@@ -119,8 +121,8 @@ fn equal() {
     let demo = Demo::builder().cpu("0.35").start();
     println!("Four equal nodes with 0.35 cores each, on {}", demo.engine);
     prepare(&demo, "work", WORK, None);
-    let four = Run::of(&demo, "work", CPU_BOUND_ITEMS);
-    let one = Run::of(&demo, "work?nodes=1", CPU_BOUND_ITEMS);
+    let four = Run::measure(&demo, "work", CPU_BOUND_ITEMS);
+    let one = Run::measure(&demo, "work?nodes=1", CPU_BOUND_ITEMS);
     one.print("one node");
     four.print("four nodes");
     println!("  speed-up: {:.2} (aim: 3.7)", four.rate() / one.rate());
@@ -133,11 +135,11 @@ fn unequal() {
     println!("Four unequal nodes, on {}", demo.engine);
     let nodes = fs::read_to_string(demo.data.join("nodes.list")).expect("the demo lists its nodes");
     prepare(&demo, "work", WORK, None);
-    let all = Run::of(&demo, "work", CPU_BOUND_ITEMS);
+    let all = Run::measure(&demo, "work", CPU_BOUND_ITEMS);
     let mut rates = 0.0;
     for (node, percent) in nodes.lines().zip(percentages) {
         prepare(&demo, node, WORK, Some(node));
-        let alone = Run::of(&demo, node, percent * 4 / 5);
+        let alone = Run::measure(&demo, node, percent * 4 / 5);
         alone.print(&format!("0.{percent} cores alone"));
         rates += alone.rate();
     }
@@ -170,7 +172,7 @@ fn dask_seconds(workers: usize, items: u32) -> f64 {
     let python = |arguments: &str| {
         output(
             Command::new(venv.join("bin/python"))
-                .current_dir(HERE)
+                .current_dir(BENCH_FOLDER)
                 .args(arguments.split(' ')),
         )
     };
@@ -188,14 +190,14 @@ fn overhead() {
     );
     let demo = Demo::builder().nodes(2).start();
     prepare(&demo, "identity", IDENTITY, None);
-    let mut times = [(); ROUNDS].map(|()| Run::of(&demo, "identity", items).seconds);
+    let mut times = [(); ROUNDS].map(|()| Run::measure(&demo, "identity", items).seconds);
     times.sort_by(f64::total_cmp);
     demo.end();
-    let [own, dask] =
+    let [bramble, dask] =
         [times[ROUNDS / 2], dask_seconds(workers, items)].map(|time| time / f64::from(items) * 1000.0);
     println!(
-        "  Bramble {own:.2} ms per item, Dask {dask:.2} ms; ratio: {:.2} (aim: below 1)",
-        own / dask
+        "  Bramble {bramble:.2} ms per item, Dask {dask:.2} ms; ratio: {:.2} (aim: below 1)",
+        bramble / dask
     );
 }
 
@@ -226,7 +228,7 @@ fn memory() {
         )
     };
     report(0);
-    let began = Instant::now();
+    let started = Instant::now();
     let mut map = bramble(["map", "echo"], "items")
         .stdout(Stdio::piped())
         .spawn()
@@ -245,6 +247,6 @@ fn memory() {
     assert!(map.wait().expect("bramble exits").success() && done == items);
     println!(
         "  {:.0} items/s; `bramble map` used {client:.1} MiB near the end",
-        f64::from(items) / began.elapsed().as_secs_f64()
+        f64::from(items) / started.elapsed().as_secs_f64()
     );
 }

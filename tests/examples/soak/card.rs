@@ -63,7 +63,7 @@ impl Card {
         card
     }
 
-    pub(crate) fn holds(&self, file: &Path) -> bool {
+    pub(crate) fn contains(&self, file: &Path) -> bool {
         file.metadata().unwrap().dev() == self.folder.metadata().unwrap().dev()
     }
 
@@ -98,20 +98,20 @@ impl Card {
             return;
         }
         let state = &mut *self.state.lock();
-        let now = names(&self.folder);
-        let kept = if state.random.bool() {
-            &now
+        let current = names(&self.folder);
+        let surviving = if state.random.bool() {
+            &current
         } else {
             &state.synced_names
         };
         let mut content = |inode: u64| {
             let synced = state.synced_bytes.get(&inode).cloned().unwrap_or_default();
-            match now.iter().find(|(_, other)| **other == Some(inode)) {
+            match current.iter().find(|(_, other)| **other == Some(inode)) {
                 Some((path, _)) => tear(synced, &fs::read(path).unwrap(), &mut state.random),
                 None => synced,
             }
         };
-        let image = kept
+        let image = surviving
             .iter()
             .map(|(path, inode)| (path.clone(), inode.map(&mut content)));
         state.power = Power::Off(image.collect());
@@ -174,14 +174,14 @@ fn names(folder: &Path) -> Names {
 }
 
 /// Returns the synced data with none, some or all of the sectors that were written since.
-fn tear(mut kept: Vec<u8>, written: &[u8], random: &mut Rng) -> Vec<u8> {
+fn tear(mut synced: Vec<u8>, written: &[u8], random: &mut Rng) -> Vec<u8> {
     let halves = random.u8(0..=2);
     for (number, sector) in written.chunks(SECTOR).enumerate() {
         if random.u8(..2) < halves {
-            let place = number * SECTOR..number * SECTOR + sector.len();
-            kept.resize(kept.len().max(place.end), 0);
-            kept[place].copy_from_slice(sector);
+            let range = number * SECTOR..number * SECTOR + sector.len();
+            synced.resize(synced.len().max(range.end), 0);
+            synced[range].copy_from_slice(sector);
         }
     }
-    kept
+    synced
 }

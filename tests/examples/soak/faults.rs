@@ -5,7 +5,7 @@ use std::{net::IpAddr, time::Duration};
 use fastrand::Rng;
 
 use crate::{
-    pi::{Pi, WRITE},
+    pi::{MAX_WRITE_LATENCY, Pi},
     switch::Switch,
 };
 
@@ -21,8 +21,8 @@ pub(crate) enum Kind {
     /// A power cut on all nodes, each during a sync or soon after.
     Blackout,
     Partition,
-    HearsNobody,
-    HeardByNobody,
+    InboundBlocked,
+    OutboundBlocked,
     /// Two nodes cannot reach each other, but can reach all other nodes.
     BrokenLink,
     SlowNetwork,
@@ -40,8 +40,8 @@ const KINDS: [Kind; 13] = {
         TornWrite,
         Blackout,
         Partition,
-        HearsNobody,
-        HeardByNobody,
+        InboundBlocked,
+        OutboundBlocked,
         BrokenLink,
         SlowNetwork,
         SlowCard,
@@ -51,7 +51,7 @@ const KINDS: [Kind; 13] = {
 };
 
 /// Picks a random subset of fault kinds. A history with fewer kinds tests each more thoroughly.
-pub(crate) fn some_kinds(random: &mut Rng) -> Vec<Kind> {
+pub(crate) fn random_kinds(random: &mut Rng) -> Vec<Kind> {
     let count = random.usize(3..=KINDS.len());
     random.choose_multiple(KINDS, count)
 }
@@ -67,14 +67,14 @@ impl Fault {
     /// Creates a fault with a random duration, which may fall on either side of the election, node and controller
     /// timeouts.
     pub(crate) fn new(kind: Kind, node: usize, now: Duration, random: &mut Rng) -> Self {
-        let longest = match kind {
+        let max_millis = match kind {
             Kind::Blackout => 1000,
             _ => random.choice([1000, 4000, 10_000, 30_000]).unwrap(),
         };
         Self {
             kind,
             node,
-            until: now + Duration::from_millis(random.u64(longest / 4..longest)),
+            until: now + Duration::from_millis(random.u64(max_millis / 4..max_millis)),
         }
     }
 
@@ -91,12 +91,12 @@ impl Fault {
                 let delay = Duration::from_millis(random.u64(50..1500));
                 switch.links().slow.insert(pi.address.into(), delay);
             }
-            Kind::SlowCard => pi.write = Duration::from_millis(random.u64(200..6000)),
+            Kind::SlowCard => pi.max_write_latency = Duration::from_millis(random.u64(200..6000)),
             Kind::FullCard => pi.card.set_full(true),
             Kind::ClockJump => {
-                pi.wall = Duration::from_secs(random.choice([0, 56, 57, 130]).unwrap() * YEAR_S)
+                pi.wall_offset = Duration::from_secs(random.choice([0, 56, 57, 130]).unwrap() * YEAR_S)
             }
-            Kind::Partition | Kind::HearsNobody | Kind::HeardByNobody | Kind::BrokenLink => {}
+            Kind::Partition | Kind::InboundBlocked | Kind::OutboundBlocked | Kind::BrokenLink => {}
         }
     }
 
@@ -117,7 +117,7 @@ impl Fault {
                 }
             }
             Kind::SlowNetwork => _ = switch.links().slow.remove(&pi.address.into()),
-            Kind::SlowCard => pi.write = WRITE,
+            Kind::SlowCard => pi.max_write_latency = MAX_WRITE_LATENCY,
             Kind::FullCard => pi.card.set_full(false),
             _ => {}
         }
@@ -131,8 +131,8 @@ impl Fault {
         let incoming = outgoing.clone().map(|(own, other)| (other, own));
         match self.kind {
             Kind::Partition => outgoing.chain(incoming).collect(),
-            Kind::HearsNobody => incoming.collect(),
-            Kind::HeardByNobody => outgoing.collect(),
+            Kind::InboundBlocked => incoming.collect(),
+            Kind::OutboundBlocked => outgoing.collect(),
             Kind::BrokenLink => vec![(own, next), (next, own)],
             _ => Vec::new(),
         }

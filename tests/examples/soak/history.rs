@@ -10,23 +10,23 @@ use fastrand::Rng;
 use serde_json::Value;
 
 use crate::{
-    faults::{Fault, some_kinds},
+    faults::{Fault, random_kinds},
     journal::Journal,
     pi::Pi,
     switch::Switch,
     system,
     turns::Turns,
-    users::{Users, ask, list},
+    users::{Users, list, try_request},
 };
 
 /// The step by which the clocks advance, which is also the minimum latency between nodes.
 const STEP: Duration = Duration::from_millis(10);
 
 /// The duration of the fault phase.
-const STORM: Duration = Duration::from_secs(60);
+const FAULT_PHASE: Duration = Duration::from_secs(60);
 
 /// How long a bramble may take to recover. A queued call waits for up to two minutes.
-const PATIENCE: Duration = Duration::from_secs(240);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(240);
 
 pub(crate) struct History {
     now: Duration,
@@ -40,7 +40,7 @@ pub(crate) struct History {
 }
 
 impl History {
-    pub(crate) fn new(seed: u64, nodes: Option<u8>, prints: bool) -> Self {
+    pub(crate) fn new(seed: u64, nodes: Option<u8>, verbose: bool) -> Self {
         let mut random = Rng::with_seed(seed);
         fastrand::seed(random.u64(..));
         let count = nodes.unwrap_or(random.u8(3..=6));
@@ -52,13 +52,13 @@ impl History {
         system::on_sync(move |file| {
             cards
                 .iter()
-                .find(|card| card.holds(file))
+                .find(|card| card.contains(file))
                 .is_none_or(|card| card.sync(file))
         });
         let users = Users::new(pis.iter().map(Pi::client).collect());
         let outside = Turns::new();
         outside.spawn(switch.clone().run());
-        outside.spawn(users.clone().answer_as_replicas());
+        outside.spawn(users.clone().serve_replicas());
         Self {
             now: Duration::ZERO,
             random,
@@ -66,7 +66,7 @@ impl History {
             switch,
             users,
             outside,
-            journal: Journal::begin(prints),
+            journal: Journal::install(verbose),
         }
     }
 
@@ -78,30 +78,37 @@ impl History {
         self.pis.iter_mut().for_each(|pi| pi.power_on(self.now));
         self.wait(|history| history.controllers().map(drop));
         self.finish(self.users.clone().deploy_all());
-        let working = self
+        let workload = self
             .outside
             .spawn(self.users.clone().work(self.random.u8(..4) == 0));
-        self.pass(Duration::from_secs(2));
+        self.advance(Duration::from_secs(2));
         // Replace a card only before the faults start. Later, it might hold the only copy of an acknowledged write.
         if self.pis.len() >= 3 && self.random.u8(..4) == 0 {
             self.replace_a_node();
         }
-        let faults = self.storm();
-        let calm = self.now;
+        let faults = self.inject_faults();
+        let faults_ended = self.now;
         self.users.stop.cancel();
-        self.finish(working).unwrap();
-        self.wait(Self::is_at_rest);
-        self.users.store.check().unwrap_or_else(|why| panic!("{why}"));
+        self.finish(workload).unwrap();
+        self.wait(Self::check_converged);
+        self.users
+            .store
+            .check()
+            .unwrap_or_else(|reason| panic!("{reason}"));
 
-        let seen = self.journal.lock();
+        let journal = self.journal.lock();
         format!(
             "{} nodes, {faults} faults, {} terms, {} entries, {} writes to the store, at rest after {} s, log {:016x}",
             self.pis.len(),
-            seen.leaders.len(),
-            seen.applied.values().max().expect("the journal hears of entries"),
+            journal.leaders.len(),
+            journal
+                .applied
+                .values()
+                .max()
+                .expect("the journal records applied entries"),
             self.users.store.written(),
-            (self.now - calm).as_secs(),
-            seen.checksum(),
+            (self.now - faults_ended).as_secs(),
+            journal.checksum(),
         )
     }
 
@@ -122,9 +129,9 @@ impl History {
     }
 
     /// Runs the fault phase, ends all remaining faults, and returns the number injected.
-    fn storm(&mut self) -> u32 {
-        let (kinds, end) = (some_kinds(&mut self.random), self.now + STORM);
-        let longest_pause = self.random.u64(3000..12_000);
+    fn inject_faults(&mut self) -> u32 {
+        let (kinds, end) = (random_kinds(&mut self.random), self.now + FAULT_PHASE);
+        let max_gap_millis = self.random.u64(3000..12_000);
         let (mut faults, mut next, mut count) = (Vec::new(), self.now, 0);
         while self.now < end {
             if self.now >= next {
@@ -133,7 +140,7 @@ impl History {
                 self.journal.lock().note(&format!("BEGINS: {fault:?}"));
                 fault.begin(&mut self.pis, &self.switch, &mut self.random);
                 faults.push(fault);
-                next = self.now + Duration::from_millis(self.random.u64(..longest_pause));
+                next = self.now + Duration::from_millis(self.random.u64(..max_gap_millis));
                 count += 1;
             }
             self.step();
@@ -154,7 +161,7 @@ impl History {
                 .leaders
                 .values()
                 .last()
-                .expect("the journal hears of leaders")
+                .expect("the journal records leaders")
         } else {
             self.random.usize(..self.pis.len())
         }
@@ -168,7 +175,7 @@ impl History {
             let nodes = list(&admin, "/api/v1/nodes").await?;
             if let Some(new) = nodes.iter().find(|node| node["replaces"].is_string()) {
                 let path = format!("/api/v1/nodes/{}/replace", new["name"].as_str().unwrap());
-                ask(&admin, "POST", &path, Value::Null).await;
+                try_request(&admin, "POST", &path, Value::Null).await;
             }
             Ok::<_, String>(nodes)
         })?;
@@ -176,11 +183,11 @@ impl History {
             return Err(format!("the node at {} is not up", node["address"]));
         }
         if nodes.len() != self.pis.len() {
-            return Err(format!("{} nodes of {} are there", nodes.len(), self.pis.len()));
+            return Err(format!("{} of {} nodes are listed", nodes.len(), self.pis.len()));
         }
         let voters = nodes.iter().filter(|node| node["votes"] == true).count();
         if voters < 3 && nodes.len() >= 3 {
-            return Err(format!("only {voters} vote"));
+            return Err(format!("there are only {voters} voters"));
         }
         let number = |node: &Value| {
             self.pis
@@ -194,11 +201,11 @@ impl History {
             .collect())
     }
 
-    fn is_at_rest(&mut self) -> Result<(), String> {
+    fn check_converged(&mut self) -> Result<(), String> {
         let controllers = self.controllers()?;
-        let wanted = self.finish(self.users.clone().look())?;
+        let expected = self.finish(self.users.clone().verify())?;
         // Let the last write reach every node.
-        self.pass(Duration::from_millis(500));
+        self.advance(Duration::from_millis(500));
         let mut running = BTreeMap::new();
         for replica in self
             .pis
@@ -207,11 +214,13 @@ impl History {
         {
             *running.entry(replica.function.name().to_owned()).or_default() += 1;
         }
-        if running != wanted {
-            return Err(format!("the replicas are {running:?}, and should be {wanted:?}"));
+        if running != expected {
+            return Err(format!(
+                "the replicas are {running:?}, and should be {expected:?}"
+            ));
         }
-        let seen = self.journal.lock();
-        let applied: BTreeSet<_> = controllers.iter().map(|node| seen.applied.get(node)).collect();
+        let journal = self.journal.lock();
+        let applied: BTreeSet<_> = controllers.iter().map(|node| journal.applied.get(node)).collect();
         match applied.len() {
             1 => Ok(()),
             _ => Err(format!(
@@ -221,22 +230,25 @@ impl History {
     }
 
     fn check_memory(&self) {
-        let room = memory_for_replicas(Memory::from_mib(1024));
+        let capacity = memory_for_replicas(Memory::from_mib(1024));
         for (node, pi) in self.pis.iter().enumerate() {
             let requested = pi.requested();
             assert!(
-                requested <= room,
-                "node {node} is over its memory: its replicas request {requested} of {room}"
+                requested <= capacity,
+                "node {node} is over its memory: its replicas request {requested} of {capacity}"
             );
         }
     }
 
-    fn wait(&mut self, is_so: impl Fn(&mut Self) -> Result<(), String>) {
-        let deadline = self.now + PATIENCE;
-        while let Err(why) = is_so(self) {
-            assert!(self.now < deadline, "after {PATIENCE:?} without a fault, {why}");
-            self.journal.lock().note(&format!("WAITS: {why}"));
-            self.pass(Duration::from_secs(1));
+    fn wait(&mut self, condition: impl Fn(&mut Self) -> Result<(), String>) {
+        let deadline = self.now + RECOVERY_TIMEOUT;
+        while let Err(reason) = condition(self) {
+            assert!(
+                self.now < deadline,
+                "after {RECOVERY_TIMEOUT:?} without a fault, {reason}"
+            );
+            self.journal.lock().note(&format!("WAITS: {reason}"));
+            self.advance(Duration::from_secs(1));
         }
     }
 
@@ -249,7 +261,7 @@ impl History {
         self.outside.outcome(work)
     }
 
-    fn pass(&mut self, time: Duration) {
+    fn advance(&mut self, time: Duration) {
         let until = self.now + time;
         while self.now < until {
             self.step();

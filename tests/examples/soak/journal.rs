@@ -20,10 +20,10 @@ use tracing_subscriber::{
 
 /// A handle to the merged log. Clones share its state.
 #[derive(Clone, Default)]
-pub(crate) struct Journal(Arc<Mutex<Seen>>);
+pub(crate) struct Journal(Arc<Mutex<JournalState>>);
 
 #[derive(Default)]
-pub(crate) struct Seen {
+pub(crate) struct JournalState {
     pub(crate) now: Duration,
     /// The node whose turn it is.
     pub(crate) node: usize,
@@ -34,32 +34,32 @@ pub(crate) struct Seen {
     /// Maps an entry's index to its term, the resulting state checksum, and the node that applied it first.
     states: BTreeMap<u64, ((u64, u64), usize)>,
     lines: DefaultHasher,
-    prints: bool,
+    verbose: bool,
 }
 
 impl Journal {
     /// Installs a new journal as the global tracing subscriber.
-    pub(crate) fn begin(prints: bool) -> Self {
+    pub(crate) fn install(verbose: bool) -> Self {
         let journal = Self::default();
-        journal.lock().prints = prints;
-        let wanted: Targets = "info,openraft=error,raft::machine=trace".parse().unwrap();
+        journal.lock().verbose = verbose;
+        let filter: Targets = "info,openraft=error,raft::machine=trace".parse().unwrap();
         tracing_subscriber::registry()
             .with(journal.clone())
-            .with(wanted)
+            .with(filter)
             .init();
         journal
     }
 
-    pub(crate) fn lock(&self) -> MutexGuard<'_, Seen> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, JournalState> {
         self.0.lock()
     }
 }
 
-impl Seen {
-    pub(crate) fn note(&mut self, what: &str) {
-        (self.now, what).hash(&mut self.lines);
-        if self.prints {
-            println!("{:7.2} {what}", self.now.as_secs_f64());
+impl JournalState {
+    pub(crate) fn note(&mut self, line: &str) {
+        (self.now, line).hash(&mut self.lines);
+        if self.verbose {
+            println!("{:7.2} {line}", self.now.as_secs_f64());
         }
     }
 
@@ -68,7 +68,7 @@ impl Seen {
         self.lines.finish()
     }
 
-    fn leads(&mut self, term: u64) {
+    fn record_leader(&mut self, term: u64) {
         let node = self.node;
         let first = *self.leaders.entry(term).or_insert(node);
         assert!(
@@ -77,16 +77,16 @@ impl Seen {
         );
     }
 
-    fn applies(&mut self, index: u64, state: (u64, u64)) {
+    fn record_applied(&mut self, index: u64, state: (u64, u64)) {
         let node = self.node;
         self.applied.insert(node, index);
-        let (theirs, first) = *self.states.entry(index).or_insert((state, node));
+        let (expected, first) = *self.states.entry(index).or_insert((state, node));
         assert!(
-            theirs.0 == state.0,
+            expected.0 == state.0,
             "entry {index}, which node {first} applied, is lost: node {node} applies another one"
         );
         assert!(
-            theirs == state,
+            expected == state,
             "the states of nodes {first} and {node} differ after entry {index}"
         );
     }
@@ -99,16 +99,16 @@ impl<S: Subscriber> Layer<S> for Journal {
             fields.insert(name.name(), format!("{value:?}"));
         });
         let message = fields.remove("message").unwrap_or_default();
-        let mut seen = self.lock();
-        let mut line = format!("node {}: {message}", seen.node);
+        let mut state = self.lock();
+        let mut line = format!("node {}: {message}", state.node);
         for (name, value) in &fields {
             write!(line, " {name}={value}").unwrap();
         }
-        seen.note(&line);
+        state.note(&line);
         let number = |name| fields[name].parse().unwrap();
         match message.as_str() {
-            "became the leader" => seen.leads(number("term")),
-            "applied entries" => seen.applies(number("index"), (number("term"), number("checksum"))),
+            "became the leader" => state.record_leader(number("term")),
+            "applied entries" => state.record_applied(number("index"), (number("term"), number("checksum"))),
             _ => {}
         }
     }

@@ -90,7 +90,7 @@ fn main() -> ExitCode {
         println!("seed {seed}: {}", history.run());
         process::exit(0);
     }
-    let (simulator, began) = (Simulator::new(), Instant::now());
+    let (simulator, started) = (Simulator::new(), Instant::now());
     for seed in options.seed..options.seed + options.histories {
         if !simulator.run_this_program(seed).success() {
             let nodes = options.nodes.map(|nodes| format!(" NODES={nodes}"));
@@ -101,7 +101,7 @@ fn main() -> ExitCode {
             return ExitCode::FAILURE;
         }
     }
-    let seconds = began.elapsed().as_secs_f64();
+    let seconds = started.elapsed().as_secs_f64();
     let rate = options.histories as f64 * 3600.0 / seconds;
     println!(
         "{} histories in {seconds:.0} s, {rate:.0} an hour: all promises were kept",

@@ -10,7 +10,7 @@ use std::{
 use agent::engine::fake::{FakeEngine, SharedFakeEngine};
 use api::{Memory, settings::file::NODE_PORT};
 use fastrand::Rng;
-use node::{End, NodeConfig};
+use node::{ExitReason, NodeConfig};
 use serde_json::json;
 use tests::{
     http_client::Client,
@@ -25,16 +25,16 @@ use crate::{
     switch::Switch,
     system,
     turns::Turns,
-    users::{REPLICAS, REQUEST_MIB},
+    users::{REPLICA_ADDRESS, REQUEST_MIB},
 };
 
 const HTTP_PORT: u16 = 8080;
 
 /// The maximum write latency of a healthy card.
-pub(crate) const WRITE: Duration = Duration::from_millis(60);
+pub(crate) const MAX_WRITE_LATENCY: Duration = Duration::from_millis(60);
 
 /// The delay before systemd restarts a failed program.
-const RESTART: Duration = Duration::from_secs(2);
+const RESTART_DELAY: Duration = Duration::from_secs(2);
 
 pub(crate) struct Pi {
     pub(crate) address: Ipv4Addr,
@@ -43,8 +43,8 @@ pub(crate) struct Pi {
     /// Whether the program is paused. The clocks keep running.
     pub(crate) is_paused: bool,
     /// The offset of the wall clock from simulated time.
-    pub(crate) wall: Duration,
-    pub(crate) write: Duration,
+    pub(crate) wall_offset: Duration,
+    pub(crate) max_write_latency: Duration,
     next_write: Duration,
     /// The content of `bramble.toml`.
     settings: String,
@@ -58,7 +58,7 @@ pub(crate) struct Pi {
 
 struct Program {
     turns: Turns,
-    ended: JoinHandle<anyhow::Result<End>>,
+    task: JoinHandle<anyhow::Result<ExitReason>>,
     last_turn: Duration,
 }
 
@@ -77,8 +77,8 @@ impl Pi {
             card: Card::new(root.join("card"), random),
             engine: SharedFakeEngine::default(),
             is_paused: false,
-            wall: Duration::ZERO,
-            write: WRITE,
+            wall_offset: Duration::ZERO,
+            max_write_latency: MAX_WRITE_LATENCY,
             next_write: Duration::ZERO,
             settings: format!("{KEY}peers = {}", json!(peers)),
             root,
@@ -101,7 +101,7 @@ impl Pi {
         self.card.power_on();
         if self.on_since.is_none() {
             self.on_since = Some(now);
-            self.engine = SharedFakeEngine::new(FakeEngine::answering_at(REPLICAS));
+            self.engine = SharedFakeEngine::new(FakeEngine::listening_at(REPLICA_ADDRESS));
             self.switch.links().off.remove(&self.address.into());
         }
     }
@@ -126,27 +126,27 @@ impl Pi {
         else {
             return;
         };
-        system::begin_turn(now, self.wall + now, Some(self.address));
+        system::begin_turn(now, self.wall_offset + now, Some(self.address));
         if self.program.is_none() || now.subsec_millis().is_multiple_of(100) {
-            self.show_kernel(now - on_since);
+            self.write_proc_files(now - on_since);
         }
         let mut program = self.program.take().unwrap_or_else(|| self.start(now));
         if now >= self.next_write {
             program.turns.run_blocking_work();
-            self.next_write = now + self.write.mul_f64(fastrand::f64());
+            self.next_write = now + self.max_write_latency.mul_f64(fastrand::f64());
         }
         if self.card.has_lost_power() {
             return self.unplug();
         }
         program.turns.run_tasks(now - program.last_turn);
         program.last_turn = now;
-        if program.ended.is_finished() {
+        if program.task.is_finished() {
             let ended = program
                 .turns
-                .outcome(program.ended)
+                .outcome(program.task)
                 .map_err(|error| format!("{error:#}"));
             tracing::warn!(?ended, "the program exited unexpectedly");
-            return self.crash(now + RESTART);
+            return self.crash(now + RESTART_DELAY);
         }
         self.program = Some(program);
     }
@@ -156,9 +156,9 @@ impl Pi {
         Memory::from_mib(u32::try_from(self.engine.lock().list().len()).unwrap() * REQUEST_MIB)
     }
 
-    fn show_kernel(&self, on_for: Duration) {
+    fn write_proc_files(&self, since_power_on: Duration) {
         // A Pi takes about 20 seconds to boot, and its operating system uses about 100 MiB.
-        let uptime = on_for.as_secs() + 20;
+        let uptime = since_power_on.as_secs() + 20;
         let available = Memory::from_mib(924).saturating_sub(self.requested()).bytes() >> 10;
         let memory = format!("MemTotal: 1048576 kB\nMemAvailable: {available} kB\n");
         fs::write(self.root.join("proc/uptime"), uptime.to_string()).unwrap();
@@ -166,20 +166,20 @@ impl Pi {
     }
 
     fn start(&self, now: Duration) -> Program {
-        let at = |port| SocketAddr::from((self.address, port));
+        let socket_address = |port| SocketAddr::from((self.address, port));
         let serial = format!("10000000{:08x}", self.address.to_bits());
         let config = NodeConfig {
-            http: vec![at(HTTP_PORT)],
-            node_port: Some(at(NODE_PORT)),
+            http: vec![socket_address(HTTP_PORT)],
+            node_port: Some(socket_address(NODE_PORT)),
             root: self.root.clone(),
             admin_password: Some(PASSWORD.to_owned()),
             ..node_config(&self.card.folder, &self.settings, &serial, &self.engine)
         };
         let turns = Turns::new();
-        let ended = turns.spawn(node::run(config, CancellationToken::new()));
+        let task = turns.spawn(node::run(config, CancellationToken::new()));
         Program {
             turns,
-            ended,
+            task,
             last_turn: now,
         }
     }

@@ -25,7 +25,7 @@ use tokio::{
 const PORT: u16 = 7444;
 
 /// The maximum delay before lost bytes are retransmitted.
-const RESEND: Duration = Duration::from_millis(800);
+const MAX_RETRANSMIT_DELAY: Duration = Duration::from_millis(800);
 
 /// The current network faults.
 #[derive(Default)]
@@ -50,32 +50,32 @@ impl Switch {
     pub(crate) async fn run(self) {
         let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, PORT)).await.unwrap();
         loop {
-            let (caller, from) = listener.accept().await.unwrap();
-            tokio::spawn(self.clone().connect(caller, from.ip()));
+            let (client, from) = listener.accept().await.unwrap();
+            tokio::spawn(self.clone().connect(client, from.ip()));
         }
     }
 
-    async fn connect(self, mut caller: TcpStream, from: IpAddr) {
-        let to = caller.local_addr().unwrap().ip();
-        self.cross(from, to).await;
+    async fn connect(self, mut client: TcpStream, from: IpAddr) {
+        let to = client.local_addr().unwrap().ip();
+        self.wait_for_delivery(from, to).await;
         let socket = TcpSocket::new_v4().unwrap();
         socket.bind((from, 0).into()).unwrap();
-        let Ok(mut called) = socket.connect((to, NODE_PORT).into()).await else {
+        let Ok(mut server) = socket.connect((to, NODE_PORT).into()).await else {
             return;
         };
-        let (caller, called) = (caller.split(), called.split());
+        let (client, server) = (client.split(), server.split());
         tokio::join!(
-            self.carry(caller.0, called.1, from, to),
-            self.carry(called.0, caller.1, to, from)
+            self.forward(client.0, server.1, from, to),
+            self.forward(server.0, client.1, to, from)
         );
     }
 
-    async fn carry(&self, mut sender: ReadHalf<'_>, mut receiver: WriteHalf<'_>, from: IpAddr, to: IpAddr) {
+    async fn forward(&self, mut sender: ReadHalf<'_>, mut receiver: WriteHalf<'_>, from: IpAddr, to: IpAddr) {
         let mut bytes = Vec::with_capacity(64 << 10);
         loop {
             bytes.clear();
             _ = sender.read_buf(&mut bytes).await;
-            self.cross(from, to).await;
+            self.wait_for_delivery(from, to).await;
             if bytes.is_empty() || receiver.write_all(&bytes).await.is_err() {
                 _ = receiver.shutdown().await;
                 return;
@@ -84,15 +84,15 @@ impl Switch {
     }
 
     /// Waits for the link's delay, and then for any partition to heal.
-    async fn cross(&self, from: IpAddr, to: IpAddr) {
+    async fn wait_for_delivery(&self, from: IpAddr, to: IpAddr) {
         if from == to {
             return;
         }
-        if let Some(longest) = self.delay(from).max(self.delay(to)) {
-            sleep(longest.mul_f64(fastrand::f64())).await;
+        if let Some(max_delay) = self.delay(from).max(self.delay(to)) {
+            sleep(max_delay.mul_f64(fastrand::f64())).await;
         }
         while self.is_cut(from, to) {
-            sleep(RESEND.mul_f64(fastrand::f64())).await;
+            sleep(MAX_RETRANSMIT_DELAY.mul_f64(fastrand::f64())).await;
         }
     }
 

@@ -20,7 +20,7 @@ use tempfile::TempPath;
 const SEED: &str = "SIMULATED_SEED";
 
 /// Configures loopback to deliver writes immediately, because buffer autotuning and pacing depend on the real clock.
-const PREPARE: &str = r#"set -e
+const SETUP_SCRIPT: &str = r#"set -e
     PATH=$PATH:/usr/sbin:/sbin
     mount -t tmpfs tmpfs /run
     ip link set lo up
@@ -48,7 +48,7 @@ impl Simulator {
     /// Runs this program again, with the same arguments and a [`seed`].
     pub(crate) fn run_this_program(&self, seed: u64) -> ExitStatus {
         Command::new("unshare")
-            .args(["--map-root-user", "--net", "--mount", "sh", "-c", PREPARE])
+            .args(["--map-root-user", "--net", "--mount", "sh", "-c", SETUP_SCRIPT])
             .args([&*self.library, &*self.program])
             .args(env::args_os().skip(1))
             .env(SEED, seed.to_string())

@@ -23,12 +23,12 @@ pub(crate) struct Turns {
 impl Turns {
     pub(crate) fn new() -> Self {
         let idle = Arc::new(Notify::new());
-        let tell = Arc::clone(&idle);
+        let notifier = Arc::clone(&idle);
         let runtime = Builder::new_current_thread()
             .enable_all()
             .start_paused(true)
             .max_blocking_threads(1)
-            .on_thread_park(move || tell.notify_waiters())
+            .on_thread_park(move || notifier.notify_waiters())
             .build()
             .unwrap();
         let mut turns = Self {
@@ -53,18 +53,18 @@ impl Turns {
     }
 
     /// Advances the clock, and runs the tasks until all are idle.
-    pub(crate) fn run_tasks(&self, after: Duration) {
+    pub(crate) fn run_tasks(&self, elapsed: Duration) {
         self.runtime.block_on(async {
-            advance(after).await;
+            advance(elapsed).await;
             self.idle.notified().await;
         });
     }
 
     /// Runs the queued blocking work, which is mostly writes to the card.
     pub(crate) fn run_blocking_work(&mut self) {
-        let ((hold, held), (tell, done)) = (mpsc::channel(), mpsc::channel());
+        let ((hold, held), (done_sender, done)) = (mpsc::channel(), mpsc::channel());
         self.runtime.spawn_blocking(move || {
-            tell.send(()).unwrap();
+            done_sender.send(()).unwrap();
             _ = held.recv();
         });
         self.hold = hold;

@@ -10,8 +10,8 @@ use std::{
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tests::{
-    http_client::{Answer, Client},
-    in_process::{Received, answer_as_replica},
+    http_client::{Client, TestResponse},
+    in_process::{Received, serve_as_replica},
     linearizable::Requests,
 };
 use tokio::{
@@ -22,7 +22,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 /// The address that serves all replicas.
-pub(crate) const REPLICAS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 9000);
+pub(crate) const REPLICA_ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 9000);
 
 /// The first function uses the key-value store. The others are redeployed repeatedly, with at most as many replicas as
 /// there are nodes.
@@ -35,14 +35,14 @@ pub(crate) const REQUEST_MIB: u32 = 160;
 #[derive(Clone)]
 pub(crate) struct Users {
     nodes: Arc<[Client]>,
-    promises: Arc<Mutex<Promises>>,
+    writes: Arc<Mutex<RecordedWrites>>,
     received: Received,
     pub(crate) store: Requests,
     pub(crate) stop: CancellationToken,
 }
 
 #[derive(Default)]
-struct Promises {
+struct RecordedWrites {
     secrets: BTreeSet<String>,
     /// The paths of queued calls, by their ids.
     calls: BTreeMap<String, String>,
@@ -54,36 +54,44 @@ struct Promises {
 }
 
 /// Sends a request, and returns the response if it succeeds within five seconds.
-pub(crate) async fn ask(node: &Client, method: &str, path: &str, body: Value) -> Option<Answer> {
+pub(crate) async fn try_request(
+    node: &Client,
+    method: &str,
+    path: &str,
+    body: Value,
+) -> Option<TestResponse> {
     let body = if body.is_null() {
         String::new()
     } else {
         body.to_string()
     };
-    let answer = timeout(Duration::from_secs(5), node.exchange(method, path, body.into()));
-    answer.await.ok()?.filter(|answer| answer.status.is_success())
+    let response = timeout(Duration::from_secs(5), node.exchange(method, path, body.into()));
+    response
+        .await
+        .ok()?
+        .filter(|response| response.status.is_success())
 }
 
 pub(crate) async fn list(node: &Client, path: &str) -> Result<Vec<Value>, String> {
-    let answer = ask(node, "GET", path, Value::Null).await;
-    let list = answer.and_then(|answer| answer.json().as_array().cloned());
-    list.ok_or_else(|| format!("{path} is not answered"))
+    let response = try_request(node, "GET", path, Value::Null).await;
+    let list = response.and_then(|response| response.json().as_array().cloned());
+    list.ok_or_else(|| format!("GET {path} failed"))
 }
 
 impl Users {
     pub(crate) fn new(nodes: Arc<[Client]>) -> Self {
         Self {
             nodes,
-            promises: Arc::default(),
+            writes: Arc::default(),
             received: Received::default(),
             store: Requests::default(),
             stop: CancellationToken::new(),
         }
     }
 
-    pub(crate) async fn answer_as_replicas(self) {
-        let listener = TcpListener::bind(REPLICAS).await.unwrap();
-        answer_as_replica(listener, Arc::new(200.into()), self.received).await;
+    pub(crate) async fn serve_replicas(self) {
+        let listener = TcpListener::bind(REPLICA_ADDRESS).await.unwrap();
+        serve_as_replica(listener, Arc::new(200.into()), self.received).await;
     }
 
     pub(crate) async fn deploy_all(self) {
@@ -100,20 +108,23 @@ impl Users {
     pub(crate) async fn work(self, ballast: bool) {
         let mut users = JoinSet::new();
         for node in self.nodes.iter().take(6) {
-            let (store, pause) = (node.clone().below("/kv/~store"), Duration::from_secs(1));
+            let (store, pause) = (
+                node.clone().with_path_prefix("/kv/~store"),
+                Duration::from_secs(1),
+            );
             users.spawn(
                 self.store
                     .clone()
-                    .make(store, fastrand::u64(..), pause, self.stop.clone()),
+                    .run_client(store, fastrand::u64(..), pause, self.stop.clone()),
             );
         }
         for function in &FUNCTIONS[1..] {
-            users.spawn(self.clone().look_after(function, ballast));
+            users.spawn(self.clone().exercise_function(function, ballast));
         }
         users.join_all().await;
     }
 
-    async fn look_after(self, function: &'static str, ballast: bool) {
+    async fn exercise_function(self, function: &'static str, ballast: bool) {
         while !self.stop.is_cancelled() {
             match fastrand::u8(..8) {
                 0 => {
@@ -124,7 +135,7 @@ impl Users {
                 1 | 2 => self.queue_call(function).await,
                 3 if ballast => self.write_ballast().await,
                 3 | 4 => {
-                    _ = ask(
+                    _ = try_request(
                         self.any_node(),
                         "GET",
                         &format!("/function/{function}"),
@@ -132,7 +143,7 @@ impl Users {
                     )
                     .await
                 }
-                _ => self.keep_secret().await,
+                _ => self.create_secret().await,
             }
             sleep(Duration::from_millis(fastrand::u64(..2500))).await;
         }
@@ -146,29 +157,29 @@ impl Users {
             "requests": {"memory": format!("{REQUEST_MIB}Mi")},
             "labels": {"com.openfaas.scale.min": replicas, "com.openfaas.scale.max": replicas, "number": number.to_string()},
         });
-        let answer = ask(self.any_node(), method, "/system/functions", deployment).await;
-        match answer {
-            Some(_) => _ = self.promises.lock().deployed.insert(name, number),
-            None => _ = self.promises.lock().in_doubt.insert(number),
+        let response = try_request(self.any_node(), method, "/system/functions", deployment).await;
+        match response {
+            Some(_) => _ = self.writes.lock().deployed.insert(name, number),
+            None => _ = self.writes.lock().in_doubt.insert(number),
         }
-        answer.is_some()
+        response.is_some()
     }
 
-    async fn keep_secret(&self) {
+    async fn create_secret(&self) {
         let name = format!("secret-{}", self.next_number());
         let secret = json!({"name": name, "value": "x"});
-        if ask(self.any_node(), "POST", "/system/secrets", secret)
+        if try_request(self.any_node(), "POST", "/system/secrets", secret)
             .await
             .is_some()
         {
-            self.promises.lock().secrets.insert(name);
+            self.writes.lock().secrets.insert(name);
         }
     }
 
     async fn write_ballast(&self) {
         let secret = json!({"name": "ballast", "value": "x".repeat(300_000)});
-        ask(self.any_node(), "POST", "/system/secrets", secret).await;
-        ask(
+        try_request(self.any_node(), "POST", "/system/secrets", secret).await;
+        try_request(
             self.any_node(),
             "DELETE",
             "/system/secrets",
@@ -180,55 +191,61 @@ impl Users {
     async fn queue_call(&self, function: &str) {
         let path = format!("/call-{}", self.next_number());
         let address = format!("/async-function/{function}{path}");
-        if let Some(answer) = ask(self.any_node(), "POST", &address, Value::Null).await {
-            self.promises
+        if let Some(response) = try_request(self.any_node(), "POST", &address, Value::Null).await {
+            self.writes
                 .lock()
                 .calls
-                .insert(answer.header("x-call-id").to_owned(), path);
+                .insert(response.header("x-call-id").to_owned(), path);
         }
     }
 
     /// Checks that every acknowledged write exists, and that every function responds through every node. Returns the
     /// expected replica count of each function.
-    pub(crate) async fn look(self) -> Result<BTreeMap<String, usize>, String> {
+    pub(crate) async fn verify(self) -> Result<BTreeMap<String, usize>, String> {
         let node = self.any_node();
         let secrets = list(node, "/system/secrets").await?;
         let functions = list(node, "/system/functions").await?;
         let calls = list(node, "/api/v1/calls").await?;
-        self.find_secrets(&secrets)?;
-        self.find_calls(&calls)?;
-        let wanted = self.find_functions(&functions)?;
+        self.verify_secrets(&secrets)?;
+        self.verify_calls(&calls)?;
+        let expected = self.verify_functions(&functions)?;
         for (number, node) in self.nodes.iter().enumerate() {
             let paths = FUNCTIONS.map(|name| format!("/function/{name}"));
-            let answers = paths.iter().map(|path| ask(node, "GET", path, Value::Null));
-            if futures_util::future::join_all(answers)
+            let responses = paths
+                .iter()
+                .map(|path| try_request(node, "GET", path, Value::Null));
+            if futures_util::future::join_all(responses)
                 .await
                 .iter()
                 .any(Option::is_none)
             {
-                return Err(format!("not all functions answer through node {number}"));
+                return Err(format!("not all functions respond through node {number}"));
             }
         }
         for node in &*self.nodes {
-            if self.store.is_served(&node.clone().below("/kv/~store")).await {
-                return Ok(wanted);
+            if self
+                .store
+                .is_served(&node.clone().with_path_prefix("/kv/~store"))
+                .await
+            {
+                return Ok(expected);
             }
         }
-        Err("the key-value store does not answer".to_owned())
+        Err("the key-value store does not respond".to_owned())
     }
 
-    fn find_secrets(&self, listed: &[Value]) -> Result<(), String> {
+    fn verify_secrets(&self, listed: &[Value]) -> Result<(), String> {
         let is_lost = |name: &&String| listed.iter().all(|secret| secret["name"] != **name);
-        match self.promises.lock().secrets.iter().find(is_lost) {
+        match self.writes.lock().secrets.iter().find(is_lost) {
             Some(name) => Err(format!("{name} was acknowledged, and is lost")),
             None => Ok(()),
         }
     }
 
     /// Checks that every acknowledged queued call has reached a replica.
-    fn find_calls(&self, listed: &[Value]) -> Result<(), String> {
+    fn verify_calls(&self, listed: &[Value]) -> Result<(), String> {
         let received = self.received.lock();
-        for (id, path) in &self.promises.lock().calls {
+        for (id, path) in &self.writes.lock().calls {
             if received.iter().all(|call| call.path != *path) {
                 return Err(match listed.iter().find(|call| call["id"] == *id) {
                     Some(call) => format!("{path} was acknowledged, and has not run: {call}"),
@@ -239,8 +256,8 @@ impl Users {
         Ok(())
     }
 
-    fn find_functions(&self, listed: &[Value]) -> Result<BTreeMap<String, usize>, String> {
-        let promises = self.promises.lock();
+    fn verify_functions(&self, listed: &[Value]) -> Result<BTreeMap<String, usize>, String> {
+        let writes = self.writes.lock();
         let find = |(name, last): (&&str, &u64)| {
             let lost = || format!("deployment {last} of {name} was acknowledged, and is lost");
             let function = listed
@@ -249,7 +266,7 @@ impl Users {
                 .ok_or_else(lost)?;
             let label = |name: &str| function["labels"][name].as_str().unwrap();
             let number = label("number").parse().unwrap();
-            if number == *last || promises.in_doubt.contains(&number) {
+            if number == *last || writes.in_doubt.contains(&number) {
                 Ok((
                     (*name).to_owned(),
                     label("com.openfaas.scale.min").parse().unwrap(),
@@ -258,7 +275,7 @@ impl Users {
                 Err(lost())
             }
         };
-        promises.deployed.iter().map(find).collect()
+        writes.deployed.iter().map(find).collect()
     }
 
     pub(crate) fn any_node(&self) -> &Client {
@@ -266,8 +283,8 @@ impl Users {
     }
 
     fn next_number(&self) -> u64 {
-        let mut promises = self.promises.lock();
-        promises.last_number += 1;
-        promises.last_number
+        let mut writes = self.writes.lock();
+        writes.last_number += 1;
+        writes.last_number
     }
 }

@@ -13,11 +13,11 @@ const TAG: usize = 16;
 
 pub(crate) fn run(input: &[u8]) {
     let (content, mut choices) = split(input);
-    let piece = [1 << 20, 4099, CHUNK + TAG, 61][choices.below(4)];
+    let read_size = [1 << 20, 4099, CHUNK + TAG, 61][choices.below(4)];
     for forged in [content.to_vec(), [AGE_MAGIC.as_bytes(), content].concat()] {
-        Header::of_age("name", &forged);
+        Header::from_age("name", &forged);
         assert_eq!(
-            decrypt_age(&forged, piece),
+            decrypt_age(&forged, read_size),
             (Vec::new(), false),
             "a forged file was read"
         );
@@ -28,9 +28,9 @@ pub(crate) fn run(input: &[u8]) {
     let length = (choices.below(4) * CHUNK + choices.below(3)).saturating_sub(1);
     content.resize(length.max(content.len()), 0);
     let file = encrypt_age(&content);
-    let (read, is_accepted) = decrypt_age(&file, piece);
+    let (read, is_accepted) = decrypt_age(&file, read_size);
     assert!(is_accepted && read == content, "the content has changed");
-    let apps = read_archive(&file, piece);
+    let apps = read_archive(&file, read_size);
     assert!(
         apps == read_archive(&file, 509),
         "the result depends on how the file arrives"
@@ -38,11 +38,11 @@ pub(crate) fn run(input: &[u8]) {
 
     let modified = modify(&file, &content, &mut choices);
     if modified != file {
-        let (read, is_accepted) = decrypt_age(&modified, piece);
+        let (read, is_accepted) = decrypt_age(&modified, read_size);
         assert!(!is_accepted, "a modification went unnoticed");
         assert!(content.starts_with(&read), "modified content was released");
         assert!(
-            apps.starts_with(&read_archive(&modified, piece)),
+            apps.starts_with(&read_archive(&modified, read_size)),
             "an app would start on modified volumes"
         );
     }

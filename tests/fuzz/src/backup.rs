@@ -36,7 +36,7 @@ pub(crate) fn run(input: &[u8]) {
     let Some((written, items)) = read_backup(&file) else {
         return;
     };
-    let again = read_backup(&seal_backup(written.as_bytes())).expect("what was written cannot be read");
+    let again = read_backup(&seal_backup(written.as_bytes())).expect("the rewritten backup cannot be read");
     assert_eq!((&again.0, &again.1), (&written, &items));
     restore(items);
 }
@@ -51,7 +51,7 @@ fn restore(backup: Vec<Item>) {
     // Encode and decode the command, because controllers read it from the log.
     let logged = decode(&encode(&command)).expect("the command cannot be read from the log");
     if state.apply(logged).into_result().is_err() {
-        assert_eq!(items(&state), [], "a refused backup has left something");
+        assert_eq!(items(&state), [], "a rejected backup changed the state");
         return;
     }
     let restored = items(&state);

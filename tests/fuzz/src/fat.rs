@@ -9,7 +9,7 @@ use std::{fs::File, io::Write as _, os::unix::fs::FileExt as _, sync::LazyLock};
 use fatfs::{FatType, FileSystem, FormatVolumeOptions, FsOptions, format_volume};
 use image_builder::{
     fat::{Fat, Window},
-    layout::Part,
+    layout::Partition,
 };
 use rustix::fs::{MemfdFlags, memfd_create};
 
@@ -18,7 +18,7 @@ use crate::input::Choices;
 const SECTOR: usize = 512;
 
 /// About the smallest partition that counts as FAT32.
-const PART: Part = Part {
+const PART: Partition = Partition {
     kind: 0x0c,
     start: 0,
     length: 33 << 20,
@@ -48,10 +48,10 @@ static SECTORS: LazyLock<Vec<(u64, [u8; SECTOR])>> = LazyLock::new(|| {
     }
     system.unmount().unwrap();
     assert_eq!(Fat::open(&card, PART).unwrap().read(SETTINGS).unwrap(), [1; 600]);
-    let sectors = (0..1 << 20).step_by(SECTOR).map(|at| {
+    let sectors = (0..1 << 20).step_by(SECTOR).map(|offset| {
         let mut sector = [0; SECTOR];
-        card.read_exact_at(&mut sector, at).unwrap();
-        (at, sector)
+        card.read_exact_at(&mut sector, offset).unwrap();
+        (offset, sector)
     });
     sectors.filter(|(_, sector)| *sector != [0; SECTOR]).collect()
 });
@@ -64,7 +64,7 @@ pub(crate) fn run(input: &[u8]) {
         sectors[0].1[32..36].copy_from_slice(&1200_u32.to_le_bytes());
     }
     while !choices.is_empty() {
-        let (sector, at, byte) = (
+        let (sector, offset, byte) = (
             choices.below(sectors.len()),
             choices.below(SECTOR),
             choices.byte(),
@@ -73,16 +73,16 @@ pub(crate) fn run(input: &[u8]) {
         // Random bytes would rarely link one cluster in use to another.
         let cluster = u32::from(byte % 16).to_le_bytes();
         match choices.below(4) {
-            0 => sector[at % 16 * 4..][..4].copy_from_slice(&cluster),
-            1 => sector[at % 16 * 32 + 26] = cluster[0],
+            0 => sector[offset % 16 * 4..][..4].copy_from_slice(&cluster),
+            1 => sector[offset % 16 * 32 + 26] = cluster[0],
             // Target the boot sector's fields and a folder's first entries.
-            2 => sector[at % 64] = byte,
-            _ => sector[at] = byte,
+            2 => sector[offset % 64] = byte,
+            _ => sector[offset] = byte,
         }
     }
     let card = empty_card();
-    for (at, sector) in &sectors {
-        card.write_all_at(sector, *at).unwrap();
+    for (offset, sector) in &sectors {
+        card.write_all_at(sector, *offset).unwrap();
     }
     let Ok(fat) = Fat::open(&card, PART) else {
         return;
@@ -94,7 +94,7 @@ pub(crate) fn run(input: &[u8]) {
     let before = OTHERS.map(|name| fat.read(name).ok());
     match operation {
         1 => _ = fat.remove(SETTINGS),
-        2 => _ = fat.finish(SETTINGS),
+        2 => _ = fat.finish_interrupted_write(SETTINGS),
         _ => {
             if fat.write(SETTINGS, &[b'#'; 1100]).is_ok() {
                 assert_eq!(fat.read(SETTINGS).unwrap(), [b'#'; 1100]);

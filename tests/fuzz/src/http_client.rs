@@ -32,39 +32,39 @@ pub(crate) fn run(input: &[u8]) {
     let (bytes, mut choices) = split(input);
     let method = [Method::GET, Method::HEAD][choices.below(2)].clone();
     let wire = Wire::from_server(bytes, choices);
-    let ours = by_us(&wire, &method);
-    let at_once = by_us(&Wire::from_server(bytes, Choices(&[])), &method);
-    let response = ours.as_ref().ok().map(|(response, _)| response);
+    let actual = read_with_http1(&wire, &method);
+    let unsplit = read_with_http1(&Wire::from_server(bytes, Choices(&[])), &method);
+    let response = actual.as_ref().ok().map(|(response, _)| response);
     assert_eq!(
         response,
-        at_once.as_ref().ok().map(|(response, _)| response),
+        unsplit.as_ref().ok().map(|(response, _)| response),
         "split and at once"
     );
 
-    match (&ours, by_hyper(bytes, &method)) {
-        (Ok((ours, _)), Ok(hypers)) => assert_eq!(*ours, hypers),
-        (Ok((ours, _)), Err(error)) => panic!("only hyper refuses {ours:?}: {error:?}"),
+    match (&actual, read_with_hyper(bytes, &method)) {
+        (Ok((actual, _)), Ok(expected)) => assert_eq!(*actual, expected),
+        (Ok((actual, _)), Err(error)) => panic!("only hyper refuses {actual:?}: {error:?}"),
         // Upgrades never take this path.
-        (Err(_), Ok(hypers)) if hypers.status == StatusCode::SWITCHING_PROTOCOLS => {}
+        (Err(_), Ok(expected)) if expected.status == StatusCode::SWITCHING_PROTOCOLS => {}
         // hyper passes on a body with a transfer coding that it has not decoded.
-        (Err(Error::Encoded), Ok(_)) => {}
+        (Err(Error::UnsupportedEncoding), Ok(_)) => {}
         // hyper allows a bare line feed in trailers, and any number of zeros before the size of a chunk.
         (Err(Error::Invalid("an invalid trailer")), Ok(_)) if has_bare_line_feed(bytes) => {}
         (Err(Error::Invalid("a chunk without a size")), Ok(_)) if has_long_number(bytes) => {}
         // hyper ignores an invalid length where it does not need one.
         (Err(Error::Invalid("an invalid Content-Length")), Ok(_)) => {}
-        (Err(error), Ok(hypers)) => panic!("only hyper accepts {hypers:?}: {error}"),
+        (Err(error), Ok(expected)) => panic!("only hyper accepts {expected:?}: {error}"),
         (Err(_), Err(_)) => {}
     }
 
-    if let Ok((ours, true)) = ours {
+    if let Ok((actual, true)) = actual {
         let read = &bytes[..bytes.len() - wire.unread()];
         assert_eq!(
-            by_hyper(read, &method).unwrap(),
-            ours,
+            read_with_hyper(read, &method).unwrap(),
+            actual,
             "a part of the response is left"
         );
-        let shorter = by_hyper(&read[..read.len() - 1], &method);
+        let shorter = read_with_hyper(&read[..read.len() - 1], &method);
         assert!(shorter.is_err(), "more than the response was read");
     }
 }
@@ -102,7 +102,7 @@ impl Received {
 }
 
 /// Returns the response, and whether the connection may be reused.
-fn by_us(wire: &Wire, method: &Method) -> Result<(Received, bool), Error> {
+fn read_with_http1(wire: &Wire, method: &Method) -> Result<(Received, bool), Error> {
     let request = RequestHead {
         method,
         path: "/",
@@ -113,8 +113,8 @@ fn by_us(wire: &Wire, method: &Method) -> Result<(Received, bool), Error> {
         let mut connection = Connection::new(wire.clone(), LIMIT);
         let head = connection.exchange(&request, Empty::<Bytes>::new()).await?;
         let mut body = Vec::new();
-        while let Some(piece) = poll_fn(|context| connection.poll_data(context)).await? {
-            body.extend_from_slice(&piece);
+        while let Some(chunk) = poll_fn(|context| connection.poll_data(context)).await? {
+            body.extend_from_slice(&chunk);
         }
         let response = Received::new(head.status, head.headers.into(), body.into());
         Ok((response, connection.finish()))
@@ -122,7 +122,7 @@ fn by_us(wire: &Wire, method: &Method) -> Result<(Received, bool), Error> {
     outcome.expect("the client waits on a closed connection")
 }
 
-fn by_hyper(bytes: &[u8], method: &Method) -> hyper::Result<Received> {
+fn read_with_hyper(bytes: &[u8], method: &Method) -> hyper::Result<Received> {
     let outcome = until_idle(async {
         let wire = TokioIo::new(Wire::from_server(bytes, Choices(&[])));
         let (mut sender, connection) = handshake(wire).await?;

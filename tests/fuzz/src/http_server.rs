@@ -34,19 +34,23 @@ pub(crate) fn run(input: &[u8]) {
     }
     // hyper may not look at an invalid head before its empty line has arrived.
     let bytes = &[bytes, b"\r\n\r\n"].concat();
-    let (ours, wire) = (Recorder::default(), Wire::from_client(bytes, cuts.clone()));
+    let (actual, wire) = (Recorder::default(), Wire::from_client(bytes, cuts.clone()));
     let ended = until_idle(async {
-        if let Some(rest) = serve(wire.clone(), &ours, None, pending()).await {
-            by_hyper(Escaping::new(rest), &ours).await;
+        if let Some(rest) = serve(wire.clone(), &actual, None, pending()).await {
+            serve_with_hyper(Escaping::new(rest), &actual).await;
         }
     });
-    let (hypers, hyper_wire) = (Recorder::default(), Wire::from_client(bytes, cuts));
-    let hyper_ended = until_idle(by_hyper(hyper_wire.clone(), &hypers));
+    let (expected, hyper_wire) = (Recorder::default(), Wire::from_client(bytes, cuts));
+    let hyper_ended = until_idle(serve_with_hyper(hyper_wire.clone(), &expected));
 
-    let awaits_escaped_body = ours.awaits_escaped_body.get();
-    let (ours, hypers) = (ours.requests.take(), hypers.requests.take());
-    if let Some(escaped) = ours.get(hypers.len()) {
-        assert_eq!(ours[..hypers.len()], hypers, "requests before the escaped one");
+    let awaits_escaped_body = actual.awaits_escaped_body.get();
+    let (actual, expected) = (actual.requests.take(), expected.requests.take());
+    if let Some(escaped) = actual.get(expected.len()) {
+        assert_eq!(
+            actual[..expected.len()],
+            expected,
+            "requests before the escaped one"
+        );
         let mut marks = Headers::default();
         let header = escaped.headers.iter().find(|(name, _)| name == ESCAPES.as_str());
         marks.append(ESCAPES, &header.expect("only hyper refuses a request").1);
@@ -58,7 +62,7 @@ pub(crate) fn run(input: &[u8]) {
         );
         return;
     }
-    assert_eq!(ours, hypers, "requests");
+    assert_eq!(actual, expected, "requests");
     if awaits_escaped_body {
         return;
     }
@@ -106,11 +110,11 @@ impl Recorder {
 impl Service for &Recorder {
     type Body = Full<Bytes>;
 
-    fn takes(&self, path: &str) -> bool {
+    fn accepts_path(&self, path: &str) -> bool {
         path != "/other"
     }
 
-    async fn answer(&self, request: Request) -> Response<Self::Body> {
+    async fn respond(&self, request: Request) -> Response<Self::Body> {
         self.record(Received {
             method: request.method,
             target: request.target.to_string(),
@@ -119,12 +123,12 @@ impl Service for &Recorder {
         })
     }
 
-    fn is_leaving(&self) -> bool {
+    fn should_close(&self) -> bool {
         false
     }
 }
 
-async fn by_hyper(stream: impl AsyncRead + AsyncWrite + Unpin, recorder: &Recorder) {
+async fn serve_with_hyper(stream: impl AsyncRead + AsyncWrite + Unpin, recorder: &Recorder) {
     let service = service_fn(|request: http::Request<Incoming>| async {
         let (head, body) = request.into_parts();
         let is_escaped = head.headers.contains_key(ESCAPES.as_str());

@@ -38,14 +38,14 @@ impl Choices<'_> {
         if self.is_empty() || bytes.is_empty() {
             return;
         }
-        let (kind, at) = (self.below(4), self.below(bytes.len()));
+        let (kind, offset) = (self.below(4), self.below(bytes.len()));
         match kind {
-            0 => bytes.truncate(at),
+            0 => bytes.truncate(offset),
             1 => {
-                let length = self.below(bytes.len() - at);
-                bytes[at..=at + length].fill(0);
+                let length = self.below(bytes.len() - offset);
+                bytes[offset..=offset + length].fill(0);
             }
-            _ => bytes[at] ^= self.byte(),
+            _ => bytes[offset] ^= self.byte(),
         }
     }
 }

@@ -12,14 +12,14 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use transport::{
     Authority, Identity, NodeKey,
     join::{
-        HostSelf, JoinSecret,
+        HostInfo, JoinSecret,
         fuzz::{Parties, check_round_trips},
     },
 };
 
 use crate::input::split;
 
-struct World {
+struct Fixture {
     authority: Authority,
     bramble: BrambleId,
     parties: Parties,
@@ -28,7 +28,7 @@ struct World {
     certificate: Vec<u8>,
 }
 
-static WORLD: LazyLock<World> = LazyLock::new(|| {
+static FIXTURE: LazyLock<Fixture> = LazyLock::new(|| {
     let authority = Authority::create().unwrap();
     let (host, joiner) = (
         Identity::issued_by(&authority).unwrap(),
@@ -43,14 +43,14 @@ static WORLD: LazyLock<World> = LazyLock::new(|| {
         modified_by_user: false,
         young: None,
     };
-    let me = HostSelf {
+    let host_self = HostInfo {
         announcement: fixtures::announcement(host.id(), standing),
         authority: Some(authority.certificate().clone()),
         secret: Some(Arc::new(secret)),
     };
     let request = joiner.request().unwrap();
-    World {
-        parties: Parties::new(me, host.certificate().clone(), joiner.id()),
+    Fixture {
+        parties: Parties::new(host_self, host.certificate().clone(), joiner.id()),
         certificate: authority.issue(&request).unwrap().1.to_vec(),
         request,
         bramble,
@@ -59,16 +59,16 @@ static WORLD: LazyLock<World> = LazyLock::new(|| {
 });
 
 pub(crate) fn run(input: &[u8]) {
-    let (world, parties) = (&*WORLD, &WORLD.parties);
+    let (fixture, parties) = (&*FIXTURE, &FIXTURE.parties);
     let (content, mut choices) = split(input);
     let mut text = String::from_utf8_lossy(content)
         .replace("$JOINER", &parties.joiner().to_string())
         .replace("$HOST", &parties.host().to_string())
-        .replace("$BRAMBLE", &world.bramble.to_string());
+        .replace("$BRAMBLE", &fixture.bramble.to_string());
     for (name, der) in [
-        ("$AUTHORITY", &world.authority.certificate()[..]),
-        ("$CERTIFICATE", &world.certificate),
-        ("$REQUEST", &world.request),
+        ("$AUTHORITY", &fixture.authority.certificate()[..]),
+        ("$CERTIFICATE", &fixture.certificate),
+        ("$REQUEST", &fixture.request),
     ] {
         if text.contains(name) {
             let mut der = der.to_vec();
@@ -82,25 +82,25 @@ pub(crate) fn run(input: &[u8]) {
     let frame = |line: &str| [&u32::try_from(line.len()).unwrap().to_be_bytes(), line.as_bytes()].concat();
     let frames: Vec<_> = text.lines().map(frame).collect();
     for stream in [content, &frames.concat()] {
-        assert!(parties.host_reads(stream).is_none_or(|request| !request.proved));
+        assert!(parties.feed_host(stream).is_none_or(|request| !request.proved));
     }
     assert!(
-        !parties.joiner_trusts(text.as_bytes()),
+        !parties.accepts_greeting(text.as_bytes()),
         "a greeting without a proof"
     );
 
     if let Some(request) = parties.proved_request(&text) {
         assert!(request.proved);
         assert_eq!(request.sighting.announcement.node, parties.joiner());
-        if let Ok(certificate) = request.certify(&world.authority) {
+        if let Ok(certificate) = request.certify(&fixture.authority) {
             assert!(parties.is_for_joiner(&certificate));
         }
     }
     if let Some(announcement) = parties.proved_greeting(&text) {
         assert_eq!(announcement.node, parties.host());
     }
-    if let Some(admitted) = parties.answer(text.as_bytes()) {
-        assert_eq!(admitted.bramble, world.bramble);
+    if let Some(admitted) = parties.parse_admission(text.as_bytes()) {
+        assert_eq!(admitted.bramble, fixture.bramble);
         assert!(parties.is_for_joiner(&admitted.certificate));
     }
 }

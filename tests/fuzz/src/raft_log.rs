@@ -68,7 +68,7 @@ struct Contents {
 
 fn open(disk: &SimDisk) -> Result<(Log, Contents), StoreError> {
     let (log, found) = Log::open(Arc::new(disk.clone()))?;
-    let (memory, indexes) = (found.memory, Vec::from_iter(found.entries.keys().copied()));
+    let (memory, indexes) = (found.metadata, Vec::from_iter(found.entries.keys().copied()));
     let (purged, last) = (memory.purged.map(|id| id.index), memory.last.map(|id| id.index));
     assert!(
         indexes.windows(2).all(|pair| pair[1] - pair[0] == 1),
@@ -138,7 +138,7 @@ impl Model {
     fn batch(&mut self, letters: &[u8], is_first: bool) -> Frame {
         let mut records = Vec::new();
         if is_first || letters.starts_with(b"s") {
-            let (purged, last) = (before(self.first), before(self.next));
+            let (purged, last) = (id_before(self.first), id_before(self.next));
             records.push(json!({"begin": {"vote": self.vote(), "purged": purged, "last": last}}));
         }
         for letter in letters.iter().take(8) {
@@ -149,17 +149,17 @@ impl Model {
                 }
                 b't' => {
                     self.next = self.first.max(self.next.saturating_sub(2));
-                    json!({"truncate": {"after": before(self.next)}})
+                    json!({"truncate": {"after": id_before(self.next)}})
                 }
                 b'p' => {
                     self.first += 2;
                     self.next = self.next.max(self.first);
-                    json!({"purge": before(self.first)})
+                    json!({"purge": id_before(self.first)})
                 }
-                b'c' if self.next > 0 => json!({"committed": before(self.next)}),
+                b'c' if self.next > 0 => json!({"committed": id_before(self.next)}),
                 _ => {
                     self.next += 1;
-                    json!({"entry": {"log_id": before(self.next), "payload": "Blank"}})
+                    json!({"entry": {"log_id": id_before(self.next), "payload": "Blank"}})
                 }
             });
         }
@@ -185,7 +185,7 @@ fn vote(term: u64) -> Value {
 }
 
 /// Returns the id of the entry before `index`, or null if there is none.
-fn before(index: u64) -> Value {
+fn id_before(index: u64) -> Value {
     let id = |index| json!({"leader_id": leader(1), "index": index});
     index.checked_sub(1).map_or(Value::Null, id)
 }

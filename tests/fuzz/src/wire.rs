@@ -28,7 +28,7 @@ pub(crate) struct Wire(Rc<RefCell<State>>);
 
 #[derive(Default)]
 struct State {
-    pieces: VecDeque<Bytes>,
+    chunks: VecDeque<Bytes>,
     /// Whether the next read returns `Pending`, which happens between chunks.
     pauses: bool,
     /// Whether the peer is a server, which waits for a request and closes the connection after its last chunk.
@@ -48,7 +48,7 @@ impl Wire {
             } else {
                 rest.len().min(1 + cuts.below(64))
             };
-            wire.0.borrow_mut().pieces.push_back(rest.split_to(length));
+            wire.0.borrow_mut().chunks.push_back(rest.split_to(length));
         }
         wire
     }
@@ -66,7 +66,7 @@ impl Wire {
 
     /// Returns the number of unread bytes.
     pub(crate) fn unread(&self) -> usize {
-        self.0.borrow().pieces.iter().map(Bytes::len).sum()
+        self.0.borrow().chunks.iter().map(Bytes::len).sum()
     }
 }
 
@@ -74,7 +74,7 @@ impl AsyncRead for Wire {
     fn poll_read(
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
-        into: &mut ReadBuf<'_>,
+        buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let state = &mut *self.0.borrow_mut();
         if state.is_server && state.written.is_empty() {
@@ -85,10 +85,10 @@ impl AsyncRead for Wire {
             context.waker().wake_by_ref();
             return Poll::Pending;
         }
-        match state.pieces.front_mut() {
-            Some(piece) => {
-                into.put_slice(&piece.split_to(piece.len().min(into.remaining())));
-                state.pauses = state.pieces.pop_front_if(|piece| piece.is_empty()).is_some();
+        match state.chunks.front_mut() {
+            Some(chunk) => {
+                buffer.put_slice(&chunk.split_to(chunk.len().min(buffer.remaining())));
+                state.pauses = state.chunks.pop_front_if(|chunk| chunk.is_empty()).is_some();
                 Poll::Ready(Ok(()))
             }
             None if state.is_server => Poll::Ready(Ok(())),

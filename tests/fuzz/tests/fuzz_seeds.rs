@@ -23,15 +23,15 @@ fn mutate(seed: &[u8], random: &mut Rng) -> Vec<u8> {
     let mut input = seed.to_vec();
     for _ in 0..random.usize(..4) {
         // Most of a tar archive is padding.
-        let mut places = (0..32).map(|_| random.usize(..input.len()));
-        let at = places.find(|at| input[*at] != 0).unwrap_or(0);
-        let end = input.len().min(at + random.usize(1..600));
+        let mut offsets = (0..32).map(|_| random.usize(..input.len()));
+        let offset = offsets.find(|offset| input[*offset] != 0).unwrap_or(0);
+        let end = input.len().min(offset + random.usize(1..600));
         match random.u8(..5) {
-            0 => input[at] = random.u8(..),
-            1 => input[at] = random.choice(*b"0179 \n-=\x80\xff").unwrap(),
-            2 => input[at..end.min(at + 12)].fill(random.choice(*b"7\xff").unwrap()),
-            3 => _ = input.drain(at + 1..end),
-            _ => input = [&input[..end], &input[at..]].concat(),
+            0 => input[offset] = random.u8(..),
+            1 => input[offset] = random.choice(*b"0179 \n-=\x80\xff").unwrap(),
+            2 => input[offset..end.min(offset + 12)].fill(random.choice(*b"7\xff").unwrap()),
+            3 => _ = input.drain(offset + 1..end),
+            _ => input = [&input[..end], &input[offset..]].concat(),
         }
     }
     input.extend(b"\n%%\n");

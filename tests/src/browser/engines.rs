@@ -18,15 +18,15 @@ impl Browser {
         let mut driver = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/tool"));
         driver.args(["geckodriver", "--websocket-port=0"]);
         let options = json!({"args": ["-headless"], "prefs": {"network.proxy.type": 0}});
-        Self::through(driver, &json!({"moz:firefoxOptions": options}))
+        Self::with_driver(driver, &json!({"moz:firefoxOptions": options}))
     }
 
     /// Starts WebKitGTK, which shares its engine with Safari. It needs a display, such as that of `xvfb-run`.
     pub fn webkit() -> Self {
-        Self::through(Command::new("WebKitWebDriver"), &json!({}))
+        Self::with_driver(Command::new("WebKitWebDriver"), &json!({}))
     }
 
-    fn through(mut command: Command, capabilities: &Value) -> Self {
+    fn with_driver(mut command: Command, capabilities: &Value) -> Self {
         let reserved = Reserved::new();
         let port = reserved.address.port();
         let driver = command

@@ -13,7 +13,7 @@ use super::{Host, Lan};
 const CARD: &str = "engine = \"process\"\njoin_key = \"otter paper violet engine\"\n";
 
 /// The time limit for each step, on a busy machine. A host that misses its bramble being dissolved waits three minutes.
-const LIMIT: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Hosts that are switched on together while the switch blocks all their ports.
 #[derive(Clone, Copy, Debug)]
@@ -33,7 +33,7 @@ pub struct BlockedStart {
 impl BlockedStart {
     /// Checks that the hosts end up in one bramble with one name, and that the user's change survives.
     pub fn check(self) {
-        let Some(mut lan) = Lan::lay() else { return };
+        let Some(mut lan) = Lan::create() else { return };
         lan.add(self.hosts, CARD);
         for (number, host) in lan.hosts.iter().enumerate() {
             lan.block_port(number, true);
@@ -41,17 +41,17 @@ impl BlockedStart {
                 host.run("ip -4 addr flush dev eth0");
             }
         }
-        let began = Instant::now();
+        let started = Instant::now();
         lan.power_on();
-        let founded = lan.wait("every host to found a bramble", LIMIT, authorities);
+        let founded = lan.wait("every host to found a bramble", TIMEOUT, authorities);
         assert_eq!(founded.len(), self.hosts, "the switch keeps the hosts apart");
-        sleep(self.block.saturating_sub(began.elapsed()));
+        sleep(self.block.saturating_sub(started.elapsed()));
 
         let first = lan.hosts[0].authority();
         if self.early_user {
             lan.block_port(0, false);
             let secret = json!({"name": "early", "value": "x"}).to_string();
-            lan.wait("the first host to store a secret", LIMIT, |lan| {
+            lan.wait("the first host to store a secret", TIMEOUT, |lan| {
                 let response = lan.hosts[0]
                     .client()
                     .try_send("POST", "/system/secrets", secret.clone())?;
@@ -61,31 +61,31 @@ impl BlockedStart {
         }
         (0..self.hosts).for_each(|host| lan.block_port(host, false));
         if self.power_cut {
-            lan.wait("a bramble to dissolve", LIMIT, |lan| {
+            lan.wait("a bramble to dissolve", TIMEOUT, |lan| {
                 let dissolved = |host: &Host| host.log().contains("the bramble was dissolved");
                 lan.hosts.iter().any(dissolved).then_some(())
             });
             lan.hosts.iter_mut().for_each(Host::unplug);
             lan.power_on();
         }
-        lan.wait("the brambles to merge", LIMIT, |lan| {
+        lan.wait("the brambles to merge", TIMEOUT, |lan| {
             authorities(lan).filter(|authorities| authorities.len() == 1)
         });
         if self.late_leases {
             for host in &mut lan.hosts[usize::from(self.early_user)..] {
-                host.lend(host.address());
+                host.set_address(host.address());
             }
         }
 
-        lan.wait("only the leader to publish the name", LIMIT, |lan| {
-            let leader = lan.leader_among(&lan.wait_for_one_bramble(LIMIT))?;
-            let answers = lan.ask("bramble.local");
-            let addresses: BTreeSet<_> = answers.iter().map(|answer| answer.address).collect();
+        lan.wait("only the leader to publish the name", TIMEOUT, |lan| {
+            let leader = lan.leader_among(&lan.wait_for_one_bramble(TIMEOUT))?;
+            let records = lan.resolve("bramble.local");
+            let addresses: BTreeSet<_> = records.iter().map(|record| record.address).collect();
             (addresses == BTreeSet::from([lan.hosts[leader].address()])).then_some(())
         });
         if self.early_user {
             assert_eq!(lan.hosts[0].authority(), first, "the bramble in use stays");
-            lan.wait("the last host to list the secret", LIMIT, |lan| {
+            lan.wait("the last host to list the secret", TIMEOUT, |lan| {
                 let response = lan
                     .hosts
                     .last()?

@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// The response timeout. A host that is cut off never responds.
-const ANSWER: Duration = Duration::from_secs(15);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A machine that runs one node.
 #[derive(Debug)]
@@ -38,15 +38,15 @@ pub struct Host {
     /// The interface that has the leased address.
     uplink: String,
     lease: Lease,
-    way: SocketAddr,
+    proxy: SocketAddr,
     folder: PathBuf,
     node: Option<Child>,
     log: Arc<Mutex<String>>,
 }
 
 impl Host {
-    pub(super) fn new(machine: Machine, lease: Lease, way: SocketAddr, folder: PathBuf) -> Self {
-        fs::create_dir_all(&folder).expect("the test's folder is its own");
+    pub(super) fn new(machine: Machine, lease: Lease, proxy: SocketAddr, folder: PathBuf) -> Self {
+        fs::create_dir_all(&folder).expect("the test folder is writable");
         Self {
             docker: None,
             program: std::env::var_os("BRAMBLE_HOST_PROGRAM").map_or_else(program, PathBuf::from),
@@ -54,7 +54,7 @@ impl Host {
             machine,
             uplink: "eth0".to_owned(),
             lease,
-            way,
+            proxy,
             folder,
             node: None,
             log: Arc::default(),
@@ -63,12 +63,12 @@ impl Host {
 
     /// Writes the host's `bramble.toml`.
     pub fn set_card(&self, card: &str) {
-        fs::write(self.folder.join("bramble.toml"), card).expect("the test's folder is its own");
+        fs::write(self.folder.join("bramble.toml"), card).expect("the test folder is writable");
     }
 
     /// Adds the default HTTPS port to `bramble.toml`.
     pub fn enable_https(&self) {
-        let card = fs::read_to_string(self.folder.join("bramble.toml")).expect("it has a card");
+        let card = fs::read_to_string(self.folder.join("bramble.toml")).expect("bramble.toml exists");
         self.set_card(&format!("{card}https_port = 443\n"));
     }
 
@@ -92,7 +92,7 @@ impl Host {
         self.start(&["--brisk"]);
     }
 
-    fn start(&mut self, more: &[&str]) {
+    fn start(&mut self, extra_args: &[&str]) {
         let board = json!({"short": "pi-4b", "model": "Raspberry Pi 4 Model B", "memory_bytes": 1_u64 << 30, "cores": 4});
         let mut command = self.machine.command(&self.program);
         command
@@ -110,7 +110,7 @@ impl Host {
             .arg(self.folder.join("sign"))
             // A virtual board offers no devices.
             .args((!self.root().join("dev").exists()).then(|| format!("--virtual-board={board}")))
-            .args(more)
+            .args(extra_args)
             .args(
                 self.root()
                     .exists()
@@ -123,7 +123,7 @@ impl Host {
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
             .stderr(Stdio::piped());
-        let mut node = command.spawn().expect("nsenter is there where unshare is");
+        let mut node = command.spawn().expect("nsenter is installed");
         // Collect the log in memory, because a file would count towards the node's disk writes.
         let lines = BufReader::new(node.stderr.take().expect("piped above")).lines();
         let log = Arc::clone(&self.log);
@@ -142,7 +142,7 @@ impl Host {
         if let Some(mut node) = self.node.take() {
             // The node's children may not notice that it has exited, so kill them too.
             _ = node.kill();
-            self.machine.end_everything();
+            self.machine.kill_all();
             _ = node.wait();
         }
     }
@@ -168,26 +168,26 @@ impl Host {
     /// Kills the node, the containers and the Docker Engine, and discards the node's in-memory files.
     pub fn cut_power(&mut self) {
         self.pause(true);
-        let engine = self.docker.as_mut().expect("it has Docker");
+        let engine = self.docker.as_mut().expect("the host has Docker");
         let ids = engine.docker(&["ps", "-q"]).unwrap_or_default();
         _ = engine.docker(&Vec::from_iter(["kill"].into_iter().chain(ids.lines())));
         engine.stop(Signal::KILL);
         self.unplug();
-        let key = NodeKey::load(&self.folder.join("state/identity")).expect("it has started");
+        let key = NodeKey::load(&self.folder.join("state/identity")).expect("the node has a key");
         _ = fs::remove_dir_all(format!("/run/bramble-{}", key.id()));
     }
 
     /// Restarts the Docker Engine and the node after [`Self::cut_power`].
     pub fn restore_power(&mut self) {
-        self.docker.as_mut().expect("it has Docker").start_again();
+        self.docker.as_mut().expect("the host has Docker").start_again();
         self.power_on();
     }
 
     /// Pauses or resumes the node. Its connections stay open.
     pub fn pause(&self, is_paused: bool) {
-        let node = Pid::from_child(self.node.as_ref().expect("it is switched on"));
+        let node = Pid::from_child(self.node.as_ref().expect("the host is on"));
         let signal = if is_paused { Signal::STOP } else { Signal::CONT };
-        kill_process(node, signal).expect("it is this program's child");
+        kill_process(node, signal).expect("the node is a child process");
     }
 
     /// Returns whether the host is powered on.
@@ -196,9 +196,13 @@ impl Host {
     }
 
     /// Starts a dedicated Docker Engine for this host.
-    pub fn start_docker(&mut self, more: &[&str]) {
+    pub fn start_docker(&mut self, extra_args: &[&str]) {
         let command = self.machine.command_in_network("dockerd");
-        self.docker = Some(DockerEngine::start(command, self.folder.join("docker"), more));
+        self.docker = Some(DockerEngine::start(
+            command,
+            self.folder.join("docker"),
+            extra_args,
+        ));
     }
 
     /// Runs `work` on a thread in the host's network namespace. Any sockets and processes that it creates stay in that
@@ -218,7 +222,7 @@ impl Host {
     }
 
     /// Changes the host's address. The old address is not reused.
-    pub fn lend(&mut self, address: Ipv4Addr) {
+    pub fn set_address(&mut self, address: Ipv4Addr) {
         let uplink = &self.uplink;
         self.run(&format!(
             "ip -4 addr flush dev {uplink} && ip addr add {address}/24 brd + dev {uplink}"
@@ -227,14 +231,14 @@ impl Host {
     }
 
     /// Adds `eth0` to a new bridge, and moves the host's address to that bridge.
-    pub fn put_bridge_before_cable(&mut self, bridge: &str) {
+    pub fn bridge_uplink(&mut self, bridge: &str) {
         let address = self.address();
         self.run(&format!(
             "ip link add {bridge} type bridge mcast_snooping 0 && ip link set {bridge} up \
              && ip addr flush dev eth0 && ip link set eth0 master {bridge}"
         ));
         self.uplink = bridge.to_owned();
-        self.lend(address);
+        self.set_address(address);
     }
 
     /// Returns the node's whole log, including earlier runs.
@@ -251,21 +255,21 @@ impl Host {
 
     /// Returns the URL at which the test program reaches the host's portal.
     pub fn url(&self) -> String {
-        format!("http://{}", self.way)
+        format!("http://{}", self.proxy)
     }
 
     /// Returns a client for this host, signed in as admin.
     pub fn client(&self) -> Client {
         Client::new(&self.url())
             .signed_in("admin", PASSWORD)
-            .patient(ANSWER)
+            .with_timeout(RESPONSE_TIMEOUT)
     }
 
     /// Returns this host's node list, or an empty list if the request fails.
     pub fn nodes(&self) -> Vec<Value> {
-        let answer = self.client().try_send("GET", "/api/v1/nodes", "");
-        let list = answer.filter(|answer| answer.status == 200);
-        list.and_then(|answer| answer.json().as_array().cloned())
+        let response = self.client().try_send("GET", "/api/v1/nodes", "");
+        let list = response.filter(|response| response.status == 200);
+        list.and_then(|response| response.json().as_array().cloned())
             .unwrap_or_default()
     }
 
@@ -276,17 +280,20 @@ impl Host {
 
     /// Returns the number of bytes that the node has written to disk since it started.
     pub fn written_bytes(&self) -> u64 {
-        self.figure("io", "write_bytes:")
+        self.proc_value("io", "write_bytes:")
     }
 
     /// Returns the node's total and anonymous resident memory, in KiB.
     pub fn memory_kib(&self) -> (u64, u64) {
-        (self.figure("status", "VmRSS:"), self.figure("status", "RssAnon:"))
+        (
+            self.proc_value("status", "VmRSS:"),
+            self.proc_value("status", "RssAnon:"),
+        )
     }
 
     /// Reads the number after `label` in one of the node's `/proc` files.
-    fn figure(&self, file: &str, label: &str) -> u64 {
-        let node = self.node.as_ref().expect("it is switched on");
+    fn proc_value(&self, file: &str, label: &str) -> u64 {
+        let node = self.node.as_ref().expect("the host is on");
         let text = fs::read_to_string(format!("/proc/{}/{file}", node.id())).unwrap_or_default();
         let line = text.lines().find_map(|line| line.strip_prefix(label));
         let number = line.and_then(|rest| rest.split_whitespace().next()?.parse().ok());

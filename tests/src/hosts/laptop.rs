@@ -26,7 +26,7 @@ const GROUP: Ipv4Addr = Ipv4Addr::new(224, 0, 0, 251);
 const PORT: u16 = 5353;
 
 /// How long to wait for responses: a little over a second, because a record is multicast at most once a second.
-const ANSWERS: Duration = Duration::from_millis(1600);
+const RESPONSE_WINDOW: Duration = Duration::from_millis(1600);
 
 const HTTP_PORT: u16 = 8080;
 
@@ -34,7 +34,7 @@ const HTTP_PORT: u16 = 8080;
 pub(super) type Lease = Arc<Mutex<Ipv4Addr>>;
 
 /// How long a connection retries until the name resolves to a running host, like a user who reloads the page.
-const NAME_LIMIT: Duration = Duration::from_secs(30);
+const RESOLVE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Where the laptop forwards connections to.
 #[derive(Clone)]
@@ -54,8 +54,8 @@ impl Destination {
             }
             Self::Name(resolver) => resolver,
         };
-        let began = Instant::now();
-        while began.elapsed() < NAME_LIMIT {
+        let started = Instant::now();
+        while started.elapsed() < RESOLVE_TIMEOUT {
             let resolver = resolver.upgrade()?;
             let address = tokio::task::spawn_blocking(move || resolver.resolve("bramble.local")).await;
             if let Ok(Some(address)) = address
@@ -71,7 +71,7 @@ impl Destination {
 
 /// An A record from a multicast DNS response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Answer {
+pub struct AddressRecord {
     /// The responder's address.
     pub from: Ipv4Addr,
     /// The address that the name resolves to.
@@ -85,16 +85,16 @@ pub struct Answer {
 pub(super) struct Laptop {
     pub(super) machine: Machine,
     address: Ipv4Addr,
-    ways: Option<UnboundedSender<(TcpListener, Destination)>>,
-    carrier: Option<JoinHandle<()>>,
+    proxy_sender: Option<UnboundedSender<(TcpListener, Destination)>>,
+    proxy_thread: Option<JoinHandle<()>>,
 }
 
 impl Laptop {
     /// Starts the laptop's proxy thread. The caller must assign `address` to the machine.
     pub(super) fn new(machine: Machine, address: Ipv4Addr) -> Self {
-        let (ways, mut new_ways) = unbounded_channel::<(TcpListener, Destination)>();
+        let (proxy_sender, mut proxy_receiver) = unbounded_channel::<(TcpListener, Destination)>();
         let network = machine.network();
-        let carrier = thread::spawn(move || {
+        let proxy_thread = thread::spawn(move || {
             enter(&network);
             let runtime = tokio::runtime::Builder::new_current_thread()
                 .enable_all()
@@ -102,43 +102,44 @@ impl Laptop {
                 .expect("a runtime can be made");
             // All running tasks stop with the runtime.
             runtime.block_on(async {
-                while let Some((listener, to)) = new_ways.recv().await {
-                    tokio::spawn(carry(listener, to));
+                while let Some((listener, to)) = proxy_receiver.recv().await {
+                    tokio::spawn(forward(listener, to));
                 }
             });
         });
         Self {
             machine,
             address,
-            ways: Some(ways),
-            carrier: Some(carrier),
+            proxy_sender: Some(proxy_sender),
+            proxy_thread: Some(proxy_thread),
         }
     }
 
     /// Returns an address at which the test program reaches `destination`.
-    pub(super) fn way_to(&self, destination: Destination) -> SocketAddr {
+    pub(super) fn proxy_to(&self, destination: Destination) -> SocketAddr {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("there is a free port");
-        let here = listener.local_addr().expect("bound above");
+        let address = listener.local_addr().expect("bound above");
         listener
             .set_nonblocking(true)
             .expect("the socket can be made non-blocking");
-        let ways = self.ways.as_ref().expect("taken only at the end");
-        ways.send((listener, destination))
-            .expect("the thread lives as long as this");
-        here
+        let sender = self.proxy_sender.as_ref().expect("taken only on drop");
+        sender
+            .send((listener, destination))
+            .expect("the proxy thread is running");
+        address
     }
 
     /// Sends a multicast query for `name`, and returns all address records received.
-    pub(super) fn ask(&self, name: &str) -> BTreeSet<Answer> {
+    pub(super) fn resolve(&self, name: &str) -> BTreeSet<AddressRecord> {
         let question = Question::new(
-            Name::new(name).expect("a name as DNS has them").into_owned(),
+            Name::new(name).expect("a valid DNS name").into_owned(),
             QTYPE::TYPE(TYPE::A),
             CLASS::IN.into(),
             false,
         );
         let mut query = Packet::new_query(0);
         query.questions.push(question);
-        let query = query.build_bytes_vec().expect("a short question");
+        let query = query.build_bytes_vec().expect("the query can be encoded");
         self.machine.inside(|| {
             // A process that another thread is starting may briefly hold a copy of the previous socket.
             let socket = wait::until("the mDNS port", || {
@@ -147,35 +148,37 @@ impl Laptop {
             socket
                 .join_multicast_v4(&GROUP, &self.address)
                 .expect("the computer is plugged in");
-            socket.set_multicast_ttl_v4(255).expect("as the protocol asks");
+            socket.set_multicast_ttl_v4(255).expect("the TTL can be set");
             socket
                 .send_to(&query, (GROUP, PORT))
                 .expect("the computer is plugged in");
-            let (began, mut said) = (Instant::now(), BTreeSet::new());
+            let (started, mut received) = (Instant::now(), BTreeSet::new());
             let mut bytes = [0; 9000];
-            while let Some(left) = ANSWERS
-                .checked_sub(began.elapsed())
-                .filter(|left| !left.is_zero())
+            while let Some(remaining) = RESPONSE_WINDOW
+                .checked_sub(started.elapsed())
+                .filter(|remaining| !remaining.is_zero())
             {
-                socket.set_read_timeout(Some(left)).expect("it is not zero");
+                socket
+                    .set_read_timeout(Some(remaining))
+                    .expect("the timeout is not zero");
                 if let Ok((length, SocketAddr::V4(from))) = socket.recv_from(&mut bytes) {
-                    said.extend(records(&bytes[..length], name, *from.ip()));
+                    received.extend(records(&bytes[..length], name, *from.ip()));
                 }
             }
-            said
+            received
         })
     }
 }
 
 /// Returns the addresses of `name` in a packet. A record with a TTL of zero withdraws an address.
-fn records(packet: &[u8], name: &str, from: Ipv4Addr) -> Vec<Answer> {
+fn records(packet: &[u8], name: &str, from: Ipv4Addr) -> Vec<AddressRecord> {
     let Ok(packet) = Packet::parse(packet) else {
         return Vec::new();
     };
     let all = packet.answers.iter().chain(&packet.additional_records);
     all.filter(|record| record.ttl > 0 && record.name.to_string().eq_ignore_ascii_case(name))
         .filter_map(|record| match &record.rdata {
-            RData::A(a) => Some(Answer {
+            RData::A(a) => Some(AddressRecord {
                 from,
                 address: a.address.into(),
                 ttl_s: record.ttl,
@@ -186,14 +189,14 @@ fn records(packet: &[u8], name: &str, from: Ipv4Addr) -> Vec<Answer> {
 }
 
 /// Forwards each accepted connection to the destination.
-async fn carry(listener: TcpListener, to: Destination) {
+async fn forward(listener: TcpListener, to: Destination) {
     let listener = tokio::net::TcpListener::from_std(listener).expect("within a runtime");
-    while let Ok((mut here, _)) = listener.accept().await {
+    while let Ok((mut client, _)) = listener.accept().await {
         let to = to.clone();
         tokio::spawn(async move {
             // If the host does not respond, the client is disconnected.
-            if let Some(mut there) = to.connect().await {
-                _ = tokio::io::copy_bidirectional(&mut here, &mut there).await;
+            if let Some(mut upstream) = to.connect().await {
+                _ = tokio::io::copy_bidirectional(&mut client, &mut upstream).await;
             }
         });
     }
@@ -201,9 +204,9 @@ async fn carry(listener: TcpListener, to: Destination) {
 
 impl Drop for Laptop {
     fn drop(&mut self) {
-        drop(self.ways.take());
-        if let Some(carrier) = self.carrier.take() {
-            _ = carrier.join();
+        drop(self.proxy_sender.take());
+        if let Some(proxy_thread) = self.proxy_thread.take() {
+            _ = proxy_thread.join();
         }
     }
 }

@@ -22,7 +22,7 @@ use rustix::{
 pub const HOSTNAME: &str = "raspberrypi";
 
 /// How long killed processes may take to exit.
-const DYING: Duration = Duration::from_secs(10);
+const KILL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A machine that starts with only a loopback interface.
 #[derive(Debug)]
@@ -35,30 +35,30 @@ impl Machine {
     /// Creates the namespaces, or returns the reason why that is not possible.
     pub(super) fn start() -> Result<Self, String> {
         // The interfaces in /sys are those of the namespace that mounted it.
-        let begin = format!(
+        let script = format!(
             "mount -t sysfs sysfs /sys && hostname {HOSTNAME} && ip link set lo up && echo ready && exec cat"
         );
         let mut holder = Command::new("unshare")
             .args(["--net", "--uts", "--mount", "--propagation", "slave"])
-            .args(["sh", "-c", &begin])
+            .args(["sh", "-c", &script])
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .spawn()
             .map_err(|error| format!("there is no `unshare` program ({error})"))?;
         let mut line = String::new();
-        let out = holder.stdout.take().expect("piped above");
-        _ = BufReader::new(out).read_line(&mut line);
+        let stdout = holder.stdout.take().expect("piped above");
+        _ = BufReader::new(stdout).read_line(&mut line);
         let network = File::open(format!("/proc/{}/ns/net", holder.id()));
         match network {
             Ok(network) if line == "ready\n" => Ok(Self { holder, network }),
             _ => {
                 let output = holder.wait_with_output();
-                let why = output.map_or_else(
+                let reason = output.map_or_else(
                     |error| error.to_string(),
                     |output| String::from_utf8_lossy(&output.stderr).trim().to_owned(),
                 );
-                Err(format!("no network namespace can be made here ({why})"))
+                Err(format!("no network namespace can be made here ({reason})"))
             }
         }
     }
@@ -92,7 +92,7 @@ impl Machine {
     /// Runs a shell command that must succeed, and returns its output.
     pub(super) fn run(&self, line: &str) -> String {
         let output = self.command("sh").args(["-c", line]).output();
-        let output = output.expect("nsenter and sh are there where unshare is");
+        let output = output.expect("nsenter and sh are installed");
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
         assert!(output.status.success(), "{line}: {}", text(&output.stderr));
         text(&output.stdout)
@@ -115,14 +115,14 @@ impl Machine {
     }
 
     /// Kills every process on this machine, as a power cut would.
-    pub(super) fn end_everything(&self) {
-        let deadline = Instant::now() + DYING;
+    pub(super) fn kill_all(&self) {
+        let deadline = Instant::now() + KILL_TIMEOUT;
         loop {
-            let left = self.processes();
-            if left.is_empty() || Instant::now() > deadline {
+            let remaining = self.processes();
+            if remaining.is_empty() || Instant::now() > deadline {
                 return;
             }
-            for pid in left {
+            for pid in remaining {
                 // The process may have exited already.
                 _ = kill_process(pid, Signal::KILL);
             }
@@ -133,13 +133,13 @@ impl Machine {
     /// Returns all processes in the network namespace, except its holder.
     fn processes(&self) -> Vec<Pid> {
         let inode = |metadata: fs::Metadata| (metadata.dev(), metadata.ino());
-        let ours = self.network.metadata().map(inode).ok();
+        let namespace = self.network.metadata().map(inode).ok();
         let all = fs::read_dir("/proc").into_iter().flatten().flatten();
         all.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok())
             .filter(|pid| *pid != self.pid())
             .filter(|pid| {
                 let network = fs::metadata(format!("/proc/{pid}/ns/net"));
-                ours.is_some() && network.map(inode).ok() == ours
+                namespace.is_some() && network.map(inode).ok() == namespace
             })
             .filter_map(|pid| Pid::from_raw(i32::try_from(pid).ok()?))
             .collect()
@@ -148,7 +148,7 @@ impl Machine {
 
 impl Drop for Machine {
     fn drop(&mut self) {
-        self.end_everything();
+        self.kill_all();
         drop(self.holder.stdin.take());
         _ = self.holder.wait();
     }
@@ -157,5 +157,5 @@ impl Drop for Machine {
 /// Moves only the current thread into a network namespace.
 pub(super) fn enter(network: &File) {
     move_into_link_name_space(network.as_fd(), Some(LinkNameSpaceType::Network))
-        .expect("who made a namespace may enter it");
+        .expect("the namespace can be entered");
 }

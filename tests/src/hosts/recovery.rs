@@ -106,11 +106,7 @@ pub const NO_LEASE: Scenario = Scenario {
 /// The Pis' addresses are on bridges.
 pub const BRIDGES: Scenario = Scenario {
     title: "addresses on bridges",
-    layout: |lan| {
-        lan.hosts
-            .iter_mut()
-            .for_each(|host| host.put_bridge_before_cable("br0"))
-    },
+    layout: |lan| lan.hosts.iter_mut().for_each(|host| host.bridge_uplink("br0")),
     ..UNPLUGGED
 };
 
@@ -135,7 +131,7 @@ pub const NEW_ADDRESS: Scenario = Scenario {
     title: "address changed",
     fault: |lan, host, _| {
         let address = lan.fresh_address();
-        lan.hosts[host].lend(address);
+        lan.hosts[host].set_address(address);
     },
     ..UNPLUGGED
 };
@@ -167,7 +163,7 @@ pub const ALL: [Scenario; 10] = [
 impl Scenario {
     /// Returns the time from the fault until the name works again, or `None` if network namespaces are not available.
     pub fn run(&self, client: Software) -> Option<Duration> {
-        let mut lan = Lan::lay()?;
+        let mut lan = Lan::create()?;
         lan.add(self.pis, CARD);
         (self.layout)(&mut lan);
         let resolver = lan.resolver(client, "laptop");
@@ -182,14 +178,18 @@ impl Scenario {
                 count("phase", "up".into()) == self.pis && count("votes", true.into()) == voters;
             if is_complete { Ok(()) } else { Err(nodes) }
         });
-        let (_, address) = until_it_opens(&resolver);
-        let has_it = |host: &Host| host.run("ip -brief addr").contains(&format!(" {address}/"));
-        let visited = lan.hosts.iter().position(has_it).expect("a Pi has responded");
+        let (_, address) = wait_until_reachable(&resolver);
+        let has_address = |host: &Host| host.run("ip -brief addr").contains(&format!(" {address}/"));
+        let visited = lan
+            .hosts
+            .iter()
+            .position(has_address)
+            .expect("a Pi has responded");
 
         (self.fault)(&mut lan, visited, address);
-        let struck = Instant::now();
-        let (recovered, _) = until_it_opens(&resolver);
-        Some(recovered - struck)
+        let faulted_at = Instant::now();
+        let (recovered, _) = wait_until_reachable(&resolver);
+        Some(recovered - faulted_at)
     }
 }
 
@@ -215,7 +215,7 @@ fn nodes(resolver: &Resolver) -> Vec<Value> {
 }
 
 /// Waits for twelve successful visits in a row. Returns the time of the first, and the address of the last.
-fn until_it_opens(resolver: &Resolver) -> (Instant, IpAddr) {
+fn wait_until_reachable(resolver: &Resolver) -> (Instant, IpAddr) {
     RECOVERY.until("the name to open twelve times in a row", || {
         let mut address = resolver.visit(NAME)?;
         let first = Instant::now();

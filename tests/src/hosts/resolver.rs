@@ -26,7 +26,7 @@ pub enum Software {
 }
 
 /// Gives the daemon its own files. Its user is root, because changing users would let it outlive the test.
-const PREPARE: &str = r#"
+const SETUP_SCRIPT: &str = r#"
 mount -t tmpfs tmpfs /run
 mkdir -p /run/etc/upper /run/etc/work /run/systemd/netif/links
 mount -t overlay overlay -o lowerdir=/etc,upperdir=/run/etc/upper,workdir=/run/etc/work /etc
@@ -59,7 +59,7 @@ pub struct Resolver {
     log: tempfile::NamedTempFile,
 }
 
-fn unpacked() -> PathBuf {
+fn unpack_resolvers() -> PathBuf {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/test-resolvers");
     let output = Command::new(script)
         .output()
@@ -75,7 +75,7 @@ fn unpacked() -> PathBuf {
 impl Resolver {
     /// Starts a resolver and waits until it is ready. avahi publishes `name.local` for its machine.
     pub(super) fn start(machine: &Machine, software: Software, name: &str) -> Self {
-        let root = unpacked();
+        let root = unpack_resolvers();
         let libraries = format!("{0}/usr/lib/native:{0}/usr/lib/native/systemd", root.display());
         let edit = match software {
             Software::Avahi | Software::Resolved => "",
@@ -92,7 +92,7 @@ impl Resolver {
             ),
         };
         let log = tempfile::NamedTempFile::new().expect("there is a temporary folder");
-        let script = format!("{PREPARE}export LD_LIBRARY_PATH={libraries}{script}");
+        let script = format!("{SETUP_SCRIPT}export LD_LIBRARY_PATH={libraries}{script}");
         let daemon = machine
             .command_in_network("unshare")
             .args(["--mount", "--propagation", "private", "sh", "-ec", &script])

@@ -30,10 +30,10 @@ impl Nodes {
     }
 
     /// Shuts a node down gracefully.
-    pub fn end(&mut self, node: usize) {
-        let running = self.nodes[node].running.as_ref().expect("it is plugged in");
+    pub fn shut_down(&mut self, node: usize) {
+        let running = self.nodes[node].running.as_ref().expect("the node is running");
         running.stop.cancel();
-        self.wait("it to end", |nodes| {
+        self.wait("the node to exit", |nodes| {
             let running = nodes.nodes[node].running.as_ref()?;
             running.ended.is_finished().then_some(())
         });
@@ -57,7 +57,7 @@ impl Nodes {
 
     /// Makes a program version crash at start-up on a node.
     pub fn break_version(&mut self, node: usize, version: &str) {
-        self.nodes[node].broken = Some(Version::of(version));
+        self.nodes[node].broken_version = Some(Version::parse_or_zero(version));
     }
 
     /// Makes a node's engine unreachable.
@@ -73,12 +73,13 @@ impl Nodes {
     }
 
     /// Partitions the `isolated` nodes from all others. An empty list heals the network.
-    pub fn cut_off(&self, apart: &[usize]) {
+    pub fn cut_off(&self, isolated: &[usize]) {
         for (number, node) in self.nodes.iter().enumerate() {
             let others = self.nodes.iter().enumerate();
-            let lost = others.filter(|(other, _)| apart.contains(other) != apart.contains(&number));
+            let unreachable =
+                others.filter(|(other, _)| isolated.contains(other) != isolated.contains(&number));
             node.network
-                .cut_off(lost.map(|(_, other)| other.node_port).collect());
+                .cut_off(unreachable.map(|(_, other)| other.node_port).collect());
         }
     }
 
@@ -100,9 +101,9 @@ impl Nodes {
             let path = entry.unwrap().path();
             // Skip folders, and files that have just been removed.
             if let Ok(mut bytes) = fs::read(&path)
-                && let Some(at) = bytes.len().checked_sub(8)
+                && let Some(offset) = bytes.len().checked_sub(8)
             {
-                bytes[at] ^= 1;
+                bytes[offset] ^= 1;
                 fs::write(path, bytes).unwrap();
             }
         }
@@ -114,7 +115,7 @@ impl Nodes {
     }
 
     /// Edits a node's `bramble.toml`.
-    pub fn rewrite(&mut self, node: usize, change: impl FnOnce(&str) -> String) {
+    pub fn edit_settings(&mut self, node: usize, change: impl FnOnce(&str) -> String) {
         self.nodes[node].card = change(&self.nodes[node].card);
     }
 
@@ -129,7 +130,7 @@ impl Nodes {
     }
 
     /// Replaces the images of a node's engine without notifying the node.
-    pub fn hold(&self, node: usize, images: Vec<HeldImage>) {
+    pub fn set_images(&self, node: usize, images: Vec<HeldImage>) {
         self.nodes[node].engine.lock().images = images;
     }
 
@@ -143,14 +144,16 @@ impl Nodes {
         let replicas = self.nodes[node].engine.lock().list();
         let frozen = replicas
             .values()
-            .filter(|seen| matches!(seen.state, State::Frozen { .. }));
+            .filter(|replica| matches!(replica.state, State::Frozen { .. }));
         frozen.count()
     }
 
     /// Returns the number of replicas on a node that were stopped for being idle.
     pub fn stopped(&self, node: usize) -> usize {
         let replicas = self.nodes[node].engine.lock().list();
-        let stopped = replicas.values().filter(|seen| seen.state == State::Unloaded);
+        let stopped = replicas
+            .values()
+            .filter(|replica| replica.state == State::Unloaded);
         stopped.count()
     }
 
@@ -160,7 +163,7 @@ impl Nodes {
     }
 
     /// Sets how much of a node's 1 GiB of memory is available. The first call must come before the node starts.
-    pub fn leave_memory(&self, node: usize, mib: u32) {
+    pub fn set_available_memory(&self, node: usize, mib: u32) {
         let (machine, folder) = (self.nodes[node].machine(), &self.nodes[node].folder);
         fs::create_dir_all(machine.join("proc")).unwrap();
         let text = format!("MemTotal: {} kB\nMemAvailable: {} kB\n", 1 << 20, mib << 10);

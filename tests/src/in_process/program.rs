@@ -10,11 +10,11 @@ use std::{
 use agent::{
     EngineConfig,
     engine::fake::SharedFakeEngine,
-    updates::{KeptVersions, Program, UpdateKey},
+    updates::{Program, UpdateKey, VersionStore},
 };
 use api::{functions::store::Catalogue, nodes::power::PowerAction, settings::file, updates::Version};
 use hardware::light::LightConfig;
-use node::{End, Network, NodeConfig, VirtualBoard};
+use node::{ExitReason, Network, NodeConfig, VirtualBoard};
 use parking_lot::Mutex;
 use tokio::{
     runtime::{Builder, Runtime},
@@ -70,8 +70,8 @@ pub(super) fn runtime() -> Runtime {
 /// Returns the program that the card in `folder` was flashed with.
 fn first_program(folder: &Path) -> Program {
     Program {
-        version: Version::own(),
-        before: None,
+        version: Version::current(),
+        fallback: None,
         key: UpdateKey::read(&folder.with_file_name("update.pub")),
     }
 }
@@ -125,13 +125,13 @@ impl Node {
     /// Selects the program for the next start from the versions on the card.
     fn program(&self) -> Program {
         let first = first_program(&self.folder);
-        let kept = KeptVersions::new(&self.folder, first.key.clone()).on_machine(&self.machine());
-        while let Some(chosen) = kept.choose(Version::own()) {
+        let stored = VersionStore::new(&self.folder, first.key.clone()).on_machine(&self.machine());
+        while let Some(chosen) = stored.choose(Version::current()) {
             // A broken version would crash, which triggers another selection.
-            if self.broken != Some(chosen.version) {
+            if self.broken_version != Some(chosen.version) {
                 return Program {
                     version: chosen.version,
-                    before: chosen.before,
+                    fallback: chosen.fallback,
                     ..first
                 };
             }
@@ -170,12 +170,12 @@ impl Node {
         });
         self.run_installer();
         if running.ended.is_finished() && !running.stop.is_cancelled() {
-            let Running { runtime, ended, .. } = self.running.take().expect("it ran a moment ago");
+            let Running { runtime, ended, .. } = self.running.take().expect("checked above");
             let ended = runtime.block_on(ended).unwrap();
             runtime.shutdown_timeout(Duration::from_secs(10));
             match ended {
-                Ok(End::Power(PowerAction::Shutdown)) => {}
-                Ok(End::Power(PowerAction::Reboot) | End::ForAnotherVersion) => self.power_on(),
+                Ok(ExitReason::Power(PowerAction::Shutdown)) => {}
+                Ok(ExitReason::Power(PowerAction::Reboot) | ExitReason::VersionChange) => self.power_on(),
                 ended => panic!("a node exited unexpectedly: {ended:?}{}", self.last_lines()),
             }
         }

@@ -34,29 +34,29 @@ const ERROR: &str = "handler.py, line 3: there is nothing called `marker-error`.
 /// The invocations so far.
 pub type Received = Arc<Mutex<Vec<Invocation>>>;
 
-/// Responds to every request with `hello`: to invocations after `latency_ms`, and to probes immediately. The first
+/// Responds to every request with `handler`: to invocations after `latency_ms`, and to probes immediately. The first
 /// request for `/busy` gets 503, and a body that contains `raise` gets a runtime error.
-pub async fn answer_as_replica(listener: TcpListener, takes: Arc<AtomicU64>, received: Received) {
-    let hello = move |request: Request<Incoming>| {
+pub async fn serve_as_replica(listener: TcpListener, latency_ms: Arc<AtomicU64>, received: Received) {
+    let handler = move |request: Request<Incoming>| {
         let is_probe = matches!(request.uri().path(), "/_/health" | "/_/ready");
-        let takes = if is_probe { 0 } else { takes.load(Relaxed) };
+        let latency_ms = if is_probe { 0 } else { latency_ms.load(Relaxed) };
         let received = Arc::clone(&received);
         async move {
             let (parts, body) = request.into_parts();
             let body = body.collect().await.map(|body| body.to_bytes());
-            let mut answer = Response::new(Full::new(Bytes::from_static(b"hello")));
+            let mut response = Response::new(Full::new(Bytes::from_static(b"hello")));
             if !is_probe {
                 let path = parts.uri.to_string();
                 let mut received = received.lock();
                 if path == "/busy" && received.iter().all(|earlier| earlier.path != path) {
-                    *answer.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
+                    *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
                 }
                 let body = String::from_utf8_lossy(&body.unwrap_or_default()).into_owned();
                 if body.contains("raise") {
                     let failed = Response::builder()
                         .status(500)
                         .header("x-function-error", "handler.py:3");
-                    answer = failed.body(ERROR.into()).unwrap();
+                    response = failed.body(ERROR.into()).unwrap();
                 }
                 received.push(Invocation {
                     path,
@@ -64,12 +64,12 @@ pub async fn answer_as_replica(listener: TcpListener, takes: Arc<AtomicU64>, rec
                     body,
                 });
             }
-            sleep(Duration::from_millis(takes)).await;
-            Ok::<_, Infallible>(answer)
+            sleep(Duration::from_millis(latency_ms)).await;
+            Ok::<_, Infallible>(response)
         }
     };
     while let Ok((connection, _)) = listener.accept().await {
-        let service = service_fn(hello.clone());
+        let service = service_fn(handler.clone());
         tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(connection), service));
     }
 }

@@ -20,7 +20,7 @@ pub enum Firmware {
 impl Nodes {
     /// Gives a node a card with two slots and the system 0.7.0. Call this before its first start.
     pub fn give_slots(&mut self, node: usize, firmware: Firmware) {
-        self.leave_memory(node, 900);
+        self.set_available_memory(node, 900);
         flash_card(&self.machine(node), "0.7.0");
         self.nodes[node].firmware = Some(firmware);
     }

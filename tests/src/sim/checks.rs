@@ -13,13 +13,13 @@ use cluster::{
 
 use super::{
     controller::Process,
-    node::{Agent, Node, Which},
+    node::{Agent, FunctionKey, Node},
 };
 
 /// Checks that the recovered log has every acknowledged command at its original index.
 pub(super) fn nothing_lost(acknowledged: &[Command], recovered: &[Command]) -> Result<(), String> {
-    for (place, command) in acknowledged.iter().enumerate() {
-        match recovered.get(place) {
+    for (index, command) in acknowledged.iter().enumerate() {
+        match recovered.get(index) {
             None => {
                 return Err(format!(
                     "`{command}`, which was acknowledged, is gone after a crash"
@@ -37,7 +37,7 @@ pub(super) fn nothing_lost(acknowledged: &[Command], recovered: &[Command]) -> R
 }
 
 /// Checks that a command placed only current versions, and only on eligible nodes with enough capacity.
-pub(super) fn allowed(before: &State, after: &State, command: &Command) -> Result<(), String> {
+pub(super) fn placements_valid(before: &State, after: &State, command: &Command) -> Result<(), String> {
     let Action::Placement(PlacementAction::Assign { place, .. }) = &command.action else {
         return Ok(());
     };
@@ -65,15 +65,15 @@ pub(super) fn allowed(before: &State, after: &State, command: &Command) -> Resul
 
 fn within_capacity(state: &State, id: NodeId) -> Result<(), String> {
     let Some(node) = state.node(id) else { return Ok(()) };
-    let room = capacity::for_replicas(&node.facts);
-    let asked = capacity::requested(state).get(&id).copied().unwrap_or_default();
-    if asked.fits(room) {
+    let available = capacity::for_replicas(&node.facts);
+    let requested = capacity::requested(state).get(&id).copied().unwrap_or_default();
+    if requested.fits(available) {
         Ok(())
     } else {
         let name = &node.facts.name;
         Err(format!(
             "{name} has {} for replicas that ask for {}",
-            room.memory, asked.memory
+            available.memory, requested.memory
         ))
     }
 }
@@ -85,8 +85,8 @@ pub(super) fn sandboxes_fit(node: &Node) -> Result<(), String> {
     }
     let replicas = node.engine.list();
     let requested: u64 = node.running().iter().map(|id| replicas[id].memory.bytes()).sum();
-    let room = capacity::for_replicas(&node.facts).memory;
-    if requested + node.sandboxes * SANDBOX_MEMORY.bytes() <= room.bytes() {
+    let available = capacity::for_replicas(&node.facts).memory;
+    if requested + node.sandboxes * SANDBOX_MEMORY.bytes() <= available.bytes() {
         Ok(())
     } else {
         Err(format!(
@@ -97,19 +97,19 @@ pub(super) fn sandboxes_fit(node: &Node) -> Result<(), String> {
 }
 
 /// Checks that every accepted queued call either got a final response or is stored as a dead letter.
-pub(super) fn calls_made(
+pub(super) fn no_call_lost(
     state: &State,
     acknowledged: &[Command],
-    made: &BTreeMap<String, u64>,
+    completions: &BTreeMap<String, u64>,
 ) -> Result<(), String> {
-    let given_up = state.queue().calls().filter(|(_, call, _)| call.failed.is_some());
-    let given_up: BTreeSet<&str> = given_up.map(|(_, call, _)| call.id.as_str()).collect();
+    let dead_letters = state.queue().calls().filter(|(_, call, _)| call.failed.is_some());
+    let dead_letters: BTreeSet<&str> = dead_letters.map(|(_, call, _)| call.id.as_str()).collect();
     for command in acknowledged {
         let Action::Queue(QueueAction::QueueCalls { calls, .. }) = &command.action else {
             continue;
         };
         for call in calls {
-            if !made.contains_key(&call.id) && !given_up.contains(call.id.as_str()) {
+            if !completions.contains_key(&call.id) && !dead_letters.contains(call.id.as_str()) {
                 return Err(format!("the queued {} was accepted, but never ran", call.id));
             }
         }
@@ -118,7 +118,7 @@ pub(super) fn calls_made(
 }
 
 /// Returns an error that describes any remaining deviation from the desired state.
-pub(super) fn at_rest(process: &Process, nodes: &[Node]) -> Result<(), String> {
+pub(super) fn settled(process: &Process, nodes: &[Node]) -> Result<(), String> {
     let state = &process.state;
     let observed = Observed {
         leader: state.leader().unwrap_or_default(),
@@ -152,7 +152,7 @@ pub(super) fn at_rest(process: &Process, nodes: &[Node]) -> Result<(), String> {
             .node(node.id)
             .is_none_or(|known| known.phase == NodePhase::Down || known.facts != node.facts)
         {
-            return Err(format!("{name} is not known as it is"));
+            return Err(format!("the controller's record of {name} is out of date"));
         }
         within_capacity(state, node.id)?;
         if node.agent.as_ref().is_some_and(Agent::is_waiting) {
@@ -172,10 +172,10 @@ pub(super) fn at_rest(process: &Process, nodes: &[Node]) -> Result<(), String> {
     }
     for (name, route) in &routes.functions {
         for (replica, node) in &route.ready {
-            let there = nodes
+            let is_running = nodes
                 .iter()
                 .any(|n| n.id == *node && n.running().contains(replica));
-            if !there {
+            if !is_running {
                 return Err(format!("{name} is routed to {replica}, which does not run"));
             }
         }
@@ -189,11 +189,11 @@ pub(super) fn at_rest(process: &Process, nodes: &[Node]) -> Result<(), String> {
                 "{name} is to have {wanted} replicas, which its labels forbid"
             ));
         }
-        let its = state
+        let ready = state
             .replicas_of(name)
             .filter(|(_, replica)| replica.phase == Phase::Ready);
         let (fresh, old): (Vec<_>, Vec<_>) =
-            its.partition(|(_, replica)| replica.version == function.version);
+            ready.partition(|(_, replica)| replica.version == function.version);
         let complete = fresh.len() == function.wanted as usize && old.is_empty();
         let refused = plan
             .refusals
@@ -215,19 +215,19 @@ pub(super) fn at_rest(process: &Process, nodes: &[Node]) -> Result<(), String> {
 pub(super) fn counted_once(
     process: &Process,
     nodes: &[Node],
-    truth: &BTreeMap<Which, u64>,
+    actual: &BTreeMap<FunctionKey, u64>,
 ) -> Result<(), String> {
     for (name, function) in process.state.functions() {
-        let which = (name.clone(), Some(function.created));
+        let key = (name.clone(), Some(function.created));
         let total = process.memory.totals.total(&process.state, name);
-        let most = truth.get(&which).copied().unwrap_or(0);
+        let max = actual.get(&key).copied().unwrap_or(0);
         let agents = || nodes.iter().filter_map(|node| node.agent.as_ref());
-        let counted: u64 = agents().filter_map(|agent| agent.ended.get(&which)).sum();
-        let told = agents().filter_map(|agent| agent.most.get(&which)).max();
-        let least = counted.max(told.copied().unwrap_or(0));
-        if total > most || total < least {
+        let counted: u64 = agents().filter_map(|agent| agent.ended.get(&key)).sum();
+        let reported = agents().filter_map(|agent| agent.max_totals.get(&key)).max();
+        let min = counted.max(reported.copied().unwrap_or(0));
+        if total > max || total < min {
             return Err(format!(
-                "{name} was invoked {most} times, at least {least}, and {total} are counted"
+                "{name} was invoked {max} times, at least {min}, and {total} are counted"
             ));
         }
     }

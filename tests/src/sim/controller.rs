@@ -14,7 +14,7 @@ use std::{
 
 use api::{
     Cpu, Memory, NodeId, Timestamp,
-    leader::sync::{MAX_WAIT, SyncAnswer, SyncRequest},
+    leader::sync::{MAX_WAIT, SyncRequest, SyncResponse},
 };
 use cluster::{
     Action, Command, LeaderMemory, Moment, NodeAction, Outcome, PlacementAction, Refusal, State,
@@ -40,7 +40,7 @@ type Log = Types<State>;
 const START_MS: u64 = 1_795_219_200_000;
 
 /// Identifies a request by its node number, agent boot count and request number.
-pub(super) type Sender = (usize, u64, u64);
+pub(super) type RequestId = (usize, u64, u64);
 
 /// A controller and its disk.
 #[derive(Debug)]
@@ -50,7 +50,7 @@ pub(super) struct Controller {
     bug: Option<Bug>,
     disk: SimDisk,
     /// The number of times that the process has started.
-    pub(super) life: u64,
+    pub(super) incarnation: u64,
     pub(super) process: Option<Process>,
     /// All acknowledged commands, in log order.
     pub(super) acknowledged: Vec<Command>,
@@ -69,12 +69,12 @@ pub(super) struct Process {
     /// The proposals being written; empty if the disk is idle.
     writing: Vec<Proposal>,
     proposed: u64,
-    answered: u64,
+    applied: u64,
     /// The actions of the last plan that have not been proposed yet.
     planned: VecDeque<Action>,
     /// The proposal that the reconciler waits for.
     awaited: u64,
-    hanging: BTreeMap<NodeId, Hanging>,
+    long_polls: BTreeMap<NodeId, LongPoll>,
     calls: Calls,
 }
 
@@ -86,8 +86,8 @@ struct Proposal {
 
 /// A sync request that is held open until there are new orders.
 #[derive(Debug)]
-struct Hanging {
-    sender: Sender,
+struct LongPoll {
+    request_id: RequestId,
     request: Box<SyncRequest>,
     until: u64,
     /// The last proposal that must be applied before responding.
@@ -100,17 +100,17 @@ impl Controller {
             id,
             bug,
             disk: SimDisk::new(),
-            life: 0,
+            incarnation: 0,
             process: None,
             acknowledged: Vec::new(),
             last_state: State::default(),
             stale: 0,
         };
-        controller.plant();
+        controller.inject_disk_bug();
         controller
     }
 
-    fn plant(&self) {
+    fn inject_disk_bug(&self) {
         if self.bug == Some(Bug::SkippedSync) {
             self.disk.skip_syncs();
         }
@@ -118,7 +118,7 @@ impl Controller {
 
     /// Starts the process, replays the log, and checks that nothing was lost.
     pub(super) fn start(&mut self, now: u64) -> Result<(), String> {
-        self.life += 1;
+        self.incarnation += 1;
         let disk: Arc<dyn Disk> = Arc::new(self.disk.clone());
         let (wal, recovered) = Wal::<Log>::open(disk)
             .map_err(|error| format!("the log cannot be read after a crash: {error}"))?;
@@ -144,28 +144,28 @@ impl Controller {
             queue: VecDeque::new(),
             writing: Vec::new(),
             proposed: 0,
-            answered: 0,
+            applied: 0,
             planned: VecDeque::new(),
             awaited: 0,
-            hanging: BTreeMap::new(),
+            long_polls: BTreeMap::new(),
             calls: Calls::default(),
         });
         Ok(())
     }
 
     /// Cuts the power, perhaps in the middle of a write.
-    pub(super) fn crash(&mut self, luck: &mut fastrand::Rng) {
+    pub(super) fn crash(&mut self, rng: &mut fastrand::Rng) {
         let Some(mut process) = self.process.take() else {
             return;
         };
         if !process.writing.is_empty() {
-            self.disk.fail_after(luck.u64(0..2));
+            self.disk.fail_after(rng.u64(0..2));
             let records = records(self.acknowledged.len(), self.id, &process.writing);
             _ = process.wal.write(records);
         }
         self.last_state = process.state;
-        self.disk = self.disk.crash(luck.u64(..));
-        self.plant();
+        self.disk = self.disk.crash(rng.u64(..));
+        self.inject_disk_bug();
     }
 
     /// Proposes a user's change. If the controller is down, the user gets no response.
@@ -181,13 +181,13 @@ impl Controller {
         &mut self,
         now: u64,
         from: NodeId,
-        sender: Sender,
+        request_id: RequestId,
         request: Box<SyncRequest>,
-    ) -> Option<SyncAnswer> {
+    ) -> Option<SyncResponse> {
         let process = self.process.as_mut()?;
         let Ok(actions) = sync::receive(&process.state, &mut process.memory, from, &request, moment(now))
         else {
-            return Some(SyncAnswer::NotAdmitted);
+            return Some(SyncResponse::NotAdmitted);
         };
         for mut action in actions {
             if let Action::Node(NodeAction::AdmitNode { id, controller, .. }) = &mut action {
@@ -195,52 +195,52 @@ impl Controller {
             }
             process.propose(now, None, action);
         }
-        let hanging = Hanging {
-            sender,
+        let long_poll = LongPoll {
+            request_id,
             request,
             until: now + u64::try_from(MAX_WAIT.as_millis()).expect("a second"),
             after: process.proposed,
         };
-        process.hanging.insert(from, hanging);
+        process.long_polls.insert(from, long_poll);
         None
     }
 
     /// Completes the long polls that are due, and returns their responses.
-    pub(super) fn answers(&mut self, now: u64) -> Vec<(Sender, SyncAnswer)> {
+    pub(super) fn due_responses(&mut self, now: u64) -> Vec<(RequestId, SyncResponse)> {
         let Some(process) = &mut self.process else {
             return Vec::new();
         };
         let Process {
-            hanging,
+            long_polls: pending,
             state,
             memory,
-            answered,
+            applied,
             ..
         } = process;
-        let mut answers = Vec::new();
-        hanging.retain(|from, hanging| {
-            if hanging.after > *answered {
+        let mut responses = Vec::new();
+        pending.retain(|from, pending| {
+            if pending.after > *applied {
                 return true;
             }
-            let answer = match sync::answer(state, *from, &hanging.request) {
-                None if now < hanging.until => return true,
-                None => sync::orders_now(state, *from, &hanging.request),
-                news => news,
+            let response = match sync::orders_if_changed(state, *from, &pending.request) {
+                None if now < pending.until => return true,
+                None => sync::orders_now(state, *from, &pending.request),
+                changed => changed,
             };
-            let answer = answer.map_or(SyncAnswer::NotAdmitted, |mut orders| {
+            let response = response.map_or(SyncResponse::NotAdmitted, |mut orders| {
                 memory.complete(&mut orders, state, *from, lights(now));
-                SyncAnswer::Orders(orders)
+                SyncResponse::Orders(orders)
             });
-            answers.push((hanging.sender, answer));
+            responses.push((pending.request_id, response));
             false
         });
-        answers
+        responses
     }
 
     /// Runs the reconciler when it is woken: continues its plan or creates the next one.
     pub(super) fn reconcile(&mut self, now: u64) {
         let Some(process) = &mut self.process else { return };
-        if !process.state.is_founded() || process.answered < process.awaited {
+        if !process.state.is_founded() || process.applied < process.awaited {
             return;
         }
         if process.planned.is_empty() {
@@ -270,7 +270,7 @@ impl Controller {
     }
 
     /// Completes the current write, then applies and acknowledges its proposals.
-    pub(super) fn written(&mut self) -> Result<(), String> {
+    pub(super) fn finish_write(&mut self) -> Result<(), String> {
         let Some(process) = &mut self.process else {
             return Ok(());
         };
@@ -279,13 +279,13 @@ impl Controller {
         process
             .wal
             .write(records)
-            .map_err(|error| format!("the log refuses: {error}"))?;
+            .map_err(|error| format!("cannot write the log: {error}"))?;
         for Proposal { number, command } in batch {
             let before = process.state.clone();
             let outcome = apply(&mut process.state, command.clone(), self.bug);
-            process.answered = number;
+            process.applied = number;
             match &outcome {
-                Outcome::Applied(_) => checks::allowed(&before, &process.state, &command)?,
+                Outcome::Applied(_) => checks::placements_valid(&before, &process.state, &command)?,
                 Outcome::Refused(Refusal::Stale(_)) => self.stale += 1,
                 Outcome::Refused(_) => {}
             }
@@ -332,13 +332,13 @@ fn lights(now: u64) -> lights::Now {
     }
 }
 
-fn records(known: usize, leader: NodeId, batch: &[Proposal]) -> Vec<Record<Log>> {
-    let entry = |(place, proposal): (usize, &Proposal)| {
+fn records(first_index: usize, leader: NodeId, batch: &[Proposal]) -> Vec<Record<Log>> {
+    let entry = |(offset, proposal): (usize, &Proposal)| {
         let leader = LeaderId {
             term: 1,
             node_id: leader,
         };
-        let log_id = LogId::new(leader, (known + place) as u64);
+        let log_id = LogId::new(leader, (first_index + offset) as u64);
         Record::Entry(Entry::new(
             log_id,
             EntryPayload::Normal(Enveloped(proposal.command.clone())),
@@ -349,29 +349,29 @@ fn records(known: usize, leader: NodeId, batch: &[Proposal]) -> Vec<Record<Log>>
 
 fn apply(state: &mut State, mut command: Command, bug: Option<Bug>) -> Outcome {
     if bug == Some(Bug::StaleAssign) {
-        forget_what_it_relied_on(state, &mut command.action);
+        overwrite_preconditions(state, &mut command.action);
     }
     state.apply(command)
 }
 
 /// Implements [`Bug::StaleAssign`] by rewriting a plan's preconditions to match the current state.
-fn forget_what_it_relied_on(state: &State, action: &mut Action) {
+fn overwrite_preconditions(state: &State, action: &mut Action) {
     let Action::Placement(PlacementAction::Assign { relies_on, place, .. }) = action else {
         return;
     };
-    for (name, relied) in &mut relies_on.functions {
+    for (name, precondition) in &mut relies_on.functions {
         if let Some(function) = state.function(name) {
-            *relied = FunctionPrecondition {
+            *precondition = FunctionPrecondition {
                 version: function.version,
                 wanted: function.wanted,
             };
-            let its = place.iter_mut().filter(|placement| placement.function == *name);
-            its.for_each(|placement| placement.version = function.version);
+            let placements = place.iter_mut().filter(|placement| placement.function == *name);
+            placements.for_each(|placement| placement.version = function.version);
         }
     }
-    for (id, relied) in &mut relies_on.nodes {
+    for (id, precondition) in &mut relies_on.nodes {
         if let Some(node) = state.node(*id) {
-            *relied = NodePrecondition {
+            *precondition = NodePrecondition {
                 epoch: node.epoch,
                 memory: Memory::from_bytes(u64::MAX),
                 cpu: Cpu::from_millis(u32::MAX),

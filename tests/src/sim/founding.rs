@@ -68,11 +68,11 @@ impl Founding {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FoundingBug {
     /// The link is treated as up while it is still down.
-    LinkIsNotAsked,
+    LinkIsIgnored,
     /// A founder does not wait for the votes of the others.
-    NoPatience,
+    NoWaitForVotes,
     /// Brambles dissolve even if a user has modified them.
-    WorkIsNotAsked,
+    UserChangesAreIgnored,
     /// Leaders rely on the usual mDNS back-off to find each other.
     NoSearch,
     /// A young bramble ranks as high as an established one.
@@ -94,6 +94,6 @@ pub struct Founded {
 ///
 /// # Errors
 /// The [`Violation`], if there is one.
-pub fn found(scene: &Founding) -> Result<Founded, Violation> {
-    World::new(*scene).run()
+pub fn found(scenario: &Founding) -> Result<Founded, Violation> {
+    World::new(*scenario).run()
 }

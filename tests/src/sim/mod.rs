@@ -79,7 +79,7 @@ pub enum Bug {
     /// Plans are applied even if their preconditions no longer hold.
     StaleAssign,
     /// A queued call is recorded as done when it starts.
-    NotedEarly,
+    SettledEarly,
 }
 
 /// A violated invariant.
@@ -90,13 +90,13 @@ pub struct Violation {
     /// The time of the violation, in milliseconds since the start.
     pub at_ms: u64,
     /// A description of the violation.
-    pub what: String,
+    pub message: String,
 }
 
 impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { seed, at_ms, what } = self;
-        write!(f, "seed {seed}, after {at_ms} ms: {what}")
+        let Self { seed, at_ms, message } = self;
+        write!(f, "seed {seed}, after {at_ms} ms: {message}")
     }
 }
 
@@ -124,7 +124,7 @@ pub struct Summary {
     /// Queued calls that ran more than once because the leader crashed.
     pub repeated: u64,
     /// The number of queued calls that failed permanently.
-    pub given_up: u64,
+    pub dead_letters: u64,
     /// How long the bramble took to settle once the faults were over, in milliseconds.
     pub settled_after_ms: u64,
     /// The final state, encoded as on disk.

@@ -8,8 +8,8 @@ use std::{
 
 use agent::{
     Replicas,
-    engine::{Ending, Seen, State, fake::FakeEngine},
-    replicas::{Question, plan::Step},
+    engine::{ExitInfo, ObservedReplica, State, fake::FakeEngine},
+    replicas::{ProbeKind, plan::Step},
 };
 use api::{
     FunctionName, Generation, Memory, NodeFacts, NodeId, NodeVitals, ReplicaId, Timestamp,
@@ -30,10 +30,10 @@ const BOARDS: [(&str, u32, &[&str]); 5] = [
 ];
 
 /// How long an invocation waits for a replica before it gives up, in milliseconds.
-const PATIENCE_MS: u64 = 10_000;
+const INVOCATION_TIMEOUT_MS: u64 = 10_000;
 
 /// A function's name and creation time, which distinguishes it from earlier functions of the same name.
-pub(super) type Which = (FunctionName, Option<Timestamp>);
+pub(super) type FunctionKey = (FunctionName, Option<Timestamp>);
 
 /// One Pi.
 #[derive(Debug)]
@@ -63,15 +63,15 @@ pub(super) struct Agent {
     routed: bool,
     requests: u64,
     /// The number and send time of the sync request in flight.
-    pub(super) asked: Option<(u64, u64)>,
+    pub(super) pending_request: Option<(u64, u64)>,
     /// Invocations that ended, by function.
-    pub(super) ended: BTreeMap<Which, u64>,
+    pub(super) ended: BTreeMap<FunctionKey, u64>,
     /// The totals that the leader last reported.
-    told: Totals,
+    leader_totals: Totals,
     /// The highest total that the leader has reported for each function.
-    pub(super) most: BTreeMap<Which, u64>,
+    pub(super) max_totals: BTreeMap<FunctionKey, u64>,
     /// The arrival times of invocations that are waiting for a replica.
-    waiting: BTreeMap<Which, Vec<u64>>,
+    waiting: BTreeMap<FunctionKey, Vec<u64>>,
     /// The number of clients that call each function in a loop.
     pub(super) clients: BTreeMap<FunctionName, u32>,
     /// Queued calls that the leader makes through this gateway.
@@ -118,10 +118,10 @@ impl Node {
             routes: Routes::default(),
             routed: false,
             requests: 0,
-            asked: None,
+            pending_request: None,
             ended: BTreeMap::new(),
-            told: Totals::default(),
-            most: BTreeMap::new(),
+            leader_totals: Totals::default(),
+            max_totals: BTreeMap::new(),
             waiting: BTreeMap::new(),
             clients: BTreeMap::new(),
             queued: BTreeMap::new(),
@@ -136,26 +136,26 @@ impl Node {
         for replica in self.engine.list().into_keys() {
             self.engine.kill(
                 replica,
-                Ending {
+                ExitInfo {
                     code: 137,
-                    ..Ending::default()
+                    ..ExitInfo::default()
                 },
             );
         }
     }
 
     /// Observes the engine, probes the running replicas, and returns the next steps.
-    pub(super) fn look(&mut self, now: u64, answers: &mut dyn FnMut() -> bool) -> Vec<Step> {
+    pub(super) fn poll(&mut self, now: u64, probe_succeeds: &mut dyn FnMut() -> bool) -> Vec<Step> {
         let Some(agent) = &mut self.agent else {
             return Vec::new();
         };
         let time = Duration::from_millis(now);
         agent.replicas.observe(self.engine.list(), time);
         for (replica, (_, run)) in agent.replicas.running() {
-            if answers() {
+            if probe_succeeds() {
                 agent
                     .replicas
-                    .answered(replica, &run, Question::Both, Ok(()), time);
+                    .record_probe(replica, &run, ProbeKind::Both, Ok(()), time);
             }
         }
         if let Some(policy) = agent.replicas.start_policy() {
@@ -167,7 +167,7 @@ impl Node {
     }
 
     /// Completes a step. It can take effect even if the agent that started it has exited.
-    pub(super) fn step_ends(&mut self, now: u64, boot: u64, step: &Step, fails: bool) {
+    pub(super) fn finish_step(&mut self, now: u64, boot: u64, step: &Step, fails: bool) {
         if !fails {
             self.engine.run(step);
         }
@@ -181,7 +181,7 @@ impl Node {
             };
             agent
                 .replicas
-                .ended(step, result.map_err(Into::into), Duration::from_millis(now));
+                .finish_step(step, result.map_err(Into::into), Duration::from_millis(now));
         }
     }
 
@@ -189,11 +189,14 @@ impl Node {
     pub(super) fn request(&mut self, now: u64) -> Option<(u64, Box<SyncRequest>)> {
         let agent = self.agent.as_mut()?;
         // A long poll lasts one second, so a request counts as lost after three.
-        if agent.asked.is_some_and(|(_, since)| now < since + 3_000) {
+        if agent
+            .pending_request
+            .is_some_and(|(_, since)| now < since + 3_000)
+        {
             return None;
         }
         agent.requests += 1;
-        agent.asked = Some((agent.requests, now));
+        agent.pending_request = Some((agent.requests, now));
         let request = SyncRequest {
             incarnation: self.boot,
             facts: self.facts.clone(),
@@ -210,25 +213,28 @@ impl Node {
             urgent: None,
             accepts_route_changes: true,
             brief: false,
-            totals: agent.told.clone(),
+            totals: agent.leader_totals.clone(),
         };
         Some((agent.requests, Box::new(request)))
     }
 
     /// Applies the orders, unless they belong to an earlier request.
-    pub(super) fn take(&mut self, now: u64, number: u64, orders: Orders) -> Result<(), String> {
+    pub(super) fn apply_orders(&mut self, now: u64, number: u64, orders: Orders) -> Result<(), String> {
         let Some(agent) = &mut self.agent else {
             return Ok(());
         };
-        if agent.asked.map(|(asked, _)| asked) != Some(number) {
+        if agent.pending_request.map(|(pending, _)| pending) != Some(number) {
             return Ok(());
         }
-        agent.asked = None;
+        agent.pending_request = None;
         for (name, totals) in &orders.totals.0 {
-            let most = agent.most.entry((name.clone(), totals.created)).or_default();
-            *most = totals.total().max(*most);
+            let max = agent
+                .max_totals
+                .entry((name.clone(), totals.created))
+                .or_default();
+            *max = totals.total().max(*max);
         }
-        agent.told = orders.totals;
+        agent.leader_totals = orders.totals;
         agent.replicas.advise(agent::replicas::Advice {
             urgent: orders.urgent,
             pools: orders.pools,
@@ -250,8 +256,8 @@ impl Node {
         }
         if let Some(desired) = orders.desired {
             let time = Duration::from_millis(now);
-            let taken = agent.replicas.order(orders.generation, desired, time);
-            taken.map_err(|error| format!("{name} was sent old orders: {error}"))?;
+            let result = agent.replicas.order(orders.generation, desired, time);
+            result.map_err(|error| format!("{name} was sent old orders: {error}"))?;
             if orders.generation < self.newest {
                 return Err(format!(
                     "{name} took orders {} after {}",
@@ -264,7 +270,7 @@ impl Node {
     }
 
     pub(super) fn running(&self) -> BTreeSet<ReplicaId> {
-        let running = |seen: &Seen| matches!(seen.state, State::Running { .. });
+        let running = |seen: &ObservedReplica| matches!(seen.state, State::Running { .. });
         self.engine
             .list()
             .into_iter()
@@ -275,24 +281,24 @@ impl Node {
 
     /// Completes the waiting invocations that have a ready replica or have timed out. Returns their number for each
     /// function.
-    pub(super) fn serve_waiting(&mut self, now: u64) -> Vec<(Which, u64)> {
+    pub(super) fn serve_waiting(&mut self, now: u64) -> Vec<(FunctionKey, u64)> {
         let Some(agent) = &mut self.agent else {
             return Vec::new();
         };
         let mut ended = Vec::new();
-        for (which, since) in &mut agent.waiting {
+        for (key, since) in &mut agent.waiting {
             let ready = agent
                 .routes
                 .functions
-                .get(&which.0)
+                .get(&key.0)
                 .is_some_and(|route| !route.ready.is_empty());
             let before = since.len();
-            since.retain(|since| !ready && now < since + PATIENCE_MS);
-            ended.push((which.clone(), (before - since.len()) as u64));
+            since.retain(|since| !ready && now < since + INVOCATION_TIMEOUT_MS);
+            ended.push((key.clone(), (before - since.len()) as u64));
         }
         agent.waiting.retain(|_, since| !since.is_empty());
-        for (which, count) in &ended {
-            *agent.ended.entry(which.clone()).or_default() += count;
+        for (key, count) in &ended {
+            *agent.ended.entry(key.clone()).or_default() += count;
         }
         ended
     }
@@ -301,15 +307,15 @@ impl Node {
 impl Agent {
     /// Handles an invocation at this node's gateway. Returns the function's key if it completes immediately. Without a
     /// ready replica, the invocation waits.
-    pub(super) fn invoke(&mut self, now: u64, name: &FunctionName) -> Option<Which> {
+    pub(super) fn invoke(&mut self, now: u64, name: &FunctionName) -> Option<FunctionKey> {
         let route = self.routes.functions.get(name)?;
-        let which = (name.clone(), route.created);
+        let key = (name.clone(), route.created);
         if route.ready.is_empty() {
-            self.waiting.entry(which).or_default().push(now);
+            self.waiting.entry(key).or_default().push(now);
             return None;
         }
-        *self.ended.entry(which.clone()).or_default() += 1;
-        Some(which)
+        *self.ended.entry(key.clone()).or_default() += 1;
+        Some(key)
     }
 
     /// Returns whether any invocation is waiting for a replica.
@@ -319,9 +325,9 @@ impl Agent {
 
     fn counters(&self) -> Vec<FunctionCounters> {
         let counters = self.routes.functions.iter().map(|(name, route)| {
-            let which = (name.clone(), route.created);
-            let ended = self.ended.get(&which).copied().unwrap_or(0);
-            let waiting = self.waiting.get(&which).map_or(0, Vec::len);
+            let key = (name.clone(), route.created);
+            let ended = self.ended.get(&key).copied().unwrap_or(0);
+            let waiting = self.waiting.get(&key).map_or(0, Vec::len);
             let waiting = u32::try_from(waiting).unwrap_or(u32::MAX);
             let callers = self.clients.get(name).unwrap_or(&0) + self.queued.get(name).unwrap_or(&0);
             let (in_flight, waiting) = if route.ready.is_empty() {

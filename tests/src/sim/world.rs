@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use agent::replicas::plan::Step;
-use api::leader::sync::{SyncAnswer, SyncRequest};
+use api::leader::sync::{SyncRequest, SyncResponse};
 
 /// The maximum duration of a message's delivery or an engine step.
-pub(super) const AFTERMATH_MS: u64 = 8_000;
+pub(super) const MAX_DELAY_MS: u64 = 8_000;
 
 /// An index into the list of nodes.
 pub(super) type NodeNumber = usize;
@@ -27,25 +27,25 @@ pub(super) enum Event {
         fails: bool,
     },
     /// A sync request reaches the controller.
-    Asked {
+    SyncRequest {
         node: NodeNumber,
         boot: u64,
         number: u64,
         request: Box<SyncRequest>,
     },
     /// A sync response reaches an agent.
-    Answered {
+    SyncResponse {
         node: NodeNumber,
         boot: u64,
         number: u64,
-        answer: Box<SyncAnswer>,
+        response: Box<SyncResponse>,
     },
     /// The controller's process starts.
     ControllerStarts,
     /// The controller's timer fires. `incarnation` identifies the controller's process.
-    ControllerTick { life: u64 },
+    ControllerTick { incarnation: u64 },
     /// The disk has written and synced a batch.
-    DiskDone { life: u64 },
+    DiskDone { incarnation: u64 },
     /// A user performs an action.
     UserActs,
     /// A user invokes a function.
@@ -53,9 +53,9 @@ pub(super) enum Event {
     /// The number of clients that call a function in a loop changes.
     LoadChanges,
     /// A user queues calls.
-    CallsCome,
+    CallsQueued,
     /// A queued call finishes. `incarnation` identifies the controller process that started it.
-    CallEnds { life: u64, number: u64 },
+    CallEnds { incarnation: u64, number: u64 },
     /// A random fault occurs.
     Fault,
     /// A node becomes reachable again.
@@ -67,10 +67,10 @@ pub(super) enum Event {
 pub(super) struct World {
     /// Milliseconds since the start.
     pub(super) now: u64,
-    pub(super) luck: fastrand::Rng,
+    pub(super) rng: fastrand::Rng,
     /// Ordered by time, then by insertion order.
     events: BTreeMap<(u64, u64), Event>,
-    thought_of: u64,
+    sequence: u64,
     /// Whether messages can be lost or duplicated.
     pub(super) unreliable: bool,
     pub(super) lost_messages: u64,
@@ -80,9 +80,9 @@ impl World {
     pub(super) fn new(seed: u64) -> Self {
         Self {
             now: 0,
-            luck: fastrand::Rng::with_seed(seed),
+            rng: fastrand::Rng::with_seed(seed),
             events: BTreeMap::new(),
-            thought_of: 0,
+            sequence: 0,
             unreliable: true,
             lost_messages: 0,
         }
@@ -90,8 +90,8 @@ impl World {
 
     /// Schedules `event` for `after_ms` from now.
     pub(super) fn after(&mut self, after_ms: u64, event: Event) {
-        self.thought_of += 1;
-        self.events.insert((self.now + after_ms, self.thought_of), event);
+        self.sequence += 1;
+        self.events.insert((self.now + after_ms, self.sequence), event);
     }
 
     /// Returns the next event, and advances the clock to its time.
@@ -103,12 +103,12 @@ impl World {
 
     /// Returns `true` with the given probability.
     pub(super) fn happens(&mut self, probability: f64) -> bool {
-        self.luck.f64() < probability
+        self.rng.f64() < probability
     }
 
     /// Returns a random number in `range`.
     pub(super) fn within(&mut self, range: std::ops::Range<u64>) -> u64 {
-        self.luck.u64(range)
+        self.rng.u64(range)
     }
 
     /// Sends a message, which may be delayed, duplicated, reordered or lost.
@@ -127,7 +127,7 @@ impl World {
 
     fn delay(&mut self) -> u64 {
         if self.unreliable && self.happens(0.03) {
-            self.within(100..AFTERMATH_MS / 2)
+            self.within(100..MAX_DELAY_MS / 2)
         } else {
             self.within(1..15)
         }

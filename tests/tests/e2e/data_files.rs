@@ -16,12 +16,14 @@ fn deploy(demo: &Demo, name: &str, handler: &str) {
     demo.deploy(json!({"service": name, "source": {"runtime": "python", "files": {"handler.py": handler}}}));
 }
 
-fn scores(function: &str) -> String {
+fn scores_path(function: &str) -> String {
     format!("/api/v1/functions/openfaas-fn/{function}/files/scores.txt")
 }
 
 fn upload(demo: &Demo, function: &str, contents: &str) -> u64 {
-    let response = demo.client().send("PUT", &scores(function), contents.to_owned());
+    let response = demo
+        .client()
+        .send("PUT", &scores_path(function), contents.to_owned());
     assert_eq!(response.status, 200, "{}", response.text());
     response.json()["version"].as_u64().unwrap()
 }
@@ -90,7 +92,7 @@ fn a_node_reads_and_writes_only_the_files_of_its_own_functions() {
             contents == "old",
             "{user} on {node}: {status}"
         );
-        assert_eq!(demo.client().get(&scores("quiz")).text(), contents);
+        assert_eq!(demo.client().get(&scores_path("quiz")).text(), contents);
     }
 }
 

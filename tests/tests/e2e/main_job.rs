@@ -17,7 +17,7 @@ fn binary() -> Vec<u8> {
         .collect()
 }
 
-fn by_node(function: &Value) -> BTreeMap<String, usize> {
+fn replicas_per_node(function: &Value) -> BTreeMap<String, usize> {
     let mut count = BTreeMap::new();
     for placement in function["placements"].as_array().unwrap() {
         *count
@@ -34,19 +34,19 @@ fn built_in_functions_handle_text_and_large_binary_bodies() {
 
     demo.deploy(json!({"service": "shasum", "image": "bramble/shasum:latest"}));
     for body in [b"text".to_vec(), binary()] {
-        let answer = client.post("/function/shasum", body.clone());
-        assert_eq!(answer.status, 200);
+        let response = client.post("/function/shasum", body.clone());
+        assert_eq!(response.status, 200);
         assert!(
-            answer.text().starts_with(&hex(&Sha512::digest(&body))),
+            response.text().starts_with(&hex(&Sha512::digest(&body))),
             "{}",
-            answer.text()
+            response.text()
         );
     }
 
     demo.deploy(json!({"service": "env", "image": "bramble/env:latest", "envVars": {"COLOUR": "green"}}));
     for body in [b"text".to_vec(), binary()] {
-        let answer = client.post("/function/env/a/path?q=1", body);
-        assert_eq!(answer.status, 200);
+        let response = client.post("/function/env/a/path?q=1", body);
+        assert_eq!(response.status, 200);
         for expected in [
             "COLOUR=green",
             "Http_Path=/a/path",
@@ -54,9 +54,9 @@ fn built_in_functions_handle_text_and_large_binary_bodies() {
             "Http_Method=POST",
         ] {
             assert!(
-                answer.text().lines().any(|line| line == expected),
+                response.text().lines().any(|line| line == expected),
                 "{expected} in {}",
-                answer.text()
+                response.text()
             );
         }
     }
@@ -84,19 +84,22 @@ fn replicas_spread_evenly_and_placement_failures_are_explained() {
     let demo = Demo::start();
     demo.deploy(json!({"service": "env", "image": "bramble/env:latest"}));
     demo.scale("env", 6);
-    let spread = by_node(&demo.wait_for_ready("env", 6));
-    assert_eq!(spread.len(), 4, "every node has one: {spread:?}");
-    assert!(spread.values().all(|count| *count <= 2), "evenly: {spread:?}");
+    let spread = replicas_per_node(&demo.wait_for_ready("env", 6));
+    assert_eq!(spread.len(), 4, "every node has a replica: {spread:?}");
+    assert!(
+        spread.values().all(|count| *count <= 2),
+        "replicas are spread evenly: {spread:?}"
+    );
 
     demo.deploy(json!({"service": "big", "image": "bramble/env:latest", "requests": {"memory": "500Mi"}}));
     demo.scale("big", 6);
     let big = demo.wait("the reasons", || {
         let function = demo.function("big");
-        let told = function["sentences"].to_string().contains("4 of 6");
-        (told && function["refusals"].as_array()?.len() == 4).then_some(function)
+        let is_reported = function["sentences"].to_string().contains("4 of 6");
+        (is_reported && function["refusals"].as_array()?.len() == 4).then_some(function)
     });
     assert_eq!(
-        by_node(&big).values().sum::<usize>(),
+        replicas_per_node(&big).values().sum::<usize>(),
         4,
         "one for each node: {big}"
     );
@@ -112,12 +115,12 @@ fn replicas_spread_evenly_and_placement_failures_are_explained() {
 
     demo.scale("env", 0);
     demo.wait_for_ready("env", 0);
-    let answer = demo.client().get("/function/env");
+    let response = demo.client().get("/function/env");
     assert_eq!(
-        answer.status,
+        response.status,
         200,
         "an invocation wakes a function that sleeps: {}",
-        answer.text()
+        response.text()
     );
 }
 
@@ -163,7 +166,7 @@ fn replicas_move_off_an_unplugged_node() {
     }
     let function = demo.wait("replicas elsewhere", || {
         let function = demo.function("env");
-        let spread = by_node(&function);
+        let spread = replicas_per_node(&function);
         let ready = function["availableReplicas"] == 4;
         (ready && !spread.contains_key(&victim)).then_some(function)
     });
@@ -198,11 +201,11 @@ fn killing_the_controllers_node_loses_nothing() {
     let leader = demo.leader();
 
     // This is the last change to be acknowledged before the leader is killed.
-    let answer = demo.client().post_json(
+    let response = demo.client().post_json(
         "/system/functions",
         &json!({"service": "last", "image": "bramble/env:latest", "annotations": {"note": "acknowledged"}}),
     );
-    assert_eq!(answer.status, 202);
+    assert_eq!(response.status, 202);
     let pid = rustix::process::Pid::from_raw(demo.pid(&leader)).unwrap();
     rustix::process::kill_process(pid, rustix::process::Signal::KILL).unwrap();
 
@@ -218,10 +221,10 @@ fn killing_the_controllers_node_loses_nothing() {
     );
 
     let client = demo.client();
-    let last = demo.wait("the controller to answer again", || {
+    let last = demo.wait("the controller to respond again", || {
         client
             .try_send("GET", "/system/function/last", "")
-            .filter(|answer| answer.status == 200)
+            .filter(|response| response.status == 200)
     });
     assert_eq!(last.json()["annotations"]["note"], "acknowledged");
     let after = demo.wait_for_ready("env", 3);

@@ -8,7 +8,7 @@ use std::{
 use api::{
     FunctionName,
     encoding::versioned::{decode, encode},
-    functions::secrets::{SECRETS_PATH, SecretsAnswer, SecretsRequest},
+    functions::secrets::{SECRETS_PATH, SecretsRequest, SecretsResponse},
     text::hex,
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
@@ -29,8 +29,8 @@ fn reader(name: &str, secrets: &[&str]) -> Value {
 }
 
 fn create(client: &Client, name: &str, value: &str) {
-    let answer = client.post_json(SECRETS, &json!({"name": name, "value": value}));
-    assert_eq!(answer.status, 202, "{}", answer.text());
+    let response = client.post_json(SECRETS, &json!({"name": name, "value": value}));
+    assert_eq!(response.status, 202, "{}", response.text());
 }
 
 fn change(client: &Client, name: &str, value: &str) {
@@ -40,8 +40,8 @@ fn change(client: &Client, name: &str, value: &str) {
 
 fn wait_until_read(demo: &Demo, function: &str, value: &str) {
     demo.wait(&format!("{function} to read {value}"), || {
-        let answer = demo.client().get(&format!("/function/{function}"));
-        (answer.text() == value).then_some(())
+        let response = demo.client().get(&format!("/function/{function}"));
+        (response.text() == value).then_some(())
     });
 }
 
@@ -54,16 +54,20 @@ fn files(folder: &Path) -> Vec<PathBuf> {
         .flatten()
         .map(|entry| (entry.file_type().unwrap(), entry.path()));
     entries
-        .flat_map(|(kind, path)| match kind {
-            _ if kind.is_dir() => files(&path),
-            _ if kind.is_file() => vec![path],
-            _ => Vec::new(),
+        .flat_map(|(kind, path)| {
+            if kind.is_dir() {
+                files(&path)
+            } else if kind.is_file() {
+                vec![path]
+            } else {
+                Vec::new()
+            }
         })
         .collect()
 }
 
 /// Returns `value` in plain text, hex and base64.
-fn disguises(value: &str) -> Vec<String> {
+fn encodings(value: &str) -> Vec<String> {
     // The base64 form depends on the length of the preceding data, so cover all three alignments.
     let shifted = (0..3).map(|shift| {
         let encoded = STANDARD.encode(format!("{}{value}", &"xxx"[..shift]));
@@ -75,10 +79,10 @@ fn disguises(value: &str) -> Vec<String> {
         .collect()
 }
 
-fn tells(text: &[u8], value: &str) -> bool {
-    disguises(value).iter().any(|disguise| {
-        text.windows(disguise.len())
-            .any(|window| window == disguise.as_bytes())
+fn leaks(text: &[u8], value: &str) -> bool {
+    encodings(value).iter().any(|encoded| {
+        text.windows(encoded.len())
+            .any(|window| window == encoded.as_bytes())
     })
 }
 
@@ -170,15 +174,19 @@ fn secrets_api_is_compatible_with_openfaas_clients() {
             r#"[{"name":"api-key","namespace":"openfaas-fn"}]"#,
         ),
     ];
-    for (method, body, status, word) in rows {
-        let answer = client.send(method, SECRETS, body.to_owned());
+    for (method, body, status, expected) in rows {
+        let response = client.send(method, SECRETS, body.to_owned());
         assert_eq!(
-            answer.status.as_u16(),
+            response.status.as_u16(),
             *status,
             "{method} {body}: {}",
-            answer.text()
+            response.text()
         );
-        assert!(answer.text().contains(word), "{method} {body}: {}", answer.text());
+        assert!(
+            response.text().contains(expected),
+            "{method} {body}: {}",
+            response.text()
+        );
     }
     // Older clients put the namespace in the URL. A request with conflicting namespaces gets an error.
     let in_query = client.send(
@@ -199,19 +207,19 @@ fn secrets_api_is_compatible_with_openfaas_clients() {
     let big = "x".repeat(1 << 20);
     let body = json!({"name": "big", "value": big, "rawValue": STANDARD.encode(&big)});
     assert_eq!(client.post_json(SECRETS, &body).status, 202);
-    let answer = client.post_json(SECRETS, &json!({"name": "bigger", "value": format!("{big}x")}));
+    let response = client.post_json(SECRETS, &json!({"name": "bigger", "value": format!("{big}x")}));
     assert_eq!(
-        (answer.status.as_u16(), answer.text().contains("1 MiB")),
+        (response.status.as_u16(), response.text().contains("1 MiB")),
         (413, true),
         "{}",
-        answer.text()
+        response.text()
     );
 
     let anonymous = Client::new(&demo.portal);
     for method in ["GET", "POST", "PUT", "DELETE"] {
-        let answer = anonymous.send(method, SECRETS, r#"{"name":"big"}"#);
+        let response = anonymous.send(method, SECRETS, r#"{"name":"big"}"#);
         assert_eq!(
-            (answer.status.as_u16(), answer.text().as_str()),
+            (response.status.as_u16(), response.text().as_str()),
             (401, "invalid credentials")
         );
     }
@@ -254,12 +262,12 @@ fn a_function_reads_its_secret_and_a_new_value_without_restarting() {
         assert_eq!(client.send("DELETE", "/system/functions", removal).status, 202);
     }
     demo.deploy(reader("reads-not", &[]));
-    let nothing = client.get("/function/reads-not");
+    let without_secret = client.get("/function/reads-not");
     assert_eq!(
-        nothing.status,
+        without_secret.status,
         500,
-        "who does not name it, does not get it: {}",
-        nothing.text()
+        "a function gets only the secrets that it lists: {}",
+        without_secret.text()
     );
 
     change(&client, "api-key", "another value");
@@ -313,10 +321,10 @@ fn running_replicas_keep_a_deleted_secret_and_the_status_explains_it() {
     assert_eq!(client.get("/function/reads").text(), VALUE);
     let removed = client.send("DELETE", SECRETS, r#"{"name":"api-key"}"#);
     assert_eq!(removed.status, 202);
-    let words = removed.text();
+    let message = removed.text();
     assert!(
-        words.starts_with("This secret is still used by: reads."),
-        "{words}"
+        message.starts_with("This secret is still used by: reads."),
+        "{message}"
     );
     // Once both nodes run a later function, they have received the deletion too.
     demo.deploy(json!({"service": "later", "image": "bramble/env:latest"}));
@@ -327,17 +335,17 @@ fn running_replicas_keep_a_deleted_secret_and_the_status_explains_it() {
         VALUE,
         "it keeps the value that it received"
     );
-    let why = demo.wait("the reason", || {
-        let why = demo.function("reads")["why"].to_string();
-        why.contains("api-key").then_some(why)
+    let reason = demo.wait("the reason", || {
+        let reason = demo.function("reads")["why"].to_string();
+        reason.contains("api-key").then_some(reason)
     });
-    assert!(why.contains("secret"), "{why}");
+    assert!(reason.contains("secret"), "{reason}");
     let update = client.send(
         "PUT",
         "/system/functions",
         reader("reads", &["api-key"]).to_string(),
     );
-    assert_eq!(update.status, 400, "it cannot be deployed again without");
+    assert_eq!(update.status, 400, "redeploying requires the secret");
 
     create(&client, "api-key", "back again");
     wait_until_read(&demo, "reads", "back again");
@@ -355,12 +363,12 @@ fn secret_values_do_not_leak_into_responses_events_or_files() {
     // Error messages do not contain a rejected value.
     let refused = client.post_json(SECRETS, &json!({"name": "api-key", "value": VALUE}));
     assert_eq!(
-        (refused.status.as_u16(), tells(&refused.body, VALUE)),
+        (refused.status.as_u16(), leaks(&refused.body, VALUE)),
         (409, false)
     );
     let broken = client.post(SECRETS, format!(r#"{{"name":"x","value":"{VALUE}"#));
     assert_eq!(
-        (broken.status.as_u16(), tells(&broken.body, VALUE)),
+        (broken.status.as_u16(), leaks(&broken.body, VALUE)),
         (400, false),
         "{}",
         broken.text()
@@ -375,24 +383,24 @@ fn secret_values_do_not_leak_into_responses_events_or_files() {
         "/api/v1/activity",
         "/api/v1/nodes",
     ] {
-        let answer = client.get(path);
-        assert_eq!(answer.status, 200, "{path}");
-        assert!(!tells(&answer.body, VALUE), "{path}: {}", answer.text());
+        let response = client.get(path);
+        assert_eq!(response.status, 200, "{path}");
+        assert!(!leaks(&response.body, VALUE), "{path}: {}", response.text());
     }
-    let page = client.follow("/api/v1/events");
+    let events = client.follow("/api/v1/events");
     for _ in 0..4 {
-        let (kind, what) = page.event().unwrap();
-        assert!(!tells(what.to_string().as_bytes(), VALUE), "{kind}");
+        let (kind, data) = events.event().unwrap();
+        assert!(!leaks(data.to_string().as_bytes(), VALUE), "{kind}");
     }
 
     // No log or snapshot contains the value. The replicas' copies are in memory or in a `secrets` folder.
-    let all = files(&demo.data);
-    let logs = all.iter().filter(|path| path.ends_with("log"));
-    assert!(logs.count() >= 2, "the nodes' diaries are among {all:?}");
-    for path in all {
-        let given = path.components().any(|part| part.as_os_str() == "secrets");
+    let paths = files(&demo.data);
+    let logs = paths.iter().filter(|path| path.ends_with("log"));
+    assert!(logs.count() >= 2, "the nodes' logs are among {paths:?}");
+    for path in paths {
+        let is_replica_copy = path.components().any(|part| part.as_os_str() == "secrets");
         let Ok(bytes) = std::fs::read(&path) else { continue };
-        assert!(given || !tells(&bytes, VALUE), "{}", path.display());
+        assert!(is_replica_copy || !leaks(&bytes, VALUE), "{}", path.display());
     }
 }
 
@@ -402,7 +410,7 @@ fn a_node_can_fetch_only_the_secrets_of_its_own_functions() {
     create(&demo.client(), "api-key", VALUE);
     demo.deploy(reader("reads", &["api-key"]));
     let function = demo.function("reads");
-    let home = function["placements"][0]["node"].as_str().unwrap().to_owned();
+    let host = function["placements"][0]["node"].as_str().unwrap().to_owned();
     let leader = demo
         .nodes()
         .into_iter()
@@ -412,32 +420,33 @@ fn a_node_can_fetch_only_the_secrets_of_its_own_functions() {
         id: leader["id"].as_str().unwrap().parse().unwrap(),
         address: leader["address"].as_str().unwrap().parse().unwrap(),
     };
-    let question = SecretsRequest {
+    let secrets_request = SecretsRequest {
         function: FunctionName::new("reads", "openfaas-fn").unwrap(),
     };
     let runtime = tokio::runtime::Runtime::new().unwrap();
-    let ask_as = |node: &str| {
+    let request_as = |node: &str| {
         runtime.block_on(async {
             let identity = Identity::load(&demo.node_file(node, "identity")).unwrap();
             let client = transport::Client::new(Arc::new(identity));
             let request = Request::post(SECRETS_PATH)
-                .body(transport::Body::from(encode(&question)))
+                .body(transport::Body::from(encode(&secrets_request)))
                 .unwrap();
-            let answer = client.request(leader, request).await.unwrap();
-            let status = answer.status();
-            let body = answer.into_body().collect().await.unwrap().to_bytes();
+            let response = client.request(leader, request).await.unwrap();
+            let status = response.status();
+            let body = response.into_body().collect().await.unwrap().to_bytes();
             (status, body)
         })
     };
     for node in demo.node_names() {
-        let (status, body) = ask_as(&node);
-        if node == home {
+        let (status, body) = request_as(&node);
+        if node == host {
             assert_eq!(status, StatusCode::OK);
-            let answer: SecretsAnswer = decode(&body).unwrap();
-            assert_eq!(answer.secrets["api-key"].value.0, VALUE.as_bytes());
+            let response: SecretsResponse = decode(&body).unwrap();
+            assert_eq!(response.secrets["api-key"].value.0, VALUE.as_bytes());
         } else {
-            let told = decode::<SecretsAnswer>(&body).is_ok_and(|answer| !answer.secrets.is_empty());
-            assert!(!told, "{node} runs no such function");
+            let has_secrets =
+                decode::<SecretsResponse>(&body).is_ok_and(|response| !response.secrets.is_empty());
+            assert!(!has_secrets, "{node} runs no such function");
         }
     }
 }
@@ -454,15 +463,15 @@ fn restarted_nodes_give_their_functions_the_current_secrets() {
         let pid = rustix::process::Pid::from_raw(demo.pid(&node)).unwrap();
         rustix::process::kill_process(pid, rustix::process::Signal::KILL).unwrap();
     }
-    demo.wait("a controller to answer again", || {
+    demo.wait("a controller to respond again", || {
         let body = json!({"name": "api-key", "value": "newer"}).to_string();
-        let answer = client.try_send("PUT", SECRETS, body)?;
-        (answer.status == 202).then_some(())
+        let response = client.try_send("PUT", SECRETS, body)?;
+        (response.status == 202).then_some(())
     });
     demo.wait("every replica to read the new value", || {
         let newer = |_| {
-            let answer = client.try_send("GET", "/function/reads", "");
-            answer.is_some_and(|answer| answer.text() == "newer")
+            let response = client.try_send("GET", "/function/reads", "");
+            response.is_some_and(|response| response.text() == "newer")
         };
         (0..8).all(newer).then_some(())
     });

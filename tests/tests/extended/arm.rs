@@ -23,19 +23,19 @@ struct Arch {
     /// Class and machine in an ELF file's header.
     elf: (u8, u16),
     /// The architecture name that `nodeinfo` reports.
-    calls_itself: &'static str,
+    reported_name: &'static str,
 }
 
 const ARCHS: [Arch; 2] = [
     Arch {
         name: "arm64",
         elf: (2, 183),
-        calls_itself: "arm64",
+        reported_name: "arm64",
     },
     Arch {
         name: "armv7",
         elf: (1, 40),
-        calls_itself: "arm",
+        reported_name: "arm",
     },
 ];
 
@@ -50,7 +50,7 @@ impl Arch {
         let program = Path::new(&dist).join(self.name).join(name);
         assert!(
             program.exists(),
-            "{} is missing: `make dist ARCH={}` makes it",
+            "{} is missing: `make dist ARCH={}` builds it",
             program.display(),
             self.name
         );
@@ -92,7 +92,7 @@ fn binaries_match_their_target_architecture() {
 #[test]
 fn bramble_requires_at_most_glibc_2_36() {
     // Debian 12 ships glibc 2.36.
-    const NEWEST: u32 = 36;
+    const MAX_GLIBC_MINOR: u32 = 36;
     for arch in ARCHS {
         let bytes = fs::read(arch.program("bramble")).unwrap();
         let text = String::from_utf8_lossy(&bytes);
@@ -105,7 +105,11 @@ fn bramble_requires_at_most_glibc_2_36() {
             })
             .collect();
         let newest = versions.iter().max().copied().unwrap();
-        assert!(newest <= NEWEST, "{}: glibc 2.{newest} is needed", arch.name);
+        assert!(
+            newest <= MAX_GLIBC_MINOR,
+            "{}: glibc 2.{newest} is needed",
+            arch.name
+        );
     }
 }
 
@@ -169,13 +173,13 @@ impl Watchdog {
             .spawn()
             .unwrap();
         let mut lines = BufReader::new(child.stderr.take().unwrap()).lines();
-        let mut said = String::new();
+        let mut output = String::new();
         let port: u16 = loop {
             let line = lines
                 .next()
-                .unwrap_or_else(|| panic!("it ended: {said}"))
+                .unwrap_or_else(|| panic!("the watchdog exited: {output}"))
                 .unwrap();
-            said.push_str(&line);
+            output.push_str(&line);
             if let Some((_, port)) = line.split_once("Listening on port: ") {
                 break port.trim().parse().unwrap();
             }
@@ -197,9 +201,9 @@ fn the_watchdog_responds_in_every_mode() {
     for arch in ARCHS {
         for mode in ["serializing", "streaming"] {
             let watchdog = Watchdog::start(&arch, &[("mode", mode), ("fprocess", "cat")]);
-            let answer = watchdog.client.post("/", "what goes in");
-            assert_eq!(answer.status, 200, "{} {mode}", arch.name);
-            assert_eq!(answer.text(), "what goes in", "{} {mode}", arch.name);
+            let response = watchdog.client.post("/", "what goes in");
+            assert_eq!(response.status, 200, "{} {mode}", arch.name);
+            assert_eq!(response.text(), "what goes in", "{} {mode}", arch.name);
             assert_eq!(watchdog.client.get("/_/health").status, 200);
         }
 
@@ -219,17 +223,17 @@ fn the_watchdog_responds_in_every_mode() {
                 ("upstream_url", &format!("http://localhost:{upstream}")),
             ],
         );
-        let answer = watchdog.client.post("/", "what goes in");
-        assert_eq!(answer.status, 200, "{} http: {}", arch.name, answer.text());
+        let response = watchdog.client.post("/", "what goes in");
+        assert_eq!(response.status, 200, "{} http: {}", arch.name, response.text());
         assert!(
-            answer.header("x-duration-seconds").parse::<f64>().is_ok(),
+            response.header("x-duration-seconds").parse::<f64>().is_ok(),
             "{}",
             arch.name
         );
 
         let watchdog = Watchdog::start(&arch, &[("mode", "static")]);
-        let answer = watchdog.client.get("/");
-        assert_eq!(answer.text(), "<p>a page</p>", "{} static", arch.name);
+        let response = watchdog.client.get("/");
+        assert_eq!(response.text(), "<p>a page</p>", "{} static", arch.name);
     }
 }
 
@@ -251,10 +255,10 @@ fn a_bramble_of_one_node_serves_its_first_call() {
             "image": "bramble/nodeinfo:latest",
             "limits": {"memory": "64Mi"},
         }));
-        let answer = demo.client().get("/function/nodeinfo");
-        assert_eq!(answer.status, 200, "{}", answer.text());
-        let found = format!("Arch: {}\n", arch.calls_itself);
-        assert!(answer.text().contains(&found), "{}", answer.text());
+        let response = demo.client().get("/function/nodeinfo");
+        assert_eq!(response.status, 200, "{}", response.text());
+        let expected = format!("Arch: {}\n", arch.reported_name);
+        assert!(response.text().contains(&expected), "{}", response.text());
         assert_eq!(demo.end(), Some(0));
     }
 }

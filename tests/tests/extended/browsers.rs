@@ -38,7 +38,7 @@ fn run_the_starter(browser: &Browser) {
     browser.wait_for_text("#console:has(input)", "What is your name?");
     browser.type_into("#console-input", "Ada\n");
     browser.wait_for_text("#console", "Hello, Ada!");
-    browser.wait("the run's end", "!document.querySelector('#send[aria-busy]')");
+    browser.wait("the run to finish", "!document.querySelector('#send[aria-busy]')");
     assert_no_script_failed(browser);
 }
 
@@ -46,9 +46,9 @@ fn find_the_draft_after_a_reload(browser: &Browser) {
     append(browser, "# next week");
     browser.wait_for_text("#state", "Draft saved on the bramble");
     // Without the browser's own copy, the draft must come from the bramble.
-    let forget = "Object.keys(localStorage).filter((key) => key !== 'bramble-key').forEach((key) => localStorage.removeItem(key));
+    let clear_storage = "Object.keys(localStorage).filter((key) => key !== 'bramble-key').forEach((key) => localStorage.removeItem(key));
         Storage.prototype.setItem = () => {};";
-    browser.run(forget, Vec::new());
+    browser.run(clear_storage, Vec::new());
     browser.reload();
     browser.wait_for_text(".cm-content", "# next week");
     assert_no_script_failed(browser);

@@ -19,7 +19,9 @@ use tests::{
 /// Returns the released binary.
 fn released() -> PathBuf {
     let program = std::env::var_os("BRAMBLE_RELEASED");
-    program.expect("`scripts/test-all versions` names it").into()
+    program
+        .expect("`scripts/test-all versions` sets BRAMBLE_RELEASED")
+        .into()
 }
 
 /// Returns whether the released binary is 4e2c220, which has no source code, key-value store or queue.
@@ -40,13 +42,13 @@ fn leader(table: &Table) -> usize {
     let leader_of = |pi: &Pi| {
         let nodes = pi.nodes();
         // The first release (4e2c220) does not report which controllers vote.
-        let well = nodes
+        let voters = nodes
             .iter()
-            .filter(|it| it["controller"] == true && it["votes"] != false && it["phase"] == "up");
+            .filter(|node| node["controller"] == true && node["votes"] != false && node["phase"] == "up");
         let leader = nodes.iter().find(|node| node["leader"] == true)?;
         let address = leader["address"].as_str()?.parse().ok()?;
-        let place = table.pis.iter().position(|pi| pi.node_port == address)?;
-        (well.count() == table.pis.len()).then_some(place)
+        let index = table.pis.iter().position(|pi| pi.node_port == address)?;
+        (voters.count() == table.pis.len()).then_some(index)
     };
     wait_for("one leader that all follow", || {
         let leaders: Option<BTreeSet<usize>> = table.pis.iter().map(leader_of).collect();
@@ -55,11 +57,11 @@ fn leader(table: &Table) -> usize {
 }
 
 /// Waits until a function has a ready replica on every Pi, and responds at each.
-fn serves_everywhere(table: &Table, name: &str) {
+fn wait_until_served_everywhere(table: &Table, name: &str) {
     wait_for(&format!("{name} to be ready on every Pi"), || {
         let path = format!("/api/v1/functions/openfaas-fn/{name}");
-        let answer = table.pis[0].admin().try_send("GET", &path, "")?;
-        let function: Value = (answer.status == 200).then(|| answer.json())?;
+        let response = table.pis[0].admin().try_send("GET", &path, "")?;
+        let function: Value = (response.status == 200).then(|| response.json())?;
         let placements = function["placements"].as_array()?;
         let ready = placements
             .iter()
@@ -67,10 +69,10 @@ fn serves_everywhere(table: &Table, name: &str) {
         let nodes: BTreeSet<&str> = ready.filter_map(|placement| placement["node"].as_str()).collect();
         (nodes.len() == table.pis.len()).then_some(())
     });
-    table.pis.iter().for_each(|pi| serves(pi, name));
+    table.pis.iter().for_each(|pi| wait_until_served(pi, name));
 }
 
-fn serves(pi: &Pi, name: &str) {
+fn wait_until_served(pi: &Pi, name: &str) {
     wait_for(&format!("{name} to respond"), || {
         let response = pi.client().try_send("GET", &format!("/function/{name}"), "")?;
         (response.status == 200).then_some(())
@@ -78,25 +80,25 @@ fn serves(pi: &Pi, name: &str) {
 }
 
 /// Deploys one function through each Pi, and checks that all Pis run it.
-fn takes_changes(table: &Table, round: &str) {
-    for (place, pi) in table.pis.iter().enumerate() {
-        let name = format!("{round}-{place}");
+fn deploy_through_each_pi(table: &Table, round: &str) {
+    for (index, pi) in table.pis.iter().enumerate() {
+        let name = format!("{round}-{index}");
         let function = json!({
             "service": name,
             "image": "bramble/env:latest",
             "labels": {"com.openfaas.scale.min": table.pis.len().to_string()},
         });
-        let answer = pi.admin().post_json("/system/functions", &function);
-        assert_eq!(answer.status, 202, "{}", answer.text());
-        serves_everywhere(table, &name);
+        let response = pi.admin().post_json("/system/functions", &function);
+        assert_eq!(response.status, 202, "{}", response.text());
+        wait_until_served_everywhere(table, &name);
     }
 }
 
 /// Starts a bramble of three voting controllers. The first Pi runs `founder` and leads, and the others run `other`.
 fn mixed_bramble(founder: PathBuf, other: PathBuf) -> Table {
-    let mut table = Table::set(3, KEY);
-    for (place, pi) in table.pis.iter_mut().enumerate() {
-        pi.program = if place == 0 {
+    let mut table = Table::new(3, KEY);
+    for (index, pi) in table.pis.iter_mut().enumerate() {
+        pi.program = if index == 0 {
             founder.clone()
         } else {
             other.clone()
@@ -121,7 +123,7 @@ fn mixed_bramble(founder: PathBuf, other: PathBuf) -> Table {
 
 /// Stops the first Pi, and waits until another one leads.
 fn stop_founder(table: &mut Table) {
-    table.pis[0].end();
+    table.pis[0].shut_down();
     wait_for("another Pi to lead", || {
         let nodes = table.pis[1].nodes();
         let leader = nodes.iter().find(|node| node["leader"] == true)?;
@@ -134,7 +136,7 @@ fn run_side_by_side(founder: PathBuf, other: PathBuf) {
     let mut table = mixed_bramble(founder, other);
     let mut features = (!is_first_release()).then(|| features::Features::deploy(&table));
     let mut round = |table: &Table, name: &str| {
-        takes_changes(table, name);
+        deploy_through_each_pi(table, name);
         if let Some(features) = &mut features {
             features.exercise(table, name);
         }
@@ -146,11 +148,11 @@ fn run_side_by_side(founder: PathBuf, other: PathBuf) {
     assert_ne!(leader(&table), 0);
     round(&table, "second");
 
-    for place in 0..table.pis.len() {
-        if table.pis[place].program != program() {
-            table.pis[place].end();
-            table.pis[place].program = program();
-            table.pis[place].power_on();
+    for index in 0..table.pis.len() {
+        if table.pis[index].program != program() {
+            table.pis[index].shut_down();
+            table.pis[index].program = program();
+            table.pis[index].power_on();
             leader(&table);
         }
     }
@@ -158,14 +160,14 @@ fn run_side_by_side(founder: PathBuf, other: PathBuf) {
     for name in [
         "first-0", "first-1", "first-2", "second-0", "second-1", "second-2",
     ] {
-        serves_everywhere(&table, name);
+        wait_until_served_everywhere(&table, name);
     }
     for pi in &table.pis {
         let log = pi.log();
-        let complaint = log
+        let error = log
             .lines()
             .find(|line| line.contains("update this node") || line.contains("is damaged"));
-        assert_eq!(complaint, None);
+        assert_eq!(error, None);
     }
 }
 
@@ -243,7 +245,7 @@ fn a_released_controller_follows_a_leader_that_stores_message_ids() {
     }
     let marker = json!({"service": "after-the-snapshot", "image": "bramble/env:latest"});
     assert_eq!(admin.post_json("/system/functions", &marker).status, 202);
-    serves(&table.pis[2], "after-the-snapshot");
+    wait_until_served(&table.pis[2], "after-the-snapshot");
     wait_for("all controllers to be up to date", || {
         let is_repaired = !json!(table.pis[0].nodes())
             .to_string()

@@ -6,10 +6,10 @@ use api::NodeId;
 use serde_json::{Value, json};
 use tests::{in_process::Nodes, table::KEY};
 
-use crate::{env, name, that};
+use crate::{env, find_node, name};
 
-fn decide(nodes: &mut Nodes, waiting: &Value, how: &str) {
-    let path = format!("/api/v1/waiting/{}/{how}", waiting["id"].as_str().unwrap());
+fn decide(nodes: &mut Nodes, waiting: &Value, action: &str) {
+    let path = format!("/api/v1/waiting/{}/{action}", waiting["id"].as_str().unwrap());
     nodes.change(0, "POST", &path, &Value::Null);
 }
 
@@ -21,8 +21,8 @@ fn wait_for_waiting(nodes: &mut Nodes) -> Value {
 
 #[test]
 fn a_node_without_the_key_waits_until_a_person_admits_it() {
-    let mut nodes = Nodes::set(2, KEY);
-    nodes.rewrite(1, |card| card.replace(KEY, ""));
+    let mut nodes = Nodes::new(2, KEY);
+    nodes.edit_settings(1, |card| card.replace(KEY, ""));
     nodes.power_on(0);
     nodes.first_visit(0);
     nodes.power_on(1);
@@ -30,7 +30,7 @@ fn a_node_without_the_key_waits_until_a_person_admits_it() {
     let fingerprint = waiting["fingerprint"].as_str().unwrap();
     assert!(nodes.log(1).contains(fingerprint), "both show {fingerprint}");
     let visitor = nodes.visitor(1);
-    let shown = nodes.answer(&visitor, "GET", "/ui/", &Value::Null);
+    let shown = nodes.request_as(&visitor, "GET", "/ui/", &Value::Null);
     assert_eq!(shown.status, 503);
     assert!(shown.text().contains(fingerprint), "{}", shown.text());
     assert!(nodes.screen(1).contains(fingerprint), "{}", nodes.screen(1));
@@ -38,7 +38,7 @@ fn a_node_without_the_key_waits_until_a_person_admits_it() {
 
     let admit = format!("/api/v1/waiting/{}/admit", waiting["id"].as_str().unwrap());
     let visitor = nodes.visitor(0);
-    assert_eq!(nodes.answer(&visitor, "POST", &admit, &json!({})).status, 401);
+    assert_eq!(nodes.request_as(&visitor, "POST", &admit, &json!({})).status, 401);
     decide(&mut nodes, &waiting, "admit");
     nodes.wait_for_up(1, 2);
     assert_eq!(nodes.screen(1), "", "there is nothing left to do at this node");
@@ -48,9 +48,9 @@ fn a_node_without_the_key_waits_until_a_person_admits_it() {
 #[test]
 fn bulk_admission_admits_only_the_listed_nodes() {
     const PATH: &str = "/api/v1/waiting/admit-listed";
-    let mut nodes = Nodes::set(4, KEY);
+    let mut nodes = Nodes::new(4, KEY);
     for node in 1..4 {
-        nodes.rewrite(node, |card| card.replace(KEY, ""));
+        nodes.edit_settings(node, |card| card.replace(KEY, ""));
     }
     nodes.power_on(0);
     nodes.first_visit(0);
@@ -69,16 +69,16 @@ fn bulk_admission_admits_only_the_listed_nodes() {
     let unknown = json!(NodeId::from_number(7));
     let body = json!({"nodes": [listed[0], listed[1], listed[0], unknown]});
     let visitor = nodes.visitor(0);
-    assert_eq!(nodes.answer(&visitor, "POST", PATH, &body).status, 401);
+    assert_eq!(nodes.request_as(&visitor, "POST", PATH, &body).status, 401);
     for invalid in [Value::Null, json!({}), json!({"nodes": ["all"]})] {
-        assert_eq!(nodes.ask(0, "POST", PATH, &invalid).status, 400, "{invalid}");
+        assert_eq!(nodes.request(0, "POST", PATH, &invalid).status, 400, "{invalid}");
     }
     nodes.change(0, "POST", PATH, &json!({"nodes": []}));
     assert_eq!(nodes.list(0, "/api/v1/waiting").len(), 3);
 
     // A repeated request has the same result.
     for _ in 0..2 {
-        let response = nodes.ask(0, "POST", PATH, &body).text();
+        let response = nodes.request(0, "POST", PATH, &body).text();
         let outcome: Value = serde_json::from_str(&response).unwrap();
         assert_eq!(outcome["skipped"], json!([unknown]), "{outcome}");
         let admitted = outcome["admitted"].as_array().unwrap();
@@ -93,11 +93,11 @@ fn bulk_admission_admits_only_the_listed_nodes() {
 
 #[test]
 fn refused_nodes_and_nodes_with_another_key_do_not_join() {
-    let mut nodes = Nodes::set(3, KEY);
-    nodes.rewrite(1, |card| {
+    let mut nodes = Nodes::new(3, KEY);
+    nodes.edit_settings(1, |card| {
         card.replace(KEY, "join_key = \"another key of some length\"\n")
     });
-    nodes.rewrite(2, |card| card.replace(KEY, ""));
+    nodes.edit_settings(2, |card| card.replace(KEY, ""));
     nodes.power_on(0);
     nodes.first_visit(0);
     nodes.power_on(1);
@@ -105,24 +105,24 @@ fn refused_nodes_and_nodes_with_another_key_do_not_join() {
     let waiting = wait_for_waiting(&mut nodes);
     decide(&mut nodes, &waiting, "refuse");
     // The node with the other key ignores this bramble, because the key tags differ, and founds its own.
-    nodes.wait("the one with another key to be a bramble of its own", |nodes| {
+    nodes.wait("the node with another key to found its own bramble", |nodes| {
         nodes.log(1).contains("founding a new one").then_some(())
     });
-    nodes.pass(Duration::from_secs(10));
+    nodes.advance(Duration::from_secs(10));
     assert_eq!(
         (nodes.up(0).len(), nodes.list(0, "/api/v1/waiting").len()),
         (1, 0)
     );
-    let told = nodes.ask(0, "GET", "/api/v1/activity", &Value::Null).text();
-    assert!(told.contains("was refused"), "{told}");
-    assert!(!told.contains("join key"), "{told}");
+    let activity = nodes.request(0, "GET", "/api/v1/activity", &Value::Null).text();
+    assert!(activity.contains("was refused"), "{activity}");
+    assert!(!activity.contains("join key"), "{activity}");
     nodes.first_visit(1);
     assert_eq!(nodes.up(1).len(), 1);
 }
 
 #[test]
 fn a_removed_node_is_reset_and_needs_manual_admission_to_rejoin() {
-    let mut nodes = Nodes::set(2, KEY);
+    let mut nodes = Nodes::new(2, KEY);
     nodes.power_on(0);
     nodes.first_visit(0);
     nodes.power_on(1);
@@ -132,26 +132,26 @@ fn a_removed_node_is_reset_and_needs_manual_admission_to_rejoin() {
         (0..2).all(|node| nodes.replicas(node) == 1).then_some(())
     });
 
-    let removed = that(&up, "leader", false);
+    let removed = find_node(&up, "leader", false);
     let id: NodeId = serde_json::from_value(removed["id"].clone()).unwrap();
     let secrets = agent::files::secrets::home(id);
     fs::create_dir_all(&secrets).unwrap();
-    let began = nodes.now();
+    let started = nodes.now();
     nodes.change(
         0,
         "DELETE",
         &format!("/api/v1/nodes/{}", name(&removed)),
         &Value::Null,
     );
-    nodes.wait("it to know", |nodes| {
+    nodes.wait("the node to detect its removal", |nodes| {
         nodes
             .log(1)
             .contains("was removed from the bramble")
             .then_some(())
     });
-    let took = nodes.now() - began;
-    assert!(took < Duration::from_secs(5), "{took:?}");
-    nodes.wait("it to run nothing any more", |nodes| {
+    let elapsed = nodes.now() - started;
+    assert!(elapsed < Duration::from_secs(5), "{elapsed:?}");
+    nodes.wait("the node to stop its replicas", |nodes| {
         (nodes.replicas(1) == 0).then_some(())
     });
     assert_eq!(nodes.up(0).len(), 1);
@@ -166,13 +166,13 @@ fn a_removed_node_is_reset_and_needs_manual_admission_to_rejoin() {
         );
         assert!(!secrets.exists());
         let visitor = nodes.visitor(1);
-        let shown = nodes.answer(&visitor, "GET", "/ui/", &Value::Null);
+        let shown = nodes.request_as(&visitor, "GET", "/ui/", &Value::Null);
         assert!(shown.text().contains("was removed"), "{}", shown.text());
         nodes.unplug(1);
         if alone {
             nodes.unplug(0);
             nodes.power_on(1);
-            nodes.pass(Duration::from_secs(60));
+            nodes.advance(Duration::from_secs(60));
             assert!(!nodes.log(1).contains("founding a new one"));
             nodes.power_on(0);
         } else {
@@ -185,11 +185,13 @@ fn a_removed_node_is_reset_and_needs_manual_admission_to_rejoin() {
     decide(&mut nodes, &waiting, "admit");
     let up = nodes.wait_for_up(0, 2);
     assert_eq!(
-        that(&up, "leader", false)["id"],
+        find_node(&up, "leader", false)["id"],
         removed["id"],
-        "it is the one that it was"
+        "the node keeps its id"
     );
     let more = json!({"serviceName": "env", "replicas": 3});
     nodes.change(0, "POST", "/system/scale-function/env", &more);
-    nodes.wait("it to work again", |nodes| (nodes.replicas(1) > 0).then_some(()));
+    nodes.wait("the node to run replicas again", |nodes| {
+        (nodes.replicas(1) > 0).then_some(())
+    });
 }

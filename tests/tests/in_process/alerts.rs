@@ -7,13 +7,13 @@ use super::env;
 
 #[test]
 fn a_forbidden_alert_returns_403_but_other_alerts_are_applied() {
-    let mut nodes = Nodes::set(1, KEY);
+    let mut nodes = Nodes::new(1, KEY);
     nodes.power_on(0);
     nodes.first_visit(0);
-    let lesson = nodes.ask(0, "POST", "/api/v1/lessons", &json!({"title": "Class 7b"}));
+    let lesson = nodes.request(0, "POST", "/api/v1/lessons", &json!({"title": "Class 7b"}));
     let visitor = nodes.visitor(0);
     let join = json!({"code": lesson.json()["code"], "name": "Ada"});
-    let joined = nodes.answer(&visitor, "POST", "/api/v1/join", &join);
+    let joined = nodes.request_as(&visitor, "POST", "/api/v1/join", &join);
     let ada = nodes.with_session(0, &joined);
     for namespace in ["openfaas-fn", "ada"] {
         let mut function = env(1);
@@ -26,14 +26,14 @@ fn a_forbidden_alert_returns_403_but_other_alerts_are_applied() {
     for status in ["resolved", "firing"] {
         let alert = |name| json!({"status": status, "labels": {"function_name": name}});
         let alerts = json!({"alerts": [alert("env.openfaas-fn"), alert("env.ada")]});
-        let answer = nodes.answer(&ada, "POST", "/system/alert", &alerts);
-        let text = answer.text();
-        assert_eq!(answer.status, 403, "{status}: {text}");
+        let response = nodes.request_as(&ada, "POST", "/system/alert", &alerts);
+        let text = response.text();
+        assert_eq!(response.status, 403, "{status}: {text}");
         assert!(text.starts_with("[0] ") && !text.contains("[1]"), "{text}");
     }
     for (namespace, replicas) in [("openfaas-fn", 1), ("ada", 2)] {
         let path = format!("/system/function/env?namespace={namespace}");
-        let function = nodes.ask(0, "GET", &path, &Value::Null).json();
+        let function = nodes.request(0, "GET", &path, &Value::Null).json();
         assert_eq!(function["replicas"], replicas, "{namespace}");
     }
 }

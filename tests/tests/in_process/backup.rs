@@ -20,8 +20,8 @@ pub(super) const PASSPHRASE: &str = "green otter paper violet";
 const SOURCE: &str = "/api/v1/functions/openfaas-fn/hello/source";
 
 /// Starts a one-node bramble and sets its admin password.
-pub(super) fn fresh() -> Nodes {
-    let mut nodes = Nodes::set(1, KEY);
+pub(super) fn fresh_bramble() -> Nodes {
+    let mut nodes = Nodes::new(1, KEY);
     nodes.power_on(0);
     nodes.first_visit(0);
     nodes.wait_for_up(0, 1);
@@ -34,11 +34,11 @@ fn id(nodes: &mut Nodes) -> NodeId {
 
 /// Creates a backup and returns its contents.
 pub(super) fn back_up(nodes: &mut Nodes) -> Bytes {
-    let answer = nodes.ask(0, "POST", "/api/v1/backup", &json!({"passphrase": PASSPHRASE}));
-    assert_eq!(answer.status, 200, "{}", answer.text());
-    let name = answer.header("content-disposition").to_owned();
+    let response = nodes.request(0, "POST", "/api/v1/backup", &json!({"passphrase": PASSPHRASE}));
+    assert_eq!(response.status, 200, "{}", response.text());
+    let name = response.header("content-disposition").to_owned();
     assert!(name.ends_with(".bramble\""), "{name}");
-    answer.body
+    response.body
 }
 
 /// Restores `file`, and returns the response's status and body.
@@ -49,19 +49,19 @@ pub(super) fn restore(nodes: &mut Nodes, file: Bytes, passphrase: &str, confirme
         .with("x-bramble-passphrase", &passphrase.replace(' ', "%20"));
     let path = format!("/api/v1/restore?confirmed={confirmed}");
     let sent = nodes.send_bytes(&admin, "POST", &path, file);
-    let answer = nodes.answer_to(sent).expect("the bramble answers");
-    (answer.status.as_u16(), answer.json())
+    let response = nodes.wait_for_response(sent).expect("the bramble responds");
+    (response.status.as_u16(), response.json())
 }
 
 /// Asserts that restoring `file` fails with an error that contains `expected`.
-fn refused(nodes: &mut Nodes, file: Bytes, passphrase: &str, words: &str) {
-    let (status, answer) = restore(nodes, file, passphrase, true);
-    let error = answer["error"].as_str().unwrap_or_default();
-    assert!(status == 400 && error.contains(words), "{status}: {answer}");
+fn assert_rejected(nodes: &mut Nodes, file: Bytes, passphrase: &str, expected: &str) {
+    let (status, response) = restore(nodes, file, passphrase, true);
+    let error = response["error"].as_str().unwrap_or_default();
+    assert!(status == 400 && error.contains(expected), "{status}: {response}");
 }
 
 /// Fills a bramble with test data, and returns its lesson's join code.
-fn work_in(nodes: &mut Nodes) -> String {
+fn populate(nodes: &mut Nodes) -> String {
     let code = |text: &str| json!({"handler.py": text});
     let hello = json!({"service": "hello", "source": {"runtime": "python", "files": code("one")}});
     nodes.change(0, "POST", "/system/functions", &hello);
@@ -78,32 +78,32 @@ fn work_in(nodes: &mut Nodes) -> String {
     nodes.change(0, "PUT", "/api/v1/sleep", &json!({"after_seconds": 7200}));
     let zoe = json!({"name": "zoe", "password": "purple rain", "role": "viewer"});
     nodes.change(0, "POST", "/api/v1/users", &zoe);
-    let lesson = nodes.ask(0, "POST", "/api/v1/lessons", &json!({"title": "Class 7b"}));
+    let lesson = nodes.request(0, "POST", "/api/v1/lessons", &json!({"title": "Class 7b"}));
     let lesson = lesson.json()["code"].as_str().unwrap().to_owned();
     nodes.change(0, "POST", "/api/v1/join", &json!({"code": lesson, "name": "Ada"}));
 
-    nodes.wait("both functions to answer", |nodes| {
+    nodes.wait("both functions to respond", |nodes| {
         (nodes.invoke(0, "hello") && nodes.invoke(0, "env")).then_some(())
     });
     let replica = nodes.visitor(0);
-    let kept = nodes.answer(&replica, "PUT", "/kv/~env/colour", &json!("red"));
-    assert_eq!(kept.status, 204, "{}", kept.text());
+    let stored = nodes.request_as(&replica, "PUT", "/kv/~env/colour", &json!("red"));
+    assert_eq!(stored.status, 204, "{}", stored.text());
     // This queued call is still running when the bramble is lost.
-    nodes.invocations_take(Duration::from_secs(3600));
+    nodes.set_invocation_time(Duration::from_secs(3600));
     nodes.change(0, "POST", "/async-function/env/later", &json!("work"));
     lesson
 }
 
 #[test]
 fn a_new_bramble_restores_all_data_of_a_lost_one() {
-    let mut lost = fresh();
-    let lesson = work_in(&mut lost);
+    let mut lost = fresh_bramble();
+    let lesson = populate(&mut lost);
     let file = back_up(&mut lost);
-    let source = lost.ask(0, "GET", SOURCE, &Value::Null).json();
+    let source = lost.request(0, "GET", SOURCE, &Value::Null).json();
     node::traces::forget_secrets(id(&mut lost));
     drop(lost);
 
-    let mut nodes = fresh();
+    let mut nodes = fresh_bramble();
     let (status, restored) = restore(&mut nodes, file.clone(), PASSPHRASE, false);
     assert_eq!(status, 200, "{restored}");
     let added = [
@@ -118,24 +118,24 @@ fn a_new_bramble_restores_all_data_of_a_lost_one() {
     assert_eq!(restored["added"], json!(added));
     assert_eq!(restored["kept"], json!(["user admin"]));
 
-    nodes.wait("both functions to answer", |nodes| {
+    nodes.wait("both functions to respond", |nodes| {
         (nodes.invoke(0, "hello") && nodes.invoke(0, "env")).then_some(())
     });
-    assert_eq!(nodes.ask(0, "GET", SOURCE, &Value::Null).json(), source);
+    assert_eq!(nodes.request(0, "GET", SOURCE, &Value::Null).json(), source);
     let id = id(&mut nodes);
     let secret = agent::files::secrets::home(id).join("env.openfaas-fn/api-key");
     assert_eq!(fs::read_to_string(secret).unwrap(), "s3cret");
     let replica = nodes.visitor(0);
-    let kept = nodes.answer(&replica, "GET", "/kv/~env/colour", &Value::Null);
-    assert_eq!(kept.json(), "red");
+    let stored = nodes.request_as(&replica, "GET", "/kv/~env/colour", &Value::Null);
+    assert_eq!(stored.json(), "red");
     nodes.wait("the queued call", |nodes| {
         let mut received = nodes.received().into_iter();
         received.find(|call| call.path == "/later" && call.body == "\"work\"")
     });
     nodes.signed_in(0, "zoe", "purple rain");
-    let back = json!({"code": lesson, "name": "Ada", "again": true});
-    let back = nodes.answer(&replica, "POST", "/api/v1/join", &back);
-    assert_eq!(back.json()["namespace"], "ada", "{}", back.text());
+    let rejoin = json!({"code": lesson, "name": "Ada", "again": true});
+    let rejoin = nodes.request_as(&replica, "POST", "/api/v1/join", &rejoin);
+    assert_eq!(rejoin.json()["namespace"], "ada", "{}", rejoin.text());
 
     // Restore again: everything is present, and nothing is duplicated.
     let (status, again) = restore(&mut nodes, file, PASSPHRASE, false);
@@ -145,8 +145,8 @@ fn a_new_bramble_restores_all_data_of_a_lost_one() {
 
 #[test]
 fn a_rejected_restore_changes_nothing_and_reports_the_reason() {
-    let mut nodes = fresh();
-    let short = nodes.ask(0, "POST", "/api/v1/backup", &json!({"passphrase": "hunter2"}));
+    let mut nodes = fresh_bramble();
+    let short = nodes.request(0, "POST", "/api/v1/backup", &json!({"passphrase": "hunter2"}));
     let reason = short.text();
     assert!(
         short.status == 400 && reason.contains("needs at least 16") && !reason.contains("hunter2"),
@@ -157,13 +157,13 @@ fn a_rejected_restore_changes_nothing_and_reports_the_reason() {
     let function = json!({"functionName": "env"});
     nodes.change(0, "DELETE", "/system/functions", &function);
 
-    refused(
+    assert_rejected(
         &mut nodes,
         file.clone(),
         "another four random words",
         "passphrase",
     );
-    refused(
+    assert_rejected(
         &mut nodes,
         file.slice(..file.len() - 1),
         PASSPHRASE,
@@ -171,24 +171,24 @@ fn a_rejected_restore_changes_nothing_and_reports_the_reason() {
     );
     let mut altered = file.to_vec();
     *altered.last_mut().unwrap() ^= 1;
-    refused(&mut nodes, altered.into(), PASSPHRASE, "damaged");
-    refused(&mut nodes, "a letter".into(), PASSPHRASE, "not a Bramble backup");
+    assert_rejected(&mut nodes, altered.into(), PASSPHRASE, "damaged");
+    assert_rejected(&mut nodes, "a letter".into(), PASSPHRASE, "not a Bramble backup");
     assert!(nodes.list(0, "/api/v1/functions").is_empty());
 
     // Restoring to a bramble that is already in use needs confirmation.
     let mut other = env(1);
     other["service"] = json!("other");
     nodes.change(0, "POST", "/system/functions", &other);
-    let (status, question) = restore(&mut nodes, file.clone(), PASSPHRASE, false);
-    let words = question["error"].as_str().unwrap();
+    let (status, prompt) = restore(&mut nodes, file.clone(), PASSPHRASE, false);
+    let message = prompt["error"].as_str().unwrap();
     assert!(
-        status == 428 && words.contains("will add 1 function. Nothing will be changed or removed"),
-        "{question}"
+        status == 428 && message.contains("will add 1 function. Nothing will be changed or removed"),
+        "{prompt}"
     );
     // A second sentence lists the items that are kept.
-    let first = &question["error_i18n"]["args"]["items"][0];
+    let first = &prompt["error_i18n"]["args"]["items"][0];
     assert_eq!(first["id"], "backup.confirm");
-    assert!(first["args"]["added"]["id"].is_string(), "{question}");
+    assert!(first["args"]["added"]["id"].is_string(), "{prompt}");
     assert_eq!(nodes.list(0, "/api/v1/functions").len(), 1);
     let (status, restored) = restore(&mut nodes, file, PASSPHRASE, true);
     assert_eq!(
@@ -217,38 +217,39 @@ pub(crate) fn plug_in(machine: &Path) {
 }
 
 /// Simulates `bramble-stick.service`, which keeps the stick mounted for as long as the node requests it.
-pub(crate) fn lend(machine: &Path) {
-    let (lent, away) = (machine.join("run/bramble-stick/lent"), machine.join("stick"));
-    match machine.join("run/bramble-stick/asked/sda1").exists() {
-        true if away.exists() => fs::rename(away, lent).unwrap(),
-        false if lent.exists() => fs::rename(lent, away).unwrap(),
-        _ => {}
+pub(crate) fn run_stick_service(machine: &Path) {
+    let (mounted, unmounted) = (machine.join("run/bramble-stick/lent"), machine.join("stick"));
+    let is_requested = machine.join("run/bramble-stick/asked/sda1").exists();
+    if is_requested && unmounted.exists() {
+        fs::rename(unmounted, mounted).unwrap();
+    } else if !is_requested && mounted.exists() {
+        fs::rename(mounted, unmounted).unwrap();
     }
 }
 
 #[test]
 fn a_usb_stick_gets_a_backup_and_users_see_when_to_remove_it() {
-    let mut nodes = Nodes::set(1, KEY);
-    nodes.leave_memory(0, 900);
+    let mut nodes = Nodes::new(1, KEY);
+    nodes.set_available_memory(0, 900);
     let machine = nodes.machine(0);
     nodes.power_on(0);
     nodes.first_visit(0);
     nodes.wait_for_up(0, 1);
     let settings = "/api/v1/backup/settings";
-    let wanted = json!({"usb": true, "passphrase": PASSPHRASE});
-    nodes.change(0, "PUT", settings, &wanted);
+    let request = json!({"usb": true, "passphrase": PASSPHRASE});
+    nodes.change(0, "PUT", settings, &request);
 
     plug_in(&machine);
     nodes.wait("the stick to be ready", |nodes| {
-        lend(&machine);
-        let activity = nodes.ask(0, "GET", "/api/v1/activity", &Value::Null).text();
+        run_stick_service(&machine);
+        let activity = nodes.request(0, "GET", "/api/v1/activity", &Value::Null).text();
         activity.contains("can be removed").then_some(())
     });
     let files = fs::read_dir(machine.join("stick")).unwrap();
     let files: Vec<PathBuf> = files.map(|file| file.unwrap().path()).collect();
     let [file] = &files[..] else { panic!("{files:?}") };
-    let told = nodes.ask(0, "GET", settings, &Value::Null).json();
-    assert!(told["last"]["node"].is_string(), "{told}");
+    let reported = nodes.request(0, "GET", settings, &Value::Null).json();
+    assert!(reported["last"]["node"].is_string(), "{reported}");
     let (status, restored) = restore(&mut nodes, fs::read(file).unwrap().into(), PASSPHRASE, false);
     assert_eq!(status, 200, "the passphrase opens it: {restored}");
 }

@@ -16,11 +16,11 @@ fn a_node_serves_the_names_on_its_card() {
         ("node_name = 'window'", "window.local"),
     ] {
         let (mut nodes, ports) = with_ports(1);
-        nodes.rewrite(0, |card| format!("{settings}\n{card}"));
+        nodes.edit_settings(0, |card| format!("{settings}\n{card}"));
         start(&mut nodes, 1);
 
         // The client checks that the node's certificate is valid for this name.
-        let client = admin(&mut nodes, &ports[0]).called(host);
+        let client = admin(&mut nodes, &ports[0]).with_server_name(host);
         assert_eq!(
             client.status(&mut nodes, "GET", "/ui/sign-in", ""),
             200,
@@ -33,31 +33,34 @@ fn a_node_serves_the_names_on_its_card() {
 fn changing_the_local_name_updates_the_certificate() {
     const PATH: &str = "/api/v1/local-name";
     let (mut nodes, ports) = with_ports(1);
-    nodes.rewrite(0, |card| format!("portal = 'lab'\n{card}"));
+    nodes.edit_settings(0, |card| format!("portal = 'lab'\n{card}"));
     start(&mut nodes, 1);
     for (typed, host) in [("Shed.local", "shed.local"), ("", "lab.local")] {
         nodes.change(0, "PUT", PATH, &json!({"name": typed}));
         let response = nodes.wait(host, |nodes| {
-            let client = admin(nodes, &ports[0]).called(host);
+            let client = admin(nodes, &ports[0]).with_server_name(host);
             client.send(nodes, "GET", "/ui/sign-in", "").ok()
         });
         assert!(response.starts_with("HTTP/1.0 200"), "{response}");
     }
-    let setting = nodes.ask(0, "GET", PATH, &json!(null)).json();
+    let setting = nodes.request(0, "GET", PATH, &json!(null)).json();
     assert_eq!(setting, json!({"usual": "lab", "is_automatic": false}));
-    assert_eq!(nodes.ask(0, "PUT", PATH, &json!({"name": "my shed"})).status, 400);
+    assert_eq!(
+        nodes.request(0, "PUT", PATH, &json!({"name": "my shed"})).status,
+        400
+    );
 }
 
 #[test]
 fn the_first_visit_needs_the_code_on_the_card() {
-    let mut nodes = Nodes::set(1, &format!("{KEY}first_visit_code = 'tall-lamp-42'\n"));
+    let mut nodes = Nodes::new(1, &format!("{KEY}first_visit_code = 'tall-lamp-42'\n"));
     nodes.power_on_all();
     let visitor = nodes.visitor(0);
     let mut visit = |code: &str| {
         let body = json!({"code": code, "password": PASSWORD});
         nodes.wait("a response from the leader", |nodes| {
             let sent = nodes.send(&visitor, "POST", "/api/v1/first-visit", &body);
-            let status = nodes.answer_to(sent)?.status;
+            let status = nodes.wait_for_response(sent)?.status;
             (status != 503).then_some(status.as_u16())
         })
     };

@@ -9,7 +9,7 @@ use crate::{env, name};
 
 #[test]
 fn a_node_with_a_flipped_bit_in_every_file_keeps_its_identity_and_runs() {
-    let mut nodes = Nodes::set(3, KEY);
+    let mut nodes = Nodes::new(3, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
     let all_vote = |nodes: &mut Nodes| -> BTreeSet<String> {
@@ -21,16 +21,16 @@ fn a_node_with_a_flipped_bit_in_every_file_keeps_its_identity_and_runs() {
     };
     let names = all_vote(&mut nodes);
     nodes.change(0, "POST", "/system/functions", &env(3));
-    nodes.wait("the function to answer", |nodes| {
+    nodes.wait("the function to respond", |nodes| {
         nodes.invoke(2, "env").then_some(())
     });
 
-    nodes.end(2);
+    nodes.shut_down(2);
     nodes.damage_files(2, "");
     nodes.damage_files(2, "identity");
     nodes.damage_log(2);
     nodes.power_on(2);
-    nodes.wait("its gateway to answer", |nodes| {
+    nodes.wait("its gateway to respond", |nodes| {
         nodes.invoke(2, "env").then_some(())
     });
     nodes.wait("its controller to fetch a complete copy", |nodes| {
@@ -38,30 +38,36 @@ fn a_node_with_a_flipped_bit_in_every_file_keeps_its_identity_and_runs() {
         log.contains("it is fetching a complete copy").then_some(())
     });
     assert_eq!(all_vote(&mut nodes), names);
-    assert_eq!(nodes.list(0, "/api/v1/nodes").len(), 3, "none is new");
+    assert_eq!(
+        nodes.list(0, "/api/v1/nodes").len(),
+        3,
+        "no node has a new identity"
+    );
 }
 
 #[test]
 fn card_errors_are_reported_and_replicas_move_off_a_read_only_card() {
-    let mut nodes = Nodes::set(2, KEY);
-    nodes.leave_memory(1, 900);
+    let mut nodes = Nodes::new(2, KEY);
+    nodes.set_available_memory(1, 900);
     nodes.power_on(0);
     nodes.first_visit(0);
     nodes.power_on(1);
     nodes.wait_for_up(0, 2);
     nodes.change(0, "POST", "/system/functions", &env(2));
-    nodes.wait("a replica there", |nodes| (nodes.replicas(1) == 1).then_some(()));
+    nodes.wait("a replica on node 1", |nodes| {
+        (nodes.replicas(1) == 1).then_some(())
+    });
 
-    nodes.pass(Duration::from_secs(2));
+    nodes.advance(Duration::from_secs(2));
     let clients = nodes.clients(1, "env", 2, Duration::from_millis(200));
 
     let machine = nodes.machine(1);
-    let kernel_shows = |file: &str, text: &str| {
+    let write_kernel_file = |file: &str, text: &str| {
         let file = machine.join(file);
         fs::create_dir_all(file.parent().unwrap()).unwrap();
         fs::write(file, text).unwrap();
     };
-    let named = |nodes: &mut Nodes, warning: &str| {
+    let node_with_warning = |nodes: &mut Nodes, warning: &str| {
         let node = nodes.wait(warning, |nodes| {
             nodes
                 .up(0)
@@ -71,16 +77,16 @@ fn card_errors_are_reported_and_replicas_move_off_a_read_only_card() {
         nodes.number(&node)
     };
     let mount = "2 1 179:2 / / rw - ext4 /dev/mmcblk0p2 rw";
-    kernel_shows("proc/self/mountinfo", mount);
-    kernel_shows("sys/dev/block/179:2/uevent", "DEVNAME=mmcblk0p2\n");
-    kernel_shows("sys/block/mmcblk0/mmcblk0p2/partition", "2\n");
-    kernel_shows("sys/fs/ext4/mmcblk0p2/errors_count", "1\n");
-    assert_eq!(named(&mut nodes, "A file system error was found"), 1);
-    nodes.pass(Duration::from_secs(5));
+    write_kernel_file("proc/self/mountinfo", mount);
+    write_kernel_file("sys/dev/block/179:2/uevent", "DEVNAME=mmcblk0p2\n");
+    write_kernel_file("sys/block/mmcblk0/mmcblk0p2/partition", "2\n");
+    write_kernel_file("sys/fs/ext4/mmcblk0p2/errors_count", "1\n");
+    assert_eq!(node_with_warning(&mut nodes, "A file system error was found"), 1);
+    nodes.advance(Duration::from_secs(5));
     assert_eq!((nodes.replicas(0), nodes.replicas(1)), (1, 1));
 
-    kernel_shows("proc/self/mountinfo", &format!("{mount},emergency_ro"));
-    assert_eq!(named(&mut nodes, "SD card has become read-only"), 1);
+    write_kernel_file("proc/self/mountinfo", &format!("{mount},emergency_ro"));
+    assert_eq!(node_with_warning(&mut nodes, "SD card has become read-only"), 1);
     nodes.change(
         0,
         "POST",
@@ -90,9 +96,9 @@ fn card_errors_are_reported_and_replicas_move_off_a_read_only_card() {
     nodes.wait("all replicas on the other node", |nodes| {
         ((nodes.replicas(0), nodes.replicas(1)) == (4, 0)).then_some(())
     });
-    let (answered, failed) = clients.end();
+    let (succeeded, failed) = clients.end();
     assert!(
-        answered > 0 && failed == 0,
-        "{answered} answered, {failed} failed"
+        succeeded > 0 && failed == 0,
+        "{succeeded} succeeded, {failed} failed"
     );
 }

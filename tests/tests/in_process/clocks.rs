@@ -20,13 +20,13 @@ fn now_ms() -> u64 {
     since_1970.as_millis().try_into().unwrap()
 }
 
-fn order(time_ms: u64) -> Value {
+fn set_time_request(time_ms: u64) -> Value {
     json!({"time": Timestamp::from_millis(time_ms).to_rfc3339()})
 }
 
 /// Makes a node's simulated machine report that it has not reached a time server.
-fn without_time(nodes: &Nodes, node: usize, has_service: bool) {
-    nodes.leave_memory(node, 800);
+fn make_unsynchronised(nodes: &Nodes, node: usize, has_service: bool) {
+    nodes.set_available_memory(node, 800);
     let machine = nodes.machine(node);
     fs::write(machine.join("proc/uptime"), "200.00 1.00\n").unwrap();
     fs::create_dir_all(machine.join("run/systemd/timesync")).unwrap();
@@ -63,7 +63,7 @@ fn clock_warnings(nodes: &mut Nodes) -> usize {
 
 fn wait_for_event(nodes: &mut Nodes, text: &str) {
     nodes.wait(text, |nodes| {
-        let activity = nodes.ask(0, "GET", "/api/v1/activity", &Value::Null).text();
+        let activity = nodes.request(0, "GET", "/api/v1/activity", &Value::Null).text();
         activity.contains(text).then_some(())
     });
 }
@@ -79,27 +79,27 @@ fn outcomes(results: &Value) -> Vec<&str> {
 
 #[test]
 fn an_admin_sets_all_clocks_and_a_node_that_was_down_gets_the_time_later() {
-    let mut nodes = Nodes::set(3, KEY);
-    (0..3).for_each(|node| without_time(&nodes, node, node != 1));
+    let mut nodes = Nodes::new(3, KEY);
+    (0..3).for_each(|node| make_unsynchronised(&nodes, node, node != 1));
     start(&mut nodes, 3);
     nodes.wait("the warnings", |nodes| (clock_warnings(nodes) == 3).then_some(()));
     // Lets the set of controllers settle, so that losing a node does not cost the quorum.
-    nodes.pass(Duration::from_secs(60));
+    nodes.advance(Duration::from_secs(60));
     nodes.unplug(2);
     nodes.wait_for_up(0, 2);
 
     let admin = nodes.signed_in(0, "admin", PASSWORD);
     let requested = 1_900_000_000_000;
-    let sent = nodes.send(&admin, "PUT", PATH, &order(requested));
+    let sent = nodes.send(&admin, "PUT", PATH, &set_time_request(requested));
     let set_to = nodes.wait("the request", |nodes| serve(nodes, 0));
     assert!((requested..requested + 10_000).contains(&set_to), "{set_to}");
-    let results = nodes.answer_to(sent).unwrap().json();
+    let results = nodes.wait_for_response(sent).unwrap().json();
     assert_eq!(outcomes(&results), ["set", "unreachable", "unsupported"]);
     wait_for_event(&mut nodes, "was set to 2030-03-17 17:46:40 UTC");
     nodes.wait("one warning to end", |nodes| {
         (clock_warnings(nodes) == 1).then_some(())
     });
-    assert_eq!(nodes.answer(&admin, "GET", PATH, &Value::Null).status, 200);
+    assert_eq!(nodes.request_as(&admin, "GET", PATH, &Value::Null).status, 200);
 
     let before = now_ms();
     nodes.power_on(2);
@@ -112,18 +112,18 @@ fn an_admin_sets_all_clocks_and_a_node_that_was_down_gets_the_time_later() {
 
 #[test]
 fn synchronised_and_virtual_clocks_are_not_changed() {
-    let mut nodes = Nodes::set(2, KEY);
-    without_time(&nodes, 0, true);
+    let mut nodes = Nodes::new(2, KEY);
+    make_unsynchronised(&nodes, 0, true);
     fs::write(nodes.machine(0).join("run/systemd/timesync/synchronized"), "").unwrap();
     start(&mut nodes, 2);
 
-    let results = nodes.ask(0, "PUT", PATH, &order(now_ms())).json();
+    let results = nodes.request(0, "PUT", PATH, &set_time_request(now_ms())).json();
     assert_eq!(outcomes(&results), ["synchronised", "virtual"]);
     for (time_ms, status, reason) in [
         (now_ms() + 3_600_000, 409, "has a time server"),
         (0, 400, "implausible"),
     ] {
-        let refused = nodes.ask(0, "PUT", PATH, &order(time_ms));
+        let refused = nodes.request(0, "PUT", PATH, &set_time_request(time_ms));
         assert_eq!(refused.status, status);
         assert!(refused.text().contains(reason), "{}", refused.text());
     }

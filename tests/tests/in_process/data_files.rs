@@ -5,15 +5,15 @@ use std::{fs, io::Read as _, time::Duration};
 use api::{NodeId, functions::source::MAX_DATA_BYTES};
 use serde_json::{Value, json};
 use tests::{
-    demo::Answer,
+    demo::TestResponse,
     in_process::Nodes,
     table::{KEY, PASSWORD},
 };
 
 use super::{
-    backup::{PASSPHRASE, back_up, fresh, restore},
-    lessons::joined,
-    that,
+    backup::{PASSPHRASE, back_up, fresh_bramble, restore},
+    find_node,
+    lessons::pupil_client,
 };
 
 const SOURCE: &str = "/api/v1/functions/openfaas-fn/quiz/source";
@@ -24,10 +24,10 @@ fn quiz(code: &str) -> Value {
     json!({"service": "quiz", "source": {"runtime": "python", "files": {"handler.py": code}}})
 }
 
-fn upload(nodes: &mut Nodes, name: &str, contents: &[u8]) -> Answer {
+fn upload(nodes: &mut Nodes, name: &str, contents: &[u8]) -> TestResponse {
     let admin = nodes.visitor(0).signed_in("admin", PASSWORD);
     let sent = nodes.send_bytes(&admin, "PUT", &format!("{FILES}/{name}"), contents.to_vec());
-    nodes.answer_to(sent).unwrap()
+    nodes.wait_for_response(sent).unwrap()
 }
 
 fn deploy_with_picture(nodes: &mut Nodes) {
@@ -53,7 +53,7 @@ fn wait_for_picture(nodes: &mut Nodes, through: usize, count: usize) {
 
 #[test]
 fn a_data_file_survives_older_clients_and_the_loss_of_the_leader() {
-    let mut nodes = Nodes::set(3, KEY);
+    let mut nodes = Nodes::new(3, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
     nodes.wait("three voters", |nodes| {
@@ -62,12 +62,12 @@ fn a_data_file_survives_older_clients_and_the_loss_of_the_leader() {
     let up = nodes.up(0);
     deploy_with_picture(&mut nodes);
     let (leader, other) = (
-        nodes.number(&that(&up, "leader", true)),
-        nodes.number(&that(&up, "leader", false)),
+        nodes.number(&find_node(&up, "leader", true)),
+        nodes.number(&find_node(&up, "leader", false)),
     );
     nodes.unplug(leader);
     nodes.wait("a new leader", |nodes| {
-        let saved = nodes.ask(other, "PUT", SOURCE, &json!({"files": {"handler.py": "two"}}));
+        let saved = nodes.request(other, "PUT", SOURCE, &json!({"files": {"handler.py": "two"}}));
         (saved.status == 200).then_some(())
     });
     nodes.wait_for_up(other, 2);
@@ -80,14 +80,14 @@ fn a_data_file_survives_older_clients_and_the_loss_of_the_leader() {
 
 #[test]
 fn a_data_file_survives_cleanup_and_is_restored_from_a_backup() {
-    let mut lost = fresh();
+    let mut lost = fresh_bramble();
     deploy_with_picture(&mut lost);
-    lost.pass(Duration::from_secs(31 * 60));
+    lost.advance(Duration::from_secs(31 * 60));
     let file = back_up(&mut lost);
     node::traces::forget_secrets(id(&lost.up(0)[0]));
     drop(lost);
 
-    let mut nodes = fresh();
+    let mut nodes = fresh_bramble();
     let (status, restored) = restore(&mut nodes, file, PASSPHRASE, false);
     assert_eq!(status, 200, "{restored}");
     nodes.wait("the function to respond", |nodes| {
@@ -97,7 +97,7 @@ fn a_data_file_survives_cleanup_and_is_restored_from_a_backup() {
 
     let path = format!("{FILES}/cat.png");
     nodes.change(0, "DELETE", &path, &Value::Null);
-    assert_eq!(nodes.ask(0, "GET", &path, &Value::Null).status, 404);
+    assert_eq!(nodes.request(0, "GET", &path, &Value::Null).status, 404);
     for (name, bytes, status) in [
         ("..%2Fx", 1, 400),
         ("handler.py", 1, 400),
@@ -112,21 +112,21 @@ fn a_data_file_survives_cleanup_and_is_restored_from_a_backup() {
 
 #[test]
 fn pupils_get_copies_of_data_files_and_can_reach_only_their_own() {
-    let mut nodes = fresh();
+    let mut nodes = fresh_bramble();
     deploy_with_picture(&mut nodes);
-    let lesson = nodes.ask(0, "POST", "/api/v1/lessons", &json!({})).json();
+    let lesson = nodes.request(0, "POST", "/api/v1/lessons", &json!({})).json();
     let code = lesson["code"].as_str().unwrap();
-    let answer = nodes.answer(
+    let response = nodes.request_as(
         &nodes.visitor(0),
         "POST",
         "/api/v1/join",
         &json!({"code": code, "name": "Ada"}),
     );
-    let ada = joined(&nodes, 0, &answer);
+    let ada = pupil_client(&nodes, 0, &response);
     for method in ["GET", "PUT", "DELETE"] {
         assert_eq!(
             nodes
-                .answer(&ada, method, &format!("{FILES}/cat.png"), &Value::Null)
+                .request_as(&ada, method, &format!("{FILES}/cat.png"), &Value::Null)
                 .status,
             403,
             "{method}"
@@ -139,15 +139,15 @@ fn pupils_get_copies_of_data_files_and_can_reach_only_their_own() {
     );
     let own = "/api/v1/functions/ada/quiz/files/cat.png";
     nodes.change(0, "POST", &copy, &original);
-    let download = nodes.answer(&ada, "GET", own, &Value::Null);
+    let download = nodes.request_as(&ada, "GET", own, &Value::Null);
     assert_eq!(
         (&download.body[..], download.header("content-disposition")),
         (PICTURE, "attachment")
     );
-    assert_eq!(nodes.answer(&ada, "PUT", own, &json!(42)).status, 200);
+    assert_eq!(nodes.request_as(&ada, "PUT", own, &json!(42)).status, 200);
     nodes.change(0, "POST", &copy, &original);
 
-    let export = nodes.ask(0, "GET", &format!("/api/v1/lessons/{code}/export"), &Value::Null);
+    let export = nodes.request(0, "GET", &format!("/api/v1/lessons/{code}/export"), &Value::Null);
     let mut files = json!({});
     for entry in tar::Archive::new(&export.body[..]).entries().unwrap() {
         let (mut entry, mut text) = (entry.unwrap(), String::new());

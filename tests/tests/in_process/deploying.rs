@@ -25,13 +25,13 @@ fn built(number: u32) -> Vec<HeldImage> {
 
 #[test]
 fn deploying_right_after_a_build_uses_the_new_image() {
-    let mut nodes = Nodes::set(2, KEY);
+    let mut nodes = Nodes::new(2, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
     nodes.wait_for_up(0, 2);
     let function = json!({"service": "hello", "image": NAME});
     for (build, method) in [(1, "POST"), (2, "PUT"), (3, "PUT")] {
-        nodes.hold(1, built(build));
+        nodes.set_images(1, built(build));
         nodes.change(0, method, "/system/functions", &function);
         nodes.wait("the function to use the new image", |nodes| {
             let images = nodes.list(0, "/api/v1/images");

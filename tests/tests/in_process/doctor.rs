@@ -8,7 +8,7 @@ use tests::{
     table::{KEY, PASSWORD},
 };
 
-use super::{name, that};
+use super::{find_node, name};
 
 fn check<'a>(report: &'a Value, part: &str) -> &'a Value {
     let mut checks = report["checks"].as_array().unwrap().iter();
@@ -17,19 +17,26 @@ fn check<'a>(report: &'a Value, part: &str) -> &'a Value {
 
 #[test]
 fn self_test_runs_on_any_node_and_reports_unreachable_nodes() {
-    let mut nodes = Nodes::set(3, KEY);
+    let mut nodes = Nodes::new(3, KEY);
     nodes.power_on(0);
     nodes.first_visit(0);
     nodes.power_on(1);
     nodes.power_on(2);
     let up = nodes.wait_for_up(0, 3);
-    let (leader, follower) = (that(&up, "leader", true), that(&up, "leader", false));
+    let (leader, follower) = (find_node(&up, "leader", true), find_node(&up, "leader", false));
     let path = |node: &Value| format!("/api/v1/nodes/{}/self-test", name(node));
-    let at = nodes.number(&leader);
-    nodes.pass(Duration::from_secs(30));
-    assert_eq!(nodes.ask(at, "GET", &path(&follower), &Value::Null).status, 404);
+    let leader_index = nodes.number(&leader);
+    nodes.advance(Duration::from_secs(30));
+    assert_eq!(
+        nodes
+            .request(leader_index, "GET", &path(&follower), &Value::Null)
+            .status,
+        404
+    );
 
-    let report = nodes.ask(at, "POST", &path(&follower), &Value::Null).json();
+    let report = nodes
+        .request(leader_index, "POST", &path(&follower), &Value::Null)
+        .json();
     assert_eq!(report["node"], follower["name"], "{report}");
     assert_eq!(check(&report, "card")["verdict"], "not_applicable");
     for (part, expected) in [
@@ -45,24 +52,30 @@ fn self_test_runs_on_any_node_and_reports_unreachable_nodes() {
         );
     }
     assert_eq!(
-        nodes.ask(at, "GET", &path(&follower), &Value::Null).json(),
+        nodes
+            .request(leader_index, "GET", &path(&follower), &Value::Null)
+            .json(),
         report
     );
-    let activity = nodes.ask(at, "GET", "/api/v1/activity", &Value::Null).text();
+    let activity = nodes
+        .request(leader_index, "GET", "/api/v1/activity", &Value::Null)
+        .text();
     assert!(
         activity.contains(&format!("{} passed its self-test", name(&follower))),
         "{activity}"
     );
 
     nodes.unplug(nodes.number(&follower));
-    nodes.wait_for_up(at, 2);
-    let refused = nodes.ask(at, "POST", &path(&follower), &Value::Null);
+    nodes.wait_for_up(leader_index, 2);
+    let refused = nodes.request(leader_index, "POST", &path(&follower), &Value::Null);
     assert!(
         refused.status == 409 && refused.text().contains("is not responding"),
         "{}",
         refused.text()
     );
-    let report = nodes.ask(at, "POST", &path(&leader), &Value::Null).json();
+    let report = nodes
+        .request(leader_index, "POST", &path(&leader), &Value::Null)
+        .json();
     let network = check(&report, "network");
     assert_eq!(network["verdict"], "warning", "{report}");
     assert!(network["measured"].as_str().unwrap().contains(&name(&follower)));
@@ -70,8 +83,8 @@ fn self_test_runs_on_any_node_and_reports_unreachable_nodes() {
 
 #[test]
 fn a_self_test_report_contains_no_secrets_and_is_only_for_admins() {
-    let mut nodes = Nodes::set(1, KEY);
-    nodes.leave_memory(0, 600);
+    let mut nodes = Nodes::new(1, KEY);
+    nodes.set_available_memory(0, 600);
     let machine = nodes.machine(0);
     fs::create_dir_all(machine.join("run/bramble")).unwrap();
     for (file, text) in [
@@ -102,8 +115,10 @@ fn a_self_test_report_contains_no_secrets_and_is_only_for_admins() {
     let user = json!({"name": "zoe", "password": "deployer-secret", "role": "deployer"});
     nodes.change(0, "POST", "/api/v1/users", &user);
 
-    let as_json = nodes.ask(0, "POST", &path, &Value::Null).text();
-    let as_text = nodes.ask(0, "GET", &format!("{path}/text"), &Value::Null).text();
+    let as_json = nodes.request(0, "POST", &path, &Value::Null).text();
+    let as_text = nodes
+        .request(0, "GET", &format!("{path}/text"), &Value::Null)
+        .text();
     let log = nodes.log(0);
     let code = log
         .rsplit_once("with the code ")
@@ -135,6 +150,9 @@ fn a_self_test_report_contains_no_secrets_and_is_only_for_admins() {
 
     let deployer = nodes.signed_in(0, "zoe", "deployer-secret");
     for method in ["POST", "GET"] {
-        assert_eq!(nodes.answer(&deployer, method, &path, &Value::Null).status, 403);
+        assert_eq!(
+            nodes.request_as(&deployer, method, &path, &Value::Null).status,
+            403
+        );
     }
 }

@@ -9,15 +9,15 @@ use tests::{
     table::{KEY, PASSWORD},
 };
 
-use super::{lessons::joined, that};
+use super::{find_node, lessons::pupil_client};
 
 /// Starts a class, and returns its path and the browsers of Ada and Ben at `node`.
 fn class(nodes: &mut Nodes, node: usize) -> (String, [Client; 2]) {
-    let class = nodes.ask(node, "POST", "/api/v1/lessons", &json!({})).json();
+    let class = nodes.request(node, "POST", "/api/v1/lessons", &json!({})).json();
     let pupils = ["Ada", "Ben"].map(|name| {
         let join = json!({"code": class["code"], "name": name});
-        let answer = nodes.answer(&nodes.visitor(node), "POST", "/api/v1/join", &join);
-        joined(nodes, node, &answer)
+        let response = nodes.request_as(&nodes.visitor(node), "POST", "/api/v1/join", &join);
+        pupil_client(nodes, node, &response)
     });
     (
         format!("/api/v1/lessons/{}", class["code"].as_str().unwrap()),
@@ -31,8 +31,8 @@ fn draft(text: &str) -> Value {
 
 /// Sends Ada's draft, and returns whether it has been written to disk.
 fn put(nodes: &mut Nodes, ada: &Client, editor: &str, text: &str) -> bool {
-    let answer = nodes.answer(ada, "PUT", &format!("/api/v1/drafts/ada/{editor}"), &draft(text));
-    answer.status == 200 && answer.json()["stored"] == true
+    let response = nodes.request_as(ada, "PUT", &format!("/api/v1/drafts/ada/{editor}"), &draft(text));
+    response.status == 200 && response.json()["stored"] == true
 }
 
 /// Returns the code of Ada's drafts, as the teacher sees it.
@@ -46,7 +46,7 @@ fn texts(nodes: &mut Nodes, node: usize) -> Vec<Value> {
 
 #[test]
 fn drafts_are_private_and_survive_a_power_cut_straight_after_closing() {
-    let mut nodes = Nodes::set(1, KEY);
+    let mut nodes = Nodes::new(1, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
     let (class, [ada, ben]) = class(&mut nodes, 0);
@@ -56,16 +56,16 @@ fn drafts_are_private_and_survive_a_power_cut_straight_after_closing() {
     });
 
     for (method, path) in [("GET", "ada"), ("PUT", "ada/laptop"), ("DELETE", "ada/laptop")] {
-        let answer = nodes.answer(&ben, method, &format!("/api/v1/drafts/{path}"), &draft("Ben's"));
-        assert_eq!(answer.status, 403, "{method}");
+        let response = nodes.request_as(&ben, method, &format!("/api/v1/drafts/{path}"), &draft("Ben's"));
+        assert_eq!(response.status, 403, "{method}");
     }
 
     // The last keystrokes arrive after the teacher has asked to close the class.
     let teacher = nodes.signed_in(0, "admin", PASSWORD);
     let closing = nodes.send(&teacher, "PATCH", &class, &json!({"closed": true}));
-    nodes.pass(Duration::from_secs(1));
+    nodes.advance(Duration::from_secs(1));
     put(&mut nodes, &ada, "tablet", "two");
-    assert_eq!(nodes.answer_to(closing).unwrap().status, 204);
+    assert_eq!(nodes.wait_for_response(closing).unwrap().status, 204);
     nodes.unplug(0);
     nodes.power_on(0);
     nodes.wait("both drafts", |nodes| {
@@ -75,26 +75,26 @@ fn drafts_are_private_and_survive_a_power_cut_straight_after_closing() {
 
 #[test]
 fn graceful_shutdown_flushes_drafts() {
-    let mut nodes = Nodes::set(1, KEY);
+    let mut nodes = Nodes::new(1, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
     let (_, [ada, _]) = class(&mut nodes, 0);
     assert!(!put(&mut nodes, &ada, "laptop", "one"));
-    nodes.end(0);
+    nodes.shut_down(0);
     nodes.power_on(0);
     nodes.wait("the draft", |nodes| (texts(nodes, 0) == ["one"]).then_some(()));
 }
 
 #[test]
 fn a_resent_draft_is_stored_by_the_next_leader() {
-    let mut nodes = Nodes::set(3, KEY);
+    let mut nodes = Nodes::new(3, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
     let up = nodes.wait("three voters", |nodes| {
         let up = nodes.up(0);
         (up.iter().filter(|node| node["votes"] == true).count() == 3).then_some(up)
     });
-    let leader = nodes.number(&that(&up, "leader", true));
+    let leader = nodes.number(&find_node(&up, "leader", true));
     let other = (leader + 1) % 3;
     let (_, [ada, _]) = class(&mut nodes, other);
     assert!(!put(&mut nodes, &ada, "laptop", "one"));

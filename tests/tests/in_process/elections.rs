@@ -5,14 +5,16 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tests::{classroom::python, table::PASSWORD};
 
-use crate::standstill::{four_at_work, roles};
+use crate::standstill::{four_with_replicas, roles};
 
 #[test]
 fn requests_during_an_election_wait_and_are_applied_once() {
     for is_silent in [false, true] {
-        let mut nodes = four_at_work();
-        let (leader, others, simple) = roles(&mut nodes);
-        let class = nodes.ask(leader, "POST", "/api/v1/lessons", &json!({})).json();
+        let mut nodes = four_with_replicas();
+        let (leader, others, worker) = roles(&mut nodes);
+        let class = nodes
+            .request(leader, "POST", "/api/v1/lessons", &json!({}))
+            .json();
         if is_silent {
             nodes.freeze(leader, true);
         } else {
@@ -21,8 +23,8 @@ fn requests_during_an_election_wait_and_are_applied_once() {
         // Freeze a second controller to delay the election.
         nodes.freeze(others[1], true);
         let mut sent = Vec::new();
-        for (node, name) in [(others[0], "ada"), (simple, "ben")] {
-            let visitor = nodes.visitor(node).patient(Duration::from_secs(120));
+        for (node, name) in [(others[0], "ada"), (worker, "ben")] {
+            let visitor = nodes.visitor(node).with_timeout(Duration::from_secs(120));
             let admin = visitor.clone().signed_in("admin", PASSWORD);
             for (client, path, body) in [
                 (
@@ -41,17 +43,17 @@ fn requests_during_an_election_wait_and_are_applied_once() {
                 sent.push((path, nodes.send(client, "POST", path, &body)));
             }
         }
-        nodes.pass(Duration::from_millis(2200));
+        nodes.advance(Duration::from_millis(2200));
         nodes.freeze(others[1], false);
         for (path, sent) in sent {
-            let answer = nodes.answer_to(sent).unwrap();
+            let response = nodes.wait_for_response(sent).unwrap();
             assert!(
-                answer.status.is_success(),
+                response.status.is_success(),
                 "{path}, silent: {is_silent}: {}",
-                answer.text()
+                response.text()
             );
         }
-        let visits = nodes.answer(&nodes.visitor(simple), "GET", "/kv/~env/visits", &Value::Null);
+        let visits = nodes.request_as(&nodes.visitor(worker), "GET", "/kv/~env/visits", &Value::Null);
         assert_eq!(visits.text(), "2");
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tests::in_process::Nodes;
 
-use super::{queue::with_function, that};
+use super::{find_node, queue::with_function};
 
 const ENV: &str = "/api/v1/functions/openfaas-fn/env";
 
@@ -29,7 +29,7 @@ fn the_loss_of_the_leader_triggers_a_function_once() {
     let mut nodes = with_function(3);
     let subscribe =
         |events: &str| json!({"annotations": {"bramble.events": events, "bramble.auth": "required"}});
-    let refused = nodes.ask(0, "PATCH", ENV, &subscribe("node.lots"));
+    let refused = nodes.request(0, "PATCH", ENV, &subscribe("node.lots"));
     assert_eq!(refused.status, 400);
     assert!(refused.text().contains("did you mean `node.lost`?"));
     nodes.change(0, "PATCH", ENV, &subscribe("*"));
@@ -37,7 +37,7 @@ fn the_loss_of_the_leader_triggers_a_function_once() {
         let up = nodes.up(0);
         (up.iter().filter(|node| node["votes"] == true).count() == 3).then_some(up)
     });
-    let entry = that(&up, "leader", true);
+    let entry = find_node(&up, "leader", true);
     let leader = nodes.number(&entry);
 
     // The leader is unplugged almost before it can handle this deployment's event.
@@ -60,14 +60,14 @@ fn the_loss_of_the_leader_triggers_a_function_once() {
     });
     assert_eq!(deployed["function"], "bell.openfaas-fn");
 
-    nodes.pass(Duration::from_secs(30));
+    nodes.advance(Duration::from_secs(30));
     assert_eq!(received(&nodes, "node.lost"), [lost]);
     assert_eq!(
         received(&nodes, "problem.ended")[0]["problem"],
         problem["problem"]
     );
     assert!(received(&nodes, "node.joined").is_empty());
-    let trigger = &nodes.ask(0, "GET", ENV, &Value::Null).json()["trigger"];
+    let trigger = &nodes.request(0, "GET", ENV, &Value::Null).json()["trigger"];
     assert!(
         trigger["last"].is_string() && trigger["problem"].is_null(),
         "{trigger}"

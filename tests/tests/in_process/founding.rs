@@ -10,7 +10,7 @@ use crate::env;
 #[test]
 fn nodes_with_peer_addresses_and_a_join_key_form_one_bramble() {
     for count in [1, 2, 4, 12] {
-        let mut nodes = Nodes::set(count, KEY);
+        let mut nodes = Nodes::new(count, KEY);
         nodes.power_on_all();
         nodes.first_visit(0);
         nodes.wait_for_up(count - 1, count);
@@ -22,7 +22,7 @@ fn nodes_with_peer_addresses_and_a_join_key_form_one_bramble() {
 
 #[test]
 fn a_bramble_recovers_from_total_power_loss() {
-    let mut nodes = Nodes::set(3, KEY);
+    let mut nodes = Nodes::new(3, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
     nodes.wait_for_up(0, 3);
@@ -31,7 +31,7 @@ fn a_bramble_recovers_from_total_power_loss() {
         (0..3).for_each(|node| nodes.unplug(node));
         nodes.power_on_all();
         nodes.wait_for_up(2, 3);
-        nodes.wait("the function to answer everywhere", |nodes| {
+        nodes.wait("the function to respond everywhere", |nodes| {
             (0..3).all(|node| nodes.invoke(node, "env")).then_some(())
         });
     }
@@ -39,18 +39,18 @@ fn a_bramble_recovers_from_total_power_loss() {
 
 #[test]
 fn an_idle_bramble_records_no_events() {
-    let mut nodes = Nodes::set(3, KEY);
-    (0..3).for_each(|node| nodes.leave_memory(node, 900));
+    let mut nodes = Nodes::new(3, KEY);
+    (0..3).for_each(|node| nodes.set_available_memory(node, 900));
     nodes.power_on_all();
     nodes.first_visit(0);
     nodes.wait_for_up(0, 3);
     nodes.change(0, "POST", "/system/functions", &env(2));
-    let revision = |nodes: &mut Nodes| {
-        let activity = nodes.ask(0, "GET", "/api/v1/activity", &Value::Null);
+    let read_activity = |nodes: &mut Nodes| {
+        let activity = nodes.request(0, "GET", "/api/v1/activity", &Value::Null);
         activity.text()
     };
-    nodes.pass(Duration::from_secs(10));
-    let before = revision(&mut nodes);
-    nodes.pass(Duration::from_secs(60));
-    assert_eq!(revision(&mut nodes), before);
+    nodes.advance(Duration::from_secs(10));
+    let before = read_activity(&mut nodes);
+    nodes.advance(Duration::from_secs(60));
+    assert_eq!(read_activity(&mut nodes), before);
 }

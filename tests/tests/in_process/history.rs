@@ -5,28 +5,28 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tests::{in_process::Nodes, table::KEY};
 
-use super::{env, name, that};
+use super::{env, find_node, name};
 
-fn samples(nodes: &mut Nodes, node: usize, of: &str) -> Vec<Value> {
-    let answer = nodes.ask(node, "GET", &format!("/api/v1/{of}/history"), &json!(null));
-    let history = answer.json();
+fn samples(nodes: &mut Nodes, node: usize, resource: &str) -> Vec<Value> {
+    let response = nodes.request(node, "GET", &format!("/api/v1/{resource}/history"), &json!(null));
+    let history = response.json();
     assert_eq!(history["every_seconds"], 10, "{history}");
     history["samples"].as_array().cloned().unwrap_or_default()
 }
 
 #[test]
 fn history_covers_functions_and_nodes_with_gaps_for_downtime() {
-    let mut nodes = Nodes::set(2, KEY);
+    let mut nodes = Nodes::new(2, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
     let up = nodes.wait_for_up(0, 2);
-    let leader = nodes.number(&that(&up, "leader", true));
+    let leader = nodes.number(&find_node(&up, "leader", true));
     nodes.change(0, "POST", "/system/functions", &env(1));
-    nodes.wait("the function to answer", |nodes| {
+    nodes.wait("the function to respond", |nodes| {
         nodes.invoke(0, "env").then_some(())
     });
     let clients = nodes.clients(leader, "env", 1, Duration::from_millis(500));
-    nodes.pass(Duration::from_secs(30));
+    nodes.advance(Duration::from_secs(30));
     assert_eq!(clients.end().1, 0);
     let function = samples(&mut nodes, 1 - leader, "functions/openfaas-fn/env");
     let last = function.last().unwrap();
@@ -38,42 +38,44 @@ fn history_covers_functions_and_nodes_with_gaps_for_downtime() {
     );
     assert!(last["median_ms"].is_u64() && last["p95_ms"].is_u64(), "{last}");
 
-    let other = format!("nodes/{}", name(&that(&up, "leader", false)));
-    let known = samples(&mut nodes, leader, &other);
-    assert!(known.last().unwrap()["load"].is_f64(), "{known:?}");
+    let other = format!("nodes/{}", name(&find_node(&up, "leader", false)));
+    let node_samples = samples(&mut nodes, leader, &other);
+    assert!(node_samples.last().unwrap()["load"].is_f64(), "{node_samples:?}");
     nodes.unplug(1 - leader);
-    nodes.pass(Duration::from_secs(30));
+    nodes.advance(Duration::from_secs(30));
     assert_eq!(samples(&mut nodes, leader, &other).last(), Some(&Value::Null));
     for unknown in ["functions/openfaas-fn/none", "nodes/none"] {
         let path = format!("/api/v1/{unknown}/history");
-        assert_eq!(nodes.ask(leader, "GET", &path, &json!(null)).status, 404);
+        assert_eq!(nodes.request(leader, "GET", &path, &json!(null)).status, 404);
     }
 }
 
 #[test]
 fn graphs_survive_two_changes_of_leader() {
-    let mut nodes = Nodes::set(3, KEY);
+    let mut nodes = Nodes::new(3, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
     nodes.wait_for_up(0, 3);
     nodes.change(0, "POST", "/system/functions", &env(3));
     for _ in 0..2 {
         nodes.wait("a call", |nodes| nodes.invoke(0, "env").then_some(()));
-        nodes.pass(Duration::from_secs(60));
-        let entry = that(&nodes.wait_for_up(0, 3), "leader", true);
+        nodes.advance(Duration::from_secs(60));
+        let entry = find_node(&nodes.wait_for_up(0, 3), "leader", true);
         let leader = nodes.number(&entry);
         let graphs = [
             "functions/openfaas-fn/env".to_owned(),
             format!("nodes/{}", name(&entry)),
         ];
-        let before = graphs.each_ref().map(|of| samples(&mut nodes, leader, of));
-        nodes.pass(Duration::from_secs(6));
+        let before = graphs
+            .each_ref()
+            .map(|resource| samples(&mut nodes, leader, resource));
+        nodes.advance(Duration::from_secs(6));
         nodes.unplug(leader);
-        nodes.pass(Duration::from_secs(12));
+        nodes.advance(Duration::from_secs(12));
         nodes.power_on(leader);
-        nodes.pass(Duration::from_secs(30));
-        for (of, before) in graphs.iter().zip(before) {
-            let after = samples(&mut nodes, (leader + 1) % 3, of);
+        nodes.advance(Duration::from_secs(30));
+        for (resource, before) in graphs.iter().zip(before) {
+            let after = samples(&mut nodes, (leader + 1) % 3, resource);
             assert!(
                 before.len() >= 5 && after.starts_with(&before),
                 "{before:?} {after:?}"

@@ -26,15 +26,15 @@ const NAME: &str = "bramble.local";
 
 /// A client that reaches a node by name and trusts one certificate.
 #[derive(Clone)]
-pub(crate) struct Visitor {
+pub(crate) struct HttpsClient {
     port: u16,
     name: &'static str,
-    trusts: String,
+    trusted_pem: String,
     version: &'static SupportedProtocolVersion,
     headers: String,
 }
 
-impl Visitor {
+impl HttpsClient {
     /// Sends a request, and returns the raw response or the handshake error.
     pub(crate) fn send(
         &self,
@@ -45,7 +45,7 @@ impl Visitor {
     ) -> Result<String, String> {
         let mut roots = RootCertStore::empty();
         roots
-            .add(CertificateDer::from_pem_slice(self.trusts.as_bytes()).unwrap())
+            .add(CertificateDer::from_pem_slice(self.trusted_pem.as_bytes()).unwrap())
             .unwrap();
         let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
             .with_protocol_versions(&[self.version])
@@ -62,13 +62,13 @@ impl Visitor {
         let socket = nodes.wait("the port", |_| TcpStream::connect(("127.0.0.1", self.port)).ok());
         socket.set_nonblocking(true).unwrap();
         socket.set_nodelay(true).unwrap();
-        let (mut stream, mut answer) = (StreamOwned::new(tls, socket), Vec::new());
-        let read = nodes.wait("the answer", |_| match stream.read_to_end(&mut answer) {
+        let (mut stream, mut response) = (StreamOwned::new(tls, socket), Vec::new());
+        let read = nodes.wait("the response", |_| match stream.read_to_end(&mut response) {
             Err(error) if error.kind() == ErrorKind::WouldBlock => None,
             read => Some(read),
         });
         read.map_err(|error| error.to_string())?;
-        Ok(String::from_utf8(answer).unwrap())
+        Ok(String::from_utf8(response).unwrap())
     }
 
     /// Sends a request, and returns the response's status code.
@@ -78,11 +78,11 @@ impl Visitor {
             .unwrap()
     }
 
-    pub(crate) fn called(&self, name: &'static str) -> Self {
+    pub(crate) fn with_server_name(&self, name: &'static str) -> Self {
         Self { name, ..self.clone() }
     }
 
-    fn with(&self, header: &str) -> Self {
+    fn with_header(&self, header: &str) -> Self {
         let headers = format!("{header}\r\n");
         Self {
             headers,
@@ -93,10 +93,10 @@ impl Visitor {
 
 /// Creates `count` powered-off nodes, each with a reserved HTTPS port.
 pub(crate) fn with_ports(count: usize) -> (Nodes, Vec<Reserved>) {
-    let mut nodes = Nodes::set(count, KEY);
+    let mut nodes = Nodes::new(count, KEY);
     let ports: Vec<_> = (0..count).map(|_| Reserved::new()).collect();
     for (node, port) in ports.iter().enumerate() {
-        nodes.rewrite(node, |card| {
+        nodes.edit_settings(node, |card| {
             format!("https_port = {}\n{card}", port.address.port())
         });
     }
@@ -109,19 +109,19 @@ pub(crate) fn start(nodes: &mut Nodes, count: usize) {
     nodes.first_visit(0);
     nodes.wait_for_up(0, count);
     nodes.change(0, "POST", "/system/functions", &env(1));
-    nodes.wait("it to answer", |nodes| {
+    nodes.wait("the function to respond", |nodes| {
         (0..count).all(|node| nodes.invoke(node, "env")).then_some(())
     });
 }
 
 /// Returns an admin client for `port` that trusts the bramble's certificate authority.
-pub(crate) fn admin(nodes: &mut Nodes, port: &Reserved) -> Visitor {
-    let anybody = nodes.visitor(0);
-    let authority = nodes.answer(&anybody, "GET", "/api/v1/https/authority", &Value::Null);
-    Visitor {
+pub(crate) fn admin(nodes: &mut Nodes, port: &Reserved) -> HttpsClient {
+    let anonymous = nodes.visitor(0);
+    let authority = nodes.request_as(&anonymous, "GET", "/api/v1/https/authority", &Value::Null);
+    HttpsClient {
         port: port.address.port(),
         name: NAME,
-        trusts: authority.text(),
+        trusted_pem: authority.text(),
         version: &TLS13,
         headers: format!(
             "authorization: Basic {}\r\n",
@@ -131,9 +131,11 @@ pub(crate) fn admin(nodes: &mut Nodes, port: &Reserved) -> Visitor {
 }
 
 /// Returns the status of a plain HTTP request to `host`.
-fn plain(nodes: &mut Nodes, node: usize, host: &str, path: &str) -> Option<u16> {
+fn http_status(nodes: &mut Nodes, node: usize, host: &str, path: &str) -> Option<u16> {
     let sent = nodes.send(&nodes.visitor(node).with("host", host), "GET", path, &Value::Null);
-    nodes.answer_to(sent).map(|answer| answer.status.as_u16())
+    nodes
+        .wait_for_response(sent)
+        .map(|response| response.status.as_u16())
 }
 
 #[test]
@@ -141,14 +143,14 @@ fn every_node_serves_https_for_its_names_and_addresses() {
     let (mut nodes, ports) = with_ports(2);
     start(&mut nodes, 2);
     for (port, version) in ports.iter().zip([&TLS12, &TLS13]) {
-        let admin = Visitor {
+        let admin = HttpsClient {
             version,
             ..admin(&mut nodes, port)
         };
         for name in [NAME, "127.0.0.1"] {
             for path in ["/ui/sign-in", "/system/functions", "/function/env"] {
                 assert_eq!(
-                    admin.called(name).status(&mut nodes, "GET", path, ""),
+                    admin.with_server_name(name).status(&mut nodes, "GET", path, ""),
                     200,
                     "{name}{path}"
                 );
@@ -158,10 +160,13 @@ fn every_node_serves_https_for_its_names_and_addresses() {
             nodes.received().pop().unwrap().headers["x-forwarded-proto"],
             "https"
         );
-        let told = admin.send(&mut nodes, "GET", "/api/v1/https", "").unwrap();
-        assert!(told.contains(&format!(r#""port":{}"#, admin.port)), "{told}");
+        let settings = admin.send(&mut nodes, "GET", "/api/v1/https", "").unwrap();
+        assert!(
+            settings.contains(&format!(r#""port":{}"#, admin.port)),
+            "{settings}"
+        );
         let refused = admin
-            .called("bank.example")
+            .with_server_name("bank.example")
             .send(&mut nodes, "GET", "/healthz", "");
         assert!(refused.unwrap_err().contains("not valid for name"));
     }
@@ -173,15 +178,15 @@ fn every_node_serves_https_for_its_names_and_addresses() {
     nodes.change(0, "PUT", &path, &json!({"name": "window"}));
     nodes.wait("its new name", |nodes| {
         admin
-            .called("window.local")
+            .with_server_name("window.local")
             .send(nodes, "GET", "/healthz", "")
             .ok()
     });
 
     let form = format!("user=admin&password={}", PASSWORD.replace(' ', "+"));
-    let browser = admin.with("content-type: application/x-www-form-urlencoded");
-    let answer = browser.send(&mut nodes, "POST", "/ui/sign-in", &form).unwrap();
-    let cookie = answer
+    let browser = admin.with_header("content-type: application/x-www-form-urlencoded");
+    let response = browser.send(&mut nodes, "POST", "/ui/sign-in", &form).unwrap();
+    let cookie = response
         .lines()
         .find_map(|line| line.strip_prefix("set-cookie: "))
         .unwrap();
@@ -189,14 +194,14 @@ fn every_node_serves_https_for_its_names_and_addresses() {
     let session = cookie.split(';').next().unwrap();
     let mut status = |cookie: &str, path| {
         admin
-            .with(&format!("cookie: {cookie}"))
+            .with_header(&format!("cookie: {cookie}"))
             .status(&mut nodes, "GET", path, "")
     };
     assert_eq!(status(session, "/api/v1/session"), 200);
     assert_eq!(
         status(&session.replace("__Secure-", ""), "/api/v1/session"),
         401,
-        "it was sent in the clear"
+        "the plain HTTP cookie is not valid over HTTPS"
     );
     assert_eq!(status(session, "/function/env"), 200);
     assert!(!nodes.received().pop().unwrap().headers.contains_key("cookie"));
@@ -206,7 +211,7 @@ fn every_node_serves_https_for_its_names_and_addresses() {
 fn https_only_mode_survives_a_power_cut_and_can_be_disabled() {
     let (mut nodes, ports) = with_ports(2);
     start(&mut nodes, 2);
-    let refused = nodes.ask(0, "PUT", "/api/v1/https", &json!({"only": true}));
+    let refused = nodes.request(0, "PUT", "/api/v1/https", &json!({"only": true}));
     assert!(
         refused.status == 400 && refused.text().contains("locked out"),
         "{}",
@@ -221,21 +226,21 @@ fn https_only_mode_survives_a_power_cut_and_can_be_disabled() {
     );
     for node in 0..2 {
         nodes.wait("HTTP to be refused", |nodes| {
-            (plain(nodes, node, NAME, "/function/env") == Some(403)).then_some(())
+            (http_status(nodes, node, NAME, "/function/env") == Some(403)).then_some(())
         });
         assert_eq!(
-            plain(&mut nodes, node, "gateway:8080", "/function/env"),
+            http_status(&mut nodes, node, "gateway:8080", "/function/env"),
             Some(200)
         );
-        assert_eq!(plain(&mut nodes, node, NAME, "/healthz"), Some(200));
+        assert_eq!(http_status(&mut nodes, node, NAME, "/healthz"), Some(200));
     }
     let browser = nodes
         .visitor(follower)
         .with("host", NAME)
         .with("accept", "text/html");
-    let sent_on = nodes.answer(&browser, "GET", "/ui/store", &Value::Null);
+    let redirect = nodes.request_as(&browser, "GET", "/ui/store", &Value::Null);
     assert_eq!(
-        sent_on.header("location"),
+        redirect.header("location"),
         format!("https://{NAME}:{}/ui/store", admin.port)
     );
 
@@ -243,20 +248,20 @@ fn https_only_mode_survives_a_power_cut_and_can_be_disabled() {
     (0..2).for_each(|node| nodes.unplug(node));
     nodes.power_on(follower);
     assert!(admin.send(&mut nodes, "GET", "/ui/", "").is_ok());
-    assert_eq!(plain(&mut nodes, follower, NAME, "/ui/"), Some(403));
+    assert_eq!(http_status(&mut nodes, follower, NAME, "/ui/"), Some(403));
 
     let leader = 1 - follower;
     let port = ports[leader].address.port();
-    nodes.rewrite(leader, |card| {
+    nodes.edit_settings(leader, |card| {
         card.replace(&format!("https_port = {port}"), "https_port = 0")
     });
     nodes.power_on(leader);
-    nodes.wait("HTTP there", |nodes| {
-        (plain(nodes, leader, NAME, "/function/env") == Some(200)).then_some(())
+    nodes.wait("HTTP on the leader", |nodes| {
+        (http_status(nodes, leader, NAME, "/function/env") == Some(200)).then_some(())
     });
     nodes.change(leader, "PUT", "/api/v1/https", &json!({"only": false}));
     nodes.wait("HTTP everywhere", |nodes| {
-        (plain(nodes, follower, NAME, "/function/env") == Some(200)).then_some(())
+        (http_status(nodes, follower, NAME, "/function/env") == Some(200)).then_some(())
     });
 }
 
@@ -268,7 +273,7 @@ fn a_custom_certificate_is_served_and_restored_without_leaking_its_key() {
         [(); 2].map(|()| rcgen::generate_simple_self_signed(["pi.example.org".to_owned()]).unwrap());
     let (chain, key) = (site.cert.pem(), site.signing_key.serialize_pem());
     let path = "/api/v1/https/certificate";
-    let refused = nodes.ask(0, "PUT", path, &json!({"chain": other.cert.pem(), "key": key}));
+    let refused = nodes.request(0, "PUT", path, &json!({"chain": other.cert.pem(), "key": key}));
     assert!(
         refused.status == 400 && refused.text().contains("does not belong"),
         "{}",
@@ -276,31 +281,33 @@ fn a_custom_certificate_is_served_and_restored_without_leaking_its_key() {
     );
     nodes.change(0, "PUT", path, &json!({"chain": chain, "key": key}));
     let admin = admin(&mut nodes, &ports[0]);
-    let visitor = Visitor {
-        trusts: chain,
-        ..admin.called("pi.example.org")
+    let visitor = HttpsClient {
+        trusted_pem: chain,
+        ..admin.with_server_name("pi.example.org")
     };
-    let gets_in = |nodes: &mut Nodes| visitor.send(nodes, "GET", "/healthz", "").ok();
-    nodes.wait("the certificate", gets_in);
-    let told = admin.send(&mut nodes, "GET", "/api/v1/https", "").unwrap();
-    assert!(told.contains(r#""names":["pi.example.org"]"#), "{told}");
+    let connect = |nodes: &mut Nodes| visitor.send(nodes, "GET", "/healthz", "").ok();
+    nodes.wait("the certificate", connect);
+    let settings = admin.send(&mut nodes, "GET", "/api/v1/https", "").unwrap();
+    assert!(settings.contains(r#""names":["pi.example.org"]"#), "{settings}");
     let line = key.lines().nth(2).unwrap();
-    assert!(!told.contains(line) && !nodes.log(0).contains(line));
+    assert!(!settings.contains(line) && !nodes.log(0).contains(line));
 
     let passphrase = "green-otter-paper-violet";
-    let backup = nodes.ask(0, "POST", "/api/v1/backup", &json!({"passphrase": passphrase}));
+    let backup = nodes.request(0, "POST", "/api/v1/backup", &json!({"passphrase": passphrase}));
     nodes.change(0, "DELETE", path, &Value::Null);
-    nodes.wait("it to be gone", |nodes| gets_in(nodes).is_none().then_some(()));
+    nodes.wait("the certificate to be removed", |nodes| {
+        connect(nodes).is_none().then_some(())
+    });
     let restorer = nodes
         .visitor(0)
         .signed_in("admin", PASSWORD)
         .with("x-bramble-passphrase", passphrase);
     let sent = nodes.send_bytes(&restorer, "POST", "/api/v1/restore?confirmed=true", backup.body);
     assert_eq!(
-        nodes.answer_to(sent).unwrap().json()["added"],
+        nodes.wait_for_response(sent).unwrap().json()["added"],
         json!(["1 setting"])
     );
-    nodes.wait("it to be back", gets_in);
+    nodes.wait("the certificate to be restored", connect);
 }
 
 #[test]
@@ -310,7 +317,7 @@ fn a_busy_https_port_is_retried_without_stopping_the_node() {
     start(&mut nodes, 1);
     assert_eq!(nodes.log(0).matches("HTTPS is unavailable").count(), 1);
     assert_eq!(
-        nodes.ask(0, "GET", "/api/v1/https", &Value::Null).json()["port"],
+        nodes.request(0, "GET", "/api/v1/https", &Value::Null).json()["port"],
         Value::Null
     );
     drop(other);

@@ -4,30 +4,30 @@ use std::{collections::BTreeSet, time::Duration};
 
 use serde_json::{Value, json};
 use tests::{
-    in_process::{Nodes, Sent},
+    in_process::{Nodes, PendingRequest},
     table::PASSWORD,
 };
 
-use crate::{env, leading::four_with_three_controllers, that};
+use crate::{env, find_node, leading::four_with_three_controllers};
 
 fn four_with_a_function() -> Nodes {
     let mut nodes = four_with_three_controllers();
     nodes.change(0, "POST", "/system/functions", &env(1));
     nodes.wait("a replica", |nodes| nodes.invoke(0, "env").then_some(()));
-    nodes.invocations_take(Duration::from_millis(500));
+    nodes.set_invocation_time(Duration::from_millis(500));
     nodes
 }
 
-fn start(nodes: &Nodes, node: usize, query: &str, items: u64) -> Sent {
+fn start(nodes: &Nodes, node: usize, query: &str, items: u64) -> PendingRequest {
     let admin = nodes
         .visitor(node)
         .signed_in("admin", PASSWORD)
-        .patient(Duration::from_secs(120));
+        .with_timeout(Duration::from_secs(120));
     nodes.send(&admin, "POST", &format!("/map/env{query}"), &(0..items).collect())
 }
 
-fn lines(nodes: &mut Nodes, job: Sent) -> Vec<Value> {
-    let text = nodes.answer_to(job).unwrap().text();
+fn lines(nodes: &mut Nodes, job: PendingRequest) -> Vec<Value> {
+    let text = nodes.wait_for_response(job).unwrap().text();
     text.lines()
         .map(|line| serde_json::from_str(line).expect(line))
         .collect()
@@ -63,7 +63,7 @@ fn a_job_respects_its_node_limit_and_its_workers_stop_afterwards() {
         let job = start(&nodes, 1, query, 20);
         assert_eq!(nodes_used(&lines(&mut nodes, job), 20), expected);
     }
-    nodes.pass(Duration::from_secs(40));
+    nodes.advance(Duration::from_secs(40));
     assert_eq!((0..4).map(|node| nodes.replicas(node)).sum::<usize>(), 1);
 }
 
@@ -71,7 +71,7 @@ fn a_job_respects_its_node_limit_and_its_workers_stop_afterwards() {
 fn each_result_is_delivered_once_despite_leader_loss() {
     for is_silent in [false, true] {
         let mut nodes = four_with_a_function();
-        let leader = that(&nodes.up(0), "leader", true);
+        let leader = find_node(&nodes.up(0), "leader", true);
         let leader = nodes.number(&leader);
         let coordinator = (leader + 1) % 4;
         let job = start(&nodes, coordinator, "", 200);
@@ -82,7 +82,7 @@ fn each_result_is_delivered_once_despite_leader_loss() {
             nodes.unplug(leader);
         }
         assert_eq!(nodes_used(&lines(&mut nodes, job), 200), 4);
-        let job = nodes.ask(coordinator, "GET", &path, &Value::Null).json();
+        let job = nodes.request(coordinator, "GET", &path, &Value::Null).json();
         assert_eq!(job["state"], "finished");
         let spans = job["spans"].as_array().unwrap();
         assert_eq!(spans.iter().filter(|span| span["status"] == 200).count(), 200);
@@ -92,7 +92,7 @@ fn each_result_is_delivered_once_despite_leader_loss() {
 #[test]
 fn a_job_that_ends_during_an_election_is_listed_as_finished() {
     let mut nodes = four_with_a_function();
-    let leader = that(&nodes.up(0), "leader", true);
+    let leader = find_node(&nodes.up(0), "leader", true);
     let leader = nodes.number(&leader);
     let coordinator = (leader + 1) % 4;
     let job = start(&nodes, coordinator, "", 40);
@@ -121,20 +121,20 @@ fn a_job_ends_when_it_is_cancelled_abandoned_or_out_of_time() {
         "the job was cancelled by admin"
     );
 
-    let hasty = nodes
+    let short_timeout = nodes
         .visitor(1)
         .signed_in("admin", PASSWORD)
-        .patient(Duration::from_secs(3));
-    let job = nodes.send(&hasty, "POST", "/map/env", &(0..10_000).collect());
-    assert!(nodes.answer_to(job).is_none());
-    nodes.pass(Duration::from_secs(2));
+        .with_timeout(Duration::from_secs(3));
+    let job = nodes.send(&short_timeout, "POST", "/map/env", &(0..10_000).collect());
+    assert!(nodes.wait_for_response(job).is_none());
+    nodes.advance(Duration::from_secs(2));
     let jobs = nodes.list(0, "/api/v1/jobs");
     assert!(
         jobs.len() == 2 && jobs.iter().all(|job| job["state"] == "cancelled"),
         "{jobs:?}"
     );
     let calls = nodes.received().len();
-    nodes.pass(Duration::from_secs(2));
+    nodes.advance(Duration::from_secs(2));
     assert_eq!(nodes.received().len(), calls);
 
     nodes.change(0, "PUT", "/api/v1/job-limits", &json!({"time_limit_s": 2}));
@@ -156,15 +156,15 @@ fn job_requests_are_validated_and_credentials_are_not_forwarded() {
         "/ui/sign-in",
         format!("user=admin&password={PASSWORD}"),
     );
-    let session = nodes.answer_to(sent).unwrap();
-    let elsewhere = nodes
+    let session = nodes.wait_for_response(sent).unwrap();
+    let cross_origin = nodes
         .visitor(1)
         .with("cookie", session.header("set-cookie"))
         .with("origin", "http://other.example");
     for (client, path, body, status) in [
         (&visitor, "/map/env", "[1]", 401),
         (&visitor, "/map/~guess/env", "[1]", 401),
-        (&elsewhere, "/map/env", "[1]", 403),
+        (&cross_origin, "/map/env", "[1]", 403),
         (&admin, "/map/missing", "[1]", 404),
         (&admin, "/map/env?nodes=0", "[1]", 400),
         (&admin, "/map/env?node=1", "[1]", 400),
@@ -173,8 +173,8 @@ fn job_requests_are_validated_and_credentials_are_not_forwarded() {
         (&visitor, "/function/env", "", 200),
     ] {
         let sent = nodes.send_bytes(client, "POST", path, body);
-        let answer = nodes.answer_to(sent).unwrap();
-        assert_eq!(answer.status, status, "{path}: {}", answer.text());
+        let response = nodes.wait_for_response(sent).unwrap();
+        assert_eq!(response.status, status, "{path}: {}", response.text());
     }
     for call in nodes.received() {
         assert!(!call.headers.contains_key("x-bramble-task") && !call.headers.contains_key("authorization"));

@@ -8,31 +8,31 @@ use std::{
 
 use serde_json::{Value, json};
 use tests::{
-    http_client::Answer,
+    http_client::TestResponse,
     in_process::Nodes,
     table::{KEY, PASSWORD},
 };
 
-use super::that;
+use super::find_node;
 
 const FUNCTIONS: [&str; 2] = ["counter", "other"];
 
 /// Starts `count` nodes, each with a replica of both functions. With three or more nodes, waits for three voters.
 fn with_functions(count: usize) -> Nodes {
-    let mut nodes = Nodes::set(count, KEY);
+    let mut nodes = Nodes::new(count, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
-    nodes.wait("all nodes, and those that vote", |nodes| {
+    nodes.wait("all nodes and voters", |nodes| {
         let up = nodes.up(0);
-        let vote = up.iter().filter(|node| node["votes"] == true).count();
-        (up.len() == count && (count < 3 || vote == 3)).then_some(())
+        let voters = up.iter().filter(|node| node["votes"] == true).count();
+        (up.len() == count && (count < 3 || voters == 3)).then_some(())
     });
     for service in FUNCTIONS {
         let labels = json!({"com.openfaas.scale.min": count.to_string()});
         let function = json!({"service": service, "image": "bramble/env:latest", "labels": labels});
         nodes.change(0, "POST", "/system/functions", &function);
     }
-    nodes.wait("a replica of each on each", |nodes| {
+    nodes.wait("both functions on every node", |nodes| {
         (0..count)
             .all(|node| nodes.replicas(node) == FUNCTIONS.len())
             .then_some(())
@@ -41,19 +41,26 @@ fn with_functions(count: usize) -> Nodes {
 }
 
 /// Sends a key-value request as the replica of `function` on `node`.
-fn ask(nodes: &mut Nodes, node: usize, function: &str, method: &str, rest: &str, value: &Value) -> Answer {
+fn kv_request(
+    nodes: &mut Nodes,
+    node: usize,
+    function: &str,
+    method: &str,
+    suffix: &str,
+    value: &Value,
+) -> TestResponse {
     let replica = nodes.visitor(node);
-    nodes.answer(&replica, method, &format!("/kv/~{function}/{rest}"), value)
+    nodes.request_as(&replica, method, &format!("/kv/~{function}/{suffix}"), value)
 }
 
 #[test]
 fn stopping_the_leader_neither_loses_nor_repeats_an_increment() {
     let mut nodes = with_functions(4);
     let up = nodes.up(0);
-    let leader = nodes.number(&that(&up, "leader", true));
+    let leader = nodes.number(&find_node(&up, "leader", true));
     let others: Vec<usize> = (0..4).filter(|node| *node != leader).collect();
     let mut sums: BTreeMap<&str, BTreeSet<u32>> = BTreeMap::new();
-    let (mut answered, mut unknown) = (0, 0);
+    let (mut succeeded, mut unknown) = (0, 0);
     for round in 0..10 {
         let mut sent = Vec::new();
         for number in 0..10 {
@@ -63,73 +70,75 @@ fn stopping_the_leader_neither_loses_nor_repeats_an_increment() {
             sent.push((function, nodes.send(&replica, "POST", &path, &Value::Null)));
         }
         if round == 5 {
-            nodes.pass(Duration::from_millis(10));
+            nodes.advance(Duration::from_millis(10));
             nodes.unplug(leader);
         }
         for (function, sent) in sent {
-            let answer = nodes.answer_to(sent).unwrap();
-            match answer.status.as_u16() {
+            let response = nodes.wait_for_response(sent).unwrap();
+            match response.status.as_u16() {
                 200 => {
-                    answered += 1;
-                    let sum = answer.text().parse().unwrap();
+                    succeeded += 1;
+                    let sum = response.text().parse().unwrap();
                     assert!(sums.entry(function).or_default().insert(sum), "{sum} twice");
                 }
                 503 => unknown += 1,
-                other => panic!("{other}: {}", answer.text()),
+                other => panic!("{other}: {}", response.text()),
             }
         }
     }
     assert!(
         unknown <= 10,
-        "only those under way may be in doubt, not {unknown}"
+        "only in-flight requests may have an unknown outcome, got {unknown}"
     );
-    let kept = |nodes: &mut Nodes| -> BTreeMap<&'static str, u32> {
+    let stored_counts = |nodes: &mut Nodes| -> BTreeMap<&'static str, u32> {
         let read = |function| {
-            let answer = ask(nodes, others[0], function, "GET", "visits", &Value::Null);
-            (function, answer.text().parse().unwrap())
+            let response = kv_request(nodes, others[0], function, "GET", "visits", &Value::Null);
+            (function, response.text().parse().unwrap())
         };
         FUNCTIONS.map(read).into()
     };
-    let before = kept(&mut nodes);
+    let before = stored_counts(&mut nodes);
     for (function, sums) in &sums {
         assert!(before[function] >= *sums.last().unwrap(), "{before:?}");
     }
     let total: u32 = before.values().sum();
-    assert!((answered..=answered + unknown).contains(&total), "{before:?}");
+    assert!((succeeded..=succeeded + unknown).contains(&total), "{before:?}");
 
     others.iter().for_each(|node| nodes.unplug(*node));
     nodes.power_on_all();
     nodes.wait_for_up(others[0], 4);
-    assert_eq!(kept(&mut nodes), before, "a power cut changes nothing");
+    assert_eq!(stored_counts(&mut nodes), before, "a power cut changes nothing");
 }
 
 #[test]
 fn concurrent_writes_are_batched() {
     let mut nodes = with_functions(2);
-    let began = nodes.now();
+    let started = nodes.now();
     for _ in 0..60 {
-        let answer = ask(&mut nodes, 0, "counter", "POST", "visits?add=1", &Value::Null);
-        assert_eq!(answer.status, 200, "{}", answer.text());
+        let response = kv_request(&mut nodes, 0, "counter", "POST", "visits?add=1", &Value::Null);
+        assert_eq!(response.status, 200, "{}", response.text());
     }
-    let single = nodes.now() - began;
-    println!("60 writes, each after the last one: {single:?}");
+    let sequential = nodes.now() - started;
+    println!("60 sequential writes: {sequential:?}");
     assert!(
-        single > Duration::from_secs(4),
-        "some commands per second: {single:?}"
+        sequential > Duration::from_secs(4),
+        "commits are rate-limited: {sequential:?}"
     );
 
-    let began = nodes.now();
+    let started = nodes.now();
     let sent = (0..60).map(|number| {
         let replica = nodes.visitor(number % 2);
         nodes.send(&replica, "POST", "/kv/~counter/visits?add=1", &Value::Null)
     });
     let sent: Vec<_> = sent.collect();
-    let answers = sent.into_iter().map(|sent| nodes.answer_to(sent).unwrap().text());
-    let last = answers.map(|sum| sum.parse::<u32>().unwrap()).max();
-    let together = nodes.now() - began;
-    println!("60 at once: {together:?}");
+    let responses = sent
+        .into_iter()
+        .map(|sent| nodes.wait_for_response(sent).unwrap().text());
+    let last = responses.map(|sum| sum.parse::<u32>().unwrap()).max();
+    let concurrent = nodes.now() - started;
+    println!("60 at once: {concurrent:?}");
     assert_eq!(last, Some(120));
-    assert!(together < single / 4, "{together:?}");
+    assert!(concurrent < sequential / 4, "{concurrent:?}");
 }
 
 #[test]
@@ -137,19 +146,19 @@ fn keys_are_private_to_their_function() {
     let mut nodes = with_functions(2);
     let colour = json!("red");
     assert_eq!(
-        ask(&mut nodes, 0, "counter", "PUT", "my%20colour", &colour).status,
+        kv_request(&mut nodes, 0, "counter", "PUT", "my%20colour", &colour).status,
         204
     );
-    let read = ask(&mut nodes, 1, "counter", "GET", "my%20colour", &Value::Null);
+    let read = kv_request(&mut nodes, 1, "counter", "GET", "my%20colour", &Value::Null);
     assert_eq!((read.status.as_u16(), read.json()), (200, colour));
-    let all = ask(&mut nodes, 1, "counter", "GET", "?prefix=my", &Value::Null);
+    let all = kv_request(&mut nodes, 1, "counter", "GET", "?prefix=my", &Value::Null);
     assert_eq!(all.json(), json!(["my colour"]));
     assert_eq!(
-        ask(&mut nodes, 1, "other", "GET", "my%20colour", &Value::Null).status,
+        kv_request(&mut nodes, 1, "other", "GET", "my%20colour", &Value::Null).status,
         404
     );
     assert_eq!(
-        ask(&mut nodes, 1, "other", "GET", "", &Value::Null).json(),
+        kv_request(&mut nodes, 1, "other", "GET", "", &Value::Null).json(),
         json!([])
     );
 
@@ -167,7 +176,7 @@ fn keys_are_private_to_their_function() {
             "/kv/~nobody/my%20colour",
             "/kv/counter/my%20colour",
         ] {
-            let refused = nodes.answer(&stranger, "GET", path, &Value::Null);
+            let refused = nodes.request_as(&stranger, "GET", path, &Value::Null);
             assert_eq!(refused.status, 403, "{path}: {}", refused.text());
             assert!(
                 refused.text().contains("call it from inside a function"),
@@ -181,32 +190,32 @@ fn keys_are_private_to_their_function() {
 #[test]
 fn invalid_requests_get_helpful_errors() {
     let mut nodes = with_functions(1);
-    let mut refused = |method: &str, rest: &str, value: &Value, status: u16, words: &str| {
-        let answer = ask(&mut nodes, 0, "counter", method, rest, value);
-        assert_eq!(answer.status, status, "{method} {rest}: {}", answer.text());
+    let mut assert_response = |method: &str, suffix: &str, value: &Value, status: u16, expected: &str| {
+        let response = kv_request(&mut nodes, 0, "counter", method, suffix, value);
+        assert_eq!(response.status, status, "{method} {suffix}: {}", response.text());
         assert!(
-            answer.text().contains(words),
-            "{method} {rest}: {}",
-            answer.text()
+            response.text().contains(expected),
+            "{method} {suffix}: {}",
+            response.text()
         );
     };
-    let nothing = Value::Null;
-    refused("PUT", "text", &json!("seven"), 204, "");
-    refused(
+    let no_body = Value::Null;
+    assert_response("PUT", "text", &json!("seven"), 204, "");
+    assert_response(
         "GET",
         "missing",
-        &nothing,
+        &no_body,
         404,
         "has no value for the key `missing`",
     );
-    refused("POST", "text?add=1", &nothing, 409, "not an integer");
-    refused("POST", "text", &nothing, 400, "?add=1");
-    refused("PUT", "", &nothing, 400, "specify a key");
-    refused("PUT", &"k".repeat(201), &nothing, 400, "200 characters");
-    refused("PUT", "long", &json!("x".repeat(64 << 10)), 413, "64 KB");
-    refused("PATCH", "text", &nothing, 405, "PUT");
+    assert_response("POST", "text?add=1", &no_body, 409, "not an integer");
+    assert_response("POST", "text", &no_body, 400, "?add=1");
+    assert_response("PUT", "", &no_body, 400, "specify a key");
+    assert_response("PUT", &"k".repeat(201), &no_body, 400, "200 characters");
+    assert_response("PUT", "long", &json!("x".repeat(64 << 10)), 413, "64 KB");
+    assert_response("PATCH", "text", &no_body, 405, "PUT");
     for number in 0..15 {
-        refused(
+        assert_response(
             "PUT",
             &format!("large-{number}"),
             &json!("x".repeat(65_000)),
@@ -214,8 +223,8 @@ fn invalid_requests_get_helpful_errors() {
             "",
         );
     }
-    refused("PUT", "last", &json!("x".repeat(65_000)), 204, "");
-    refused(
+    assert_response("PUT", "last", &json!("x".repeat(65_000)), 204, "");
+    assert_response(
         "PUT",
         "one-too-many",
         &json!("x".repeat(65_000)),
@@ -229,23 +238,32 @@ fn a_value_that_another_client_changed_is_not_overwritten() {
     let mut nodes = with_functions(1);
     let replica = nodes.visitor(0);
     let path = "/kv/~counter/book";
-    let new = replica.clone().with("if-none-match", "*");
-    assert_eq!(nodes.answer(&new, "PUT", path, &json!(1)).status, 204);
-    assert_eq!(nodes.answer(&new, "PUT", path, &json!(2)).status, 412);
-    let read = nodes.answer(&replica, "GET", path, &Value::Null);
-    let as_read = replica.with("if-match", read.header("etag"));
-    assert_eq!(nodes.answer(&as_read, "PUT", path, &json!(3)).status, 204);
-    assert_eq!(nodes.answer(&as_read, "PUT", path, &json!(4)).status, 412);
+    let if_absent = replica.clone().with("if-none-match", "*");
+    assert_eq!(nodes.request_as(&if_absent, "PUT", path, &json!(1)).status, 204);
+    assert_eq!(nodes.request_as(&if_absent, "PUT", path, &json!(2)).status, 412);
+    let read = nodes.request_as(&replica, "GET", path, &Value::Null);
+    let if_unchanged = replica.with("if-match", read.header("etag"));
+    assert_eq!(
+        nodes.request_as(&if_unchanged, "PUT", path, &json!(3)).status,
+        204
+    );
+    assert_eq!(
+        nodes.request_as(&if_unchanged, "PUT", path, &json!(4)).status,
+        412
+    );
 }
 
 #[test]
 fn users_see_and_delete_the_keys_of_a_function() {
     let mut nodes = with_functions(2);
     for (key, value) in [("a/b", json!("red")), ("visits", json!(17))] {
-        assert_eq!(ask(&mut nodes, 0, "counter", "PUT", key, &value).status, 204);
+        assert_eq!(
+            kv_request(&mut nodes, 0, "counter", "PUT", key, &value).status,
+            204
+        );
     }
-    let kept = "/api/v1/functions/openfaas-fn/counter/kv";
-    let list = nodes.list(1, kept);
+    let path = "/api/v1/functions/openfaas-fn/counter/kv";
+    let list = nodes.list(1, path);
     assert_eq!(
         list,
         [
@@ -253,23 +271,25 @@ fn users_see_and_delete_the_keys_of_a_function() {
             json!({"key": "visits", "bytes": 2})
         ]
     );
-    let one = nodes.ask(1, "GET", &format!("{kept}/a/b"), &Value::Null).json();
-    assert_eq!(one, json!({"key": "a/b", "text": "\"red\""}));
+    let entry = nodes
+        .request(1, "GET", &format!("{path}/a/b"), &Value::Null)
+        .json();
+    assert_eq!(entry, json!({"key": "a/b", "text": "\"red\""}));
     let visitor = nodes.visitor(0);
-    assert_eq!(nodes.answer(&visitor, "GET", kept, &Value::Null).status, 401);
+    assert_eq!(nodes.request_as(&visitor, "GET", path, &Value::Null).status, 401);
 
-    nodes.change(0, "DELETE", &format!("{kept}/a/b"), &Value::Null);
+    nodes.change(0, "DELETE", &format!("{path}/a/b"), &Value::Null);
     assert_eq!(
         nodes
-            .ask(0, "DELETE", &format!("{kept}/a/b"), &Value::Null)
+            .request(0, "DELETE", &format!("{path}/a/b"), &Value::Null)
             .status,
         404
     );
-    assert_eq!(nodes.list(1, kept).len(), 1);
-    nodes.change(0, "DELETE", kept, &Value::Null);
-    assert!(nodes.list(1, kept).is_empty());
+    assert_eq!(nodes.list(1, path).len(), 1);
+    nodes.change(0, "DELETE", path, &Value::Null);
+    assert!(nodes.list(1, path).is_empty());
     assert_eq!(
-        ask(&mut nodes, 1, "counter", "GET", "visits", &Value::Null).status,
+        kv_request(&mut nodes, 1, "counter", "GET", "visits", &Value::Null).status,
         404
     );
 }
@@ -282,24 +302,24 @@ fn users_write_search_and_export_values() {
     let admin = nodes.visitor(1).signed_in("admin", PASSWORD);
     let visits = format!("{COUNTER}/kv/visits");
     let create = admin.clone().with("if-none-match", "*");
-    assert_eq!(nodes.answer(&create, "PUT", &visits, &json!(41)).status, 204);
-    assert_eq!(nodes.answer(&create, "PUT", &visits, &json!(1)).status, 412);
-    let read = nodes.answer(&admin, "GET", &visits, &Value::Null);
-    let sum = ask(&mut nodes, 0, "counter", "POST", "visits?add=1", &Value::Null);
+    assert_eq!(nodes.request_as(&create, "PUT", &visits, &json!(41)).status, 204);
+    assert_eq!(nodes.request_as(&create, "PUT", &visits, &json!(1)).status, 412);
+    let read = nodes.request_as(&admin, "GET", &visits, &Value::Null);
+    let sum = kv_request(&mut nodes, 0, "counter", "POST", "visits?add=1", &Value::Null);
     assert_eq!(sum.text(), "42");
     let outdated = admin.clone().with("if-match", read.header("etag"));
-    assert_eq!(nodes.answer(&outdated, "PUT", &visits, &json!(0)).status, 412);
+    assert_eq!(nodes.request_as(&outdated, "PUT", &visits, &json!(0)).status, 412);
 
     for key in ["..", "a%2F..%2F100%25%20%C3%84"] {
         nodes.change(1, "PUT", &format!("{COUNTER}/kv-value?key={key}"), &json!("Red"));
         assert_eq!(
-            ask(&mut nodes, 0, "counter", "GET", key, &Value::Null).json(),
+            kv_request(&mut nodes, 0, "counter", "GET", key, &Value::Null).json(),
             "Red"
         );
     }
-    let found = format!("{COUNTER}/kv-summary?search=rED&offset=1&limit=5");
+    let search_path = format!("{COUNTER}/kv-summary?search=rED&offset=1&limit=5");
     assert_eq!(
-        nodes.ask(1, "GET", &found, &Value::Null).json(),
+        nodes.request(1, "GET", &search_path, &Value::Null).json(),
         json!({
             "used_bytes": 224, "limit_bytes": 1 << 20, "keys": 3, "matches": 2,
             "entries": [{"key": "a/../100% Ä", "bytes": 5, "preview": "\"Red\""}],
@@ -322,7 +342,7 @@ fn users_have_the_same_limits_as_the_function() {
     let mut put = |key: &str, length: usize| {
         let path = format!("{COUNTER}/kv-value?key={key}");
         nodes
-            .answer(&admin, "PUT", &path, &json!("x".repeat(length)))
+            .request_as(&admin, "PUT", &path, &json!("x".repeat(length)))
             .status
     };
     assert_eq!(put("", 1), 400);
@@ -338,23 +358,23 @@ fn users_have_the_same_limits_as_the_function() {
 #[test]
 fn pupils_write_only_their_own_data_and_not_during_a_pause() {
     let mut nodes = with_functions(1);
-    let lesson = nodes.ask(0, "POST", "/api/v1/lessons", &json!({})).json();
+    let lesson = nodes.request(0, "POST", "/api/v1/lessons", &json!({})).json();
     let code = lesson["code"].as_str().unwrap();
     let visitor = nodes.visitor(0);
-    let answer = nodes.answer(
+    let response = nodes.request_as(
         &visitor,
         "POST",
         "/api/v1/join",
         &json!({"code": code, "name": "Ada"}),
     );
-    let ada = super::lessons::joined(&nodes, 0, &answer);
+    let ada = super::lessons::pupil_client(&nodes, 0, &response);
     let function = json!({"service": "mine", "namespace": "ada", "image": "bramble/env:latest"});
     nodes.change(0, "POST", "/system/functions", &function);
 
     let own = "/api/v1/functions/ada/mine/kv/visits";
-    assert_eq!(nodes.answer(&ada, "PUT", own, &json!(1)).status, 204);
+    assert_eq!(nodes.request_as(&ada, "PUT", own, &json!(1)).status, 204);
     for other in ["kv/visits", "kv-value?key=visits"] {
-        let refused = nodes.answer(&ada, "PUT", &format!("{COUNTER}/{other}"), &json!(1));
+        let refused = nodes.request_as(&ada, "PUT", &format!("{COUNTER}/{other}"), &json!(1));
         assert_eq!(refused.status, 403, "{other}");
     }
     nodes.change(
@@ -363,8 +383,11 @@ fn pupils_write_only_their_own_data_and_not_during_a_pause() {
         &format!("/api/v1/lessons/{code}/pause"),
         &json!({"paused": true}),
     );
-    let refused = nodes.answer(&ada, "PUT", own, &json!(2));
+    let refused = nodes.request_as(&ada, "PUT", own, &json!(2));
     assert_eq!(refused.status, 403);
     assert!(refused.text().contains("paused"), "{}", refused.text());
-    assert_eq!(nodes.answer(&ada, "GET", own, &Value::Null).json()["text"], "1");
+    assert_eq!(
+        nodes.request_as(&ada, "GET", own, &Value::Null).json()["text"],
+        "1"
+    );
 }

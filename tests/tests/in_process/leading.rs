@@ -5,11 +5,11 @@ use std::{collections::BTreeSet, time::Duration};
 use serde_json::json;
 use tests::{in_process::Nodes, table::KEY};
 
-use crate::{env, name, that};
+use crate::{env, find_node, name};
 
 /// Starts a bramble of four nodes, three of which vote.
 pub(crate) fn four_with_three_controllers() -> Nodes {
-    let mut nodes = Nodes::set(4, KEY);
+    let mut nodes = Nodes::new(4, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
     wait_for_three_votes(&mut nodes);
@@ -20,8 +20,8 @@ pub(crate) fn four_with_three_controllers() -> Nodes {
 pub(crate) fn wait_for_three_votes(nodes: &mut Nodes) {
     nodes.wait("four nodes, three of which vote", |nodes| {
         let up = nodes.up(0);
-        let vote = up.iter().filter(|node| node["votes"] == true).count();
-        ((vote, up.len()) == (3, 4)).then_some(())
+        let voters = up.iter().filter(|node| node["votes"] == true).count();
+        ((voters, up.len()) == (3, 4)).then_some(())
     });
 }
 
@@ -33,40 +33,42 @@ fn a_dead_leader_is_replaced_within_seconds_without_failed_calls() {
         (0..4).all(|node| nodes.replicas(node) == 1).then_some(())
     });
     let up = nodes.up(0);
-    let leader = nodes.number(&that(&up, "leader", true));
-    let simple = nodes.number(&that(&up, "controller", false));
-    nodes.wait("the function to answer", |nodes| {
-        nodes.invoke(simple, "env").then_some(())
+    let leader = nodes.number(&find_node(&up, "leader", true));
+    let worker = nodes.number(&find_node(&up, "controller", false));
+    nodes.wait("the function to respond", |nodes| {
+        nodes.invoke(worker, "env").then_some(())
     });
 
     nodes.unplug(leader);
     let died = nodes.now();
-    assert!(nodes.invoke(simple, "env"));
+    assert!(nodes.invoke(worker, "env"));
     let change = json!({"serviceName": "env", "replicas": 3});
-    nodes.change(simple, "POST", "/system/scale-function/env", &change);
-    let took = nodes.now() - died;
-    println!("a change is taken {took:?} after the leader died");
-    assert!(took < Duration::from_secs(3), "{took:?}");
-    nodes.wait("the dead one to be missed", |nodes| {
-        (nodes.up(simple).len() == 3).then_some(())
+    nodes.change(worker, "POST", "/system/scale-function/env", &change);
+    let elapsed = nodes.now() - died;
+    println!("a change was accepted {elapsed:?} after the leader died");
+    assert!(elapsed < Duration::from_secs(3), "{elapsed:?}");
+    nodes.wait("the old leader to be marked as down", |nodes| {
+        (nodes.up(worker).len() == 3).then_some(())
     });
 
     nodes.power_on(leader);
-    nodes.wait_for_up(simple, 4);
+    nodes.wait_for_up(worker, 4);
 }
 
 #[test]
 fn a_frozen_leader_is_replaced_without_marking_other_nodes_down() {
     let mut nodes = four_with_three_controllers();
     let up = nodes.up(0);
-    let frozen = that(&up, "leader", true);
+    let frozen = find_node(&up, "leader", true);
     let number = nodes.number(&frozen);
     let other = (number + 1) % 4;
 
     nodes.freeze(number, true);
     nodes.wait_for_up(other, 3);
-    nodes.pass(Duration::from_secs(5));
-    let activity = nodes.ask(other, "GET", "/api/v1/activity", &json!(null)).text();
+    nodes.advance(Duration::from_secs(5));
+    let activity = nodes
+        .request(other, "GET", "/api/v1/activity", &json!(null))
+        .text();
     assert_eq!(
         activity.matches("unplugged or unreachable").count(),
         1,
@@ -95,24 +97,24 @@ fn a_frozen_leader_is_replaced_without_marking_other_nodes_down() {
 #[test]
 fn a_leader_that_is_cut_off_accepts_no_changes_and_the_others_continue() {
     let mut nodes = four_with_three_controllers();
-    let leader = that(&nodes.up(0), "leader", true);
-    let alone = nodes.number(&leader);
-    let other = (alone + 1) % 4;
+    let leader = find_node(&nodes.up(0), "leader", true);
+    let isolated = nodes.number(&leader);
+    let other = (isolated + 1) % 4;
 
-    nodes.cut_off(&[alone]);
+    nodes.cut_off(&[isolated]);
     nodes.wait("another leader", |nodes| {
         let up = nodes.up(other);
         (up.len() == 3 && up.iter().any(|node| node["leader"] == true)).then_some(())
     });
     nodes.change(other, "POST", "/system/functions", &env(2));
-    let refused = nodes.ask(alone, "POST", "/system/functions", &env(4));
+    let refused = nodes.request(isolated, "POST", "/system/functions", &env(4));
     assert_eq!(refused.status, 503, "{}", refused.text());
 
     nodes.cut_off(&[]);
-    nodes.wait_for_up(alone, 4);
-    nodes.wait("the function there, too", |nodes| {
+    nodes.wait_for_up(isolated, 4);
+    nodes.wait("the old leader to catch up", |nodes| {
         let function = nodes
-            .ask(alone, "GET", "/system/function/env", &json!(null))
+            .request(isolated, "GET", "/system/function/env", &json!(null))
             .json();
         (function["replicas"] == 2).then_some(())
     });
@@ -129,13 +131,13 @@ fn damaged_controllers_report_that_no_leader_can_send_them_a_copy() {
     for start in ["after the damage", "after another power cut"] {
         nodes.power_on_all();
         // The controllers wait this long for a leader before reporting the problem.
-        nodes.pass(Duration::from_secs(60));
+        nodes.advance(Duration::from_secs(60));
         for node in damaged {
             nodes.wait(start, |nodes| {
                 let visitor = nodes.visitor(node);
-                let answer = nodes.answer(&visitor, "GET", "/ui/", &json!(null));
-                let told = "there is no leader with a complete copy";
-                (answer.status == 503 && answer.text().contains(told)).then_some(())
+                let response = nodes.request_as(&visitor, "GET", "/ui/", &json!(null));
+                let expected = "there is no leader with a complete copy";
+                (response.status == 503 && response.text().contains(expected)).then_some(())
             });
         }
         (0..4).for_each(|node| nodes.unplug(node));
@@ -155,29 +157,29 @@ fn a_pinned_node_becomes_a_controller_and_an_excluded_one_hands_over() {
         nodes.change(0, "PUT", &path, &json!({"wish": want}));
     };
     let up = nodes.up(0);
-    let (leader, none) = (
-        name(&that(&up, "leader", true)),
-        name(&that(&up, "controller", false)),
+    let (leader, worker) = (
+        name(&find_node(&up, "leader", true)),
+        name(&find_node(&up, "controller", false)),
     );
     let other = controllers(&mut nodes)
         .into_iter()
-        .find(|one| *one != leader)
+        .find(|controller| *controller != leader)
         .unwrap();
 
-    want(&mut nodes, &none, "pinned");
+    want(&mut nodes, &worker, "pinned");
     want(&mut nodes, &other, "excluded");
     nodes.wait("the pinned node to be a controller", |nodes| {
-        let now = controllers(nodes);
-        (now.contains(&none) && !now.contains(&other) && now.len() == 3).then_some(())
+        let current = controllers(nodes);
+        (current.contains(&worker) && !current.contains(&other) && current.len() == 3).then_some(())
     });
 
     want(&mut nodes, &leader, "excluded");
     nodes.wait("another leader", |nodes| {
         let up = nodes.up(0);
-        let leads = up.iter().find(|node| node["leader"] == true)?;
-        (name(leads) != leader).then_some(())
+        let current_leader = up.iter().find(|node| node["leader"] == true)?;
+        (name(current_leader) != leader).then_some(())
     });
-    nodes.wait("the old one to be no controller any more", |nodes| {
+    nodes.wait("the old leader to become a worker", |nodes| {
         (!controllers(nodes).contains(&leader)).then_some(())
     });
     nodes.change(

@@ -71,6 +71,6 @@ fn name(node: &Value) -> String {
 }
 
 /// Returns the first node whose `field` equals `value`.
-fn that(nodes: &[Value], is: &str, so: bool) -> Value {
-    nodes.iter().find(|node| node[is] == so).cloned().unwrap()
+fn find_node(nodes: &[Value], field: &str, value: bool) -> Value {
+    nodes.iter().find(|node| node[field] == value).cloned().unwrap()
 }

@@ -7,7 +7,7 @@ use crate::env;
 
 #[test]
 fn an_unused_bramble_dissolves_into_one_that_is_in_use() {
-    let mut nodes = Nodes::set_apart(&[1, 2], KEY);
+    let mut nodes = Nodes::in_groups(&[1, 2], KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
     nodes.wait("the other bramble to be founded", |nodes| {
@@ -15,7 +15,7 @@ fn an_unused_bramble_dissolves_into_one_that_is_in_use() {
             .all(|node| nodes.log(node).contains("with the code "))
             .then_some(())
     });
-    assert_eq!(nodes.up(0).len(), 1, "they do not know each other");
+    assert_eq!(nodes.up(0).len(), 1, "the brambles are still separate");
 
     nodes.connect();
     for node in [1, 2] {
@@ -35,12 +35,12 @@ fn an_unused_bramble_dissolves_into_one_that_is_in_use() {
 
 #[test]
 fn two_brambles_in_use_stay_apart_until_an_admin_dissolves_one() {
-    let mut nodes = Nodes::set_apart(&[1, 1], KEY);
+    let mut nodes = Nodes::in_groups(&[1, 1], KEY);
     nodes.power_on_all();
     for node in [0, 1] {
         nodes.first_visit(node);
         nodes.change(node, "POST", "/system/functions", &env(1));
-        nodes.wait("the function to answer", |nodes| {
+        nodes.wait("the function to respond", |nodes| {
             nodes.invoke(node, "env").then_some(())
         });
     }
@@ -49,32 +49,40 @@ fn two_brambles_in_use_stay_apart_until_an_admin_dissolves_one() {
         nodes.unplug(node);
         nodes.power_on(node);
     }
-    let (stays, goes) = (0, 1);
-    let meeting = nodes.wait("people to be asked", |nodes| {
-        nodes.list(goes, "/api/v1/meetings").first().cloned()
+    let (target, source) = (0, 1);
+    let meeting = nodes.wait("the other bramble to be listed", |nodes| {
+        nodes.list(source, "/api/v1/meetings").first().cloned()
     });
-    assert_eq!(nodes.up(goes).len(), 1, "nothing happens by itself");
+    assert_eq!(
+        nodes.up(source).len(),
+        1,
+        "the brambles do not merge automatically"
+    );
     assert_eq!(meeting["boards"], json!(["Raspberry Pi 4 Model B"]));
 
     let into = json!({"into": meeting["bramble"]});
-    let visitor = nodes.visitor(goes);
+    let visitor = nodes.visitor(source);
     assert_eq!(
-        nodes.answer(&visitor, "POST", "/api/v1/dissolve", &into).status,
+        nodes
+            .request_as(&visitor, "POST", "/api/v1/dissolve", &into)
+            .status,
         401
     );
     let unknown = json!({"into": "00112233445566778899aabbccddeeff"});
-    let nowhere = nodes.ask(goes, "POST", "/api/v1/dissolve", &unknown);
-    assert_eq!(nowhere.status, 409, "{}", nowhere.text());
-    nodes.change(goes, "POST", "/api/v1/dissolve", &into);
+    let rejected = nodes.request(source, "POST", "/api/v1/dissolve", &unknown);
+    assert_eq!(rejected.status, 409, "{}", rejected.text());
+    nodes.change(source, "POST", "/api/v1/dissolve", &into);
 
-    nodes.wait_for_up(stays, 2);
-    let functions = nodes.ask(stays, "GET", "/system/functions", &Value::Null).json();
+    nodes.wait_for_up(target, 2);
+    let functions = nodes
+        .request(target, "GET", "/system/functions", &Value::Null)
+        .json();
     assert_eq!(
         functions.as_array().unwrap().len(),
         1,
-        "the other bramble's functions are as they were"
+        "the other bramble's functions are unchanged"
     );
-    nodes.wait("the function to answer on both", |nodes| {
-        nodes.invoke(goes, "env").then_some(())
+    nodes.wait("the function to respond on the merged node", |nodes| {
+        nodes.invoke(source, "env").then_some(())
     });
 }

@@ -3,11 +3,11 @@
 use serde_json::json;
 use tests::{in_process::Nodes, table::KEY};
 
-use super::{env, name, that};
+use super::{env, find_node, name};
 
 #[test]
 fn call_metrics_are_per_node_and_cluster_metrics_come_from_the_leader() {
-    let mut nodes = Nodes::set(2, KEY);
+    let mut nodes = Nodes::new(2, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
     nodes.wait_for_up(0, 2);
@@ -19,23 +19,30 @@ fn call_metrics_are_per_node_and_cluster_metrics_come_from_the_leader() {
         assert!(nodes.invoke(1, "env"));
     }
     let up = nodes.up(0);
-    let leader = nodes.number(&that(&up, "leader", true));
-    let (own, of_leader, of_other) = (nodes.metrics(1), nodes.metrics(leader), nodes.metrics(1 - leader));
+    let leader = nodes.number(&find_node(&up, "leader", true));
+    let (node_metrics, leader_metrics, follower_metrics) =
+        (nodes.metrics(1), nodes.metrics(leader), nodes.metrics(1 - leader));
     for line in [
         r#"gateway_function_invocation_started{function_name="env.openfaas-fn"} 3"#,
         r#"gateway_function_invocation_total{function_name="env.openfaas-fn",code="200"} 3"#,
         r#"gateway_functions_seconds_bucket{function_name="env.openfaas-fn",code="200",le="+Inf"} 3"#,
         r#"gateway_functions_seconds_count{function_name="env.openfaas-fn",code="200"} 3"#,
     ] {
-        assert!(own.lines().any(|written| written == line), "{line}\n{own}");
+        assert!(
+            node_metrics.lines().any(|written| written == line),
+            "{line}\n{node_metrics}"
+        );
     }
     let desired = r#"gateway_service_count{function_name="env.openfaas-fn"} 2"#;
-    assert!(of_leader.contains(desired), "{of_leader}");
-    assert!(!of_other.contains("gateway_service_count"), "{of_other}");
+    assert!(leader_metrics.contains(desired), "{leader_metrics}");
+    assert!(
+        !follower_metrics.contains("gateway_service_count"),
+        "{follower_metrics}"
+    );
 
     for node in &up {
         let path = format!("/api/v1/nodes/{}/metrics", name(node));
-        let through_api = nodes.ask(0, "GET", &path, &json!(null)).text();
+        let through_api = nodes.request(0, "GET", &path, &json!(null)).text();
         assert_eq!(
             through_api.contains(desired),
             node["leader"] == true,
@@ -45,18 +52,18 @@ fn call_metrics_are_per_node_and_cluster_metrics_come_from_the_leader() {
     }
 
     let targets = nodes
-        .ask(0, "GET", "/api/v1/metrics/targets", &json!(null))
+        .request(0, "GET", "/api/v1/metrics/targets", &json!(null))
         .json();
-    let mut named: Vec<_> = targets
+    let mut instances: Vec<_> = targets
         .as_array()
         .unwrap()
         .iter()
         .map(|group| group["labels"]["instance"].clone())
         .collect();
-    let mut all: Vec<_> = up.iter().map(|node| json!(name(node))).collect();
-    named.sort_by_key(ToString::to_string);
-    all.sort_by_key(ToString::to_string);
-    assert_eq!(named, all);
+    let mut expected: Vec<_> = up.iter().map(|node| json!(name(node))).collect();
+    instances.sort_by_key(ToString::to_string);
+    expected.sort_by_key(ToString::to_string);
+    assert_eq!(instances, expected);
     assert!(
         targets[0]["targets"][0].as_str().unwrap().ends_with(":8082"),
         "{targets}"

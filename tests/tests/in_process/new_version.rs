@@ -10,8 +10,8 @@ use tests::{
 };
 
 use crate::{
-    backup::{lend, plug_in},
-    env, name, that,
+    backup::{plug_in, run_stick_service},
+    env, find_node, name,
 };
 
 const UPDATES: &str = "/api/v1/updates";
@@ -32,7 +32,7 @@ fn versions(nodes: &mut Nodes) -> BTreeSet<String> {
 
 #[test]
 fn rolling_update_keeps_functions_running_and_updates_the_leader_last() {
-    let mut nodes = Nodes::set(3, KEY);
+    let mut nodes = Nodes::new(3, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
     let up = nodes.wait("all to vote", |nodes| {
@@ -40,16 +40,16 @@ fn rolling_update_keeps_functions_running_and_updates_the_leader_last() {
         let votes = up.iter().filter(|node| node["votes"] == true).count();
         (votes == 3).then_some(up)
     });
-    let leader = name(&that(&up, "leader", true));
+    let leader = name(&find_node(&up, "leader", true));
     nodes.change(0, "POST", "/system/functions", &env(2));
     nodes.wait("the function", |nodes| nodes.invoke(0, "env").then_some(()));
 
-    let answer = nodes.upload(1, UPDATES, new_version());
-    assert_eq!(answer.status, 202, "{}", answer.text());
-    nodes.wait("all to run it", |nodes| {
+    let response = nodes.upload(1, UPDATES, new_version());
+    assert_eq!(response.status, 202, "{}", response.text());
+    nodes.wait("all Pis to run the new version", |nodes| {
         assert!(
             (0..3).any(|node| nodes.invoke(node, "env")),
-            "the function goes on"
+            "the function stays available"
         );
         (versions(nodes) == BTreeSet::from(["99.0.0".to_owned()])).then_some(())
     });
@@ -62,30 +62,34 @@ fn rolling_update_keeps_functions_running_and_updates_the_leader_last() {
     let turns: Vec<_> = turns.collect();
     assert_eq!((turns.len(), &turns[0]), (3, &leader), "{turns:?}");
 
-    let answer = nodes.upload(0, UPDATES, new_version());
-    assert_eq!(answer.status, 409);
-    assert!(answer.text().contains("choose a newer file"), "{}", answer.text());
+    let response = nodes.upload(0, UPDATES, new_version());
+    assert_eq!(response.status, 409);
+    assert!(
+        response.text().contains("choose a newer file"),
+        "{}",
+        response.text()
+    );
 }
 
 #[test]
 fn an_update_stops_at_the_first_rollback_and_reports_the_reason() {
-    let mut nodes = Nodes::set(2, KEY);
+    let mut nodes = Nodes::new(2, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
     let up = nodes.wait_for_up(0, 2);
-    let first = that(&up, "leader", false);
+    let first = find_node(&up, "leader", false);
     let number = nodes.number(&first);
     nodes.break_version(number, "99.0.0");
 
-    let answer = nodes.upload(0, UPDATES, new_version());
-    assert_eq!(answer.status, 202, "{}", answer.text());
+    let response = nodes.upload(0, UPDATES, new_version());
+    assert_eq!(response.status, 202, "{}", response.text());
     let admin = nodes.visitor(0).signed_in("admin", PASSWORD);
-    let told = nodes.wait("the update to stop", |nodes| {
-        let asked = nodes.send(&admin, "GET", UPDATES, &Value::Null);
-        let told = nodes.answer_to(asked)?.json();
-        (told["phase"] == "stopped").then_some(told)
+    let status = nodes.wait("the update to stop", |nodes| {
+        let sent = nodes.send(&admin, "GET", UPDATES, &Value::Null);
+        let status = nodes.wait_for_response(sent)?.json();
+        (status["phase"] == "stopped").then_some(status)
     });
-    let sentences = told["sentences"].to_string();
+    let sentences = status["sentences"].to_string();
     assert!(
         sentences.contains(&format!("{} rolled back to ", name(&first)))
             && sentences.contains("exited 3 times"),
@@ -96,14 +100,14 @@ fn an_update_stops_at_the_first_rollback_and_reports_the_reason() {
 
 #[test]
 fn an_update_on_a_usb_stick_is_offered_and_starts_when_confirmed() {
-    let mut nodes = Nodes::set(1, KEY);
-    nodes.leave_memory(0, 900);
+    let mut nodes = Nodes::new(1, KEY);
+    nodes.set_available_memory(0, 900);
     let machine = nodes.machine(0);
     nodes.power_on(0);
     nodes.first_visit(0);
     nodes.wait_for_up(0, 1);
     let stick = format!("{UPDATES}/stick");
-    let refused = nodes.ask(0, "POST", &stick, &Value::Null);
+    let refused = nodes.request(0, "POST", &stick, &Value::Null);
     assert!(
         refused.status == 409 && refused.text().contains("plug in a stick"),
         "{}",
@@ -112,61 +116,61 @@ fn an_update_on_a_usb_stick_is_offered_and_starts_when_confirmed() {
 
     plug_in(&machine);
     fs::write(machine.join("stick/bramble-99.0.0.update"), new_version()).unwrap();
-    let told = nodes.wait("the offer", |nodes| {
-        lend(&machine);
-        let told = nodes.ask(0, "GET", UPDATES, &Value::Null).json();
-        (told["on_stick"] == "99.0.0").then_some(told)
+    let status = nodes.wait("the offer", |nodes| {
+        run_stick_service(&machine);
+        let status = nodes.request(0, "GET", UPDATES, &Value::Null).json();
+        (status["on_stick"] == "99.0.0").then_some(status)
     });
     let offer = "bramble-99.0.0.update is on the USB stick in ";
-    assert!(told["sentences"].to_string().contains(offer), "{told}");
-    nodes.wait("the activity list to tell", |nodes| {
-        let activity = nodes.ask(0, "GET", "/api/v1/activity", &Value::Null).text();
+    assert!(status["sentences"].to_string().contains(offer), "{status}");
+    nodes.wait("the offer in the activity list", |nodes| {
+        let activity = nodes.request(0, "GET", "/api/v1/activity", &Value::Null).text();
         activity.contains(offer).then_some(())
     });
-    assert_eq!(told["phase"], "none", "nothing begins by itself");
+    assert_eq!(status["phase"], "none", "the update does not start automatically");
 
     let admin = nodes.visitor(0).signed_in("admin", PASSWORD);
     let sent = nodes.send(&admin, "POST", &stick, &Value::Null);
     nodes.wait("the new version", |nodes| {
-        lend(&machine);
+        run_stick_service(&machine);
         versions(nodes).contains("99.0.0").then_some(())
     });
-    let answer = nodes.answer_to(sent).expect("the bramble answers");
-    assert_eq!(answer.status, 202, "{}", answer.text());
+    let response = nodes.wait_for_response(sent).expect("the bramble responds");
+    assert_eq!(response.status, 202, "{}", response.text());
 }
 
 #[test]
 fn a_version_that_cannot_use_its_engine_is_rolled_back_after_five_minutes() {
-    let mut nodes = Nodes::set(1, KEY);
+    let mut nodes = Nodes::new(1, KEY);
     nodes.power_on(0);
     nodes.first_visit(0);
     nodes.wait_for_up(0, 1);
     assert_eq!(nodes.upload(0, UPDATES, new_version()).status, 202);
     nodes.break_engine(0);
-    nodes.pass(Duration::from_secs(330));
-    let told = nodes.ask(0, "GET", UPDATES, &Value::Null).json();
-    assert_eq!(told["phase"], "stopped", "{told}");
+    nodes.advance(Duration::from_secs(330));
+    let status = nodes.request(0, "GET", UPDATES, &Value::Null).json();
+    assert_eq!(status["phase"], "stopped", "{status}");
     assert!(
-        told["sentences"]
+        status["sentences"]
             .to_string()
             .contains("did not become healthy within 5 minutes"),
-        "{told}"
+        "{status}"
     );
     assert!(!versions(&mut nodes).contains("99.0.0"));
 }
 
 #[test]
 fn a_version_with_a_broken_controller_stays_on_trial_after_demotion() {
-    let mut nodes = Nodes::set(2, KEY);
+    let mut nodes = Nodes::new(2, KEY);
     nodes.power_on(0);
     nodes.first_visit(0);
     nodes.power_on(1);
-    nodes.wait("the second copy", |nodes| {
+    nodes.wait("the second controller", |nodes| {
         nodes.log(1).contains("started the controller").then_some(())
     });
     nodes.break_controller(1);
     assert_eq!(nodes.upload(0, UPDATES, new_version()).status, 202);
-    nodes.pass(Duration::from_secs(60));
+    nodes.advance(Duration::from_secs(60));
     let log = nodes.log(1);
     assert!(
         log.contains("version=99.0.0") && !log.contains("passed its trial period"),

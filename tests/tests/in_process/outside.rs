@@ -5,7 +5,7 @@ use tests::{http_client::Client, in_process::Nodes, reserved::Reserved, table::K
 
 /// Starts one node with the private function `inner` and the public function `open`.
 fn with_functions() -> Nodes {
-    let mut nodes = Nodes::set(1, KEY);
+    let mut nodes = Nodes::new(1, KEY);
     nodes.power_on(0);
     nodes.first_visit(0);
     nodes.wait_for_up(0, 1);
@@ -16,7 +16,9 @@ fn with_functions() -> Nodes {
             "labels": {"bramble.public": is_public},
         });
         nodes.change(0, "POST", "/system/functions", &function);
-        nodes.wait("it to answer", |nodes| nodes.invoke(0, service).then_some(()));
+        nodes.wait("the function to respond", |nodes| {
+            nodes.invoke(0, service).then_some(())
+        });
     }
     nodes
 }
@@ -24,7 +26,9 @@ fn with_functions() -> Nodes {
 /// Returns the response status, or `None` if there is no response.
 fn status(nodes: &mut Nodes, client: &Client, path: &str) -> Option<u16> {
     let sent = nodes.send(client, "GET", path, &Value::Null);
-    nodes.answer_to(sent).map(|answer| answer.status.as_u16())
+    nodes
+        .wait_for_response(sent)
+        .map(|response| response.status.as_u16())
 }
 
 #[test]
@@ -34,12 +38,12 @@ fn the_public_port_serves_public_functions_and_nothing_else() {
     let outside = Client::new(&format!("http://{}", port.address)).signed_in("admin", tests::table::PASSWORD);
     assert_eq!(status(&mut nodes, &outside, "/function/open"), None);
 
-    let refused = nodes.ask(0, "PUT", "/api/v1/gateway", &json!({"public_port": 8080}));
+    let refused = nodes.request(0, "PUT", "/api/v1/gateway", &json!({"public_port": 8080}));
     assert_eq!(refused.status, 400, "{}", refused.text());
     let settings = json!({"public_port": port.address.port()});
     nodes.change(0, "PUT", "/api/v1/gateway", &settings);
     assert_eq!(
-        nodes.ask(0, "GET", "/api/v1/gateway", &Value::Null).json(),
+        nodes.request(0, "GET", "/api/v1/gateway", &Value::Null).json(),
         settings
     );
     nodes.wait("the port", |nodes| {
@@ -69,23 +73,23 @@ fn the_public_port_serves_public_functions_and_nothing_else() {
     }
     let last = nodes.received().pop().unwrap();
     assert_eq!(last.path, "/../inner", "it is the function's own path");
-    assert!(nodes.invoke(0, "inner"), "the usual port serves all");
+    assert!(nodes.invoke(0, "inner"), "the usual port serves all functions");
 
     let traceparent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
     let tracing = Client::new(&format!("http://{}", port.address)).with("traceparent", traceparent);
     // The second request is too large for the fast path, so both servers are covered.
     for size in [0, 20_000] {
         let sent = nodes.send_bytes(&tracing, "POST", "/function/open", vec![b'x'; size]);
-        let answer = nodes.answer_to(sent).unwrap();
+        let response = nodes.wait_for_response(sent).unwrap();
         assert_eq!(
-            (answer.status.as_u16(), answer.header("server-timing")),
+            (response.status.as_u16(), response.header("server-timing")),
             (200, "")
         );
     }
 
     let function = json!({"service": "open", "image": "bramble/env:latest"});
     nodes.change(0, "PUT", "/system/functions", &function);
-    nodes.wait("it to be closed to the public", |nodes| {
+    nodes.wait("the function to become private", |nodes| {
         (status(nodes, &outside, "/function/open") == Some(404)).then_some(())
     });
     nodes.change(0, "PUT", "/api/v1/gateway", &json!({}));
@@ -101,7 +105,7 @@ fn a_public_port_that_was_in_use_is_served_once_it_is_free() {
     let other = std::net::TcpListener::bind(port.address).unwrap();
     let settings = json!({"public_port": port.address.port()});
     nodes.change(0, "PUT", "/api/v1/gateway", &settings);
-    nodes.wait("the port to be found taken", |nodes| {
+    nodes.wait("the port conflict to be logged", |nodes| {
         let log = nodes.log(0);
         log.contains("the port for public functions is unavailable")
             .then_some(())
@@ -121,13 +125,13 @@ fn the_portal_and_functions_work_under_the_path_prefix_of_a_trusted_proxy() {
         .with("x-forwarded-proto", "https")
         .with("x-forwarded-host", "home.example")
         .with("x-forwarded-for", "203.0.113.7");
-    let visitor_of = |nodes: &mut Nodes, path: &str| {
+    let forwarded_request = |nodes: &mut Nodes, path: &str| {
         assert_eq!(status(nodes, &proxy, path), Some(200));
         let received = nodes.received().pop().unwrap();
         let from = received.headers["x-forwarded-for"].to_str().unwrap().to_owned();
         (received.path, from)
     };
-    let (_, from) = visitor_of(&mut nodes, "/function/inner/a");
+    let (_, from) = forwarded_request(&mut nodes, "/function/inner/a");
     assert!(
         from.starts_with("127.0.0.1"),
         "{from}: this proxy is not trusted yet"
@@ -135,12 +139,12 @@ fn the_portal_and_functions_work_under_the_path_prefix_of_a_trusted_proxy() {
 
     let settings = json!({"base_path": "/bramble", "trusted_proxies": ["127.0.0.0/8"]});
     nodes.change(0, "PUT", "/api/v1/gateway", &settings);
-    let root = nodes.wait("the path to be known", |nodes| {
-        let answer = nodes.answer(&proxy, "GET", "/bramble/", &Value::Null);
-        (answer.status == 307).then_some(answer)
+    let root = nodes.wait("the base path to take effect", |nodes| {
+        let response = nodes.request_as(&proxy, "GET", "/bramble/", &Value::Null);
+        (response.status == 307).then_some(response)
     });
     assert_eq!(root.header("location"), "/bramble/ui/");
-    let page = nodes.answer(&proxy, "GET", "/bramble/ui/sign-in", &Value::Null);
+    let page = nodes.request_as(&proxy, "GET", "/bramble/ui/sign-in", &Value::Null);
     assert_eq!(page.status, 200);
     let page = page.text();
     assert!(
@@ -152,13 +156,13 @@ fn the_portal_and_functions_work_under_the_path_prefix_of_a_trusted_proxy() {
         .find(|link| link.ends_with("/portal.css"))
         .unwrap();
     assert_eq!(status(&mut nodes, &proxy, style), Some(200), "{style}");
-    let described = nodes.answer(&proxy, "GET", "/bramble/openapi.json", &Value::Null);
+    let openapi = nodes.request_as(&proxy, "GET", "/bramble/openapi.json", &Value::Null);
     assert_eq!(
-        described.json()["servers"],
+        openapi.json()["servers"],
         json!([{"url": "https://home.example/bramble"}])
     );
     assert_eq!(
-        visitor_of(&mut nodes, "/bramble/function/inner/a?b=/c"),
+        forwarded_request(&mut nodes, "/bramble/function/inner/a?b=/c"),
         ("/a?b=/c".to_owned(), "203.0.113.7".to_owned())
     );
 }

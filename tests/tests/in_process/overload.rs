@@ -8,7 +8,7 @@ use tests::{in_process::Nodes, table::KEY};
 #[test]
 fn a_burst_does_not_block_other_functions_or_the_api() {
     const BURST: usize = 150;
-    let mut nodes = Nodes::set(2, KEY);
+    let mut nodes = Nodes::new(2, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
     nodes.wait_for_up(0, 2);
@@ -19,24 +19,26 @@ fn a_burst_does_not_block_other_functions_or_the_api() {
             "labels": {"com.openfaas.scale.min": "2", "com.openfaas.scale.max": "2"},
         });
         nodes.change(0, "POST", "/system/functions", &function);
-        nodes.wait("it to answer", |nodes| nodes.invoke(1, service).then_some(()));
+        nodes.wait("the function to respond", |nodes| {
+            nodes.invoke(1, service).then_some(())
+        });
     }
 
     let before = nodes.received().len();
-    nodes.invocations_take(Duration::from_secs(3600));
+    nodes.set_invocation_time(Duration::from_secs(3600));
     let clients = [0, 1].map(|node| nodes.clients(node, "slow", BURST, Duration::ZERO));
-    nodes.wait("all of them", |nodes| {
+    nodes.wait("all calls to arrive", |nodes| {
         (nodes.received().len() - before == 2 * BURST).then_some(())
     });
-    nodes.invocations_take(Duration::ZERO);
+    nodes.set_invocation_time(Duration::ZERO);
     for node in [0, 1] {
-        let asked = nodes.now();
+        let started = nodes.now();
         assert!(nodes.invoke(node, "quick"));
         nodes.change(node, "GET", "/system/functions", &json!(null));
         let change = json!({"serviceName": "quick", "replicas": 2});
         nodes.change(node, "POST", "/system/scale-function/quick", &change);
-        let took = nodes.now() - asked;
-        assert!(took < Duration::from_secs(3), "{took:?}");
+        let elapsed = nodes.now() - started;
+        assert!(elapsed < Duration::from_secs(3), "{elapsed:?}");
     }
     assert_eq!(nodes.up(0).len(), 2, "no node was marked as down");
     drop(clients);

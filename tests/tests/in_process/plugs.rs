@@ -5,14 +5,14 @@ use std::{collections::BTreeSet, time::Duration};
 use serde_json::{Value, json};
 use tests::{in_process::Nodes, table::KEY};
 
-use crate::{env, name, that};
+use crate::{env, find_node, name};
 
 /// Time between unplugging one node and the next.
-const NEXT_PLUG: Duration = Duration::from_secs(30);
+const UNPLUG_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Starts `count` nodes, three of which vote.
 fn with_three_voters(count: usize) -> Nodes {
-    let mut nodes = Nodes::set(count, KEY);
+    let mut nodes = Nodes::new(count, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
     wait_for_voters(&mut nodes, count);
@@ -21,7 +21,7 @@ fn with_three_voters(count: usize) -> Nodes {
 
 /// Waits until `count` nodes are up and three of them vote.
 fn wait_for_voters(nodes: &mut Nodes, count: usize) {
-    nodes.wait("three to vote", |nodes| {
+    nodes.wait("three voters", |nodes| {
         (nodes.up(0).len() == count && voters(nodes, 0).len() == 3).then_some(())
     });
 }
@@ -36,38 +36,43 @@ fn voters(nodes: &mut Nodes, node: usize) -> BTreeSet<String> {
 fn the_last_of_five_nodes_still_accepts_changes_and_all_rejoin() {
     let mut nodes = with_three_voters(5);
     nodes.change(0, "POST", "/system/functions", &env(1));
-    let mut on: Vec<usize> = (0..5).collect();
-    let leads = |node: &Value| node["leader"] == true;
-    let only_votes = |node: &Value| node["votes"] == true && node["leader"] == false;
+    let mut powered: Vec<usize> = (0..5).collect();
+    let is_leader = |node: &Value| node["leader"] == true;
+    let is_follower = |node: &Value| node["votes"] == true && node["leader"] == false;
     // Only one of the last two nodes votes, so the other can be unplugged.
     let is_not_needed = |node: &Value| node["keep_on"] != true;
-    let pulled: [fn(&Value) -> bool; 4] = [leads, only_votes, leads, is_not_needed];
+    let pulled: [fn(&Value) -> bool; 4] = [is_leader, is_follower, is_leader, is_not_needed];
     for (round, is_pulled) in pulled.into_iter().enumerate() {
-        let up = nodes.up(on[0]);
-        assert_eq!(up.len(), on.len(), "{up:?}");
-        let node = up.iter().find(|node| is_pulled(node)).expect("there is one");
+        let up = nodes.up(powered[0]);
+        assert_eq!(up.len(), powered.len(), "{up:?}");
+        let node = up.iter().find(|node| is_pulled(node)).expect("a matching node");
         let node = nodes.number(node);
         nodes.unplug(node);
-        on.retain(|other| *other != node);
-        let began = nodes.now();
+        powered.retain(|other| *other != node);
+        let started = nodes.now();
         let change = json!({"serviceName": "env", "replicas": 2 + round % 2});
-        nodes.wait("a change to be taken", |nodes| {
-            let answer = nodes.ask(on[0], "POST", "/system/scale-function/env", &change);
-            answer.status.is_success().then_some(())
+        nodes.wait("a change to be accepted", |nodes| {
+            let response = nodes.request(powered[0], "POST", "/system/scale-function/env", &change);
+            response.status.is_success().then_some(())
         });
-        let took = nodes.now() - began;
-        println!("{} are left, and take a change after {took:?}", on.len());
-        assert!(took < Duration::from_secs(5), "{took:?}");
-        nodes.pass(NEXT_PLUG - took);
+        let elapsed = nodes.now() - started;
+        println!(
+            "{} remaining nodes accepted a change after {elapsed:?}",
+            powered.len()
+        );
+        assert!(elapsed < Duration::from_secs(5), "{elapsed:?}");
+        nodes.advance(UNPLUG_INTERVAL - elapsed);
     }
-    let last = that(&nodes.up(on[0]), "leader", true);
-    assert_eq!(voters(&mut nodes, on[0]), [name(&last)].into());
+    let last = find_node(&nodes.up(powered[0]), "leader", true);
+    assert_eq!(voters(&mut nodes, powered[0]), [name(&last)].into());
 
     (0..5)
-        .filter(|node| *node != on[0])
+        .filter(|node| *node != powered[0])
         .for_each(|node| nodes.power_on(node));
     wait_for_voters(&mut nodes, 5);
-    let function = nodes.ask(0, "GET", "/system/function/env", &Value::Null).json();
+    let function = nodes
+        .request(0, "GET", "/system/function/env", &Value::Null)
+        .json();
     assert_eq!(function["replicas"], 3, "{function}");
 }
 
@@ -79,23 +84,23 @@ fn a_controller_that_is_away_for_ten_seconds_is_not_replaced() {
         logs.map(|log| log.matches("changed the controller membership").count())
             .sum::<usize>()
     };
-    nodes.pass(Duration::from_secs(5));
+    nodes.advance(Duration::from_secs(5));
     let before = (changes(&nodes), voters(&mut nodes, 0));
     let up = nodes.up(0);
-    let leader = nodes.number(&that(&up, "leader", true));
+    let leader = nodes.number(&find_node(&up, "leader", true));
     let other = up
         .iter()
         .find(|node| node["votes"] == true && node["leader"] == false);
     let other = nodes.number(other.unwrap());
     for away in [other, leader] {
         nodes.cut_off(&[away]);
-        nodes.pass(Duration::from_secs(10));
+        nodes.advance(Duration::from_secs(10));
         nodes.cut_off(&[]);
-        nodes.pass(Duration::from_secs(20));
+        nodes.advance(Duration::from_secs(20));
         nodes.unplug(away);
-        nodes.pass(Duration::from_secs(10));
+        nodes.advance(Duration::from_secs(10));
         nodes.power_on(away);
-        nodes.pass(Duration::from_secs(20));
+        nodes.advance(Duration::from_secs(20));
     }
     nodes.wait_for_up(0, 4);
     assert_eq!((changes(&nodes), voters(&mut nodes, 0)), before);
@@ -105,29 +110,29 @@ fn a_controller_that_is_away_for_ten_seconds_is_not_replaced() {
 fn three_controllers_vote_again_soon_after_an_even_split_has_healed() {
     let mut nodes = with_three_voters(4);
     let up = nodes.up(0);
-    let leader = nodes.number(&that(&up, "leader", true));
+    let leader = nodes.number(&find_node(&up, "leader", true));
     let voter = up
         .iter()
         .find(|node| node["votes"] == true && node["leader"] == false);
     let voter = nodes.number(voter.unwrap());
-    let apart: Vec<_> = (0..4).filter(|node| ![leader, voter].contains(node)).collect();
-    nodes.cut_off(&apart);
-    nodes.wait("one to vote alone", |nodes| {
+    let isolated: Vec<_> = (0..4).filter(|node| ![leader, voter].contains(node)).collect();
+    nodes.cut_off(&isolated);
+    nodes.wait("a single voter", |nodes| {
         (voters(nodes, leader).len() == 1).then_some(())
     });
     nodes.cut_off(&[]);
     nodes.wait_for_up(leader, 4);
-    let heard = nodes.now();
+    let healed_at = nodes.now();
     wait_for_voters(&mut nodes, 4);
     // This is simulated time.
-    let took = nodes.now() - heard;
-    assert!(took < Duration::from_secs(6), "{took:?}");
+    let elapsed = nodes.now() - healed_at;
+    assert!(elapsed < Duration::from_secs(6), "{elapsed:?}");
 }
 
 #[test]
 fn a_controller_that_does_not_catch_up_is_reported_until_it_does() {
     let mut nodes = with_three_voters(3);
-    let follower = that(&nodes.up(0), "leader", false);
+    let follower = find_node(&nodes.up(0), "leader", false);
     let number = nodes.number(&follower);
     // The follower cannot remove this directory, so it cannot start a chunked transfer.
     let obstacle = nodes
@@ -142,12 +147,16 @@ fn a_controller_that_does_not_catch_up_is_reported_until_it_does() {
         up.retain(|node| node["problems"][0]["code"] == "controller-behind");
         up
     };
-    let stuck = nodes.wait("it to be reported", |nodes| reported(nodes).pop());
+    let stuck = nodes.wait("the lagging controller to be reported", |nodes| {
+        reported(nodes).pop()
+    });
     assert_eq!(name(&stuck), name(&follower));
     assert!(
         stuck["warnings"].to_string().contains("not catching up"),
         "{stuck}"
     );
     std::fs::remove_dir(obstacle).unwrap();
-    nodes.wait("it to catch up", |nodes| reported(nodes).is_empty().then_some(()));
+    nodes.wait("the controller to catch up", |nodes| {
+        reported(nodes).is_empty().then_some(())
+    });
 }

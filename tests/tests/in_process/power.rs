@@ -5,17 +5,17 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tests::{in_process::Nodes, table::KEY};
 
-use crate::{env, name, that};
+use crate::{env, find_node, name};
 
 /// Starts `count` nodes, three of which vote, with a replica of `env` on each.
 fn with_env(count: usize) -> Nodes {
-    let mut nodes = Nodes::set(count, KEY);
+    let mut nodes = Nodes::new(count, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
-    nodes.wait("three that vote", |nodes| {
+    nodes.wait("three voters", |nodes| {
         let up = nodes.up(0);
-        let vote = up.iter().filter(|node| node["votes"] == true).count();
-        ((vote, up.len()) == (3, count)).then_some(())
+        let voters = up.iter().filter(|node| node["votes"] == true).count();
+        ((voters, up.len()) == (3, count)).then_some(())
     });
     nodes.change(0, "POST", "/system/functions", &env(count));
     nodes.wait("a replica on each", |nodes| {
@@ -27,43 +27,45 @@ fn with_env(count: usize) -> Nodes {
 }
 
 /// Requests a power action for the node `entry`, through the node `via`.
-fn order(nodes: &mut Nodes, asked: usize, entry: &Value, action: &str) {
+fn request_power(nodes: &mut Nodes, via: usize, entry: &Value, action: &str) {
     let path = format!("/api/v1/nodes/{}/power", name(entry));
-    let answer = nodes.ask(asked, "POST", &path, &json!({"action": action}));
-    assert_eq!(answer.status, 202, "{}", answer.text());
+    let response = nodes.request(via, "POST", &path, &json!({"action": action}));
+    assert_eq!(response.status, 202, "{}", response.text());
 }
 
 #[test]
 fn leader_hands_over_before_shutdown_and_stays_up_once_restarted() {
     let mut nodes = with_env(3);
-    let leader = that(&nodes.up(0), "leader", true);
-    let (off, other) = (nodes.number(&leader), (nodes.number(&leader) + 1) % 3);
+    let leader = find_node(&nodes.up(0), "leader", true);
+    let (target, other) = (nodes.number(&leader), (nodes.number(&leader) + 1) % 3);
     let clients = nodes.clients(other, "env", 2, Duration::from_millis(100));
-    order(&mut nodes, off, &leader, "shutdown");
-    nodes.wait("it to be off", |nodes| (!nodes.is_on(off)).then_some(()));
+    request_power(&mut nodes, target, &leader, "shutdown");
+    nodes.wait("the leader to shut down", |nodes| {
+        (!nodes.is_on(target)).then_some(())
+    });
     let scale = json!({"serviceName": "env", "replicas": 4});
     nodes.change(other, "POST", "/system/scale-function/env", &scale);
-    nodes.pass(Duration::from_secs(10));
-    let (answered, failed) = clients.end();
+    nodes.advance(Duration::from_secs(10));
+    let (succeeded, failed) = clients.end();
     assert!(
-        answered > 100 && failed == 0,
-        "{answered} answered, {failed} failed"
+        succeeded > 100 && failed == 0,
+        "{succeeded} succeeded, {failed} failed"
     );
     let all = nodes.list(other, "/api/v1/nodes");
-    let told = all.iter().find(|node| node["id"] == leader["id"]).unwrap();
+    let entry = all.iter().find(|node| node["id"] == leader["id"]).unwrap();
     assert_eq!(
-        (&told["phase"], &told["power"]),
+        (&entry["phase"], &entry["power"]),
         (&json!("down"), &json!("shutdown"))
     );
 
-    nodes.power_on(off);
+    nodes.power_on(target);
     nodes.wait_for_up(other, 3);
-    nodes.pass(Duration::from_secs(10));
-    assert!(nodes.is_on(off));
-    let back = nodes.wait_for_up(other, 3);
-    assert!(back.iter().all(|node| node["power"].is_null()), "{back:?}");
+    nodes.advance(Duration::from_secs(10));
+    assert!(nodes.is_on(target));
+    let up = nodes.wait_for_up(other, 3);
+    assert!(up.iter().all(|node| node["power"].is_null()), "{up:?}");
 
-    order(&mut nodes, other, &leader, "reboot");
+    request_power(&mut nodes, other, &leader, "reboot");
     nodes.wait_for_up(other, 2);
     nodes.wait_for_up(other, 3);
 }
@@ -72,29 +74,32 @@ fn leader_hands_over_before_shutdown_and_stays_up_once_restarted() {
 fn cluster_shutdown_stops_the_leader_last_and_preserves_placements() {
     let mut nodes = with_env(4);
     let up = nodes.up(0);
-    let leader = nodes.number(&that(&up, "leader", true));
-    let drained = that(&up, "controller", false);
+    let leader = nodes.number(&find_node(&up, "leader", true));
+    let drained = find_node(&up, "controller", false);
     let path = format!("/api/v1/nodes/{}/drain", name(&drained));
     nodes.change(0, "POST", &path, &Value::Null);
     let drained = nodes.number(&drained);
     let replicas = |nodes: &Nodes| [0, 1, 2, 3].map(|node| nodes.replicas(node));
     nodes.wait("its replica to run elsewhere", |nodes| {
-        let now = replicas(nodes);
-        (now[drained] == 0 && now.iter().sum::<usize>() == 4).then_some(())
+        let counts = replicas(nodes);
+        (counts[drained] == 0 && counts.iter().sum::<usize>() == 4).then_some(())
     });
     let before = replicas(&nodes);
 
-    let answer = nodes.ask(0, "POST", "/api/v1/power", &json!({"action": "shutdown"}));
-    assert_eq!(answer.status, 202, "{}", answer.text());
-    let on = |nodes: &Nodes| (0..4).filter(|node| nodes.is_on(*node)).collect::<Vec<_>>();
-    nodes.wait("the one without a controller to go", |nodes| {
+    let response = nodes.request(0, "POST", "/api/v1/power", &json!({"action": "shutdown"}));
+    assert_eq!(response.status, 202, "{}", response.text());
+    let powered = |nodes: &Nodes| (0..4).filter(|node| nodes.is_on(*node)).collect::<Vec<_>>();
+    nodes.wait("the worker to shut down", |nodes| {
         (!nodes.is_on(drained)).then_some(())
     });
-    assert_eq!(on(&nodes).len(), 3, "it went first");
-    nodes.wait("all to go", |nodes| {
-        let on = on(nodes);
-        assert!(on.is_empty() || on.contains(&leader), "{on:?} are still on");
-        on.is_empty().then_some(())
+    assert_eq!(powered(&nodes).len(), 3, "the worker shuts down first");
+    nodes.wait("all nodes to shut down", |nodes| {
+        let powered = powered(nodes);
+        assert!(
+            powered.is_empty() || powered.contains(&leader),
+            "{powered:?} are still on"
+        );
+        powered.is_empty().then_some(())
     });
     assert_eq!(replicas(&nodes), before, "nothing moved");
 
@@ -106,10 +111,10 @@ fn cluster_shutdown_stops_the_leader_last_and_preserves_placements() {
         phases.sort_unstable();
         (phases == ["cordoned", "up", "up", "up"]).then_some(())
     });
-    nodes.wait("the function to answer", |nodes| {
+    nodes.wait("the function to respond", |nodes| {
         nodes.invoke(drained, "env").then_some(())
     });
-    nodes.pass(Duration::from_secs(20));
-    assert_eq!(on(&nodes).len(), 4, "they stay on");
+    nodes.advance(Duration::from_secs(20));
+    assert_eq!(powered(&nodes).len(), 4, "they stay on");
     assert_eq!(replicas(&nodes), before);
 }

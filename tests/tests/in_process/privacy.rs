@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tests::{demo::Client, in_process::Nodes, table::KEY};
 
-use crate::lessons::joined;
+use crate::lessons::pupil_client;
 
 const HELLO: &str = "/api/v1/functions/ada/hello";
 
@@ -27,19 +27,23 @@ struct School {
 }
 
 fn succeed(nodes: &mut Nodes, client: &Client, method: &str, path: &str, body: &Value) -> Value {
-    let answer = nodes.answer(client, method, path, body);
-    assert!(answer.status.is_success(), "{method} {path}: {}", answer.text());
-    answer.json()
+    let response = nodes.request_as(client, method, path, body);
+    assert!(
+        response.status.is_success(),
+        "{method} {path}: {}",
+        response.text()
+    );
+    response.json()
 }
 
 /// Starts two nodes with two private classes. Ada runs `hello` and `main`, and Ben runs `caller`.
 fn school() -> School {
-    let mut nodes = Nodes::set(2, KEY);
+    let mut nodes = Nodes::new(2, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
     nodes.wait_for_up(0, 2);
     let [code, other] = ["7b", "8a"].map(|title| {
-        let class = nodes.ask(
+        let class = nodes.request(
             0,
             "POST",
             "/api/v1/lessons",
@@ -49,8 +53,8 @@ fn school() -> School {
     });
     let [ada, ben, cleo] = [("Ada", &code), ("Ben", &code), ("Cleo", &other)].map(|(name, code)| {
         let (visitor, join) = (nodes.visitor(1), json!({"code": code, "name": name}));
-        let answer = nodes.answer(&visitor, "POST", "/api/v1/join", &join);
-        joined(&nodes, 1, &answer)
+        let response = nodes.request_as(&visitor, "POST", "/api/v1/join", &join);
+        pupil_client(&nodes, 1, &response)
     });
     for (pupil, namespace, name) in [
         (&ada, "ada", "hello"),
@@ -65,8 +69,8 @@ fn school() -> School {
             "source": {"runtime": "python", "files": {"handler.py": if namespace == "ada" { "# marker-old" } else { "pass" }}},
         });
         succeed(&mut nodes, pupil, "POST", "/system/functions", &function);
-        let full = format!("{name}.{namespace}");
-        nodes.wait("a replica", |nodes| nodes.invoke(1, &full).then_some(()));
+        let full_name = format!("{name}.{namespace}");
+        nodes.wait("a replica", |nodes| nodes.invoke(1, &full_name).then_some(()));
     }
     School {
         nodes,
@@ -111,7 +115,7 @@ fn plant_markers(nodes: &mut Nodes, ada: &Client) {
         &json!("raise marker-body"),
     );
     nodes.wait("an event about the error", |nodes| {
-        nodes.answer(ada, "POST", "/function/hello.ada", &json!("raise"));
+        nodes.request_as(ada, "POST", "/function/hello.ada", &json!("raise"));
         let events = json!(nodes.list(0, "/api/v1/activity")).to_string();
         events.contains("marker-error").then_some(())
     });
@@ -119,7 +123,7 @@ fn plant_markers(nodes: &mut Nodes, ada: &Client) {
 
 /// Returns the address of every GET route for Ada's function and for the task, and the pages about them.
 fn addresses(nodes: &mut Nodes, code: &str) -> Vec<String> {
-    let routes = nodes.ask(0, "GET", "/openapi.json", &Value::Null).json();
+    let routes = nodes.request(0, "GET", "/openapi.json", &Value::Null).json();
     let routes = routes["paths"].as_object().unwrap().iter();
     let paths = routes.filter(|(_, methods)| methods["get"].is_object());
     let pages = [
@@ -133,12 +137,14 @@ fn addresses(nodes: &mut Nodes, code: &str) -> Vec<String> {
     let mut addresses = Vec::new();
     for (namespace, name) in [("ada", "hello"), ("openfaas-fn", "greet")] {
         let source = format!("/api/v1/functions/{namespace}/{name}/source");
-        let version = nodes.ask(0, "GET", &source, &Value::Null).json()["version"].to_string();
+        let version = nodes.request(0, "GET", &source, &Value::Null).json()["version"].to_string();
         for path in &paths {
-            let name_in_path = match path {
-                _ if path.contains("/nodes/") => &node,
-                _ if path.contains("/namespace") => namespace,
-                _ => name,
+            let name_in_path = if path.contains("/nodes/") {
+                &node
+            } else if path.contains("/namespace") {
+                namespace
+            } else {
+                name
             };
             let address = path
                 .replace("{namespace}", namespace)
@@ -162,21 +168,21 @@ fn addresses(nodes: &mut Nodes, code: &str) -> Vec<String> {
 
 /// Returns every response that a user gets, by address. Afterwards the user is removed, which ends the streams.
 fn walk(nodes: &mut Nodes, name: &str, client: &Client, addresses: &[String]) -> Vec<(String, String)> {
-    let patient = client.clone().patient(Duration::from_secs(300));
+    let stream_client = client.clone().with_timeout(Duration::from_secs(300));
     let (mut responses, mut streams) = (Vec::new(), Vec::new());
     for address in addresses {
         let path = address.split('?').next().unwrap();
         if path == EVENTS || path.ends_with("/show") {
-            streams.push((address, nodes.send(&patient, "GET", address, &Value::Null)));
+            streams.push((address, nodes.send(&stream_client, "GET", address, &Value::Null)));
         } else {
-            let text = nodes.answer(client, "GET", address, &Value::Null).text();
+            let text = nodes.request_as(client, "GET", address, &Value::Null).text();
             responses.push((address.clone(), text));
         }
     }
-    nodes.pass(Duration::from_secs(2));
+    nodes.advance(Duration::from_secs(2));
     nodes.change(0, "DELETE", &format!("/api/v1/users/{name}"), &Value::Null);
     for (address, stream) in streams {
-        responses.push((address.clone(), nodes.answer_to(stream).unwrap().text()));
+        responses.push((address.clone(), nodes.wait_for_response(stream).unwrap().text()));
     }
     responses
 }
@@ -210,10 +216,10 @@ fn no_route_shows_a_pupils_work_or_a_model_answer_to_others() {
     assert!(mentioning(&everything, "marker-error").contains(&EVENTS));
 
     for path in ["/system/logs?name=hello&namespace=ada", "/system/logs?name=greet"] {
-        assert_eq!(nodes.answer(&ben, "GET", path, &Value::Null).status, 403);
+        assert_eq!(nodes.request_as(&ben, "GET", path, &Value::Null).status, 403);
     }
     let guess = format!("/api/v1/functions?lesson={code}");
-    assert_eq!(nodes.answer(&cleo, "GET", &guess, &Value::Null).status, 403);
+    assert_eq!(nodes.request_as(&cleo, "GET", &guess, &Value::Null).status, 403);
     assert_eq!(nodes.list(0, &guess).len(), 3);
 
     for (name, client) in [("ben", &ben), ("cleo", &cleo), ("guest", &viewer)] {
@@ -245,8 +251,8 @@ fn only_owners_receive_the_error_of_a_private_function() {
     } = school();
     let raise = json!("raise");
     let shows_error = |nodes: &mut Nodes, client: &Client, path: &str, body: &Value| {
-        let answer = nodes.answer(client, "POST", path, body);
-        let text = format!("{:?} {}", answer.headers, answer.text());
+        let response = nodes.request_as(client, "POST", path, body);
+        let text = format!("{:?} {}", response.headers, response.text());
         assert_ne!(
             text.contains("handler.py"),
             text.contains("only its owner"),
@@ -289,14 +295,14 @@ fn only_owners_receive_the_error_of_a_private_function() {
             "/api/v1/functions/{}",
             caller.rsplit('.').collect::<Vec<_>>().join("/")
         );
-        let home = nodes.ask(0, "GET", &function, &Value::Null).json()["placements"][0]["node"].clone();
-        let home = nodes.up(0).into_iter().find(|node| node["name"] == home).unwrap();
-        let replica = nodes.visitor(nodes.number(&home));
+        let host = nodes.request(0, "GET", &function, &Value::Null).json()["placements"][0]["node"].clone();
+        let host = nodes.up(0).into_iter().find(|node| node["name"] == host).unwrap();
+        let replica = nodes.visitor(nodes.number(&host));
         let token = caller.split('.').next().unwrap();
         let call = format!("/system/call/~{token}?name=hello.ada");
         assert_eq!(shows_error(&mut nodes, &replica, &call, &raise), is_owner);
         assert_eq!(
-            nodes.answer(&replica, "POST", &call, &json!("hi")).text(),
+            nodes.request_as(&replica, "POST", &call, &json!("hi")).text(),
             "hello"
         );
         let map = format!("/map/~{token}/hello.ada");

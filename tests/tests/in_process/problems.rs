@@ -14,7 +14,7 @@ use tests::{
 };
 
 use crate::{
-    backup::{PASSPHRASE, back_up, fresh, restore},
+    backup::{PASSPHRASE, back_up, fresh_bramble, restore},
     leading::{four_with_three_controllers, wait_for_three_votes},
     name,
     standstill::roles,
@@ -32,12 +32,14 @@ fn subscribe(nodes: &mut Nodes) -> Inbox {
         RECEIVER,
         &json!({"format": "webhook", "url": inbox.url}),
     );
-    nodes.pass(Duration::from_secs(2));
+    nodes.advance(Duration::from_secs(2));
     inbox
 }
 
-fn listed(nodes: &mut Nodes, at: usize) -> Vec<String> {
-    let list = nodes.ask(at, "GET", "/api/v1/problems", &Value::Null).json();
+fn problem_ids(nodes: &mut Nodes, node: usize) -> Vec<String> {
+    let list = nodes
+        .request(node, "GET", "/api/v1/problems", &Value::Null)
+        .json();
     let problems = list["problems"].as_array().unwrap().iter();
     problems
         .map(|problem| problem["id"].as_str().unwrap().to_owned())
@@ -45,7 +47,7 @@ fn listed(nodes: &mut Nodes, at: usize) -> Vec<String> {
 }
 
 /// Returns the alert and the all-clear for the loss of `node`.
-fn messages_about(nodes: &mut Nodes, node: usize) -> [String; 2] {
+fn expected_messages(nodes: &mut Nodes, node: usize) -> [String; 2] {
     let entry = nodes
         .up(0)
         .into_iter()
@@ -59,7 +61,7 @@ fn receive(nodes: &mut Nodes, inbox: &Inbox, count: usize) -> Vec<String> {
     nodes.wait("the messages", |_| {
         (inbox.messages().len() >= count).then_some(())
     });
-    nodes.pass(Duration::from_secs(25));
+    nodes.advance(Duration::from_secs(25));
     inbox.messages()
 }
 
@@ -68,20 +70,20 @@ fn a_lost_leader_sends_one_alert_and_one_all_clear_despite_a_power_cut() {
     let mut nodes = four_with_three_controllers();
     let inbox = subscribe(&mut nodes);
     let (leader, [second, third], worker) = roles(&mut nodes);
-    let expected = messages_about(&mut nodes, leader);
+    let expected = expected_messages(&mut nodes, leader);
     nodes.unplug(leader);
-    nodes.pass(Duration::from_secs(30));
+    nodes.advance(Duration::from_secs(30));
     assert_eq!(inbox.messages(), expected[..1]);
 
     let others = [second, third, worker];
     others.iter().for_each(|node| nodes.unplug(*node));
     others.iter().for_each(|node| nodes.power_on(*node));
     assert_eq!(receive(&mut nodes, &inbox, 1), expected[..1]);
-    assert!(expected[0].ends_with(&listed(&mut nodes, worker)[0]));
+    assert!(expected[0].ends_with(&problem_ids(&mut nodes, worker)[0]));
 
     nodes.power_on(leader);
     assert_eq!(receive(&mut nodes, &inbox, 2), expected);
-    assert!(listed(&mut nodes, worker).is_empty());
+    assert!(problem_ids(&mut nodes, worker).is_empty());
 }
 
 #[test]
@@ -95,7 +97,7 @@ fn a_leader_with_too_few_followers_reports_the_loss_of_quorum() {
 }
 
 fn lose_three_of_five_controllers(leader_survives: bool) {
-    let mut nodes = Nodes::set(5, KEY);
+    let mut nodes = Nodes::new(5, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
     nodes.wait_for_up(0, 5);
@@ -110,7 +112,7 @@ fn lose_three_of_five_controllers(leader_survives: bool) {
     let (survivors, lost) = order.split_at(2);
     lost.iter().for_each(|node| nodes.unplug(*node));
     assert_eq!(receive(&mut nodes, &inbox, 1), OUTAGE[..1]);
-    let problems = listed(&mut nodes, survivors[0]);
+    let problems = problem_ids(&mut nodes, survivors[0]);
     assert!(
         problems.len() == 4 && problems.contains(&"no-leader".to_owned()),
         "{problems:?}"
@@ -128,11 +130,11 @@ fn undelivered_outage_alerts_are_sent_later() {
     let (leader, others, _) = roles(&mut nodes);
     inbox.set_failing(true);
     others.iter().for_each(|node| nodes.unplug(*node));
-    nodes.pass(Duration::from_secs(35));
+    nodes.advance(Duration::from_secs(35));
     others.iter().for_each(|node| nodes.power_on(*node));
     wait_for_three_votes(&mut nodes);
     nodes.wait("the failure to be listed", |nodes| {
-        (listed(nodes, leader) == ["notifications-failing"]).then_some(())
+        (problem_ids(nodes, leader) == ["notifications-failing"]).then_some(())
     });
     inbox.set_failing(false);
     assert_eq!(receive(&mut nodes, &inbox, 2), OUTAGE);
@@ -143,13 +145,13 @@ fn an_isolated_controllers_alert_gets_an_all_clear_after_it_was_replaced() {
     let mut nodes = four_with_three_controllers();
     let inbox = subscribe(&mut nodes);
     let (_, [isolated, _], _) = roles(&mut nodes);
-    let [lost, back] = messages_about(&mut nodes, isolated);
+    let [lost, resolved] = expected_messages(&mut nodes, isolated);
     nodes.cut_off(&[isolated]);
     receive(&mut nodes, &inbox, 2);
     nodes.cut_off(&[]);
     let mut messages = receive(&mut nodes, &inbox, 4);
     messages.sort();
-    assert_eq!(messages, [OUTAGE[0], &lost, OUTAGE[1], &back]);
+    assert_eq!(messages, [OUTAGE[0], &lost, OUTAGE[1], &resolved]);
 }
 
 /// Returns the time of the latest write below `path`, and asserts that no file there contains the webhook's secret.
@@ -167,11 +169,11 @@ fn last_write(path: &Path) -> Option<SystemTime> {
 }
 
 #[test]
-fn heartbeats_write_nothing() {
-    let mut nodes = fresh();
+fn heartbeats_do_not_write_to_disk() {
+    let mut nodes = fresh_bramble();
     let inbox = subscribe(&mut nodes);
     nodes.change(0, "PUT", HEARTBEAT, &json!({"url": inbox.url}));
-    nodes.pass(Duration::from_secs(20));
+    nodes.advance(Duration::from_secs(20));
     let before = last_write(&nodes.folder(0));
     nodes.wait("more heartbeats", |_| (inbox.heartbeats() == 3).then_some(()));
     assert_eq!(last_write(&nodes.folder(0)), before);
@@ -180,9 +182,9 @@ fn heartbeats_write_nothing() {
 
 #[test]
 fn notification_addresses_are_restored_but_never_revealed() {
-    let mut restored = fresh();
+    let mut restored = fresh_bramble();
     let inbox = restored.inbox();
-    let mut original = fresh();
+    let mut original = fresh_bramble();
     original.change(
         0,
         "PUT",
@@ -199,8 +201,8 @@ fn notification_addresses_are_restored_but_never_revealed() {
     assert_eq!(inbox.messages(), ["test"]);
 
     inbox.set_failing(true);
-    nodes.pass(Duration::from_secs(55));
-    assert_eq!(listed(nodes, 0), ["heartbeat-failing"]);
+    nodes.advance(Duration::from_secs(55));
+    assert_eq!(problem_ids(nodes, 0), ["heartbeat-failing"]);
     for (method, path, body, status) in [
         ("POST", tests[0].as_str(), Value::Null, 424),
         ("PUT", RECEIVER, json!({"format": inbox.url}), 400),
@@ -209,7 +211,7 @@ fn notification_addresses_are_restored_but_never_revealed() {
         ("GET", "/api/v1/problems", Value::Null, 200),
         ("GET", "/api/v1/activity", Value::Null, 200),
     ] {
-        let response = nodes.ask(0, method, path, &body);
+        let response = nodes.request(0, method, path, &body);
         assert!(
             response.status == status && !response.text().contains(SECRET),
             "{path}: {}",

@@ -11,11 +11,11 @@ use tests::{
 };
 
 const DOOR: &str = "/api/v1/functions/openfaas-fn/door";
-const WAYS: [&str; 3] = ["/function/door", "/async-function/door", "/map/door"];
+const CALL_PATHS: [&str; 3] = ["/function/door", "/async-function/door", "/map/door"];
 
 /// Starts a bramble with the open function `lamp`, and `door` with these annotations.
-fn home(count: usize, annotations: &Value) -> Nodes {
-    let mut nodes = Nodes::set(count, KEY);
+fn start_bramble(count: usize, annotations: &Value) -> Nodes {
+    let mut nodes = Nodes::new(count, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
     nodes.wait_for_up(0, count);
@@ -23,20 +23,25 @@ fn home(count: usize, annotations: &Value) -> Nodes {
         let function = json!({"service": name, "image": "bramble/env:latest", "annotations": annotations, "labels": {"bramble.public": "true"}});
         nodes.change(0, "POST", "/system/functions", &function);
     }
-    nodes.pass(Duration::from_secs(3));
+    nodes.advance(Duration::from_secs(3));
     nodes
 }
 
 /// Creates a token, and returns its `Authorization` header and its path in the API.
 fn token(nodes: &mut Nodes, user: &str, request: &Value) -> (String, String) {
     let client = nodes.visitor(0).signed_in(user, PASSWORD);
-    let created = nodes.answer(&client, "POST", "/api/v1/tokens", request).json();
+    let created = nodes
+        .request_as(&client, "POST", "/api/v1/tokens", request)
+        .json();
     let [token, id] = ["token", "id"].map(|field| created[field].as_str().unwrap());
     (format!("Bearer {token}"), format!("/api/v1/tokens/{id}"))
 }
 
 fn status(nodes: &mut Nodes, client: &Client, path: &str) -> u16 {
-    nodes.answer(client, "POST", path, &json!([1])).status.as_u16()
+    nodes
+        .request_as(client, "POST", path, &json!([1]))
+        .status
+        .as_u16()
 }
 
 /// Makes a call with a forged caller, and returns the caller that the function received.
@@ -46,7 +51,7 @@ fn caller(nodes: &mut Nodes, client: &Client, path: &str) -> String {
         .clone()
         .with("x-bramble-caller", "forged")
         .with("x_bramble_caller", "forged");
-    let response = nodes.answer(&client, "POST", path, &json!([1]));
+    let response = nodes.request_as(&client, "POST", path, &json!([1]));
     assert!(response.status.is_success(), "{path}: {}", response.text());
     received_caller(nodes, before)
 }
@@ -72,7 +77,7 @@ fn received_caller(nodes: &mut Nodes, index: usize) -> String {
 
 #[test]
 fn unauthorised_calls_are_rejected_without_waking_the_function() {
-    let mut nodes = home(2, &json!({"bramble.allow": "function:lamp"}));
+    let mut nodes = start_bramble(2, &json!({"bramble.allow": "function:lamp"}));
     nodes.change(
         0,
         "POST",
@@ -85,8 +90,8 @@ fn unauthorised_calls_are_rejected_without_waking_the_function() {
         "/system/scale-function/door",
         &json!({"serviceName": "door", "replicas": 0}),
     );
-    let (bens, _) = token(&mut nodes, "ben", &json!({"name": "own", "functions": ["door"]}));
-    let (lamps, _) = token(
+    let (ben_token, _) = token(&mut nodes, "ben", &json!({"name": "own", "functions": ["door"]}));
+    let (lamp_token, _) = token(
         &mut nodes,
         "admin",
         &json!({"name": "lamp", "functions": ["lamp"]}),
@@ -103,10 +108,10 @@ fn unauthorised_calls_are_rejected_without_waking_the_function() {
                 with("x-bramble-calling-function", "lamp").with("x-connector", "mqtt-connector"),
                 401,
             ),
-            (with("authorization", &bens), 403),
-            (with("authorization", &lamps), 403),
+            (with("authorization", &ben_token), 403),
+            (with("authorization", &lamp_token), 403),
         ] {
-            for path in WAYS {
+            for path in CALL_PATHS {
                 assert_eq!(status(&mut nodes, &client, path), expected, "{path}: {client:?}");
             }
             let client = client.with("x-callback-url", "http://gateway:8080/function/door");
@@ -115,23 +120,23 @@ fn unauthorised_calls_are_rejected_without_waking_the_function() {
         let socket = with("connection", "upgrade").with("upgrade", "websocket");
         assert_eq!(
             nodes
-                .answer(&socket, "GET", "/function/door.", &Value::Null)
+                .request_as(&socket, "GET", "/function/door.", &Value::Null)
                 .status,
             401
         );
         assert_eq!(
-            status(&mut nodes, &with("authorization", &lamps), "/api/v1/tokens"),
+            status(&mut nodes, &with("authorization", &lamp_token), "/api/v1/tokens"),
             403
         );
     }
-    nodes.pass(Duration::from_secs(3));
+    nodes.advance(Duration::from_secs(3));
     assert!(nodes.received().is_empty());
     assert_eq!(nodes.replicas(0) + nodes.replicas(1), 1);
 }
 
 #[test]
 fn a_protected_function_receives_the_caller_but_no_credentials() {
-    let mut nodes = home(2, &json!({"bramble.auth": "required"}));
+    let mut nodes = start_bramble(2, &json!({"bramble.auth": "required"}));
     let (bearer, _) = token(
         &mut nodes,
         "admin",
@@ -140,7 +145,7 @@ fn a_protected_function_receives_the_caller_but_no_credentials() {
     for node in 0..2 {
         let (visitor, portal) = (nodes.visitor(node), nodes.signed_in(node, "admin", PASSWORD));
         let key = nodes
-            .answer(&portal, "POST", "/api/v1/call-keys", &json!({"function": "door"}))
+            .request_as(&portal, "POST", "/api/v1/call-keys", &json!({"function": "door"}))
             .json();
         for (client, expected) in [
             (visitor.clone().with("authorization", &bearer), "token:admin/bell"),
@@ -154,7 +159,7 @@ fn a_protected_function_receives_the_caller_but_no_credentials() {
                 "user:admin",
             ),
         ] {
-            for path in WAYS {
+            for path in CALL_PATHS {
                 assert_eq!(caller(&mut nodes, &client, path), expected, "{path}");
             }
         }
@@ -180,7 +185,7 @@ fn a_protected_function_receives_the_caller_but_no_credentials() {
 
 #[test]
 fn tokens_are_revoked_within_a_second_and_work_without_a_leader() {
-    let mut nodes = home(2, &json!({}));
+    let mut nodes = start_bramble(2, &json!({}));
     nodes.change(
         0,
         "PUT",
@@ -189,8 +194,8 @@ fn tokens_are_revoked_within_a_second_and_work_without_a_leader() {
     );
     let up = nodes.up(0);
     let (leader, other) = (
-        nodes.number(&crate::that(&up, "leader", true)),
-        crate::that(&up, "leader", false),
+        nodes.number(&crate::find_node(&up, "leader", true)),
+        crate::find_node(&up, "leader", false),
     );
     nodes.change(
         0,
@@ -198,38 +203,38 @@ fn tokens_are_revoked_within_a_second_and_work_without_a_leader() {
         DOOR,
         &json!({"constraints": [format!("node={}", crate::name(&other))]}),
     );
-    nodes.pass(Duration::from_secs(5));
+    nodes.advance(Duration::from_secs(5));
     let visitor = nodes.visitor(nodes.number(&other));
-    let [(kept, _), (revoked, path)] = ["kept", "revoked"].map(|name| {
+    let [(valid, _), (revoked, path)] = ["kept", "revoked"].map(|name| {
         let (bearer, path) = token(&mut nodes, "admin", &json!({"name": name}));
         (visitor.clone().with("authorization", &bearer), path)
     });
-    assert_eq!(status(&mut nodes, &revoked, WAYS[0]), 200);
+    assert_eq!(status(&mut nodes, &revoked, CALL_PATHS[0]), 200);
     nodes.change(0, "DELETE", &path, &Value::Null);
-    nodes.pass(Duration::from_secs(1));
+    nodes.advance(Duration::from_secs(1));
 
     nodes.unplug(leader);
-    nodes.pass(Duration::from_secs(10));
+    nodes.advance(Duration::from_secs(10));
     assert_eq!(
-        [kept, revoked, visitor].map(|client| status(&mut nodes, &client, WAYS[0])),
+        [valid, revoked, visitor].map(|client| status(&mut nodes, &client, CALL_PATHS[0])),
         [200, 401, 401]
     );
 }
 
 #[test]
 fn only_a_trusted_proxy_can_report_an_allowed_address() {
-    let mut nodes = home(2, &json!({"bramble.allow-from": "127.0.0.9"}));
+    let mut nodes = start_bramble(2, &json!({"bramble.allow-from": "127.0.0.9"}));
     nodes.change(
         0,
         "PUT",
         "/api/v1/gateway",
         &json!({"trusted_proxies": ["127.0.0.2"]}),
     );
-    nodes.pass(Duration::from_secs(1));
+    nodes.advance(Duration::from_secs(1));
     for node in 0..2 {
         let visitor = nodes.visitor(node);
         let from = |last: u8| visitor.clone().from_address([127, 0, 0, last].into());
-        for path in &WAYS[..2] {
+        for path in &CALL_PATHS[..2] {
             assert_eq!(
                 caller(&mut nodes, &from(9).signed_in("admin", PASSWORD), path),
                 "user:admin"
@@ -244,14 +249,17 @@ fn only_a_trusted_proxy_can_report_an_allowed_address() {
             from(9).with("x-function-status", "200"),
             from(3).signed_in("admin", PASSWORD),
         ] {
-            assert_eq!(WAYS.map(|path| status(&mut nodes, &client, path)), [403; 3]);
+            assert_eq!(CALL_PATHS.map(|path| status(&mut nodes, &client, path)), [403; 3]);
         }
     }
 }
 
 #[test]
 fn the_public_port_accepts_tokens_but_not_passwords() {
-    let (mut nodes, port) = (home(1, &json!({"bramble.auth": "required"})), Reserved::new());
+    let (mut nodes, port) = (
+        start_bramble(1, &json!({"bramble.auth": "required"})),
+        Reserved::new(),
+    );
     nodes.change(
         0,
         "PUT",
@@ -259,7 +267,7 @@ fn the_public_port_accepts_tokens_but_not_passwords() {
         &json!({"public_port": port.address.port()}),
     );
     let (bearer, _) = token(&mut nodes, "admin", &json!({"name": "bell"}));
-    nodes.pass(Duration::from_secs(1));
+    nodes.advance(Duration::from_secs(1));
     let outsider = || Client::new(&format!("http://{}", port.address));
     let clients = [
         outsider(),
@@ -267,14 +275,14 @@ fn the_public_port_accepts_tokens_but_not_passwords() {
         outsider().with("authorization", &bearer),
     ];
     assert_eq!(
-        clients.map(|client| status(&mut nodes, &client, WAYS[0])),
+        clients.map(|client| status(&mut nodes, &client, CALL_PATHS[0])),
         [401, 401, 200]
     );
 }
 
 #[test]
 fn redeploying_keeps_protection_only_if_it_was_set_by_patch() {
-    let mut nodes = home(1, &json!({"bramble.auth": "required"}));
+    let mut nodes = start_bramble(1, &json!({"bramble.auth": "required"}));
     let visitor = nodes.visitor(0);
     for (annotations, expected) in [
         (json!({}), 200),
@@ -289,19 +297,23 @@ fn redeploying_keeps_protection_only_if_it_was_set_by_patch() {
             "/system/functions",
             &json!({"service": "door", "image": "bramble/env:latest"}),
         );
-        nodes.pass(Duration::from_secs(1));
-        assert_eq!(status(&mut nodes, &visitor, WAYS[0]), expected, "{annotations}");
+        nodes.advance(Duration::from_secs(1));
+        assert_eq!(
+            status(&mut nodes, &visitor, CALL_PATHS[0]),
+            expected,
+            "{annotations}"
+        );
     }
 }
 
 #[test]
 fn protection_reapplied_by_patch_survives_redeployment() {
     let rules = json!({"bramble.auth": "required"});
-    let mut nodes = home(1, &rules);
+    let mut nodes = start_bramble(1, &rules);
     nodes.change(0, "PATCH", DOOR, &json!({"annotations": rules}));
     let open = json!({"service": "door", "image": "bramble/env:latest"});
     nodes.change(0, "PUT", "/system/functions", &open);
-    nodes.pass(Duration::from_secs(1));
+    nodes.advance(Duration::from_secs(1));
     let visitor = nodes.visitor(0);
-    assert_eq!(status(&mut nodes, &visitor, WAYS[0]), 401);
+    assert_eq!(status(&mut nodes, &visitor, CALL_PATHS[0]), 401);
 }

@@ -9,11 +9,11 @@ use std::{
 use serde_json::{Value, json};
 use tests::{in_process::Nodes, table::KEY};
 
-use super::{env, that};
+use super::{env, find_node};
 
 /// Starts `count` nodes, and deploys `env` with three replicas.
 pub(super) fn with_function(count: usize) -> Nodes {
-    let mut nodes = Nodes::set(count, KEY);
+    let mut nodes = Nodes::new(count, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
     nodes.wait_for_up(0, count);
@@ -22,7 +22,7 @@ pub(super) fn with_function(count: usize) -> Nodes {
         let running: usize = (0..count).map(|node| nodes.replicas(node)).sum();
         (running == 3).then_some(())
     });
-    nodes.wait("the function to answer", |nodes| {
+    nodes.wait("the function to respond", |nodes| {
         nodes.invoke(count - 1, "env").then_some(())
     });
     nodes
@@ -35,10 +35,10 @@ fn a_queued_call_runs_and_its_result_goes_to_the_callback() {
         .visitor(3)
         .with("x-callback-url", "http://gateway:8080/async-function/env/result")
         .with("x-call-id", "a-1");
-    let answer = nodes.answer(&client, "POST", "/async-function/env/first?a=b", &json!("work"));
-    assert_eq!((answer.status.as_u16(), answer.text().as_str()), (202, ""));
-    assert_eq!(answer.header("x-call-id"), "a-1");
-    assert!(!answer.header("x-start-time").is_empty());
+    let response = nodes.request_as(&client, "POST", "/async-function/env/first?a=b", &json!("work"));
+    assert_eq!((response.status.as_u16(), response.text().as_str()), (202, ""));
+    assert_eq!(response.header("x-call-id"), "a-1");
+    assert!(!response.header("x-start-time").is_empty());
 
     let received = nodes.wait("both calls", |nodes| {
         let received = nodes.received();
@@ -59,33 +59,37 @@ fn a_queued_call_runs_and_its_result_goes_to_the_callback() {
     nodes.wait("an empty queue", |nodes| {
         nodes.list(0, "/api/v1/calls").is_empty().then_some(())
     });
-    nodes.pass(Duration::from_secs(5));
+    nodes.advance(Duration::from_secs(5));
     assert_eq!(nodes.received().iter().filter(|call| call.path != "/").count(), 2);
 }
 
 #[test]
 fn a_failing_callback_is_retried_and_then_its_call_becomes_a_dead_letter() {
     let mut nodes = with_function(1);
-    let queue = |nodes: &mut Nodes, path: &str, result: &str, body: &Value| {
-        let client = nodes.visitor(0).with("x-callback-url", result);
-        let answer = nodes.answer(&client, "POST", &format!("/async-function/env{path}"), body);
-        assert_eq!(answer.status, 202, "{}", answer.text());
+    let queue = |nodes: &mut Nodes, path: &str, callback_url: &str, body: &Value| {
+        let client = nodes.visitor(0).with("x-callback-url", callback_url);
+        let response = nodes.request_as(&client, "POST", &format!("/async-function/env{path}"), body);
+        assert_eq!(response.status, 202, "{}", response.text());
     };
-    let env = nodes.ask(0, "GET", "/api/v1/functions/openfaas-fn/env", &json!(null));
+    let env = nodes.request(0, "GET", "/api/v1/functions/openfaas-fn/env", &json!(null));
     let replica = env.json()["placements"][0]["address"].clone();
     let busy = format!("http://{}/busy", replica.as_str().unwrap());
     // This body is exactly at the size limit for a queued call.
-    let longest = json!("x".repeat((1 << 20) - 2));
-    queue(&mut nodes, "/long", &busy, &longest);
+    let max_body = json!("x".repeat((1 << 20) - 2));
+    queue(&mut nodes, "/long", &busy, &max_body);
     nodes.wait("an empty queue", |nodes| {
         nodes.list(0, "/api/v1/calls").is_empty().then_some(())
     });
 
     queue(&mut nodes, "/lost", "http://gateway:8080/nowhere", &json!("work"));
-    nodes.pass(Duration::from_secs(360));
-    let given_up = |nodes: &mut Nodes| nodes.list(0, "/api/v1/calls?state=failed").pop();
-    assert_eq!(given_up(&mut nodes), None, "it is sent again");
-    let call = nodes.wait("the call to be given up", given_up);
+    nodes.advance(Duration::from_secs(360));
+    let dead_letter = |nodes: &mut Nodes| nodes.list(0, "/api/v1/calls?state=failed").pop();
+    assert_eq!(
+        dead_letter(&mut nodes),
+        None,
+        "the callback is still being retried"
+    );
+    let call = nodes.wait("the dead letter", dead_letter);
     let reason = call["reason"].as_str().unwrap();
     assert!(
         reason.starts_with("its result could not be sent to http://gateway:8080: ")
@@ -110,19 +114,19 @@ fn a_corrupt_queued_request_is_fetched_from_another_controller() {
         let up = nodes.up(0);
         (up.iter().filter(|node| node["votes"] == true).count() == 3).then_some(up)
     });
-    let leader = nodes.number(&that(&up, "leader", true));
+    let leader = nodes.number(&find_node(&up, "leader", true));
     let received = |nodes: &Nodes, path: &str| -> Vec<String> {
         let calls = nodes.received().into_iter().filter(|call| call.path == path);
         calls.map(|call| call.body).collect()
     };
     let queue = |nodes: &mut Nodes, path: &str| {
-        let answer = nodes.ask(
+        let response = nodes.request(
             leader,
             "POST",
             &format!("/async-function/env{path}"),
             &json!("work"),
         );
-        assert_eq!(answer.status, 202, "{}", answer.text());
+        assert_eq!(response.status, 202, "{}", response.text());
         nodes.wait(path, |nodes| (!received(nodes, path).is_empty()).then_some(()));
     };
     // The function rejects this call as busy, so it is retried later.
@@ -132,7 +136,7 @@ fn a_corrupt_queued_request_is_fetched_from_another_controller() {
         queue(&mut nodes, &format!("/other-{number}"));
     }
     nodes.damage_files(leader, "queue");
-    nodes.wait("the call to be made again", |nodes| {
+    nodes.wait("the call to be retried", |nodes| {
         (received(nodes, "/busy").len() == 2).then_some(())
     });
     assert_eq!(received(&nodes, "/busy"), ["\"work\"", "\"work\""]);
@@ -159,7 +163,7 @@ fn a_schedule_continues_under_the_next_leader_without_repeating_a_run() {
         let up = nodes.up(0);
         (up.iter().filter(|node| node["votes"] == true).count() == 3).then_some(up)
     });
-    let leader = nodes.number(&that(&up, "leader", true));
+    let leader = nodes.number(&find_node(&up, "leader", true));
     let bell = json!({
         "service": "bell",
         "image": "bramble/env:latest",
@@ -185,18 +189,18 @@ fn a_schedule_continues_under_the_next_leader_without_repeating_a_run() {
 #[test]
 fn accepted_calls_survive_leader_loss_and_a_total_power_cut() {
     let mut nodes = with_function(5);
-    nodes.invocations_take(Duration::from_millis(200));
+    nodes.set_invocation_time(Duration::from_millis(200));
     let up = nodes.wait("three controllers that vote", |nodes| {
         let up = nodes.up(0);
         (up.iter().filter(|node| node["votes"] == true).count() == 3).then_some(up)
     });
-    let leader = nodes.number(&that(&up, "leader", true));
-    let asked = (leader + 1) % 5;
+    let leader = nodes.number(&find_node(&up, "leader", true));
+    let gateway = (leader + 1) % 5;
     let mut accepted = BTreeSet::new();
     let mut queue = |nodes: &mut Nodes, range: std::ops::Range<u32>| {
         for number in range {
-            let answer = nodes.ask(asked, "POST", "/async-function/env/numbered", &json!(number));
-            if answer.status == 202 {
+            let response = nodes.request(gateway, "POST", "/async-function/env/numbered", &json!(number));
+            if response.status == 202 {
                 accepted.insert(number.to_string());
             }
         }
@@ -208,7 +212,7 @@ fn accepted_calls_survive_leader_loss_and_a_total_power_cut() {
         .filter(|node| *node != leader)
         .for_each(|node| nodes.unplug(node));
     nodes.power_on_all();
-    nodes.wait_for_up(asked, 5);
+    nodes.wait_for_up(gateway, 5);
     assert!(accepted.len() >= 70, "{} were accepted", accepted.len());
     nodes.wait("every accepted call", |nodes| {
         let received = nodes.received().into_iter().map(|call| call.body);

@@ -4,22 +4,22 @@ use std::time::Duration;
 
 use api::settings::file::DEFAULT_NAME;
 use serde_json::{Value, json};
-use tests::{http_client::Answer, in_process::Nodes, table::KEY};
+use tests::{http_client::TestResponse, in_process::Nodes, table::KEY};
 
 use crate::{env, name};
 
 /// Starts `count` nodes, and waits until the numbers of voters and controllers equal `roles`.
-fn settled(count: usize, roles: (usize, usize)) -> Nodes {
-    let mut nodes = Nodes::set(count, KEY);
+fn start_with_roles(count: usize, roles: (usize, usize)) -> Nodes {
+    let mut nodes = Nodes::new(count, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
     nodes.wait("all controllers", |nodes| {
         let up = nodes.up(0);
-        let are = |what: &str| up.iter().filter(|node| node[what] == true).count();
-        (up.len() == count && (are("votes"), are("controller")) == roles).then_some(())
+        let count_with = |field: &str| up.iter().filter(|node| node[field] == true).count();
+        (up.len() == count && (count_with("votes"), count_with("controller")) == roles).then_some(())
     });
     // Give non-voting controllers time to receive the encryption key for secrets.
-    nodes.pass(Duration::from_secs(2));
+    nodes.advance(Duration::from_secs(2));
     nodes
 }
 
@@ -27,26 +27,26 @@ fn settled(count: usize, roles: (usize, usize)) -> Nodes {
 fn by_role(nodes: &mut Nodes) -> Vec<usize> {
     let mut up = nodes.up(0);
     up.sort_by_key(|node| {
-        let is = |what: &str| node[what] != true;
-        (is("leader"), is("votes"), is("controller"))
+        let is_not = |field: &str| node[field] != true;
+        (is_not("leader"), is_not("votes"), is_not("controller"))
     });
     up.iter().map(|node| nodes.number(node)).collect()
 }
 
-fn recover(nodes: &mut Nodes, node: usize, bramble: &str) -> Answer {
-    nodes.ask(node, "POST", "/api/v1/recover", &json!({"bramble": bramble}))
+fn recover(nodes: &mut Nodes, node: usize, bramble: &str) -> TestResponse {
+    nodes.request(node, "POST", "/api/v1/recover", &json!({"bramble": bramble}))
 }
 
 fn deploy(nodes: &mut Nodes, node: usize, service: &str) {
     let function = json!({"service": service, "image": "bramble/env:latest"});
-    nodes.wait("a change to be taken", |nodes| {
-        let answer = nodes.ask(node, "POST", "/system/functions", &function);
-        answer.status.is_success().then_some(())
+    nodes.wait("a change to be accepted", |nodes| {
+        let response = nodes.request(node, "POST", "/system/functions", &function);
+        response.status.is_success().then_some(())
     });
 }
 
 fn wait_for_function(nodes: &mut Nodes, node: usize, service: &str) {
-    nodes.wait(&format!("{service} to be known"), |nodes| {
+    nodes.wait(&format!("{service} to be listed"), |nodes| {
         let known = nodes.list(node, "/system/functions");
         known.iter().any(|known| known["name"] == service).then_some(())
     });
@@ -54,15 +54,15 @@ fn wait_for_function(nodes: &mut Nodes, node: usize, service: &str) {
 
 #[test]
 fn recovery_promotes_a_survivor_and_returning_controllers_follow_it() {
-    let mut nodes = settled(4, (3, 3));
+    let mut nodes = start_with_roles(4, (3, 3));
     nodes.change(0, "POST", "/system/functions", &env(4));
     nodes.wait("a replica on each", |nodes| {
         (0..4).all(|node| nodes.replicas(node) == 1).then_some(())
     });
-    let [leader, other, survivor, simple] = by_role(&mut nodes)[..] else {
+    let [leader, other, survivor, worker] = by_role(&mut nodes)[..] else {
         panic!("four nodes")
     };
-    let refused = recover(&mut nodes, simple, DEFAULT_NAME);
+    let refused = recover(&mut nodes, worker, DEFAULT_NAME);
     assert_eq!(refused.status, 409, "{}", refused.text());
     assert!(
         refused.text().contains("no recovery is needed"),
@@ -72,31 +72,33 @@ fn recovery_promotes_a_survivor_and_returning_controllers_follow_it() {
 
     nodes.unplug(leader);
     nodes.unplug(other);
-    nodes.pass(Duration::from_secs(10));
-    let change = nodes.ask(simple, "POST", "/system/functions", &env(1));
+    nodes.advance(Duration::from_secs(10));
+    let change = nodes.request(worker, "POST", "/system/functions", &env(1));
     assert!(!change.status.is_success(), "{}", change.text());
     let visitor = nodes.visitor(survivor);
     let body = json!({"bramble": DEFAULT_NAME});
-    let stranger = nodes.answer(&visitor, "POST", "/api/v1/recover", &body);
+    let stranger = nodes.request_as(&visitor, "POST", "/api/v1/recover", &body);
     assert_eq!(stranger.status, 401);
     let mistyped = recover(&mut nodes, survivor, "garden");
     assert_eq!(mistyped.status, 400, "{}", mistyped.text());
 
     // Any running node forwards the request to a node that has a copy of the state.
-    let begun = recover(&mut nodes, simple, DEFAULT_NAME);
-    assert_eq!(begun.status, 202, "{}", begun.text());
-    deploy(&mut nodes, simple, "after");
-    assert!(nodes.replicas(simple) >= 1 && nodes.replicas(survivor) >= 1);
-    let told = nodes.ask(simple, "GET", "/api/v1/activity", &Value::Null).text();
-    assert!(told.contains("was recovered from the copy on"), "{told}");
+    let accepted = recover(&mut nodes, worker, DEFAULT_NAME);
+    assert_eq!(accepted.status, 202, "{}", accepted.text());
+    deploy(&mut nodes, worker, "after");
+    assert!(nodes.replicas(worker) >= 1 && nodes.replicas(survivor) >= 1);
+    let activity = nodes
+        .request(worker, "GET", "/api/v1/activity", &Value::Null)
+        .text();
+    assert!(activity.contains("was recovered from the copy on"), "{activity}");
 
     // The two returning controllers form a majority of the old membership.
     nodes.power_on(leader);
     nodes.power_on(other);
-    nodes.wait("all to vote or follow as before", |nodes| {
+    nodes.wait("four nodes and three voters", |nodes| {
         let up = nodes.up(survivor);
-        let vote = up.iter().filter(|node| node["votes"] == true).count();
-        ((up.len(), vote) == (4, 3)).then_some(())
+        let voters = up.iter().filter(|node| node["votes"] == true).count();
+        ((up.len(), voters) == (4, 3)).then_some(())
     });
     for node in [leader, other] {
         wait_for_function(&mut nodes, node, "after");
@@ -107,42 +109,46 @@ fn recovery_promotes_a_survivor_and_returning_controllers_follow_it() {
 #[test]
 fn an_old_leader_steps_down_when_it_detects_a_recovery() {
     // One node votes, and the other holds a non-voting copy of the state.
-    let mut nodes = settled(2, (1, 2));
+    let mut nodes = start_with_roles(2, (1, 2));
     let [lost, survivor] = by_role(&mut nodes)[..] else {
         panic!("two nodes")
     };
     deploy(&mut nodes, lost, "before");
-    nodes.pass(Duration::from_secs(1));
+    nodes.advance(Duration::from_secs(1));
     nodes.unplug(lost);
-    nodes.pass(Duration::from_secs(10));
-    let begun = recover(&mut nodes, survivor, DEFAULT_NAME);
-    assert_eq!(begun.status, 202, "{}", begun.text());
+    nodes.advance(Duration::from_secs(10));
+    let accepted = recover(&mut nodes, survivor, DEFAULT_NAME);
+    assert_eq!(accepted.status, 202, "{}", accepted.text());
     deploy(&mut nodes, survivor, "after");
     wait_for_function(&mut nodes, survivor, "before");
-    nodes.pass(Duration::from_secs(1));
+    nodes.advance(Duration::from_secs(1));
 
     nodes.unplug(survivor);
     nodes.power_on(lost);
     wait_for_function(&mut nodes, lost, "before");
-    let known = nodes.list(lost, "/system/functions");
-    assert_eq!(known.len(), 1, "it has not been informed: {known:?}");
+    let functions = nodes.list(lost, "/system/functions");
+    assert_eq!(
+        functions.len(),
+        1,
+        "the old leader still has the old state: {functions:?}"
+    );
     nodes.power_on(survivor);
     for node in [lost, survivor] {
         wait_for_function(&mut nodes, node, "after");
     }
     let up = nodes.wait_for_up(lost, 2);
-    let leads = up.iter().find(|node| node["leader"] == true).unwrap();
-    assert_eq!(nodes.number(leads), survivor, "{}", name(leads));
+    let leader = up.iter().find(|node| node["leader"] == true).unwrap();
+    assert_eq!(nodes.number(leader), survivor, "{}", name(leader));
 }
 
 #[test]
 fn recovery_fails_if_no_running_node_has_the_state() {
-    let mut nodes = settled(4, (3, 3));
+    let mut nodes = start_with_roles(4, (3, 3));
     let roles = by_role(&mut nodes);
-    let (simple, controllers) = roles.split_last().unwrap();
+    let (worker, controllers) = roles.split_last().unwrap();
     controllers.iter().for_each(|node| nodes.unplug(*node));
-    nodes.pass(Duration::from_secs(5));
-    let refused = recover(&mut nodes, *simple, DEFAULT_NAME);
+    nodes.advance(Duration::from_secs(5));
+    let refused = recover(&mut nodes, *worker, DEFAULT_NAME);
     assert_eq!(refused.status, 503);
     assert!(
         refused.text().contains("no running Pi has a copy"),

@@ -3,23 +3,23 @@
 use serde_json::{Value, json};
 use tests::{in_process::Nodes, table::KEY};
 
-use crate::{name, that};
+use crate::{find_node, name};
 
 #[test]
 fn a_reflashed_node_takes_over_its_old_identity_when_an_admin_confirms() {
-    let mut nodes = Nodes::set(2, KEY);
+    let mut nodes = Nodes::new(2, KEY);
     nodes.power_on(0);
     nodes.first_visit(0);
     nodes.power_on(1);
-    let old = that(&nodes.wait_for_up(0, 2), "leader", false);
-    let about = format!("/api/v1/nodes/{}", name(&old));
+    let old = find_node(&nodes.wait_for_up(0, 2), "leader", false);
+    let node_path = format!("/api/v1/nodes/{}", name(&old));
     nodes.change(
         0,
         "PUT",
-        &format!("{about}/controller"),
+        &format!("{node_path}/controller"),
         &json!({"wish": "excluded"}),
     );
-    nodes.change(0, "PUT", &format!("{about}/name"), &json!({"name": "window"}));
+    nodes.change(0, "PUT", &format!("{node_path}/name"), &json!({"name": "window"}));
 
     nodes.flash(1);
     nodes.power_on(1);
@@ -29,10 +29,10 @@ fn a_reflashed_node_takes_over_its_old_identity_when_an_admin_confirms() {
         up.into_iter().find(|node| node["replaces"] == "window")
     });
     assert_ne!(offered["id"], old["id"]);
-    let leader = that(&nodes.up(0), "leader", true);
+    let leader = find_node(&nodes.up(0), "leader", true);
     let replace = |node: &Value| format!("/api/v1/nodes/{}/replace", name(node));
-    let answer = nodes.ask(0, "POST", &replace(&leader), &Value::Null);
-    assert_eq!(answer.status, 409, "it replaces no other node");
+    let response = nodes.request(0, "POST", &replace(&leader), &Value::Null);
+    assert_eq!(response.status, 409, "it replaces no other node");
     nodes.change(0, "POST", &replace(&offered), &Value::Null);
 
     let up = nodes.wait_for_up(0, 2);
@@ -41,45 +41,54 @@ fn a_reflashed_node_takes_over_its_old_identity_when_an_admin_confirms() {
         2,
         "the old node is gone: {up:?}"
     );
-    let now = that(&up, "leader", false);
-    assert_eq!((&now["id"], name(&now).as_str()), (&offered["id"], "window"));
-    assert_eq!(now["replaces"], Value::Null);
-    let told = nodes.ask(0, "GET", "/api/v1/activity", &Value::Null).text();
-    assert!(told.contains("window rejoined with a new SD card."), "{told}");
+    let replacement = find_node(&up, "leader", false);
+    assert_eq!(
+        (&replacement["id"], name(&replacement).as_str()),
+        (&offered["id"], "window")
+    );
+    assert_eq!(replacement["replaces"], Value::Null);
+    let activity = nodes.request(0, "GET", "/api/v1/activity", &Value::Null).text();
+    assert!(
+        activity.contains("window rejoined with a new SD card."),
+        "{activity}"
+    );
 }
 
 #[test]
 fn a_reflashed_node_without_the_key_is_admitted_under_its_old_identity() {
-    let mut nodes = Nodes::set(2, KEY);
-    nodes.rewrite(1, |card| card.replace(KEY, ""));
+    let mut nodes = Nodes::new(2, KEY);
+    nodes.edit_settings(1, |card| card.replace(KEY, ""));
     nodes.power_on(0);
     nodes.first_visit(0);
     nodes.power_on(1);
-    let decide = |nodes: &mut Nodes, node: &Value, how: &str| {
+    let decide = |nodes: &mut Nodes, node: &Value, action: &str| {
         let id = node["id"].as_str().unwrap();
-        nodes.change(0, "POST", &format!("/api/v1/waiting/{id}/{how}"), &Value::Null);
+        nodes.change(0, "POST", &format!("/api/v1/waiting/{id}/{action}"), &Value::Null);
     };
-    let first = nodes.wait("it to wait", |nodes| {
+    let first = nodes.wait("the node to wait for admission", |nodes| {
         nodes.list(0, "/api/v1/waiting").first().cloned()
     });
     assert_eq!(first["replaces"], Value::Null);
     decide(&mut nodes, &first, "admit");
-    let before = that(&nodes.wait_for_up(0, 2), "leader", false);
+    let before = find_node(&nodes.wait_for_up(0, 2), "leader", false);
 
     nodes.flash(1);
     nodes.power_on(1);
-    let again = nodes.wait("it to be known by its board", |nodes| {
+    let reflashed = nodes.wait("the board to be recognised", |nodes| {
         let waiting = nodes.list(0, "/api/v1/waiting");
         waiting
             .into_iter()
             .find(|node| node["replaces"] == before["name"])
     });
-    assert_ne!(again["id"], before["id"]);
-    decide(&mut nodes, &again, "replace");
-    let now = nodes.wait("it to be the only other one", |nodes| {
+    assert_ne!(reflashed["id"], before["id"]);
+    decide(&mut nodes, &reflashed, "replace");
+    let after = nodes.wait("the old node to be replaced", |nodes| {
         let up = nodes.up(0);
         let all = nodes.list(0, "/api/v1/nodes").len();
-        (up.len() == 2 && all == 2).then(|| that(&up, "leader", false))
+        (up.len() == 2 && all == 2).then(|| find_node(&up, "leader", false))
     });
-    assert_eq!((&now["id"], &now["name"]), (&again["id"], &before["name"]));
+    assert_eq!(
+        (&after["id"], &after["name"]),
+        (&reflashed["id"], &before["name"])
+    );
 }

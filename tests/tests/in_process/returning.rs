@@ -7,7 +7,7 @@ use tests::{in_process::Nodes, table::KEY};
 
 #[test]
 fn a_returning_node_gets_replicas_without_failed_calls() {
-    let mut nodes = Nodes::set(2, KEY);
+    let mut nodes = Nodes::new(2, KEY);
     nodes.power_on(0);
     nodes.first_visit(0);
     nodes.power_on(1);
@@ -23,21 +23,21 @@ fn a_returning_node_gets_replicas_without_failed_calls() {
         (replicas(nodes) == (2, 2)).then_some(())
     });
     nodes.unplug(1);
-    nodes.wait("all replicas on the one that is left", |nodes| {
+    nodes.wait("all replicas on the remaining node", |nodes| {
         (nodes.replicas(0) == 4 && nodes.invoke(0, "env")).then_some(())
     });
-    nodes.pass(Duration::from_secs(5));
+    nodes.advance(Duration::from_secs(5));
 
     let clients = nodes.clients(0, "env", 2, Duration::from_millis(200));
     nodes.power_on(1);
     nodes.wait("two replicas on each again", |nodes| {
         (replicas(nodes) == (2, 2)).then_some(())
     });
-    nodes.pass(Duration::from_secs(90));
-    assert_eq!(replicas(&nodes), (2, 2), "they stay");
-    let (answered, failed) = clients.end();
+    nodes.advance(Duration::from_secs(90));
+    assert_eq!(replicas(&nodes), (2, 2), "the placement is stable");
+    let (succeeded, failed) = clients.end();
     assert!(
-        answered > 500 && failed == 0,
-        "{answered} answered, {failed} failed"
+        succeeded > 500 && failed == 0,
+        "{succeeded} succeeded, {failed} failed"
     );
 }

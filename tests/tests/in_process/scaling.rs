@@ -6,17 +6,17 @@ use serde_json::json;
 use tests::{in_process::Nodes, table::KEY};
 
 /// Starts four nodes with an unlabelled function whose calls take `call_ms`.
-fn four_with_function(takes_ms: u64) -> Nodes {
-    let mut nodes = Nodes::set(4, KEY);
+fn four_with_function(call_ms: u64) -> Nodes {
+    let mut nodes = Nodes::new(4, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
     nodes.wait_for_up(0, 4);
     let function = json!({"service": "env", "image": "bramble/env:latest"});
     nodes.change(0, "POST", "/system/functions", &function);
-    nodes.wait("the function to answer", |nodes| {
+    nodes.wait("the function to respond", |nodes| {
         nodes.invoke(0, "env").then_some(())
     });
-    nodes.invocations_take(Duration::from_millis(takes_ms));
+    nodes.set_invocation_time(Duration::from_millis(call_ms));
     nodes
 }
 
@@ -26,45 +26,45 @@ fn replicas(nodes: &Nodes) -> Vec<usize> {
 
 /// Asserts that the load scales the function to at least four replicas on three nodes within 15 s, and back to one
 /// within a minute of stopping.
-fn replicas_come_and_go(takes_ms: u64, count: usize, pause_ms: u64) {
-    let mut nodes = four_with_function(takes_ms);
-    let (clients, began) = (
+fn assert_scales_up_and_down(call_ms: u64, count: usize, pause_ms: u64) {
+    let mut nodes = four_with_function(call_ms);
+    let (clients, started) = (
         nodes.clients(1, "env", count, Duration::from_millis(pause_ms)),
         nodes.now(),
     );
     // One node may start all its replicas before the others have received their assignments.
-    let all = nodes.wait("four replicas on three nodes", |nodes| {
+    let per_node = nodes.wait("four replicas on three nodes", |nodes| {
         let replicas = replicas(nodes);
         let used = replicas.iter().filter(|replicas| **replicas > 0).count();
         (replicas.iter().sum::<usize>() >= 4 && used >= 3).then_some(replicas)
     });
-    let took = nodes.now() - began;
-    println!("{all:?} after {took:?}");
-    assert!(took <= Duration::from_secs(15), "{took:?}");
-    nodes.pass(Duration::from_secs(10));
+    let elapsed = nodes.now() - started;
+    println!("{per_node:?} after {elapsed:?}");
+    assert!(elapsed <= Duration::from_secs(15), "{elapsed:?}");
+    nodes.advance(Duration::from_secs(10));
 
-    let (answered, failed) = clients.end();
+    let (succeeded, failed) = clients.end();
     assert!(
-        answered > 100 && failed == 0,
-        "{answered} answered, {failed} failed"
+        succeeded > 100 && failed == 0,
+        "{succeeded} succeeded, {failed} failed"
     );
-    nodes.pass(Duration::from_secs(60));
+    nodes.advance(Duration::from_secs(60));
     assert_eq!(replicas(&nodes).iter().sum::<usize>(), 1);
 }
 
 #[test]
 fn fast_sequential_calls_scale_up() {
-    replicas_come_and_go(5, 1, 10);
+    assert_scales_up_and_down(5, 1, 10);
 }
 
 #[test]
 fn one_second_calls_every_100_ms_scale_up() {
-    replicas_come_and_go(1000, 11, 100);
+    assert_scales_up_and_down(1000, 11, 100);
 }
 
 #[test]
 fn a_burst_of_three_hundred_calls_scales_up() {
-    replicas_come_and_go(1000, 300, 3_600_000);
+    assert_scales_up_and_down(1000, 300, 3_600_000);
 }
 
 #[test]
@@ -88,7 +88,7 @@ fn queued_calls_scale_up_when_the_scale_type_is_queue() {
 fn a_slow_loop_needs_no_more_than_one_replica() {
     let mut nodes = four_with_function(300);
     let clients = nodes.clients(2, "env", 1, Duration::from_millis(300));
-    nodes.pass(Duration::from_secs(30));
+    nodes.advance(Duration::from_secs(30));
     assert_eq!(replicas(&nodes).iter().sum::<usize>(), 1);
     assert_eq!(clients.end().1, 0);
 }

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use tests::{in_process::Nodes, table::KEY};
 
 fn one_node() -> Nodes {
-    let mut nodes = Nodes::set(1, KEY);
+    let mut nodes = Nodes::new(1, KEY);
     nodes.power_on(0);
     nodes.first_visit(0);
     nodes.wait_for_up(0, 1);
@@ -12,7 +12,7 @@ fn one_node() -> Nodes {
 }
 
 fn get(nodes: &mut Nodes, path: &str) -> Value {
-    nodes.ask(0, "GET", path, &Value::Null).json()
+    nodes.request(0, "GET", path, &Value::Null).json()
 }
 
 #[test]
@@ -41,16 +41,16 @@ fn schedules_and_quiet_hours_use_the_time_zone() {
         "/api/v1/lights",
         &json!({"brightness": 30, "quiet": quiet}),
     );
-    let shines = |nodes: &mut Nodes, percent: u8| {
+    let wait_for_brightness = |nodes: &mut Nodes, percent: u8| {
         nodes.wait(&format!("{percent} %"), |nodes| {
             (nodes.up(0)[0]["light"]["brightness"] == percent).then_some(())
         });
     };
-    shines(&mut nodes, 0);
+    wait_for_brightness(&mut nodes, 0);
     nodes.change(0, "PUT", "/api/v1/time-zone", &json!({"zone": "America/Lima"}));
-    shines(&mut nodes, 30);
+    wait_for_brightness(&mut nodes, 30);
 
-    let refused = nodes.ask(0, "PUT", "/api/v1/time-zone", &json!({"zone": "Lima"}));
+    let refused = nodes.request(0, "PUT", "/api/v1/time-zone", &json!({"zone": "Lima"}));
     assert!(
         refused.status == 400 && refused.text().contains("Europe/Berlin"),
         "{}",
@@ -62,7 +62,7 @@ fn schedules_and_quiet_hours_use_the_time_zone() {
 fn the_portal_name_is_html_escaped_and_can_be_reset() {
     let mut nodes = one_node();
     nodes.change(0, "PUT", "/api/v1/name", &json!({"name": "<i>Class 4b"}));
-    let page = nodes.ask(0, "GET", "/ui/sign-in", &Value::Null).text();
+    let page = nodes.request(0, "GET", "/ui/sign-in", &Value::Null).text();
     assert!(page.contains("Class 4b") && !page.contains("<i>Class"), "{page}");
     nodes.change(0, "PUT", "/api/v1/name", &json!({}));
     assert_eq!(get(&mut nodes, "/api/v1/name"), json!({"usual": "Bramble"}));
@@ -74,6 +74,6 @@ fn the_broker_is_shown_without_user_and_password() {
     assert_eq!(get(&mut nodes, "/api/v1/mqtt")["is_set"], false);
     let secret = json!({"name": "mqtt-broker", "value": "mqtts://ada:p@ss:word@127.0.0.1"});
     nodes.change(0, "POST", "/system/secrets", &secret);
-    let told = json!({"is_set": true, "broker": "mqtts://127.0.0.1:8883", "is_connected": false});
-    assert_eq!(get(&mut nodes, "/api/v1/mqtt"), told);
+    let expected = json!({"is_set": true, "broker": "mqtts://127.0.0.1:8883", "is_connected": false});
+    assert_eq!(get(&mut nodes, "/api/v1/mqtt"), expected);
 }

@@ -9,21 +9,21 @@ use std::{
 use serde_json::{Value, json};
 use tests::{
     demo::Client,
-    in_process::{Nodes, Sent},
+    in_process::{Nodes, PendingRequest},
     table::KEY,
 };
 
 /// Starts one node with a lesson, and returns clients for Ada and Ben. Both pupils and the admin have a function `env`.
 fn class() -> (Nodes, [Client; 2]) {
-    let mut nodes = Nodes::set(1, KEY);
+    let mut nodes = Nodes::new(1, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
     nodes.wait_for_up(0, 1);
-    let code = nodes.ask(0, "POST", "/api/v1/lessons", &json!({})).json()["code"].clone();
+    let code = nodes.request(0, "POST", "/api/v1/lessons", &json!({})).json()["code"].clone();
     let pupils = ["ada", "ben"].map(|name| {
         let join = json!({"code": code, "name": name});
-        let answer = nodes.answer(&nodes.visitor(0), "POST", "/api/v1/join", &join);
-        super::lessons::joined(&nodes, 0, &answer)
+        let response = nodes.request_as(&nodes.visitor(0), "POST", "/api/v1/join", &join);
+        super::lessons::pupil_client(&nodes, 0, &response)
     });
     for namespace in ["ada", "ben", "openfaas-fn"] {
         deploy(&mut nodes, "env", namespace, &json!({}));
@@ -35,7 +35,7 @@ fn deploy(nodes: &mut Nodes, name: &str, namespace: &str, annotations: &Value) {
     let function = json!({"service": name, "namespace": namespace, "image": "bramble/env:latest", "annotations": annotations});
     nodes.change(0, "POST", "/system/functions", &function);
     let name = format!("{name}.{namespace}");
-    nodes.wait("the function to answer", |nodes| {
+    nodes.wait("the function to respond", |nodes| {
         nodes.invoke(0, &name).then_some(())
     });
 }
@@ -52,14 +52,16 @@ fn queue(nodes: &mut Nodes, client: &Client, path: &str, count: usize) -> Vec<(u
     let sent: Vec<_> = (0..count)
         .map(|_| nodes.send(client, "POST", &path, &json!("work")))
         .collect();
-    let answers = sent.into_iter().map(|sent| nodes.answer_to(sent).unwrap());
-    answers
-        .map(|answer| (answer.status.as_u16(), answer.text()))
+    let responses = sent
+        .into_iter()
+        .map(|sent| nodes.wait_for_response(sent).unwrap());
+    responses
+        .map(|response| (response.status.as_u16(), response.text()))
         .collect()
 }
 
 fn queued(nodes: &mut Nodes, namespace: &str) -> Value {
-    let namespace = nodes.ask(0, "GET", &format!("/api/v1/namespaces/{namespace}"), &json!(null));
+    let namespace = nodes.request(0, "GET", &format!("/api/v1/namespaces/{namespace}"), &json!(null));
     namespace.json()["shares"]["queued_calls"]["used"].clone()
 }
 
@@ -76,24 +78,24 @@ fn wait_for_call(nodes: &mut Nodes, path: &str) {
 #[test]
 fn a_full_queue_affects_only_its_namespace_and_can_be_cleared() {
     let (mut nodes, [ada, ben]) = class();
-    let anybody = nodes.visitor(0);
+    let anonymous = nodes.visitor(0);
     deploy_failing(&mut nodes, "ada");
-    let answers: Vec<_> = (0..16)
-        .flat_map(|_| queue(&mut nodes, &anybody, "failing.ada", 20))
+    let responses: Vec<_> = (0..16)
+        .flat_map(|_| queue(&mut nodes, &anonymous, "failing.ada", 20))
         .collect();
-    let refused: Vec<_> = answers.iter().filter(|(status, _)| *status != 202).collect();
+    let refused: Vec<_> = responses.iter().filter(|(status, _)| *status != 202).collect();
     assert_eq!(refused.len(), 320 - 312, "{refused:?}");
     let (status, message) = refused[0];
     assert!(
         *status == 429 && message.contains("full: namespace ada has used up its share"),
         "{message}"
     );
-    assert_eq!(queue(&mut nodes, &anybody, "env.ben/unaffected", 1)[0].0, 202);
+    assert_eq!(queue(&mut nodes, &anonymous, "env.ben/unaffected", 1)[0].0, 202);
     wait_for_call(&mut nodes, "/unaffected");
 
     let mut delete = |client: &Client, query: &str| {
-        let answer = nodes.answer(client, "DELETE", &format!("/api/v1/calls?{query}"), &json!(null));
-        (answer.status.as_u16(), answer.json()["deleted"].as_u64())
+        let response = nodes.request_as(client, "DELETE", &format!("/api/v1/calls?{query}"), &json!(null));
+        (response.status.as_u16(), response.json()["deleted"].as_u64())
     };
     assert_eq!(delete(&ben, "function=failing.ada"), (403, None));
     assert_eq!(delete(&ben, "state=failed"), (200, Some(0)));
@@ -101,17 +103,19 @@ fn a_full_queue_affects_only_its_namespace_and_can_be_cleared() {
     assert_eq!(delete(&ada, "all=true&functoin=other"), (400, None));
     assert_eq!(delete(&ada, "all=true"), (200, Some(312)));
 
-    queue(&mut nodes, &anybody, "failing.ada", 5);
+    queue(&mut nodes, &anonymous, "failing.ada", 5);
     assert_eq!(queued(&mut nodes, "ada"), 5);
     let remove = json!({"functionName": "failing", "namespace": "ada"});
     assert_eq!(
-        nodes.answer(&ada, "DELETE", "/system/functions", &remove).status,
+        nodes
+            .request_as(&ada, "DELETE", "/system/functions", &remove)
+            .status,
         202
     );
     assert_eq!(queued(&mut nodes, "ada"), 0);
 
     deploy_failing(&mut nodes, "ben");
-    queue(&mut nodes, &anybody, "failing.ben", 5);
+    queue(&mut nodes, &anonymous, "failing.ben", 5);
     nodes.change(0, "DELETE", "/system/namespace/ben", &json!({"name": "ben"}));
     assert_eq!(nodes.list(0, "/api/v1/calls"), [Value::Null; 0]);
 }
@@ -122,19 +126,19 @@ fn secret_storage_share_is_enforced_and_only_admins_can_change_it() {
     let secret = |namespace: &str, name: &str| json!({"name": name, "namespace": namespace, "value": "x".repeat(200_000)});
     let sent = ["a", "b", "c", "d", "e"]
         .map(|name| nodes.send(&ada, "POST", "/system/secrets", &secret("ada", name)));
-    let mut statuses = sent.map(|sent| nodes.answer_to(sent).unwrap().status.as_u16());
+    let mut statuses = sent.map(|sent| nodes.wait_for_response(sent).unwrap().status.as_u16());
     statuses.sort_unstable();
     assert_eq!((statuses[0], &statuses[2..]), (202, &[507; 3][..]));
     assert_eq!(
         nodes
-            .answer(&ben, "POST", "/system/secrets", &secret("ben", "a"))
+            .request_as(&ben, "POST", "/system/secrets", &secret("ben", "a"))
             .status,
         202
     );
 
     let (path, raise) = ("/api/v1/namespaces/ada", json!({"shares": {"secrets": "1Mi"}}));
-    assert_eq!(nodes.answer(&ada, "PUT", path, &raise).status, 403);
-    let refused = nodes.ask(0, "PUT", path, &json!({"shares": {"secrets": "1Gi"}}));
+    assert_eq!(nodes.request_as(&ada, "PUT", path, &raise).status, 403);
+    let refused = nodes.request(0, "PUT", path, &json!({"shares": {"secrets": "1Gi"}}));
     assert!(
         refused.status == 400 && refused.text().contains("between 0 and 16Mi"),
         "{}",
@@ -146,13 +150,13 @@ fn secret_storage_share_is_enforced_and_only_admins_can_change_it() {
     for name in ["f", "g"] {
         assert_eq!(
             nodes
-                .answer(&ada, "POST", "/system/secrets", &secret("ada", name))
+                .request_as(&ada, "POST", "/system/secrets", &secret("ada", name))
                 .status,
             202
         );
     }
     nodes.change(0, "PUT", path, &json!({"shares": {"secrets": null}}));
-    let share = nodes.ask(0, "GET", path, &json!(null)).json()["shares"]["secrets"].clone();
+    let share = nodes.request(0, "GET", path, &json!(null)).json()["shares"]["secrets"].clone();
     assert_eq!(
         (&share["limit"], &share["custom"]),
         (&json!(512 << 10), &json!(false))
@@ -188,8 +192,8 @@ fn a_hanging_callback_blocks_only_its_own_function() {
     let (mut nodes, _) = class();
     deploy(&mut nodes, "other", "openfaas-fn", &json!({}));
     let (listener, address) = receiver();
-    let anybody = nodes.visitor(0);
-    let hanging = anybody
+    let anonymous = nodes.visitor(0);
+    let hanging = anonymous
         .clone()
         .with("x-callback-url", &format!("http://{address}/"));
     for _ in 0..4 {
@@ -197,7 +201,7 @@ fn a_hanging_callback_blocks_only_its_own_function() {
     }
     let held: Vec<_> = (0..64).map(|_| callback(&mut nodes, &listener)).collect();
     for (function, path) in [("other", "/neighbour"), ("env.ada", "/pupil")] {
-        queue(&mut nodes, &anybody, &format!("{function}{path}"), 1);
+        queue(&mut nodes, &anonymous, &format!("{function}{path}"), 1);
         wait_for_call(&mut nodes, path);
     }
     // The other calls did not just take over a slot from a timed-out callback, which would have left a dead letter.
@@ -216,7 +220,7 @@ fn callback_uses_url_credentials_and_is_retried_after_a_timeout() {
     let (_silent, head) = callback(&mut nodes, &listener);
     assert!(head.contains(&format!("host: {address}\r\n")), "{head}");
     assert!(head.contains("authorization: Basic dXNlcjpwdw==\r\n"), "{head}");
-    nodes.pass(Duration::from_secs(59));
+    nodes.advance(Duration::from_secs(59));
     let (mut stream, _) = callback(&mut nodes, &listener);
     stream.write_all(b"HTTP/1.1 204 No Content\r\n\r\n").unwrap();
     nodes.wait("an empty queue", |nodes| {
@@ -233,13 +237,20 @@ fn queued_calls_are_redacted_for_users_without_write_access() {
         .with("x-callback-url", "http://user:hunter1@127.0.0.1:9/hunter2")
         .with("x-api-key", "hunter3");
     let path = "/async-function/failing.ada/hunter4?token=hunter5";
-    assert_eq!(nodes.answer(&caller, "POST", path, &json!("hunter6")).status, 202);
+    assert_eq!(
+        nodes.request_as(&caller, "POST", path, &json!("hunter6")).status,
+        202
+    );
     let path = format!("/api/v1/calls/{}", nodes.list(0, "/api/v1/calls")[0]["number"]);
-    let own = nodes.answer(&ada, "GET", &path, &json!(null)).text();
-    assert_eq!(own.matches("hunter").count(), 6, "{own}");
-    let others = nodes.answer(&ben, "GET", &path, &json!(null));
-    assert_eq!(others.json()["redacted"], true);
-    assert!(!others.text().contains("hunter"), "{}", others.text());
+    let owner_view = nodes.request_as(&ada, "GET", &path, &json!(null)).text();
+    assert_eq!(owner_view.matches("hunter").count(), 6, "{owner_view}");
+    let classmate_view = nodes.request_as(&ben, "GET", &path, &json!(null));
+    assert_eq!(classmate_view.json()["redacted"], true);
+    assert!(
+        !classmate_view.text().contains("hunter"),
+        "{}",
+        classmate_view.text()
+    );
 }
 
 #[test]
@@ -249,7 +260,7 @@ fn storage_backpressure_is_not_reported_as_a_full_queue() {
         let up = nodes.up(0);
         (up.iter().filter(|node| node["votes"] == true).count() == 3).then_some(up)
     });
-    let leader = nodes.number(&super::that(&up, "leader", true));
+    let leader = nodes.number(&super::find_node(&up, "leader", true));
     nodes.change(leader, "POST", "/system/namespace/", &json!({"name": "lab"}));
     // Nothing can be stored while the other controllers are frozen.
     (0..3)
@@ -259,12 +270,14 @@ fn storage_backpressure_is_not_reported_as_a_full_queue() {
     let sent: Vec<_> = (0..10)
         .map(|_| nodes.send(&client, "POST", "/async-function/env.lab", &body))
         .collect();
-    let answer = nodes.wait("a refusal", |_| sent.iter().position(Sent::is_finished));
-    let answer = nodes.answer_to(sent.into_iter().nth(answer).unwrap()).unwrap();
-    assert_eq!(answer.status, 429, "{}", answer.text());
+    let response = nodes.wait("a refusal", |_| sent.iter().position(PendingRequest::is_finished));
+    let response = nodes
+        .wait_for_response(sent.into_iter().nth(response).unwrap())
+        .unwrap();
+    assert_eq!(response.status, 429, "{}", response.text());
     assert!(
-        answer.text().contains("faster than they can be stored"),
+        response.text().contains("faster than they can be stored"),
         "{}",
-        answer.text()
+        response.text()
     );
 }

@@ -10,7 +10,7 @@ use tests::{
 };
 
 use crate::{
-    backup::{lend, plug_in},
+    backup::{plug_in, run_stick_service},
     env,
 };
 
@@ -22,7 +22,7 @@ fn new_system() -> Vec<u8> {
 
 /// Starts a bramble of one Pi with two slots.
 fn one_pi(firmware: Firmware) -> Nodes {
-    let mut nodes = Nodes::set(1, KEY);
+    let mut nodes = Nodes::new(1, KEY);
     nodes.give_slots(0, firmware);
     nodes.power_on(0);
     nodes.first_visit(0);
@@ -35,14 +35,14 @@ fn wait_for(nodes: &mut Nodes, node: usize, text: &str) -> Value {
     let admin = nodes.visitor(node).signed_in("admin", PASSWORD);
     nodes.wait(text, |nodes| {
         let sent = nodes.send(&admin, "GET", UPDATES, &Value::Null);
-        let answer = nodes.answer_to(sent)?;
-        (answer.status == 200 && answer.text().contains(text)).then(|| answer.json())
+        let response = nodes.wait_for_response(sent)?;
+        (response.status == 200 && response.text().contains(text)).then(|| response.json())
     })
 }
 
 #[test]
 fn pis_with_slots_reboot_one_at_a_time_while_a_function_keeps_running() {
-    let mut nodes = Nodes::set(3, KEY);
+    let mut nodes = Nodes::new(3, KEY);
     nodes.give_slots(0, Firmware::ObeysTryboot);
     nodes.give_slots(1, Firmware::ObeysTryboot);
     nodes.power_on_all();
@@ -51,9 +51,9 @@ fn pis_with_slots_reboot_one_at_a_time_while_a_function_keeps_running() {
     nodes.change(0, "POST", "/system/functions", &env(1));
     nodes.wait("the function", |nodes| nodes.invoke(2, "env").then_some(()));
 
-    let answer = nodes.upload(2, UPDATES, new_system());
-    assert_eq!(answer.status, 202, "{}", answer.text());
-    assert_eq!(answer.json()["system"], "arm64");
+    let response = nodes.upload(2, UPDATES, new_system());
+    assert_eq!(response.status, 202, "{}", response.text());
+    assert_eq!(response.json()["system"], "arm64");
     let passed = |nodes: &Nodes, node| nodes.log(node).contains("system 99.0.0 passed its trial period");
     for count in 1..=2 {
         nodes.wait("another Pi to pass its trial", |nodes| {
@@ -108,7 +108,7 @@ fn a_system_whose_engine_fails_is_never_committed_and_blocks_other_updates() {
     assert_eq!(nodes.upload(0, UPDATES, new_system()).status, 202);
     nodes.break_engine(0);
     nodes.wait("the trial", |nodes| nodes.is_on_trial(0).then_some(()));
-    nodes.pass(Duration::from_secs(60));
+    nodes.advance(Duration::from_secs(60));
 
     assert!(nodes.is_on_trial(0));
     let testing = wait_for(&mut nodes, 0, "is testing system 99.0.0");
@@ -133,8 +133,8 @@ fn a_system_update_on_usb_is_preferred_over_a_program_update() {
     .unwrap();
     fs::write(machine.join("stick/system.update"), new_system()).unwrap();
     nodes.wait("the offer", |nodes| {
-        lend(&machine);
-        let offer = nodes.ask(0, "GET", UPDATES, &Value::Null).text();
+        run_stick_service(&machine);
+        let offer = nodes.request(0, "GET", UPDATES, &Value::Null).text();
         offer
             .contains("bramble-99.0.0-arm64-system.update is on the USB stick")
             .then_some(())
@@ -144,7 +144,7 @@ fn a_system_update_on_usb_is_preferred_over_a_program_update() {
     let _sent = nodes.send(&admin, "POST", &format!("{UPDATES}/stick"), &Value::Null);
 
     nodes.wait("the trial", |nodes| {
-        lend(&machine);
+        run_stick_service(&machine);
         nodes.is_on_trial(0).then_some(())
     });
 }

@@ -5,12 +5,12 @@ use std::{collections::BTreeMap, fs, process::Command, time::Duration};
 use api::NodeId;
 use serde_json::{Value, json};
 use tests::{
-    demo::{Answer, Client},
+    demo::{Client, TestResponse},
     in_process::Nodes,
     table::PASSWORD,
 };
 
-use super::{backup::fresh, lessons::joined};
+use super::{backup::fresh_bramble, lessons::pupil_client};
 
 const GREET: &str = "/api/v1/functions/openfaas-fn/greet";
 const CHECKS: &str = "[[check]]\nname = 'Greets Ada'\ninput = 'Ada'\noutput = 'Hello, Ada!'\n";
@@ -38,13 +38,13 @@ fn write_task(nodes: &mut Nodes, checks: &str) {
     let admin = nodes.visitor(0).signed_in("admin", PASSWORD);
     for (name, contents) in [("teacher%2Fsolved.png", &b"\0solved"[..]), ("cat.png", PICTURE)] {
         let sent = nodes.send_bytes(&admin, "PUT", &format!("{GREET}/files/{name}"), contents);
-        assert_eq!(nodes.answer_to(sent).unwrap().status, 200);
+        assert_eq!(nodes.wait_for_response(sent).unwrap().status, 200);
     }
 }
 
 /// Creates a class, and returns its code and its API path.
 fn create_class(nodes: &mut Nodes) -> (String, String) {
-    let created = nodes.ask(0, "POST", "/api/v1/lessons", &json!({"title": "7b/Süd"}));
+    let created = nodes.request(0, "POST", "/api/v1/lessons", &json!({"title": "7b/Süd"}));
     let code = created.json()["code"].as_str().unwrap().to_owned();
     let path = format!("/api/v1/lessons/{code}");
     (code, path)
@@ -52,7 +52,7 @@ fn create_class(nodes: &mut Nodes) -> (String, String) {
 
 /// Returns the pupil's browser and the API path of their copy.
 fn join(nodes: &mut Nodes, code: &str, name: &str) -> (Client, String) {
-    let answer = nodes.answer(
+    let response = nodes.request_as(
         &nodes.visitor(0),
         "POST",
         "/api/v1/join",
@@ -60,23 +60,23 @@ fn join(nodes: &mut Nodes, code: &str, name: &str) -> (Client, String) {
     );
     let copy = format!(
         "/api/v1/functions/{}/greet",
-        answer.json()["namespace"].as_str().unwrap()
+        response.json()["namespace"].as_str().unwrap()
     );
-    (joined(nodes, 0, &answer), copy)
+    (pupil_client(nodes, 0, &response), copy)
 }
 
-fn hand_out(nodes: &mut Nodes, class: &str) -> Answer {
-    nodes.ask(0, "POST", &format!("{class}/copy"), &json!({"function": "greet"}))
+fn hand_out(nodes: &mut Nodes, class: &str) -> TestResponse {
+    nodes.request(0, "POST", &format!("{class}/copy"), &json!({"function": "greet"}))
 }
 
 /// Reads an archive with Python, which shares no code with the writer.
-fn unzip(answer: &Answer) -> BTreeMap<String, Vec<u8>> {
+fn unzip(response: &TestResponse) -> BTreeMap<String, Vec<u8>> {
     const SCRIPT: &str = "import json, sys, zipfile
 archive = zipfile.ZipFile(sys.argv[1])
 print(json.dumps({name: list(archive.read(name)) for name in archive.namelist()}))";
-    assert_eq!(answer.status, 200, "{}", answer.text());
+    assert_eq!(response.status, 200, "{}", response.text());
     let file = tempfile::NamedTempFile::new().unwrap();
-    fs::write(&file, &answer.body).unwrap();
+    fs::write(&file, &response.body).unwrap();
     let output = Command::new("python3")
         .args(["-c", SCRIPT])
         .arg(file.path())
@@ -96,7 +96,7 @@ fn node_id(nodes: &mut Nodes) -> NodeId {
 
 #[test]
 fn pupils_and_late_arrivals_get_a_task_without_its_answer() {
-    let mut nodes = fresh();
+    let mut nodes = fresh_bramble();
     write_task(&mut nodes, &CHECKS.replace("output", "ouput"));
     let (code, class) = create_class(&mut nodes);
     let (ada, copy) = join(&mut nodes, &code, "Ada");
@@ -111,13 +111,17 @@ fn pupils_and_late_arrivals_get_a_task_without_its_answer() {
     );
     assert_eq!(hand_out(&mut nodes, &class).json()["copied"], 1);
 
-    let task = nodes.answer(&ada, "GET", &format!("{copy}/task"), NONE).json();
+    let task = nodes
+        .request_as(&ada, "GET", &format!("{copy}/task"), NONE)
+        .json();
     assert_eq!(
         (&task["title"], &task["checks"]),
         (&json!("Say hello"), &json!(1))
     );
     assert_eq!(task["instructions"][0]["children"][0], "Use ");
-    let source = nodes.answer(&ada, "GET", &format!("{copy}/source"), NONE).text();
+    let source = nodes
+        .request_as(&ada, "GET", &format!("{copy}/source"), NONE)
+        .text();
     assert!(
         source.contains("cat.png") && !source.contains("teacher/"),
         "{source}"
@@ -127,11 +131,11 @@ fn pupils_and_late_arrivals_get_a_task_without_its_answer() {
         "/ui/course.json",
         "/api/v1/tasks/openfaas-fn/greet/export",
     ] {
-        assert_eq!(nodes.answer(&ada, "GET", path, NONE).status, 403, "{path}");
+        assert_eq!(nodes.request_as(&ada, "GET", path, NONE).status, 403, "{path}");
     }
     assert_eq!(
         nodes
-            .answer(&nodes.visitor(0), "GET", "/ui/course.json", NONE)
+            .request_as(&nodes.visitor(0), "GET", "/ui/course.json", NONE)
             .status,
         401
     );
@@ -150,7 +154,9 @@ fn pupils_and_late_arrivals_get_a_task_without_its_answer() {
     let namespace = copy.split('/').nth(4).unwrap();
     let removal = json!({"functionName": "greet", "namespace": namespace});
     assert_eq!(
-        nodes.answer(&ada, "DELETE", "/system/functions", &removal).status,
+        nodes
+            .request_as(&ada, "DELETE", "/system/functions", &removal)
+            .status,
         202
     );
     let (_, late_copy) = join(&mut nodes, &code, "Ben");
@@ -158,18 +164,23 @@ fn pupils_and_late_arrivals_get_a_task_without_its_answer() {
     nodes.power_on(0);
     nodes.wait_for_up(0, 1);
     nodes.wait("Ben's copy", |nodes| {
-        (nodes.ask(0, "GET", &format!("{late_copy}/task"), NONE).status == 200).then_some(())
+        (nodes.request(0, "GET", &format!("{late_copy}/task"), NONE).status == 200).then_some(())
     });
-    nodes.pass(Duration::from_secs(5));
-    assert_eq!(nodes.ask(0, "GET", &format!("{copy}/source"), NONE).status, 404);
+    nodes.advance(Duration::from_secs(5));
+    assert_eq!(
+        nodes.request(0, "GET", &format!("{copy}/source"), NONE).status,
+        404
+    );
 
     nodes.change(0, "DELETE", &format!("{class}/tasks/greet"), NONE);
     assert_eq!(
-        nodes.ask(0, "GET", &format!("{late_copy}/task"), NONE).status,
+        nodes.request(0, "GET", &format!("{late_copy}/task"), NONE).status,
         404
     );
     assert_eq!(
-        nodes.ask(0, "GET", &format!("{late_copy}/source"), NONE).status,
+        nodes
+            .request(0, "GET", &format!("{late_copy}/source"), NONE)
+            .status,
         200
     );
     node::traces::forget_secrets(id);
@@ -177,11 +188,11 @@ fn pupils_and_late_arrivals_get_a_task_without_its_answer() {
 
 #[test]
 fn a_task_and_a_closed_class_are_exported_as_zip_archives() {
-    let mut nodes = fresh();
+    let mut nodes = fresh_bramble();
     write_task(&mut nodes, CHECKS);
     let devices = json!({"annotations": {api::nodes::devices::ANNOTATION: "gpio"}});
     nodes.change(0, "PATCH", GREET, &devices);
-    let exported = nodes.ask(0, "GET", "/api/v1/tasks/openfaas-fn/greet/export", NONE);
+    let exported = nodes.request(0, "GET", "/api/v1/tasks/openfaas-fn/greet/export", NONE);
     assert_eq!(
         nodes
             .upload(0, "/api/v1/tasks/import", exported.body.to_vec())
@@ -195,7 +206,7 @@ fn a_task_and_a_closed_class_are_exported_as_zip_archives() {
         "{}",
         imported.text()
     );
-    let again = unzip(&nodes.ask(0, "GET", "/api/v1/tasks/openfaas-fn/again/export", NONE));
+    let again = unzip(&nodes.request(0, "GET", "/api/v1/tasks/openfaas-fn/again/export", NONE));
     let renamed = |text: &str| text.replace("greet", "again");
     assert_eq!(again.len(), 7);
     for (path, contents) in unzip(&exported) {
@@ -211,13 +222,13 @@ fn a_task_and_a_closed_class_are_exported_as_zip_archives() {
     }
     nodes.change(0, "PATCH", &class, &json!({"closed": true}));
     assert_eq!(hand_out(&mut nodes, &class).json()["copied"], 2);
-    let answer = nodes.ask(0, "GET", &format!("{class}/export?format=zip"), NONE);
+    let response = nodes.request(0, "GET", &format!("{class}/export?format=zip"), NONE);
     assert!(
-        answer
+        response
             .header("content-disposition")
             .contains("filename=\"7b_S_d.zip\"")
     );
-    let work = unzip(&answer);
+    let work = unzip(&response);
     assert_eq!(work["7b_Süd/Zoë/greet/cat.png"], PICTURE);
     assert_eq!(work["7b_Süd/007/greet/handler.py"], b"name = input()\n");
     assert!(work.contains_key("7b_Süd/Zoë/stack.yaml"));
@@ -231,7 +242,7 @@ fn a_task_and_a_closed_class_are_exported_as_zip_archives() {
 
 #[test]
 fn handing_out_checks_or_model_answers_requires_the_task_annotation() {
-    let mut nodes = fresh();
+    let mut nodes = fresh_bramble();
     let (_, class) = create_class(&mut nodes);
     for (service, file, status) in [
         ("checks", "teacher/checks.toml", 400),
@@ -241,7 +252,7 @@ fn handing_out_checks_or_model_answers_requires_the_task_annotation() {
         let source = json!({"runtime": "python", "files": {"handler.py": "pass", file: "# text"}});
         let function = json!({"service": service, "source": source});
         nodes.change(0, "POST", "/system/functions", &function);
-        let copied = nodes.ask(0, "POST", &format!("{class}/copy"), &json!({"function": service}));
+        let copied = nodes.request(0, "POST", &format!("{class}/copy"), &json!({"function": service}));
         assert_eq!(copied.status, status);
         assert_eq!(copied.json().to_string().contains("bramble.task"), status == 400);
     }

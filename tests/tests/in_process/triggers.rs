@@ -15,8 +15,8 @@ fn start(nodes: &mut Nodes) {
 
 #[test]
 fn a_schedule_shows_a_warning_until_the_clock_is_synchronised() {
-    let mut nodes = Nodes::set(1, KEY);
-    nodes.leave_memory(0, 800);
+    let mut nodes = Nodes::new(1, KEY);
+    nodes.set_available_memory(0, 800);
     let timesync = nodes.machine(0).join("run/systemd/timesync");
     fs::create_dir_all(&timesync).unwrap();
     start(&mut nodes);
@@ -25,9 +25,11 @@ fn a_schedule_shows_a_warning_until_the_clock_is_synchronised() {
     nodes.change(0, "POST", "/system/functions", &bell);
     let function = |nodes: &mut Nodes| {
         let path = "/api/v1/functions/openfaas-fn/bell";
-        nodes.ask(0, "GET", path, &Value::Null).json()
+        nodes.request(0, "GET", path, &Value::Null).json()
     };
-    let status = nodes.ask(0, "GET", "/system/function/bell", &Value::Null).json();
+    let status = nodes
+        .request(0, "GET", "/system/function/bell", &Value::Null)
+        .json();
     assert_eq!(status["annotations"], annotations);
     nodes.wait("the warning", |nodes| {
         let problem = function(nodes)["trigger"]["problem"].clone();
@@ -45,10 +47,10 @@ fn a_schedule_shows_a_warning_until_the_clock_is_synchronised() {
 
 #[test]
 fn an_in_flight_call_is_not_repeated_after_graceful_shutdown() {
-    let mut nodes = Nodes::set(1, KEY);
+    let mut nodes = Nodes::new(1, KEY);
     start(&mut nodes);
     nodes.change(0, "POST", "/system/functions", &env(1));
-    nodes.invocations_take(Duration::from_secs(1));
+    nodes.set_invocation_time(Duration::from_secs(1));
     let calls = |nodes: &Nodes| {
         nodes
             .received()
@@ -58,11 +60,11 @@ fn an_in_flight_call_is_not_repeated_after_graceful_shutdown() {
     };
     nodes.change(0, "POST", "/async-function/env/once", &Value::Null);
     nodes.wait("the call", |nodes| (calls(nodes) == 1).then_some(()));
-    nodes.end(0);
+    nodes.shut_down(0);
     nodes.power_on(0);
     nodes.wait_for_up(0, 1);
     nodes.wait("an empty queue", |nodes| {
-        (nodes.ask(0, "GET", "/api/v1/calls", &Value::Null).text() == "[]").then_some(())
+        (nodes.request(0, "GET", "/api/v1/calls", &Value::Null).text() == "[]").then_some(())
     });
     assert_eq!(calls(&nodes), 1);
 }

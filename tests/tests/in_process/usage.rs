@@ -5,11 +5,11 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tests::{in_process::Nodes, table::KEY};
 
-use super::that;
+use super::find_node;
 
 #[test]
 fn a_cpu_bound_function_gets_more_replicas_and_its_usage_is_reported() {
-    let mut nodes = Nodes::set(2, KEY);
+    let mut nodes = Nodes::new(2, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
     nodes.wait_for_up(0, 2);
@@ -20,7 +20,7 @@ fn a_cpu_bound_function_gets_more_replicas_and_its_usage_is_reported() {
     });
     let function = json!({"service": "env", "image": "bramble/env:latest", "labels": labels});
     nodes.change(0, "POST", "/system/functions", &function);
-    nodes.wait("the function to answer", |nodes| {
+    nodes.wait("the function to respond", |nodes| {
         nodes.invoke(0, "env").then_some(())
     });
 
@@ -35,7 +35,7 @@ fn a_cpu_bound_function_gets_more_replicas_and_its_usage_is_reported() {
 
     let mut status = |query: &str| {
         let path = format!("/system/function/env{query}");
-        nodes.ask(1, "GET", &path, &Value::Null).json()
+        nodes.request(1, "GET", &path, &Value::Null).json()
     };
     assert_eq!(status("").get("usage"), None);
     let usage = status("?usage=1")["usage"].clone();
@@ -44,7 +44,7 @@ fn a_cpu_bound_function_gets_more_replicas_and_its_usage_is_reported() {
     assert!((2000.0..2800.0).contains(&cpu), "three times 800: {cpu}");
 
     let up = nodes.up(0);
-    let leader = nodes.number(&that(&up, "leader", true));
+    let leader = nodes.number(&find_node(&up, "leader", true));
     let metrics = nodes.metrics(leader);
     let values = |metric: &str| -> Vec<f64> {
         let lines = metrics.lines().filter(|line| line.starts_with(metric));
@@ -59,6 +59,6 @@ fn a_cpu_bound_function_gets_more_replicas_and_its_usage_is_reported() {
     let gigabyte_seconds = values("bramble_function_memory_gigabyte_seconds_total{");
     assert!(gigabyte_seconds[0] > 0.0, "{metrics}");
 
-    nodes.pass(Duration::from_secs(60));
+    nodes.advance(Duration::from_secs(60));
     assert_eq!(nodes.replicas(0) + nodes.replicas(1), 1);
 }

@@ -36,7 +36,7 @@ fn wait_for_code(nodes: &mut Nodes, ids: &[NodeId], text: Option<&str>) {
 }
 
 fn replicas(nodes: &mut Nodes) -> BTreeSet<String> {
-    let function = nodes.ask(0, "GET", FUNCTION, &Value::Null).json();
+    let function = nodes.request(0, "GET", FUNCTION, &Value::Null).json();
     let placements = function["placements"].as_array().unwrap().iter();
     placements
         .map(|placement| placement["replica"].as_str().unwrap().to_owned())
@@ -45,18 +45,18 @@ fn replicas(nodes: &mut Nodes) -> BTreeSet<String> {
 
 /// Saves `text` through `node`, and returns the response's status and body.
 fn save(nodes: &mut Nodes, node: usize, text: &str, based_on: &Value) -> (u16, Value) {
-    let answer = nodes.ask(
+    let response = nodes.request(
         node,
         "PUT",
         SOURCE,
         &json!({"files": files(text), "based_on": based_on}),
     );
-    (answer.status.as_u16(), answer.json())
+    (response.status.as_u16(), response.json())
 }
 
 #[test]
 fn source_code_is_edited_and_reverted_without_replacing_replicas() {
-    let mut nodes = Nodes::set(2, KEY);
+    let mut nodes = Nodes::new(2, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
     let up = nodes.wait_for_up(0, 2);
@@ -64,19 +64,19 @@ fn source_code_is_edited_and_reverted_without_replacing_replicas() {
     let ids: Vec<NodeId> = up.iter().map(id).collect();
 
     let without_code = json!({"service": "hello", "image": "bramble/python"});
-    let refused = nodes.ask(0, "POST", "/system/functions", &without_code);
+    let refused = nodes.request(0, "POST", "/system/functions", &without_code);
     assert_eq!(refused.status, 400, "{}", refused.text());
     nodes.change(0, "POST", "/system/functions", &hello("one"));
     wait_for_code(&mut nodes, &ids, Some("one"));
-    nodes.wait("the function to answer", |nodes| {
+    nodes.wait("the function to respond", |nodes| {
         nodes.invoke(0, "hello").then_some(())
     });
     let (first, shown) = (
         replicas(&mut nodes),
-        nodes.ask(1, "GET", SOURCE, &Value::Null).json(),
+        nodes.request(1, "GET", SOURCE, &Value::Null).json(),
     );
     assert_eq!((first.len(), &shown["files"]), (2, &files("one")));
-    let function = nodes.ask(0, "GET", FUNCTION, &Value::Null).json();
+    let function = nodes.request(0, "GET", FUNCTION, &Value::Null).json();
     assert_eq!(
         function["source"],
         json!({"runtime": "python", "version": shown["version"]})
@@ -93,8 +93,8 @@ fn source_code_is_edited_and_reverted_without_replacing_replicas() {
     );
     assert_eq!(conflict["by"], "admin");
     wait_for_code(&mut nodes, &ids, Some("two"));
-    nodes.wait("the API to report that each replica has it", |nodes| {
-        let function = nodes.ask(0, "GET", FUNCTION, &Value::Null).json();
+    nodes.wait("every replica to report the new version", |nodes| {
+        let function = nodes.request(0, "GET", FUNCTION, &Value::Null).json();
         let mut placements = function["placements"].as_array()?.iter();
         placements
             .all(|placement| placement["source"] == saved["version"])
@@ -104,7 +104,7 @@ fn source_code_is_edited_and_reverted_without_replacing_replicas() {
     // Do the same through a deployment, then revert to the first version.
     nodes.change(1, "PUT", "/system/functions", &hello("three"));
     wait_for_code(&mut nodes, &ids, Some("three"));
-    let old = nodes.ask(0, "GET", &format!("{SOURCE}/{}", shown["version"]), &Value::Null);
+    let old = nodes.request(0, "GET", &format!("{SOURCE}/{}", shown["version"]), &Value::Null);
     let (status, undone) = save(
         &mut nodes,
         0,
@@ -114,12 +114,12 @@ fn source_code_is_edited_and_reverted_without_replacing_replicas() {
     assert_eq!(status, 200, "{undone}");
     wait_for_code(&mut nodes, &ids, Some("one"));
     let changes = format!("{SOURCE}/{}/changes", undone["version"]);
-    let changes = nodes.ask(0, "GET", &changes, &Value::Null).text();
+    let changes = nodes.request(0, "GET", &changes, &Value::Null).text();
     assert!(
         changes.contains("\n-three") && changes.contains("\n+one"),
         "{changes}"
     );
-    let shown = nodes.ask(0, "GET", SOURCE, &Value::Null).json();
+    let shown = nodes.request(0, "GET", SOURCE, &Value::Null).json();
     assert_eq!(shown["versions"].as_array().unwrap().len(), 4);
     assert_eq!(replicas(&mut nodes), first);
 
@@ -130,6 +130,6 @@ fn source_code_is_edited_and_reverted_without_replacing_replicas() {
         &json!({"functionName": "hello"}),
     );
     wait_for_code(&mut nodes, &ids, None);
-    assert_eq!(nodes.ask(0, "GET", SOURCE, &Value::Null).status, 404);
+    assert_eq!(nodes.request(0, "GET", SOURCE, &Value::Null).status, 404);
     ids.into_iter().for_each(node::traces::forget_secrets);
 }

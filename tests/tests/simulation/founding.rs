@@ -1,11 +1,11 @@
 //! Simulated Pis that are switched on together form exactly one bramble.
 
-use super::number;
+use super::env_number;
 use tests::sim::founding::{Founded, Founding, FoundingBug, found};
 
 /// Returns the seeds to run: a quarter of `seeds` by default, or all of them if `BRAMBLE_SIM_SEEDS` is set.
-fn some(seeds: u64) -> std::ops::Range<u64> {
-    0..if number("BRAMBLE_SIM_SEEDS").is_some() {
+fn seed_range(seeds: u64) -> std::ops::Range<u64> {
+    0..if env_number("BRAMBLE_SIM_SEEDS").is_some() {
         seeds
     } else {
         seeds.div_ceil(4)
@@ -13,9 +13,12 @@ fn some(seeds: u64) -> std::ops::Range<u64> {
 }
 
 /// Runs a scenario with each seed, and returns the results or the first violation.
-fn all(seeds: std::ops::Range<u64>, scene: impl Fn(u64) -> Founding) -> Result<Vec<Founded>, String> {
+fn run_seeds(
+    seeds: std::ops::Range<u64>,
+    scenario: impl Fn(u64) -> Founding,
+) -> Result<Vec<Founded>, String> {
     seeds
-        .map(|seed| found(&scene(seed)).map_err(|violation| violation.to_string()))
+        .map(|seed| found(&scenario(seed)).map_err(|violation| violation.to_string()))
         .collect()
 }
 
@@ -28,16 +31,16 @@ fn median(mut numbers: Vec<u64>) -> u64 {
 fn pis_form_one_bramble_despite_late_links_and_packet_loss() {
     for (cards, seeds) in [(1, 20), (2, 200), (4, 200), (12, 60), (96, 6)] {
         for keyed in [true, false] {
-            let scene = |seed| Founding {
+            let scenario = |seed| Founding {
                 keyed,
                 ..Founding::new(seed, cards)
             };
-            let founded = all(some(seeds), scene).unwrap();
+            let founded = run_seeds(seed_range(seeds), scenario).unwrap();
             println!(
                 "{cards} cards, {}: founded {} ms after the first link, complete {} ms after the last (medians)",
                 if keyed { "with a key" } else { "without" },
-                median(founded.iter().map(|it| it.first_founded_ms).collect()),
-                median(founded.iter().map(|it| it.complete_after_ms).collect()),
+                median(founded.iter().map(|result| result.first_founded_ms).collect()),
+                median(founded.iter().map(|result| result.complete_after_ms).collect()),
             );
         }
     }
@@ -46,21 +49,21 @@ fn pis_form_one_bramble_despite_late_links_and_packet_loss() {
 #[test]
 fn pis_started_together_form_a_bramble_within_35_seconds() {
     for cards in [4, 12, 96] {
-        let scene = |seed| Founding {
+        let scenario = |seed| Founding {
             booted_within_ms: 3_000,
             link_within_ms: 3_000,
             loss: 0.02,
             ..Founding::new(seed, cards)
         };
-        let founded = all(some(10), scene).unwrap();
+        let founded = run_seeds(seed_range(10), scenario).unwrap();
         let slowest = founded
             .iter()
-            .map(|it| it.first_founded_ms)
+            .map(|result| result.first_founded_ms)
             .max()
             .unwrap_or_default();
         let complete = founded
             .iter()
-            .map(|it| it.complete_after_ms)
+            .map(|result| result.complete_after_ms)
             .max()
             .unwrap_or_default();
         println!(
@@ -87,14 +90,14 @@ fn pis_behind_a_blocking_switch_start_alone_and_merge_later() {
         for keyed in [true, false] {
             for blocked_ms in [(45_000, 45_000), (0, 45_000), (45_000, 300_000)] {
                 for first_visit in [false, true] {
-                    let scene = |seed| Founding {
+                    let scenario = |seed| Founding {
                         keyed,
                         blocked_ms,
                         first_visit,
                         ..blocked(seed, cards)
                     };
-                    for founded in all(some(seeds), scene).unwrap() {
-                        let context = format!("{founded:?} in {:?}", scene(0));
+                    for founded in run_seeds(seed_range(seeds), scenario).unwrap() {
+                        let context = format!("{founded:?} in {:?}", scenario(0));
                         assert!(founded.first_founded_ms <= 10_000, "{context}");
                         assert!(founded.complete_after_ms <= 60_000, "{context}");
                     }
@@ -106,95 +109,99 @@ fn pis_behind_a_blocking_switch_start_alone_and_merge_later() {
 
 #[test]
 fn merging_after_a_block_takes_seconds_because_leaders_keep_searching() {
-    let typical = |bug| {
-        let founded = all(0..50, |seed| Founding {
+    let median_ms = |bug| {
+        let founded = run_seeds(0..50, |seed| Founding {
             bug,
             ..blocked(seed, 4)
         })
         .unwrap();
-        median(founded.iter().map(|it| it.complete_after_ms).collect())
+        median(founded.iter().map(|result| result.complete_after_ms).collect())
     };
-    assert!(typical(None) <= 6_000, "{} ms", typical(None));
-    assert!(typical(Some(FoundingBug::NoSearch)) > 12_000);
+    assert!(median_ms(None) <= 6_000, "{} ms", median_ms(None));
+    assert!(median_ms(Some(FoundingBug::NoSearch)) > 12_000);
 }
 
 #[test]
 fn a_new_pi_behind_a_blocked_port_joins_even_an_unused_bramble() {
     for cards in [2, 5] {
         for first_visit in [false, true] {
-            let scene = |seed| Founding {
+            let scenario = |seed| Founding {
                 newcomer: true,
                 first_visit,
                 ..blocked(seed, cards)
             };
-            all(some(40), scene).unwrap();
+            run_seeds(seed_range(40), scenario).unwrap();
         }
     }
-    let ageless = |seed| Founding {
+    let ignoring_age = |seed| Founding {
         newcomer: true,
         bug: Some(FoundingBug::AgeIsIgnored),
         ..blocked(seed, 2)
     };
-    assert!(all(0..10, ageless).is_err());
+    assert!(run_seeds(0..10, ignoring_age).is_err());
 }
 
 #[test]
 fn one_bramble_remains_after_network_partitions_heal() {
     for (cards, seeds) in [(2, 100), (4, 200), (12, 60), (96, 4)] {
-        let scene = |seed| Founding {
+        let scenario = |seed| Founding {
             splits: 3,
             ..Founding::new(seed, cards)
         };
-        let founded = all(some(seeds), scene).unwrap();
-        let most = founded.iter().map(|it| it.brambles).max().unwrap_or_default();
-        println!("{cards} cards on a network that splits: at most {most} founded, one remains");
+        let founded = run_seeds(seed_range(seeds), scenario).unwrap();
+        let max_brambles = founded
+            .iter()
+            .map(|result| result.brambles)
+            .max()
+            .unwrap_or_default();
+        println!("{cards} cards on a network that splits: at most {max_brambles} founded, one remains");
     }
 }
 
 #[test]
 fn the_bramble_in_use_survives_a_merge() {
-    let scene = |seed| Founding {
+    let scenario = |seed| Founding {
         splits: 4,
         used: true,
         booted_within_ms: 20_000,
         link_within_ms: 5_000,
         ..Founding::new(seed, 4)
     };
-    all(some(200), scene).unwrap();
+    run_seeds(seed_range(200), scenario).unwrap();
 }
 
 #[test]
 fn fake_candidates_do_not_prevent_founding() {
-    let scene = |seed| Founding {
+    let scenario = |seed| Founding {
         rogue: true,
         ..Founding::new(seed, 4)
     };
-    all(some(50), scene).unwrap();
+    run_seeds(seed_range(50), scenario).unwrap();
 }
 
 #[test]
 fn the_simulation_finds_planted_bugs() {
-    let with = |bug| {
+    let with_bug = |bug| {
         move |seed| Founding {
             bug: Some(bug),
             ..Founding::new(seed, 4)
         }
     };
-    assert!(all(0..200, with(FoundingBug::LinkIsNotAsked)).is_err());
-    let impatient = |seed| Founding {
+    assert!(run_seeds(0..200, with_bug(FoundingBug::LinkIsIgnored)).is_err());
+    let without_waiting = |seed| Founding {
         loss: 0.3,
         cards: 2,
         booted_within_ms: 1_000,
         link_within_ms: 1_000,
-        ..with(FoundingBug::NoPatience)(seed)
+        ..with_bug(FoundingBug::NoWaitForVotes)(seed)
     };
-    assert!(all(0..200, impatient).is_err());
-    let heedless = |seed| Founding {
+    assert!(run_seeds(0..200, without_waiting).is_err());
+    let ignoring_usage = |seed| Founding {
         splits: 4,
         used: true,
         booted_within_ms: 20_000,
         link_within_ms: 5_000,
-        ..with(FoundingBug::WorkIsNotAsked)(seed)
+        ..with_bug(FoundingBug::UserChangesAreIgnored)(seed)
     };
-    assert!(all(0..200, heedless).is_err());
+    assert!(run_seeds(0..200, ignoring_usage).is_err());
 }

@@ -9,50 +9,50 @@ mod founding;
 
 use tests::sim::{Bug, Scenario, Summary, Violation, run};
 
-fn number(variable: &str) -> Option<u64> {
+fn env_number(variable: &str) -> Option<u64> {
     std::env::var(variable).ok().map(|text| text.parse().unwrap())
 }
 
-fn seeds(usual: u64) -> std::ops::Range<u64> {
-    match number("BRAMBLE_SIM_SEED") {
+fn seeds(default_count: u64) -> std::ops::Range<u64> {
+    match env_number("BRAMBLE_SIM_SEED") {
         Some(seed) => seed..seed + 1,
-        None => 0..number("BRAMBLE_SIM_SEEDS").unwrap_or(usual),
+        None => 0..env_number("BRAMBLE_SIM_SEEDS").unwrap_or(default_count),
     }
 }
 
 /// Runs up to `seeds` seeds with `bug` planted, and returns the first violation.
-fn found(bug: Bug, seeds: u64) -> Option<Violation> {
+fn first_violation(bug: Bug, seeds: u64) -> Option<Violation> {
     (0..seeds).find_map(|seed| run(&Scenario::new(seed).with(bug)).err())
 }
 
 #[test]
 fn the_bramble_keeps_its_invariants_under_faults_and_settles() {
-    let mut all = Summary::default();
+    let mut total = Summary::default();
     for seed in seeds(40) {
         let summary = run(&Scenario::new(seed)).unwrap_or_else(|violation| panic!("{violation}"));
-        all.controller_crashes += summary.controller_crashes;
-        all.node_crashes += summary.node_crashes;
-        all.lost_messages += summary.lost_messages;
-        all.invocations += summary.invocations;
-        all.commands += summary.commands;
-        all.stale += summary.stale;
-        all.sandboxes += summary.sandboxes;
-        all.scaled += summary.scaled;
-        all.queued += summary.queued;
-        all.repeated += summary.repeated;
-        all.given_up += summary.given_up;
-        all.settled_after_ms = all.settled_after_ms.max(summary.settled_after_ms);
+        total.controller_crashes += summary.controller_crashes;
+        total.node_crashes += summary.node_crashes;
+        total.lost_messages += summary.lost_messages;
+        total.invocations += summary.invocations;
+        total.commands += summary.commands;
+        total.stale += summary.stale;
+        total.sandboxes += summary.sandboxes;
+        total.scaled += summary.scaled;
+        total.queued += summary.queued;
+        total.repeated += summary.repeated;
+        total.dead_letters += summary.dead_letters;
+        total.settled_after_ms = total.settled_after_ms.max(summary.settled_after_ms);
     }
-    println!("{all:?}");
-    if number("BRAMBLE_SIM_SEED").is_none() {
-        assert!(all.controller_crashes > 0 && all.node_crashes > 0 && all.lost_messages > 0);
+    println!("{total:?}");
+    if env_number("BRAMBLE_SIM_SEED").is_none() {
+        assert!(total.controller_crashes > 0 && total.node_crashes > 0 && total.lost_messages > 0);
         assert!(
-            all.invocations > 0 && all.stale > 0 && all.scaled > 0 && all.sandboxes > 0,
-            "the interesting things did happen"
+            total.invocations > 0 && total.stale > 0 && total.scaled > 0 && total.sandboxes > 0,
+            "the seeds cover calls, stale plans, scaling and sandboxes"
         );
         assert!(
-            all.queued > 0 && all.repeated > 0 && all.given_up > 0,
-            "to queued calls as well"
+            total.queued > 0 && total.repeated > 0 && total.dead_letters > 0,
+            "the seeds cover queued calls, retries and dead letters"
         );
     }
 }
@@ -64,29 +64,29 @@ fn the_same_seed_gives_the_same_result() {
 
 #[test]
 fn a_skipped_sync_is_detected() {
-    let violation = found(Bug::SkippedSync, 10).expect("a crash shows what was never written");
+    let violation = first_violation(Bug::SkippedSync, 10).expect("a crash loses unsynced data");
     println!("{violation}");
     assert!(
-        violation.what.contains("after a crash") || violation.what.contains("in a crash"),
+        violation.message.contains("after a crash") || violation.message.contains("in a crash"),
         "{violation}"
     );
 }
 
 #[test]
 fn applying_a_stale_plan_is_detected() {
-    let violation = found(Bug::StaleAssign, 30).expect("some plan comes too late");
+    let violation = first_violation(Bug::StaleAssign, 30).expect("a stale plan is applied");
     println!("{violation}");
     assert!(
-        violation.what.contains("was placed") || violation.what.contains("for replicas"),
+        violation.message.contains("was placed") || violation.message.contains("for replicas"),
         "{violation}"
     );
 }
 
 #[test]
 fn marking_a_queued_call_done_too_early_is_detected() {
-    let violation = found(Bug::NotedEarly, 10).expect("some leader is lost while a call runs");
+    let violation = first_violation(Bug::SettledEarly, 10).expect("some leader is lost while a call runs");
     println!("{violation}");
-    assert!(violation.what.contains("but never ran"), "{violation}");
+    assert!(violation.message.contains("but never ran"), "{violation}");
 }
 
 #[test]

@@ -66,7 +66,7 @@ pub async fn until_async<C: Check>(what: &str, check: impl AsyncFnMut() -> C) ->
 #[derive(Clone, Copy, Debug)]
 pub struct Wait {
     limit: Duration,
-    longest_pause: Duration,
+    max_pause: Duration,
 }
 
 impl Wait {
@@ -74,18 +74,15 @@ impl Wait {
     pub const fn up_to(limit: Duration) -> Self {
         Self {
             limit,
-            longest_pause: Duration::from_millis(200),
+            max_pause: Duration::from_millis(200),
         }
     }
 
     /// Sets the maximum pause between checks. Use a short one to catch a brief state, or a long one for an expensive
     /// check.
     #[must_use]
-    pub const fn every(self, longest_pause: Duration) -> Self {
-        Self {
-            longest_pause,
-            ..self
-        }
+    pub const fn every(self, max_pause: Duration) -> Self {
+        Self { max_pause, ..self }
     }
 
     /// See [`until`].
@@ -133,7 +130,7 @@ impl Wait {
     /// Returns the pause before the next check, or `None` if the time is up. Pauses grow with the wait, because checks
     /// take CPU time from the programs that the test is waiting for.
     fn pause(self, waited: Duration) -> Option<Duration> {
-        (waited < self.limit).then(|| (waited / 10).clamp(self.longest_pause / 10, self.longest_pause))
+        (waited < self.limit).then(|| (waited / 10).clamp(self.max_pause / 10, self.max_pause))
     }
 
     #[track_caller]

@@ -62,7 +62,7 @@ fn params(names: Vec<String>, subject: &str) -> Result<CertificateParams, rcgen:
     Ok(params)
 }
 
-fn keyed(chain: String, key: &KeyPair) -> KeyedChain {
+fn keyed_chain(chain: String, key: &KeyPair) -> KeyedChain {
     let key = SecretBytes(key.serialize_pem().into_bytes());
     KeyedChain { chain, key }
 }
@@ -74,8 +74,8 @@ fn keyed(chain: String, key: &KeyPair) -> KeyedChain {
 pub fn new_authority(bramble: &str) -> Result<KeyedChain, rcgen::Error> {
     let key = KeyPair::generate()?;
     // Many brambles have the same name, and a common name has at most 64 characters.
-    let mark = api::text::hex(&Sha256::digest(key.public_key_raw())[..4]);
-    let mut params = params(Vec::new(), &format!("Bramble authority {bramble:.32} {mark}"))?;
+    let suffix = api::text::hex(&Sha256::digest(key.public_key_raw())[..4]);
+    let mut params = params(Vec::new(), &format!("Bramble authority {bramble:.32} {suffix}"))?;
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
     let domains = DOMAINS.map(|domain| GeneralSubtree::DnsName(domain.to_owned()));
@@ -89,7 +89,7 @@ pub fn new_authority(bramble: &str) -> Result<KeyedChain, rcgen::Error> {
             .collect(),
         excluded_subtrees: Vec::new(),
     });
-    Ok(keyed(params.self_signed(&key)?.pem(), &key))
+    Ok(keyed_chain(params.self_signed(&key)?.pem(), &key))
 }
 
 /// Generates a key and a certificate for `names`, skipping any that `authority` [cannot certify](can_certify). The
@@ -101,8 +101,8 @@ pub fn certify<'a>(
     authority: &KeyedChain,
     names: impl IntoIterator<Item = &'a String>,
 ) -> Result<KeyedChain, rcgen::Error> {
-    let its_key = str::from_utf8(&authority.key.0).map_err(|_| rcgen::Error::CouldNotParseKeyPair)?;
-    let issuer = Issuer::from_ca_cert_pem(&authority.chain, KeyPair::from_pem(its_key)?)?;
+    let authority_key = str::from_utf8(&authority.key.0).map_err(|_| rcgen::Error::CouldNotParseKeyPair)?;
+    let issuer = Issuer::from_ca_cert_pem(&authority.chain, KeyPair::from_pem(authority_key)?)?;
     let names = names.into_iter().filter(|name| can_certify(name)).cloned();
     let mut params = params(names.collect(), "Bramble node")?;
     params.is_ca = IsCa::ExplicitNoCa;
@@ -110,7 +110,7 @@ pub fn certify<'a>(
     params.use_authority_key_identifier_extension = true;
     let key = KeyPair::generate()?;
     let certificate = params.signed_by(&key, &issuer)?;
-    Ok(keyed(certificate.pem() + &authority.chain, &key))
+    Ok(keyed_chain(certificate.pem() + &authority.chain, &key))
 }
 
 /// Returns the SHA-256 fingerprint of the authority at the end of `chain`, formatted as in browsers (`3F:A2:…`).

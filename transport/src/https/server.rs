@@ -13,7 +13,7 @@ use rustls::{
 };
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName, pem::PemObject as _};
 
-use crate::tls::{HTTP_1_1, NoClock};
+use crate::tls::{FixedClock, HTTP_1_1};
 
 /// Builds the configuration for TLS 1.2 and 1.3. Each certificate in `others` is served only for its own names, and the
 /// first match wins. Requests by IP address always get `own`, so a bad upload cannot make the portal unreachable.
@@ -24,12 +24,12 @@ pub fn server_config<'a>(
     own: &KeyedChain,
     others: impl IntoIterator<Item = &'a KeyedChain>,
 ) -> Result<Arc<ServerConfig>, Error> {
-    let certificates = ByName {
+    let certificates = SniResolver {
         own: certified_key(own)?,
         others: others.into_iter().map(certified_key).collect::<Result<_, _>>()?,
     };
     let mut config =
-        ServerConfig::builder_with_details(Arc::new(ring::default_provider()), Arc::new(NoClock))
+        ServerConfig::builder_with_details(Arc::new(ring::default_provider()), Arc::new(FixedClock))
             .with_protocol_versions(&[&TLS13, &TLS12])?
             .with_no_client_auth()
             .with_cert_resolver(Arc::new(certificates));
@@ -46,13 +46,13 @@ pub(super) fn certified_key(keyed: &KeyedChain) -> Result<Arc<CertifiedKey>, Err
 
 /// Selects a certificate by the server name that the client requests.
 #[derive(Debug)]
-struct ByName {
+struct SniResolver {
     own: Arc<CertifiedKey>,
     others: Vec<Arc<CertifiedKey>>,
 }
 
-impl ByName {
-    fn other_for(&self, name: &str) -> Option<&Arc<CertifiedKey>> {
+impl SniResolver {
+    fn find_by_name(&self, name: &str) -> Option<&Arc<CertifiedKey>> {
         let name = ServerName::try_from(name).ok()?;
         self.others.iter().find(|other| {
             let certificate = other.end_entity_cert().and_then(ParsedCertificate::try_from);
@@ -61,9 +61,9 @@ impl ByName {
     }
 }
 
-impl ResolvesServerCert for ByName {
+impl ResolvesServerCert for SniResolver {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        let other = hello.server_name().and_then(|name| self.other_for(name));
+        let other = hello.server_name().and_then(|name| self.find_by_name(name));
         Some(Arc::clone(other.unwrap_or(&self.own)))
     }
 }

@@ -13,26 +13,26 @@ use rustls::{
 use rustls_pki_types::{CertificateDer, ServerName, UnixTime, pem::PemObject as _};
 
 use super::*;
-use crate::{Authority, Identity, verify::vouches_for};
+use crate::{Authority, Identity, verify::has_issued};
 
 /// A day in 2027.
 const NOW: Timestamp = Timestamp::from_millis(1_800_000_000_000);
 
-fn first(chain: &str) -> CertificateDer<'static> {
+fn first_certificate(chain: &str) -> CertificateDer<'static> {
     CertificateDer::from_pem_slice(chain.as_bytes()).unwrap()
 }
 
 /// Returns whether a client that trusts `authority` accepts `chain` for `name` in `year`.
 fn is_trusted(authority: &KeyedChain, chain: &str, name: &str, year: u64) -> bool {
     let mut roots = RootCertStore::empty();
-    roots.add(first(&authority.chain)).unwrap();
+    roots.add(first_certificate(&authority.chain)).unwrap();
     let verifier =
         WebPkiServerVerifier::builder_with_provider(Arc::new(roots), Arc::new(ring::default_provider()));
     let now = UnixTime::since_unix_epoch(Duration::from_secs((year - 1970) * 31_557_600));
     let name = ServerName::try_from(name).unwrap();
     let verifier = verifier.build().unwrap();
     verifier
-        .verify_server_cert(&first(chain), &[], &name, &[], now)
+        .verify_server_cert(&first_certificate(chain), &[], &name, &[], now)
         .is_ok()
 }
 
@@ -63,15 +63,15 @@ fn node_certificate_covers_only_local_names_and_addresses() {
         assert!(!is_trusted(&authority, &own.chain, name, 2026), "{name}");
     }
     assert_eq!(fingerprint(&own.chain), fingerprint(&authority.chain));
-    let der = first(&own.chain);
-    let begins = x509_parser::parse_x509_certificate(&der)
+    let der = first_certificate(&own.chain);
+    let not_before = x509_parser::parse_x509_certificate(&der)
         .unwrap()
         .1
         .validity()
         .not_before;
     assert!(
-        begins.timestamp() < 1_561_939_200,
-        "from 1 July 2019 on, Apple allows 825 days"
+        not_before.timestamp() < 1_561_939_200,
+        "Apple limits certificates issued after 1 July 2019 to 825 days"
     );
 }
 
@@ -80,7 +80,7 @@ fn authority_cannot_certify_public_sites() {
     let authority = new_authority("class-4b").unwrap();
     let key = KeyPair::from_pem(str::from_utf8(&authority.key.0).unwrap()).unwrap();
     let issuer = Issuer::from_ca_cert_pem(&authority.chain, key).unwrap();
-    for (name, counts) in [
+    for (name, expected) in [
         ("a.local", true),
         ("bank.example", false),
         ("8.8.8.8", false),
@@ -90,7 +90,7 @@ fn authority_cannot_certify_public_sites() {
         let signed = params.signed_by(&KeyPair::generate().unwrap(), &issuer).unwrap();
         assert_eq!(
             is_trusted(&authority, &signed.pem(), name, 2026),
-            counts,
+            expected,
             "{name}"
         );
     }
@@ -98,16 +98,20 @@ fn authority_cannot_certify_public_sites() {
 
 #[test]
 fn https_certificate_is_not_valid_between_nodes() {
-    let members = Authority::create().unwrap();
-    let node = Identity::issued_by(&members).unwrap().id();
+    let node_authority = Authority::create().unwrap();
+    let node = Identity::issued_by(&node_authority).unwrap().id();
     let name = format!("{node}.bramble");
     assert!(!can_certify(&name));
     let own = certify(&new_authority("class-4b").unwrap(), [&name]).unwrap();
-    assert!(!vouches_for(members.certificate(), &first(&own.chain), node));
+    assert!(!has_issued(
+        node_authority.certificate(),
+        &first_certificate(&own.chain),
+        node
+    ));
 }
 
 /// Creates a self-signed certificate for `name` that expires at the end of `year`.
-fn site(name: &str, year: i32) -> NewCertificate {
+fn site_certificate(name: &str, year: i32) -> NewCertificate {
     let key = KeyPair::generate().unwrap();
     let mut params = CertificateParams::new([name.to_owned()]).unwrap();
     params.not_after = date_time_ymd(year, 12, 31);
@@ -119,49 +123,55 @@ fn site(name: &str, year: i32) -> NewCertificate {
 
 #[test]
 fn only_the_certificate_of_a_combined_file_is_stored_unencrypted() {
-    let NewCertificate { chain, key } = site("pi.example.org", 2030);
-    let both = format!("Bag Attributes\n{key}{chain}").replace('\n', "\r\n");
-    let given = NewCertificate {
-        chain: both.clone(),
-        key: both,
+    let NewCertificate { chain, key } = site_certificate("pi.example.org", 2030);
+    let combined = format!("Bag Attributes\n{key}{chain}").replace('\n', "\r\n");
+    let uploaded = NewCertificate {
+        chain: combined.clone(),
+        key: combined,
     };
     for now in [NOW, Timestamp::default()] {
-        assert_eq!(check(&given, now).unwrap().chain, chain);
+        assert_eq!(check(&uploaded, now).unwrap().chain, chain);
     }
-    let about = describe(&chain).unwrap();
-    assert_eq!(about.names, ["pi.example.org"]);
-    assert_eq!(about.expires, "2030-12-31T00:00:00Z");
+    let details = describe(&chain).unwrap();
+    assert_eq!(details.names, ["pi.example.org"]);
+    assert_eq!(details.expires, "2030-12-31T00:00:00Z");
 }
 
 #[test]
 fn invalid_uploads_are_rejected_with_a_reason() {
-    let good = site("pi.example.org", 2030);
-    let with = |chain: &str, key: &str| NewCertificate {
+    let good = site_certificate("pi.example.org", 2030);
+    let upload = |chain: &str, key: &str| NewCertificate {
         chain: chain.to_owned(),
         key: key.to_owned(),
     };
     let block = |kind: &str| format!("-----BEGIN {kind}-----\nMAA=\n-----END {kind}-----\n");
-    for (given, error) in [
-        (with(&"x".repeat(40_000), &good.key), GivenError::TooLong),
-        (with(&good.key, &good.chain), GivenError::NoCertificate),
-        (with(&block("CERTIFICATE"), &good.key), GivenError::NoCertificate),
-        (with(&good.chain, &good.chain), GivenError::NoKey),
+    for (uploaded, error) in [
+        (upload(&"x".repeat(40_000), &good.key), UploadError::TooLarge),
+        (upload(&good.key, &good.chain), UploadError::NoCertificate),
         (
-            with(&good.chain, &block("ENCRYPTED PRIVATE KEY")),
-            GivenError::Encrypted,
+            upload(&block("CERTIFICATE"), &good.key),
+            UploadError::NoCertificate,
         ),
-        (with(&good.chain, &block("PRIVATE KEY")), GivenError::KindOfKey),
+        (upload(&good.chain, &good.chain), UploadError::NoKey),
         (
-            with(&good.chain, &site("pi.example.org", 2030).key),
-            GivenError::NotAPair,
+            upload(&good.chain, &block("ENCRYPTED PRIVATE KEY")),
+            UploadError::Encrypted,
         ),
-        (site("192.168.1.20", 2030), GivenError::NoName),
         (
-            site("pi.example.org", 2025),
-            GivenError::Expired("2025-12-31".to_owned()),
+            upload(&good.chain, &block("PRIVATE KEY")),
+            UploadError::UnsupportedKey,
+        ),
+        (
+            upload(&good.chain, &site_certificate("pi.example.org", 2030).key),
+            UploadError::KeyMismatch,
+        ),
+        (site_certificate("192.168.1.20", 2030), UploadError::NoName),
+        (
+            site_certificate("pi.example.org", 2025),
+            UploadError::Expired("2025-12-31".to_owned()),
         ),
     ] {
-        assert_eq!(check(&given, NOW), Err(error));
+        assert_eq!(check(&uploaded, NOW), Err(error));
     }
 }
 
@@ -188,7 +198,7 @@ fn certificates_for_nodes_and_apps_need_no_renewal_until_2049() {
 
 #[test]
 fn expired_uploaded_certificate_does_not_break_https() {
-    let uploaded = site("pi.example.org", 2001);
+    let uploaded = site_certificate("pi.example.org", 2001);
     assert!(check(&uploaded, NOW).is_err());
     let expired = check(&uploaded, Timestamp::default()).unwrap();
     let own = certify(

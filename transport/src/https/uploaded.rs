@@ -19,9 +19,9 @@ const MAX_BYTES: usize = 32 << 10;
 /// Why a certificate cannot be served.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", self.message())]
-pub enum GivenError {
+pub enum UploadError {
     /// The chain or the key exceeds the size limit.
-    TooLong,
+    TooLarge,
     /// The text has no certificate.
     NoCertificate,
     /// The text has no key.
@@ -29,19 +29,19 @@ pub enum GivenError {
     /// The key is encrypted.
     Encrypted,
     /// The key type is unsupported, or the key is too weak.
-    KindOfKey,
+    UnsupportedKey,
     /// The key belongs to a different certificate.
-    NotAPair,
+    KeyMismatch,
     /// The certificate has no host name, so it would never be served.
     NoName,
     /// The certificate expired on this date.
     Expired(String),
 }
 
-impl ToMessage for GivenError {
+impl ToMessage for UploadError {
     fn message(&self) -> Message {
         match self {
-            Self::TooLong => message!(
+            Self::TooLarge => message!(
                 "https.upload-too-large",
                 "the certificate or key is larger than 32 KiB: choose the files for a single site, such as \
                  fullchain.pem and privkey.pem"
@@ -59,11 +59,11 @@ impl ToMessage for GivenError {
                 "https.key-encrypted",
                 "the key has a passphrase: remove it, for example with `openssl pkey -in key.pem -out plain.pem`"
             ),
-            Self::KindOfKey => message!(
+            Self::UnsupportedKey => message!(
                 "https.key-unsupported",
                 "this type of key is not supported: use RSA (2048 to 4096 bits) or ECDSA (P-256 or P-384)"
             ),
-            Self::NotAPair => message!(
+            Self::KeyMismatch => message!(
                 "https.key-mismatch",
                 "the key does not belong to the certificate: choose the matching key, and make sure that the \
                  site's certificate comes first in its file"
@@ -86,33 +86,33 @@ impl ToMessage for GivenError {
 ///
 /// # Errors
 /// Returns the reason why the certificate cannot be served.
-pub fn check(given: &NewCertificate, now: Timestamp) -> Result<KeyedChain, GivenError> {
-    if given.chain.len().max(given.key.len()) > MAX_BYTES {
-        return Err(GivenError::TooLong);
+pub fn check(uploaded: &NewCertificate, now: Timestamp) -> Result<KeyedChain, UploadError> {
+    if uploaded.chain.len().max(uploaded.key.len()) > MAX_BYTES {
+        return Err(UploadError::TooLarge);
     }
-    let certificates = CertificateDer::pem_slice_iter(given.chain.as_bytes());
+    let certificates = CertificateDer::pem_slice_iter(uploaded.chain.as_bytes());
     let chain: Result<String, _> = certificates
         .map(|certificate| certificate.map(|der| pem(&der)))
         .collect();
-    let chain = chain.map_err(|_| GivenError::NoCertificate)?;
-    let (about, expires) = read(&chain).ok_or(GivenError::NoCertificate)?;
-    if given.key.contains("ENCRYPTED PRIVATE KEY") || given.key.contains("4,ENCRYPTED") {
-        return Err(GivenError::Encrypted);
+    let chain = chain.map_err(|_| UploadError::NoCertificate)?;
+    let (details, expires) = read(&chain).ok_or(UploadError::NoCertificate)?;
+    if uploaded.key.contains("ENCRYPTED PRIVATE KEY") || uploaded.key.contains("4,ENCRYPTED") {
+        return Err(UploadError::Encrypted);
     }
-    PrivateKeyDer::from_pem_slice(given.key.as_bytes()).map_err(|_| GivenError::NoKey)?;
-    let key = SecretBytes(given.key.clone().into_bytes());
+    PrivateKeyDer::from_pem_slice(uploaded.key.as_bytes()).map_err(|_| UploadError::NoKey)?;
+    let key = SecretBytes(uploaded.key.clone().into_bytes());
     let keyed = KeyedChain { chain, key };
     certified_key(&keyed).map_err(|error| match error {
-        Error::InconsistentKeys(InconsistentKeys::KeyMismatch) => GivenError::NotAPair,
-        Error::InvalidCertificate(_) => GivenError::NoCertificate,
-        _ => GivenError::KindOfKey,
+        Error::InconsistentKeys(InconsistentKeys::KeyMismatch) => UploadError::KeyMismatch,
+        Error::InvalidCertificate(_) => UploadError::NoCertificate,
+        _ => UploadError::UnsupportedKey,
     })?;
-    if about.names.is_empty() {
-        return Err(GivenError::NoName);
+    if details.names.is_empty() {
+        return Err(UploadError::NoName);
     }
     // The start date is not checked, because a Pi's clock may be years behind.
     if expires < now {
-        return Err(GivenError::Expired(format!("{:.10}", about.expires)));
+        return Err(UploadError::Expired(format!("{:.10}", details.expires)));
     }
     Ok(keyed)
 }
@@ -127,7 +127,7 @@ fn pem(certificate: &[u8]) -> String {
 
 /// Returns the details of the first certificate in `chain`.
 pub fn describe(chain: &str) -> Option<GivenCertificate> {
-    read(chain).map(|(about, _)| about)
+    read(chain).map(|(details, _)| details)
 }
 
 /// Like [`describe`], but also returns the expiry time.
@@ -137,21 +137,23 @@ fn read(chain: &str) -> Option<(GivenCertificate, Timestamp)> {
     let seconds = u64::try_from(certificate.validity().not_after.timestamp()).unwrap_or(0);
     let expires = Timestamp::from_millis(seconds.saturating_mul(1000));
     let issuer = certificate.issuer();
-    let mut called = issuer.iter_organization().chain(issuer.iter_common_name());
-    let about = GivenCertificate {
+    let mut issuer_names = issuer.iter_organization().chain(issuer.iter_common_name());
+    let details = GivenCertificate {
         names: host_names(&certificate),
-        issuer: called
+        issuer: issuer_names
             .find_map(|name| name.as_str().ok())
             .unwrap_or_default()
             .to_owned(),
         expires: expires.to_rfc3339(),
     };
-    Some((about, expires))
+    Some((details, expires))
 }
 
 fn host_names(certificate: &X509Certificate<'_>) -> Vec<String> {
-    let listed = certificate.subject_alternative_name().ok().flatten();
-    let names = listed.iter().flat_map(|listed| &listed.value.general_names);
+    let extension = certificate.subject_alternative_name().ok().flatten();
+    let names = extension
+        .iter()
+        .flat_map(|extension| &extension.value.general_names);
     let hosts = names.filter_map(|name| match name {
         GeneralName::DNSName(host) => Some((*host).to_owned()),
         _ => None,

@@ -15,20 +15,20 @@ use tokio_rustls::{TlsConnector, client::TlsStream};
 use super::{
     Fingerprint, Introduction, JoinSecret, Refusal, frame,
     proof::Bytes32,
-    protocol::{self, Heard, Joiner, KnownHost},
+    protocol::{self, HostResponse, Joiner, VerifiedHost},
     tls,
 };
 use crate::{IdentityError, NodeKey, reach, verify::server_name};
 
 /// The timeout for connecting to a host, including the TLS handshake. It allows for a host that is busy with a hundred
 /// other joiners.
-const CONNECT_LIMIT: Duration = Duration::from_secs(5);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The timeout for each message from the host.
-const MESSAGE_LIMIT: Duration = Duration::from_secs(15);
+const MESSAGE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A waiting connection is considered dead after this long, which equals three missed keep-alive messages.
-const SILENCE_LIMIT: Duration = Duration::from_secs(30);
+const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Why a join request failed.
 #[derive(Debug, thiserror::Error)]
@@ -43,22 +43,22 @@ pub enum JoinError {
     /// The host does not support TLS, is not the expected node, or rejected this node.
     Tls(SocketAddr, #[source] io::Error),
     /// The connection was lost.
-    BrokeOff(SocketAddr, #[source] io::Error),
+    ConnectionLost(SocketAddr, #[source] io::Error),
     /// The host did not respond in time.
     TimedOut(SocketAddr),
     /// The host sent a refusal instead of a greeting.
-    TurnedAway(#[source] Refusal),
+    Refused(#[source] Refusal),
     /// The host does not hold a join key.
-    HoldsNoKey,
+    HostHasNoKey,
     /// The host's proof of the join key is invalid. It has a different key, or there is a man in the middle.
     WrongKey,
     /// The host's certificate is not from the bramble that it announced, or the host issued a certificate for a
     /// different node.
-    NotOfItsBramble,
+    InvalidCertificate,
     /// The host sent an unreadable message.
-    Damaged(#[source] DecodeError),
+    InvalidMessage(#[source] DecodeError),
     /// The host sent a message that is not valid at this point.
-    OutOfTurn,
+    UnexpectedMessage,
 }
 
 impl ToMessage for JoinError {
@@ -77,7 +77,7 @@ impl ToMessage for JoinError {
                 "the TLS handshake with {address} failed",
                 address
             ),
-            Self::BrokeOff(address, _) => message!(
+            Self::ConnectionLost(address, _) => message!(
                 "joining.connection-lost",
                 "the connection to {address} was lost",
                 address
@@ -87,11 +87,11 @@ impl ToMessage for JoinError {
                 "{address} took too long to respond",
                 address
             ),
-            Self::TurnedAway(_) => message!(
+            Self::Refused(_) => message!(
                 "joining.connection-refused",
                 "the other node refused the connection"
             ),
-            Self::HoldsNoKey => message!(
+            Self::HostHasNoKey => message!(
                 "joining.host-has-no-key",
                 "the other node has no join key, and this node only joins a bramble with the same key"
             ),
@@ -99,15 +99,15 @@ impl ToMessage for JoinError {
                 "joining.host-has-other-key",
                 "the other node has a different join key: compare `join_key` in bramble.toml on both cards"
             ),
-            Self::NotOfItsBramble => message!(
+            Self::InvalidCertificate => message!(
                 "joining.host-not-member",
                 "the other node does not belong to the bramble that it claims to be part of"
             ),
-            Self::Damaged(_) => message!(
+            Self::InvalidMessage(_) => message!(
                 "joining.invalid-message",
                 "the other node sent an invalid message"
             ),
-            Self::OutOfTurn => message!(
+            Self::UnexpectedMessage => message!(
                 "joining.protocol-violation",
                 "the other node violated the join protocol"
             ),
@@ -117,10 +117,10 @@ impl ToMessage for JoinError {
 
 impl JoinError {
     /// Returns whether the host failed verification, as opposed to being unreachable or busy.
-    pub fn is_distrust(&self) -> bool {
+    pub fn is_untrusted_host(&self) -> bool {
         matches!(
             self,
-            Self::WrongKey | Self::NotOfItsBramble | Self::Damaged(_) | Self::OutOfTurn
+            Self::WrongKey | Self::InvalidCertificate | Self::InvalidMessage(_) | Self::UnexpectedMessage
         )
     }
 }
@@ -133,7 +133,7 @@ pub struct JoinAttempt<'a> {
     /// The address of the host's node-to-node port.
     pub to: SocketAddr,
     /// The expected host, if known. The handshake fails with any other node.
-    pub meant: Option<NodeId>,
+    pub expected_host: Option<NodeId>,
     /// The join key. If set, nothing is revealed to a host that cannot prove that it has the same key.
     pub secret: Option<Arc<JoinSecret>>,
     /// This node's description of itself.
@@ -144,11 +144,11 @@ pub struct JoinAttempt<'a> {
 
 /// The host's response to a join request.
 #[derive(Debug)]
-pub enum Answer {
+pub enum JoinOutcome {
     /// This node was admitted.
     Admitted(Box<Admitted>),
     /// A user has to admit this node.
-    Waiting(Box<WaitingLine>),
+    Waiting(Box<PendingJoin>),
     /// The host has not joined a bramble either. Holds its announcement.
     NotYet(Announcement),
     /// The host is not a controller. Holds the controllers to try instead.
@@ -175,16 +175,16 @@ pub struct Admitted {
 /// The open connection of a node that is waiting for a user to admit it. Dropping it removes the node from the
 /// bramble's waiting list.
 #[derive(Debug)]
-pub struct WaitingLine {
-    line: Line,
-    greeted: KnownHost,
+pub struct PendingJoin {
+    connection: JoinConnection,
+    host: VerifiedHost,
     bramble: BrambleId,
 }
 
-impl WaitingLine {
+impl PendingJoin {
     /// The fingerprint that this node and the portal show.
     pub fn fingerprint(&self) -> Fingerprint {
-        self.greeted.fingerprint
+        self.host.fingerprint
     }
 
     /// Returns the bramble that this node is waiting to join.
@@ -198,13 +198,16 @@ impl WaitingLine {
     /// # Errors
     /// [`JoinError::ConnectionLost`] or [`JoinError::TimedOut`] if the host is gone. The caller should retry with any
     /// host.
-    pub async fn decided(mut self, mut identify: impl FnMut(Duration)) -> Result<Answer, JoinError> {
+    pub async fn wait_for_decision(
+        mut self,
+        mut identify: impl FnMut(Duration),
+    ) -> Result<JoinOutcome, JoinError> {
         loop {
-            let message = self.line.hear(SILENCE_LIMIT).await?;
-            match self.line.joiner.answered(&self.greeted, &message)? {
-                Heard::Waiting | Heard::Unknown => {}
-                Heard::Identify(long) => identify(long),
-                heard => return self.line.answer(self.greeted, heard),
+            let message = self.connection.receive(KEEP_ALIVE_TIMEOUT).await?;
+            match self.connection.joiner.parse_response(&self.host, &message)? {
+                HostResponse::Waiting | HostResponse::Unknown => {}
+                HostResponse::Identify(duration) => identify(duration),
+                response => return self.connection.into_outcome(self.host, response),
             }
         }
     }
@@ -214,16 +217,17 @@ impl WaitingLine {
 ///
 /// # Errors
 /// [`JoinError`]; see [`JoinError::is_untrusted_host`].
-pub async fn request_join(attempt: JoinAttempt<'_>) -> Result<Answer, JoinError> {
+pub async fn request_join(attempt: JoinAttempt<'_>) -> Result<JoinOutcome, JoinError> {
     let certificate_request = attempt.key.request().map_err(JoinError::OwnKey)?;
-    let (mut line, greeted) = Line::greet(attempt.key, attempt.to, attempt.meant, attempt.secret).await?;
-    let request = line
+    let (mut connection, host) =
+        JoinConnection::greet(attempt.key, attempt.to, attempt.expected_host, attempt.secret).await?;
+    let request = connection
         .joiner
-        .request(&greeted, attempt.introduction, attempt.vote, certificate_request);
-    line.say(&request).await?;
-    let message = line.hear(MESSAGE_LIMIT).await?;
-    let heard = line.joiner.answered(&greeted, &message)?;
-    line.answer(greeted, heard)
+        .request(&host, attempt.introduction, attempt.vote, certificate_request);
+    connection.send(&request).await?;
+    let message = connection.receive(MESSAGE_TIMEOUT).await?;
+    let response = connection.joiner.parse_response(&host, &message)?;
+    connection.into_outcome(host, response)
 }
 
 /// Verifies that the node at `to` holds the join key, and returns its announcement. Reveals no details of this node. A
@@ -231,36 +235,36 @@ pub async fn request_join(attempt: JoinAttempt<'_>) -> Result<Answer, JoinError>
 ///
 /// # Errors
 /// [`JoinError`]; see [`JoinError::is_untrusted_host`].
-pub async fn prove(
+pub async fn verify_host(
     key: &NodeKey,
     to: SocketAddr,
-    meant: Option<NodeId>,
+    expected_host: Option<NodeId>,
     secret: Arc<JoinSecret>,
 ) -> Result<Announcement, JoinError> {
-    let (mut line, greeted) = Line::greet(key, to, meant, Some(secret)).await?;
-    if let Some(enough) = line.joiner.enough(&greeted) {
-        line.say(&enough).await?;
+    let (mut connection, host) = JoinConnection::greet(key, to, expected_host, Some(secret)).await?;
+    if let Some(message) = connection.joiner.closing_message(&host) {
+        connection.send(&message).await?;
     }
-    Ok(greeted.announcement)
+    Ok(host.announcement)
 }
 
 /// Fetches the announcement of the node at `to`, for networks that mDNS does not reach. Only the node's id is verified.
 ///
 /// # Errors
 /// [`JoinError`].
-pub async fn look(key: &NodeKey, to: SocketAddr) -> Result<Sighting, JoinError> {
-    let mut line = Line::open(key, to, None, None).await?;
-    line.say(&protocol::look()).await?;
-    let message = line.hear(MESSAGE_LIMIT).await?;
+pub async fn fetch_announcement(key: &NodeKey, to: SocketAddr) -> Result<Sighting, JoinError> {
+    let mut connection = JoinConnection::open(key, to, None, None).await?;
+    connection.send(&protocol::announcement_request()).await?;
+    let message = connection.receive(MESSAGE_TIMEOUT).await?;
     Ok(Sighting {
-        announcement: protocol::looked(&message, line.host)?,
+        announcement: protocol::parse_announcement(&message, connection.host)?,
         addresses: vec![to],
     })
 }
 
 /// An open connection in the join protocol.
 #[derive(Debug)]
-struct Line {
+struct JoinConnection {
     stream: TlsStream<TcpStream>,
     to: SocketAddr,
     /// The node at the other end.
@@ -268,31 +272,31 @@ struct Line {
     joiner: Joiner,
 }
 
-impl Line {
+impl JoinConnection {
     async fn open(
         key: &NodeKey,
         to: SocketAddr,
-        meant: Option<NodeId>,
+        expected_host: Option<NodeId>,
         secret: Option<Arc<JoinSecret>>,
     ) -> Result<Self, JoinError> {
-        let config = tls::joiner(key, meant).map_err(JoinError::OwnKey)?;
+        let config = tls::joiner_config(key, expected_host).map_err(JoinError::OwnKey)?;
         let connect = async {
             let unreachable = |source| JoinError::Unreachable(to, source);
             let socket = reach::connect(to).await.map_err(unreachable)?;
             socket.set_nodelay(true).map_err(unreachable)?;
             // The verifier checks the node id and ignores this name.
-            let name = server_name(meant.unwrap_or(key.id()));
+            let name = server_name(expected_host.unwrap_or(key.id()));
             let stream = TlsConnector::from(config).connect(name, socket).await;
             stream.map_err(|source| JoinError::Tls(to, source))
         };
-        let stream = timeout(CONNECT_LIMIT, connect)
+        let stream = timeout(CONNECT_TIMEOUT, connect)
             .await
             .map_err(|_| JoinError::TimedOut(to))??;
-        let strange = |error: rustls::Error| JoinError::Tls(to, io::Error::other(error));
+        let tls_error = |error: rustls::Error| JoinError::Tls(to, io::Error::other(error));
         let connection = stream.get_ref().1;
-        let (host, certificate) = tls::other_end(connection).map_err(strange)?;
-        let own = key.self_signed().map_err(JoinError::OwnKey)?;
-        let channel = tls::channel(connection, &certificate, &own).map_err(strange)?;
+        let (host, certificate) = tls::peer_identity(connection).map_err(tls_error)?;
+        let own_certificate = key.self_signed().map_err(JoinError::OwnKey)?;
+        let channel = tls::channel(connection, &certificate, &own_certificate).map_err(tls_error)?;
         let joiner = Joiner::new(key.id(), channel, certificate, secret, nonce()?);
         Ok(Self {
             stream,
@@ -305,45 +309,45 @@ impl Line {
     async fn greet(
         key: &NodeKey,
         to: SocketAddr,
-        meant: Option<NodeId>,
+        expected_host: Option<NodeId>,
         secret: Option<Arc<JoinSecret>>,
-    ) -> Result<(Self, KnownHost), JoinError> {
-        let mut line = Self::open(key, to, meant, secret).await?;
-        let hello = line.joiner.hello().to_vec();
-        line.say(&hello).await?;
-        let message = line.hear(MESSAGE_LIMIT).await?;
-        let greeted = line.joiner.greeted(&message)?;
-        Ok((line, greeted))
+    ) -> Result<(Self, VerifiedHost), JoinError> {
+        let mut connection = Self::open(key, to, expected_host, secret).await?;
+        let hello = connection.joiner.hello().to_vec();
+        connection.send(&hello).await?;
+        let message = connection.receive(MESSAGE_TIMEOUT).await?;
+        let host = connection.joiner.verify_greeting(&message)?;
+        Ok((connection, host))
     }
 
-    async fn say(&mut self, message: &[u8]) -> Result<(), JoinError> {
-        let said = frame::write(&mut self.stream, message).await;
-        said.map_err(|source| JoinError::BrokeOff(self.to, source))
+    async fn send(&mut self, message: &[u8]) -> Result<(), JoinError> {
+        let result = frame::write(&mut self.stream, message).await;
+        result.map_err(|source| JoinError::ConnectionLost(self.to, source))
     }
 
-    async fn hear(&mut self, limit: Duration) -> Result<Vec<u8>, JoinError> {
-        match timeout(limit, frame::read(&mut self.stream, frame::LONG)).await {
-            Ok(heard) => heard.map_err(|source| JoinError::BrokeOff(self.to, source)),
+    async fn receive(&mut self, limit: Duration) -> Result<Vec<u8>, JoinError> {
+        match timeout(limit, frame::read(&mut self.stream, frame::MAX_MESSAGE_BYTES)).await {
+            Ok(result) => result.map_err(|source| JoinError::ConnectionLost(self.to, source)),
             Err(_) => Err(JoinError::TimedOut(self.to)),
         }
     }
 
-    fn answer(self, greeted: KnownHost, heard: Heard) -> Result<Answer, JoinError> {
-        Ok(match heard {
-            Heard::Admitted(admitted) => Answer::Admitted(admitted),
-            Heard::Waiting => {
-                let authority = greeted.authority.as_ref().ok_or(JoinError::OutOfTurn)?;
-                Answer::Waiting(Box::new(WaitingLine {
+    fn into_outcome(self, host: VerifiedHost, response: HostResponse) -> Result<JoinOutcome, JoinError> {
+        Ok(match response {
+            HostResponse::Admitted(admitted) => JoinOutcome::Admitted(admitted),
+            HostResponse::Waiting => {
+                let authority = host.authority.as_ref().ok_or(JoinError::UnexpectedMessage)?;
+                JoinOutcome::Waiting(Box::new(PendingJoin {
                     bramble: BrambleId::from_authority(authority),
-                    line: self,
-                    greeted,
+                    connection: self,
+                    host,
                 }))
             }
-            Heard::Identify(_) => return Err(JoinError::OutOfTurn),
-            Heard::NotYet => Answer::NotYet(greeted.announcement),
-            Heard::Elsewhere(controllers) => Answer::Elsewhere(controllers),
-            Heard::Refused(refusal) => Answer::Refused(refusal),
-            Heard::Unknown => Answer::Refused(Refusal::Unknown),
+            HostResponse::Identify(_) => return Err(JoinError::UnexpectedMessage),
+            HostResponse::NotYet => JoinOutcome::NotYet(host.announcement),
+            HostResponse::Elsewhere(controllers) => JoinOutcome::Elsewhere(controllers),
+            HostResponse::Refused(refusal) => JoinOutcome::Refused(refusal),
+            HostResponse::Unknown => JoinOutcome::Refused(Refusal::Unknown),
         })
     }
 }

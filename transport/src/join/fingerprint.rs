@@ -17,7 +17,7 @@ const DIGITS: &[u8; 32] = b"0123456789abcdefghjkmnpqrstvwxyz";
 pub struct Fingerprint([u8; 8]);
 
 impl Fingerprint {
-    pub(super) fn of(channel: &Channel, authority: &Bytes32, joiner: &Bytes32, host: &Bytes32) -> Self {
+    pub(super) fn compute(channel: &Channel, authority: &Bytes32, joiner: &Bytes32, host: &Bytes32) -> Self {
         let mut hash = Sha256::new();
         hash.update(b"bramble join 1: fingerprint");
         for part in [
@@ -78,23 +78,23 @@ mod tests {
 
     #[test]
     fn fingerprint_depends_on_every_input_and_round_trips() {
-        let of = |parts: [u8; 6]| {
+        let fingerprint = |parts: [u8; 6]| {
             let [exporter, host_key, joiner_key, authority, joiner, host] = parts.map(|part| [part; 32]);
             let channel = Channel {
                 exporter,
                 host_key,
                 joiner_key,
             };
-            Fingerprint::of(&channel, &authority, &joiner, &host)
+            Fingerprint::compute(&channel, &authority, &joiner, &host)
         };
-        let whole = of([0; 6]);
-        for place in 0..6 {
+        let baseline = fingerprint([0; 6]);
+        for index in 0..6 {
             let mut parts = [0; 6];
-            parts[place] = 1;
-            assert_ne!(of(parts), whole);
+            parts[index] = 1;
+            assert_ne!(fingerprint(parts), baseline);
         }
-        assert_eq!(whole.to_string().len(), 9);
-        assert_eq!(Fingerprint::try_from(whole.to_string()), Ok(whole));
+        assert_eq!(baseline.to_string().len(), 9);
+        assert_eq!(Fingerprint::try_from(baseline.to_string()), Ok(baseline));
         assert!(Fingerprint::try_from("k7q2-m9fü".to_owned()).is_err());
     }
 }

@@ -5,19 +5,19 @@ use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
 /// The size limit for the first message, which is typically about 100 bytes.
-pub(super) const SHORT: usize = 1 << 10;
+pub(super) const MAX_HELLO_BYTES: usize = 1 << 10;
 
 /// The size limit for later messages, which hold node facts, a certificate request or a few addresses.
-pub(super) const LONG: usize = 16 << 10;
+pub(super) const MAX_MESSAGE_BYTES: usize = 16 << 10;
 
 /// Reads one message of at most `max_bytes`. Memory is allocated only as data arrives.
-pub(super) async fn read(stream: &mut (impl AsyncRead + Unpin), longest: usize) -> io::Result<Vec<u8>> {
+pub(super) async fn read(stream: &mut (impl AsyncRead + Unpin), max_bytes: usize) -> io::Result<Vec<u8>> {
     let length = stream.read_u32().await?;
     let length = usize::try_from(length).unwrap_or(usize::MAX);
-    if length > longest {
+    if length > max_bytes {
         return Err(io::Error::new(
             io::ErrorKind::InvalidData,
-            format!("a message of {length} bytes is longer than the limit of {longest}"),
+            format!("a message of {length} bytes is longer than the limit of {max_bytes}"),
         ));
     }
     let mut message = Vec::new();

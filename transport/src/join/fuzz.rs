@@ -11,10 +11,10 @@ use futures_util::FutureExt as _;
 use rustls_pki_types::CertificateDer;
 
 use super::{
-    Admitted, HostSelf, JoinRequest, frame,
+    Admitted, HostInfo, JoinRequest, frame,
     message::{Blob, FromHost, FromJoiner, Greeting, Request},
     proof::{Bytes32, Channel, Prover, hash, prove},
-    protocol::{Heard, Host, HostStep, Joiner, KnownHost},
+    protocol::{Host, HostResponse, HostStep, Joiner, VerifiedHost},
 };
 use crate::verify::node_of;
 
@@ -43,14 +43,14 @@ pub fn check_round_trips(bytes: &[u8]) {
 /// A host and a joiner that share a join key. Each method starts a new session.
 #[derive(Debug)]
 pub struct Parties {
-    host: HostSelf,
+    host: HostInfo,
     joiner: Joiner,
     joiner_id: NodeId,
     /// The host as verified from a valid greeting, and the hash of that greeting.
-    known: (KnownHost, Bytes32),
+    verified: (VerifiedHost, Bytes32),
 }
 
-fn start(host: &HostSelf, joiner: NodeId) -> Host {
+fn start(host: &HostInfo, joiner: NodeId) -> Host {
     Host::new(
         host.clone(),
         CHANNEL,
@@ -62,20 +62,20 @@ fn start(host: &HostSelf, joiner: NodeId) -> Host {
 
 impl Parties {
     /// Creates both parties. `certificate` is the host's certificate.
-    pub fn new(host: HostSelf, certificate: CertificateDer<'static>, joiner_id: NodeId) -> Self {
+    pub fn new(host: HostInfo, certificate: CertificateDer<'static>, joiner_id: NodeId) -> Self {
         let joiner = Joiner::new(joiner_id, CHANNEL, certificate, host.secret.clone(), NONCE);
-        let HostStep::Say(greeting) = start(&host, joiner_id).heard(joiner.hello()) else {
+        let HostStep::Send(greeting) = start(&host, joiner_id).handle(joiner.hello()) else {
             panic!("the host does not answer")
         };
         let Ok(FromHost::Greeting { said, .. }) = decode(&greeting) else {
             panic!("the host does not greet")
         };
-        let known = joiner.greeted(&greeting).expect("the greeting is valid");
+        let verified = joiner.verify_greeting(&greeting).expect("the greeting is valid");
         Self {
             host,
             joiner,
             joiner_id,
-            known: (known, hash(said.as_bytes())),
+            verified: (verified, hash(said.as_bytes())),
         }
     }
 
@@ -95,12 +95,14 @@ impl Parties {
     }
 
     /// Feeds a stream of frames to the host, and returns the request that it accepts, if any.
-    pub fn host_reads(&self, mut stream: &[u8]) -> Option<JoinRequest> {
+    pub fn feed_host(&self, mut stream: &[u8]) -> Option<JoinRequest> {
         let mut host = start(&self.host, self.joiner_id);
         loop {
-            let message = frame::read(&mut stream, frame::LONG).now_or_never()?.ok()?;
-            match host.heard(&message) {
-                HostStep::Say(_) => {}
+            let message = frame::read(&mut stream, frame::MAX_MESSAGE_BYTES)
+                .now_or_never()?
+                .ok()?;
+            match host.handle(&message) {
+                HostStep::Send(_) => {}
                 HostStep::Decide(request) => return Some(*request),
                 _ => return None,
             }
@@ -108,39 +110,50 @@ impl Parties {
     }
 
     /// Whether the joiner accepts `message` as a greeting.
-    pub fn joiner_trusts(&self, message: &[u8]) -> bool {
-        self.joiner.greeted(message).is_ok()
+    pub fn accepts_greeting(&self, message: &[u8]) -> bool {
+        self.joiner.verify_greeting(message).is_ok()
     }
 
     /// Sends `payload` to the host as a request with a valid proof. Returns the request if it is accepted.
-    pub fn proved_request(&self, said: &str) -> Option<JoinRequest> {
+    pub fn proved_request(&self, payload: &str) -> Option<JoinRequest> {
         let mut host = start(&self.host, self.joiner_id);
-        host.heard(self.joiner.hello());
-        let all = [hash(self.joiner.hello()), self.known.1, hash(said.as_bytes())];
-        let (said, proof) = (said.to_owned(), self.proof(Prover::Joiner, &all));
-        match host.heard(&encode(&FromJoiner::Request { said, proof })) {
+        host.handle(self.joiner.hello());
+        let transcript = [
+            hash(self.joiner.hello()),
+            self.verified.1,
+            hash(payload.as_bytes()),
+        ];
+        let (payload, proof) = (payload.to_owned(), self.proof(Prover::Joiner, &transcript));
+        match host.handle(&encode(&FromJoiner::Request { said: payload, proof })) {
             HostStep::Decide(request) => Some(*request),
             _ => None,
         }
     }
 
     /// Sends `payload` to the joiner as a greeting with a valid proof. Returns the announcement if it is accepted.
-    pub fn proved_greeting(&self, said: &str) -> Option<Announcement> {
-        let all = [hash(self.joiner.hello()), hash(said.as_bytes())];
-        let (said, proof) = (said.to_owned(), self.proof(Prover::Host, &all));
-        let known = self.joiner.greeted(&encode(&FromHost::Greeting { said, proof }));
-        known.ok().map(|known| known.announcement)
+    pub fn proved_greeting(&self, payload: &str) -> Option<Announcement> {
+        let transcript = [hash(self.joiner.hello()), hash(payload.as_bytes())];
+        let (payload, proof) = (payload.to_owned(), self.proof(Prover::Host, &transcript));
+        let verified = self
+            .joiner
+            .verify_greeting(&encode(&FromHost::Greeting { said: payload, proof }));
+        verified.ok().map(|verified| verified.announcement)
     }
 
     /// Passes `message` to the joiner as the host's response. Returns the admission if it is valid.
-    pub fn answer(&self, message: &[u8]) -> Option<Admitted> {
-        match self.joiner.answered(&self.known.0, message) {
-            Ok(Heard::Admitted(admitted)) => Some(*admitted),
+    pub fn parse_admission(&self, message: &[u8]) -> Option<Admitted> {
+        match self.joiner.parse_response(&self.verified.0, message) {
+            Ok(HostResponse::Admitted(admitted)) => Some(*admitted),
             _ => None,
         }
     }
 
-    fn proof(&self, who: Prover, said: &[Bytes32]) -> Option<Blob<Bytes32>> {
-        Some(Blob(prove(self.host.secret.as_ref()?, who, &CHANNEL, said)))
+    fn proof(&self, prover: Prover, transcript: &[Bytes32]) -> Option<Blob<Bytes32>> {
+        Some(Blob(prove(
+            self.host.secret.as_ref()?,
+            prover,
+            &CHANNEL,
+            transcript,
+        )))
     }
 }

@@ -33,31 +33,31 @@ use crate::{
     Identity, IdentityError, NodeKey,
     pending::Pending,
     read_ahead::ReadAhead,
-    server::{HANDSHAKE_LIMIT, HELLO_LIMIT, Hello},
+    server::{HANDSHAKE_TIMEOUT, HELLO_TIMEOUT, Hello},
 };
 
 /// The timeout for each message from a joiner. Joiners stretch their key before connecting, so that needs no extra
 /// time.
-const MESSAGE_LIMIT: Duration = Duration::from_secs(5);
+const MESSAGE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The timeout for a decision. It allows for a leader election and one round of Raft.
-const DECIDE_LIMIT: Duration = Duration::from_secs(8);
+const DECISION_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// The maximum number of open join sessions, excluding nodes that are waiting for a user.
-const CONVERSATIONS: usize = 64;
+const MAX_SESSIONS: usize = 64;
 
 /// The maximum number of nodes waiting for a user. Each uses a connection and about 40 kB.
-const WAITING: usize = 128;
+const MAX_WAITING: usize = 128;
 
 /// How often to check for a decision on a waiting node.
-const ASK_AGAIN: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How often to send a keep-alive message to a waiting node.
-const SIGN_OF_LIFE: Duration = Duration::from_secs(10);
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The host's current state.
 #[derive(Clone, Debug)]
-pub struct HostSelf {
+pub struct HostInfo {
     /// The host's announcement.
     pub announcement: Announcement,
     /// The authority's certificate as DER, or `None` for a candidate.
@@ -105,13 +105,13 @@ pub struct Attempt {
     /// Whether the sender has a certificate from this bramble but is not a member, according to this node.
     pub certified: bool,
     /// The reason, as a clause.
-    pub why: Message,
+    pub reason: Message,
 }
 
 /// Decides on join requests. Both controllers and candidates implement it.
 pub trait Admission: Send + Sync + 'static {
     /// Returns this node's current state.
-    fn host(&self) -> HostSelf;
+    fn host(&self) -> HostInfo;
 
     /// Decides whether to admit a node. Called every second while the result is [`Decision::Waiting`], so it must be
     /// cheap and idempotent. Anyone can send a request. The sender holds the join key only if `proved` is set, and even
@@ -120,10 +120,10 @@ pub trait Admission: Send + Sync + 'static {
 
     /// Records an attempt that was refused, or that disconnected before sending its proof. Calls are bounded by the
     /// session limits. Must not block.
-    fn refused(&self, attempt: &Attempt);
+    fn on_refused(&self, attempt: &Attempt);
 
     /// Called when a waiting node disconnects or receives its decision.
-    fn waits_no_longer(&self, node: NodeId);
+    fn on_wait_ended(&self, node: NodeId);
 }
 
 /// The part of a listener that handles nodes outside the bramble. Cheap to clone.
@@ -135,8 +135,8 @@ struct Inner {
     certificate: CertificateDer<'static>,
     admission: Arc<dyn Admission>,
     limits: Mutex<Limits>,
-    began: Instant,
-    conversations: Arc<Semaphore>,
+    started: Instant,
+    sessions: Arc<Semaphore>,
     waiting: Arc<Semaphore>,
 }
 
@@ -147,14 +147,14 @@ impl std::fmt::Debug for JoinHost {
 }
 
 /// Counts an open session against its address's limit until dropped.
-struct ConversationSlot<'a> {
+struct SessionSlot<'a> {
     host: &'a JoinHost,
     from: IpAddr,
 }
 
-impl Drop for ConversationSlot<'_> {
+impl Drop for SessionSlot<'_> {
     fn drop(&mut self) {
-        self.host.limits(|limits, _| limits.end(self.from));
+        self.host.with_limits(|limits, _| limits.end(self.from));
     }
 }
 
@@ -163,17 +163,21 @@ impl JoinHost {
     ///
     /// # Errors
     /// [`IdentityError`] if the key cannot be used.
-    pub fn of_candidate(key: &NodeKey, admission: Arc<dyn Admission>) -> Result<Self, IdentityError> {
-        Ok(Self::new(tls::candidate(key)?, key.self_signed()?, admission))
+    pub fn for_candidate(key: &NodeKey, admission: Arc<dyn Admission>) -> Result<Self, IdentityError> {
+        Ok(Self::new(
+            tls::candidate_config(key)?,
+            key.self_signed()?,
+            admission,
+        ))
     }
 
     /// Creates the join host for a member of a bramble, for use with [`serve_with`](crate::serve_with).
     ///
     /// # Errors
     /// [`IdentityError`] if the key cannot be used.
-    pub fn of_member(identity: &Identity, admission: Arc<dyn Admission>) -> Result<Self, IdentityError> {
+    pub fn for_member(identity: &Identity, admission: Arc<dyn Admission>) -> Result<Self, IdentityError> {
         let certificate = identity.certificate().clone();
-        Ok(Self::new(tls::member(identity)?, certificate, admission))
+        Ok(Self::new(tls::member_config(identity)?, certificate, admission))
     }
 
     fn new(
@@ -186,36 +190,36 @@ impl JoinHost {
             certificate,
             admission,
             limits: Mutex::new(Limits::new(Duration::ZERO)),
-            began: Instant::now(),
-            conversations: Arc::new(Semaphore::new(CONVERSATIONS)),
-            waiting: Arc::new(Semaphore::new(WAITING)),
+            started: Instant::now(),
+            sessions: Arc::new(Semaphore::new(MAX_SESSIONS)),
+            waiting: Arc::new(Semaphore::new(MAX_WAITING)),
         }))
     }
 
-    fn limits<T>(&self, with: impl FnOnce(&mut Limits, Duration) -> T) -> T {
-        let now = self.0.began.elapsed();
-        with(&mut self.0.limits.lock(), now)
+    fn with_limits<T>(&self, action: impl FnOnce(&mut Limits, Duration) -> T) -> T {
+        let now = self.0.started.elapsed();
+        action(&mut self.0.limits.lock(), now)
     }
 
     /// Handles a connection that requested the join protocol. Checks the limits before the expensive TLS handshake.
-    pub(crate) async fn converse(&self, begun: StartHandshake<ReadAhead>, from: SocketAddr) {
-        if !self.limits(|limits, now| limits.begin(from.ip(), now)) {
-            self.turn_away(
+    pub(crate) async fn handle_connection(&self, start: StartHandshake<ReadAhead>, from: SocketAddr) {
+        if !self.with_limits(|limits, now| limits.try_start(from.ip(), now)) {
+            self.reject_unverified(
                 from,
                 message!("joining.too-many-attempts", "it made too many join attempts"),
             );
             return;
         }
-        let _place = ConversationSlot {
+        let _slot = SessionSlot {
             host: self,
             from: from.ip(),
         };
-        let Ok(conversation) = Arc::clone(&self.0.conversations).try_acquire_owned() else {
+        let Ok(permit) = Arc::clone(&self.0.sessions).try_acquire_owned() else {
             debug!(%from, "too many concurrent join attempts");
             return;
         };
-        let handshake = begun.into_stream(Arc::clone(&self.0.config));
-        let Ok(Ok(mut stream)) = timeout(HANDSHAKE_LIMIT, handshake).await else {
+        let handshake = start.into_stream(Arc::clone(&self.0.config));
+        let Ok(Ok(mut stream)) = timeout(HANDSHAKE_TIMEOUT, handshake).await else {
             debug!(%from, "the TLS handshake with a joining node failed");
             return;
         };
@@ -226,11 +230,11 @@ impl JoinHost {
                 return;
             }
         };
-        if let Some(request) = self.hear(host, node, &mut stream, from).await {
-            self.settle(&request, &mut stream, conversation).await;
+        if let Some(request) = self.receive_request(host, node, &mut stream, from).await {
+            self.respond(&request, &mut stream, permit).await;
         }
         // Closes the connection properly, so that the last message does not look truncated.
-        _ = timeout(MESSAGE_LIMIT, stream.shutdown()).await;
+        _ = timeout(MESSAGE_TIMEOUT, stream.shutdown()).await;
     }
 
     fn open(
@@ -239,7 +243,7 @@ impl JoinHost {
         from: SocketAddr,
     ) -> Result<(NodeId, Host), crate::BoxError> {
         let connection = stream.get_ref().1;
-        let (node, certificate) = tls::other_end(connection)?;
+        let (node, certificate) = tls::peer_identity(connection)?;
         let channel = tls::channel(connection, &self.0.certificate, &certificate)?;
         Ok((
             node,
@@ -248,22 +252,22 @@ impl JoinHost {
     }
 
     /// Runs the protocol until the joiner has sent its request.
-    async fn hear(
+    async fn receive_request(
         &self,
         mut host: Host,
         node: NodeId,
         stream: &mut TlsStream<ReadAhead>,
         from: SocketAddr,
     ) -> Option<Box<JoinRequest>> {
-        let mut longest = frame::SHORT;
+        let mut max_bytes = frame::MAX_HELLO_BYTES;
         loop {
-            let message = match timeout(MESSAGE_LIMIT, frame::read(stream, longest)).await {
+            let message = match timeout(MESSAGE_TIMEOUT, frame::read(stream, max_bytes)).await {
                 Ok(Ok(message)) => message,
-                went => {
+                failure => {
                     // A joiner that disconnects after the greeting either has a different join key or is collecting
                     // proofs.
-                    if longest == frame::LONG {
-                        let why = match went {
+                    if max_bytes == frame::MAX_MESSAGE_BYTES {
+                        let reason = match failure {
                             Ok(_) => {
                                 message!(
                                     "joining.disconnected-early",
@@ -275,26 +279,26 @@ impl JoinHost {
                                 "it stopped responding before identifying itself"
                             ),
                         };
-                        self.refuse(from, node, why);
+                        self.record_refusal(from, node, reason);
                     }
                     return None;
                 }
             };
-            match host.heard(&message) {
-                HostStep::Say(answer) => {
-                    longest = frame::LONG;
-                    frame::write(stream, &answer).await.ok()?;
+            match host.handle(&message) {
+                HostStep::Send(response) => {
+                    max_bytes = frame::MAX_MESSAGE_BYTES;
+                    frame::write(stream, &response).await.ok()?;
                 }
-                HostStep::SayAndEnd(answer) => {
-                    frame::write(stream, &answer).await.ok()?;
+                HostStep::SendAndEnd(response) => {
+                    frame::write(stream, &response).await.ok()?;
                     return None;
                 }
                 HostStep::End => return None,
                 HostStep::Decide(request) => return Some(request),
                 HostStep::Refuse(refusal) => {
-                    self.refuse(from, node, refusal.message());
-                    let no = Host::say(&Decision::Refused(refusal));
-                    frame::write(stream, &no).await.ok()?;
+                    self.record_refusal(from, node, refusal.message());
+                    let response = Host::encode_decision(&Decision::Refused(refusal));
+                    frame::write(stream, &response).await.ok()?;
                     return None;
                 }
             }
@@ -302,55 +306,55 @@ impl JoinHost {
     }
 
     /// Rejects a peer that has not proved its identity.
-    pub(crate) fn turn_away(&self, from: SocketAddr, why: Message) {
-        debug!(%from, %why, "refused an attempt to join");
-        self.0.admission.refused(&Attempt {
+    pub(crate) fn reject_unverified(&self, from: SocketAddr, reason: Message) {
+        debug!(%from, why = %reason, "refused an attempt to join");
+        self.0.admission.on_refused(&Attempt {
             from,
             node: None,
             certified: false,
-            why,
+            reason,
         });
     }
 
     /// Rejects a peer that has a certificate from this bramble but is not a member.
-    pub(crate) fn turn_away_node(&self, from: SocketAddr, node: NodeId) {
+    pub(crate) fn reject_non_member(&self, from: SocketAddr, node: NodeId) {
         debug!(%from, %node, "the node has a certificate but is not a member");
-        self.0.admission.refused(&Attempt {
+        self.0.admission.on_refused(&Attempt {
             from,
             node: Some(node),
             certified: true,
-            why: Refusal::Removed.message(),
+            reason: Refusal::Removed.message(),
         });
     }
 
-    fn refuse(&self, from: SocketAddr, node: NodeId, why: Message) {
-        self.0.admission.refused(&Attempt {
+    fn record_refusal(&self, from: SocketAddr, node: NodeId, reason: Message) {
+        self.0.admission.on_refused(&Attempt {
             from,
             node: Some(node),
             certified: false,
-            why,
+            reason,
         });
     }
 
     async fn decide(&self, request: &JoinRequest) -> Decision {
-        let decision = timeout(DECIDE_LIMIT, self.0.admission.decide(request)).await;
+        let decision = timeout(DECISION_TIMEOUT, self.0.admission.decide(request)).await;
         decision.unwrap_or(Decision::Refused(Refusal::Busy))
     }
 
     /// Responds to a request, waiting indefinitely if a user has to decide.
-    async fn settle(
+    async fn respond(
         &self,
         request: &JoinRequest,
         stream: &mut TlsStream<ReadAhead>,
-        conversation: tokio::sync::OwnedSemaphorePermit,
+        permit: tokio::sync::OwnedSemaphorePermit,
     ) {
         let mut decision = self.decide(request).await;
         if let Decision::Waiting { identify_until } = decision {
             match Arc::clone(&self.0.waiting).try_acquire_owned() {
                 Ok(_waiting) => {
-                    drop(conversation);
+                    drop(permit);
                     decision = self.wait(request, stream, identify_until).await;
-                    self.0.admission.waits_no_longer(request.node);
+                    self.0.admission.on_wait_ended(request.node);
                 }
                 Err(_) => decision = Decision::Refused(Refusal::Busy),
             }
@@ -358,9 +362,13 @@ impl JoinHost {
         if let Decision::Refused(refusal) = &decision
             && *refusal != Refusal::Busy
         {
-            self.refuse(request.from, request.node, refusal.message());
+            self.record_refusal(request.from, request.node, refusal.message());
         }
-        _ = timeout(MESSAGE_LIMIT, frame::write(stream, &Host::say(&decision))).await;
+        _ = timeout(
+            MESSAGE_TIMEOUT,
+            frame::write(stream, &Host::encode_decision(&decision)),
+        )
+        .await;
     }
 
     /// Keeps the connection open until there is a decision, or the joiner disconnects.
@@ -370,29 +378,31 @@ impl JoinHost {
         stream: &mut TlsStream<ReadAhead>,
         mut identify_until: Option<Instant>,
     ) -> Decision {
-        let (mut spoken, mut identifies_until) = (None::<Instant>, None);
+        let (mut last_sent, mut sent_identify_until) = (None::<Instant>, None);
         loop {
-            let mut say = Vec::new();
-            if spoken.is_none_or(|spoken| spoken.elapsed() >= SIGN_OF_LIFE) {
-                say.push(Host::say(&Decision::Waiting { identify_until }));
+            let mut messages = Vec::new();
+            if last_sent.is_none_or(|last_sent| last_sent.elapsed() >= KEEP_ALIVE_INTERVAL) {
+                messages.push(Host::encode_decision(&Decision::Waiting { identify_until }));
             }
-            if identify_until != identifies_until {
-                say.push(Host::identify(identify_until.map_or(Duration::ZERO, |until| {
-                    until.saturating_duration_since(Instant::now())
-                })));
-                identifies_until = identify_until;
+            if identify_until != sent_identify_until {
+                messages.push(Host::encode_identify(
+                    identify_until.map_or(Duration::ZERO, |until| {
+                        until.saturating_duration_since(Instant::now())
+                    }),
+                ));
+                sent_identify_until = identify_until;
             }
-            for message in say {
-                let said = timeout(MESSAGE_LIMIT, frame::write(stream, &message)).await;
-                if !matches!(said, Ok(Ok(()))) {
+            for message in messages {
+                let result = timeout(MESSAGE_TIMEOUT, frame::write(stream, &message)).await;
+                if !matches!(result, Ok(Ok(()))) {
                     return Decision::Refused(Refusal::Busy);
                 }
-                spoken = Some(Instant::now());
+                last_sent = Some(Instant::now());
             }
             tokio::select! {
-                () = sleep(ASK_AGAIN) => {}
+                () = sleep(POLL_INTERVAL) => {}
                 // A waiting joiner has nothing to send, so any message or EOF ends the session.
-                _ = frame::read(stream, frame::SHORT) => return Decision::Refused(Refusal::Busy),
+                _ = frame::read(stream, frame::MAX_HELLO_BYTES) => return Decision::Refused(Refusal::Busy),
             }
             match self.decide(request).await {
                 Decision::Waiting {
@@ -413,13 +423,13 @@ pub async fn serve_candidate(
     host: JoinHost,
     shutdown: CancellationToken,
 ) -> TcpListener {
-    let (conversations, pending) = (TaskTracker::new(), Pending::new());
+    let (sessions, pending) = (TaskTracker::new(), Pending::new());
     loop {
         let accepted = async {
-            let room = pending.room().await;
-            (listener.accept().await, room)
+            let permit = pending.acquire().await;
+            (listener.accept().await, permit)
         };
-        let (accepted, room) = tokio::select! {
+        let (accepted, permit) = tokio::select! {
             accepted = accepted => accepted,
             () = shutdown.cancelled() => break,
         };
@@ -428,24 +438,24 @@ pub async fn serve_candidate(
             sleep(Duration::from_millis(50)).await;
             continue;
         };
-        let Some(place) = pending.place(room, from.ip()) else {
+        let Some(slot) = pending.register(permit, from.ip()) else {
             continue;
         };
         let (host, shutdown) = (host.clone(), shutdown.clone());
-        conversations.spawn(async move {
-            let converse = async {
-                if let Ok(Ok(Hello::Join(begun))) = timeout(HELLO_LIMIT, Hello::of(socket)).await {
-                    drop(place);
-                    host.converse(begun, from).await;
+        sessions.spawn(async move {
+            let session = async {
+                if let Ok(Ok(Hello::Join(start))) = timeout(HELLO_TIMEOUT, Hello::read(socket)).await {
+                    drop(slot);
+                    host.handle_connection(start, from).await;
                 }
             };
             tokio::select! {
-                () = converse => {}
+                () = session => {}
                 () = shutdown.cancelled() => {}
             }
         });
     }
-    conversations.close();
-    conversations.wait().await;
+    sessions.close();
+    sessions.wait().await;
     listener
 }

@@ -12,10 +12,10 @@ use zeroize::Zeroizing;
 /// The minimum length of a join key. Length alone does not make a key safe, because anyone who sees the tag or connects
 /// to a controller can test guesses offline, at the cost of one Argon2 hash each. A random key withstands that, but a
 /// phrase chosen by a person may not.
-const SHORTEST: usize = api::settings::file::SHORTEST_JOIN_KEY;
+const MIN_LENGTH: usize = api::settings::file::MIN_JOIN_KEY_CHARS;
 
 /// A longer key is probably a file that was pasted by mistake.
-const LONGEST: usize = api::settings::file::LONGEST_JOIN_KEY;
+const MAX_LENGTH: usize = api::settings::file::MAX_JOIN_KEY_CHARS;
 
 /// The memory and pass count are OWASP's minimum for Argon2id. Stretching runs once at startup and takes about 250 ms
 /// on a Pi 3.
@@ -31,12 +31,12 @@ const SALT: &[u8] = b"bramble join key 1";
 pub enum JoinKeyError {
     /// The key is too short. Holds its length.
     #[error(
-        "the join key has {0} characters but needs at least {SHORTEST}: use five random words, for example"
+        "the join key has {0} characters but needs at least {MIN_LENGTH}: use five random words, for example"
     )]
-    Short(usize),
+    TooShort(usize),
     /// The key is too long. Holds its length.
-    #[error("the join key has {0} characters, but the limit is {LONGEST}")]
-    Long(usize),
+    #[error("the join key has {0} characters, but the limit is {MAX_LENGTH}")]
+    TooLong(usize),
     /// Key stretching failed.
     #[error("failed to derive a key from the join key: {0}")]
     Stretch(String),
@@ -48,7 +48,7 @@ pub struct JoinSecret {
     mac_key: Zeroizing<[u8; 32]>,
     tag: KeyTag,
     /// The secret for the key before normalisation, if that differs. Version 0.1.0 does not normalise keys.
-    typed: Option<Arc<Self>>,
+    verbatim: Option<Arc<Self>>,
 }
 
 impl std::fmt::Debug for JoinSecret {
@@ -68,20 +68,22 @@ impl JoinSecret {
     pub fn stretch(text: &str) -> Result<Self, JoinKeyError> {
         let text = text.trim();
         match text.chars().count() {
-            short if short < SHORTEST => return Err(JoinKeyError::Short(short)),
-            long if long > LONGEST => return Err(JoinKeyError::Long(long)),
+            short if short < MIN_LENGTH => return Err(JoinKeyError::TooShort(short)),
+            long if long > MAX_LENGTH => return Err(JoinKeyError::TooLong(long)),
             _ => {}
         }
-        let looks = as_it_looks(text);
-        let typed = (looks != text).then(|| Self::exactly(text)).transpose()?;
+        let normalised = normalise_join_key(text);
+        let verbatim = (normalised != text)
+            .then(|| Self::stretch_verbatim(text))
+            .transpose()?;
         Ok(Self {
-            typed: typed.map(Arc::new),
-            ..Self::exactly(&looks)?
+            verbatim: verbatim.map(Arc::new),
+            ..Self::stretch_verbatim(&normalised)?
         })
     }
 
     /// Stretches `text` exactly as it was typed.
-    pub(super) fn exactly(text: &str) -> Result<Self, JoinKeyError> {
+    pub(super) fn stretch_verbatim(text: &str) -> Result<Self, JoinKeyError> {
         let fail = |error: argon2::Error| JoinKeyError::Stretch(error.to_string());
         let params = Params::new(MEMORY_KIB, PASSES, 1, Some(32)).map_err(fail)?;
         let mut stretched = Zeroizing::new([0; 32]);
@@ -94,20 +96,20 @@ impl JoinSecret {
         Ok(Self {
             mac_key,
             tag: KeyTag::from_bytes(tag),
-            typed: None,
+            verbatim: None,
         })
     }
 
     /// Returns the forms of the key that another node may hold, normalised and verbatim.
     pub(super) fn forms(self: &Arc<Self>) -> impl Iterator<Item = &Arc<Self>> {
-        iter::once(self).chain(&self.typed)
+        iter::once(self).chain(&self.verbatim)
     }
 
     /// Replaces the tag in `standing` with the normalised key's tag, if the other node announced the verbatim key.
-    pub fn recognise(&self, standing: &mut Standing) {
+    pub fn normalise_tag(&self, standing: &mut Standing) {
         let (Standing::Candidate { key } | Standing::Member { key, .. }) = standing;
-        if let Some(typed) = &self.typed
-            && *key == Some(typed.tag)
+        if let Some(verbatim) = &self.verbatim
+            && *key == Some(verbatim.tag)
         {
             *key = Some(self.tag);
         }
@@ -126,7 +128,7 @@ impl JoinSecret {
 
 /// Normalises a join key so that keys that look alike are equal. It uses NFC and plain spaces, as RFC 8265 does for
 /// passwords, and straightens the curly quotes that phones insert.
-pub fn as_it_looks(text: &str) -> String {
+pub fn normalise_join_key(text: &str) -> String {
     let plain = |letter: char| match letter {
         '‘' | '’' | '‚' => '\'',
         '“' | '”' | '„' => '"',
@@ -164,15 +166,15 @@ mod tests {
     #[test]
     fn keys_that_look_alike_are_equal() {
         let tag = |text| JoinSecret::stretch(text).unwrap().tag();
-        let typed = tag("Müller's Straße fünf");
-        for looks_alike in [
+        let expected = tag("Müller's Straße fünf");
+        for variant in [
             "Mu\u{308}ller's Straße fu\u{308}nf",
             "Müller's\u{a0}Straße fünf\u{a0}",
             "Müller’s Straße fünf",
         ] {
-            assert_eq!(tag(looks_alike), typed, "{looks_alike:?}");
+            assert_eq!(tag(variant), expected, "{variant:?}");
         }
-        assert_ne!(tag("Muller's Strasse funf"), typed);
+        assert_ne!(tag("Muller's Strasse funf"), expected);
     }
 
     #[test]

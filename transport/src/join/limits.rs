@@ -11,39 +11,42 @@ const ADDRESS_BURST: u32 = 12;
 const ADDRESS_PER_SECOND: u32 = 3;
 
 /// The burst size and sustained rate across all addresses.
-const ALL_BURST: u32 = 200;
-const ALL_PER_SECOND: u32 = 100;
+const GLOBAL_BURST: u32 = 200;
+const GLOBAL_PER_SECOND: u32 = 100;
 
 /// The maximum number of tracked addresses. Idle addresses are evicted when it is reached.
-const ADDRESSES: usize = 1024;
+const MAX_ADDRESSES: usize = 1024;
 
-const ADDRESS_OPEN: u32 = 8;
+const MAX_SESSIONS_PER_ADDRESS: u32 = 8;
 
 /// A token bucket, in thousandths of a token.
 #[derive(Clone, Debug)]
 struct Bucket {
-    millis: u64,
-    filled: Duration,
+    millitokens: u64,
+    last_refill: Duration,
 }
 
 impl Bucket {
     fn full(burst: u32, now: Duration) -> Self {
         Self {
-            millis: u64::from(burst) * 1000,
-            filled: now,
+            millitokens: u64::from(burst) * 1000,
+            last_refill: now,
         }
     }
 
-    fn fill(&mut self, burst: u32, per_second: u32, now: Duration) {
-        let passed = u64::try_from(now.saturating_sub(self.filled).as_millis()).unwrap_or(u64::MAX);
-        let gained = passed.saturating_mul(u64::from(per_second));
-        self.millis = self.millis.saturating_add(gained).min(u64::from(burst) * 1000);
-        self.filled = now;
+    fn refill(&mut self, burst: u32, per_second: u32, now: Duration) {
+        let elapsed_ms = u64::try_from(now.saturating_sub(self.last_refill).as_millis()).unwrap_or(u64::MAX);
+        let gained = elapsed_ms.saturating_mul(u64::from(per_second));
+        self.millitokens = self
+            .millitokens
+            .saturating_add(gained)
+            .min(u64::from(burst) * 1000);
+        self.last_refill = now;
     }
 
     fn take(&mut self) -> bool {
-        let left = self.millis.checked_sub(1000);
-        self.millis = left.unwrap_or(self.millis);
+        let left = self.millitokens.checked_sub(1000);
+        self.millitokens = left.unwrap_or(self.millitokens);
         left.is_some()
     }
 }
@@ -57,29 +60,29 @@ struct Address {
 /// The global and per-address rate limiters.
 #[derive(Clone, Debug)]
 pub(super) struct Limits {
-    all: Bucket,
+    global: Bucket,
     addresses: BTreeMap<IpAddr, Address>,
 }
 
 impl Limits {
     pub(super) fn new(now: Duration) -> Self {
         Self {
-            all: Bucket::full(ALL_BURST, now),
+            global: Bucket::full(GLOBAL_BURST, now),
             addresses: BTreeMap::new(),
         }
     }
 
     /// Returns whether `from` may start a session at `now`. If so, call [`end`](Self::end) when the session ends.
-    pub(super) fn begin(&mut self, from: IpAddr, now: Duration) -> bool {
-        self.all.fill(ALL_BURST, ALL_PER_SECOND, now);
+    pub(super) fn try_start(&mut self, from: IpAddr, now: Duration) -> bool {
+        self.global.refill(GLOBAL_BURST, GLOBAL_PER_SECOND, now);
         // Loopback has no per-address limit, because all demo nodes share it and a local process could do more harm
         // anyway.
         if from.is_loopback() {
-            return self.all.take();
+            return self.global.take();
         }
-        if !self.addresses.contains_key(&from) && self.addresses.len() >= ADDRESSES {
-            self.forget(now);
-            if self.addresses.len() >= ADDRESSES {
+        if !self.addresses.contains_key(&from) && self.addresses.len() >= MAX_ADDRESSES {
+            self.evict_idle(now);
+            if self.addresses.len() >= MAX_ADDRESSES {
                 return false;
             }
         }
@@ -87,11 +90,11 @@ impl Limits {
             bucket: Bucket::full(ADDRESS_BURST, now),
             open: 0,
         });
-        address.bucket.fill(ADDRESS_BURST, ADDRESS_PER_SECOND, now);
-        if address.open >= ADDRESS_OPEN || !address.bucket.take() {
+        address.bucket.refill(ADDRESS_BURST, ADDRESS_PER_SECOND, now);
+        if address.open >= MAX_SESSIONS_PER_ADDRESS || !address.bucket.take() {
             return false;
         }
-        let allowed = self.all.take();
+        let allowed = self.global.take();
         address.open += u32::from(allowed);
         allowed
     }
@@ -103,10 +106,10 @@ impl Limits {
         }
     }
 
-    fn forget(&mut self, now: Duration) {
+    fn evict_idle(&mut self, now: Duration) {
         self.addresses.retain(|_, address| {
-            address.bucket.fill(ADDRESS_BURST, ADDRESS_PER_SECOND, now);
-            address.open > 0 || address.bucket.millis < u64::from(ADDRESS_BURST) * 1000
+            address.bucket.refill(ADDRESS_BURST, ADDRESS_PER_SECOND, now);
+            address.open > 0 || address.bucket.millitokens < u64::from(ADDRESS_BURST) * 1000
         });
     }
 }
@@ -115,7 +118,7 @@ impl Limits {
 mod tests {
     use super::*;
 
-    fn from(number: u32) -> IpAddr {
+    fn address(number: u32) -> IpAddr {
         IpAddr::from(std::net::Ipv4Addr::from(0x0a00_0000 + number))
     }
 
@@ -124,7 +127,7 @@ mod tests {
         let now = Duration::from_secs(at);
         let mut allowed = 0;
         for _ in 0..tries {
-            if limits.begin(from, now) {
+            if limits.try_start(from, now) {
                 limits.end(from);
                 allowed += 1;
             }
@@ -135,16 +138,20 @@ mod tests {
     #[test]
     fn address_gets_a_burst_then_three_attempts_per_second() {
         let mut limits = Limits::new(Duration::ZERO);
-        assert_eq!(allowed(&mut limits, from(1), 0, 100), 12);
-        assert_eq!(allowed(&mut limits, from(1), 2, 100), 6);
-        assert_eq!(allowed(&mut limits, from(2), 2, 1), 1, "others are not held up");
+        assert_eq!(allowed(&mut limits, address(1), 0, 100), 12);
+        assert_eq!(allowed(&mut limits, address(1), 2, 100), 6);
+        assert_eq!(
+            allowed(&mut limits, address(2), 2, 1),
+            1,
+            "other addresses are unaffected"
+        );
     }
 
     #[test]
     fn a_hundred_nodes_can_join_simultaneously() {
         let mut limits = Limits::new(Duration::ZERO);
         for node in 0..100 {
-            assert_eq!(allowed(&mut limits, from(node), 0, 2), 2);
+            assert_eq!(allowed(&mut limits, address(node), 0, 2), 2);
         }
     }
 
@@ -153,28 +160,34 @@ mod tests {
         let mut limits = Limits::new(Duration::ZERO);
         let flood = |limits: &mut Limits, at| {
             (0..5_000)
-                .map(|node| allowed(limits, from(node), at, 1))
+                .map(|node| allowed(limits, address(node), at, 1))
                 .sum::<u32>()
         };
         assert_eq!(flood(&mut limits, 0), 200);
         assert!(flood(&mut limits, 1) <= 100);
-        assert!(limits.addresses.len() <= ADDRESSES);
-        assert_eq!(allowed(&mut limits, from(9_999), 60, 1), 1, "it passes");
+        assert!(limits.addresses.len() <= MAX_ADDRESSES);
+        assert_eq!(
+            allowed(&mut limits, address(9_999), 60, 1),
+            1,
+            "the limit recovers after the flood"
+        );
     }
 
     #[test]
     fn open_sessions_are_limited_per_address() {
         let mut limits = Limits::new(Duration::ZERO);
-        let open = (0..12).filter(|_| limits.begin(from(1), Duration::ZERO)).count();
+        let open = (0..12)
+            .filter(|_| limits.try_start(address(1), Duration::ZERO))
+            .count();
         assert_eq!(open, 8);
-        limits.end(from(1));
-        assert!(limits.begin(from(1), Duration::from_secs(60)));
+        limits.end(address(1));
+        assert!(limits.try_start(address(1), Duration::from_secs(60)));
     }
 
     #[test]
     fn loopback_is_exempt_from_the_per_address_limit() {
         let mut limits = Limits::new(Duration::ZERO);
-        let here = IpAddr::from(std::net::Ipv4Addr::LOCALHOST);
-        assert_eq!(allowed(&mut limits, here, 0, 100), 100);
+        let loopback = IpAddr::from(std::net::Ipv4Addr::LOCALHOST);
+        assert_eq!(allowed(&mut limits, loopback, 0, 100), 100);
     }
 }

@@ -231,7 +231,7 @@ mod tests {
 
     use super::*;
 
-    fn matches_golden<T: Versioned + PartialEq + fmt::Debug>(name: &str, value: &T) {
+    fn assert_matches_golden<T: Versioned + PartialEq + fmt::Debug>(name: &str, value: &T) {
         let path = Path::new(env!("CARGO_MANIFEST_DIR"))
             .join("tests/golden")
             .join(name);
@@ -239,13 +239,13 @@ mod tests {
         if std::env::var_os("UPDATE_GOLDEN").is_some() {
             fs::write(&path, &text).unwrap();
         }
-        let kept = fs::read(&path).unwrap();
+        let golden = fs::read(&path).unwrap();
         assert_eq!(
             String::from_utf8(text),
-            String::from_utf8(kept.clone()),
-            "{name} is written differently now: raise its version, or give the new field a default"
+            String::from_utf8(golden.clone()),
+            "the encoding of {name} changed: bump its version, or give the new field a default"
         );
-        assert_eq!(&decode::<T>(&kept).unwrap(), value, "{name} reads back as it was");
+        assert_eq!(&decode::<T>(&golden).unwrap(), value, "{name} should round-trip");
     }
 
     fn announcement() -> Announcement {
@@ -266,13 +266,13 @@ mod tests {
 
     #[test]
     fn joiner_messages_match_golden_files() {
-        matches_golden("join-look.json", &FromJoiner::Look);
+        assert_matches_golden("join-look.json", &FromJoiner::Look);
         let hello = FromJoiner::Hello {
             keyed: true,
             commitment: Blob([5; 32]),
         };
-        matches_golden("join-hello.json", &hello);
-        matches_golden("join-enough.json", &FromJoiner::Enough { proof: Blob([9; 32]) });
+        assert_matches_golden("join-hello.json", &hello);
+        assert_matches_golden("join-enough.json", &FromJoiner::Enough { proof: Blob([9; 32]) });
         let request = Request {
             nonce: Blob([6; 32]),
             vote: true,
@@ -291,12 +291,12 @@ mod tests {
             formerly: Some(BrambleId::from_number(9)),
             certificate_request: Blob(vec![1, 2, 3]),
         };
-        matches_golden("join-request.json", &request);
-        let said = FromJoiner::Request {
+        assert_matches_golden("join-request.json", &request);
+        let message = FromJoiner::Request {
             said: "…".to_owned(),
             proof: Some(Blob([7; 32])),
         };
-        matches_golden("join-request-said.json", &said);
+        assert_matches_golden("join-request-said.json", &message);
     }
 
     #[test]
@@ -306,9 +306,9 @@ mod tests {
             authority: Some(Blob(vec![4, 5, 6])),
             nonce: Blob([8; 32]),
         };
-        matches_golden("join-greeting.json", &greeting);
+        assert_matches_golden("join-greeting.json", &greeting);
         let controllers = vec![(NodeId::from_number(1), "192.168.1.20:7443".parse().unwrap())];
-        let said = [
+        let expected = [
             ("here", FromHost::Here(announcement())),
             (
                 "greeting-said",
@@ -331,8 +331,8 @@ mod tests {
             ("elsewhere", FromHost::Elsewhere { controllers }),
             ("refused", FromHost::Refused(Refusal::WrongKey)),
         ];
-        for (name, said) in said {
-            matches_golden(&format!("join-{name}.json"), &said);
+        for (name, expected) in expected {
+            assert_matches_golden(&format!("join-{name}.json"), &expected);
         }
     }
 
@@ -342,7 +342,7 @@ mod tests {
         if let Standing::Member { young, .. } = &mut announcement.standing {
             *young = Some(true);
         }
-        matches_golden("join-here-young.json", &FromHost::Here(announcement));
+        assert_matches_golden("join-here-young.json", &FromHost::Here(announcement));
     }
 
     /// Returns a message that a released version wrote, by name.
@@ -370,14 +370,14 @@ mod tests {
             let message = released(name);
             let mut newer = message.clone();
             newer["mood"] = unknown.clone();
-            let said = newer["body"]
+            let fields = newer["body"]
                 .as_object_mut()
                 .unwrap()
                 .values_mut()
                 .next()
                 .unwrap();
-            said["mood"] = unknown.clone();
-            if let Some(controllers) = said.get_mut("controllers") {
+            fields["mood"] = unknown.clone();
+            if let Some(controllers) = fields.get_mut("controllers") {
                 controllers.as_array_mut().unwrap().push(unknown.clone());
             }
             match decode::<FromJoiner>(message.to_string().as_bytes()) {
@@ -403,8 +403,8 @@ mod tests {
     #[test]
     fn unrecognised_responses_and_refusals_decode_as_unknown() {
         for unknown in [json!("lottery"), json!({"lottery": {"number": 7}})] {
-            let answer = json!({"v": 1, "body": unknown});
-            assert_eq!(read::<FromHost>(&answer), FromHost::Unknown);
+            let response = json!({"v": 1, "body": unknown});
+            assert_eq!(read::<FromHost>(&response), FromHost::Unknown);
             let refusal = json!({"v": 1, "body": {"refused": unknown}});
             assert_eq!(read::<FromHost>(&refusal), FromHost::Refused(Refusal::Unknown));
         }

@@ -40,31 +40,41 @@ pub(super) fn commitment(nonce: &Bytes32) -> Bytes32 {
 }
 
 /// Computes a proof of the join key that is bound to `channel` and to `transcript`, the hashes of the messages so far.
-pub(super) fn prove(secret: &JoinSecret, who: Prover, channel: &Channel, said: &[Bytes32]) -> Bytes32 {
-    mac(secret, who, channel, said).finalize().into_bytes().into()
+pub(super) fn prove(
+    secret: &JoinSecret,
+    prover: Prover,
+    channel: &Channel,
+    transcript: &[Bytes32],
+) -> Bytes32 {
+    mac(secret, prover, channel, transcript)
+        .finalize()
+        .into_bytes()
+        .into()
 }
 
 /// Verifies `proof` in constant time.
-pub(super) fn holds(
+pub(super) fn verify_proof(
     secret: &JoinSecret,
-    who: Prover,
+    prover: Prover,
     channel: &Channel,
-    said: &[Bytes32],
+    transcript: &[Bytes32],
     proof: &Bytes32,
 ) -> bool {
-    mac(secret, who, channel, said).verify_slice(proof).is_ok()
+    mac(secret, prover, channel, transcript)
+        .verify_slice(proof)
+        .is_ok()
 }
 
-fn mac(secret: &JoinSecret, who: Prover, channel: &Channel, said: &[Bytes32]) -> hmac::Hmac<Sha256> {
+fn mac(secret: &JoinSecret, prover: Prover, channel: &Channel, transcript: &[Bytes32]) -> hmac::Hmac<Sha256> {
     let mut mac = secret.mac();
-    mac.update(match who {
+    mac.update(match prover {
         Prover::Host => b"bramble join 1: the host  ",
         Prover::Joiner => b"bramble join 1: the joiner",
     });
     // No separators are needed, because every part is 32 bytes long and each message covers a fixed number of parts.
     for part in [&channel.exporter, &channel.host_key, &channel.joiner_key]
         .into_iter()
-        .chain(said)
+        .chain(transcript)
     {
         mac.update(part);
     }

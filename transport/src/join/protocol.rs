@@ -12,13 +12,13 @@ use rustls_pki_types::CertificateDer;
 use super::{
     Fingerprint, JoinError, JoinSecret, Refusal,
     attempt::Admitted,
-    host::{Decision, HostSelf},
+    host::{Decision, HostInfo},
     message::{Blob, FromHost, FromJoiner, Greeting, Request},
-    proof::{Bytes32, Channel, Prover, commitment, hash, holds, prove},
+    proof::{Bytes32, Channel, Prover, commitment, hash, prove, verify_proof},
 };
 use crate::{
     Authority, AuthorityError,
-    verify::{node_of, vouches_for},
+    verify::{has_issued, node_of},
 };
 
 /// A joiner's description of itself.
@@ -33,7 +33,7 @@ pub struct Introduction {
     /// The board's serial number, if it has one. It identifies a board whose card was reflashed.
     pub serial: Option<String>,
     /// The joiner's previous bramble, if that bramble no longer exists.
-    pub formerly: Option<BrambleId>,
+    pub previous_bramble: Option<BrambleId>,
 }
 
 /// A request to join. The sender's id is verified, but its description of itself is not.
@@ -56,7 +56,7 @@ pub struct JoinRequest {
     /// The board's serial number.
     pub serial: Option<String>,
     /// The sender's previous bramble.
-    pub formerly: Option<BrambleId>,
+    pub previous_bramble: Option<BrambleId>,
     /// The certificate request (PKCS #10, DER), for [`Authority::issue`].
     pub certificate_request: Vec<u8>,
 }
@@ -71,9 +71,9 @@ impl JoinRequest {
         if node == self.node {
             Ok(certificate)
         } else {
-            Err(AuthorityError::AnotherKey {
-                asked: self.node,
-                named: node,
+            Err(AuthorityError::WrongKey {
+                sender: self.node,
+                key_owner: node,
             })
         }
     }
@@ -83,9 +83,9 @@ impl JoinRequest {
 #[derive(Debug)]
 pub(super) enum HostStep {
     /// Send this message and wait for the next one.
-    Say(Vec<u8>),
+    Send(Vec<u8>),
     /// Send this message and end the session.
-    SayAndEnd(Vec<u8>),
+    SendAndEnd(Vec<u8>),
     /// End the session without a message, because the joiner only needed to verify the host.
     End,
     /// Decide on this request, and send the decision.
@@ -96,20 +96,20 @@ pub(super) enum HostStep {
 
 #[derive(Debug)]
 enum HostState {
-    Fresh,
-    KnownHost {
+    Initial,
+    Greeted {
         keyed: bool,
         hello: Bytes32,
         commitment: Bytes32,
         greeting: Bytes32,
     },
-    Heard,
+    Finished,
 }
 
 /// The host's side of one join session.
 #[derive(Debug)]
 pub(super) struct Host {
-    me: HostSelf,
+    info: HostInfo,
     channel: Channel,
     joiner: NodeId,
     from: SocketAddr,
@@ -119,49 +119,54 @@ pub(super) struct Host {
 
 impl Host {
     pub(super) fn new(
-        me: HostSelf,
+        info: HostInfo,
         channel: Channel,
         joiner: NodeId,
         from: SocketAddr,
         nonce: Bytes32,
     ) -> Self {
         Self {
-            me,
+            info,
             channel,
             joiner,
             from,
             nonce,
-            state: HostState::Fresh,
+            state: HostState::Initial,
         }
     }
 
     /// Handles a message from the joiner.
-    pub(super) fn heard(&mut self, message: &[u8]) -> HostStep {
-        let Ok(said) = decode::<FromJoiner>(message) else {
+    pub(super) fn handle(&mut self, message: &[u8]) -> HostStep {
+        let Ok(content) = decode::<FromJoiner>(message) else {
             return HostStep::Refuse(Refusal::Damaged);
         };
-        match (std::mem::replace(&mut self.state, HostState::Heard), said) {
-            (HostState::Fresh, FromJoiner::Look) => {
-                HostStep::SayAndEnd(encode(&FromHost::Here(self.me.announcement.clone())))
+        match (std::mem::replace(&mut self.state, HostState::Finished), content) {
+            (HostState::Initial, FromJoiner::Look) => {
+                HostStep::SendAndEnd(encode(&FromHost::Here(self.info.announcement.clone())))
             }
-            (HostState::Fresh, FromJoiner::Hello { keyed, commitment }) => {
+            (HostState::Initial, FromJoiner::Hello { keyed, commitment }) => {
                 self.greet(keyed, commitment.0, hash(message))
             }
             (
-                HostState::KnownHost {
+                HostState::Greeted {
                     keyed,
                     hello,
                     commitment,
                     greeting,
                 },
-                FromJoiner::Request { said, proof },
-            ) if keyed == proof.is_some() => {
-                self.asked([hello, greeting], &commitment, &said, proof.map(|proof| proof.0))
-            }
-            (HostState::KnownHost { hello, greeting, .. }, FromJoiner::Enough { proof }) => {
-                let secret = self.me.secret.as_deref();
-                let said = [hello, greeting];
-                if secret.is_some_and(|it| holds(it, Prover::Joiner, &self.channel, &said, &proof.0)) {
+                FromJoiner::Request { said: content, proof },
+            ) if keyed == proof.is_some() => self.handle_request(
+                [hello, greeting],
+                &commitment,
+                &content,
+                proof.map(|proof| proof.0),
+            ),
+            (HostState::Greeted { hello, greeting, .. }, FromJoiner::Enough { proof }) => {
+                let secret = self.info.secret.as_deref();
+                let content = [hello, greeting];
+                if secret.is_some_and(|secret| {
+                    verify_proof(secret, Prover::Joiner, &self.channel, &content, &proof.0)
+                }) {
                     HostStep::End
                 } else {
                     HostStep::Refuse(Refusal::WrongKey)
@@ -173,38 +178,38 @@ impl Host {
 
     fn greet(&mut self, keyed: bool, commitment: Bytes32, hello: Bytes32) -> HostStep {
         let greeting = Greeting {
-            announcement: self.me.announcement.clone(),
+            announcement: self.info.announcement.clone(),
             authority: self
-                .me
+                .info
                 .authority
                 .as_ref()
                 .map(|authority| Blob(authority.to_vec())),
             nonce: Blob(self.nonce),
         };
-        let said = String::from_utf8(encode(&greeting)).expect("JSON is text");
-        let greeting = hash(said.as_bytes());
-        let secret = self.me.secret.as_deref().filter(|_| keyed);
+        let payload = String::from_utf8(encode(&greeting)).expect("JSON is text");
+        let greeting = hash(payload.as_bytes());
+        let secret = self.info.secret.as_deref().filter(|_| keyed);
         let proof = secret.map(|secret| Blob(prove(secret, Prover::Host, &self.channel, &[hello, greeting])));
-        self.state = HostState::KnownHost {
+        self.state = HostState::Greeted {
             keyed,
             hello,
             commitment,
             greeting,
         };
-        HostStep::Say(encode(&FromHost::Greeting { said, proof }))
+        HostStep::Send(encode(&FromHost::Greeting { said: payload, proof }))
     }
 
-    fn asked(
+    fn handle_request(
         &self,
         [hello, greeting]: [Bytes32; 2],
-        promised: &Bytes32,
-        said: &str,
+        expected_commitment: &Bytes32,
+        payload: &str,
         proof: Option<Bytes32>,
     ) -> HostStep {
-        let proved = match (&self.me.secret, proof) {
+        let proved = match (&self.info.secret, proof) {
             (Some(secret), Some(proof)) => {
-                let said = [hello, greeting, hash(said.as_bytes())];
-                if !holds(secret, Prover::Joiner, &self.channel, &said, &proof) {
+                let payload = [hello, greeting, hash(payload.as_bytes())];
+                if !verify_proof(secret, Prover::Joiner, &self.channel, &payload, &proof) {
                     return HostStep::Refuse(Refusal::WrongKey);
                 }
                 true
@@ -212,9 +217,10 @@ impl Host {
             (None, Some(_)) => return HostStep::Refuse(Refusal::WrongKey),
             (_, None) => false,
         };
-        let request = match decode::<Request>(said.as_bytes()) {
+        let request = match decode::<Request>(payload.as_bytes()) {
             Ok(request)
-                if request.announcement.node == self.joiner && commitment(&request.nonce.0) == *promised =>
+                if request.announcement.node == self.joiner
+                    && commitment(&request.nonce.0) == *expected_commitment =>
             {
                 request
             }
@@ -224,9 +230,9 @@ impl Host {
             node: self.joiner,
             from: self.from,
             proved,
-            fingerprint: Fingerprint::of(
+            fingerprint: Fingerprint::compute(
                 &self.channel,
-                &authority_hash(self.me.authority.as_ref()),
+                &authority_hash(self.info.authority.as_ref()),
                 &request.nonce.0,
                 &self.nonce,
             ),
@@ -237,13 +243,13 @@ impl Host {
             },
             facts: request.facts,
             serial: request.serial,
-            formerly: request.formerly,
+            previous_bramble: request.formerly,
             certificate_request: request.certificate_request.0,
         }))
     }
 
     /// Encodes a decision as a message.
-    pub(super) fn say(decision: &Decision) -> Vec<u8> {
+    pub(super) fn encode_decision(decision: &Decision) -> Vec<u8> {
         encode(&match decision {
             Decision::Admitted(grant) => FromHost::Admitted {
                 certificate: Blob(grant.certificate.to_vec()),
@@ -260,10 +266,10 @@ impl Host {
     }
 
     /// Encodes a request for a waiting joiner to identify itself for `duration`.
-    pub(super) fn identify(long: Duration) -> Vec<u8> {
+    pub(super) fn encode_identify(duration: Duration) -> Vec<u8> {
         // Rounded up, so that the last second is not lost.
-        let begun = u64::from(long.subsec_nanos() > 0);
-        let seconds = u32::try_from(long.as_secs().saturating_add(begun)).unwrap_or(u32::MAX);
+        let partial_second = u64::from(duration.subsec_nanos() > 0);
+        let seconds = u32::try_from(duration.as_secs().saturating_add(partial_second)).unwrap_or(u32::MAX);
         encode(&FromHost::Identify { seconds })
     }
 }
@@ -281,7 +287,7 @@ fn authority_hash(authority: Option<&CertificateDer<'_>>) -> Bytes32 {
 
 /// The host's decoded response to a join request.
 #[derive(Debug)]
-pub(super) enum Heard {
+pub(super) enum HostResponse {
     Admitted(Box<Admitted>),
     Waiting,
     Identify(Duration),
@@ -293,12 +299,12 @@ pub(super) enum Heard {
 
 /// A host whose greeting has been verified.
 #[derive(Clone, Debug)]
-pub(super) struct KnownHost {
+pub(super) struct VerifiedHost {
     pub(super) announcement: Announcement,
     pub(super) authority: Option<CertificateDer<'static>>,
     pub(super) fingerprint: Fingerprint,
     /// Hash of the text covered by the proof.
-    said: Bytes32,
+    greeting_hash: Bytes32,
     /// The join key in the form that the host holds.
     secret: Option<Arc<JoinSecret>>,
 }
@@ -343,38 +349,39 @@ impl Joiner {
     }
 
     /// Verifies the host's greeting. On an error, the caller must disconnect without sending anything else.
-    pub(super) fn greeted(&self, message: &[u8]) -> Result<KnownHost, JoinError> {
-        let (said, proof) = match decode::<FromHost>(message).map_err(JoinError::Damaged)? {
-            FromHost::Greeting { said, proof } => (said, proof),
-            FromHost::Refused(refusal) => return Err(JoinError::TurnedAway(refusal)),
-            _ => return Err(JoinError::OutOfTurn),
+    pub(super) fn verify_greeting(&self, message: &[u8]) -> Result<VerifiedHost, JoinError> {
+        let (payload, proof) = match decode::<FromHost>(message).map_err(JoinError::InvalidMessage)? {
+            FromHost::Greeting { said: payload, proof } => (payload, proof),
+            FromHost::Refused(refusal) => return Err(JoinError::Refused(refusal)),
+            _ => return Err(JoinError::UnexpectedMessage),
         };
-        let said_hash = hash(said.as_bytes());
+        let greeting_hash = hash(payload.as_bytes());
         let secret = match &self.secret {
             Some(secret) => {
-                let proof = proof.ok_or(JoinError::HoldsNoKey)?.0;
-                let said = [hash(&self.hello), said_hash];
-                let is_its =
-                    |form: &&Arc<JoinSecret>| holds(form, Prover::Host, &self.channel, &said, &proof);
-                Some(secret.forms().find(is_its).ok_or(JoinError::WrongKey)?)
+                let proof = proof.ok_or(JoinError::HostHasNoKey)?.0;
+                let payload = [hash(&self.hello), greeting_hash];
+                let matches_proof = |form: &&Arc<JoinSecret>| {
+                    verify_proof(form, Prover::Host, &self.channel, &payload, &proof)
+                };
+                Some(secret.forms().find(matches_proof).ok_or(JoinError::WrongKey)?)
             }
             None => None,
         };
-        let greeting = decode::<Greeting>(said.as_bytes()).map_err(JoinError::Damaged)?;
+        let greeting = decode::<Greeting>(payload.as_bytes()).map_err(JoinError::InvalidMessage)?;
         let authority = greeting
             .authority
             .map(|authority| CertificateDer::from(authority.0));
         self.check_host(&greeting.announcement, authority.as_ref())?;
-        Ok(KnownHost {
+        Ok(VerifiedHost {
             announcement: greeting.announcement,
-            fingerprint: Fingerprint::of(
+            fingerprint: Fingerprint::compute(
                 &self.channel,
                 &authority_hash(authority.as_ref()),
                 &self.nonce,
                 &greeting.nonce.0,
             ),
             authority,
-            said: said_hash,
+            greeting_hash,
             secret: secret.cloned(),
         })
     }
@@ -382,28 +389,28 @@ impl Joiner {
     /// Checks that the host's certificate matches the node and the bramble in its announcement.
     fn check_host(
         &self,
-        says: &Announcement,
+        announcement: &Announcement,
         authority: Option<&CertificateDer<'_>>,
     ) -> Result<(), JoinError> {
-        let found = node_of(&self.host).map_err(|_| JoinError::NotOfItsBramble)?;
-        let fits = match (says.standing, authority) {
+        let host_id = node_of(&self.host).map_err(|_| JoinError::InvalidCertificate)?;
+        let bramble_matches = match (announcement.standing, authority) {
             (Standing::Candidate { .. }, None) => true,
             (Standing::Member { bramble, .. }, Some(authority)) => {
-                BrambleId::from_authority(authority) == bramble && vouches_for(authority, &self.host, found)
+                BrambleId::from_authority(authority) == bramble && has_issued(authority, &self.host, host_id)
             }
             _ => false,
         };
-        if fits && found == says.node {
+        if bramble_matches && host_id == announcement.node {
             Ok(())
         } else {
-            Err(JoinError::NotOfItsBramble)
+            Err(JoinError::InvalidCertificate)
         }
     }
 
     /// Encodes the join request for a verified host.
     pub(super) fn request(
         &self,
-        greeted: &KnownHost,
+        host: &VerifiedHost,
         introduction: &Introduction,
         vote: bool,
         certificate_request: Vec<u8>,
@@ -415,67 +422,73 @@ impl Joiner {
             port: introduction.port,
             facts: introduction.facts.clone(),
             serial: introduction.serial.clone(),
-            formerly: introduction.formerly,
+            formerly: introduction.previous_bramble,
             certificate_request: Blob(certificate_request),
         };
-        let said = String::from_utf8(encode(&request)).expect("JSON is text");
-        let proof = greeted.secret.as_ref().map(|secret| {
-            let all = [hash(&self.hello), greeted.said, hash(said.as_bytes())];
-            Blob(prove(secret, Prover::Joiner, &self.channel, &all))
+        let payload = String::from_utf8(encode(&request)).expect("JSON is text");
+        let proof = host.secret.as_ref().map(|secret| {
+            let transcript = [hash(&self.hello), host.greeting_hash, hash(payload.as_bytes())];
+            Blob(prove(secret, Prover::Joiner, &self.channel, &transcript))
         });
-        encode(&FromJoiner::Request { said, proof })
+        encode(&FromJoiner::Request { said: payload, proof })
     }
 
     /// Encodes the message that ends a verification-only session. Returns `None` if the joiner has no join key.
-    pub(super) fn enough(&self, greeted: &KnownHost) -> Option<Vec<u8>> {
-        let secret = greeted.secret.as_deref()?;
-        let said = [hash(&self.hello), greeted.said];
-        let proof = Blob(prove(secret, Prover::Joiner, &self.channel, &said));
+    pub(super) fn closing_message(&self, host: &VerifiedHost) -> Option<Vec<u8>> {
+        let secret = host.secret.as_deref()?;
+        let transcript = [hash(&self.hello), host.greeting_hash];
+        let proof = Blob(prove(secret, Prover::Joiner, &self.channel, &transcript));
         Some(encode(&FromJoiner::Enough { proof }))
     }
 
     /// Decodes the host's response, and verifies any certificate in it.
-    pub(super) fn answered(&self, greeted: &KnownHost, message: &[u8]) -> Result<Heard, JoinError> {
-        Ok(match decode::<FromHost>(message).map_err(JoinError::Damaged)? {
-            FromHost::Admitted {
-                certificate,
-                name,
-                controllers,
-            } => {
-                let certificate = CertificateDer::from(certificate.0);
-                let authority = greeted.authority.clone().ok_or(JoinError::OutOfTurn)?;
-                if !vouches_for(&authority, &certificate, self.id) {
-                    return Err(JoinError::NotOfItsBramble);
-                }
-                Heard::Admitted(Box::new(Admitted {
-                    bramble: BrambleId::from_authority(&authority),
+    pub(super) fn parse_response(
+        &self,
+        host: &VerifiedHost,
+        message: &[u8],
+    ) -> Result<HostResponse, JoinError> {
+        Ok(
+            match decode::<FromHost>(message).map_err(JoinError::InvalidMessage)? {
+                FromHost::Admitted {
                     certificate,
-                    authority,
                     name,
                     controllers,
-                }))
-            }
-            FromHost::Waiting => Heard::Waiting,
-            FromHost::Identify { seconds } => Heard::Identify(Duration::from_secs(seconds.into())),
-            FromHost::NotYet => Heard::NotYet,
-            FromHost::Elsewhere { controllers } => Heard::Elsewhere(controllers),
-            FromHost::Refused(refusal) => Heard::Refused(refusal),
-            FromHost::Unknown => Heard::Unknown,
-            FromHost::Here(_) | FromHost::Greeting { .. } => return Err(JoinError::OutOfTurn),
-        })
+                } => {
+                    let certificate = CertificateDer::from(certificate.0);
+                    let authority = host.authority.clone().ok_or(JoinError::UnexpectedMessage)?;
+                    if !has_issued(&authority, &certificate, self.id) {
+                        return Err(JoinError::InvalidCertificate);
+                    }
+                    HostResponse::Admitted(Box::new(Admitted {
+                        bramble: BrambleId::from_authority(&authority),
+                        certificate,
+                        authority,
+                        name,
+                        controllers,
+                    }))
+                }
+                FromHost::Waiting => HostResponse::Waiting,
+                FromHost::Identify { seconds } => HostResponse::Identify(Duration::from_secs(seconds.into())),
+                FromHost::NotYet => HostResponse::NotYet,
+                FromHost::Elsewhere { controllers } => HostResponse::Elsewhere(controllers),
+                FromHost::Refused(refusal) => HostResponse::Refused(refusal),
+                FromHost::Unknown => HostResponse::Unknown,
+                FromHost::Here(_) | FromHost::Greeting { .. } => return Err(JoinError::UnexpectedMessage),
+            },
+        )
     }
 }
 
 /// Encodes a request for the host's announcement.
-pub(super) fn look() -> Vec<u8> {
+pub(super) fn announcement_request() -> Vec<u8> {
     encode(&FromJoiner::Look)
 }
 
 /// Decodes an announcement and checks that it describes `host_id`.
-pub(super) fn looked(message: &[u8], found: NodeId) -> Result<Announcement, JoinError> {
-    match decode::<FromHost>(message).map_err(JoinError::Damaged)? {
-        FromHost::Here(announcement) if announcement.node == found => Ok(announcement),
-        _ => Err(JoinError::OutOfTurn),
+pub(super) fn parse_announcement(message: &[u8], host_id: NodeId) -> Result<Announcement, JoinError> {
+    match decode::<FromHost>(message).map_err(JoinError::InvalidMessage)? {
+        FromHost::Here(announcement) if announcement.node == host_id => Ok(announcement),
+        _ => Err(JoinError::UnexpectedMessage),
     }
 }
 

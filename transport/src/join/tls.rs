@@ -17,7 +17,7 @@ use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use super::proof::{Channel, hash};
 use crate::{
     Identity, IdentityError, NodeKey,
-    tls::{NoClock, provider, without_aes},
+    tls::{FixedClock, lacks_aes, provider},
     verify::{node_of, public_key_of, tls13_signatures},
 };
 
@@ -26,25 +26,25 @@ pub(crate) const JOIN: &[u8] = b"bramble-join/1";
 
 /// Accepts any certificate, and identifies the node by its key.
 #[derive(Debug)]
-struct AnyNode {
+struct AnyNodeVerifier {
     provider: Arc<CryptoProvider>,
     /// The only accepted node, if known.
-    meant: Option<NodeId>,
+    expected: Option<NodeId>,
 }
 
-impl AnyNode {
+impl AnyNodeVerifier {
     fn check(&self, certificate: &CertificateDer<'_>) -> Result<(), Error> {
-        let found = node_of(certificate)?;
-        match self.meant {
-            Some(meant) if meant != found => {
-                Err(Error::General(format!("{found} answered instead of {meant}")))
+        let actual = node_of(certificate)?;
+        match self.expected {
+            Some(expected) if expected != actual => {
+                Err(Error::General(format!("{actual} answered instead of {expected}")))
             }
             _ => Ok(()),
         }
     }
 }
 
-impl ServerCertVerifier for AnyNode {
+impl ServerCertVerifier for AnyNodeVerifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,
@@ -60,7 +60,7 @@ impl ServerCertVerifier for AnyNode {
     tls13_signatures!();
 }
 
-impl ClientCertVerifier for AnyNode {
+impl ClientCertVerifier for AnyNodeVerifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
     }
@@ -79,23 +79,26 @@ impl ClientCertVerifier for AnyNode {
 }
 
 /// Builds the joiner's TLS configuration. It accepts only the `expected` host, or any host if that is `None`.
-pub(super) fn joiner(key: &NodeKey, meant: Option<NodeId>) -> Result<Arc<ClientConfig>, IdentityError> {
-    let refuse = |source| IdentityError::NotValid {
+pub(super) fn joiner_config(
+    key: &NodeKey,
+    expected: Option<NodeId>,
+) -> Result<Arc<ClientConfig>, IdentityError> {
+    let invalid = |source| IdentityError::InvalidCertificate {
         node: key.id(),
         source,
     };
     let provider = provider();
-    let verifier = AnyNode {
+    let verifier = AnyNodeVerifier {
         provider: Arc::clone(&provider),
-        meant,
+        expected,
     };
-    let mut config = ClientConfig::builder_with_details(provider, Arc::new(NoClock))
+    let mut config = ClientConfig::builder_with_details(provider, Arc::new(FixedClock))
         .with_protocol_versions(&[&rustls::version::TLS13])
-        .map_err(refuse)?
+        .map_err(invalid)?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier))
-        .with_client_auth_cert(vec![key.self_signed()?], key.private())
-        .map_err(refuse)?;
+        .with_client_auth_cert(vec![key.self_signed()?], key.private_key())
+        .map_err(invalid)?;
     config.resumption = Resumption::disabled();
     config.enable_sni = false;
     config.alpn_protocols = vec![JOIN.to_vec()];
@@ -103,40 +106,44 @@ pub(super) fn joiner(key: &NodeKey, meant: Option<NodeId>) -> Result<Arc<ClientC
 }
 
 /// Builds the TLS server configuration for a candidate.
-pub(super) fn candidate(key: &NodeKey) -> Result<Arc<ServerConfig>, IdentityError> {
-    host(key.id(), key.self_signed()?, key.private())
+pub(super) fn candidate_config(key: &NodeKey) -> Result<Arc<ServerConfig>, IdentityError> {
+    host_config(key.id(), key.self_signed()?, key.private_key())
 }
 
 /// Builds the TLS server configuration for a member.
-pub(super) fn member(identity: &Identity) -> Result<Arc<ServerConfig>, IdentityError> {
-    host(identity.id(), identity.certificate().clone(), identity.private())
+pub(super) fn member_config(identity: &Identity) -> Result<Arc<ServerConfig>, IdentityError> {
+    host_config(
+        identity.id(),
+        identity.certificate().clone(),
+        identity.private_key(),
+    )
 }
 
-fn host(
+fn host_config(
     node: NodeId,
     certificate: CertificateDer<'static>,
     key: PrivateKeyDer<'static>,
 ) -> Result<Arc<ServerConfig>, IdentityError> {
-    let refuse = |source| IdentityError::NotValid { node, source };
+    let invalid = |source| IdentityError::InvalidCertificate { node, source };
     let provider = provider();
-    let verifier = AnyNode {
+    let verifier = AnyNodeVerifier {
         provider: Arc::clone(&provider),
-        meant: None,
+        expected: None,
     };
-    let mut config = ServerConfig::builder_with_details(provider, Arc::new(NoClock))
+    let mut config = ServerConfig::builder_with_details(provider, Arc::new(FixedClock))
         .with_protocol_versions(&[&rustls::version::TLS13])
-        .map_err(refuse)?
+        .map_err(invalid)?
         .with_client_cert_verifier(Arc::new(verifier))
         .with_single_cert(vec![certificate], key)
-        .map_err(refuse)?;
+        .map_err(invalid)?;
     config.alpn_protocols = vec![JOIN.to_vec()];
     config.send_tls13_tickets = 0;
-    config.ignore_client_order = without_aes();
+    config.ignore_client_order = lacks_aes();
     Ok(Arc::new(config))
 }
 
 /// Returns the peer's id and certificate after a completed handshake.
-pub(super) fn other_end(connection: &CommonState) -> Result<(NodeId, CertificateDer<'static>), Error> {
+pub(super) fn peer_identity(connection: &CommonState) -> Result<(NodeId, CertificateDer<'static>), Error> {
     let certificate = connection.peer_certificates().and_then(<[_]>::first);
     let certificate = certificate.ok_or(Error::NoCertificatesPresented)?;
     Ok((node_of(certificate)?, certificate.clone().into_owned()))

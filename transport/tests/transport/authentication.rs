@@ -15,7 +15,7 @@ async fn node_from_another_bramble_is_refused() {
     let listener = listen(node(&Authority::create().unwrap())).await;
     let stranger = Client::new(node(&Authority::create().unwrap()));
     let error = stranger.request(listener.peer, get("/who")).await.unwrap_err();
-    assert!(error.nothing_was_begun(), "{error:?}");
+    assert!(error.is_safe_to_retry(), "{error:?}");
 }
 
 /// Sends a request with a custom TLS configuration. Returns the response, or the reason for the rejection.
@@ -31,15 +31,15 @@ async fn connect(peer: Peer, config: rustls::ClientConfig) -> Result<String, Str
     let mut stream = stream.map_err(|e| e.to_string())?;
     let request = b"GET /who HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n";
     stream.write_all(request).await.map_err(|e| e.to_string())?;
-    let mut answer = String::new();
+    let mut response = String::new();
     stream
-        .read_to_string(&mut answer)
+        .read_to_string(&mut response)
         .await
         .map_err(|e| e.to_string())?;
-    if answer.is_empty() {
+    if response.is_empty() {
         Err("closed".to_owned())
     } else {
-        Ok(answer)
+        Ok(response)
     }
 }
 
@@ -49,9 +49,9 @@ fn roots(authority: &Authority) -> rustls::RootCertStore {
     roots
 }
 
-type Stranger = rustls::ConfigBuilder<rustls::ClientConfig, rustls::client::WantsClientCert>;
+type ClientConfigBuilder = rustls::ConfigBuilder<rustls::ClientConfig, rustls::client::WantsClientCert>;
 
-fn stranger(authority: &Authority) -> Stranger {
+fn client_config(authority: &Authority) -> ClientConfigBuilder {
     rustls::ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
         .with_protocol_versions(&[&rustls::version::TLS13])
         .unwrap()
@@ -62,13 +62,13 @@ fn stranger(authority: &Authority) -> Stranger {
 async fn a_client_without_a_certificate_is_refused() {
     let authority = Authority::create().unwrap();
     let listener = listen(node(&authority)).await;
-    let config = stranger(&authority).with_no_client_auth();
+    let config = client_config(&authority).with_no_client_auth();
     let refusal = connect(listener.peer, config).await.unwrap_err();
     assert!(refusal.contains("CertificateRequired"), "{refusal}");
 }
 
 /// Signs a certificate for `name` with an unrelated subject key, which a real authority would never do.
-fn forged(
+fn forge_certificate(
     authority: &Authority,
     name: String,
 ) -> (
@@ -91,8 +91,8 @@ async fn a_certificate_that_names_another_nodes_id_is_refused() {
     let authority = Authority::create().unwrap();
     let listener = listen(node(&authority)).await;
     let victim = node(&authority).id();
-    let (certificate, key) = forged(&authority, format!("{victim}.bramble"));
-    let config = stranger(&authority)
+    let (certificate, key) = forge_certificate(&authority, format!("{victim}.bramble"));
+    let config = client_config(&authority)
         .with_client_auth_cert(vec![certificate], key)
         .unwrap();
     let refusal = connect(listener.peer, config).await.unwrap_err();
@@ -106,7 +106,7 @@ async fn a_certificate_that_names_another_nodes_id_is_refused() {
 async fn a_listener_whose_certificate_names_another_nodes_id_is_refused() {
     let authority = Authority::create().unwrap();
     let victim = node(&authority).id();
-    let (certificate, key) = forged(&authority, format!("{victim}.bramble"));
+    let (certificate, key) = forge_certificate(&authority, format!("{victim}.bramble"));
     let mut config =
         rustls::ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
             .with_safe_default_protocol_versions()
@@ -131,7 +131,7 @@ async fn a_listener_whose_certificate_names_another_nodes_id_is_refused() {
         .request(peer, get("/who"))
         .await
         .unwrap_err();
-    assert!(error.nothing_was_begun());
+    assert!(error.is_safe_to_retry());
     assert!(!impostor.await.unwrap());
 }
 
@@ -146,23 +146,23 @@ async fn tls_1_2_is_refused() {
     hello.extend([0, 8, 0, 13, 0, 4, 0, 2, 4, 3]);
     let mut socket = TcpStream::connect(listener.peer.address).await.unwrap();
     socket.write_all(&hello).await.unwrap();
-    let mut answer = Vec::new();
-    socket.read_to_end(&mut answer).await.unwrap();
+    let mut response = Vec::new();
+    socket.read_to_end(&mut response).await.unwrap();
     // A fatal alert: protocol version.
-    assert_eq!(answer, [0x15, 3, 3, 0, 2, 2, 70]);
+    assert_eq!(response, [0x15, 3, 3, 0, 2, 2, 70]);
 }
 
 #[tokio::test]
 async fn the_wrong_node_at_the_right_address_is_refused() {
     let authority = Authority::create().unwrap();
     let listener = listen(node(&authority)).await;
-    let meant = Peer {
+    let expected = Peer {
         id: node(&authority).id(),
         ..listener.peer
     };
     let error = Client::new(node(&authority))
-        .request(meant, get("/who"))
+        .request(expected, get("/who"))
         .await
         .unwrap_err();
-    assert!(error.nothing_was_begun());
+    assert!(error.is_safe_to_retry());
 }

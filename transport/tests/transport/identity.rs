@@ -42,42 +42,54 @@ fn identity_round_trips_through_owner_only_files() {
 fn loading_an_invalid_identity_reports_the_cause() {
     let directory = tempfile::tempdir().unwrap();
     let home = directory.path();
-    let said = || Identity::load(home).unwrap_err().to_string();
-    assert!(said().contains("key.pem"));
+    let load_error = || Identity::load(home).unwrap_err().to_string();
+    assert!(load_error().contains("key.pem"));
 
     let authority = Authority::create().unwrap();
-    let (ours, theirs) = (
+    let (identity, other_identity) = (
         Identity::issued_by(&authority).unwrap(),
         Identity::issued_by(&authority).unwrap(),
     );
-    theirs.save(home).unwrap();
-    let their_certificate = std::fs::read(home.join("certificate.pem")).unwrap();
-    ours.save(home).unwrap();
-    std::fs::write(home.join("certificate.pem"), their_certificate).unwrap();
-    assert!(said().contains(&theirs.id().to_string()), "{}", said());
+    other_identity.save(home).unwrap();
+    let other_certificate = std::fs::read(home.join("certificate.pem")).unwrap();
+    identity.save(home).unwrap();
+    std::fs::write(home.join("certificate.pem"), other_certificate).unwrap();
+    assert!(
+        load_error().contains(&other_identity.id().to_string()),
+        "{}",
+        load_error()
+    );
 
-    ours.save(home).unwrap();
+    identity.save(home).unwrap();
     std::fs::write(home.join("certificate.pem"), "not a certificate").unwrap();
-    assert!(said().contains("certificate.pem` is damaged"), "{}", said());
+    assert!(
+        load_error().contains("certificate.pem` is damaged"),
+        "{}",
+        load_error()
+    );
 
-    ours.save(home).unwrap();
-    let another = Authority::create().unwrap();
-    std::fs::write(home.join("authority.pem"), another.certificate_pem()).unwrap();
-    assert!(said().contains("not valid in this bramble"), "{}", said());
+    identity.save(home).unwrap();
+    let other_authority = Authority::create().unwrap();
+    std::fs::write(home.join("authority.pem"), other_authority.certificate_pem()).unwrap();
+    assert!(
+        load_error().contains("not valid in this bramble"),
+        "{}",
+        load_error()
+    );
 }
 
 #[test]
 fn a_reloaded_authority_still_issues_certificates() {
-    let first = Authority::create().unwrap();
-    let again = Authority::from_pem(first.certificate_pem(), &first.key_pem()).unwrap();
+    let original = Authority::create().unwrap();
+    let reloaded = Authority::from_pem(original.certificate_pem(), &original.key_pem()).unwrap();
     let key = NodeKey::generate().unwrap();
-    let (node, certificate) = again.issue(&key.request().unwrap()).unwrap();
+    let (node, certificate) = reloaded.issue(&key.request().unwrap()).unwrap();
     assert_eq!(node, key.id());
-    let identity = Identity::new(key, certificate, first.certificate().clone()).unwrap();
+    let identity = Identity::new(key, certificate, original.certificate().clone()).unwrap();
     assert_eq!(identity.id(), node);
 
     let another = Authority::create().unwrap();
-    assert!(Authority::from_pem(first.certificate_pem(), &another.key_pem()).is_err());
+    assert!(Authority::from_pem(original.certificate_pem(), &another.key_pem()).is_err());
 }
 
 #[test]

@@ -29,7 +29,7 @@ use tokio::{
     net::TcpListener,
 };
 use tokio_util::sync::CancellationToken;
-use transport::{Answer, Authority, Body, BoxError, Client, Identity, Peer, PeerId, serve};
+use transport::{Authority, Body, BoxError, Client, Identity, Peer, PeerId, ResponseBody, serve};
 
 /// A test server whose response depends on the request path.
 struct Listener {
@@ -48,7 +48,7 @@ fn node(authority: &Authority) -> Arc<Identity> {
     Arc::new(Identity::issued_by(authority).unwrap())
 }
 
-async fn answer(
+async fn handle_request(
     mut request: Request<Incoming>,
 ) -> Result<Response<Either<Full<Bytes>, Incoming>>, std::convert::Infallible> {
     let peer = *request
@@ -64,20 +64,20 @@ async fn answer(
         "/upgrade" => {
             tokio::spawn(async move {
                 let mut socket = TokioIo::new(hyper::upgrade::on(&mut request).await.unwrap());
-                let mut word = [0; 4];
-                socket.read_exact(&mut word).await.unwrap();
-                word.reverse();
-                socket.write_all(&word).await.unwrap();
+                let mut buffer = [0; 4];
+                socket.read_exact(&mut buffer).await.unwrap();
+                buffer.reverse();
+                socket.write_all(&buffer).await.unwrap();
                 // Blocks until the peer or the connection is gone.
-                _ = socket.read(&mut word).await;
+                _ = socket.read(&mut buffer).await;
             });
-            let mut answer = text(String::new());
-            *answer.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
-            answer
+            let mut response = text(String::new());
+            *response.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
+            response
                 .headers_mut()
                 .insert("connection", "upgrade".parse().unwrap());
-            answer.headers_mut().insert("upgrade", "chat".parse().unwrap());
-            answer
+            response.headers_mut().insert("upgrade", "chat".parse().unwrap());
+            response
         }
         _ => text(String::new()),
     })
@@ -103,7 +103,7 @@ async fn listen_at(address: SocketAddr, identity: Arc<Identity>) -> Listener {
         socket,
         identity,
         admitted,
-        service_fn(answer),
+        service_fn(handle_request),
         listener.shutdown.clone(),
     ));
     listener
@@ -113,8 +113,8 @@ fn get(path: &str) -> Request<Body> {
     Request::get(path).body(Body::empty()).unwrap()
 }
 
-async fn text(answer: Response<Answer>) -> String {
-    let bytes = answer.into_body().collect().await.unwrap().to_bytes();
+async fn text(response: Response<ResponseBody>) -> String {
+    let bytes = response.into_body().collect().await.unwrap().to_bytes();
     String::from_utf8(bytes.to_vec()).unwrap()
 }
 
@@ -125,15 +125,15 @@ async fn upgrade(client: &Client, listener: &Listener) -> TokioIo<hyper::upgrade
         .header("upgrade", "chat")
         .body(Body::empty())
         .unwrap();
-    let answer = client.upgrade(listener.peer, request).await.unwrap();
-    assert_eq!(answer.status(), StatusCode::SWITCHING_PROTOCOLS);
-    TokioIo::new(hyper::upgrade::on(answer).await.unwrap())
+    let response = client.upgrade(listener.peer, request).await.unwrap();
+    assert_eq!(response.status(), StatusCode::SWITCHING_PROTOCOLS);
+    TokioIo::new(hyper::upgrade::on(response).await.unwrap())
 }
 
 /// A body that is fed by a channel.
-struct Fed(Mutex<tokio::sync::mpsc::Receiver<Bytes>>);
+struct ChannelBody(Mutex<tokio::sync::mpsc::Receiver<Bytes>>);
 
-impl http_body::Body for Fed {
+impl http_body::Body for ChannelBody {
     type Data = Bytes;
     type Error = BoxError;
 

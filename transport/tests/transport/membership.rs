@@ -15,11 +15,11 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use transport::{Authority, Body, Client, Peer, PeerStatus, REMOVED, serve};
 
-use crate::{Fed, answer, get, listen, node, upgrade};
+use crate::{ChannelBody, get, handle_request, listen, node, upgrade};
 
 /// How long to wait for a disconnect. It must be shorter than the 90-second idle timeout, which also closes
 /// connections.
-const CUT_LIMIT: Duration = Duration::from_secs(60);
+const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[tokio::test]
 async fn former_member_is_refused_and_disconnected() {
@@ -35,11 +35,14 @@ async fn former_member_is_refused_and_disconnected() {
     listener.admitted.store(false, Ordering::Relaxed);
     let refused = client.request(listener.peer, get("/who")).await;
     assert!(refused.is_err() || refused.unwrap().status() == StatusCode::FORBIDDEN);
-    let cut = tokio::time::timeout(CUT_LIMIT, hanging).await;
-    let error = cut.expect("a call under way is cut too").unwrap().unwrap_err();
-    assert!(!error.nothing_was_begun());
-    let answer = client.request(listener.peer, get("/who")).await;
-    assert!(answer.is_err() || answer.unwrap().status() == StatusCode::FORBIDDEN);
+    let aborted = tokio::time::timeout(DISCONNECT_TIMEOUT, hanging).await;
+    let error = aborted
+        .expect("the call in progress should be aborted")
+        .unwrap()
+        .unwrap_err();
+    assert!(!error.is_safe_to_retry());
+    let response = client.request(listener.peer, get("/who")).await;
+    assert!(response.is_err() || response.unwrap().status() == StatusCode::FORBIDDEN);
 }
 
 #[tokio::test]
@@ -56,16 +59,16 @@ async fn removed_peer_gets_an_empty_410() {
         socket,
         identity,
         removed,
-        service_fn(answer),
+        service_fn(handle_request),
         CancellationToken::new(),
     ));
     let client = Client::new(node(&authority));
     // The connection is closed within a second, and a new connection gets the same response.
     for _ in 0..2 {
-        let answer = client.request(peer, get("/who")).await.unwrap();
-        assert_eq!(answer.status(), REMOVED);
-        let said = answer.into_body().collect().await.unwrap().to_bytes();
-        assert!(said.is_empty(), "and nothing else");
+        let response = client.request(peer, get("/who")).await.unwrap();
+        assert_eq!(response.status(), REMOVED);
+        let body = response.into_body().collect().await.unwrap().to_bytes();
+        assert!(body.is_empty(), "the body should be empty");
         tokio::time::sleep(Duration::from_millis(1_300)).await;
     }
     // A node from another bramble gets no response.
@@ -79,12 +82,15 @@ async fn upgraded_connection_closes_when_membership_ends() {
     let listener = listen(node(&authority)).await;
     let mut socket = upgrade(&Client::new(node(&authority)), &listener).await;
     socket.write_all(b"ping").await.unwrap();
-    let mut word = [0; 4];
-    socket.read_exact(&mut word).await.unwrap();
+    let mut buffer = [0; 4];
+    socket.read_exact(&mut buffer).await.unwrap();
 
     listener.admitted.store(false, Ordering::Relaxed);
-    let ended = tokio::time::timeout(CUT_LIMIT, socket.read(&mut word)).await;
-    assert!(matches!(ended.expect("it is cut"), Ok(0) | Err(_)));
+    let ended = tokio::time::timeout(DISCONNECT_TIMEOUT, socket.read(&mut buffer)).await;
+    assert!(matches!(
+        ended.expect("the connection should close"),
+        Ok(0) | Err(_)
+    ));
 }
 
 #[tokio::test]
@@ -93,31 +99,36 @@ async fn blocked_peer_is_disconnected_until_unblocked() {
     let listener = listen(node(&authority)).await;
     let peer = listener.peer;
     let client = Client::new(node(&authority));
-    let hangs = tokio::spawn({
+    let hanging = tokio::spawn({
         let client = client.clone();
         async move { client.request(peer, get("/hang")).await }
     });
-    let (_feed, body) = tokio::sync::mpsc::channel::<Bytes>(1);
-    let streams = Request::post("/echo")
-        .body(Body::other(Fed(Mutex::new(body))))
+    let (_sender, body) = tokio::sync::mpsc::channel::<Bytes>(1);
+    let request = Request::post("/echo")
+        .body(Body::other(ChannelBody(Mutex::new(body))))
         .unwrap();
-    let answer = client.request(peer, streams).await.unwrap();
+    let response = client.request(peer, request).await.unwrap();
     let mut upgraded = upgrade(&client, &listener).await;
     upgraded.write_all(b"ping").await.unwrap();
     upgraded.read_exact(&mut [0; 4]).await.unwrap();
 
     client.block(&[peer.id].into());
-    let hung = tokio::time::timeout(CUT_LIMIT, hangs).await.expect("it is cut");
-    assert!(!hung.unwrap().unwrap_err().nothing_was_begun());
-    let streamed = tokio::time::timeout(CUT_LIMIT, answer.into_body().collect()).await;
-    assert!(streamed.expect("it is cut").is_err());
-    let read = tokio::time::timeout(CUT_LIMIT, upgraded.read(&mut [0; 4])).await;
-    assert!(matches!(read.expect("it is cut"), Ok(0) | Err(_)));
+    let hung = tokio::time::timeout(DISCONNECT_TIMEOUT, hanging)
+        .await
+        .expect("the call should be aborted");
+    assert!(!hung.unwrap().unwrap_err().is_safe_to_retry());
+    let streamed = tokio::time::timeout(DISCONNECT_TIMEOUT, response.into_body().collect()).await;
+    assert!(streamed.expect("the stream should be aborted").is_err());
+    let read = tokio::time::timeout(DISCONNECT_TIMEOUT, upgraded.read(&mut [0; 4])).await;
+    assert!(matches!(
+        read.expect("the connection should close"),
+        Ok(0) | Err(_)
+    ));
 
     let refused = client.request(peer, get("/who")).await.unwrap_err();
-    assert!(refused.nothing_was_begun(), "{refused}");
-    let elsewhere = listen(node(&authority)).await;
-    assert!(client.request(elsewhere.peer, get("/who")).await.is_ok());
+    assert!(refused.is_safe_to_retry(), "{refused}");
+    let other = listen(node(&authority)).await;
+    assert!(client.request(other.peer, get("/who")).await.is_ok());
     client.unblock(peer.id);
     assert!(client.request(peer, get("/who")).await.is_ok());
 }
@@ -126,16 +137,16 @@ async fn blocked_peer_is_disconnected_until_unblocked() {
 async fn blocking_a_peer_aborts_requests_to_its_old_address() {
     let authority = Authority::create().unwrap();
     let identity = node(&authority);
-    let (before, now) = (listen(identity.clone()).await, listen(identity).await);
+    let (old, new) = (listen(identity.clone()).await, listen(identity).await);
     let client = Client::new(node(&authority));
-    let hangs = tokio::spawn({
-        let (client, peer) = (client.clone(), before.peer);
+    let hanging = tokio::spawn({
+        let (client, peer) = (client.clone(), old.peer);
         async move { client.request(peer, get("/hang")).await }
     });
     // This shares the connection of the call that hangs.
-    client.request(before.peer, get("/who")).await.unwrap();
-    client.request(now.peer, get("/who")).await.unwrap();
-    client.block(&[now.peer.id].into());
-    let hung = tokio::time::timeout(CUT_LIMIT, hangs).await;
-    assert!(hung.expect("it is cut").unwrap().is_err());
+    client.request(old.peer, get("/who")).await.unwrap();
+    client.request(new.peer, get("/who")).await.unwrap();
+    client.block(&[new.peer.id].into());
+    let hung = tokio::time::timeout(DISCONNECT_TIMEOUT, hanging).await;
+    assert!(hung.expect("the call should be aborted").unwrap().is_err());
 }

@@ -15,34 +15,34 @@ async fn request_carries_the_authenticated_peer_id() {
     let listener = listen(b).await;
     let client = Client::new(a.clone());
 
-    let answer = client.request(listener.peer, get("/who")).await.unwrap();
-    assert_eq!(answer.status(), StatusCode::OK);
-    assert_eq!(text(answer).await, a.id().to_string());
+    let response = client.request(listener.peer, get("/who")).await.unwrap();
+    assert_eq!(response.status(), StatusCode::OK);
+    assert_eq!(text(response).await, a.id().to_string());
 }
 
 #[tokio::test]
 async fn calls_use_http_2() {
     let authority = Authority::create().unwrap();
     let listener = listen(node(&authority)).await;
-    let answer = Client::new(node(&authority))
+    let response = Client::new(node(&authority))
         .request(listener.peer, get("/version"))
         .await
         .unwrap();
-    assert_eq!(answer.version(), Version::HTTP_2);
-    assert_eq!(text(answer).await, "HTTP/2.0");
+    assert_eq!(response.version(), Version::HTTP_2);
+    assert_eq!(text(response).await, "HTTP/2.0");
 }
 
 #[tokio::test]
 async fn request_to_a_closed_port_is_safe_to_retry() {
     let authority = Authority::create().unwrap();
-    let gone = TcpListener::bind("127.0.0.1:0")
+    let closed_address = TcpListener::bind("127.0.0.1:0")
         .await
         .unwrap()
         .local_addr()
         .unwrap();
     let peer = Peer {
         id: node(&authority).id(),
-        address: gone,
+        address: closed_address,
     };
     let client = Client::new(node(&authority));
     assert!(
@@ -50,14 +50,14 @@ async fn request_to_a_closed_port_is_safe_to_retry() {
             .request(peer, get("/who"))
             .await
             .unwrap_err()
-            .nothing_was_begun()
+            .is_safe_to_retry()
     );
     assert!(
         client
             .upgrade(peer, get("/who"))
             .await
             .unwrap_err()
-            .nothing_was_begun()
+            .is_safe_to_retry()
     );
 }
 
@@ -78,16 +78,16 @@ async fn discovered_address_overrides_the_reported_address() {
     let authority = Authority::create().unwrap();
     let client = Client::new(node(&authority));
     let listener = listen(node(&authority)).await;
-    let told = Peer {
+    let reported = Peer {
         // An unreachable network (TEST-NET-1).
         address: "192.0.2.1:7443".parse().unwrap(),
         ..listener.peer
     };
-    client.seen_at(told.id, &[listener.peer.address]);
-    client.request(told, get("/who")).await.unwrap();
-    client.upgrade(told, get("/upgrade")).await.unwrap();
-    client.seen_at(told.id, &[]);
-    assert!(client.request(told, get("/who")).await.is_err());
+    client.set_discovered_addresses(reported.id, &[listener.peer.address]);
+    client.request(reported, get("/who")).await.unwrap();
+    client.upgrade(reported, get("/upgrade")).await.unwrap();
+    client.set_discovered_addresses(reported.id, &[]);
+    assert!(client.request(reported, get("/who")).await.is_err());
 }
 
 #[tokio::test]
@@ -101,7 +101,7 @@ async fn every_discovered_address_of_a_peer_is_tried() {
         address: silent.local_addr().unwrap(),
         ..listener.peer
     };
-    client.seen_at(
+    client.set_discovered_addresses(
         reported.id,
         &[reported.address, stranger.peer.address, listener.peer.address],
     );
@@ -116,19 +116,19 @@ async fn impersonating_a_node_does_not_make_it_unreachable() {
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let stranger = listen(node(&Authority::create().unwrap())).await;
     for claimed in [silent.local_addr().unwrap(), stranger.peer.address] {
-        client.seen_at(listener.peer.id, &[claimed]);
+        client.set_discovered_addresses(listener.peer.id, &[claimed]);
         client.request(listener.peer, get("/who")).await.unwrap();
     }
 }
 
 #[tokio::test]
 async fn slow_failures_on_every_address_return_a_connect_error() {
-    let slow = |after| async move {
+    let close_after = |delay_ms| async move {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         tokio::spawn(async move {
             let (stream, _) = listener.accept().await.unwrap();
-            tokio::time::sleep(Duration::from_millis(after)).await;
+            tokio::time::sleep(Duration::from_millis(delay_ms)).await;
             drop(stream);
         });
         address
@@ -137,11 +137,11 @@ async fn slow_failures_on_every_address_return_a_connect_error() {
     let client = Client::new(node(&authority));
     let peer = Peer {
         id: node(&authority).id(),
-        address: slow(600).await,
+        address: close_after(600).await,
     };
-    client.seen_at(peer.id, &[slow(500).await]);
+    client.set_discovered_addresses(peer.id, &[close_after(500).await]);
     let error = client.request(peer, get("/who")).await.unwrap_err();
-    assert!(error.nothing_was_begun(), "{error}");
+    assert!(error.is_safe_to_retry(), "{error}");
 }
 
 #[tokio::test]
@@ -154,8 +154,8 @@ async fn client_reconnects_after_the_peer_restarts() {
     client.request(first.peer, get("/who")).await.unwrap();
     drop(first);
     wait::until_async("the port to be free", async || TcpListener::bind(address).await).await;
-    let again = listen_at(address, identity).await;
-    client.request(again.peer, get("/who")).await.unwrap();
+    let restarted = listen_at(address, identity).await;
+    client.request(restarted.peer, get("/who")).await.unwrap();
 }
 
 #[tokio::test]
@@ -181,7 +181,7 @@ async fn requests_to_a_dead_peer_share_one_connection_attempt() {
     assert_eq!(
         silent.incoming().map_while(Result::ok).count(),
         1,
-        "they share one attempt to connect"
+        "the requests should share one connection attempt"
     );
 }
 
@@ -190,6 +190,6 @@ async fn peer_without_serial_support_is_still_reachable() {
     let authority = Authority::create().unwrap();
     let listener = listen(node(&authority)).await;
     let client = Client::new(node(&authority));
-    assert!(client.serial(listener.peer).await.is_none());
-    assert!(client.is_there(listener.peer).await);
+    assert!(client.open_serial(listener.peer).await.is_none());
+    assert!(client.is_reachable(listener.peer).await);
 }

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use transport::{Authority, Body, Client};
 
-use crate::{Fed, get, listen, node, text, upgrade};
+use crate::{ChannelBody, get, listen, node, text, upgrade};
 
 #[tokio::test]
 async fn upgraded_connection_carries_data_both_ways() {
@@ -16,9 +16,9 @@ async fn upgraded_connection_carries_data_both_ways() {
     let listener = listen(node(&authority)).await;
     let mut socket = upgrade(&Client::new(node(&authority)), &listener).await;
     socket.write_all(b"ping").await.unwrap();
-    let mut word = [0; 4];
-    socket.read_exact(&mut word).await.unwrap();
-    assert_eq!(&word, b"gnip");
+    let mut buffer = [0; 4];
+    socket.read_exact(&mut buffer).await.unwrap();
+    assert_eq!(&buffer, b"gnip");
 }
 
 #[tokio::test]
@@ -26,12 +26,12 @@ async fn shutdown_lets_requests_in_progress_finish() {
     let authority = Authority::create().unwrap();
     let listener = listen(node(&authority)).await;
     let client = Client::new(node(&authority));
-    let (feed, body) = tokio::sync::mpsc::channel::<Bytes>(1);
+    let (sender, body) = tokio::sync::mpsc::channel::<Bytes>(1);
     let request = Request::post("/echo")
-        .body(Body::other(Fed(Mutex::new(body))))
+        .body(Body::other(ChannelBody(Mutex::new(body))))
         .unwrap();
-    feed.send(Bytes::from_static(b"half ")).await.unwrap();
-    let answer = client.request(listener.peer, request).await.unwrap();
+    sender.send(Bytes::from_static(b"half ")).await.unwrap();
+    let response = client.request(listener.peer, request).await.unwrap();
     listener.shutdown.cancel();
     wait::until_async("the listener to close", async || {
         tokio::net::TcpStream::connect(listener.peer.address)
@@ -39,13 +39,13 @@ async fn shutdown_lets_requests_in_progress_finish() {
             .is_err()
     })
     .await;
-    feed.send(Bytes::from_static(b"and half")).await.unwrap();
-    drop(feed);
-    assert_eq!(text(answer).await, "half and half");
+    sender.send(Bytes::from_static(b"and half")).await.unwrap();
+    drop(sender);
+    assert_eq!(text(response).await, "half and half");
 }
 
 /// Returns this process's resident memory.
-fn resident() -> u64 {
+fn resident_bytes() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
     let line = status.lines().find(|line| line.starts_with("VmRSS:")).unwrap();
     line.split_whitespace().nth(1).unwrap().parse::<u64>().unwrap() * 1024
@@ -53,59 +53,62 @@ fn resident() -> u64 {
 
 /// Isolates the test `name` in a child process, so that its memory can be measured. Returns `true` in the child. In the
 /// parent, it waits for the child to succeed and returns `false`.
-fn is_alone(name: &str) -> bool {
-    const ALONE: &str = "BRAMBLE_TEST_ALONE";
-    if std::env::var_os(ALONE).is_some() {
+fn run_isolated(name: &str) -> bool {
+    const ISOLATION_VARIABLE: &str = "BRAMBLE_TEST_ALONE";
+    if std::env::var_os(ISOLATION_VARIABLE).is_some() {
         return true;
     }
-    let ended = std::process::Command::new(std::env::current_exe().unwrap())
+    let output = std::process::Command::new(std::env::current_exe().unwrap())
         .args([name, "--exact", "--nocapture"])
-        .env(ALONE, "1")
+        .env(ISOLATION_VARIABLE, "1")
         .output()
         .unwrap();
-    let (said, why) = (
-        String::from_utf8_lossy(&ended.stdout),
-        String::from_utf8_lossy(&ended.stderr),
+    let (stdout, stderr) = (
+        String::from_utf8_lossy(&output.stdout),
+        String::from_utf8_lossy(&output.stderr),
     );
-    assert!(ended.status.success() && said.contains("1 passed"), "{said}{why}");
+    assert!(
+        output.status.success() && stdout.contains("1 passed"),
+        "{stdout}{stderr}"
+    );
     false
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_hundred_megabytes_stream_there_and_back_in_little_memory() {
-    if !is_alone("streams::a_hundred_megabytes_stream_there_and_back_in_little_memory") {
+async fn large_bodies_are_streamed_in_bounded_memory() {
+    if !run_isolated("streams::large_bodies_are_streamed_in_bounded_memory") {
         return;
     }
-    const PIECE: usize = 64 << 10;
-    const PIECES: usize = (100 << 20) / PIECE;
+    const CHUNK_BYTES: usize = 64 << 10;
+    const CHUNK_COUNT: usize = (100 << 20) / CHUNK_BYTES;
     let authority = Authority::create().unwrap();
     let listener = listen(node(&authority)).await;
     let client = Client::new(node(&authority));
     client.request(listener.peer, get("/who")).await.unwrap();
 
-    let before = resident();
-    let (feed, body) = tokio::sync::mpsc::channel::<Bytes>(1);
+    let before = resident_bytes();
+    let (sender, body) = tokio::sync::mpsc::channel::<Bytes>(1);
     let source = tokio::spawn(async move {
-        for piece in 0..PIECES {
-            let byte = u8::try_from(piece % 251).unwrap();
-            feed.send(Bytes::from(vec![byte; PIECE])).await.unwrap();
+        for chunk in 0..CHUNK_COUNT {
+            let byte = u8::try_from(chunk % 251).unwrap();
+            sender.send(Bytes::from(vec![byte; CHUNK_BYTES])).await.unwrap();
         }
     });
     let request = Request::post("/echo")
-        .body(Body::other(Fed(Mutex::new(body))))
+        .body(Body::other(ChannelBody(Mutex::new(body))))
         .unwrap();
-    let mut back = client.request(listener.peer, request).await.unwrap().into_body();
-    let (mut total, mut most) = (0, 0);
-    while let Some(frame) = back.frame().await {
+    let mut echoed = client.request(listener.peer, request).await.unwrap().into_body();
+    let (mut total, mut max_growth) = (0, 0);
+    while let Some(frame) = echoed.frame().await {
         for byte in frame.unwrap().into_data().unwrap() {
-            assert_eq!(usize::from(byte), (total / PIECE) % 251);
+            assert_eq!(usize::from(byte), (total / CHUNK_BYTES) % 251);
             total += 1;
         }
-        if total % (8 << 20) < PIECE {
-            most = most.max(resident().saturating_sub(before));
+        if total % (8 << 20) < CHUNK_BYTES {
+            max_growth = max_growth.max(resident_bytes().saturating_sub(before));
         }
     }
     source.await.unwrap();
-    assert_eq!(total, PIECE * PIECES);
-    assert!(most < 8 << 20, "grew by {most} bytes");
+    assert_eq!(total, CHUNK_BYTES * CHUNK_COUNT);
+    assert!(max_growth < 8 << 20, "grew by {max_growth} bytes");
 }

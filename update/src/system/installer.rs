@@ -166,7 +166,7 @@ impl Installer {
                 program: card
                     .attempt
                     .as_ref()
-                    .map_or(status.version, |it| it.install.program),
+                    .map_or(status.version, |attempt| attempt.install.program),
             });
         }
         Status {
@@ -178,7 +178,7 @@ impl Installer {
     fn execute(&self, step: Step, card: &mut Card) -> Result<(), UpdateError> {
         match step {
             Step::Record(attempt) => save(&self.root.join(RECORD), card.attempt.insert(attempt))?,
-            Step::Forget => {
+            Step::DeleteRecord => {
                 card.attempt = None;
                 ignore_missing(fs::remove_file(self.root.join(RECORD)))?;
             }

@@ -68,7 +68,10 @@ impl System {
     pub(super) fn adapt(&self, cmdline: &str, slot: Slot, version: Version) -> String {
         let is_replaced =
             |option: &&str| option.starts_with("root=") || option.starts_with("bramble.system=");
-        let others: Vec<&str> = cmdline.split_whitespace().filter(|it| !is_replaced(it)).collect();
+        let others: Vec<&str> = cmdline
+            .split_whitespace()
+            .filter(|option| !is_replaced(option))
+            .collect();
         format!(
             "root={}{} bramble.system={version} {}\n",
             self.disk,
@@ -120,10 +123,13 @@ mod tests {
     #[test]
     fn a_command_line_is_adapted_to_the_running_disk() {
         let running = System::parse("ro root=PARTUUID=0badcafe-03 bramble.system=0.7.0\n").unwrap();
-        assert_eq!((running.slot, running.version), (Slot::B, Version::of("0.7.0")));
+        assert_eq!(
+            (running.slot, running.version),
+            (Slot::B, Version::parse_or_zero("0.7.0"))
+        );
         let packed = "console=tty1 root=PARTUUID=5049434c-02 rootwait bramble.system=0.0.1\n";
         assert_eq!(
-            running.adapt(packed, Slot::A, Version::of("0.8.0")),
+            running.adapt(packed, Slot::A, Version::parse_or_zero("0.8.0")),
             "root=PARTUUID=0badcafe-02 bramble.system=0.8.0 console=tty1 rootwait\n"
         );
         assert_eq!(System::parse("root=PARTUUID=5049434c-02 ro"), None, "an old card");

@@ -25,7 +25,10 @@ impl Card {
     pub(super) fn is_on_trial(&self) -> bool {
         match self.default {
             Some(default) => default != self.running,
-            None => self.attempt.as_ref().is_some_and(|it| it.slot == self.running),
+            None => self
+                .attempt
+                .as_ref()
+                .is_some_and(|attempt| attempt.slot == self.running),
         }
     }
 }
@@ -47,7 +50,7 @@ pub(super) enum Step {
     /// Saves the record.
     Record(Attempt),
     /// Deletes the record.
-    Forget,
+    DeleteRecord,
     /// Checks the update's signature and manifest.
     Check(Install),
     /// Removes `tryboot.txt` and the reboot argument, so that nothing can start a partly written slot.
@@ -72,7 +75,7 @@ pub(super) fn plan(card: &Card, event: Event) -> Vec<Step> {
     match (event, card.is_on_trial()) {
         (Event::Boot, true) => advance(Phase::Trying, Phase::Started),
         (Event::Timeout, true) => advance(Phase::Started, Phase::TimedOut),
-        (Event::Request(Request::Commit), true) => vec![Step::SetDefault(card.running), Step::Forget],
+        (Event::Request(Request::Commit), true) => vec![Step::SetDefault(card.running), Step::DeleteRecord],
         (Event::Boot, false) => Vec::from_iter(attempt.and_then(|attempt| conclude(card, attempt))),
         (Event::Request(Request::Install(request)), false) => install(card, request),
         (Event::Request(Request::Try), false) => {
@@ -114,9 +117,9 @@ fn conclude(card: &Card, attempt: &Attempt) -> Option<Step> {
     let (version, old) = (attempt.install.version, card.version);
     let problem = match attempt.phase {
         // The power failed just after the commit.
-        _ if attempt.slot == card.running => return Some(Step::Forget),
+        _ if attempt.slot == card.running => return Some(Step::DeleteRecord),
         // The node still has its update order, so it will repeat the request.
-        Phase::Writing | Phase::Staged => return Some(Step::Forget),
+        Phase::Writing | Phase::Staged => return Some(Step::DeleteRecord),
         Phase::Failed => return None,
         Phase::Trying => message!(
             "updates.system-never-started",

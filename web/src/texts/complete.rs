@@ -12,14 +12,14 @@ use toml::{Table, Value};
 use super::{CATALOGUES, Language};
 
 /// Returns the name and content of each file with this extension in `folder`, and in the subfolders that `include` accepts.
-fn files(folder: &str, ending: &str, include: fn(&str) -> bool) -> Vec<(String, String)> {
+fn files(folder: &str, extension: &str, include: fn(&str) -> bool) -> Vec<(String, String)> {
     let mut found = Vec::new();
     for entry in fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(folder)).unwrap() {
         let path = entry.unwrap().path();
         let name = path.file_name().unwrap().to_str().unwrap();
         if path.is_dir() && include(name) {
-            found.extend(files(&format!("{folder}/{name}"), ending, include));
-        } else if let Some(name) = name.strip_suffix(ending) {
+            found.extend(files(&format!("{folder}/{name}"), extension, include));
+        } else if let Some(name) = name.strip_suffix(extension) {
             found.push((name.to_owned(), fs::read_to_string(&path).unwrap()));
         }
     }
@@ -67,9 +67,11 @@ fn every_language_has_every_text_with_the_same_placeholders() {
     let english = keys("en");
     assert!(CATALOGUES.len() > 1 && english.len() > 300);
     for language in CATALOGUES {
-        let own = keys(language.code);
-        let all = english.keys().chain(own.keys());
-        let differing: BTreeSet<_> = all.filter(|key| english.get(*key) != own.get(*key)).collect();
+        let translated = keys(language.code);
+        let all = english.keys().chain(translated.keys());
+        let differing: BTreeSet<_> = all
+            .filter(|key| english.get(*key) != translated.get(*key))
+            .collect();
         assert!(differing.is_empty(), "{}: {differing:#?}", language.code);
     }
 }
@@ -79,10 +81,10 @@ fn used_and_defined_text_keys_match() {
     let in_scripts = find_in(&scripts(), r#"\b(?:t|parts)\("([^"]*)""#);
     let on_the_server = [templates(), files("src", ".rs", |_| false)].concat();
     let on_the_server = find_in(&on_the_server, r#"\.(?:t|t_with|text)\(\s*"([^"]*)""#);
-    let named = &in_scripts | &on_the_server;
-    let there: BTreeSet<String> = keys("en").into_keys().collect();
-    assert_eq!(&named - &there, BTreeSet::new(), "named, and not there");
-    assert_eq!(&there - &named, BTreeSet::new(), "there, and not named");
+    let used = &in_scripts | &on_the_server;
+    let defined: BTreeSet<String> = keys("en").into_keys().collect();
+    assert_eq!(&used - &defined, BTreeSet::new(), "used but not defined");
+    assert_eq!(&defined - &used, BTreeSet::new(), "defined but not used");
 
     let plain = Language::default().0.texts.iter();
     let plain = plain.map(|(key, _)| (*key).to_owned()).collect();
@@ -98,10 +100,10 @@ fn templates_contain_no_hard_coded_text() {
     let code =
         Regex::new(r"(?s)\{% block signed_in %\}[^\n]*|\{[{%#].*?[}%#]\}|<code>.*?</code>|&\w+;").unwrap();
     let words = Regex::new(r#"(?:>|\b(?:aria-label|title|alt)=")([^<>"]*[A-Za-z]{3}[^<>"]*)[<"]"#).unwrap();
-    let own = templates().into_iter();
-    let own = own.map(|(name, text)| (name, find(&words, &code.replace_all(&text, ""))));
-    let own: Vec<_> = own.filter(|(_, words)| !words.is_empty()).collect();
-    assert!(own.is_empty(), "{own:#?}");
+    let hard_coded = templates().into_iter();
+    let hard_coded = hard_coded.map(|(name, text)| (name, find(&words, &code.replace_all(&text, ""))));
+    let hard_coded: Vec<_> = hard_coded.filter(|(_, words)| !words.is_empty()).collect();
+    assert!(hard_coded.is_empty(), "{hard_coded:#?}");
 }
 
 #[test]

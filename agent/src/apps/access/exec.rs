@@ -41,7 +41,7 @@ const HEARTBEAT: Duration = Duration::from_secs(15);
 const PAUSE_WAIT: (u32, Duration) = (60, Duration::from_millis(500));
 
 /// A client is considered slow if sending one frame takes longer than this.
-const SLOW: Duration = Duration::from_millis(250);
+const SLOW_THRESHOLD: Duration = Duration::from_millis(250);
 
 /// Maximum number of output chunks (up to 32 KiB each) buffered for a slow client. Docker itself buffers little more
 /// than 1 MiB.
@@ -69,7 +69,7 @@ async fn start(
     let exec: Exec = decode(&body.map_err(|_| forbidden())?.to_bytes()).map_err(|_| forbidden())?;
     let permit = COMMANDS.try_acquire().map_err(|_| Refusal::busy(MAX_COMMANDS))?;
     let (storage, _) = find(shared, copy)?;
-    let id = running(&storage, exec.service.as_deref()).await?;
+    let id = running_container(&storage, exec.service.as_deref()).await?;
     tokio::spawn(async move {
         if let Ok(client) = upgrade.await {
             let (reader, mut writer) = tokio::io::split(TokioIo::new(client));
@@ -84,7 +84,7 @@ async fn start(
 }
 
 /// Returns the id of the service's container, if it is running.
-async fn running(storage: &Storage, service: Option<&str>) -> Result<String, Refusal> {
+async fn running_container(storage: &Storage, service: Option<&str>) -> Result<String, Refusal> {
     for _ in 0..PAUSE_WAIT.0 {
         match container(storage, service)
             .await?
@@ -129,8 +129,8 @@ async fn run(
         process.resize(size).await;
     }
     let is_complete = tokio::select! {
-        () = pass_input(&process, exec, frames, &mut input) => false,
-        sent = pass_output(&process, &mut output, client) => sent.is_ok(),
+        () = forward_input(&process, exec, frames, &mut input) => false,
+        sent = forward_output(&process, &mut output, client) => sent.is_ok(),
     };
     if !is_complete {
         // Hang up while the input is still open, so that the command cannot treat truncated input as complete.
@@ -152,7 +152,7 @@ async fn run(
 }
 
 /// Forwards the client's frames until it disconnects. Input that the command no longer reads is discarded.
-async fn pass_input(
+async fn forward_input(
     process: &Process<'_>,
     exec: &Exec,
     frames: &mut Frames<impl AsyncRead + Unpin>,
@@ -171,7 +171,7 @@ async fn pass_input(
 }
 
 /// Forwards the command's output until it ends.
-async fn pass_output(
+async fn forward_output(
     process: &Process<'_>,
     output: &mut (impl Stream<Item = (Kind, Bytes)> + Unpin),
     client: &mut (impl AsyncWrite + Unpin),
@@ -187,13 +187,13 @@ async fn pass_output(
         };
         let mut sending = pin!(frames::write(client, kind, &payload));
         loop {
-            if let Ok(sent) = timeout(SLOW, &mut sending).await {
+            if let Ok(sent) = timeout(SLOW_THRESHOLD, &mut sending).await {
                 break sent?;
             }
             // Docker discards the output that it has not delivered two seconds after the command exits.
-            if !matches!(timeout(SLOW, process.pid()).await, Ok(Some(_))) {
+            if !matches!(timeout(SLOW_THRESHOLD, process.pid()).await, Ok(Some(_))) {
                 while backlog.len() < MAX_BACKLOG
-                    && let Ok(Some(frame)) = timeout(SLOW, output.next()).await
+                    && let Ok(Some(frame)) = timeout(SLOW_THRESHOLD, output.next()).await
                 {
                     backlog.push_back(frame);
                 }

@@ -23,7 +23,7 @@ use api::{
 use serde::{Deserialize, Serialize};
 
 use crate::archive::{
-    Attributes, Boundary, Destination, Exactly, FileError, Owners, Source, Staging, at, interrupted,
+    Attributes, Boundary, Destination, ExactReader, FileError, Owners, Source, Staging, at, interrupted,
     is_a_folder, is_mount, names_folder,
 };
 
@@ -71,7 +71,7 @@ pub fn main() -> ExitCode {
 fn serve(socket: &UnixStream) -> Result<(), FileError> {
     let mut input = Input {
         source: BufReader::with_capacity(MAX_PAYLOAD, socket),
-        left: 0,
+        remaining: 0,
         has_ended: false,
     };
     let job = input.job().map_err(interrupted)?;
@@ -87,9 +87,9 @@ fn serve(socket: &UnixStream) -> Result<(), FileError> {
             serde_json::to_writer(&mut output, &listing).map_err(|error| interrupted(error.into()))?;
         }
         FileAction::Read => {
-            let (file, found) = Source::open(&boundary.resolve(path, true)?)?;
-            announce(found.len(), Some(tag(&found)))?;
-            io::copy(&mut Exactly(file.take(found.len())), &mut output).map_err(interrupted)?;
+            let (file, metadata) = Source::open(&boundary.resolve(path, true)?)?;
+            announce(metadata.len(), Some(entity_tag(&metadata)))?;
+            io::copy(&mut ExactReader(file.take(metadata.len())), &mut output).map_err(interrupted)?;
         }
         FileAction::Pack { follow_link } => {
             let source = Source::find(path, *follow_link, boundary)?;
@@ -131,35 +131,35 @@ fn sync(path: &Path) -> Result<(), FileError> {
     synced.map_err(at(path))
 }
 
-fn tag(found: &Metadata) -> String {
+fn entity_tag(metadata: &Metadata) -> String {
     format!(
         "\"{:x}-{:x}-{:x}\"",
-        found.len(),
-        found.ctime(),
-        found.ctime_nsec()
+        metadata.len(),
+        metadata.ctime(),
+        metadata.ctime_nsec()
     )
 }
 
 /// Describes the file, link or folder at `path`, unless it has vanished.
 fn describe(path: &Path) -> Option<Entry> {
-    let found = path.symlink_metadata().ok()?;
+    let metadata = path.symlink_metadata().ok()?;
     let kinds = [
-        (found.is_file(), EntryKind::File),
-        (found.is_dir(), EntryKind::Folder),
-        (found.is_symlink(), EntryKind::Link),
+        (metadata.is_file(), EntryKind::File),
+        (metadata.is_dir(), EntryKind::Folder),
+        (metadata.is_symlink(), EntryKind::Link),
     ];
     let target = fs::read_link(path).ok();
     Some(Entry {
         name: path.file_name()?.to_string_lossy().into_owned(),
         kind: kinds
             .iter()
-            .find(|(is, _)| *is)
+            .find(|(matches, _)| *matches)
             .map_or(EntryKind::Other, |(_, kind)| *kind),
-        bytes: found.is_file().then_some(found.len()),
-        mode: found.mode() & 0o7777,
-        user: found.uid(),
-        group: found.gid(),
-        modified: jiff::Timestamp::from_second(found.mtime())
+        bytes: metadata.is_file().then_some(metadata.len()),
+        mode: metadata.mode() & 0o7777,
+        user: metadata.uid(),
+        group: metadata.gid(),
+        modified: jiff::Timestamp::from_second(metadata.mtime())
             .unwrap_or_default()
             .to_string(),
         target: target.map(|target| target.to_string_lossy().into_owned()),
@@ -189,12 +189,16 @@ fn write(
     if_match: Option<&str>,
     content: &mut dyn Read,
 ) -> Result<(), FileError> {
-    let (target, found) = boundary.resolve_new(path)?;
-    if names_folder(path) || found.as_ref().is_some_and(Metadata::is_dir) {
+    let (target, metadata) = boundary.resolve_new(path)?;
+    if names_folder(path) || metadata.as_ref().is_some_and(Metadata::is_dir) {
         return Err(is_a_folder(path));
     }
     let check = || match if_match {
-        Some(expected) if !target.metadata().is_ok_and(|found| tag(&found) == expected) => {
+        Some(expected)
+            if !target
+                .metadata()
+                .is_ok_and(|metadata| entity_tag(&metadata) == expected) =>
+        {
             Err(FileError::Changed(message!(
                 "files.changed",
                 "{path} has changed since you opened it; open it again, and repeat your changes",
@@ -206,7 +210,7 @@ fn write(
     check()?;
     let attributes = Attributes {
         owner: Attributes::inherited_owner(&target),
-        mode: found.map_or(0o644, |found| found.mode() & 0o777),
+        mode: metadata.map_or(0o644, |metadata| metadata.mode() & 0o777),
         modified: None,
     };
     let mut staging = Staging::default();
@@ -219,30 +223,32 @@ fn write(
 }
 
 /// Whether something is mounted at or below `path`.
-fn holds_mount(path: &Path) -> bool {
-    let is_folder = path.symlink_metadata().is_ok_and(|found| found.is_dir());
+fn contains_mount(path: &Path) -> bool {
+    let is_folder = path.symlink_metadata().is_ok_and(|metadata| metadata.is_dir());
     let entries = is_folder.then(|| fs::read_dir(path).ok()).flatten();
     is_mount(path)
         || entries
             .into_iter()
             .flatten()
             .flatten()
-            .any(|entry| holds_mount(&entry.path()))
+            .any(|entry| contains_mount(&entry.path()))
 }
 
 fn delete(path: &Path, boundary: &Boundary, recursive: bool) -> Result<(), FileError> {
     let target = boundary.resolve(path, false)?;
-    if target.parent().is_none() || holds_mount(&target) {
+    if target.parent().is_none() || contains_mount(&target) {
         return Err(FileError::Failed(message!(
             "files.is-mount",
             "{path} is or contains a whole volume or mount; delete the files in it instead",
             path = path.display()
         )));
     }
-    let deleted = match target.symlink_metadata().map_err(at(path))?.is_dir() {
-        true if recursive => fs::remove_dir_all(&target),
-        true => fs::remove_dir(&target),
-        false => fs::remove_file(&target),
+    let deleted = if !target.symlink_metadata().map_err(at(path))?.is_dir() {
+        fs::remove_file(&target)
+    } else if recursive {
+        fs::remove_dir_all(&target)
+    } else {
+        fs::remove_dir(&target)
     };
     deleted.map_err(|error| match error.kind() {
         io::ErrorKind::DirectoryNotEmpty if !recursive => FileError::Failed(message!(
@@ -267,7 +273,7 @@ fn send_json(socket: &UnixStream, kind: Kind, value: &impl Serialize) -> io::Res
 struct Input<'a> {
     source: BufReader<&'a UnixStream>,
     /// The unread bytes of the current frame.
-    left: usize,
+    remaining: usize,
     has_ended: bool,
 }
 
@@ -276,7 +282,7 @@ impl Input<'_> {
         let mut header = [0; HEADER_BYTES];
         self.source.read_exact(&mut header)?;
         match Kind::parse(header)? {
-            (Kind::Input, length) => self.left = length,
+            (Kind::Input, length) => self.remaining = length,
             (Kind::InputEnd, _) => self.has_ended = true,
             _ => send(self.source.get_ref(), Kind::Heartbeat, &[])?,
         }
@@ -285,7 +291,7 @@ impl Input<'_> {
 
     fn job(&mut self) -> io::Result<Job> {
         self.next_frame()?;
-        let mut json = vec![0; self.left];
+        let mut json = vec![0; self.remaining];
         self.read_exact(&mut json)?;
         Ok(serde_json::from_slice(&json)?)
     }
@@ -293,15 +299,15 @@ impl Input<'_> {
 
 impl Read for Input<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        while self.left == 0 && !self.has_ended {
+        while self.remaining == 0 && !self.has_ended {
             self.next_frame()?;
         }
-        let wanted = buffer.len().min(self.left);
+        let wanted = buffer.len().min(self.remaining);
         if wanted == 0 {
             return Ok(0);
         }
         let count = self.source.read(&mut buffer[..wanted])?;
-        self.left -= count;
+        self.remaining -= count;
         match count {
             0 => Err(io::ErrorKind::UnexpectedEof.into()),
             _ => Ok(count),
@@ -314,8 +320,8 @@ struct Output<'a>(&'a UnixStream);
 
 impl Write for Output<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let piece = &bytes[..bytes.len().min(MAX_PAYLOAD)];
-        send(self.0, Kind::Output, piece).map(|()| piece.len())
+        let chunk = &bytes[..bytes.len().min(MAX_PAYLOAD)];
+        send(self.0, Kind::Output, chunk).map(|()| chunk.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -64,10 +64,10 @@ static NEXT_TOOL: AtomicU32 = AtomicU32::new(0);
 const TOOL_WAIT: Duration = Duration::from_secs(10);
 
 /// How long a write holds the copy's lock at a time.
-const TURN: Duration = Duration::from_secs(1);
+const MAX_LOCK_HOLD: Duration = Duration::from_secs(1);
 
 /// The time that an interrupted tool has to delete its temporary files.
-const CLEAN_UP: Duration = Duration::from_secs(10);
+const CLEANUP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Uploads below this size are accepted even on a full card, so that a configuration file can be fixed.
 const SMALL_UPLOAD: usize = 1 << 20;
@@ -108,15 +108,15 @@ async fn serve(
     copy: String,
     request: Request<Incoming>,
 ) -> Result<Response<Body>, Refusal> {
-    let wanted = request.uri().query().and_then(FileRequest::from_query);
-    let wanted = wanted.ok_or_else(forbidden)?;
+    let file_request = request.uri().query().and_then(FileRequest::from_query);
+    let file_request = file_request.ok_or_else(forbidden)?;
     let (storage, order) = find(&shared, &copy)?;
     let volumes = storage.folder()?.join("volumes");
-    if wanted.path.is_empty() && wanted.action == FileAction::List {
+    if file_request.path.is_empty() && file_request.action == FileAction::List {
         let json = serde_json::to_vec(&list_volumes(&volumes)?).expect("our own types have string keys");
         return Ok(Response::new(Body::from(Bytes::from(json))));
     }
-    let view = choose_view(&storage, &volumes, &wanted).await?;
+    let view = choose_view(&storage, &volumes, &file_request).await?;
     // A container's own files are on the card, even if its volumes are not.
     let uses_card = order.disk.is_none() || matches!(view, View::Container { .. });
     let is_full = || {
@@ -124,19 +124,20 @@ async fn serve(
         card.is_some_and(|room| room < CARD_RESERVE + MARGIN)
             || storage.free_bytes().is_some_and(|free| free < MARGIN)
     };
-    let mut session = Box::pin(Session::start(&shared, &storage, view, &wanted)).await?;
-    if !wanted.action.writes() {
+    let mut session = Box::pin(Session::start(&shared, &storage, view, &file_request)).await?;
+    if !file_request.action.writes() {
         return session.read().await;
     }
-    let is_unchanged =
-        |now: &Order| now.version == order.version && runs(now) == runs(&order) && is_complete(now);
+    let is_unchanged = |current: &Order| {
+        current.version == order.version && should_run(current) == should_run(&order) && is_complete(current)
+    };
     let (mut orders, mut lease) = (shared.orders.subscribe(), shared.has_lease.subscribe());
     let order_changes = async {
         let changed = orders.wait_for(|orders| {
-            let now = orders
+            let current = orders
                 .as_ref()
                 .and_then(|orders| orders.copies.get(&storage.copy));
-            !now.is_some_and(is_unchanged)
+            !current.is_some_and(is_unchanged)
         });
         changed.await.is_ok()
     };
@@ -154,12 +155,12 @@ async fn serve(
     written.map(|()| Response::new(Body::empty()))
 }
 
-fn runs(order: &Order) -> bool {
+fn should_run(order: &Order) -> bool {
     matches!(order.task, Task::Run { .. })
 }
 
 fn is_complete(order: &Order) -> bool {
-    runs(order) || order.task == Task::Keep
+    should_run(order) || order.task == Task::Keep
 }
 
 /// Lists the volumes. Symbolic links are excluded, because they could make Docker mount any folder on the node.
@@ -169,15 +170,15 @@ fn list_volumes(volumes: &Path) -> Result<Listing, Message> {
     Ok(listing)
 }
 
-async fn choose_view(storage: &Storage, volumes: &Path, wanted: &FileRequest) -> Result<View, Refusal> {
-    let path = wanted.path.as_str();
+async fn choose_view(storage: &Storage, volumes: &Path, request: &FileRequest) -> Result<View, Refusal> {
+    let path = request.path.as_str();
     view::check(path).map_err(|message| Refusal(StatusCode::BAD_REQUEST, message))?;
     if !path.starts_with('/') {
         let names = Vec::from_iter(list_volumes(volumes)?.entries.into_iter().map(|entry| entry.name));
         return view::of_volume(path, volumes, &names)
             .map_err(|message| Refusal(StatusCode::NOT_FOUND, message));
     }
-    let (binds, running) = match container(storage, wanted.service.as_deref()).await? {
+    let (binds, running) = match container(storage, request.service.as_deref()).await? {
         Some(found) => (
             storage.engine.binds_of(&found.id).await?,
             found.state.is_live().then_some(found.id),
@@ -199,7 +200,7 @@ impl Session {
         shared: &Shared,
         storage: &Storage,
         view: View,
-        wanted: &FileRequest,
+        request: &FileRequest,
     ) -> Result<Self, Refusal> {
         let permit = timeout(TOOL_WAIT, TOOLS.acquire()).await;
         let permit = permit.map_err(|_| Refusal::busy(MAX_TOOLS))?;
@@ -226,7 +227,7 @@ impl Session {
                 )
             }
             View::Volume(bind) => {
-                let read_only = bind.read_only || !wanted.action.writes();
+                let read_only = bind.read_only || !request.action.writes();
                 binds.push(Bind::new(
                     bind.source,
                     &format!("/view{}", bind.target),
@@ -238,8 +239,8 @@ impl Session {
         let job = Job {
             root: root.into(),
             volumes: volumes.into_iter().map(Into::into).collect(),
-            path: wanted.path.clone().into(),
-            action: wanted.action.clone(),
+            path: request.path.clone().into(),
+            action: request.action.clone(),
         };
         let (engine, copy, tool_name) = (storage.engine.clone(), storage.copy, name.clone());
         let tool = tokio::spawn(async move {
@@ -250,17 +251,17 @@ impl Session {
                 script: &script,
                 binds,
             };
-            let ran = engine.run_tool_with(tool, &capabilities, pid_mode).await;
-            if ran.is_err() {
+            let result = engine.run_tool_with(tool, &capabilities, pid_mode).await;
+            if result.is_err() {
                 _ = engine.remove_tool(copy, &tool_name).await;
             }
             _ = fs::remove_dir_all(scratch);
             drop(permit);
-            ran
+            result
         });
         let socket = tokio::select! {
             accepted = listener.accept() => accepted.map_err(failed)?.0,
-            ran = tool => return Err(match ran {
+            result = tool => return Err(match result {
                 Ok(Err(error)) => error.into(),
                 _ => failed(io::ErrorKind::NotConnected.into()),
             }),
@@ -300,16 +301,16 @@ impl Session {
     async fn read(mut self) -> Result<Response<Body>, Refusal> {
         let summary = self.receive().await?.ok_or_else(interrupted)?;
         let Summary { bytes, tag } = serde_json::from_slice(&summary).map_err(|_| interrupted())?;
-        let pieces = stream::try_unfold(self, |mut session| async move {
+        let chunks = stream::try_unfold(self, |mut session| async move {
             match session.receive().await {
-                Ok(piece) => Ok(piece.map(|piece| (Frame::data(piece), session))),
+                Ok(chunk) => Ok(chunk.map(|chunk| (Frame::data(chunk), session))),
                 Err(Refusal(_, error)) => {
                     tracing::warn!(%error, "failed to send an app's files");
                     Err(io::Error::other(error))
                 }
             }
         });
-        let mut response = Response::new(Body::other(StreamBody::new(pieces)));
+        let mut response = Response::new(Body::other(StreamBody::new(chunks)));
         let headers = response.headers_mut();
         headers.insert(TOTAL_BYTES, bytes.into());
         if let Some(tag) = tag.and_then(|tag| HeaderValue::try_from(tag).ok()) {
@@ -342,7 +343,7 @@ impl Session {
                 _ = orders.changed().await;
                 continue;
             }
-            let deadline = Instant::now() + TURN;
+            let deadline = Instant::now() + MAX_LOCK_HOLD;
             while Instant::now() < deadline
                 && let Ok(frame) = timeout_at(deadline, body.frame()).await
             {
@@ -350,9 +351,9 @@ impl Session {
                     self.send(Kind::InputEnd, &[]).await?;
                     return self.receive().await.map(drop);
                 };
-                let piece = frame.map_err(|_| interrupted())?.into_data().unwrap_or_default();
+                let chunk = frame.map_err(|_| interrupted())?.into_data().unwrap_or_default();
                 let before = received;
-                received = received.wrapping_add(piece.len());
+                received = received.wrapping_add(chunk.len());
                 if before / SMALL_UPLOAD != received / SMALL_UPLOAD && is_full() {
                     let message = message!(
                         "files.card-full",
@@ -360,7 +361,7 @@ impl Session {
                     );
                     return Err(message.into());
                 }
-                self.send(Kind::Input, &piece).await?;
+                self.send(Kind::Input, &chunk).await?;
             }
             self.send(Kind::Heartbeat, &[]).await?;
             self.receive().await?;
@@ -371,7 +372,7 @@ impl Session {
     async fn abort(mut self, storage: &Storage) {
         _ = self.writer.shutdown().await;
         let exited = async { while let Some(Ok(_)) = self.frames.next().await {} };
-        if timeout(CLEAN_UP, exited).await.is_err() {
+        if timeout(CLEANUP_TIMEOUT, exited).await.is_err() {
             _ = storage.engine.remove_tool(storage.copy, &self.name).await;
         }
     }

@@ -61,10 +61,10 @@ pub(super) fn of_container(
     binds: &[Bind],
     running: Option<String>,
 ) -> Result<View, Message> {
-    let around = binds
+    let enclosing = binds
         .iter()
         .filter(|bind| Path::new(path).starts_with(&bind.target));
-    let innermost = around.max_by_key(|bind| bind.target.len());
+    let innermost = enclosing.max_by_key(|bind| bind.target.len());
     let is_volume = |bind: &Bind| bind.source.parent() == Some(volumes);
     let volume = innermost.filter(|bind| is_volume(bind));
     // In a single-volume view, a mount below the path would appear empty.

@@ -20,7 +20,7 @@ use super::{
     host::Host,
     storage::{Storage, io_failed},
 };
-use crate::engine::{EngineError, open_folder};
+use crate::engine::{EngineError, create_readable_dir};
 use marker::Marker;
 use plan::Update;
 
@@ -111,7 +111,7 @@ pub(super) fn write_file(path: &Path, file: &File) -> io::Result<()> {
 }
 
 pub(super) fn write_files(folder: &Path, files: &Files) -> io::Result<()> {
-    open_folder(folder)?;
+    create_readable_dir(folder)?;
     for (path, file) in files {
         if !is_safe(path) {
             return Err(io::ErrorKind::InvalidFilename.into());
@@ -119,7 +119,7 @@ pub(super) fn write_files(folder: &Path, files: &Files) -> io::Result<()> {
         Path::new(path)
             .ancestors()
             .skip(1)
-            .try_for_each(|parent| open_folder(&folder.join(parent)))?;
+            .try_for_each(|parent| create_readable_dir(&folder.join(parent)))?;
         write_file(&folder.join(path), file)?;
     }
     Ok(())

@@ -31,11 +31,11 @@ pub(super) fn hash(file: &File) -> String {
 
 /// Returns `path` and the files that must only change together with it.
 fn related(path: &str) -> impl Iterator<Item = String> {
-    let stem = DATABASE_PARTS.iter().find_map(|ending| path.strip_suffix(ending));
+    let stem = DATABASE_PARTS.iter().find_map(|suffix| path.strip_suffix(suffix));
     let stem = stem.filter(|stem| !stem.is_empty() && !stem.ends_with('/'));
     let parts = stem
         .into_iter()
-        .flat_map(|stem| DATABASE_PARTS.map(|ending| format!("{stem}{ending}")));
+        .flat_map(|stem| DATABASE_PARTS.map(|suffix| format!("{stem}{suffix}")));
     parts.chain([path.to_owned()])
 }
 
@@ -77,7 +77,7 @@ impl Update<'_> {
             .collect()
     }
 
-    fn in_copy(&self, path: &str) -> String {
+    fn path_in_copy(&self, path: &str) -> String {
         format!("volumes/{}{path}", self.name)
     }
 
@@ -86,8 +86,8 @@ impl Update<'_> {
         let mut paths = BTreeSet::new();
         if let Some(marker) = self.marker.as_ref().filter(|_| !self.is_current()) {
             for path in self.sent().keys().chain(marker.files.keys()) {
-                paths.extend(related(path).map(|path| self.in_copy(&path)));
-                paths.extend(parents(path).map(|path| self.in_copy(path)));
+                paths.extend(related(path).map(|path| self.path_in_copy(&path)));
+                paths.extend(parents(path).map(|path| self.path_in_copy(path)));
             }
         }
         paths
@@ -95,8 +95,8 @@ impl Update<'_> {
 
     /// Returns the hash of the file at `path`, or `None` if the path is free. If anything else is in the way, returns
     /// an empty string, which matches no hash.
-    fn actual<'e>(&self, path: &str, entries: &'e Entries) -> Option<&'e str> {
-        let entry = |path| entries.get(&self.in_copy(path));
+    fn actual_hash<'e>(&self, path: &str, entries: &'e Entries) -> Option<&'e str> {
+        let entry = |path| entries.get(&self.path_in_copy(path));
         let is_reachable = parents(path).all(|parent| matches!(entry(parent), None | Some(Entry::Folder)));
         match entry(path) {
             None if is_reachable => None,
@@ -114,7 +114,7 @@ impl Update<'_> {
         };
         let mut absent = Vec::new();
         for (path, file) in self.sent() {
-            match self.actual(&path, entries) {
+            match self.actual_hash(&path, entries) {
                 Some(actual) => files.extend(
                     take(actual)
                         .or_else(|| take(&hash(file)))
@@ -161,24 +161,24 @@ impl Update<'_> {
                 SENDER
             });
         if self.marker.is_none() && self.volume.file.is_none() {
-            plan.folders.insert(self.in_copy(""), owner);
+            plan.folders.insert(self.path_in_copy(""), owner);
             for folder in &self.volume.empty_folders {
                 let inside = format!("/{folder}/");
                 plan.folders
-                    .extend(parents(&inside).map(|path| (self.in_copy(path), owner)));
+                    .extend(parents(&inside).map(|path| (self.path_in_copy(path), owner)));
             }
         }
 
         let copied = marker.files.clone();
         let has_hash_in = |hashes: &BTreeMap<String, String>, path: &str| {
-            self.actual(path, entries) == hashes.get(path).map(String::as_str)
+            self.actual_hash(path, entries) == hashes.get(path).map(String::as_str)
         };
         // After a power cut, some files may already have their new content.
         let may_replace =
             |path: &str| related(path).all(|path| has_hash_in(&copied, &path) || has_hash_in(&hashes, &path));
         let mut written = BTreeSet::new();
         for (path, &file) in &sent {
-            let (file_owner, old_mode) = match entries.get(&self.in_copy(path)) {
+            let (file_owner, old_mode) = match entries.get(&self.path_in_copy(path)) {
                 Some(Entry::File { owner, mode, .. }) => (*owner, *mode),
                 _ => (owner, file.mode.map_or(0o644, |mode| mode & 0o777)),
             };
@@ -186,7 +186,7 @@ impl Update<'_> {
             let has_content = has_hash_in(&hashes, path);
             if !(has_content && has_mode) && may_replace(path) {
                 let missing = parents(path)
-                    .map(|parent| self.in_copy(parent))
+                    .map(|parent| self.path_in_copy(parent))
                     .filter(|parent| !entries.contains_key(parent));
                 plan.folders.extend(missing.map(|parent| (parent, owner)));
                 let file = NewFile {
@@ -194,7 +194,7 @@ impl Update<'_> {
                     owner: file_owner,
                     mode: if has_mode { old_mode } else { old_mode | 0o111 },
                 };
-                plan.files.push((self.in_copy(path), file));
+                plan.files.push((self.path_in_copy(path), file));
                 written.extend(related(path));
             } else if !has_content && copied.get(path) != hashes.get(path) {
                 marker.skipped.insert(path.clone());
@@ -212,9 +212,9 @@ impl Update<'_> {
             .filter(|path| !sent.contains_key(*path) && has_hash_in(&copied, path))
         {
             let is_old_journal =
-                written.contains(path) && DATABASE_PARTS[..3].iter().any(|ending| path.ends_with(ending));
+                written.contains(path) && DATABASE_PARTS[..3].iter().any(|suffix| path.ends_with(suffix));
             if is_old_journal || PLACEHOLDERS.iter().any(|name| path.ends_with(name)) {
-                plan.removed.push(self.in_copy(path));
+                plan.removed.push(self.path_in_copy(path));
                 marker.files.remove(path);
             }
         }

@@ -86,7 +86,7 @@ impl Disk {
     }
 
     /// Deploys `files`, and then changes them as a service would. An empty text deletes a file.
-    fn used(files: &str, changes: &str) -> Self {
+    fn with_changes(files: &str, changes: &str) -> Self {
         let mut disk = Self::default();
         disk.deploy(files);
         for (path, text) in pairs(changes) {
@@ -97,7 +97,7 @@ impl Disk {
         disk
     }
 
-    fn with_marker_of_0_7(mut self) -> Self {
+    fn with_legacy_marker(mut self) -> Self {
         let (text, _) = self.0.get_mut(MARKER).unwrap();
         *text = text
             .split_inclusive('\n')
@@ -134,9 +134,9 @@ fn redeploy_skips_files_that_the_service_changed() {
         ("db=1 db-wal=2", "", "db=3", "db=3", ""),
         (".gitkeep=1 a=1", "", "", "a=1", ""),
     ] {
-        let mut upgraded = Disk::used(first, changes).with_marker_of_0_7();
+        let mut upgraded = Disk::with_changes(first, changes).with_legacy_marker();
         upgraded.deploy(first);
-        for mut disk in [Disk::used(first, changes), upgraded] {
+        for mut disk in [Disk::with_changes(first, changes), upgraded] {
             disk.deploy(second);
             assert_eq!(
                 [disk.files(), disk.skipped()],
@@ -155,7 +155,7 @@ fn legacy_marker_never_restores_a_deleted_file() {
         ("b=", "a=1 b=3", "a=1", "/b"),
         ("b=live", "a=3 b=2", "a=3 b=live", ""),
     ] {
-        let mut disk = Disk::used("a=1 b=2", changes).with_marker_of_0_7();
+        let mut disk = Disk::with_changes("a=1 b=2", changes).with_legacy_marker();
         disk.deploy(second);
         assert_eq!(
             [disk.files(), disk.skipped()],
@@ -167,7 +167,7 @@ fn legacy_marker_never_restores_a_deleted_file() {
 
 #[test]
 fn a_deleted_file_stays_deleted_after_a_deployment_without_it() {
-    let mut disk = Disk::used("a=1 b=1", "b=");
+    let mut disk = Disk::with_changes("a=1 b=1", "b=");
     disk.deploy("a=2");
     disk.deploy("a=3 b=1");
     assert_eq!(disk.files(), "a=3");
@@ -197,7 +197,7 @@ proptest! {
         earlier in option::of((any_files(["1", "2"]), any_files(["live", ""]))),
         files in any_files(["1", "3"]),
     ) {
-        let before = earlier.map(|(files, changes)| Disk::used(&files, &changes)).unwrap_or_default();
+        let before = earlier.map(|(files, changes)| Disk::with_changes(&files, &changes)).unwrap_or_default();
         let (operations, mut expected) = (before.plan(&files), before.clone());
         expected.execute(&operations);
         prop_assert_eq!(expected.files().matches("live").count(), before.files().matches("live").count());

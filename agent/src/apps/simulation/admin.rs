@@ -10,11 +10,11 @@ use cluster::{
     updates::UpdateChange,
 };
 
-use super::{Bug, History, nodes::DISK};
+use super::{Bug, Simulation, nodes::DISK};
 
 const NAMES: [&str; 3] = ["broker", "guestbook", "shop"];
 
-impl History {
+impl Simulation {
     /// Occasionally makes a random admin request.
     pub(super) fn administer(&mut self) {
         let name = self.rng.choice(NAMES).unwrap();
@@ -58,7 +58,7 @@ impl History {
 
     fn recover(&self, app: &App) -> Option<AppChange> {
         let skipped = if self.world.bug == Some(Bug::NoFence) {
-            plan::FENCE
+            plan::FENCE_DELAY
         } else {
             Duration::ZERO
         };

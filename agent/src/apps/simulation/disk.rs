@@ -60,14 +60,14 @@ impl Disk {
             .collect()
     }
 
-    fn change(&mut self) -> &mut BTreeMap<PathBuf, Item> {
+    fn items_mut(&mut self) -> &mut BTreeMap<PathBuf, Item> {
         self.committed.get_or_insert_with(|| self.items.clone());
         &mut self.items
     }
 
     /// Creates or replaces an item, and creates its parents.
     pub(super) fn put(&mut self, path: &Path, item: Item) {
-        let items = self.change();
+        let items = self.items_mut();
         for parent in path.ancestors().skip(1) {
             items.entry(parent.to_owned()).or_insert(Item::Folder);
         }
@@ -76,7 +76,7 @@ impl Disk {
 
     pub(super) fn remove(&mut self, path: &Path) {
         if self.get(path).is_some() {
-            self.change().retain(|other, _| !other.starts_with(path));
+            self.items_mut().retain(|other, _| !other.starts_with(path));
         }
     }
 
@@ -88,12 +88,12 @@ impl Disk {
             return Err(io::ErrorKind::DirectoryNotEmpty.into());
         }
         let moved = self.tree(from).map(|(path, item)| {
-            let below = path.strip_prefix(from).unwrap();
-            (PathBuf::from_iter(to.iter().chain(below)), item.clone())
+            let relative = path.strip_prefix(from).unwrap();
+            (PathBuf::from_iter(to.iter().chain(relative)), item.clone())
         });
         let moved = Vec::from_iter(moved);
         self.remove(from);
-        self.change().extend(moved);
+        self.items_mut().extend(moved);
         Ok(())
     }
 
@@ -142,14 +142,14 @@ impl Disk {
 
 #[test]
 fn power_cut_loses_unsynced_content_and_may_lose_renames() {
-    let [kept, draft, renamed] = ["/kept", "/draft", "/renamed"].map(Path::new);
+    let [synced, draft, renamed] = ["/kept", "/draft", "/renamed"].map(Path::new);
     for (had_committed, expected) in [(true, Some("")), (false, None)] {
         let mut disk = Disk::default();
-        disk.put(kept, Item::file(b"1".to_vec()));
+        disk.put(synced, Item::file(b"1".to_vec()));
         disk.sync();
         disk.put(draft, Item::file(b"2".to_vec()));
         disk.rename(draft, renamed).unwrap();
         disk.lose_power(had_committed);
-        assert_eq!([disk.read(kept), disk.read(renamed)], [Some("1"), expected]);
+        assert_eq!([disk.read(synced), disk.read(renamed)], [Some("1"), expected]);
     }
 }

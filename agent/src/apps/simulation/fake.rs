@@ -11,7 +11,7 @@ use std::{
 
 use api::{
     Generation, NodeId,
-    apps::sync::{Answer, Order, Orders, Report},
+    apps::sync::{AppSyncResponse, Order, Orders, Report},
     text::hex,
 };
 use bytes::Bytes;
@@ -37,7 +37,7 @@ use crate::{
         layout::{DiskOperation, FOLDERS},
         reserve::Reserve,
         storage::{Storage, io_failed},
-        transfer::{self, interrupted, send_piece},
+        transfer::{self, interrupted, send_chunk},
     },
     engine::{
         EngineError, Progress,
@@ -53,7 +53,7 @@ const SLOW: Duration = Duration::from_secs(3);
 #[derive(Debug)]
 pub(super) struct World {
     pub(super) seed: u64,
-    pub(super) began: Instant,
+    pub(super) started: Instant,
     pub(super) bug: Option<Bug>,
     pub(super) processes: Mutex<BTreeMap<NodeId, Weak<Shared<Fake>>>>,
 }
@@ -82,13 +82,13 @@ impl Fake {
 
     /// Waits for up to `limit`. The duration depends only on the time, because tasks that wake together run in any order.
     async fn delay(&self, limit: Duration) {
-        let now = u64::try_from(self.world.began.elapsed().as_millis()).unwrap();
+        let now = u64::try_from(self.world.started.elapsed().as_millis()).unwrap();
         let mut rng = Rng::with_seed(self.world.seed.rotate_left(32) ^ now);
         sleep(limit * rng.u32(1..=100) / 100).await;
     }
 
     /// Applies `effect` after a delay of up to `limit`.
-    fn act<'a, T: 'a>(
+    fn after_delay<'a, T: 'a>(
         &'a self,
         limit: Duration,
         effect: impl FnOnce(&mut Machine) -> Result<T, EngineError> + Send + 'a,
@@ -101,7 +101,7 @@ impl Fake {
 
     /// Changes the state of a live container after a delay.
     fn set_state<'a>(&'a self, limit: Duration, id: &'a str, state: ContainerState) -> Io<'a> {
-        self.act(limit, move |machine| {
+        self.after_delay(limit, move |machine| {
             if let Some(container) = machine.containers.get_mut(id)
                 && container.state.is_live()
             {
@@ -125,19 +125,19 @@ impl Fake {
 
     /// Returns the archive of a copy, with one chunk per item.
     fn archive(&self, folder: &Path) -> Result<Vec<Bytes>, EngineError> {
-        let (mut machine, mut pieces) = (self.machine()?, Vec::new());
+        let (mut machine, mut chunks) = (self.machine()?, Vec::new());
         for name in FOLDERS {
             for (path, item) in machine.disk(folder).tree(&folder.join(name)) {
                 let entry = (path.strip_prefix(folder).unwrap(), item);
-                pieces.push(Bytes::from(serde_json::to_vec(&entry).unwrap()));
+                chunks.push(Bytes::from(serde_json::to_vec(&entry).unwrap()));
             }
         }
-        Ok(pieces)
+        Ok(chunks)
     }
 
     /// Whether the planted bug skips a sync, because a partial folder is about to be renamed.
     fn skips_sync(&self, machine: &Machine) -> bool {
-        let is_partial = |folder: &PathBuf| folder.extension().is_some_and(|ending| ending == "part");
+        let is_partial = |folder: &PathBuf| folder.extension().is_some_and(|extension| extension == "part");
         self.world.bug == Some(Bug::MissingSync) && machine.folders().iter().any(is_partial)
     }
 }
@@ -190,7 +190,7 @@ impl Host for Fake {
     fn apply<'a>(storage: &'a Storage<Self>, operation: &'a DiskOperation) -> Io<'a> {
         let host = &*storage.host;
         let is_sync = matches!(operation, DiskOperation::Sync(_));
-        host.act(if is_sync { SLOW } else { QUICK }, move |machine| {
+        host.after_delay(if is_sync { SLOW } else { QUICK }, move |machine| {
             match operation {
                 DiskOperation::CreatePrivateFolder(path)
                 | DiskOperation::CreateFolder(path)
@@ -201,7 +201,9 @@ impl Host for Fake {
                 DiskOperation::Rename { from, to } => {
                     machine.disk(from).rename(from, to).map_err(io_failed)?
                 }
-                DiskOperation::Remove(path) | DiskOperation::Forget(path) => machine.disk(path).remove(path),
+                DiskOperation::Remove(path) | DiskOperation::RemoveFromMemory(path) => {
+                    machine.disk(path).remove(path)
+                }
                 DiskOperation::Sync(_) if host.skips_sync(machine) => {}
                 DiskOperation::Sync(path) => machine.disk(path).sync(),
             }
@@ -215,7 +217,7 @@ impl Host for Fake {
                 let is_sync = matches!(operation, Operation::Sync);
                 let step = storage
                     .host
-                    .act(if is_sync { SLOW } else { QUICK }, move |machine| {
+                    .after_delay(if is_sync { SLOW } else { QUICK }, move |machine| {
                         let disk = machine.disk(folder);
                         match operation {
                             Operation::CreateFolder(path, _) => disk.put(&folder.join(path), Item::Folder),
@@ -237,7 +239,7 @@ impl Host for Fake {
     }
 
     fn inspect<'a>(storage: &'a Storage<Self>, folder: &'a Path, paths: BTreeSet<String>) -> Io<'a, Entries> {
-        storage.host.act(QUICK, move |machine| {
+        storage.host.after_delay(QUICK, move |machine| {
             let disk = machine.disk(folder);
             let entries = paths.into_iter().filter_map(|path| {
                 let entry = match disk.get(&folder.join(&path))? {
@@ -258,23 +260,23 @@ impl Host for Fake {
         storage: &'a Storage<Self>,
         folder: &'a Path,
         _: &'a [String],
-        pieces: &'a mpsc::Sender<Bytes>,
+        chunks: &'a mpsc::Sender<Bytes>,
     ) -> Io<'a> {
         Box::pin(async move {
             let archive = storage.host.archive(folder)?;
-            for piece in archive {
-                storage.host.act(QUICK, |_| Ok(())).await?;
-                send_piece(pieces, piece).await?;
+            for chunk in archive {
+                storage.host.after_delay(QUICK, |_| Ok(())).await?;
+                send_chunk(chunks, chunk).await?;
             }
             Ok(())
         })
     }
 
-    fn unpack<'a>(storage: &'a Storage<Self>, folder: &'a Path, mut pieces: mpsc::Receiver<Bytes>) -> Io<'a> {
+    fn unpack<'a>(storage: &'a Storage<Self>, folder: &'a Path, mut chunks: mpsc::Receiver<Bytes>) -> Io<'a> {
         Box::pin(async move {
-            while let Some(piece) = pieces.recv().await {
-                let step = storage.host.act(QUICK, move |machine| {
-                    let item = match serde_json::from_slice::<(PathBuf, Item)>(&piece).unwrap() {
+            while let Some(chunk) = chunks.recv().await {
+                let step = storage.host.after_delay(QUICK, move |machine| {
+                    let item = match serde_json::from_slice::<(PathBuf, Item)>(&chunk).unwrap() {
                         (path, Item::File { content, .. }) => (path, Item::file(content)),
                         other => other,
                     };
@@ -294,10 +296,10 @@ impl Host for Fake {
 
 impl Containers for Fake {
     fn app_containers(&self, copy: Option<Generation>) -> Io<'_, Vec<AppContainer>> {
-        self.act(QUICK, move |machine| {
+        self.after_delay(QUICK, move |machine| {
             let containers = machine.containers.values();
-            let wanted = containers.filter(|container| copy.is_none() || container.copy == copy);
-            Ok(wanted.cloned().collect())
+            let matching = containers.filter(|container| copy.is_none() || container.copy == copy);
+            Ok(matching.cloned().collect())
         })
     }
 
@@ -307,7 +309,7 @@ impl Containers for Fake {
         image: &'a str,
         _: &'a Progress,
     ) -> Io<'a, (String, Vec<String>)> {
-        self.act(SLOW, move |machine| {
+        self.after_delay(SLOW, move |machine| {
             if machine.has_registry {
                 Ok((image.to_owned(), Vec::new()))
             } else {
@@ -327,7 +329,7 @@ impl Containers for Fake {
     }
 
     fn create_service<'a>(&'a self, new: &'a NewContainer<'a>) -> Io<'a, String> {
-        self.act(QUICK, move |machine| {
+        self.after_delay(QUICK, move |machine| {
             let id = format!("{}-{}-{}", new.order.app, new.copy, new.name);
             let container = AppContainer {
                 id: id.clone(),
@@ -347,7 +349,7 @@ impl Containers for Fake {
     /// Containers start immediately but stop after a delay, which is the worst case for their data.
     fn start_service<'a>(&'a self, id: &'a str, _: &'a str) -> Io<'a> {
         let started = self.start(id);
-        self.act(SLOW, move |_| started)
+        self.after_delay(SLOW, move |_| started)
     }
 
     fn pause_service<'a>(&'a self, id: &'a str, paused: bool) -> Io<'a> {
@@ -364,22 +366,22 @@ impl Containers for Fake {
     }
 
     fn remove_service<'a>(&'a self, id: &'a str) -> Io<'a> {
-        self.act(QUICK, move |machine| {
+        self.after_delay(QUICK, move |machine| {
             machine.containers.remove(id);
             Ok(())
         })
     }
 
     fn remove_app_resources(&self, _: Option<Generation>) -> Io<'_> {
-        self.act(QUICK, |_| Ok(()))
+        self.after_delay(QUICK, |_| Ok(()))
     }
 
     fn remove_tool<'a>(&'a self, _: Generation, _: &'a str) -> Io<'a> {
-        self.act(QUICK, |_| Ok(()))
+        self.after_delay(QUICK, |_| Ok(()))
     }
 
     fn remove_tools(&self, _: Option<Generation>) -> Io<'_> {
-        self.act(QUICK, |_| Ok(()))
+        self.after_delay(QUICK, |_| Ok(()))
     }
 
     fn prune_saved_logs(&self, _: &Orders) {}
@@ -394,10 +396,10 @@ impl Network for Fake {
         true
     }
 
-    fn ask(&self, report: Report) -> BoxFuture<'_, Option<Answer>> {
-        let (reply, answer) = oneshot::channel();
+    fn send_report(&self, report: Report) -> BoxFuture<'_, Option<AppSyncResponse>> {
+        let (reply, response) = oneshot::channel();
         self.machine.lock().request = Some((report, reply));
-        Box::pin(async move { answer.await.ok() })
+        Box::pin(async move { response.await.ok() })
     }
 
     fn download(&self, from: NodeId, source: Generation, copy: Generation) -> Io<'_, Archive> {
@@ -428,16 +430,16 @@ async fn download(
     let (id, sender) = id.zip(sender).ok_or_else(interrupted)?;
     let ends = [host, Fake::clone(&sender.host)];
     let archive = transfer::export(sender, source, Some((id, copy)), Vec::new()).await;
-    let pieces = archive.map_err(EngineError::Refused)?.then(move |piece| {
+    let chunks = archive.map_err(EngineError::Refused)?.then(move |chunk| {
         let ends = ends.clone();
         async move {
             while ends.iter().any(is_cut_off) {
                 sleep(SLOW).await;
             }
-            piece
+            chunk
         }
     });
-    Ok(Box::pin(pieces))
+    Ok(Box::pin(chunks))
 }
 
 fn is_cut_off(end: &Fake) -> bool {

@@ -9,7 +9,7 @@ use cluster::{
     nodes::NodePhase,
 };
 
-use super::History;
+use super::Simulation;
 
 /// Tracks the data that the bramble must not lose.
 #[derive(Default)]
@@ -38,7 +38,7 @@ fn home<'a>(state: &'a State, name: &str) -> Option<&'a Location> {
     apps.get(name).map(|app| &app.home).or(apps.kept_for(name))
 }
 
-impl History {
+impl Simulation {
     fn data(&self, location: &Location) -> Option<u64> {
         self.nodes[&location.node]
             .machine()

@@ -7,7 +7,7 @@ use std::{
 
 use api::{
     Generation,
-    apps::sync::{Answer, Report},
+    apps::sync::{AppSyncResponse, Report},
 };
 use tokio::sync::oneshot;
 
@@ -43,7 +43,7 @@ pub(super) struct Machine {
     pub(super) has_usb: bool,
     pub(super) has_registry: bool,
     /// The pending report, and the sender for its response.
-    pub(super) request: Option<(Report, oneshot::Sender<Answer>)>,
+    pub(super) request: Option<(Report, oneshot::Sender<AppSyncResponse>)>,
     /// Describes a forbidden operation that the process attempted.
     pub(super) violation: Option<String>,
 }
@@ -90,9 +90,9 @@ impl Machine {
     }
 
     pub(super) fn folder(&self, copy: Generation) -> Option<PathBuf> {
-        let ending = format!("-{copy}");
+        let suffix = format!("-{copy}");
         let mut folders = self.folders().into_iter();
-        folders.find(|folder| folder.to_string_lossy().ends_with(&ending))
+        folders.find(|folder| folder.to_string_lossy().ends_with(&suffix))
     }
 
     /// Returns the copies on which a container is running and not paused.

@@ -38,11 +38,11 @@ use self::{
 const SECOND: Duration = Duration::from_secs(1);
 
 /// How long faults are injected.
-const BUSY: u64 = 900;
+const FAULT_SECONDS: u64 = 900;
 
 /// How long the bramble may take to settle after the faults. This allows for the pause after a failed transfer, which
 /// can double if the clock is set back.
-const CALM: u64 = 1400;
+const SETTLE_SECONDS: u64 = 1400;
 
 /// A deliberate bug that the invariants must detect. The fakes simulate these, and `tests/planted-bugs.patch` plants
 /// the first three in the real code.
@@ -58,7 +58,7 @@ enum Bug {
     NoFence,
 }
 
-struct History {
+struct Simulation {
     rng: Rng,
     world: Arc<World>,
     leader: Leader,
@@ -72,7 +72,7 @@ struct History {
     ledger: Ledger,
 }
 
-impl History {
+impl Simulation {
     /// Runs one simulation, and returns the ids of its events or the first violation.
     #[tokio::main(flavor = "current_thread", start_paused = true)]
     async fn run(seed: u64, bug: Option<Bug>) -> Result<Vec<String>, String> {
@@ -81,11 +81,11 @@ impl History {
         sleep(SECOND / 2).await;
         let world = World {
             seed,
-            began: Instant::now(),
+            started: Instant::now(),
             bug,
             processes: Mutex::default(),
         };
-        let mut history = Self {
+        let mut simulation = Self {
             rng: Rng::with_seed(seed),
             world: Arc::new(world),
             leader: Leader::new(),
@@ -96,13 +96,13 @@ impl History {
             nodes: BTreeMap::new(),
             ledger: Ledger::default(),
         };
-        let result = history.run_until_settled().await;
-        let events = views::events(&history.leader.state);
+        let result = simulation.run_until_settled().await;
+        let events = views::events(&simulation.leader.state);
         if let Err(violation) = result {
             let recent = Vec::from_iter(events.iter().take(15).map(|event| event.text.as_str()));
             return Err(format!(
                 "seed {seed}, second {}: {violation}; latest events: {recent:#?}",
-                history.second()
+                simulation.second()
             ));
         }
         let ids = events
@@ -112,7 +112,7 @@ impl History {
     }
 
     async fn run_until_settled(&mut self) -> Result<(), String> {
-        while !self.is_calm() {
+        while !self.is_settling() {
             self.inject_faults();
             self.administer();
             self.update_apps();
@@ -122,7 +122,7 @@ impl History {
             self.tidy_up();
             self.tick().await?;
             let settled = self.check_settled();
-            if settled.is_ok() || self.second() >= BUSY + CALM {
+            if settled.is_ok() || self.second() >= FAULT_SECONDS + SETTLE_SECONDS {
                 return settled;
             }
         }
@@ -132,8 +132,8 @@ impl History {
         self.leader.second
     }
 
-    fn is_calm(&self) -> bool {
-        self.second() >= BUSY
+    fn is_settling(&self) -> bool {
+        self.second() >= FAULT_SECONDS
     }
 
     fn one_in(&mut self, count: u32) -> bool {
@@ -142,7 +142,7 @@ impl History {
 
     /// Returns the second at which a message arrives. Some messages are delayed, which reorders them.
     fn arrival(&mut self) -> u64 {
-        let is_late = !self.is_calm() && self.one_in(12);
+        let is_late = !self.is_settling() && self.one_in(12);
         self.second() + if is_late { self.rng.u64(1..20) } else { 0 }
     }
 
@@ -163,12 +163,12 @@ impl History {
         let victim = self
             .rng
             .choice(Vec::from_iter(homes.chain(state.nodes().keys().copied())));
-        let mut its_apps = state
+        let mut victim_apps = state
             .apps()
             .iter()
             .filter(|(_, app)| Some(app.home.node) == victim);
         let has_standby_copy =
-            its_apps.any(|(_, app)| app.standby.as_ref().is_some_and(|standby| standby.copy.is_some()));
+            victim_apps.any(|(_, app)| app.standby.as_ref().is_some_and(|standby| standby.copy.is_some()));
         let victim = victim.and_then(|id| self.nodes.get_mut(&id));
         match (fault, victim) {
             (0 | 1, Some(node)) => node.power_off(now + pause, had_committed),
@@ -278,10 +278,10 @@ impl History {
 fn apps_keep_their_invariants_under_faults_and_settle() {
     let number = |name: &str| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
     if let Some(seed) = number("BRAMBLE_SIM_SEED") {
-        return println!("{:?}", History::run(seed, None).unwrap());
+        return println!("{:?}", Simulation::run(seed, None).unwrap());
     }
     let seeds = number("BRAMBLE_SIM_SEEDS").unwrap_or(16);
-    let run = |seed| History::run(seed, None).unwrap_or_else(|violation| panic!("{violation}"));
+    let run = |seed| Simulation::run(seed, None).unwrap_or_else(|violation| panic!("{violation}"));
     let mut events = BTreeMap::<_, u32>::new();
     for id in (0..seeds).flat_map(run) {
         *events.entry(id).or_default() += 1;
@@ -301,7 +301,7 @@ fn apps_keep_their_invariants_under_faults_and_settle() {
         "nodes.rebooting",
         "nodes.removed",
     ] {
-        assert!(events.contains_key(id), "no history had the event {id}");
+        assert!(events.contains_key(id), "no simulation produced the event {id}");
     }
 }
 
@@ -313,7 +313,7 @@ fn planted_bugs_are_found() {
         (Bug::IgnoredLease, "runs outside its home"),
         (Bug::NoFence, "runs outside its home"),
     ] {
-        let mut violations = (0..40).filter_map(|seed| History::run(seed, Some(bug)).err());
+        let mut violations = (0..40).filter_map(|seed| Simulation::run(seed, Some(bug)).err());
         let violation = violations.find(|violation| violation.contains(symptom));
         let violation = violation.unwrap_or_else(|| panic!("{bug:?} was not found"));
         println!("{bug:?}: {}", violation.lines().next().unwrap());

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use api::{
     NodeFacts, NodeId,
-    apps::sync::{Answer, Disk, Orders, Report, Task},
+    apps::sync::{AppSyncResponse, Disk, Orders, Report, Task},
     leader::sync::SyncRequest,
     updates::{SystemFacts, UpdateReport},
 };
@@ -17,7 +17,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::{sync::oneshot, task::AbortHandle};
 
 use super::{
-    Bug, History,
+    Bug, Simulation,
     fake::{Fake, World},
     leader::model,
     machine::Machine,
@@ -53,14 +53,14 @@ pub(super) struct Request {
     from: NodeId,
     arrival: u64,
     report: Report,
-    reply: oneshot::Sender<Answer>,
+    reply: oneshot::Sender<AppSyncResponse>,
 }
 
 pub(super) struct Response {
     to: NodeId,
     arrival: u64,
-    answer: Answer,
-    reply: oneshot::Sender<Answer>,
+    body: AppSyncResponse,
+    reply: oneshot::Sender<AppSyncResponse>,
 }
 
 impl Node {
@@ -111,7 +111,7 @@ impl Node {
     }
 
     /// Stops the process but leaves its containers running.
-    fn end_process(&mut self) {
+    fn stop_process(&mut self) {
         if let Some(process) = self.process.take() {
             process.task.abort();
             let mut machine = self.machine();
@@ -124,7 +124,7 @@ impl Node {
     pub(super) fn crash(&mut self) {
         let has_orders = |process: &Process| process.shared.orders.borrow().is_some();
         if self.process.as_ref().is_some_and(has_orders) {
-            self.end_process();
+            self.stop_process();
         }
     }
 
@@ -136,7 +136,7 @@ impl Node {
     }
 
     pub(super) fn power_off(&mut self, until: u64, had_committed: bool) {
-        self.end_process();
+        self.stop_process();
         self.machine().lose_power(had_committed);
         self.off_until = until;
         self.facts.system = self.next_system.take().or(self.facts.system.take());
@@ -172,7 +172,7 @@ async fn run(shared: Arc<Shared<Fake>>, has_left: bool) {
     }
 }
 
-impl History {
+impl Simulation {
     pub(super) fn run_nodes(&mut self) {
         // A new Pi takes the place of each removed one.
         let members = self.nodes.keys().filter(|id| !self.leader.state.is_removed(**id));
@@ -229,7 +229,7 @@ impl History {
         let is_member = state.node(id).is_some();
         let Ok(actions) = receive(state, &mut self.leader.memory, id, &request, moment) else {
             node.has_left = true;
-            return node.end_process();
+            return node.stop_process();
         };
         for action in actions {
             if is_member {
@@ -264,34 +264,34 @@ impl History {
         for request in Vec::from_iter(self.requests.extract_if(.., |request| request.arrival <= now)) {
             let arrival = self.arrival();
             if self.election.is_none()
-                && let Some(answer) = self.answer(request.from, request.report)
+                && let Some(body) = self.respond(request.from, request.report)
             {
                 self.responses.push(Response {
                     to: request.from,
                     arrival,
-                    answer,
+                    body,
                     reply: request.reply,
                 });
             }
         }
         for response in self.responses.extract_if(.., |response| response.arrival <= now) {
             if self.nodes[&response.to].machine().is_reachable {
-                _ = response.reply.send(response.answer);
+                _ = response.reply.send(response.body);
             }
         }
     }
 
     /// Responds as `controller::apps::orders` does, but without holding the request.
-    fn answer(&mut self, from: NodeId, report: Report) -> Option<Answer> {
-        let (moment, known) = (self.leader.now(), report.digest.clone());
+    fn respond(&mut self, from: NodeId, report: Report) -> Option<AppSyncResponse> {
+        let (moment, known_digest) = (self.leader.now(), report.digest.clone());
         let (state, apps) = (&self.leader.state, &mut self.leader.memory.apps);
         apps.record(state, from, report);
         state.node(from).filter(|node| node.phase != NodePhase::Down)?;
-        apps.note_lease(from, moment);
+        apps.renew_lease(from, moment);
         let mut orders = orders(state, from);
         let digest = digest(&orders);
-        if digest == known {
-            return Some(Answer { digest, orders: None });
+        if digest == known_digest {
+            return Some(AppSyncResponse { digest, orders: None });
         }
         for order in orders.copies.values_mut() {
             order.model = order.task.needs_model().then(|| Arc::new(model(order.version)));
@@ -301,7 +301,7 @@ impl History {
                 *leased = false;
             }
         }
-        Some(Answer {
+        Some(AppSyncResponse {
             digest,
             orders: Some(orders),
         })

@@ -8,12 +8,12 @@ use cluster::{
     },
 };
 
-use super::History;
+use super::Simulation;
 
 /// Simulations with this seed or a higher one include updates.
 const FIRST_SEED: u64 = 1_000_000;
 
-impl History {
+impl Simulation {
     /// Occasionally starts, cancels, confirms or rolls back an update.
     pub(super) fn update_apps(&mut self) {
         if self.world.seed < FIRST_SEED {
@@ -52,11 +52,11 @@ impl History {
 #[test]
 fn updates_and_rollbacks_keep_the_invariants_under_faults() {
     let seeds = std::env::var("BRAMBLE_SIM_SEEDS").map_or(8, |text| text.parse().unwrap());
-    let run = |seed| History::run(seed, None).unwrap_or_else(|violation| panic!("{violation}"));
+    let run = |seed| Simulation::run(seed, None).unwrap_or_else(|violation| panic!("{violation}"));
     let events = Vec::from_iter((FIRST_SEED..FIRST_SEED + seeds).flat_map(run));
     for id in ["apps.updated", "apps.update-failed", "apps.rolled-back"] {
         let count = events.iter().filter(|event| *event == id).count();
         println!("{id}: {count}");
-        assert!(count > 0, "no history had the event {id}");
+        assert!(count > 0, "no simulation produced the event {id}");
     }
 }

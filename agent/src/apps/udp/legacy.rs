@@ -14,14 +14,14 @@ use tokio::{
 };
 use tokio_util::codec::{Framed, LengthDelimitedCodec};
 
-use super::{IDLE, Session, Slot, receive};
+use super::{IDLE_TIMEOUT, Session, Slot, receive};
 use crate::apps::{
     Shared,
-    relay::{BUFFER, Connection, Target},
+    relay::{BUFFER_SIZE, Connection, Target},
 };
 
 /// Forwards one client's datagrams to the app's node, until the client is idle.
-pub(super) async fn carry(shared: Arc<Shared>, target: Target, mut session: Session) -> Option<()> {
+pub(super) async fn forward(shared: Arc<Shared>, target: Target, mut session: Session) -> Option<()> {
     let mut service = datagrams(shared.connect(&target).await?);
     loop {
         let exchange = async {
@@ -30,7 +30,7 @@ pub(super) async fn carry(shared: Arc<Shared>, target: Target, mut session: Sess
                 response = service.next() => session.responses.send((session.key, response?.ok()?.freeze())).await.ok(),
             }
         };
-        timeout(IDLE, exchange).await.ok()??;
+        timeout(IDLE_TIMEOUT, exchange).await.ok()??;
         session.slot.touch();
     }
 }
@@ -43,9 +43,9 @@ pub(in crate::apps) async fn connect(
 ) -> io::Result<DuplexStream> {
     let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).await?;
     socket.connect(service).await?;
-    let (ours, theirs) = duplex(BUFFER);
-    tokio::spawn(deliver(ours, socket, shared.udp_sockets.admit(app)));
-    Ok(theirs)
+    let (local, remote) = duplex(BUFFER_SIZE);
+    tokio::spawn(deliver(local, socket, shared.udp_sockets.admit(app)));
+    Ok(remote)
 }
 
 async fn deliver(stream: DuplexStream, socket: UdpSocket, slot: Arc<Slot>) -> io::Result<()> {
@@ -65,8 +65,8 @@ async fn deliver(stream: DuplexStream, socket: UdpSocket, slot: Arc<Slot>) -> io
         }
     };
     tokio::select! {
-        ended = send => ended,
-        ended = respond => ended,
+        result = send => result,
+        result = respond => result,
         () = slot.evicted.cancelled() => Ok(()),
     }
 }

@@ -26,7 +26,7 @@ use tokio::{
 };
 
 use super::{
-    RETRY, Shared,
+    RETRY_DELAY, Shared,
     relay::{Target, TunnelError},
 };
 pub(super) use clients::Clients;
@@ -38,10 +38,10 @@ pub(super) use socket::Socket;
 pub(super) const ALL_CLIENTS: &str = "/all";
 
 /// A client's session expires after this time without traffic.
-const IDLE: Duration = Duration::from_secs(120);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Maximum number of queued datagrams per client. Further datagrams are dropped.
-const QUEUE: usize = 32;
+const QUEUE_CAPACITY: usize = 32;
 
 const MAX_DATAGRAM: usize = u16::MAX as usize;
 
@@ -55,13 +55,13 @@ const MAX_STALE: usize = 1024;
 type Datagram = (Key, Bytes);
 
 /// The datagrams that have arrived at a published port.
-struct Arrivals {
+struct Inbound {
     /// A datagram that was already taken from `rest`, and is yielded first.
     first: Option<Datagram>,
     rest: mpsc::Receiver<Datagram>,
 }
 
-impl Stream for Arrivals {
+impl Stream for Inbound {
     type Item = Datagram;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Datagram>> {
@@ -74,22 +74,22 @@ impl Stream for Arrivals {
 
 /// Serves a published port.
 pub(super) async fn serve(shared: Arc<Shared>, socket: Socket, target: Target) {
-    let (arrived, rest) = mpsc::channel(QUEUE);
-    let mut requests = Arrivals { first: None, rest };
+    let (sender, rest) = mpsc::channel(QUEUE_CAPACITY);
+    let mut requests = Inbound { first: None, rest };
     let listen = async {
         let mut buffer = vec![0; MAX_DATAGRAM];
         loop {
             match socket.receive(&mut buffer).await {
                 Ok((length, key)) => {
-                    _ = arrived
+                    _ = sender
                         .send((key, Bytes::copy_from_slice(&buffer[..length])))
                         .await
                 }
-                Err(_) => sleep(RETRY / 10).await,
+                Err(_) => sleep(RETRY_DELAY / 10).await,
             }
         }
     };
-    let (responses, mut waiting) = mpsc::channel::<Datagram>(QUEUE);
+    let (responses, mut waiting) = mpsc::channel::<Datagram>(QUEUE_CAPACITY);
     let respond = async {
         while let Some((key, datagram)) = waiting.recv().await {
             _ = socket.send(&datagram, &key).await;
@@ -112,26 +112,26 @@ pub(super) async fn serve(shared: Arc<Shared>, socket: Socket, target: Target) {
 async fn forward(
     shared: &Arc<Shared>,
     target: &Target,
-    requests: &mut Arrivals,
+    requests: &mut Inbound,
     responses: &mpsc::Sender<Datagram>,
 ) {
     let mut orders = shared.orders.subscribe();
     let home = || Some(shared.orders().routes.get(&target.app)?.node);
     let node = home();
     let moved = async { while orders.changed().await.is_ok() && home() == node {} };
-    let carry = async {
+    let relay = async {
         if node == Some(shared.config.node) {
             return deliver(shared, target, requests, responses).await;
         }
         match shared.open_tunnel(target, ALL_CLIENTS).await {
-            Ok(stream) => tunnel::carry(stream, requests, responses).await,
+            Ok(stream) => tunnel::forward(stream, requests, responses).await,
             Err(TunnelError::Refused) => {
-                let start = |session| legacy::carry(shared.clone(), target.clone(), session);
-                let all = dispatch(&shared.udp_senders, &target.app, requests, responses, start);
-                _ = timeout(LEGACY_PERIOD, all).await;
+                let start = |session| legacy::forward(shared.clone(), target.clone(), session);
+                let sessions = dispatch(&shared.udp_senders, &target.app, requests, responses, start);
+                _ = timeout(LEGACY_PERIOD, sessions).await;
             }
             Err(TunnelError::Unreachable) => {
-                sleep(RETRY / 4).await;
+                sleep(RETRY_DELAY / 4).await;
                 for _ in 0..MAX_STALE {
                     if requests.next().now_or_never().is_none() {
                         break;
@@ -142,7 +142,7 @@ async fn forward(
     };
     tokio::select! {
         () = moved => {}
-        () = carry => {}
+        () = relay => {}
     }
 }
 
@@ -176,7 +176,7 @@ async fn dispatch<F: Future<Output = Option<()>> + Send + 'static>(
         if let Some(slot) = slot.filter(|slot| !slot.evicted.is_cancelled()) {
             slot.touch();
         } else {
-            let (queue, waiting) = mpsc::channel(QUEUE);
+            let (queue, waiting) = mpsc::channel(QUEUE_CAPACITY);
             let slot = clients.admit(app);
             let evicted = slot.evicted.clone();
             queues.insert(key, (queue, Arc::downgrade(&slot)));
@@ -207,22 +207,22 @@ async fn deliver(
     requests: impl Stream<Item = Datagram> + Unpin,
     responses: &mpsc::Sender<Datagram>,
 ) {
-    let start = |session| converse(shared.clone(), target.clone(), session);
+    let start = |session| run_session(shared.clone(), target.clone(), session);
     dispatch(&shared.udp_sockets, &target.app, requests, responses, start).await;
 }
 
 /// Exchanges one client's datagrams with a service on this node, until the client is idle or the service has moved.
-async fn converse(shared: Arc<Shared>, target: Target, mut session: Session) -> Option<()> {
+async fn run_session(shared: Arc<Shared>, target: Target, mut session: Session) -> Option<()> {
     let mut orders = shared.orders.subscribe();
-    let address = shared.address_here(&target)?;
+    let address = shared.local_address(&target)?;
     let socket = std::net::UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).ok()?;
     socket.connect(address).ok()?;
     socket.set_nonblocking(true).ok()?;
     // Sending the first datagram directly saves a turn of the event loop.
     socket.send(&session.requests.recv().await?).ok()?;
     let socket = UdpSocket::from_std(socket).ok()?;
-    let mut idle = pin!(sleep(IDLE));
-    let is_unchanged = || shared.address_here(&target) == Some(address);
+    let mut idle = pin!(sleep(IDLE_TIMEOUT));
+    let is_unchanged = || shared.local_address(&target) == Some(address);
     let mut moved = pin!(async { while orders.changed().await.is_ok() && is_unchanged() {} });
     loop {
         tokio::select! {
@@ -231,7 +231,7 @@ async fn converse(shared: Arc<Shared>, target: Target, mut session: Session) -> 
             () = &mut moved => return None,
             () = &mut idle => return None,
         }
-        idle.as_mut().reset(tokio::time::Instant::now() + IDLE);
+        idle.as_mut().reset(tokio::time::Instant::now() + IDLE_TIMEOUT);
         session.slot.touch();
     }
 }
@@ -277,11 +277,11 @@ mod tests {
                 Vec::from_iter((0..=clients::MAX_PER_APP).map(|client| datagram(client, "first")));
             requests.insert(position, datagram(0, "again"));
             let requests = stream::iter(requests).chain(stream::pending());
-            let (clients, (responses, mut waiting)) = (Clients::default(), mpsc::channel(QUEUE));
+            let (clients, (responses, mut waiting)) = (Clients::default(), mpsc::channel(QUEUE_CAPACITY));
             let served = async { while waiting.recv().await != Some(datagram(0, "again")) {} };
             tokio::select! {
                 () = dispatch(&clients, "dns", requests, &responses, echo) => unreachable!(),
-                result = timeout(IDLE, served) => result.unwrap(),
+                result = timeout(IDLE_TIMEOUT, served) => result.unwrap(),
             }
         }
     }

@@ -61,7 +61,7 @@ impl Client {
         key
     }
 
-    fn of(key: &Key) -> Option<Self> {
+    fn from_key(key: &Key) -> Option<Self> {
         let mut bytes = &key[..];
         let mut address = SocketAddr::new(get_ip(&mut bytes)?, bytes.get_u16());
         let scope = bytes.get_u32();
@@ -124,7 +124,7 @@ impl Socket {
     }
 
     pub(super) async fn send(&self, datagram: &[u8], key: &Key) -> io::Result<usize> {
-        let client = Client::of(key).ok_or(io::ErrorKind::InvalidInput)?;
+        let client = Client::from_key(key).ok_or(io::ErrorKind::InvalidInput)?;
         let send = || {
             let (v4, v6);
             // Index 0 leaves the choice of interface to the routing table.
@@ -179,7 +179,7 @@ mod tests {
                 address: address.parse().unwrap(),
                 local: local.map(|local| local.parse().unwrap()),
             };
-            assert_eq!(Client::of(&client.key()), Some(client));
+            assert_eq!(Client::from_key(&client.key()), Some(client));
         }
     }
 }

@@ -23,10 +23,10 @@ use tokio::{
 };
 use tokio_util::codec::{Framed, LengthDelimitedCodec};
 
-use super::{Datagram, IDLE, MAX_DATAGRAM, QUEUE, deliver, socket::Key};
+use super::{Datagram, IDLE_TIMEOUT, MAX_DATAGRAM, QUEUE_CAPACITY, deliver, socket::Key};
 use crate::apps::{
     Shared,
-    relay::{BUFFER, Connection, Target},
+    relay::{BUFFER_SIZE, Connection, Target},
 };
 
 /// The time between heartbeats while there are no responses.
@@ -34,7 +34,7 @@ const HEARTBEAT: Duration = Duration::from_secs(2);
 
 /// A tunnel that receives nothing for this long is replaced. TCP alone can take minutes to detect that a node has
 /// restarted.
-const SILENCE_LIMIT: Duration = Duration::from_secs(10);
+const RECEIVE_TIMEOUT: Duration = Duration::from_secs(10);
 
 fn frames<C: Connection>(stream: C) -> Framed<C, LengthDelimitedCodec> {
     LengthDelimitedCodec::builder()
@@ -53,7 +53,7 @@ fn decode(frame: &BytesMut) -> Option<Datagram> {
 }
 
 /// Sends `requests` to the app's node, until the tunnel fails or is idle.
-pub(super) async fn carry(
+pub(super) async fn forward(
     tunnel: impl Connection,
     mut requests: impl Stream<Item = Datagram> + Unpin,
     responses: &mpsc::Sender<Datagram>,
@@ -72,7 +72,7 @@ pub(super) async fn carry(
         io::Result::Ok(())
     };
     let receive = async {
-        while let Ok(Some(Ok(frame))) = timeout(SILENCE_LIMIT, incoming.next()).await {
+        while let Ok(Some(Ok(frame))) = timeout(RECEIVE_TIMEOUT, incoming.next()).await {
             if let Some(response) = decode(&frame) {
                 is_used.store(true, Relaxed);
                 _ = responses.send(response).await;
@@ -80,9 +80,9 @@ pub(super) async fn carry(
         }
     };
     let idle = async {
-        sleep(IDLE).await;
+        sleep(IDLE_TIMEOUT).await;
         while is_used.swap(false, Relaxed) {
-            sleep(IDLE).await;
+            sleep(IDLE_TIMEOUT).await;
         }
     };
     tokio::select! {
@@ -94,10 +94,10 @@ pub(super) async fn carry(
 
 /// Returns the end of a tunnel to a service on this node.
 pub(in crate::apps) fn accept(shared: Arc<Shared>, target: Target) -> DuplexStream {
-    let (ours, theirs) = duplex(BUFFER);
+    let (local, remote) = duplex(BUFFER_SIZE);
     tokio::spawn(async move {
-        let (outgoing, incoming) = frames(ours).split();
-        let (responses, waiting) = mpsc::channel::<Datagram>(QUEUE);
+        let (outgoing, incoming) = frames(local).split();
+        let (responses, waiting) = mpsc::channel::<Datagram>(QUEUE_CAPACITY);
         let requests = incoming
             .take_while(|frame| ready(frame.is_ok()))
             .filter_map(|frame| ready(frame.ok().as_ref().and_then(decode)));
@@ -114,7 +114,7 @@ pub(in crate::apps) fn accept(shared: Arc<Shared>, target: Target) -> DuplexStre
             _ = send.forward(outgoing) => {}
         }
     });
-    theirs
+    remote
 }
 
 #[cfg(test)]
@@ -128,9 +128,9 @@ mod tests {
             (key(1), Bytes::new()),
             (key(2), Bytes::from(vec![7; MAX_DATAGRAM])),
         ];
-        let (ours, theirs) = duplex(BUFFER);
-        let (responses, mut received) = mpsc::channel(QUEUE);
-        let mut peer = frames(theirs);
+        let (local, remote) = duplex(BUFFER_SIZE);
+        let (responses, mut received) = mpsc::channel(QUEUE_CAPACITY);
+        let mut peer = frames(remote);
         let echo = async {
             for _ in 0..2 {
                 let frame = peer.next().await.unwrap().unwrap();
@@ -139,7 +139,10 @@ mod tests {
             }
         };
         let requests = stream::iter(sent.clone()).chain(stream::pending());
-        let (ended, ()) = tokio::join!(timeout(IDLE / 2, carry(ours, requests, &responses)), echo);
+        let (ended, ()) = tokio::join!(
+            timeout(IDLE_TIMEOUT / 2, forward(local, requests, &responses)),
+            echo
+        );
         assert!(ended.is_ok());
         for datagram in sent {
             assert_eq!(received.try_recv().unwrap(), datagram);

@@ -23,8 +23,8 @@ fn back_up(folder: &Path, day: u32, content: &str, missing: &[&str]) -> Latest {
     let header = header(day, content);
     let missing_apps = missing.iter().map(|app| (*app).to_owned()).collect();
     let stream = [file(&header), Footer { missing_apps }.padded()].concat();
-    let pieces = stream.chunks(1000).map(|piece| Ok(Bytes::copy_from_slice(piece)));
-    save(folder, header, pieces, true).unwrap()
+    let chunks = stream.chunks(1000).map(|chunk| Ok(Bytes::copy_from_slice(chunk)));
+    save(folder, header, chunks, true).unwrap()
 }
 
 /// Returns the days and numbers of the backups.
@@ -83,7 +83,7 @@ fn seven_days_are_kept_and_other_files_are_untouched() {
 fn last_backup_with_an_app_is_kept_while_newer_ones_lack_it() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
-    let on = |days: RangeInclusive<u32>, missing: &[&str]| {
+    let back_up_days = |days: RangeInclusive<u32>, missing: &[&str]| {
         for day in days {
             assert_eq!(
                 back_up(folder, day, &day.to_string(), missing).missing_apps,
@@ -91,16 +91,16 @@ fn last_backup_with_an_app_is_kept_while_newer_ones_lack_it() {
             );
         }
     };
-    on(1..=2, &[]);
+    back_up_days(1..=2, &[]);
     back_up(folder, 2, "later", &[]);
-    on(3..=5, &["shop"]);
-    on(6..=20, &["shop", "wiki"]);
+    back_up_days(3..=5, &["shop"]);
+    back_up_days(6..=20, &["shop", "wiki"]);
     assert_eq!(days(folder), "02-2 05 14 15 16 17 18 19 20");
     // A backup with a damaged list is not trusted to have any app.
     fs::write(folder.join("class-4b-2026-11-19.missing-apps.json"), "").unwrap();
-    on(21..=24, &[]);
+    back_up_days(21..=24, &[]);
     assert_eq!(days(folder), "02-2 05 18 19 20 21 22 23 24");
-    on(25..=27, &[]);
+    back_up_days(25..=27, &[]);
     assert_eq!(files(folder).unwrap().len(), 7);
 }
 
@@ -113,7 +113,7 @@ fn encrypted_backups_are_rotated_unless_their_passphrase_differs() {
         .chain((10..20).map(|day| (day, "BBBB")));
     for (day, salt) in days_and_salts {
         let file = Bytes::from(format!("{AGE_MAGIC}{salt} 16\nkey\n--- mac\n{salt}{day:012}"));
-        let header = Header::of_age(&header(day, "").name, &file).unwrap();
+        let header = Header::from_age(&header(day, "").name, &file).unwrap();
         assert!(
             save(folder, header, [Ok(file)].into_iter(), false)
                 .unwrap()
@@ -128,8 +128,8 @@ fn a_partial_backup_is_removed_at_once_or_by_the_next_save() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
     let start = || Ok(Bytes::from_static(b"bramble backup"));
-    let pieces = [start(), Err(io::ErrorKind::StorageFull.into())];
-    let full = save(folder, header(10, "a"), pieces.into_iter(), false);
+    let chunks = [start(), Err(io::ErrorKind::StorageFull.into())];
+    let full = save(folder, header(10, "a"), chunks.into_iter(), false);
     assert_eq!(full.unwrap_err().kind(), io::ErrorKind::StorageFull);
     let without_footer = save(folder, header(10, "a"), [start()].into_iter(), true);
     assert_eq!(
@@ -190,8 +190,8 @@ fn seven_backups_are_kept_despite_long_gaps() {
             name,
             ..header(1, &earlier.to_string())
         };
-        let pieces = [Ok(Bytes::from(file(&header)))];
-        save(folder.path(), header, pieces.into_iter(), false).unwrap();
+        let chunks = [Ok(Bytes::from(file(&header)))];
+        save(folder.path(), header, chunks.into_iter(), false).unwrap();
         assert_eq!(files(folder.path()).unwrap().len(), (earlier + 1).min(7));
     }
 }

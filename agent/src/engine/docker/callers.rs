@@ -13,23 +13,23 @@ use api::{FunctionName, ReplicaId};
 use parking_lot::Mutex;
 
 use super::usage::{self, Cgroups};
-use crate::engine::{Seen, State};
+use crate::engine::{ObservedReplica, State};
 
 /// The containers from the latest listing, by address.
 #[derive(Debug)]
 pub(super) struct Callers {
     cgroups: Cgroups,
-    known: Mutex<Known>,
+    table: Mutex<CallerTable>,
 }
 
 #[derive(Debug, Default)]
-struct Known {
+struct CallerTable {
     /// The function and the id of each container.
     containers: HashMap<IpAddr, (FunctionName, String)>,
     /// The recycled sandboxes. They take precedence, because a listing may still show an earlier occupant.
     recycled: HashMap<IpAddr, Recycled>,
     /// Whether any control groups were found. Rootless Docker puts them elsewhere.
-    finds_groups: bool,
+    found_cgroups: bool,
 }
 
 #[derive(Debug)]
@@ -44,12 +44,12 @@ impl Callers {
     pub(super) fn new(cgroups: Cgroups) -> Self {
         Self {
             cgroups,
-            known: Mutex::default(),
+            table: Mutex::default(),
         }
     }
 
     /// Replaces the table with a new listing.
-    pub(super) fn renew(&self, list: &BTreeMap<ReplicaId, Seen>) {
+    pub(super) fn update(&self, list: &BTreeMap<ReplicaId, ObservedReplica>) {
         let containers = list.values().filter_map(|seen| match &seen.state {
             State::Running { address } | State::Frozen { address } => {
                 Some((address.ip(), (seen.function.clone(), seen.run.clone())))
@@ -58,31 +58,31 @@ impl Callers {
         });
         let containers: HashMap<_, _> = containers.collect();
         let has_group = |(_, id): &(_, String)| usage::has_group(&self.cgroups, id);
-        let mut known = self.known.lock();
-        known.finds_groups |= containers.values().any(has_group);
-        known.recycled.retain(|address, recycled| {
+        let mut table = self.table.lock();
+        table.found_cgroups |= containers.values().any(has_group);
+        table.recycled.retain(|address, recycled| {
             containers.contains_key(address) || usage::has_group(&self.cgroups, &recycled.container)
         });
         // A sandbox may have been assigned since the listing began.
-        let assigned = known
+        let assigned = table
             .containers
             .drain()
             .filter(|(address, container)| !containers.contains_key(address) && has_group(container));
         let assigned: Vec<_> = assigned.collect();
-        known.containers = containers.into_iter().chain(assigned).collect();
+        table.containers = containers.into_iter().chain(assigned).collect();
     }
 
     /// Adds a container that no listing has shown yet.
     pub(super) fn add(&self, address: IpAddr, function: FunctionName, id: String) {
-        let mut known = self.known.lock();
-        known.containers.insert(address, (function, id));
+        let mut table = self.table.lock();
+        table.containers.insert(address, (function, id));
     }
 
     /// Sets the function in a recycled sandbox, or `None` while it is vacant.
     pub(super) fn set_occupant(&self, address: IpAddr, occupant: Option<FunctionName>, container: String) {
-        let mut known = self.known.lock();
+        let mut table = self.table.lock();
         let since = Instant::now();
-        known.recycled.insert(
+        table.recycled.insert(
             address,
             Recycled {
                 container,
@@ -94,21 +94,21 @@ impl Callers {
 
     /// Returns when the occupant of a sandbox with this address last changed.
     pub(super) fn reused_at(&self, address: IpAddr) -> Option<Instant> {
-        let known = self.known.lock();
-        Some(known.recycled.get(&address)?.since)
+        let table = self.table.lock();
+        Some(table.recycled.get(&address)?.since)
     }
 
     /// Returns the function whose container has this address.
-    pub(super) fn at(&self, address: IpAddr) -> Option<FunctionName> {
-        let known = self.known.lock();
-        if let Some(recycled) = known.recycled.get(&address)
+    pub(super) fn function_at(&self, address: IpAddr) -> Option<FunctionName> {
+        let table = self.table.lock();
+        if let Some(recycled) = table.recycled.get(&address)
             && usage::has_group(&self.cgroups, &recycled.container)
         {
             return recycled.occupant.clone();
         }
-        let (function, id) = known.containers.get(&address)?;
-        let is_there = !known.finds_groups || usage::has_group(&self.cgroups, id);
-        is_there.then(|| function.clone())
+        let (function, id) = table.containers.get(&address)?;
+        let exists = !table.found_cgroups || usage::has_group(&self.cgroups, id);
+        exists.then(|| function.clone())
     }
 }
 
@@ -122,8 +122,8 @@ mod tests {
 
     const ADDRESS: [u8; 4] = [172, 20, 0, 2];
 
-    fn running(replica: u64, function: &str) -> (ReplicaId, Seen) {
-        let seen = Seen {
+    fn running(replica: u64, function: &str) -> (ReplicaId, ObservedReplica) {
+        let seen = ObservedReplica {
             function: function.parse().unwrap(),
             version: 1,
             generation: Generation::default(),
@@ -144,18 +144,18 @@ mod tests {
         let group = cgroups.path().join("system.slice/docker-id-1.scope");
         fs::create_dir_all(&group).unwrap();
         let callers = Callers::new(Cgroups::new(cgroups.path()));
-        callers.renew(&[running(1, "a")].into());
-        assert_eq!(callers.at(ADDRESS.into()), "a".parse().ok());
-        assert_eq!(callers.at([172, 20, 0, 3].into()), None);
+        callers.update(&[running(1, "a")].into());
+        assert_eq!(callers.function_at(ADDRESS.into()), "a".parse().ok());
+        assert_eq!(callers.function_at([172, 20, 0, 3].into()), None);
         fs::remove_dir(&group).unwrap();
         assert_eq!(
-            callers.at(ADDRESS.into()),
+            callers.function_at(ADDRESS.into()),
             None,
             "the address may already have been reused"
         );
-        callers.renew(&[running(1, "a")].into());
+        callers.update(&[running(1, "a")].into());
         assert_eq!(
-            callers.at(ADDRESS.into()),
+            callers.function_at(ADDRESS.into()),
             None,
             "Docker still lists the container briefly"
         );
@@ -168,8 +168,8 @@ mod tests {
         let callers = Callers::new(Cgroups::new(cgroups.path()));
         for occupant in [None, "b".parse().ok()] {
             callers.set_occupant(ADDRESS.into(), occupant.clone(), "id-1".into());
-            callers.renew(&[running(1, "a")].into());
-            assert_eq!(callers.at(ADDRESS.into()), occupant);
+            callers.update(&[running(1, "a")].into());
+            assert_eq!(callers.function_at(ADDRESS.into()), occupant);
         }
     }
 
@@ -177,7 +177,7 @@ mod tests {
     fn the_listing_is_trusted_if_no_control_groups_are_found() {
         let cgroups = tempfile::tempdir().unwrap();
         let callers = Callers::new(Cgroups::new(cgroups.path()));
-        callers.renew(&[running(1, "a")].into());
-        assert_eq!(callers.at(ADDRESS.into()), "a".parse().ok());
+        callers.update(&[running(1, "a")].into());
+        assert_eq!(callers.function_at(ADDRESS.into()), "a".parse().ok());
     }
 }

@@ -8,20 +8,21 @@ use bollard::{API_DEFAULT_VERSION, Docker, errors::Error};
 use crate::engine::EngineError;
 
 /// The time limit for Docker to start responding. Creating a container takes seconds on a worn SD card.
-const ANSWER_LIMIT: Duration = Duration::from_secs(120);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The time limit for the first request.
-const GREETING_LIMIT: Duration = Duration::from_secs(10);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Docker's default address.
-const USUAL_SOCKET: &str = "unix:///var/run/docker.sock";
+const DEFAULT_SOCKET: &str = "unix:///var/run/docker.sock";
 
 /// Returns Docker's address: the configured one, `DOCKER_HOST` or the default, in that order.
-pub(super) fn place(told: Option<&str>) -> String {
+pub(super) fn resolve_address(configured: Option<&str>) -> String {
     let from_environment = || std::env::var("DOCKER_HOST").ok().filter(|host| !host.is_empty());
-    told.map(str::to_owned)
+    configured
+        .map(str::to_owned)
         .or_else(from_environment)
-        .unwrap_or_else(|| USUAL_SOCKET.to_owned())
+        .unwrap_or_else(|| DEFAULT_SOCKET.to_owned())
 }
 
 /// Connects to Docker and negotiates an API version (Docker 20.10 supports 1.41). `address` is `/path`, `unix:///path`
@@ -29,38 +30,38 @@ pub(super) fn place(told: Option<&str>) -> String {
 ///
 /// # Errors
 /// Returns [`EngineError::Unreachable`] if Docker does not respond.
-pub async fn connect(place: Option<&str>) -> Result<Docker, EngineError> {
-    let place = self::place(place);
-    let seconds = ANSWER_LIMIT.as_secs();
+pub async fn connect(address: Option<&str>) -> Result<Docker, EngineError> {
+    let address = resolve_address(address);
+    let seconds = RESPONSE_TIMEOUT.as_secs();
     let attempt = async {
-        let docker = if place.starts_with("tcp://") || place.starts_with("http://") {
-            Docker::connect_with_http(&place, seconds, API_DEFAULT_VERSION)?
+        let docker = if address.starts_with("tcp://") || address.starts_with("http://") {
+            Docker::connect_with_http(&address, seconds, API_DEFAULT_VERSION)?
         } else {
-            Docker::connect_with_unix(&place, seconds, API_DEFAULT_VERSION)?
+            Docker::connect_with_unix(&address, seconds, API_DEFAULT_VERSION)?
         };
-        docker.with_timeout(GREETING_LIMIT).negotiate_version().await
+        docker.with_timeout(CONNECT_TIMEOUT).negotiate_version().await
     };
     match attempt.await {
-        Ok(docker) => Ok(docker.with_timeout(ANSWER_LIMIT)),
-        Err(source) => Err(unreachable(&place, source)),
+        Ok(docker) => Ok(docker.with_timeout(RESPONSE_TIMEOUT)),
+        Err(source) => Err(unreachable(&address, source)),
     }
 }
 
-pub(super) fn unreachable(place: &str, source: Error) -> EngineError {
-    let place = place.trim_start_matches("unix://");
+pub(super) fn unreachable(address: &str, source: Error) -> EngineError {
+    let address = address.trim_start_matches("unix://");
     EngineError::Unreachable {
         what: message!(
             "engine.docker-unreachable",
             "Docker is not responding at {place}; check that it is installed and running. This node keeps \
              retrying",
-            place
+            place = address
         ),
         source: Box::new(source),
     }
 }
 
 /// Returns whether Docker is unreachable, as opposed to having rejected one request.
-pub(super) fn is_gone(error: &Error) -> bool {
+pub(super) fn is_unreachable(error: &Error) -> bool {
     !matches!(
         error,
         Error::DockerResponseServerError { .. }
@@ -90,7 +91,7 @@ pub(super) fn ignore_statuses(result: Result<(), Error>, statuses: &[u16]) -> Re
 }
 
 /// Extracts Docker's own message from an error.
-pub(super) fn said(error: &Error) -> Option<&str> {
+pub(super) fn docker_message(error: &Error) -> Option<&str> {
     match error {
         Error::DockerResponseServerError { message, .. } => Some(message),
         Error::DockerStreamError { error } => Some(error),
@@ -100,15 +101,15 @@ pub(super) fn said(error: &Error) -> Option<&str> {
 
 /// Explains why an image could not be pulled.
 pub(super) fn pull_failed(image: &str, platform: &str, error: Error) -> EngineError {
-    let Some(said) = said(&error) else {
+    let Some(detail) = docker_message(&error) else {
         return EngineError::Failed {
             what: message!("engine.pull-image", "failed to pull image `{image}`", image),
             source: Box::new(error),
         };
     };
-    let lower = said.to_lowercase();
-    let any = |phrases: &[&str]| phrases.iter().any(|phrase| lower.contains(phrase));
-    let text = if any(&[
+    let lower = detail.to_lowercase();
+    let contains_any = |phrases: &[&str]| phrases.iter().any(|phrase| lower.contains(phrase));
+    let text = if contains_any(&[
         "no matching manifest",
         "does not match the specified platform",
         "no match for platform",
@@ -119,15 +120,15 @@ pub(super) fn pull_failed(image: &str, platform: &str, error: Error) -> EngineEr
             image,
             platform
         )
-    } else if any(&["certificate has expired or is not yet valid"]) {
+    } else if contains_any(&["certificate has expired or is not yet valid"]) {
         message!(
             "images.pull-certificate-time",
             "cannot pull image `{image}` because the registry's certificate is not valid at the time on this \
              Pi's clock; if the clock is wrong, set it under Settings or with `bramble clock --set` ({error})",
             image,
-            error = said
+            error = detail
         )
-    } else if any(&["certificate signed by unknown authority"]) {
+    } else if contains_any(&["certificate signed by unknown authority"]) {
         message!(
             "images.pull-certificate-untrusted",
             "cannot pull image `{image}` because the registry's certificate is not signed by a trusted \
@@ -135,19 +136,19 @@ pub(super) fn pull_failed(image: &str, platform: &str, error: Error) -> EngineEr
              (see docs/operating/networks.md)",
             image
         )
-    } else if any(&["manifest unknown", "not found", "does not exist", "name unknown"]) {
+    } else if contains_any(&["manifest unknown", "not found", "does not exist", "name unknown"]) {
         message!(
             "images.pull-not-found",
             "image `{image}` does not exist or is private; check its name and tag",
             image
         )
-    } else if any(&["toomanyrequests", "too many requests", "rate limit"]) {
+    } else if contains_any(&["toomanyrequests", "too many requests", "rate limit"]) {
         message!(
             "images.pull-rate-limited",
             "the registry's download limit for image `{image}` has been reached; retrying",
             image
         )
-    } else if any(&[
+    } else if contains_any(&[
         "denied",
         "unauthorized",
         "authentication required",
@@ -158,13 +159,13 @@ pub(super) fn pull_failed(image: &str, platform: &str, error: Error) -> EngineEr
             "the registry denied access to image `{image}`: it is private, or its name is wrong",
             image
         )
-    } else if any(&["no space left"]) {
+    } else if contains_any(&["no space left"]) {
         message!(
             "images.card-full",
             "there is no space for image `{image}`: this Pi's card is full",
             image
         )
-    } else if any(&[
+    } else if contains_any(&[
         "dial tcp",
         "no such host",
         "i/o timeout",
@@ -182,14 +183,14 @@ pub(super) fn pull_failed(image: &str, platform: &str, error: Error) -> EngineEr
             "image `{image}` is not on this node, and its registry is unreachable; check that this node \
              has Internet access ({error})",
             image,
-            error = said
+            error = detail
         )
     } else {
         message!(
             "images.pull-failed",
             "failed to pull image `{image}`: {error}",
             image,
-            error = said
+            error = detail
         )
     };
     EngineError::Refused(text)
@@ -197,8 +198,8 @@ pub(super) fn pull_failed(image: &str, platform: &str, error: Error) -> EngineEr
 
 /// Explains why a container could not be created or started.
 pub(super) fn start_failed(image: &str, platform: &str, error: Error) -> EngineError {
-    let known = said(&error).and_then(|said| {
-        let lower = said.to_lowercase();
+    let known = docker_message(&error).and_then(|detail| {
+        let lower = detail.to_lowercase();
         if lower.contains("exec format error") {
             Some(message!(
                 "engine.wrong-processor",
@@ -211,14 +212,14 @@ pub(super) fn start_failed(image: &str, platform: &str, error: Error) -> EngineE
                 "engine.program-missing",
                 "image `{image}` does not contain the program that it starts: {error}",
                 image,
-                error = last_part(said)
+                error = root_cause(detail)
             ))
         } else if lower.contains("permission denied") && lower.contains("exec") {
             Some(message!(
                 "engine.program-not-executable",
                 "the program that image `{image}` starts is not executable: {error}",
                 image,
-                error = last_part(said)
+                error = root_cause(detail)
             ))
         } else if lower.contains("no command specified") {
             Some(message!(
@@ -230,7 +231,7 @@ pub(super) fn start_failed(image: &str, platform: &str, error: Error) -> EngineE
             Some(message!(
                 "engine.memory-limit-too-small",
                 "limits.memory is too small for Docker: {error}",
-                error = said
+                error = detail
             ))
         } else if lower.contains("unable to find user") || lower.contains("unable to find group") {
             Some(message!(
@@ -259,10 +260,11 @@ pub(super) fn start_failed(image: &str, platform: &str, error: Error) -> EngineE
 }
 
 /// Extracts the cause from a start failure, which Docker prefixes with every program involved.
-fn last_part(said: &str) -> &str {
-    let said = said.trim_end_matches([':', ' ']).trim_end_matches(": unknown");
-    said.rfind("exec: ")
-        .map_or(said, |at| &said[at + "exec: ".len()..])
+fn root_cause(message: &str) -> &str {
+    let message = message.trim_end_matches([':', ' ']).trim_end_matches(": unknown");
+    message
+        .rfind("exec: ")
+        .map_or(message, |at| &message[at + "exec: ".len()..])
 }
 
 #[cfg(test)]
@@ -271,7 +273,7 @@ mod tests {
 
     use super::*;
 
-    fn refused(message: &str) -> Error {
+    fn server_error(message: &str) -> Error {
         Error::DockerResponseServerError {
             status_code: 500,
             message: message.to_owned(),
@@ -324,7 +326,7 @@ mod tests {
             ),
         ];
         for (message, expected) in cases {
-            let text = pull_failed("x", "linux/arm64", refused(message)).message();
+            let text = pull_failed("x", "linux/arm64", server_error(message)).message();
             assert!(text.contains(expected), "{message}: {text}");
         }
     }
@@ -332,7 +334,7 @@ mod tests {
     #[test]
     fn start_errors_name_the_cause() {
         let message = "OCI runtime create failed: container_linux.go:380: starting container process caused: exec: \"nope\": executable file not found in $PATH: unknown";
-        let text = start_failed("x", "linux/arm64", refused(message)).message();
+        let text = start_failed("x", "linux/arm64", server_error(message)).message();
         assert_eq!(
             text,
             "image `x` does not contain the program that it starts: \"nope\": executable file not found in $PATH"
@@ -348,12 +350,12 @@ mod tests {
             ),
         ] {
             assert!(
-                start_failed("x", "linux/arm64", refused(message))
+                start_failed("x", "linux/arm64", server_error(message))
                     .message()
                     .contains(fix)
             );
         }
-        let text = start_failed("x", "linux/arm64", refused("something new")).message();
+        let text = start_failed("x", "linux/arm64", server_error("something new")).message();
         assert!(
             text.starts_with("failed to start the container") && text.contains("something new"),
             "{text}"

@@ -13,12 +13,12 @@ use bollard::{
 use tracing::warn;
 
 use super::{
-    DockerEngine, FUNCTION_PORT, Open,
+    Connection, DockerEngine, FUNCTION_PORT,
     client::{ignore_statuses, status},
     labels::{self, Labels},
     network, sandboxes, sleep,
 };
-use crate::engine::{EngineError, Seen, State};
+use crate::engine::{EngineError, ObservedReplica, State};
 
 pub(super) fn label<'a>(container: &'a ContainerSummary, name: &str) -> Option<&'a String> {
     container.labels.as_ref()?.get(name)
@@ -31,27 +31,27 @@ impl DockerEngine {
         docker: &Docker,
         replica: Option<ReplicaId>,
     ) -> Result<Vec<ContainerSummary>, EngineError> {
-        let mut wanted = vec![format!("{}={}", labels::NODE, self.config.node)];
+        let mut label_filters = vec![format!("{}={}", labels::NODE, self.config.node)];
         if let Some(replica) = replica {
-            wanted.push(format!("{}={}", labels::BRAMBLE, self.config.bramble));
+            label_filters.push(format!("{}={}", labels::BRAMBLE, self.config.bramble));
             // A sandbox has no replica label in Docker.
             if !self.sandboxes.is_assigned(replica) {
-                wanted.push(format!("{}={replica}", labels::REPLICA));
+                label_filters.push(format!("{}={replica}", labels::REPLICA));
             }
         }
-        let filters = HashMap::from([("label".to_owned(), wanted)]);
+        let filters = HashMap::from([("label".to_owned(), label_filters)]);
         let options = ListContainersOptionsBuilder::default()
             .all(true)
             .filters(&filters)
             .build();
         let version = self.listing.version();
         let mut containers = docker.list_containers(Some(options)).await.map_err(|error| {
-            self.failed(
+            self.convert_error(
                 message!("engine.list-containers", "failed to list the containers"),
                 error,
             )
         })?;
-        self.freezer.forget();
+        self.freezer.clear_cache();
         if replica.is_none() {
             self.listing.set(version, &containers);
         }
@@ -124,7 +124,7 @@ impl DockerEngine {
             .v(true)
             .build();
         ignore_statuses(docker.remove_container(id, Some(options)).await, &[404, 409]).map_err(|error| {
-            self.failed(
+            self.convert_error(
                 message!("engine.remove-container", "failed to remove the container"),
                 error,
             )
@@ -133,42 +133,45 @@ impl DockerEngine {
 
     pub(super) async fn stop(
         &self,
-        open: &Open,
+        connection: &Connection,
         replica: ReplicaId,
         grace: Duration,
     ) -> Result<(), EngineError> {
         self.frozen.lock().remove(&replica);
-        if self.recycle(open, replica).await? {
+        if self.recycle(connection, replica).await? {
             return Ok(());
         }
-        for container in self.containers_of(&open.docker, replica).await? {
-            self.end(open, &container, grace).await?;
-            self.remove(&open.docker, container.id.as_deref().unwrap_or_default())
+        for container in self.containers_of(&connection.docker, replica).await? {
+            self.stop_container(connection, &container, grace).await?;
+            self.remove(&connection.docker, container.id.as_deref().unwrap_or_default())
                 .await?;
         }
         Ok(())
     }
 
     /// Stops a running or frozen container.
-    pub(super) async fn end(
+    pub(super) async fn stop_container(
         &self,
-        open: &Open,
+        connection: &Connection,
         container: &ContainerSummary,
         grace: Duration,
     ) -> Result<(), EngineError> {
         let id = container.id.as_deref().unwrap_or_default();
         let _change = self.listing.change();
         // A frozen process does not receive signals.
-        _ = self.resume(open, container).await;
+        _ = self.resume(connection, container).await;
         if matches!(container.state, Some(Shown::RUNNING | Shown::PAUSED)) {
             let seconds = i32::try_from(grace.as_millis().div_ceil(1000)).unwrap_or(i32::MAX);
             let options = StopContainerOptionsBuilder::default().t(seconds).build();
-            let docker = open.docker.clone().with_timeout(grace + Duration::from_secs(60));
+            let docker = connection
+                .docker
+                .clone()
+                .with_timeout(grace + Duration::from_secs(60));
             self.log_shares.detach(id);
             let stopped = docker.stop_container(id, Some(options)).await;
             self.log_shares.forget(id);
             ignore_statuses(stopped, &[304, 404]).map_err(|error| {
-                self.failed(
+                self.convert_error(
                     message!("engine.stop-container", "failed to stop the container"),
                     error,
                 )
@@ -178,11 +181,11 @@ impl DockerEngine {
     }
 
     /// Returns the replica that a container runs, or `None` if it is not a replica or is being removed.
-    pub(super) async fn seen(
+    pub(super) async fn observe_replica(
         &self,
-        open: &Open,
+        connection: &Connection,
         container: &ContainerSummary,
-    ) -> Result<Option<(ReplicaId, Seen)>, EngineError> {
+    ) -> Result<Option<(ReplicaId, ObservedReplica)>, EngineError> {
         let empty = HashMap::new();
         let Some(labels) = Labels::read(container.labels.as_ref().unwrap_or(&empty), &self.config.bramble)
         else {
@@ -200,13 +203,13 @@ impl DockerEngine {
             }
             (Some(Shown::EXITED), _) if sleep::is_unloaded(container) => State::Unloaded,
             (Some(Shown::EXITED | Shown::DEAD), _) => {
-                let ending = self.endings.of(&open.docker, &id, tag).await;
+                let ending = self.exits.get(&connection.docker, &id, tag).await;
                 if ending.as_ref().err().and_then(status) == Some(404) {
                     // The container has been removed since it was listed.
                     return Ok(None);
                 }
                 let mut ending = ending.map_err(|error| {
-                    self.failed(
+                    self.convert_error(
                         message!("engine.inspect-container", "failed to inspect the container"),
                         error,
                     )
@@ -214,20 +217,20 @@ impl DockerEngine {
                 // The node-wide limit is not reported as the function's own.
                 ending
                     .memory_limit
-                    .take_if(|limit| Some(*limit) == open.can.memory);
-                State::Ended(ending)
+                    .take_if(|limit| Some(*limit) == connection.capabilities.memory);
+                State::Exited(ending)
             }
             (Some(Shown::REMOVING), _) => return Ok(None),
-            _ => State::Made,
+            _ => State::Created,
         };
-        let seen = Seen {
+        let seen = ObservedReplica {
             function: labels.function,
             version: labels.version,
             generation: labels.generation,
             grace: labels.grace,
             memory: labels.memory,
             egress: labels.egress,
-            run: sandboxes::run(&id, tag),
+            run: sandboxes::run_id(&id, tag),
             state,
         };
         Ok(Some((labels.replica, seen)))

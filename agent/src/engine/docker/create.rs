@@ -15,20 +15,20 @@ use bollard::models::{
 
 use super::labels::Labels;
 use crate::{
-    engine::{GATEWAY_NAMES, OOM_SCORE, SOURCE_FILES},
+    engine::{GATEWAY_NAMES, OOM_SCORE, SOURCE_MAX_OPEN_FILES},
     images::builtin::Kit,
 };
 
 /// The maximum number of processes and threads per replica, so that a runaway function cannot exhaust the node's
 /// process ids.
-const PIDS: i64 = 512;
+const MAX_PIDS: i64 = 512;
 
 /// Capabilities that Docker grants by default, but that no program needs for dropping root privileges: creating device
 /// files, and spoofing packets.
-pub(super) const NEVER: [&str; 2] = ["MKNOD", "NET_RAW"];
+pub(super) const DROPPED_CAPABILITIES: [&str; 2] = ["MKNOD", "NET_RAW"];
 
 /// The mount options for an in-memory `/tmp`. Docker defaults to `noexec`, but some programs unpack executables there.
-const IN_MEMORY: &str = "rw,exec,nosuid,nodev,mode=1777";
+const TMPFS_OPTIONS: &str = "rw,exec,nosuid,nodev,mode=1777";
 
 /// The features of Docker on this node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -60,7 +60,7 @@ pub(super) fn body(
     gateway: Option<IpAddr>,
     labels: &Labels,
     spec: &FunctionSpec,
-    can: &Capabilities,
+    capabilities: &Capabilities,
 ) -> ContainerCreateBody {
     let mut body = confined(
         network,
@@ -68,7 +68,7 @@ pub(super) fn body(
         &labels.egress,
         spec.memory_limit(),
         spec.cpu_limit(),
-        can,
+        capabilities,
     );
     let host = body.host_config.get_or_insert_default();
     host.readonly_rootfs = Some(spec.read_only_root);
@@ -76,7 +76,7 @@ pub(super) fn body(
         let entries = hosts.split(',').map(|entry| entry.replace('=', ":"));
         host.extra_hosts.get_or_insert_default().extend(entries);
     }
-    host.tmpfs = spec.read_only_root.then(|| tmp(IN_MEMORY));
+    host.tmpfs = spec.read_only_root.then(|| tmp(TMPFS_OPTIONS));
     ContainerCreateBody {
         hostname: Some(crate::engine::hostname(labels.replica, spec.name.name())),
         image: Some(spec.image.clone()),
@@ -94,13 +94,13 @@ pub(super) fn labels(
     labels: &Labels,
     spec: &FunctionSpec,
 ) -> HashMap<String, String> {
-    let mut written = labels.write(node, bramble);
-    written.extend(
+    let mut all_labels = labels.write(node, bramble);
+    all_labels.extend(
         spec.labels
             .get(LOG_SHARE_LABEL)
             .map(|share| (LOG_SHARE_LABEL.to_owned(), share.clone())),
     );
-    written
+    all_labels
 }
 
 /// Returns the network, limits and restrictions that replicas and sandboxes have in common.
@@ -110,9 +110,9 @@ pub(super) fn confined(
     egress: &Egress,
     memory_limit: Option<Memory>,
     cpu_limit: Option<Cpu>,
-    can: &Capabilities,
+    capabilities: &Capabilities,
 ) -> ContainerCreateBody {
-    let mut host = host_config(network, gateway, memory_limit, cpu_limit, can);
+    let mut host = host_config(network, gateway, memory_limit, cpu_limit, capabilities);
     if *egress == Egress::default() {
         // Docker may forward DNS queries to the node's name servers from outside the firewall rules. This address is
         // the container's own, where no name server exists.
@@ -141,12 +141,14 @@ pub(super) fn mount_source(body: &mut ContainerCreateBody, directory: &Path) {
     let private = "bramble_private_tmp=/tmp:/dev/shm";
     body.env.get_or_insert_default().push(private.to_owned());
     let host = body.host_config.get_or_insert_default();
-    let room = host.memory.unwrap_or_default() / 2;
+    let tmpfs_bytes = host.memory.unwrap_or_default() / 2;
     host.readonly_rootfs = Some(true);
     // Even an empty file takes about 1 KiB of memory. This allows as many as would fit if each had one page of data.
-    let inodes = room / 4096;
-    host.tmpfs = Some(tmp(&format!("{IN_MEMORY},nr_inodes={inodes},size={room}")));
-    let files = i64::try_from(SOURCE_FILES).ok();
+    let inodes = tmpfs_bytes / 4096;
+    host.tmpfs = Some(tmp(&format!(
+        "{TMPFS_OPTIONS},nr_inodes={inodes},size={tmpfs_bytes}"
+    )));
+    let files = i64::try_from(SOURCE_MAX_OPEN_FILES).ok();
     host.ulimits = Some(vec![ResourcesUlimits {
         name: Some("nofile".to_owned()),
         soft: files,
@@ -156,13 +158,13 @@ pub(super) fn mount_source(body: &mut ContainerCreateBody, directory: &Path) {
 
 /// Mounts the Python kit. The function's own environment variables take precedence over the kit's.
 pub(super) fn mount_kit(body: &mut ContainerCreateBody, kit: &Kit, mock_pins: bool, revision: Option<u32>) {
-    for (host, inside) in &kit.mounts {
-        mount(body, host, &inside.to_string_lossy());
+    for (host, target) in &kit.mounts {
+        mount(body, host, &target.to_string_lossy());
     }
     let mut environment = kit.environment(Path::new("/"), mock_pins);
     environment.extend(revision.map(|code| ("BRAMBLE_BOARD_REVISION", format!("{code:x}"))));
-    let written = environment.iter().map(|(name, value)| format!("{name}={value}"));
-    body.env.get_or_insert_default().splice(..0, written);
+    let variables = environment.iter().map(|(name, value)| format!("{name}={value}"));
+    body.env.get_or_insert_default().splice(..0, variables);
 }
 
 fn tmp(options: &str) -> HashMap<String, String> {
@@ -171,47 +173,50 @@ fn tmp(options: &str) -> HashMap<String, String> {
 
 /// Mounts `directory` read-only. The directory is mounted instead of its files, so that changes are visible in the
 /// replica.
-pub(super) fn mount(body: &mut ContainerCreateBody, directory: &Path, inside: &str) {
+pub(super) fn mount(body: &mut ContainerCreateBody, directory: &Path, target: &str) {
     let host = body.host_config.get_or_insert_default();
     host.binds
         .get_or_insert_default()
-        .push(format!("{}:{inside}:ro", directory.display()));
+        .push(format!("{}:{target}:ro", directory.display()));
 }
 
 /// Grants the capabilities needed by a program that starts as the image's `user`, or as the user that the function
 /// specifies. Many images start as root only to change file ownership and switch users. An ordinary user needs no
 /// capabilities.
-pub(super) fn allow(body: &mut ContainerCreateBody, user: &str) {
+pub(super) fn grant_capabilities(body: &mut ContainerCreateBody, user: &str) {
     let user = body.user.as_deref().unwrap_or(user);
     let name = user.split(':').next().unwrap_or_default();
     if name.is_empty() || name == "root" || name.parse() == Ok(0_u32) {
         let host = body.host_config.get_or_insert_default();
-        host.cap_drop = Some(NEVER.map(str::to_owned).to_vec());
+        host.cap_drop = Some(DROPPED_CAPABILITIES.map(str::to_owned).to_vec());
     }
 }
 
 /// Returns the environment variables that a replica of `spec` gets in addition to its image's.
 pub(super) fn env(spec: &FunctionSpec) -> Vec<String> {
-    let own = [
+    let defaults = [
         ("OPENFAAS_NAME", Some(spec.name.name())),
         ("OPENFAAS_NAMESPACE", Some(spec.name.namespace())),
         ("kv_url", Some("http://gateway:8080/kv")),
         ("fprocess", spec.process.as_deref()),
     ];
-    let own = own.into_iter().filter_map(|(name, value)| Some((name, value?)));
+    let defaults = defaults
+        .into_iter()
+        .filter_map(|(name, value)| Some((name, value?)));
     let watchdog = spec.watchdog_env();
     // Docker uses the last duplicate, so the user's variables win. The command is an exception, because it has a
     // separate field.
-    let users = spec
+    let user_vars = spec
         .env
         .iter()
         .map(|(name, value)| (name.as_str(), value.as_str()));
-    let users = users.filter(|(name, _)| *name != "fprocess" || spec.process.is_none());
-    let written = |(name, value): (&str, &str)| format!("{name}={value}");
-    let watchdog = watchdog.map(|(name, value)| written((name, &value)));
-    own.map(written)
+    let user_vars = user_vars.filter(|(name, _)| *name != "fprocess" || spec.process.is_none());
+    let format_var = |(name, value): (&str, &str)| format!("{name}={value}");
+    let watchdog = watchdog.map(|(name, value)| format_var((name, &value)));
+    defaults
+        .map(format_var)
         .chain(watchdog)
-        .chain(users.map(written))
+        .chain(user_vars.map(format_var))
         .collect()
 }
 
@@ -221,10 +226,10 @@ pub(super) fn host_config(
     gateway: Option<IpAddr>,
     memory_limit: Option<Memory>,
     cpu_limit: Option<Cpu>,
-    can: &Capabilities,
+    capabilities: &Capabilities,
 ) -> HostConfig {
     // A single replica must never exhaust the node's memory, whatever its function requests.
-    let memory = memory_limit.into_iter().chain(can.memory).min();
+    let memory = memory_limit.into_iter().chain(capabilities.memory).min();
     // A replica with a limit gets no extra swap, which would wear the card and hide that the limit is too low. A
     // typical replica without a limit may be swapped out entirely while it is idle.
     let swap = match memory_limit {
@@ -233,12 +238,15 @@ pub(super) fn host_config(
     };
     let bytes = |memory: Memory| i64::try_from(memory.bytes()).unwrap_or(i64::MAX);
     let nano_cpus = cpu_limit
-        .filter(|cpu| can.cpu_quota && cpu.millis() > 0)
+        .filter(|cpu| capabilities.cpu_quota && cpu.millis() > 0)
         // A limit above the cap would have no effect, and cgroup v1 refuses it.
-        .filter(|cpu| can.cpu_cap.is_none_or(|cap| *cpu < cap))
+        .filter(|cpu| capabilities.cpu_cap.is_none_or(|cap| *cpu < cap))
         .map(|cpu| {
             // Docker accepts at least a hundredth of a core, and at most the node's cores.
-            i64::from(cpu.millis().clamp(10, can.cores.max(1).saturating_mul(1000))) * 1_000_000
+            i64::from(
+                cpu.millis()
+                    .clamp(10, capabilities.cores.max(1).saturating_mul(1000)),
+            ) * 1_000_000
         });
     HostConfig {
         network_mode: Some(network.to_owned()),
@@ -247,24 +255,31 @@ pub(super) fn host_config(
         memory_swap: memory.map(|memory| bytes(memory.saturating_add(swap))),
         oom_score_adj: Some(OOM_SCORE.into()),
         nano_cpus,
-        cgroup_parent: can.cgroup_parent.clone(),
-        pids_limit: Some(PIDS),
+        cgroup_parent: capabilities.cgroup_parent.clone(),
+        pids_limit: Some(MAX_PIDS),
         cap_drop: Some(vec!["ALL".to_owned()]),
         security_opt: Some(vec!["no-new-privileges".to_owned()]),
         restart_policy: Some(RestartPolicy {
             name: Some(RestartPolicyNameEnum::NO),
             maximum_retry_count: None,
         }),
-        log_config: Some(log_config(can)),
+        log_config: Some(log_config(capabilities)),
         ..HostConfig::default()
     }
 }
 
 /// Limits the logs, so that a verbose function cannot fill the small SD card.
-fn log_config(can: &Capabilities) -> HostConfigLogConfig {
+fn log_config(capabilities: &Capabilities) -> HostConfigLogConfig {
     let options = [("max-size", "1m"), ("max-file", "2")];
     HostConfigLogConfig {
-        typ: Some(if can.log_local { "local" } else { "json-file" }.to_owned()),
+        typ: Some(
+            if capabilities.log_local {
+                "local"
+            } else {
+                "json-file"
+            }
+            .to_owned(),
+        ),
         config: Some(
             options
                 .map(|(key, value)| (key.to_owned(), value.to_owned()))
@@ -280,21 +295,21 @@ mod tests {
 
     const NODE: NodeId = NodeId::from_number(0x7f2a);
 
-    fn made(extra: &str) -> ContainerCreateBody {
-        made_with(extra, None)
+    fn container(extra: &str) -> ContainerCreateBody {
+        container_with_memory(extra, None)
     }
 
     /// Builds a container for a node with this much `memory` for replicas.
-    fn made_with(extra: &str, memory: Option<Memory>) -> ContainerCreateBody {
-        made_from(&desired(extra), memory)
+    fn container_with_memory(extra: &str, memory: Option<Memory>) -> ContainerCreateBody {
+        container_for(&desired(extra), memory)
     }
 
     fn desired(extra: &str) -> DesiredReplica {
         let text = format!(r#"{{"service":"env","image":"bramble/env:latest"{extra}}}"#);
-        let written: FunctionDeployment = serde_json::from_str(&text).unwrap();
+        let deployment: FunctionDeployment = serde_json::from_str(&text).unwrap();
         DesiredReplica {
             version: 2,
-            spec: FunctionSpec::check(&written, "").unwrap(),
+            spec: FunctionSpec::check(&deployment, "").unwrap(),
             image: None,
             secrets: Default::default(),
             devices: Default::default(),
@@ -303,9 +318,9 @@ mod tests {
         }
     }
 
-    fn made_from(desired: &DesiredReplica, memory: Option<Memory>) -> ContainerCreateBody {
+    fn container_for(desired: &DesiredReplica, memory: Option<Memory>) -> ContainerCreateBody {
         let labels = Labels::new(ReplicaId(7), desired, Generation { epoch: 1, number: 4 });
-        let can = Capabilities {
+        let capabilities = Capabilities {
             log_local: true,
             cpu_quota: true,
             cores: 4,
@@ -320,13 +335,13 @@ mod tests {
             gateway,
             &labels,
             &desired.spec,
-            &can,
+            &capabilities,
         )
     }
 
     #[test]
     fn every_container_is_confined() {
-        let host = made("").host_config.unwrap();
+        let host = container("").host_config.unwrap();
         assert_eq!(host.cap_drop.unwrap(), ["ALL"]);
         assert_eq!(host.security_opt.unwrap(), ["no-new-privileges"]);
         assert_eq!(host.pids_limit, Some(512));
@@ -346,7 +361,7 @@ mod tests {
         let servers = |egress: &str| {
             let mut desired = desired("");
             desired.egress = Some(egress.parse().unwrap());
-            made_from(&desired, None).host_config.unwrap().dns
+            container_for(&desired, None).host_config.unwrap().dns
         };
         assert_eq!(servers("none"), Some(vec!["127.0.0.1".to_owned()]));
         for some in ["internet", "192.168.1.20", "internet,lan"] {
@@ -357,25 +372,25 @@ mod tests {
     #[test]
     fn only_containers_that_start_as_root_keep_capabilities() {
         let dropped = |user: &str| {
-            let mut body = made("");
-            allow(&mut body, user);
+            let mut body = container("");
+            grant_capabilities(&mut body, user);
             body.host_config.unwrap().cap_drop.unwrap()
         };
         for root in ["", "root", "0", "0:0", "root:staff"] {
-            assert_eq!(dropped(root), NEVER, "{root}");
+            assert_eq!(dropped(root), DROPPED_CAPABILITIES, "{root}");
         }
         for other in ["12000", "app", "1000:0", "rooted"] {
             assert_eq!(dropped(other), ["ALL"], "{other}");
         }
-        let mut body = made(r#","annotations":{"com.openfaas.uid":"1000"}"#);
-        allow(&mut body, "root");
+        let mut body = container(r#","annotations":{"com.openfaas.uid":"1000"}"#);
+        grant_capabilities(&mut body, "root");
         assert_eq!(body.user.as_deref(), Some("1000"));
         assert_eq!(body.host_config.unwrap().cap_drop.unwrap(), ["ALL"]);
     }
 
     #[test]
     fn source_code_is_mounted_alongside_secrets_and_open_files_are_limited() {
-        let mut body = made("");
+        let mut body = container("");
         mount_secrets(&mut body, Path::new("/run/secrets/env"));
         mount_source(&mut body, Path::new("/run/sources/env"));
         let host = body.host_config.unwrap();
@@ -392,7 +407,7 @@ mod tests {
 
     #[test]
     fn a_function_with_source_code_writes_no_files_to_the_card() {
-        let mut body = made(r#","limits":{"memory":"64Mi"}"#);
+        let mut body = container(r#","limits":{"memory":"64Mi"}"#);
         mount_source(&mut body, Path::new("/run/sources/env"));
         let host = body.host_config.unwrap();
         assert_eq!(host.readonly_rootfs, Some(true));
@@ -404,7 +419,7 @@ mod tests {
     fn the_kit_is_read_only_and_a_function_can_override_its_variables() {
         let mut kit = Kit::default();
         kit.mounts.push(("/usr/lib/arm".into(), "/opt/kit/lib".into()));
-        let mut body = made(r#","envVars":{"GPIOZERO_PIN_FACTORY":"pigpio"}"#);
+        let mut body = container(r#","envVars":{"GPIOZERO_PIN_FACTORY":"pigpio"}"#);
         mount_kit(&mut body, &kit, true, Some(0xa0_2082));
         assert_eq!(
             body.host_config.unwrap().binds.unwrap(),
@@ -419,12 +434,12 @@ mod tests {
 
     #[test]
     fn docker_health_check_is_disabled() {
-        assert_eq!(made("").healthcheck.unwrap().test.unwrap(), ["NONE"]);
+        assert_eq!(container("").healthcheck.unwrap().test.unwrap(), ["NONE"]);
     }
 
     #[test]
     fn limits_cannot_be_bypassed_with_swap_or_exceed_the_node() {
-        let host = made(r#","limits":{"memory":"64Mi","cpu":"64"},"readOnlyRootFilesystem":true"#)
+        let host = container(r#","limits":{"memory":"64Mi","cpu":"64"},"readOnlyRootFilesystem":true"#)
             .host_config
             .unwrap();
         assert_eq!((host.memory, host.memory_swap), (Some(64 << 20), Some(64 << 20)));
@@ -436,7 +451,9 @@ mod tests {
     #[test]
     fn replica_memory_is_capped_and_replicas_are_killed_before_the_node() {
         let limits = |extra: &str| {
-            let host = made_with(extra, Some(Memory::from_mib(724))).host_config.unwrap();
+            let host = container_with_memory(extra, Some(Memory::from_mib(724)))
+                .host_config
+                .unwrap();
             assert!(host.oom_score_adj.unwrap() > 0);
             (host.memory.unwrap() >> 20, host.memory_swap.unwrap() >> 20)
         };
@@ -447,7 +464,7 @@ mod tests {
 
     #[test]
     fn user_variables_win_except_for_the_command() {
-        let env = made(r#","envProcess":"cat","envVars":{"A":"1","fprocess":"other"}"#)
+        let env = container(r#","envProcess":"cat","envVars":{"A":"1","fprocess":"other"}"#)
             .env
             .unwrap();
         assert_eq!(
@@ -466,6 +483,6 @@ mod tests {
     #[test]
     fn container_names_include_function_replica_and_node() {
         assert_eq!(container_name(ReplicaId(7), "env", NODE), "bramble-env-r7-7f2a");
-        assert_eq!(made("").hostname.as_deref(), Some("env-r7"));
+        assert_eq!(container("").hostname.as_deref(), Some("env-r7"));
     }
 }

@@ -20,9 +20,9 @@ use crate::engine::EngineError;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct DeviceFile {
     /// The path on this node, with symlinks resolved.
-    host: PathBuf,
+    host_path: PathBuf,
     /// The path in the container.
-    inside: String,
+    container_path: String,
     /// The id of the group that owns the device on this node.
     group: u32,
 }
@@ -30,13 +30,14 @@ pub(super) struct DeviceFile {
 impl DeviceFile {
     /// Returns whether `path` on this node refers to this device.
     pub(super) fn is_at(&self, path: &Path) -> bool {
-        Path::new(&self.inside) == path || fs::canonicalize(path).is_ok_and(|path| path == self.host)
+        Path::new(&self.container_path) == path
+            || fs::canonicalize(path).is_ok_and(|path| path == self.host_path)
     }
 
     pub(super) fn mapping(&self) -> DeviceMapping {
         DeviceMapping {
-            path_on_host: Some(self.host.display().to_string()),
-            path_in_container: Some(self.inside.clone()),
+            path_on_host: Some(self.host_path.display().to_string()),
+            path_in_container: Some(self.container_path.clone()),
             cgroup_permissions: Some("rw".to_owned()),
         }
     }
@@ -46,8 +47,12 @@ impl DeviceFile {
 ///
 /// # Errors
 /// Fails if a requested device is not allowed or does not exist.
-pub(super) fn find(root: &Path, asked: &Devices, allowed: &Devices) -> Result<Vec<DeviceFile>, EngineError> {
-    let refused = asked.without(allowed);
+pub(super) fn find(
+    root: &Path,
+    requested: &Devices,
+    allowed: &Devices,
+) -> Result<Vec<DeviceFile>, EngineError> {
+    let refused = requested.without(allowed);
     if !refused.is_empty() {
         return Err(EngineError::Refused(message!(
             "devices.not-allowed-here",
@@ -57,18 +62,18 @@ pub(super) fn find(root: &Path, asked: &Devices, allowed: &Devices) -> Result<Ve
             annotation = ANNOTATION
         )));
     }
-    let mut given = Vec::new();
-    for device in asked.iter() {
-        let before = given.len();
+    let mut files = Vec::new();
+    for device in requested.iter() {
+        let before = files.len();
         for name in hardware::devices::names_of(root, device.name()) {
             match file(root, &name) {
                 Ok(file) => {
                     let alias = hardware::devices::usual_name(root, &name).map(|usual| DeviceFile {
-                        inside: format!("/dev/{usual}"),
+                        container_path: format!("/dev/{usual}"),
                         ..file.clone()
                     });
-                    given.push(file);
-                    given.extend(alias);
+                    files.push(file);
+                    files.extend(alias);
                 }
                 // The device was just unplugged.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
@@ -80,7 +85,7 @@ pub(super) fn find(root: &Path, asked: &Devices, allowed: &Devices) -> Result<Ve
                 }
             }
         }
-        if given.len() == before {
+        if files.len() == before {
             return Err(EngineError::Refused(message!(
                 "devices.not-connected",
                 "the function requests {device}, but this node currently has no such device; plug it in, or \
@@ -89,28 +94,28 @@ pub(super) fn find(root: &Path, asked: &Devices, allowed: &Devices) -> Result<Ve
             )));
         }
     }
-    Ok(given)
+    Ok(files)
 }
 
 fn file(root: &Path, name: &str) -> io::Result<DeviceFile> {
     let host = fs::canonicalize(root.join("dev").join(name))?;
     let group = fs::metadata(&host)?.gid();
     Ok(DeviceFile {
-        host,
-        inside: format!("/dev/{name}"),
+        host_path: host,
+        container_path: format!("/dev/{name}"),
         group,
     })
 }
 
 /// Adds these devices to a container's settings.
-pub(super) fn give(body: &mut ContainerCreateBody, given: &[DeviceFile]) {
-    if given.is_empty() {
+pub(super) fn attach(body: &mut ContainerCreateBody, devices: &[DeviceFile]) {
+    if devices.is_empty() {
         return;
     }
-    let groups: BTreeSet<u32> = given.iter().map(|given| given.group).collect();
+    let groups: BTreeSet<u32> = devices.iter().map(|devices| devices.group).collect();
     let groups = groups.into_iter().filter(|group| *group != 0);
     let host = body.host_config.get_or_insert_default();
-    host.devices = Some(given.iter().map(DeviceFile::mapping).collect());
+    host.devices = Some(devices.iter().map(DeviceFile::mapping).collect());
     host.group_add = Some(groups.map(|group| group.to_string()).collect());
 }
 
@@ -133,8 +138,8 @@ mod tests {
         text.parse().unwrap()
     }
 
-    fn refusal(root: &Path, asked: &str, allowed: &str) -> String {
-        find(root, &devices(asked), &devices(allowed))
+    fn refusal(root: &Path, requested: &str, allowed: &str) -> String {
+        find(root, &devices(requested), &devices(allowed))
             .unwrap_err()
             .message()
             .into()
@@ -144,9 +149,9 @@ mod tests {
     fn requested_devices_keep_their_host_names() {
         let root = tree(&["gpiochip0", "i2c-1", "null"]);
         std::os::unix::fs::symlink("gpiochip0", root.path().join("dev/gpiochip4")).unwrap();
-        let given = find(root.path(), &devices("gpio"), &devices("gpio,i2c")).unwrap();
+        let files = find(root.path(), &devices("gpio"), &devices("gpio,i2c")).unwrap();
         let mut body = ContainerCreateBody::default();
-        give(&mut body, &given);
+        attach(&mut body, &files);
         let host = body.host_config.unwrap();
         let mapped = host.devices.unwrap();
         let chip = fs::canonicalize(root.path().join("dev/gpiochip0")).unwrap();
@@ -180,27 +185,27 @@ mod tests {
     #[test]
     fn allowed_devices_are_not_added_unless_requested() {
         let root = tree(&["gpiochip0"]);
-        let given = find(root.path(), &Devices::default(), &devices("gpio")).unwrap();
+        let files = find(root.path(), &Devices::default(), &devices("gpio")).unwrap();
         let mut body = ContainerCreateBody::default();
-        give(&mut body, &given);
+        attach(&mut body, &files);
         assert_eq!(body, ContainerCreateBody::default());
     }
 
     #[test]
     fn a_replica_joins_each_device_group_once_but_never_the_root_group() {
-        let of = |name: &str, group| DeviceFile {
-            host: format!("/dev/{name}").into(),
-            inside: format!("/dev/{name}"),
+        let device = |name: &str, group| DeviceFile {
+            host_path: format!("/dev/{name}").into(),
+            container_path: format!("/dev/{name}"),
             group,
         };
         let mut body = ContainerCreateBody::default();
-        give(
+        attach(
             &mut body,
             &[
-                of("gpiochip0", 986),
-                of("gpiomem", 986),
-                of("i2c-1", 0),
-                of("i2c-2", 44),
+                device("gpiochip0", 986),
+                device("gpiomem", 986),
+                device("i2c-1", 0),
+                device("i2c-2", 44),
             ],
         );
         assert_eq!(body.host_config.unwrap().group_add.unwrap(), ["44", "986"]);

@@ -13,37 +13,37 @@ use futures_util::StreamExt;
 use parking_lot::Mutex;
 
 use super::logs;
-use crate::engine::{Ending, LogsWanted, last_output};
+use crate::engine::{ExitInfo, LogSelection, last_output};
 
 /// The cached exit details of existing containers.
 #[derive(Debug, Default)]
-pub(super) struct Endings(Mutex<HashMap<String, Ending>>);
+pub(super) struct ExitCache(Mutex<HashMap<String, ExitInfo>>);
 
-impl Endings {
+impl ExitCache {
     /// Forgets containers that were removed or restarted.
     pub(super) fn keep_only(&self, containers: &[ContainerSummary]) {
-        let is_at_rest = |c: &ContainerSummary| c.state != Some(Shown::RUNNING);
-        let ended = |id: &String| {
+        let is_stopped = |c: &ContainerSummary| c.state != Some(Shown::RUNNING);
+        let has_exited = |id: &String| {
             containers
                 .iter()
-                .any(|c| c.id.as_ref() == Some(id) && is_at_rest(c))
+                .any(|c| c.id.as_ref() == Some(id) && is_stopped(c))
         };
-        self.0.lock().retain(|id, _| ended(id));
+        self.0.lock().retain(|id, _| has_exited(id));
     }
 
     /// Returns how the container exited.
-    pub(super) async fn of(&self, docker: &Docker, id: &str, tag: Option<&str>) -> Result<Ending, Error> {
-        if let Some(known) = self.0.lock().get(id) {
-            return Ok(known.clone());
+    pub(super) async fn get(&self, docker: &Docker, id: &str, tag: Option<&str>) -> Result<ExitInfo, Error> {
+        if let Some(cached) = self.0.lock().get(id) {
+            return Ok(cached.clone());
         }
-        let found = docker
+        let details = docker
             .inspect_container(id, None::<InspectContainerOptions>)
             .await?;
-        let state = found.state.unwrap_or_default();
-        let limit = found.host_config.and_then(|host| host.memory).unwrap_or(0);
+        let state = details.state.unwrap_or_default();
+        let limit = details.host_config.and_then(|host| host.memory).unwrap_or(0);
         let limit = u64::try_from(limit).ok().filter(|bytes| *bytes > 0);
         let last_output = read_last_output(docker, id, tag).await;
-        let ending = Ending {
+        let exit = ExitInfo {
             code: state
                 .exit_code
                 .and_then(|code| i32::try_from(code).ok())
@@ -53,8 +53,8 @@ impl Endings {
             memory_limit: limit.map(Memory::from_bytes),
             last_output,
         };
-        self.0.lock().insert(id.to_owned(), ending.clone());
-        Ok(ending)
+        self.0.lock().insert(id.to_owned(), exit.clone());
+        Ok(exit)
     }
 }
 
@@ -67,9 +67,9 @@ fn function_was_killed(last_output: &str) -> bool {
 
 /// Returns the container's last output, or an empty string if a custom log driver makes it unreadable.
 async fn read_last_output(docker: &Docker, id: &str, tag: Option<&str>) -> String {
-    let wanted = LogsWanted {
+    let wanted = LogSelection {
         tail: Some(5),
-        ..LogsWanted::default()
+        ..LogSelection::default()
     };
     let lines: Vec<_> = logs::of(docker, id, tag, wanted)
         .map(|line| line.text)

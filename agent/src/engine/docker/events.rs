@@ -37,13 +37,13 @@ impl Listener {
         changed: Arc<Notify>,
         images_changed: Arc<Notify>,
     ) -> Self {
-        let text = |items: &[&str]| items.iter().map(|item| (*item).to_owned()).collect::<Vec<_>>();
-        let listens_to_images = {
+        let strings = |items: &[&str]| items.iter().map(|item| (*item).to_owned()).collect::<Vec<_>>();
+        let image_task = {
             let filters = HashMap::from([
-                ("type".to_owned(), text(&["image"])),
+                ("type".to_owned(), strings(&["image"])),
                 (
                     "event".to_owned(),
-                    text(&["pull", "load", "import", "tag", "untag", "delete", "prune"]),
+                    strings(&["pull", "load", "import", "tag", "untag", "delete", "prune"]),
                 ),
             ]);
             let docker = docker.clone();
@@ -57,12 +57,12 @@ impl Listener {
         };
         let has_ended = Arc::<AtomicBool>::default();
         let ended = Arc::clone(&has_ended);
-        let listens = tokio::spawn(async move {
+        let container_task = tokio::spawn(async move {
             let filters = HashMap::from([
-                ("type".to_owned(), text(&["container"])),
+                ("type".to_owned(), strings(&["container"])),
                 (
                     "event".to_owned(),
-                    text(&["start", "die", "destroy", "pause", "unpause"]),
+                    strings(&["start", "die", "destroy", "pause", "unpause"]),
                 ),
                 ("label".to_owned(), vec![format!("{}={node}", labels::NODE)]),
             ]);
@@ -77,7 +77,7 @@ impl Listener {
             ended.store(!is_refused, Ordering::Relaxed);
             changed.notify_one();
         });
-        let tasks = [listens, listens_to_images];
+        let tasks = [container_task, image_task];
         Self { tasks, has_ended }
     }
 
@@ -90,16 +90,16 @@ impl Listener {
 
 /// Notifies `changed` on each event, after the [`RECHECK_DELAYS`] of the last one, and when `events` closes.
 async fn wake(mut events: impl Stream + Unpin, listing: &Listing, changed: &Notify) {
-    let mut later = [].iter();
+    let mut delays = [].iter();
     loop {
-        let next = match later.next() {
+        let next = match delays.next() {
             Some(pause) => timeout(*pause, events.next()).await,
             None => Ok(events.next().await),
         };
         listing.invalidate();
         changed.notify_one();
         match next {
-            Ok(Some(_)) => later = RECHECK_DELAYS.iter(),
+            Ok(Some(_)) => delays = RECHECK_DELAYS.iter(),
             Ok(None) => return,
             Err(_) => {}
         }
@@ -120,15 +120,15 @@ mod tests {
     /// Returns the times, in milliseconds, at which `changed` was notified during two minutes.
     async fn woken_at(events: impl Stream) -> Vec<u128> {
         let changed = Notify::new();
-        let began = tokio::time::Instant::now();
+        let started = tokio::time::Instant::now();
         let mut woken = Vec::new();
         let events = std::pin::pin!(events.chain(stream::pending()));
         let listing = Listing::default();
         let mut waker = std::pin::pin!(wake(events, &listing, &changed));
-        while began.elapsed() < Duration::from_secs(120) {
+        while started.elapsed() < Duration::from_secs(120) {
             tokio::select! {
                 biased;
-                () = changed.notified() => woken.push(began.elapsed().as_millis()),
+                () = changed.notified() => woken.push(started.elapsed().as_millis()),
                 () = &mut waker => break,
                 () = tokio::time::sleep(Duration::from_secs(30)) => {}
             }
@@ -147,15 +147,15 @@ mod tests {
     async fn has_ended_after(status: &'static str) -> bool {
         use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
         let server = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let place = format!("tcp://{}", server.local_addr().unwrap());
+        let address = format!("tcp://{}", server.local_addr().unwrap());
         tokio::spawn(async move {
             while let Ok((mut stream, _)) = server.accept().await {
                 _ = stream.read(&mut [0; 4096]).await;
-                let answer = format!("HTTP/1.1 {status}\r\nContent-Length: 0\r\n\r\n");
-                _ = stream.write_all(answer.as_bytes()).await;
+                let response = format!("HTTP/1.1 {status}\r\nContent-Length: 0\r\n\r\n");
+                _ = stream.write_all(response.as_bytes()).await;
             }
         });
-        let docker = Docker::connect_with_http(&place, 120, bollard::API_DEFAULT_VERSION).unwrap();
+        let docker = Docker::connect_with_http(&address, 120, bollard::API_DEFAULT_VERSION).unwrap();
         let mut listener = Listener::new(
             docker,
             NodeId::from_number(1),

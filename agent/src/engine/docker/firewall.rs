@@ -7,17 +7,17 @@ use api::{Message, NodeId, message};
 use if_addrs::IfAddr;
 use tokio::{io::AsyncWriteExt, process::Command, time::timeout};
 
-use super::rules::{Surroundings, hooks, name_servers, own, transaction};
+use super::rules::{HostNetwork, chain_rules, hooks, name_servers, transaction};
 use crate::engine::last_output;
 
 /// The time limit for a firewall command. `iptables-restore` waits while other programs change the firewall.
-const LIMIT: Duration = Duration::from_secs(8);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// The kernel setting that sends packets between containers on one bridge through the firewall.
-const BRIDGES_ARE_FILTERED: &str = "/proc/sys/net/bridge/bridge-nf-call-iptables";
+const BRIDGE_FILTER_SYSCTL: &str = "/proc/sys/net/bridge/bridge-nf-call-iptables";
 
 /// Removes a node's rules. Failures are ignored, because the rules could not have been installed either.
-pub(super) async fn forget_rules(node: NodeId) {
+pub(super) async fn remove_rules(node: NodeId) {
     _ = Firewall::of(node).set(Vec::new()).await;
     _ = Firewall::nat_of(node).set(Vec::new()).await;
 }
@@ -29,7 +29,7 @@ pub(super) struct Firewall {
     chain: String,
     /// The rules that were last installed, and their listing right afterwards. A different listing means that another
     /// program changed them.
-    known: Option<(Vec<String>, Vec<String>)>,
+    installed: Option<(Vec<String>, Vec<String>)>,
 }
 
 impl Firewall {
@@ -37,7 +37,7 @@ impl Firewall {
         Self {
             table: "filter",
             chain: format!("BRAMBLE-{}", node.tail()),
-            known: None,
+            installed: None,
         }
     }
 
@@ -55,10 +55,10 @@ impl Firewall {
     /// Returns the cause of the failure and its fix.
     pub(super) async fn set(&mut self, rules: Vec<String>) -> Result<(), Message> {
         let listed = list(self.table).await?;
-        let now: Vec<_> = own(&self.chain, &listed).map(str::to_owned).collect();
-        if let Some((set, since)) = &self.known
+        let current: Vec<_> = chain_rules(&self.chain, &listed).map(str::to_owned).collect();
+        if let Some((set, last_listing)) = &self.installed
             && *set == rules
-            && *since == now
+            && *last_listing == current
         {
             return Ok(());
         }
@@ -66,22 +66,22 @@ impl Firewall {
             run("iptables-restore", &["--noflush", "--wait"], &transaction).await?;
         }
         let listed = list(self.table).await?;
-        let now: Vec<_> = own(&self.chain, &listed).map(str::to_owned).collect();
+        let current: Vec<_> = chain_rules(&self.chain, &listed).map(str::to_owned).collect();
         let jumps = if rules.is_empty() { 0 } else { hooks(&listed).len() };
-        if now.len() != rules.len() + jumps {
+        if current.len() != rules.len() + jumps {
             return Err(message!(
                 "engine.firewall-busy",
                 "another program is changing this node's firewall; retrying"
             ));
         }
-        self.known = Some((rules, now));
+        self.installed = Some((rules, current));
         Ok(())
     }
 }
 
-impl Surroundings {
+impl HostNetwork {
     /// Inspects this machine. `gateway` is the address at which functions reach the gateway.
-    pub(super) fn look(gateway: Option<IpAddr>) -> Self {
+    pub(super) fn detect(gateway: Option<IpAddr>) -> Self {
         let interfaces = if_addrs::get_if_addrs().unwrap_or_default().into_iter();
         let networks = interfaces.filter_map(|interface| match interface.addr {
             IfAddr::V4(address) => {
@@ -105,8 +105,8 @@ impl Surroundings {
         &self,
         interfaces: impl IntoIterator<Item = &'a String>,
     ) -> Result<(), Message> {
-        let is_here = |interface: &String| self.networks.iter().any(|(name, _)| name == interface);
-        if !interfaces.into_iter().any(is_here) {
+        let is_local = |interface: &String| self.networks.iter().any(|(name, _)| name == interface);
+        if !interfaces.into_iter().any(is_local) {
             return Err(message!(
                 "engine.docker-not-local",
                 "Docker's networks are not on this machine; run Docker locally and as root"
@@ -121,7 +121,7 @@ impl Surroundings {
     /// Returns the cause and its fix if it does not.
     pub(super) fn check<'a>(&self, interfaces: impl IntoIterator<Item = &'a String>) -> Result<(), Message> {
         self.check_local(interfaces)?;
-        let are_filtered = fs::read_to_string(BRIDGES_ARE_FILTERED);
+        let are_filtered = fs::read_to_string(BRIDGE_FILTER_SYSCTL);
         if !are_filtered.is_ok_and(|value| value.trim() == "1") {
             return Err(message!(
                 "engine.bridges-unfiltered",
@@ -139,7 +139,7 @@ async fn list(table: &str) -> Result<String, Message> {
 
 /// Runs a program with `input` on stdin, and returns its output.
 async fn run(program: &str, arguments: &[&str], input: &str) -> Result<String, Message> {
-    let talk = async {
+    let execute = async {
         let mut child = Command::new(program)
             .args(arguments)
             .stdin(Stdio::piped())
@@ -153,7 +153,7 @@ async fn run(program: &str, arguments: &[&str], input: &str) -> Result<String, M
         }
         child.wait_with_output().await
     };
-    let output = timeout(LIMIT, talk)
+    let output = timeout(COMMAND_TIMEOUT, execute)
         .await
         .unwrap_or(Err(io::ErrorKind::TimedOut.into()));
     match output {

@@ -18,14 +18,14 @@ type StateValues = [&'static str; 2];
 pub(super) struct Freezer {
     cgroups: Cgroups,
     /// Whether each container was frozen when it was last checked.
-    known: Mutex<HashMap<String, bool>>,
+    cache: Mutex<HashMap<String, bool>>,
 }
 
 impl Freezer {
     pub(super) fn new(cgroups: Cgroups) -> Self {
         Self {
             cgroups,
-            known: Mutex::default(),
+            cache: Mutex::default(),
         }
     }
 
@@ -33,27 +33,27 @@ impl Freezer {
     /// [`Self::clear_cache`].
     pub(super) fn was_frozen(&self, id: &str) -> bool {
         *self
-            .known
+            .cache
             .lock()
             .entry(id.to_owned())
             .or_insert_with(|| self.is_frozen(id))
     }
 
-    pub(super) fn forget(&self) {
-        self.known.lock().clear();
+    pub(super) fn clear_cache(&self) {
+        self.cache.lock().clear();
     }
 
     /// Returns the file that freezes the container `id`.
     fn file(&self, id: &str) -> Option<(PathBuf, StateValues)> {
         let mut files = self.cgroups.names(id).flat_map(|group| {
             let file = self.cgroups.root.join(&group).join("cgroup.freeze");
-            let in_version_1 = self
+            let v1_file = self
                 .cgroups
                 .root
                 .join("freezer")
                 .join(group)
                 .join("freezer.state");
-            [(file, ["0", "1"]), (in_version_1, ["THAWED", "FROZEN"])]
+            [(file, ["0", "1"]), (v1_file, ["THAWED", "FROZEN"])]
         });
         files.find(|(file, _)| file.exists())
     }
@@ -74,7 +74,7 @@ impl Freezer {
         let (file, states) = self.file(id).ok_or(io::ErrorKind::NotFound)?;
         // The kernel changes one control group at a time, and may be starting a container.
         let written = spawn_blocking(move || fs::write(file, states[usize::from(freeze)])).await;
-        self.known.lock().remove(id);
+        self.cache.lock().remove(id);
         written?
     }
 }
@@ -87,11 +87,11 @@ mod tests {
     const V1: &str = "freezer/docker/c0ffee/freezer.state";
 
     /// Creates a control group directory in which one file has this content.
-    fn cgroups(file: &str, says: &str) -> tempfile::TempDir {
+    fn cgroups(file: &str, content: &str) -> tempfile::TempDir {
         let root = tempfile::tempdir().unwrap();
         let file = root.path().join(file);
         fs::create_dir_all(file.parent().unwrap()).unwrap();
-        fs::write(file, says).unwrap();
+        fs::write(file, content).unwrap();
         root
     }
 
@@ -101,9 +101,9 @@ mod tests {
             let root = cgroups(file, &format!("{awake}\n"));
             let freezer = Freezer::new(Cgroups::new(root.path()));
             assert!(!freezer.is_frozen("c0ffee"));
-            for (freeze, word) in [(true, frozen), (false, awake)] {
+            for (freeze, expected) in [(true, frozen), (false, awake)] {
                 freezer.set("c0ffee", freeze).await.unwrap();
-                assert_eq!(fs::read_to_string(root.path().join(file)).unwrap(), word);
+                assert_eq!(fs::read_to_string(root.path().join(file)).unwrap(), expected);
                 assert_eq!(freezer.is_frozen("c0ffee"), freeze);
             }
         }
@@ -120,7 +120,7 @@ mod tests {
         let root = cgroups(V2, "1\n");
         let freezer = Freezer::new(Cgroups::new(root.path()));
         assert!(!freezer.is_frozen("another"));
-        let refused = freezer.set("another", true).await.unwrap_err();
-        assert_eq!(refused.kind(), io::ErrorKind::NotFound);
+        let error = freezer.set("another", true).await.unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::NotFound);
     }
 }

@@ -20,18 +20,18 @@ const DEFAULT_RETRIES: u32 = 3;
 const MIN_INTERVAL: Duration = Duration::from_secs(3);
 
 /// How much of a failed check's output is reported.
-const OUTPUT_BYTES: usize = 200;
+const MAX_OUTPUT_BYTES: usize = 200;
 
 fn read(image: &ImageConfig) -> Option<HealthCheck> {
     let check = image.healthcheck.as_ref()?;
-    let (form, words) = check.test.as_ref()?.split_first()?;
+    let (form, args) = check.test.as_ref()?.split_first()?;
     let command = match form.as_str() {
-        _ if words.is_empty() => return None,
-        "CMD" => words.to_vec(),
+        _ if args.is_empty() => return None,
+        "CMD" => args.to_vec(),
         "CMD-SHELL" => {
             let shell = image.shell.clone().filter(|shell| !shell.is_empty());
             let shell = shell.unwrap_or_else(|| vec!["/bin/sh".to_owned(), "-c".to_owned()]);
-            [shell.as_slice(), words].concat()
+            [shell.as_slice(), args].concat()
         }
         _ => return None,
     };
@@ -80,20 +80,20 @@ fn failure(code: u16, output: &[u8]) -> Message {
 }
 
 /// Extracts the container id from a run id. In a sandbox, a tag follows the id.
-fn container(run: &str) -> &str {
+fn container_id(run: &str) -> &str {
     run.split(' ').next().unwrap_or(run)
 }
 
 impl DockerEngine {
     pub(super) async fn read_health_check(&self, run: &str) -> Result<Option<HealthCheck>, EngineError> {
-        let docker = self.opened()?.docker;
+        let docker = self.connection()?.docker;
         let image = async {
-            let found = docker.inspect_container(container(run), None).await?;
+            let found = docker.inspect_container(container_id(run), None).await?;
             docker.inspect_image(&found.image.unwrap_or_default()).await
         };
         let image = image
             .await
-            .map_err(|error| self.failed("failed to read the image's HEALTHCHECK".into(), error))?;
+            .map_err(|error| self.convert_error("failed to read the image's HEALTHCHECK".into(), error))?;
         Ok(image.config.as_ref().and_then(read))
     }
 
@@ -106,10 +106,10 @@ impl DockerEngine {
             command: check.command.clone(),
             ..Exec::default()
         };
-        let (process, mut attached) = self.exec(container(run), &exec).await.ok()?;
+        let (process, mut attached) = self.exec(container_id(run), &exec).await.ok()?;
         let mut output: Vec<u8> = Vec::new();
-        while let Some((_, piece)) = attached.output.next().await {
-            output.extend(piece.iter().take(OUTPUT_BYTES - output.len()));
+        while let Some((_, chunk)) = attached.output.next().await {
+            output.extend(chunk.iter().take(MAX_OUTPUT_BYTES - output.len()));
         }
         Some(match process.exit_code().await? {
             0 => Ok(()),

@@ -14,7 +14,7 @@ use bollard::{
     },
 };
 
-use super::{connect, firewall::forget_rules, labels};
+use super::{connect, firewall::remove_rules, labels};
 use crate::engine::EngineError;
 
 /// A node's containers could not be removed.
@@ -87,7 +87,7 @@ impl DockerHost {
                     .map_err(failed("remove a network"))?;
             }
         }
-        forget_rules(node).await;
+        remove_rules(node).await;
         Ok(())
     }
 
@@ -115,9 +115,9 @@ fn label_filters(node: NodeId) -> [HashMap<&'static str, Vec<String>>; 2] {
     [labels::NODE, labels::APP_NODE].map(|label| HashMap::from([("label", vec![format!("{label}={node}")])]))
 }
 
-fn failed(doing: &'static str) -> impl FnOnce(Error) -> EngineError {
+fn failed(action: &'static str) -> impl FnOnce(Error) -> EngineError {
     move |error| EngineError::Failed {
-        what: format!("failed to {doing}").into(),
+        what: format!("failed to {action}").into(),
         source: Box::new(error),
     }
 }

@@ -30,7 +30,7 @@ use tokio::{
 use tokio_util::io::ReaderStream;
 use tracing::info;
 
-use super::client::{pull_failed, said, status};
+use super::client::{docker_message, pull_failed, status};
 use crate::{
     engine::{EngineError, Progress},
     images::{
@@ -43,20 +43,20 @@ use image_store::DockerImageStore;
 use pinned::RequestedImage;
 
 /// The minimum interval between progress reports. Steps of less than 10% are not reported.
-const PROGRESS_PAUSE: Duration = Duration::from_secs(2);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 const PROGRESS_STEP: i64 = 10;
 
 /// The time limit for loading the built-in images, which takes seconds on a worn card.
-const LOAD_LIMIT: Duration = Duration::from_secs(300);
+const LOAD_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The size of each archive chunk, equal to the capacity of a pipe.
-const PIECE: usize = 64 << 10;
+const CHUNK_SIZE: usize = 64 << 10;
 
 /// The number of times a load is retried when it conflicts with another node on the same Docker.
-const LOAD_AGAIN: u32 = 8;
+const LOAD_RETRIES: u32 = 8;
 
 /// The interval between checks of whether another node has finished creating an image.
-const LOCK_PAUSE: Duration = Duration::from_millis(200);
+const LOCK_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Finds, pulls and creates images.
 #[derive(Debug)]
@@ -65,7 +65,7 @@ pub(super) struct Images {
     image_store: DockerImageStore,
     sources: Sources,
     /// Serialises image downloads.
-    bringing: Mutex<()>,
+    download_lock: Mutex<()>,
 }
 
 impl Images {
@@ -74,7 +74,7 @@ impl Images {
             builtin: BuiltinImages::new(builtin_dir),
             image_store,
             sources,
-            bringing: Mutex::new(()),
+            download_lock: Mutex::new(()),
         }
     }
 
@@ -102,11 +102,13 @@ impl Images {
         // The demo's nodes share one Docker. No call is waiting, so this node can let another one create the image first.
         let lock = File::open(&self.builtin.builtin_dir);
         while let Ok(Err(TryLockError::WouldBlock)) = lock.as_ref().map(File::try_lock) {
-            tokio::time::sleep(LOCK_PAUSE).await;
+            tokio::time::sleep(LOCK_POLL_INTERVAL).await;
         }
         let name = builtin::name_of(runtime.image()).expect("runtimes are built in");
         let progress: Progress = Arc::new(|_| {});
-        self.builtin.make(docker, runtime.image(), name, &progress).await
+        self.builtin
+            .ensure(docker, runtime.image(), name, &progress)
+            .await
     }
 
     /// Ensures that `image`, the image of the built-in function `name`, is current, and returns it.
@@ -119,7 +121,7 @@ impl Images {
     ) -> Result<String, EngineError> {
         // The shared lock makes `ensure_runtime` wait. Taking it never blocks.
         let _lock = File::open(&self.builtin.builtin_dir).inspect(|lock| _ = lock.try_lock_shared());
-        self.builtin.make(docker, image, name, progress).await?;
+        self.builtin.ensure(docker, image, name, progress).await?;
         Ok(image.to_owned())
     }
 
@@ -162,7 +164,7 @@ pub(super) struct BuiltinImages {
     programs: Programs,
     /// Serialises the creation of built-in images. All are created together, except those that contain a host program,
     /// which many nodes never need.
-    making: Mutex<()>,
+    create_lock: Mutex<()>,
 }
 
 impl BuiltinImages {
@@ -171,12 +173,12 @@ impl BuiltinImages {
             builtin_dir,
             builtins: OnceCell::new(),
             programs: Programs::default(),
-            making: Mutex::new(()),
+            create_lock: Mutex::new(()),
         }
     }
 
     /// Ensures that `image`, the image of the built-in function `name`, exists and is current.
-    pub(super) async fn make(
+    pub(super) async fn ensure(
         &self,
         docker: &Docker,
         image: &str,
@@ -201,15 +203,15 @@ impl BuiltinImages {
         let program = self.programs.get(function.needs).await;
         let program = program.map_err(|error| EngineError::Refused(error.message()))?;
         let labels = builtins.labels(program.as_deref());
-        let is_made = |found: &Option<ImageInspect>| {
+        let is_current = |found: &Option<ImageInspect>| {
             let found = found.as_ref().and_then(|f| f.config.as_ref()?.labels.as_ref());
             found.is_some_and(|found| labels.iter().all(|(name, value)| found.get(*name) == Some(value)))
         };
-        if is_made(&inspect(docker, image).await?) {
+        if is_current(&inspect(docker, image).await?) {
             return Ok(());
         }
-        let _guard = self.making.lock().await;
-        if is_made(&inspect(docker, image).await?) {
+        let _guard = self.create_lock.lock().await;
+        if is_current(&inspect(docker, image).await?) {
             return Ok(());
         }
         progress(message!(
@@ -227,14 +229,14 @@ impl BuiltinImages {
                 .map_err(|e| failed(e.into()))?
         };
         info!(bytes = archive.bytes(), "loading the built-in images");
-        let docker = docker.clone().with_timeout(LOAD_LIMIT);
+        let docker = docker.clone().with_timeout(LOAD_TIMEOUT);
         let archive = Arc::new(archive);
-        let mut again = 0..LOAD_AGAIN;
+        let mut retries = 0..LOAD_RETRIES;
         while let Err(error) = load(&docker, archive.clone()).await {
             // Another node on this Docker is also loading them, and containerd's store rejects one of two concurrent
             // loads.
-            let collided = said(&error).is_some_and(|said| said.contains("already exists"));
-            if !collided || again.next().is_none() {
+            let collided = docker_message(&error).is_some_and(|message| message.contains("already exists"));
+            if !collided || retries.next().is_none() {
                 return Err(failed(Box::new(error)));
             }
         }
@@ -259,8 +261,8 @@ impl BuiltinImages {
 async fn load(docker: &Docker, archive: Arc<Archive>) -> Result<(), Error> {
     let (reader, writer) = io::pipe()?;
     // If writing fails, the archive is truncated and Docker rejects it.
-    tokio::task::spawn_blocking(move || archive.write(BufWriter::with_capacity(PIECE, writer)));
-    let archive = ReaderStream::with_capacity(Receiver::from_owned_fd(reader.into())?, PIECE);
+    tokio::task::spawn_blocking(move || archive.write(BufWriter::with_capacity(CHUNK_SIZE, writer)));
+    let archive = ReaderStream::with_capacity(Receiver::from_owned_fd(reader.into())?, CHUNK_SIZE);
     let mut loading = docker.import_image_stream(ImportImageOptions::default(), archive, None);
     while let Some(message) = loading.next().await {
         message?;
@@ -309,7 +311,7 @@ async fn pull(docker: &Docker, image: &str, platform: &str, progress: &Progress)
         .tag(tag)
         .build();
     let mut pulling = docker.create_image(Some(options), None, None);
-    let mut meter = Meter::default();
+    let mut meter = PullProgress::default();
     while let Some(message) = pulling.next().await {
         let message = message.map_err(|error| pull_failed(image, platform, error))?;
         if let Some(percent) = meter.add(message, Instant::now()) {
@@ -325,12 +327,12 @@ async fn pull(docker: &Docker, image: &str, platform: &str, progress: &Progress)
 
 /// Aggregates Docker's progress across layers.
 #[derive(Debug, Default)]
-struct Meter {
+struct PullProgress {
     layers: HashMap<String, (i64, i64)>,
-    told: Option<(i64, Instant)>,
+    last_report: Option<(i64, Instant)>,
 }
 
-impl Meter {
+impl PullProgress {
     /// Returns the percentage downloaded, if it has changed enough to report.
     fn add(&mut self, message: CreateImageInfo, now: Instant) -> Option<i64> {
         let (id, detail) = (message.id?, message.progress_detail?);
@@ -342,11 +344,12 @@ impl Meter {
             (current + layer.0, total + layer.1)
         });
         let percent = (current * 100).checked_div(total)?.clamp(0, 100);
-        let worth_it = self.told.is_none_or(|(told, when)| {
-            (percent - told).abs() >= PROGRESS_STEP && now.duration_since(when) >= PROGRESS_PAUSE
+        let should_report = self.last_report.is_none_or(|(reported, reported_at)| {
+            (percent - reported).abs() >= PROGRESS_STEP
+                && now.duration_since(reported_at) >= PROGRESS_INTERVAL
         });
-        worth_it.then(|| {
-            self.told = Some((percent, now));
+        should_report.then(|| {
+            self.last_report = Some((percent, now));
             percent
         })
     }
@@ -371,7 +374,7 @@ mod tests {
 
     #[test]
     fn progress_covers_all_layers_and_is_rate_limited() {
-        let mut meter = Meter::default();
+        let mut meter = PullProgress::default();
         let start = Instant::now();
         let at = |s| start + Duration::from_secs(s);
         assert_eq!(meter.add(downloading("a", 0, 100), at(0)), Some(0));

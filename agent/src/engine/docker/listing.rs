@@ -22,9 +22,9 @@ struct Inner {
 }
 
 /// Invalidates the listing when it is dropped.
-pub(super) struct Change<'a>(&'a Listing);
+pub(super) struct ChangeGuard<'a>(&'a Listing);
 
-impl Drop for Change<'_> {
+impl Drop for ChangeGuard<'_> {
     fn drop(&mut self) {
         self.0.invalidate();
     }
@@ -60,8 +60,8 @@ impl Listing {
     }
 
     /// Returns a guard to hold during a request that changes containers.
-    pub(super) fn change(&self) -> Change<'_> {
+    pub(super) fn change(&self) -> ChangeGuard<'_> {
         self.invalidate();
-        Change(self)
+        ChangeGuard(self)
     }
 }

@@ -26,7 +26,7 @@ use tokio::time::{Instant, sleep};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::labels::FUNCTION;
-use crate::engine::Written;
+use crate::engine::OutputLine;
 
 /// The number of bytes that a namespace may write at once after being idle. The pool's burst is larger, so that one
 /// namespace cannot use it up.
@@ -34,10 +34,10 @@ const BURST: u64 = 4 << 20;
 const POOL_BURST: u64 = 8 * BURST;
 
 /// Docker's storage overhead per line, in bytes.
-const PER_LINE: u64 = 32;
+const LINE_OVERHEAD: u64 = 32;
 
 /// How long a namespace's logs show a notice after it was last throttled.
-const NOTICE_FOR: Duration = Duration::from_secs(60);
+const NOTICE_DURATION: Duration = Duration::from_secs(60);
 
 /// Recent output, expressed as the time at which the rate limit will have covered it.
 #[derive(Clone, Copy, Debug, Default)]
@@ -107,9 +107,9 @@ impl LogShares {
     pub(super) fn watch(&self, docker: &Docker, containers: &[ContainerSummary]) {
         let alive = containers
             .iter()
-            .filter(|it| matches!(it.state, Some(Shown::RUNNING | Shown::PAUSED)));
+            .filter(|container| matches!(container.state, Some(Shown::RUNNING | Shown::PAUSED)));
         let mut limited: Vec<_> = alive
-            .filter_map(|it| Some((it, it.id.as_ref()?, share_of(it)?)))
+            .filter_map(|container| Some((container, container.id.as_ref()?, share_of(container)?)))
             .collect();
         limited.sort_by_key(|(container, ..)| container.created);
         let (mut readers, mut ledger) = (self.readers.lock(), self.ledger.lock());
@@ -142,12 +142,12 @@ impl LogShares {
     }
 
     /// Returns a notice for the log of `container` if its namespace was throttled recently.
-    pub(super) fn notice(&self, container: &ContainerSummary) -> Option<Written> {
+    pub(super) fn notice(&self, container: &ContainerSummary) -> Option<OutputLine> {
         let (namespace, _) = share_of(container)?;
         let ledger = self.ledger.lock();
         let account = ledger.namespaces.get(&namespace)?;
-        account.paused_at.filter(|at| at.elapsed() < NOTICE_FOR)?;
-        Some(Written {
+        account.paused_at.filter(|at| at.elapsed() < NOTICE_DURATION)?;
+        Some(OutputLine {
             time: crate::engine::ago(Duration::ZERO).to_rfc3339(),
             text: format!(
                 "bramble: output is being throttled because the namespace {namespace} logs more than its \
@@ -171,9 +171,11 @@ async fn read(docker: Docker, id: String, namespace: String, ledger: Arc<Mutex<L
     while let Some(Ok(output)) = attached.output.next().await {
         let output = output.into_bytes();
         let lines = output.iter().filter(|byte| **byte == b'\n').count() as u64;
-        let pause = ledger
-            .lock()
-            .charge(&namespace, output.len() as u64 + lines * PER_LINE, Instant::now());
+        let pause = ledger.lock().charge(
+            &namespace,
+            output.len() as u64 + lines * LINE_OVERHEAD,
+            Instant::now(),
+        );
         if !pause.is_zero() {
             sleep(pause).await;
         }

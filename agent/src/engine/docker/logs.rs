@@ -3,24 +3,24 @@
 use bollard::{Docker, container::LogOutput, query_parameters::LogsOptionsBuilder};
 use futures_util::{StreamExt, stream::BoxStream};
 
-use crate::engine::{LogsWanted, Written};
+use crate::engine::{LogSelection, OutputLine};
 
 /// Returns the lines of container `id`. If its replica has a `tag`, lines without it belong to other functions.
 pub(super) fn of(
     docker: &Docker,
     id: &str,
     tag: Option<&str>,
-    wanted: LogsWanted,
-) -> BoxStream<'static, Written> {
-    let since = wanted.since.map_or(0, |since| since.millis() / 1000);
+    selection: LogSelection,
+) -> BoxStream<'static, OutputLine> {
+    let since = selection.since.map_or(0, |since| since.millis() / 1000);
     let options = LogsOptionsBuilder::default()
         .stdout(true)
         .stderr(true)
         .timestamps(true)
-        .follow(wanted.follow)
+        .follow(selection.follow)
         .since(i32::try_from(since).unwrap_or(i32::MAX))
         .tail(
-            &wanted
+            &selection
                 .tail
                 .map_or_else(|| "all".to_owned(), |tail| tail.to_string()),
         )
@@ -30,19 +30,19 @@ pub(super) fn of(
     // lists the replicas again.
     let lines = lines.take_while(|line| std::future::ready(line.is_ok()));
     let tag = tag.map(|tag| format!("{tag} ")).unwrap_or_default();
-    let own = move |line: LogOutput| {
-        let mut line = read(&line);
+    let strip_tag = move |line: LogOutput| {
+        let mut line = parse_line(&line);
         // An earlier occupant may have left an unfinished line.
         line.text.drain(..line.text.find(&tag)? + tag.len());
         Some(line)
     };
     lines
-        .filter_map(move |line| std::future::ready(line.ok().and_then(&own)))
+        .filter_map(move |line| std::future::ready(line.ok().and_then(&strip_tag)))
         .boxed()
 }
 
 /// Parses a line such as `2026-11-21T10:20:30.123456789Z some output`.
-fn read(line: &LogOutput) -> Written {
+fn parse_line(line: &LogOutput) -> OutputLine {
     let bytes = match line {
         LogOutput::StdErr { message }
         | LogOutput::StdOut { message }
@@ -52,7 +52,7 @@ fn read(line: &LogOutput) -> Written {
     let line = String::from_utf8_lossy(bytes);
     let line = line.trim_end_matches(['\r', '\n']);
     let (time, text) = line.split_once(' ').unwrap_or((line, ""));
-    Written {
+    OutputLine {
         time: time.to_owned(),
         text: text.to_owned(),
     }
@@ -67,12 +67,12 @@ mod tests {
         let line = LogOutput::StdOut {
             message: "2026-11-21T10:20:30.5Z two  words \r\n".into(),
         };
-        let written = read(&line);
+        let written = parse_line(&line);
         assert_eq!(written.time, "2026-11-21T10:20:30.5Z");
         assert_eq!(written.text, "two  words ");
         let empty = LogOutput::StdErr {
             message: "2026-11-21T10:20:30.5Z \n".into(),
         };
-        assert_eq!(read(&empty).text, "");
+        assert_eq!(parse_line(&empty).text, "");
     }
 }

@@ -68,17 +68,17 @@ use tokio::sync::{Mutex as AsyncMutex, Notify};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    CallerIdentity, Engine, EngineError, EngineFacts, HealthCheck, LogsWanted, Measured, Progress, Seen,
-    StartPolicy, Step, Supply, Written,
+    CallerIdentity, Engine, EngineError, EngineFacts, HealthCheck, LogSelection, Measured, ObservedReplica,
+    OutputLine, Progress, StartPolicy, Step, Supply,
     cpu_group::{CGROUPS, CpuGroup},
     platforms::node_platforms,
 };
 use crate::images::Sources;
 use callers::Callers;
 pub use client::connect;
-use client::{is_gone, unreachable};
+use client::{is_unreachable, unreachable};
 use create::Capabilities;
-use ending::Endings;
+use ending::ExitCache;
 use freezer::Freezer;
 pub use host::{DockerHost, LeftoversError, remove_leftovers};
 use images::Images;
@@ -89,7 +89,7 @@ use log_shares::LogShares;
 use network::{ClosedInterfaces, Networks};
 use sandboxes::Sandboxes;
 pub(crate) use sandboxes::write_through;
-use turns::Turns;
+use turns::StartQueue;
 use usage::Cgroups;
 
 /// The port that every function listens on (docs/reference/openfaas.md).
@@ -99,7 +99,7 @@ const FUNCTION_PORT: u16 = 8080;
 #[derive(Clone, Debug)]
 pub struct DockerConfig {
     /// Docker's address; see [`connect`].
-    pub place: Option<String>,
+    pub address: Option<String>,
     /// The node that owns these containers.
     pub node: NodeId,
     /// The id of the bramble.
@@ -130,11 +130,11 @@ pub struct DockerConfig {
 #[derive(Debug)]
 pub struct DockerEngine {
     config: DockerConfig,
-    open: Mutex<Option<Open>>,
+    connection: Mutex<Option<Connection>>,
     images: Images,
     listing: Listing,
-    endings: Endings,
-    turns: Turns,
+    exits: ExitCache,
+    start_queue: StartQueue,
     sandboxes: Sandboxes,
     cgroups: Cgroups,
     freezer: Freezer,
@@ -143,16 +143,16 @@ pub struct DockerEngine {
     callers: Callers,
     log_shares: LogShares,
     networks: AsyncMutex<Networks>,
-    closed: ClosedInterfaces,
+    closed_interfaces: ClosedInterfaces,
     changed: Arc<Notify>,
     images_changed: Arc<Notify>,
 }
 
 /// A connection to Docker, and the capabilities detected when it was opened.
 #[derive(Clone, Debug)]
-struct Open {
+struct Connection {
     docker: Docker,
-    can: Arc<Capabilities>,
+    capabilities: Arc<Capabilities>,
     platform: Arc<str>,
     /// The platforms that this node supports, best first.
     platforms: Arc<[Platform]>,
@@ -177,12 +177,12 @@ impl DockerEngine {
             ),
             networks: AsyncMutex::new(Networks::new(config.node, &config.bramble, closed.clone())),
             sandboxes: Sandboxes::new(config.sandboxes_dir.clone()),
-            closed,
+            closed_interfaces: closed,
             config,
-            open: Mutex::default(),
+            connection: Mutex::default(),
             listing: Listing::default(),
-            endings: Endings::default(),
-            turns: Turns::new(),
+            exits: ExitCache::default(),
+            start_queue: StartQueue::new(),
             freezer: Freezer::new(cgroups.clone()),
             frozen: Mutex::default(),
             callers: Callers::new(cgroups.clone()),
@@ -193,17 +193,17 @@ impl DockerEngine {
         }
     }
 
-    fn opened(&self) -> Result<Open, EngineError> {
-        let open = self.open.lock().clone();
-        let place = || client::place(self.config.place.as_deref());
-        open.ok_or_else(|| unreachable(&place(), Error::SocketNotFoundError(place())))
+    fn connection(&self) -> Result<Connection, EngineError> {
+        let connection = self.connection.lock().clone();
+        let address = || client::resolve_address(self.config.address.as_deref());
+        connection.ok_or_else(|| unreachable(&address(), Error::SocketNotFoundError(address())))
     }
 
     /// Converts a Docker error, and drops the connection if it was lost.
-    fn failed(&self, what: Message, error: Error) -> EngineError {
-        if is_gone(&error) {
-            *self.open.lock() = None;
-            return unreachable(&client::place(self.config.place.as_deref()), error);
+    fn convert_error(&self, what: Message, error: Error) -> EngineError {
+        if is_unreachable(&error) {
+            *self.connection.lock() = None;
+            return unreachable(&client::resolve_address(self.config.address.as_deref()), error);
         }
         EngineError::Failed {
             what,
@@ -214,9 +214,9 @@ impl DockerEngine {
 
 impl Engine for DockerEngine {
     async fn open(&self) -> Result<EngineFacts, EngineError> {
-        let docker = connect(self.config.place.as_deref()).await?;
+        let docker = connect(self.config.address.as_deref()).await?;
         let failed = |error| {
-            self.failed(
+            self.convert_error(
                 message!("engine.read-capabilities", "failed to read Docker's capabilities"),
                 error,
             )
@@ -228,9 +228,9 @@ impl Engine for DockerEngine {
             version.arch.as_deref().unwrap_or_default(),
             "",
         );
-        let logs = info.plugins.and_then(|plugins| plugins.log).unwrap_or_default();
-        let can = Capabilities {
-            log_local: logs.iter().any(|driver| driver == "local"),
+        let log_drivers = info.plugins.and_then(|plugins| plugins.log).unwrap_or_default();
+        let capabilities = Capabilities {
+            log_local: log_drivers.iter().any(|driver| driver == "local"),
             cpu_quota: info.cpu_cfs_quota != Some(false),
             cgroup_parent: self.cgroups.parent.as_ref().map(|name| match info.cgroup_driver {
                 Some(SystemInfoCgroupDriverEnum::SYSTEMD) => name.clone(),
@@ -253,7 +253,7 @@ impl Engine for DockerEngine {
                  cmdline.txt and restart"
             ));
         }
-        if !can.cpu_quota {
+        if !capabilities.cpu_quota {
             warnings.insert(message!(
                 "engine.no-cpu-limits",
                 "limits.cpu has no effect: this kernel does not limit CPU time"
@@ -263,7 +263,7 @@ impl Engine for DockerEngine {
         let gateway = self.ensure_network(&docker, &Egress::ALL).await?;
         let adopted = self.networks.lock().await.adopt(&docker).await;
         adopted.map_err(|error| {
-            self.failed(
+            self.convert_error(
                 message!("engine.list-networks", "failed to list this node's networks"),
                 error,
             )
@@ -275,9 +275,9 @@ impl Engine for DockerEngine {
             self.changed.clone(),
             self.images_changed.clone(),
         );
-        *self.open.lock() = Some(Open {
+        *self.connection.lock() = Some(Connection {
             docker,
-            can: Arc::new(can),
+            capabilities: Arc::new(capabilities),
             platform: platform.to_string().into(),
             platforms: node_platforms(std::slice::from_ref(&platform)).into(),
             events: Arc::new(events),
@@ -290,49 +290,52 @@ impl Engine for DockerEngine {
         })
     }
 
-    async fn list(&self) -> Result<BTreeMap<ReplicaId, Seen>, EngineError> {
-        let open = self.opened()?;
+    async fn list(&self) -> Result<BTreeMap<ReplicaId, ObservedReplica>, EngineError> {
+        let connection = self.connection()?;
         let mut list = BTreeMap::new();
         let containers = if self.sandboxes.has_just_changed() {
-            self.recent_containers(&open.docker).await?
+            self.recent_containers(&connection.docker).await?
         } else {
-            self.containers(&open.docker, None).await?
+            self.containers(&connection.docker, None).await?
         };
-        if open.events.has_ended() {
+        if connection.events.has_ended() {
             let closed = std::io::Error::other("Docker restarted");
-            return Err(self.failed(
+            return Err(self.convert_error(
                 message!("engine.list-containers", "failed to list the containers"),
                 closed.into(),
             ));
         }
-        self.endings.keep_only(&containers);
+        self.exits.keep_only(&containers);
         self.sandboxes.observe(&containers);
-        self.log_shares.watch(&open.docker, &containers);
+        self.log_shares.watch(&connection.docker, &containers);
         for container in containers {
-            list.extend(self.seen(&open, &container).await?);
+            list.extend(self.observe_replica(&connection, &container).await?);
         }
-        self.callers.renew(&list);
-        self.tend_networks(&open.docker, &list).await;
+        self.callers.update(&list);
+        self.maintain_networks(&connection.docker, &list).await;
         Ok(list)
     }
 
     async fn run(&self, step: &Step, progress: &Progress) -> Result<(), EngineError> {
-        let open = self.opened();
+        let connection = self.connection();
         match step {
             Step::Start {
                 replica,
                 desired,
                 generation,
-            } => self.start(&open?, *replica, desired, *generation, progress).await,
-            Step::Stop { replica, grace } => self.stop(&open?, *replica, *grace).await,
-            Step::Freeze { replica } => self.freeze(&open?, *replica).await,
-            Step::Thaw { replica } => self.thaw(open, *replica).await,
-            Step::Unload { replica } => self.unload(&open?, *replica).await,
+            } => {
+                self.start(&connection?, *replica, desired, *generation, progress)
+                    .await
+            }
+            Step::Stop { replica, grace } => self.stop(&connection?, *replica, *grace).await,
+            Step::Freeze { replica } => self.freeze(&connection?, *replica).await,
+            Step::Thaw { replica } => self.thaw(connection, *replica).await,
+            Step::Unload { replica } => self.unload(&connection?, *replica).await,
         }
     }
 
     fn set_start_policy(&self, policy: StartPolicy) {
-        self.turns.set_urgent(policy.urgent.clone());
+        self.start_queue.set_urgent(policy.urgent.clone());
         self.sandboxes.set_policy(policy);
     }
 
@@ -357,19 +360,26 @@ impl Engine for DockerEngine {
         replica: ReplicaId,
         desired: &DesiredReplica,
     ) -> Result<bool, EngineError> {
-        let open = self.opened()?;
+        let connection = self.connection()?;
         let name = replica.to_string();
         let is_own = |container: &&_| containers::label(container, labels::REPLICA) == Some(&name);
-        match self.recent_containers(&open.docker).await?.iter().find(is_own) {
-            Some(container) => self.prepare_replacement(&open, container, desired).await,
+        match self
+            .recent_containers(&connection.docker)
+            .await?
+            .iter()
+            .find(is_own)
+        {
+            Some(container) => self.prepare_replacement(&connection, container, desired).await,
             None => Ok(false),
         }
     }
 
     async fn images(&self) -> Result<Vec<HeldImage>, EngineError> {
-        let docker = self.opened()?.docker;
-        let held = self.config.image_store.image_index.list(&docker).await;
-        held.map_err(|error| self.failed(message!("engine.list-images", "failed to list the images"), error))
+        let docker = self.connection()?.docker;
+        let images = self.config.image_store.image_index.list(&docker).await;
+        images.map_err(|error| {
+            self.convert_error(message!("engine.list-images", "failed to list the images"), error)
+        })
     }
 
     async fn images_changed(&self) {
@@ -379,16 +389,16 @@ impl Engine for DockerEngine {
     async fn logs(
         &self,
         replica: ReplicaId,
-        wanted: LogsWanted,
-    ) -> Result<BoxStream<'static, Written>, EngineError> {
-        let open = self.opened()?;
-        let containers = self.containers(&open.docker, Some(replica)).await?;
+        selection: LogSelection,
+    ) -> Result<BoxStream<'static, OutputLine>, EngineError> {
+        let connection = self.connection()?;
+        let containers = self.containers(&connection.docker, Some(replica)).await?;
         let notice = containers
             .first()
             .and_then(|container| self.log_shares.notice(container));
         let read = |container| {
             let tag = containers::label(container, labels::TAG).map(String::as_str);
-            let lines = logs::of(&open.docker, container.id.as_ref()?, tag, wanted);
+            let lines = logs::of(&connection.docker, container.id.as_ref()?, tag, selection);
             let vacated = self.sandboxes.vacated(container)?;
             Some(lines.take_until(vacated.cancelled_owned()).boxed())
         };
@@ -397,8 +407,10 @@ impl Engine for DockerEngine {
     }
 
     async fn has_lock_file(&self, replica: ReplicaId) -> bool {
-        let Ok(open) = self.opened() else { return false };
-        let Ok(containers) = self.containers(&open.docker, Some(replica)).await else {
+        let Ok(connection) = self.connection() else {
+            return false;
+        };
+        let Ok(containers) = self.containers(&connection.docker, Some(replica)).await else {
             return false;
         };
         let Some(id) = containers.into_iter().next().and_then(|c| c.id) else {
@@ -407,7 +419,8 @@ impl Engine for DockerEngine {
         let options = ContainerArchiveInfoOptionsBuilder::default()
             .path("/tmp/.lock")
             .build();
-        open.docker
+        connection
+            .docker
             .get_container_archive_info(&id, Some(options))
             .await
             .is_ok()
@@ -427,13 +440,13 @@ impl Engine for DockerEngine {
 
     fn caller(&self, identity: CallerIdentity<'_>) -> Option<FunctionName> {
         match identity {
-            CallerIdentity::Address(address) => self.callers.at(address),
+            CallerIdentity::Address(address) => self.callers.function_at(address),
             CallerIdentity::Token(_) => None,
         }
     }
 
     fn is_on_closed_network(&self, address: IpAddr) -> bool {
-        self.closed.contain(address)
+        self.closed_interfaces.contains(address)
     }
 
     fn set_low_priority(&self, run: &str, is_low: bool) {

@@ -28,9 +28,9 @@ use super::{
     client::ignore_statuses,
     firewall::Firewall,
     labels,
-    rules::{Surroundings, app_links, own_addresses_only, rules},
+    rules::{HostNetwork, anti_spoofing_rules, app_links, rules},
 };
-use crate::engine::{EngineError, Seen};
+use crate::engine::{EngineError, ObservedReplica};
 
 /// The interval between checks of the rules while no container starts. Another program may have reloaded the firewall.
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
@@ -42,10 +42,10 @@ pub(super) fn name(node: NodeId, egress: &Egress) -> String {
         return name;
     }
     // Docker allows only a few special characters in network names.
-    let reach = egress
+    let suffix = egress
         .to_string()
         .replace(|c: char| !c.is_ascii_alphanumeric() && c != '.', "_");
-    format!("{name}-{reach}")
+    format!("{name}-{suffix}")
 }
 
 fn not_enforced(egress: &Egress, reason: Message) -> EngineError {
@@ -74,15 +74,15 @@ impl DockerEngine {
         egress: &Egress,
     ) -> Result<Option<IpAddr>, EngineError> {
         let failed = |error| {
-            self.failed(
+            self.convert_error(
                 message!("engine.create-network", "failed to create this node's network"),
                 error,
             )
         };
         let mut networks = self.networks.lock().await;
-        let gateway = networks.open(docker).await.map_err(failed)?;
+        let gateway = networks.ensure_open(docker).await.map_err(failed)?;
         if !egress.is_all() {
-            networks.close(docker, egress).await.map_err(failed)?;
+            networks.ensure_closed(docker, egress).await.map_err(failed)?;
             networks
                 .enforce()
                 .await
@@ -96,9 +96,9 @@ impl DockerEngine {
         if egress.is_all() {
             return Ok(());
         }
-        let asked_at = Instant::now();
+        let requested_at = Instant::now();
         let mut networks = self.networks.lock().await;
-        if networks.confirmed_at > Some(asked_at) {
+        if networks.confirmed_at > Some(requested_at) {
             return Ok(());
         }
         networks
@@ -117,34 +117,38 @@ impl DockerEngine {
             ))
         };
         let failed = |error| {
-            self.failed(
+            self.convert_error(
                 message!("engine.list-networks", "failed to list this node's networks"),
                 error,
             )
         };
         let mut networks = self.networks.lock().await;
         networks.find_apps(docker).await.map_err(failed)?;
-        let own = called(docker, name).await.map_err(failed)?;
+        let own = find_by_name(docker, name).await.map_err(failed)?;
         let own: Vec<_> = own.iter().filter_map(interface).collect();
-        Surroundings::look(None).check_local(&own).map_err(refuse)?;
+        HostNetwork::detect(None).check_local(&own).map_err(refuse)?;
         networks.enforce().await.map_err(refuse)
     }
 
     /// Removes unused networks, and maintains the rules of the others.
-    pub(super) async fn tend_networks(&self, docker: &Docker, list: &BTreeMap<ReplicaId, Seen>) {
+    pub(super) async fn maintain_networks(
+        &self,
+        docker: &Docker,
+        list: &BTreeMap<ReplicaId, ObservedReplica>,
+    ) {
         // The lock may be held for longer than a listing should take.
         let Ok(mut networks) = self.networks.try_lock() else {
             return;
         };
         // A container that is being started may not be on its network yet.
-        if self.turns.is_idle() {
+        if self.start_queue.is_idle() {
             let is_used = |egress: &Egress| {
                 // Most functions use this network, and recreating it would slow down their starts by a third.
                 *egress == Egress::INTERNET
                     || list.values().any(|seen| seen.egress == *egress)
-                    || self.sandboxes.need_network(egress)
+                    || self.sandboxes.needs_network(egress)
             };
-            networks.tend(docker, is_used).await;
+            networks.maintain(docker, is_used).await;
         }
     }
 }
@@ -157,8 +161,8 @@ pub(super) struct ClosedInterfaces(Arc<Mutex<Option<Vec<String>>>>);
 impl ClosedInterfaces {
     /// Returns whether `address` is behind one of these interfaces. Until they are known, all Docker networks are
     /// treated as closed.
-    pub(super) fn contain(&self, address: IpAddr) -> bool {
-        let networks = Surroundings::look(None).networks;
+    pub(super) fn contains(&self, address: IpAddr) -> bool {
+        let networks = HostNetwork::detect(None).networks;
         let closed = self.0.lock();
         networks.iter().any(|(interface, network)| {
             let is_closed = closed
@@ -191,7 +195,7 @@ pub(super) struct Networks {
     /// When the last successful check of the rules ended.
     confirmed_at: Option<Instant>,
     /// The last problem with the rules. Repeats are not logged, because logs are written to the card.
-    complaint: Option<Message>,
+    last_problem: Option<Message>,
 }
 
 impl Networks {
@@ -208,12 +212,12 @@ impl Networks {
             apps: Vec::new(),
             checked_at: Instant::now(),
             confirmed_at: None,
-            complaint: None,
+            last_problem: None,
         }
     }
 
     /// Creates the open network if necessary, and returns its bridge address.
-    pub(super) async fn open(&mut self, docker: &Docker) -> Result<Option<IpAddr>, Error> {
+    pub(super) async fn ensure_open(&mut self, docker: &Docker) -> Result<Option<IpAddr>, Error> {
         let network = self.ensure(docker, &Egress::ALL, self.addresses.clone()).await?;
         self.open_interface = network.as_ref().and_then(interface);
         self.addresses = network.and_then(|network| network.ipam);
@@ -249,7 +253,7 @@ impl Networks {
     }
 
     /// Creates the closed network for this egress if necessary.
-    pub(super) async fn close(&mut self, docker: &Docker, egress: &Egress) -> Result<(), Error> {
+    pub(super) async fn ensure_closed(&mut self, docker: &Docker, egress: &Egress) -> Result<(), Error> {
         let network = self.ensure(docker, egress, None).await?;
         self.closed.retain(|_, other| other != egress);
         let interface = network.as_ref().and_then(interface);
@@ -265,19 +269,19 @@ impl Networks {
     pub(super) async fn enforce(&mut self) -> Result<(), Message> {
         self.checked_at = Instant::now();
         *self.published.0.lock() = Some(self.closed.keys().cloned().collect());
-        let surroundings = Surroundings::look(self.gateway());
+        let host = HostNetwork::detect(self.gateway());
         if !self.closed.is_empty() {
-            surroundings.check(self.closed.keys())?;
+            host.check(self.closed.keys())?;
         }
-        let mut rules = rules(&self.closed, &surroundings);
-        if let Some((nat, gateway)) = self.nat.as_mut().zip(surroundings.gateway) {
+        let mut rules = rules(&self.closed, &host);
+        if let Some((nat, gateway)) = self.nat.as_mut().zip(host.gateway) {
             let (allow, redirects) = app_links(gateway, self.open_interface.iter().chain(self.closed.keys()));
             if !rules.is_empty() {
                 rules.insert(0, allow);
             }
             nat.set(redirects).await?;
         }
-        let rules = [own_addresses_only(&self.apps, &surroundings), rules].concat();
+        let rules = [anti_spoofing_rules(&self.apps, &host), rules].concat();
         self.firewall.set(rules).await?;
         self.confirmed_at = Some(Instant::now());
         Ok(())
@@ -290,8 +294,8 @@ impl Networks {
     }
 
     /// Removes unused closed networks with their rules, and periodically checks the rules of the others.
-    pub(super) async fn tend(&mut self, docker: &Docker, is_used: impl Fn(&Egress) -> bool) {
-        let known = self.closed.len();
+    pub(super) async fn maintain(&mut self, docker: &Docker, is_used: impl Fn(&Egress) -> bool) {
+        let count_before = self.closed.len();
         let unused = self
             .closed
             .clone()
@@ -305,7 +309,7 @@ impl Networks {
             }
         }
         let is_due = self.has_restrictions() && self.checked_at.elapsed() >= CHECK_INTERVAL;
-        if is_due || self.closed.len() < known {
+        if is_due || self.closed.len() < count_before {
             self.check().await;
         }
     }
@@ -318,11 +322,11 @@ impl Networks {
     async fn check(&mut self) {
         let problem = self.enforce().await.err().filter(|_| self.has_restrictions());
         if let Some(problem) = &problem
-            && self.complaint.as_ref() != Some(problem)
+            && self.last_problem.as_ref() != Some(problem)
         {
             warn!(%problem, "network restrictions may not be enforced");
         }
-        self.complaint = problem;
+        self.last_problem = problem;
     }
 
     /// Returns the bridge address of the open network.
@@ -341,17 +345,17 @@ impl Networks {
         addresses: Option<Ipam>,
     ) -> Result<Option<Network>, Error> {
         let name = name(self.node, egress);
-        let mut found = called(docker, &name).await?;
+        let mut found = find_by_name(docker, &name).await?;
         if found.is_empty() {
             let had_addresses = addresses.is_some();
-            let mut made = self.make(docker, egress, addresses).await;
-            if made.is_err() && had_addresses {
+            let mut created = self.create(docker, egress, addresses).await;
+            if created.is_err() && had_addresses {
                 // Another network has taken these addresses.
-                made = self.make(docker, egress, None).await;
+                created = self.create(docker, egress, None).await;
             }
             // Status 409 means that the network was created concurrently.
-            ignore_statuses(made, &[409])?;
-            found = called(docker, &name).await?;
+            ignore_statuses(created, &[409])?;
+            found = find_by_name(docker, &name).await?;
         }
         let mut surplus = found.len().saturating_sub(1);
         let mut kept = None;
@@ -367,7 +371,7 @@ impl Networks {
         Ok(kept)
     }
 
-    async fn make(&self, docker: &Docker, egress: &Egress, addresses: Option<Ipam>) -> Result<(), Error> {
+    async fn create(&self, docker: &Docker, egress: &Egress, addresses: Option<Ipam>) -> Result<(), Error> {
         let mut labels = HashMap::from([
             (labels::NODE.to_owned(), self.node.to_string()),
             (labels::BRAMBLE.to_owned(), self.bramble.clone()),
@@ -402,7 +406,7 @@ impl Networks {
 }
 
 /// Returns the networks with this name.
-async fn called(docker: &Docker, name: &str) -> Result<Vec<Network>, Error> {
+async fn find_by_name(docker: &Docker, name: &str) -> Result<Vec<Network>, Error> {
     // Docker also returns networks whose names contain this one.
     let filters = HashMap::from([("name", vec![name])]);
     let options = ListNetworksOptionsBuilder::default().filters(&filters).build();

@@ -12,7 +12,7 @@ const GATEWAY_PORT: u16 = 8080;
 
 /// The inputs to the rules, other than the closed networks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Surroundings {
+pub(super) struct HostNetwork {
     /// The address at which functions reach the gateway.
     pub(super) gateway: Option<IpAddr>,
     /// The node's name servers. Docker before version 26 queries them from inside the container.
@@ -23,16 +23,16 @@ pub(super) struct Surroundings {
 
 /// Returns the rules for packets from containers. `closed` maps each closed network's interface to its allowed
 /// destinations. Packets that pass are still subject to other programs' rules.
-pub(super) fn rules(closed: &BTreeMap<String, Egress>, around: &Surroundings) -> Vec<String> {
+pub(super) fn rules(closed: &BTreeMap<String, Egress>, host: &HostNetwork) -> Vec<String> {
     if closed.is_empty() {
         return Vec::new();
     }
     // Replies are always allowed. Outgoing connections are checked per packet, even if they predate the rules.
     let mut rules = vec!["-m conntrack --ctdir REPLY -j RETURN".to_owned()];
-    if let Some(gateway) = around.gateway {
+    if let Some(gateway) = host.gateway {
         rules.push(format!("-d {gateway} -p tcp --dport {GATEWAY_PORT} -j RETURN"));
     }
-    let own = around.networks.iter().map(|(_, network)| *network);
+    let own = host.networks.iter().map(|(_, network)| *network);
     let own = own.filter(|own| !LOCAL_NETWORKS.iter().any(|local| local.contains(*own)));
     let local: Vec<_> = LOCAL_NETWORKS.into_iter().chain(own).filter(is_ipv4).collect();
     for (interface, egress) in closed {
@@ -46,7 +46,7 @@ pub(super) fn rules(closed: &BTreeMap<String, Egress>, around: &Surroundings) ->
             rules.push(format!("-i {interface} {packets}-j {verdict}"));
         };
         if *egress != Egress::default() {
-            for server in around.name_servers.iter().filter(|server| server.is_ipv4()) {
+            for server in host.name_servers.iter().filter(|server| server.is_ipv4()) {
                 rule(&format!("-d {server} -p udp --dport 53 "), true);
                 rule(&format!("-d {server} -p tcp --dport 53 "), true);
             }
@@ -69,8 +69,8 @@ pub(super) fn rules(closed: &BTreeMap<String, Egress>, around: &Surroundings) ->
 
 /// Returns the rules that drop packets with a forged source address from these interfaces. The gateway identifies functions
 /// by their addresses.
-pub(super) fn own_addresses_only(interfaces: &[String], around: &Surroundings) -> Vec<String> {
-    let networks = around.networks.iter();
+pub(super) fn anti_spoofing_rules(interfaces: &[String], host: &HostNetwork) -> Vec<String> {
+    let networks = host.networks.iter();
     networks
         .filter(|(interface, _)| interfaces.contains(interface))
         .map(|(interface, network)| format!("-i {interface} ! -s {network} -j DROP"))
@@ -91,7 +91,7 @@ pub(super) fn name_servers(resolv_conf: &str) -> Vec<IpAddr> {
 }
 
 /// Returns the rules in `chain` and those that jump to it, as `iptables-save` lists them.
-pub(super) fn own<'a>(chain: &'a str, listed: &'a str) -> impl Iterator<Item = &'a str> {
+pub(super) fn chain_rules<'a>(chain: &'a str, listed: &'a str) -> impl Iterator<Item = &'a str> {
     let rules = listed.lines().filter(|line| line.starts_with("-A "));
     rules.filter(move |rule| rule.split(' ').any(|word| word == chain))
 }
@@ -126,29 +126,29 @@ pub(super) fn hooks(listed: &str) -> Vec<&'static str> {
     if table(listed) == "*nat" {
         return vec!["PREROUTING"];
     }
-    let has_own = listed.lines().any(|line| line.starts_with(":DOCKER-USER "));
-    let dockers = has_own.then_some("DOCKER-USER");
-    ["INPUT", "FORWARD"].into_iter().chain(dockers).collect()
+    let has_user_chain = listed.lines().any(|line| line.starts_with(":DOCKER-USER "));
+    let user_chain = has_user_chain.then_some("DOCKER-USER");
+    ["INPUT", "FORWARD"].into_iter().chain(user_chain).collect()
 }
 
 /// Returns the input for `iptables-restore --noflush` that gives `chain` exactly these rules, and puts it first for
 /// packets from Docker's networks. Without rules, the chain is removed. Returns `None` if nothing has to change.
 pub(super) fn transaction(chain: &str, rules: &[String], listed: &str) -> Option<String> {
-    let is_there = listed.contains(&format!("\n:{chain} "));
-    if rules.is_empty() && !is_there {
+    let exists = listed.contains(&format!("\n:{chain} "));
+    if rules.is_empty() && !exists {
         return None;
     }
     // This line creates or empties the chain.
     let mut lines = vec![table(listed).to_owned(), format!(":{chain} - [0:0]")];
-    let within = format!("-A {chain} ");
-    let jumps = own(chain, listed).filter(|rule| !rule.starts_with(&within));
+    let append_prefix = format!("-A {chain} ");
+    let jumps = chain_rules(chain, listed).filter(|rule| !rule.starts_with(&append_prefix));
     lines.extend(jumps.map(|rule| rule.replacen("-A", "-D", 1)));
     if rules.is_empty() {
         lines.push(format!("-X {chain}"));
     } else {
         let hooks = hooks(listed).into_iter();
         lines.extend(hooks.map(|hook| format!("-I {hook} -i br-+ -j {chain}")));
-        lines.extend(rules.iter().map(|rule| format!("{within}{rule}")));
+        lines.extend(rules.iter().map(|rule| format!("{append_prefix}{rule}")));
     }
     lines.push("COMMIT\n".to_owned());
     Some(lines.join("\n"))
@@ -160,8 +160,8 @@ mod tests {
 
     const CHAIN: &str = "BRAMBLE-7f2a";
 
-    fn around() -> Surroundings {
-        Surroundings {
+    fn host_network() -> HostNetwork {
+        HostNetwork {
             gateway: Some([172, 20, 0, 1].into()),
             name_servers: name_servers("search home\nnameserver 192.168.1.1\nnameserver 127.0.0.53\n"),
             networks: vec![
@@ -174,7 +174,7 @@ mod tests {
     /// Returns the rules specific to containers with this `egress`.
     fn rules_for(egress: &str) -> Vec<String> {
         let closed = [("br-1".to_owned(), egress.parse().unwrap())].into();
-        let mut rules = rules(&closed, &around());
+        let mut rules = rules(&closed, &host_network());
         assert_eq!(
             rules.drain(..2).collect::<Vec<_>>(),
             [
@@ -259,7 +259,7 @@ mod tests {
 
     #[test]
     fn without_closed_networks_there_are_no_rules() {
-        assert_eq!(rules(&BTreeMap::new(), &around()), [] as [&str; 0]);
+        assert_eq!(rules(&BTreeMap::new(), &host_network()), [] as [&str; 0]);
     }
 
     #[test]

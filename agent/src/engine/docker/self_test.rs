@@ -15,7 +15,7 @@ use bollard::{
     },
 };
 use futures_util::StreamExt as _;
-use hardware::doctor::{DockerTest, Foreign, LimitTest, TEST_LIMIT};
+use hardware::doctor::{DockerTest, LimitTest, RedactedText, TEST_LIMIT};
 use tokio::time::{Instant, timeout};
 
 use super::{
@@ -29,25 +29,25 @@ use crate::engine::{EngineError, OOM_SCORE, Progress};
 const FUNCTION: &str = "env";
 
 /// The time limit for the whole test, which may include creating the built-in images on a slow card.
-const LIMIT: Duration = Duration::from_secs(180);
+const TEST_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// The time limit for removing a container.
-const REMOVE_LIMIT: Duration = Duration::from_secs(20);
+const REMOVE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The memory that must be available, in case the kernel ignores the limit.
-const NEEDED: Memory = Memory::from_mib(100);
+const MIN_FREE_MEMORY: Memory = Memory::from_mib(100);
 
 /// The exit code of a program that was killed with SIGKILL.
 const KILLED: i64 = 137;
 
 /// Tests the Docker Engine at `address`. `available` is the machine's free memory.
 pub(crate) async fn run(
-    place: Option<&str>,
+    address: Option<&str>,
     builtin_dir: &Path,
     node: Option<NodeId>,
     available: Memory,
 ) -> DockerTest {
-    let docker = match connect(place).await {
+    let docker = match connect(address).await {
         Ok(docker) => docker,
         Err(error) => return DockerTest::Unreachable(root_cause(&error)),
     };
@@ -60,17 +60,17 @@ pub(crate) async fn run(
         ),
         image: format!("bramble/{FUNCTION}:latest"),
     };
-    let result = timeout(LIMIT, tester.test(builtin_dir, available)).await;
+    let result = timeout(TEST_TIMEOUT, tester.test(builtin_dir, available)).await;
     tester.remove().await;
-    result.unwrap_or(DockerTest::TimedOut(LIMIT))
+    result.unwrap_or(DockerTest::TimedOut(TEST_TIMEOUT))
 }
 
 /// Returns the innermost cause. The outer errors name Docker's address, which may contain a password.
-fn root_cause(mut error: &dyn StdError) -> Foreign {
+fn root_cause(mut error: &dyn StdError) -> RedactedText {
     while let Some(source) = error.source() {
         error = source;
     }
-    Foreign::new(&error.to_string())
+    RedactedText::new(&error.to_string())
 }
 
 struct Tester {
@@ -89,7 +89,7 @@ impl Tester {
         };
         let version = info.server_version.unwrap_or_default();
         if let Err(error) = self.ensure_image(builtin_dir).await {
-            let error = Foreign::new(&error.message());
+            let error = RedactedText::new(&error.message());
             return DockerTest::Failed { version, error };
         }
         let started = Instant::now();
@@ -104,7 +104,7 @@ impl Tester {
         let took = started.elapsed();
         let limit = if info.memory_limit == Some(false) {
             LimitTest::Ignored
-        } else if available < NEEDED {
+        } else if available < MIN_FREE_MEMORY {
             LimitTest::Skipped
         } else {
             // `tail` has to hold its whole input, which is a single line.
@@ -128,7 +128,9 @@ impl Tester {
         }
         let progress: Progress = Arc::new(|_| ());
         let images = BuiltinImages::new(builtin_dir.to_owned());
-        images.make(&self.docker, &self.image, FUNCTION, &progress).await
+        images
+            .ensure(&self.docker, &self.image, FUNCTION, &progress)
+            .await
     }
 
     /// Runs the built-in tools with these arguments in a new container.
@@ -181,16 +183,16 @@ impl Tester {
     async fn remove(&self) {
         let options = RemoveContainerOptionsBuilder::default().force(true).build();
         _ = timeout(
-            REMOVE_LIMIT,
+            REMOVE_TIMEOUT,
             self.docker.remove_container(&self.name, Some(options)),
         )
         .await;
     }
 }
 
-fn unexpected(result: Result<i64, Error>) -> Foreign {
+fn unexpected(result: Result<i64, Error>) -> RedactedText {
     match result {
-        Ok(code) => Foreign::new(&format!("exit code {code}")),
+        Ok(code) => RedactedText::new(&format!("exit code {code}")),
         Err(error) => root_cause(&error),
     }
 }

@@ -6,16 +6,16 @@ use bollard::{
     query_parameters::{RenameContainerOptionsBuilder, StartContainerOptions},
 };
 
-use super::{DockerEngine, Open, client::ignore_statuses};
+use super::{Connection, DockerEngine, client::ignore_statuses};
 use crate::engine::{EngineError, UNLOAD_GRACE};
 
 /// The suffix of an unloaded container's name. It is the only way for a restarted agent to distinguish the container
 /// from one that crashed.
-const ASLEEP: &str = "-asleep";
+const ASLEEP_SUFFIX: &str = "-asleep";
 
 /// Returns whether this stopped container was unloaded for being idle.
 pub(super) fn is_unloaded(container: &ContainerSummary) -> bool {
-    name(container).ends_with(ASLEEP)
+    name(container).ends_with(ASLEEP_SUFFIX)
 }
 
 pub(super) fn name(container: &ContainerSummary) -> &str {
@@ -26,15 +26,19 @@ pub(super) fn name(container: &ContainerSummary) -> &str {
 
 impl DockerEngine {
     /// Freezes a replica through its control group, or through Docker if the group is inaccessible.
-    pub(super) async fn freeze(&self, open: &Open, replica: ReplicaId) -> Result<(), EngineError> {
-        for container in self.containers(&open.docker, Some(replica)).await? {
+    pub(super) async fn freeze(
+        &self,
+        connection: &Connection,
+        replica: ReplicaId,
+    ) -> Result<(), EngineError> {
+        for container in self.containers(&connection.docker, Some(replica)).await? {
             if container.state == Some(Shown::RUNNING) {
                 let id = container.id.unwrap_or_default();
                 if self.freezer.set(&id, true).await.is_err() {
                     let _change = self.listing.change();
-                    let paused = open.docker.pause_container(&id).await;
+                    let paused = connection.docker.pause_container(&id).await;
                     paused.map_err(|error| {
-                        self.failed(
+                        self.convert_error(
                             message!("engine.pause-container", "failed to pause the container"),
                             error,
                         )
@@ -50,37 +54,41 @@ impl DockerEngine {
     /// Resumes a replica. If this engine froze it, this bypasses Docker, which may be slow or unavailable.
     pub(super) async fn thaw(
         &self,
-        open: Result<Open, EngineError>,
+        connection: Result<Connection, EngineError>,
         replica: ReplicaId,
     ) -> Result<(), EngineError> {
-        let known = self.frozen.lock().remove(&replica);
-        if let Some(id) = &known
+        let cached_id = self.frozen.lock().remove(&replica);
+        if let Some(id) = &cached_id
             && self.freezer.set(id, false).await.is_ok()
         {
             return Ok(());
         }
-        let open = open?;
-        let _change = known.is_some().then(|| self.listing.change());
-        if let Some(id) = &known
-            && open.docker.unpause_container(id).await.is_ok()
+        let connection = connection?;
+        let _change = cached_id.is_some().then(|| self.listing.change());
+        if let Some(id) = &cached_id
+            && connection.docker.unpause_container(id).await.is_ok()
         {
             return Ok(());
         }
-        for container in self.containers_of(&open.docker, replica).await? {
-            self.resume(&open, &container).await?;
+        for container in self.containers_of(&connection.docker, replica).await? {
+            self.resume(&connection, &container).await?;
         }
         Ok(())
     }
 
     /// Resumes a container, however it was frozen.
-    pub(super) async fn resume(&self, open: &Open, container: &ContainerSummary) -> Result<(), EngineError> {
+    pub(super) async fn resume(
+        &self,
+        connection: &Connection,
+        container: &ContainerSummary,
+    ) -> Result<(), EngineError> {
         let id = container.id.as_deref().unwrap_or_default();
         let what = message!("engine.resume-container", "failed to resume the container");
         if container.state == Some(Shown::PAUSED) {
             let _change = self.listing.change();
             // If only the control group were thawed, Docker would still consider the container paused.
-            let resumed = open.docker.unpause_container(id).await;
-            resumed.map_err(|error| self.failed(what, error))
+            let resumed = connection.docker.unpause_container(id).await;
+            resumed.map_err(|error| self.convert_error(what, error))
         } else if self.freezer.is_frozen(id) {
             let resumed = self.freezer.set(id, false).await;
             resumed.map_err(|error| EngineError::Failed {
@@ -93,14 +101,18 @@ impl DockerEngine {
     }
 
     /// Stops a replica's container without removing it.
-    pub(super) async fn unload(&self, open: &Open, replica: ReplicaId) -> Result<(), EngineError> {
+    pub(super) async fn unload(
+        &self,
+        connection: &Connection,
+        replica: ReplicaId,
+    ) -> Result<(), EngineError> {
         self.sandboxes.forbid_recycling(replica);
         self.frozen.lock().remove(&replica);
-        for container in self.containers(&open.docker, Some(replica)).await? {
+        for container in self.containers(&connection.docker, Some(replica)).await? {
             if matches!(container.state, Some(Shown::RUNNING | Shown::PAUSED)) {
                 // Renames first, so that the exit is not mistaken for a crash.
-                self.rename(open, &container, true).await?;
-                self.end(open, &container, UNLOAD_GRACE).await?;
+                self.rename(connection, &container, true).await?;
+                self.stop_container(connection, &container, UNLOAD_GRACE).await?;
             }
         }
         Ok(())
@@ -109,48 +121,48 @@ impl DockerEngine {
     /// Starts the container of an unloaded replica again.
     pub(super) async fn load(
         &self,
-        open: &Open,
+        connection: &Connection,
         replica: ReplicaId,
         container: &ContainerSummary,
         egress: &Egress,
     ) -> Result<(), EngineError> {
-        let _turn = self.turns.take(replica).await;
+        let _permit = self.start_queue.acquire(replica).await;
         if !egress.is_all() {
-            self.ensure_network(&open.docker, egress).await?;
+            self.ensure_network(&connection.docker, egress).await?;
         }
         let id = container.id.as_deref().unwrap_or_default();
-        let started = open
+        let started = connection
             .docker
             .start_container(id, None::<StartContainerOptions>)
             .await;
         ignore_statuses(started, &[304]).map_err(|error| {
-            self.failed(
+            self.convert_error(
                 message!("engine.restart-container", "failed to restart the container"),
                 error,
             )
         })?;
         // The rename comes last, because a call is waiting for the start.
-        self.rename(open, container, false).await
+        self.rename(connection, container, false).await
     }
 
     async fn rename(
         &self,
-        open: &Open,
+        connection: &Connection,
         container: &ContainerSummary,
         is_unloaded: bool,
     ) -> Result<(), EngineError> {
         let _change = self.listing.change();
-        let present = name(container);
-        let usual = present.strip_suffix(ASLEEP).unwrap_or(present);
-        let new = format!("{usual}{}", if is_unloaded { ASLEEP } else { "" });
-        if new == present {
+        let current = name(container);
+        let base_name = current.strip_suffix(ASLEEP_SUFFIX).unwrap_or(current);
+        let new_name = format!("{base_name}{}", if is_unloaded { ASLEEP_SUFFIX } else { "" });
+        if new_name == current {
             return Ok(());
         }
         let id = container.id.as_deref().unwrap_or_default();
-        let options = RenameContainerOptionsBuilder::default().name(&new).build();
-        let renamed = open.docker.rename_container(id, options).await;
+        let options = RenameContainerOptionsBuilder::default().name(&new_name).build();
+        let renamed = connection.docker.rename_container(id, options).await;
         renamed.map_err(|error| {
-            self.failed(
+            self.convert_error(
                 message!("engine.rename-container", "failed to rename the container"),
                 error,
             )

@@ -11,8 +11,8 @@ use bollard::{
 use tokio::time::timeout;
 
 use super::{
-    DockerEngine, Open,
-    client::{is_gone, start_failed, status},
+    Connection, DockerEngine,
+    client::{is_unreachable, start_failed, status},
     create, devices, images,
     labels::{Labels, RUNTIME},
     network, sandboxes,
@@ -20,72 +20,75 @@ use super::{
 use crate::engine::{EngineError, PACKAGES, Progress, State, packages_for, packages_for_image};
 
 /// How long a start waits for a call that would entitle it to a reserved sandbox. Calls often follow a deployment.
-const CALL_EXPECTED: Duration = Duration::from_millis(250);
+const FIRST_CALL_WAIT: Duration = Duration::from_millis(250);
 
 impl DockerEngine {
     /// Ensures that `replica` runs as `desired`, replacing its container if that does not match.
     pub(super) async fn start(
         &self,
-        open: &Open,
+        connection: &Connection,
         replica: ReplicaId,
         desired: &DesiredReplica,
         generation: Generation,
         progress: &Progress,
     ) -> Result<(), EngineError> {
-        for container in self.containers_of(&open.docker, replica).await? {
-            let seen = self.seen(open, &container).await?;
-            let is_there = match seen.filter(|(_, seen)| seen.is(desired)) {
+        for container in self.containers_of(&connection.docker, replica).await? {
+            let seen = self.observe_replica(connection, &container).await?;
+            let is_running = match seen.filter(|(_, seen)| seen.matches(desired)) {
                 Some((_, seen)) => match seen.state {
                     State::Running { .. } => true,
                     // Taking a vacant sandbox is faster than restarting the container.
                     State::Unloaded
-                        if sandboxes::key(&container).is_some() || self.sandboxes.has_one_for(desired) =>
+                        if sandboxes::key(&container).is_some() || self.sandboxes.has_vacant_for(desired) =>
                     {
                         false
                     }
                     // A container that is outdated or cannot be restarted is recreated.
                     State::Unloaded => {
-                        let is_outdated = self.prepare_replacement(open, &container, desired).await;
+                        let is_outdated = self.prepare_replacement(connection, &container, desired).await;
                         !is_outdated.unwrap_or(false)
-                            && self.load(open, replica, &container, &seen.egress).await.is_ok()
+                            && self
+                                .load(connection, replica, &container, &seen.egress)
+                                .await
+                                .is_ok()
                     }
                     _ => false,
                 },
                 None => false,
             };
-            if is_there {
+            if is_running {
                 return Ok(());
             }
-            self.remove(&open.docker, container.id.as_deref().unwrap_or_default())
+            self.remove(&connection.docker, container.id.as_deref().unwrap_or_default())
                 .await?;
         }
         let labels = Labels::new(replica, desired, generation);
-        if self.start_in_sandbox(open, &labels, desired).await? {
+        if self.start_in_sandbox(connection, &labels, desired).await? {
             return Ok(());
         }
-        if self.sandboxes.has_one_for(desired)
-            && timeout(CALL_EXPECTED, self.turns.until_urgent(replica))
+        if self.sandboxes.has_vacant_for(desired)
+            && timeout(FIRST_CALL_WAIT, self.start_queue.until_urgent(replica))
                 .await
                 .is_ok()
-            && self.start_in_sandbox(open, &labels, desired).await?
+            && self.start_in_sandbox(connection, &labels, desired).await?
         {
             return Ok(());
         }
         let spec = &desired.spec;
         let image = self
             .images
-            .ensure(&open.docker, desired, &open.platforms, progress)
+            .ensure(&connection.docker, desired, &connection.platforms, progress)
             .await?;
         progress(Message::default());
-        let _turn = self.turns.take(replica).await;
+        let _permit = self.start_queue.acquire(replica).await;
         // The start may have become urgent while it was queued.
-        if self.start_in_sandbox(open, &labels, desired).await?
-            || self.start_in_new_sandbox(open, &labels, desired).await?
+        if self.start_in_sandbox(connection, &labels, desired).await?
+            || self.start_in_new_sandbox(connection, &labels, desired).await?
         {
             return Ok(());
         }
         // Recreates the network if it was removed.
-        let gateway = self.ensure_network(&open.docker, &labels.egress).await?;
+        let gateway = self.ensure_network(&connection.docker, &labels.egress).await?;
         let network = network::name(self.config.node, &labels.egress);
         let mut body = create::body(
             self.config.node,
@@ -94,10 +97,10 @@ impl DockerEngine {
             gateway,
             &labels,
             spec,
-            &open.can,
+            &connection.capabilities,
         );
         if desired.source.is_some()
-            && let Some(runtime) = self.runtime(&spec.image).await
+            && let Some(runtime) = self.runtime_label(&spec.image).await
         {
             body.labels
                 .get_or_insert_default()
@@ -114,24 +117,25 @@ impl DockerEngine {
         if let Some(packages) = packages_for(desired, &self.config.packages_dir) {
             create::mount(&mut body, packages, PACKAGES);
         }
-        let given = devices::find(&self.config.root, &spec.devices(), &desired.devices)?;
-        devices::give(&mut body, &given);
-        self.set_image(open, &mut body, &image, !given.is_empty()).await?;
+        let device_files = devices::find(&self.config.root, &spec.devices(), &desired.devices)?;
+        devices::attach(&mut body, &device_files);
+        self.set_image(connection, &mut body, &image, !device_files.is_empty())
+            .await?;
         let name = create::container_name(replica, spec.name.name(), self.config.node);
-        self.launch(open, &name, body, Some(desired)).await
+        self.launch(connection, &name, body, Some(desired)).await
     }
 
     /// Sets a container's image, with the capabilities and the Python kit that the image needs.
     pub(super) async fn set_image(
         &self,
-        open: &Open,
+        connection: &Connection,
         body: &mut ContainerCreateBody,
         image: &str,
         has_devices: bool,
     ) -> Result<(), EngineError> {
-        let found = images::inspect(&open.docker, image).await?;
+        let found = images::inspect(&connection.docker, image).await?;
         let image_config = found.and_then(|found| found.config).unwrap_or_default();
-        create::allow(body, image_config.user.as_deref().unwrap_or_default());
+        create::grant_capabilities(body, image_config.user.as_deref().unwrap_or_default());
         body.image = Some(image.to_owned());
         if let Some(kit) = self.images.kit_for(&image_config).await {
             // gpiozero needs the board's revision, and Docker hides the device tree.
@@ -145,7 +149,7 @@ impl DockerEngine {
     /// Creates and starts a container. `desired` is `None` for a sandbox.
     pub(super) async fn launch(
         &self,
-        open: &Open,
+        connection: &Connection,
         name: &str,
         body: ContainerCreateBody,
         desired: Option<&DesiredReplica>,
@@ -153,73 +157,73 @@ impl DockerEngine {
         let _change = self.listing.change();
         let image = body.image.clone().unwrap_or_default();
         let options = CreateContainerOptionsBuilder::default().name(name).build();
-        let shown = desired.map_or(&image, |desired| &desired.spec.image);
+        let display_name = desired.map_or(&image, |desired| &desired.spec.image);
         let refused = |error: Error| match status(&error) {
             Some(409) => EngineError::Refused(message!(
                 "engine.name-taken",
                 "the name {name} is used by a container that does not belong to this node; remove or rename it",
                 name
             )),
-            _ if is_gone(&error) => self.failed(Message::default(), error),
-            _ => start_failed(shown, &open.platform, error),
+            _ if is_unreachable(&error) => self.convert_error(Message::default(), error),
+            _ => start_failed(display_name, &connection.platform, error),
         };
-        let id = open
+        let id = connection
             .docker
             .create_container(Some(options), body)
             .await
             .map_err(refused)?
             .id;
         if let Some(desired) = desired
-            && let Err(error) = self.check_pages(open, desired, &id, &image).await
+            && let Err(error) = self.check_page_size(connection, desired, &id, &image).await
         {
-            _ = self.remove(&open.docker, &id).await;
+            _ = self.remove(&connection.docker, &id).await;
             return Err(error);
         }
-        if let Err(error) = open
+        if let Err(error) = connection
             .docker
             .start_container(&id, None::<StartContainerOptions>)
             .await
         {
             let error = refused(error);
             // A container that failed to start would block the next attempt.
-            _ = self.remove(&open.docker, &id).await;
+            _ = self.remove(&connection.docker, &id).await;
             return Err(error);
         }
         Ok(())
     }
 
     /// Returns the [`RUNTIME`] label for a new container that runs source code on `image`.
-    pub(super) async fn runtime(&self, image: &str) -> Option<String> {
-        let described = self.images.describe(image).await?;
+    pub(super) async fn runtime_label(&self, image: &str) -> Option<String> {
+        let description = self.images.describe(image).await?;
         Some(match packages_for_image(image, &self.config.packages_dir) {
-            Some(packages) => format!("{described} {}", packages.display()),
-            None => described,
+            Some(packages) => format!("{description} {}", packages.display()),
+            None => description,
         })
     }
 
     /// Returns whether the runtime of `container` is outdated, and creates the current image if it is.
     pub(super) async fn prepare_replacement(
         &self,
-        open: &Open,
+        connection: &Connection,
         container: &ContainerSummary,
         desired: &DesiredReplica,
     ) -> Result<bool, EngineError> {
-        let has = container.labels.as_ref().and_then(|labels| labels.get(RUNTIME));
-        let current = self.runtime(&desired.spec.image).await;
-        if desired.source.is_none() || current.is_none() || has == current.as_ref() {
+        let existing = container.labels.as_ref().and_then(|labels| labels.get(RUNTIME));
+        let current = self.runtime_label(&desired.spec.image).await;
+        if desired.source.is_none() || current.is_none() || existing == current.as_ref() {
             return Ok(false);
         }
         let progress: Progress = Arc::new(|_| {});
         let image = self
             .images
-            .ensure(&open.docker, desired, &open.platforms, &progress);
+            .ensure(&connection.docker, desired, &connection.platforms, &progress);
         image.await.map(|_| true)
     }
 
     /// Rejects a program that this node's kernel cannot load, with an explanation. If in doubt, allows it.
-    async fn check_pages(
+    async fn check_page_size(
         &self,
-        open: &Open,
+        connection: &Connection,
         desired: &DesiredReplica,
         container: &str,
         image: &str,
@@ -227,15 +231,17 @@ impl DockerEngine {
         if desired.image.is_none() {
             return Ok(());
         }
-        let node = u32::try_from(rustix::param::page_size()).unwrap_or(u32::MAX);
-        match images::pages::largest(&open.docker, &self.config.image_store, container, image).await {
-            Some(largest) if largest < node => Err(EngineError::Refused(message!(
+        let page_size = u32::try_from(rustix::param::page_size()).unwrap_or(u32::MAX);
+        match images::pages::max_page_size(&connection.docker, &self.config.image_store, container, image)
+            .await
+        {
+            Some(largest) if largest < page_size => Err(EngineError::Refused(message!(
                 "engine.page-size",
                 "the program in image {image} is linked for {linked} KiB memory pages, but this node uses \
                  {actual} KiB pages; link it with -z max-page-size=65536, or boot a kernel with smaller pages",
                 image = desired.spec.image,
                 linked = largest / 1024,
-                actual = node / 1024
+                actual = page_size / 1024
             ))),
             _ => Ok(()),
         }

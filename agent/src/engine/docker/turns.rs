@@ -11,13 +11,13 @@ use tokio::{
 use crate::publish::publish;
 
 /// The maximum number of containers started concurrently. More would only compete for the SD card.
-const AT_ONCE: usize = 3;
+const MAX_CONCURRENT_STARTS: usize = 3;
 
 /// The maximum time that a background start waits for urgent starts to finish.
-const YIELD_LIMIT: Duration = Duration::from_secs(20);
+const YIELD_TIMEOUT: Duration = Duration::from_secs(20);
 
 #[derive(Debug)]
-pub(super) struct Turns {
+pub(super) struct StartQueue {
     all: Semaphore,
     /// Background starts acquire this first, so that one permit always remains for urgent starts.
     background: Semaphore,
@@ -28,16 +28,16 @@ pub(super) struct Turns {
 
 /// A permit to start one container.
 #[derive(Debug)]
-pub(super) struct Turn<'a> {
+pub(super) struct StartPermit<'a> {
     _permits: [Option<SemaphorePermit<'a>>; 2],
     _urgent: Option<watch::Receiver<()>>,
 }
 
-impl Turns {
+impl StartQueue {
     pub(super) fn new() -> Self {
         Self {
-            all: Semaphore::new(AT_ONCE),
-            background: Semaphore::new(AT_ONCE - 1),
+            all: Semaphore::new(MAX_CONCURRENT_STARTS),
+            background: Semaphore::new(MAX_CONCURRENT_STARTS - 1),
             urgent: watch::Sender::default(),
             urgent_starts: watch::Sender::default(),
         }
@@ -62,14 +62,14 @@ impl Turns {
 
     /// Whether no container is being started.
     pub(super) fn is_idle(&self) -> bool {
-        self.all.available_permits() == AT_ONCE
+        self.all.available_permits() == MAX_CONCURRENT_STARTS
     }
 
     /// Waits for a permit to start `replica`, which skips the queue if it becomes urgent.
-    pub(super) async fn take(&self, replica: ReplicaId) -> Turn<'_> {
+    pub(super) async fn acquire(&self, replica: ReplicaId) -> StartPermit<'_> {
         let queue = async {
             let permit = self.background.acquire().await;
-            _ = timeout(YIELD_LIMIT, self.urgent_starts.closed()).await;
+            _ = timeout(YIELD_TIMEOUT, self.urgent_starts.closed()).await;
             permit.ok()
         };
         let background = tokio::select! {
@@ -77,15 +77,15 @@ impl Turns {
             () = self.until_urgent(replica) => None,
             permit = queue => permit,
         };
-        Turn {
+        StartPermit {
             _urgent: background.is_none().then(|| self.urgent_starts.subscribe()),
             _permits: [background, self.all.acquire().await.ok()],
         }
     }
 
     /// Waits for a background permit to start a sandbox.
-    pub(super) async fn take_for_sandbox(&self) -> Turn<'_> {
-        Turn {
+    pub(super) async fn acquire_for_sandbox(&self) -> StartPermit<'_> {
+        StartPermit {
             _urgent: None,
             _permits: [
                 self.background.acquire().await.ok(),
@@ -105,12 +105,18 @@ mod tests {
 
     #[tokio::test]
     async fn urgent_start_overtakes_queued_starts() {
-        let turns = Turns::new();
-        let running = (turns.take(ReplicaId(1)).await, turns.take_for_sandbox().await);
-        let (mut early, mut late) = (pin!(turns.take(ReplicaId(2))), pin!(turns.take(ReplicaId(3))));
+        let queue = StartQueue::new();
+        let running = (
+            queue.acquire(ReplicaId(1)).await,
+            queue.acquire_for_sandbox().await,
+        );
+        let (mut early, mut late) = (
+            pin!(queue.acquire(ReplicaId(2))),
+            pin!(queue.acquire(ReplicaId(3))),
+        );
         assert!(early.as_mut().now_or_never().is_none());
         assert!(late.as_mut().now_or_never().is_none());
-        turns.set_urgent([ReplicaId(3)].into());
+        queue.set_urgent([ReplicaId(3)].into());
         let urgent = late.now_or_never().unwrap();
         drop(running);
         assert!(early.as_mut().now_or_never().is_none());

@@ -55,7 +55,7 @@ pub(super) fn tasks(cgroups: &Cgroups, id: &str) -> Option<u64> {
     cgroups.names(id).find_map(|group| {
         trees
             .iter()
-            .find_map(|tree| number(&tree.join(&group).join("pids.current")))
+            .find_map(|tree| read_number(&tree.join(&group).join("pids.current")))
     })
 }
 
@@ -64,41 +64,41 @@ pub(super) fn of(cgroups: &Cgroups, id: &str) -> Option<Measured> {
     let root = &cgroups.root;
     cgroups
         .names(id)
-        .find_map(|group| in_one_tree(&root.join(&group)).or_else(|| in_several_trees(root, &group)))
+        .find_map(|group| read_v2(&root.join(&group)).or_else(|| read_v1(root, &group)))
 }
 
 /// Reads cgroup v2, which has a single hierarchy.
-fn in_one_tree(group: &Path) -> Option<Measured> {
-    let microseconds = entry(&group.join("cpu.stat"), "usage_usec")?;
-    let (used, files) = (group.join("memory.current"), group.join("memory.stat"));
+fn read_v2(group: &Path) -> Option<Measured> {
+    let microseconds = read_entry(&group.join("cpu.stat"), "usage_usec")?;
+    let (used, stats) = (group.join("memory.current"), group.join("memory.stat"));
     Some(Measured {
         cpu_time: Duration::from_micros(microseconds),
-        memory: memory(number(&used), entry(&files, "inactive_file")),
+        memory: memory(read_number(&used), read_entry(&stats, "inactive_file")),
     })
 }
 
 /// Reads cgroup v1, which has one hierarchy per resource.
-fn in_several_trees(cgroups: &Path, group: &str) -> Option<Measured> {
-    let nanoseconds = number(&cgroups.join("cpuacct").join(group).join("cpuacct.usage"))?;
+fn read_v1(cgroups: &Path, group: &str) -> Option<Measured> {
+    let nanoseconds = read_number(&cgroups.join("cpuacct").join(group).join("cpuacct.usage"))?;
     let group = cgroups.join("memory").join(group);
-    let (used, files) = (group.join("memory.usage_in_bytes"), group.join("memory.stat"));
+    let (used, stats) = (group.join("memory.usage_in_bytes"), group.join("memory.stat"));
     Some(Measured {
         cpu_time: Duration::from_nanos(nanoseconds),
-        memory: memory(number(&used), entry(&files, "total_inactive_file")),
+        memory: memory(read_number(&used), read_entry(&stats, "total_inactive_file")),
     })
 }
 
 /// Returns the memory in use, excluding inactive file cache. Kernels for small boards may not account for memory.
-fn memory(used: Option<u64>, files: Option<u64>) -> Memory {
-    Memory::from_bytes(used.unwrap_or(0).saturating_sub(files.unwrap_or(0)))
+fn memory(used: Option<u64>, file_cache: Option<u64>) -> Memory {
+    Memory::from_bytes(used.unwrap_or(0).saturating_sub(file_cache.unwrap_or(0)))
 }
 
-fn number(file: &Path) -> Option<u64> {
+fn read_number(file: &Path) -> Option<u64> {
     fs::read_to_string(file).ok()?.trim().parse().ok()
 }
 
 /// Returns the value of `key` in a file of keys and numbers.
-fn entry(file: &Path, key: &str) -> Option<u64> {
+fn read_entry(file: &Path, key: &str) -> Option<u64> {
     let text = fs::read_to_string(file).ok()?;
     let mut numbers = text
         .lines()

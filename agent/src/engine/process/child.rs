@@ -22,59 +22,59 @@ use tokio::{
 use super::output::Output;
 
 /// The time that a child gets to stop its own processes after its grace period.
-const LAST_MOMENTS: Duration = Duration::from_secs(1);
+const KILL_DELAY: Duration = Duration::from_secs(1);
 
 /// Spawns children from one thread that lives as long as the engine, because a child's parent-death signal fires when
 /// the spawning *thread* exits.
 #[derive(Debug)]
-pub(super) struct Spawner(mpsc::Sender<Order>);
+pub(super) struct Spawner(mpsc::Sender<SpawnRequest>);
 
 #[derive(Debug)]
-struct Order {
+struct SpawnRequest {
     command: Command,
     /// The runtime that waits for the child to exit.
     runtime: Handle,
-    answer: oneshot::Sender<io::Result<Child>>,
+    reply: oneshot::Sender<io::Result<Child>>,
 }
 
 impl Spawner {
     pub(super) fn new() -> Self {
-        let (sender, receiver) = mpsc::channel::<Order>();
+        let (sender, receiver) = mpsc::channel::<SpawnRequest>();
         thread::spawn(move || {
-            for order in receiver {
-                let _context = order.runtime.enter();
-                let child = tokio::process::Command::from(order.command).spawn();
+            for request in receiver {
+                let _context = request.runtime.enter();
+                let child = tokio::process::Command::from(request.command).spawn();
                 // If the start was cancelled, the child's input is dropped, which makes it exit.
-                _ = order.answer.send(child);
+                _ = request.reply.send(child);
             }
         });
         Self(sender)
     }
 
     async fn spawn(&self, command: Command) -> io::Result<Child> {
-        let gone = || io::Error::other("the thread that starts replicas has exited");
-        let (answer, started) = oneshot::channel();
-        let order = Order {
+        let thread_exited = || io::Error::other("the thread that starts replicas has exited");
+        let (reply, started) = oneshot::channel();
+        let request = SpawnRequest {
             command,
             runtime: Handle::current(),
-            answer,
+            reply,
         };
-        self.0.send(order).map_err(|_| gone())?;
-        started.await.map_err(|_| gone())?
+        self.0.send(request).map_err(|_| thread_exited())?;
+        started.await.map_err(|_| thread_exited())?
     }
 }
 
 /// A child process and its group.
 #[derive(Debug)]
-pub(super) struct Running {
+pub(super) struct ChildProcess {
     group: Pid,
-    ended: watch::Receiver<Option<ExitStatus>>,
+    exit_status: watch::Receiver<Option<ExitStatus>>,
     output: Output,
     /// The watchdog exits when this is closed, which happens when the node exits.
     _input: Option<ChildStdin>,
 }
 
-impl Running {
+impl ChildProcess {
     /// Starts `command` in a new process group. Notifies `changed` when it exits.
     pub(super) async fn start(
         spawner: &Spawner,
@@ -95,9 +95,9 @@ impl Running {
         let group = pid.ok_or_else(|| io::Error::other("the process has no id"))?;
         let output = Output::default();
         let reader = Receiver::from_owned_fd(reader.into())?;
-        let listener = tokio::spawn(listen(reader, output.clone()));
+        let listener = tokio::spawn(capture_output(reader, output.clone()));
         let input = child.stdin.take();
-        let (sender, ended) = watch::channel(None);
+        let (sender, exit_status) = watch::channel(None);
         tokio::spawn(async move {
             let status = child.wait().await.ok();
             // Kills any processes that the child left behind.
@@ -109,7 +109,7 @@ impl Running {
         });
         Ok(Self {
             group,
-            ended,
+            exit_status,
             output,
             _input: input,
         })
@@ -120,8 +120,8 @@ impl Running {
     }
 
     /// Returns the exit code in the shell's convention, if the child has exited.
-    pub(super) fn code(&self) -> Option<i32> {
-        let status = (*self.ended.borrow())?;
+    pub(super) fn exit_code(&self) -> Option<i32> {
+        let status = (*self.exit_status.borrow())?;
         status
             .code()
             .or_else(|| status.signal().map(|signal| 128 + signal))
@@ -132,54 +132,54 @@ impl Running {
     }
 
     pub(super) fn signal(&self, signal: Signal) {
-        if self.ended.borrow().is_none() {
+        if self.exit_status.borrow().is_none() {
             // The child may already have exited.
             _ = kill_process_group(self.group, signal);
         }
     }
 
     /// Returns an independent handle for stopping the child.
-    pub(super) fn end(&self) -> End {
-        End {
+    pub(super) fn stop_handle(&self) -> StopHandle {
+        StopHandle {
             group: self.group,
-            ended: self.ended.clone(),
+            exit_status: self.exit_status.clone(),
         }
     }
 }
 
 /// Waits for a child to exit, or stops it.
 #[derive(Debug)]
-pub(super) struct End {
+pub(super) struct StopHandle {
     group: Pid,
-    ended: watch::Receiver<Option<ExitStatus>>,
+    exit_status: watch::Receiver<Option<ExitStatus>>,
 }
 
-impl End {
+impl StopHandle {
     /// Sends SIGTERM, waits for `grace`, then kills the child.
-    pub(super) async fn bring_about(mut self, grace: Duration) {
+    pub(super) async fn stop(mut self, grace: Duration) {
         let signal = |signal| _ = kill_process_group(self.group, signal);
-        if self.ended.borrow().is_some() {
+        if self.exit_status.borrow().is_some() {
             return;
         }
         signal(Signal::TERM);
         // A stopped process receives no other signal.
         signal(Signal::CONT);
         // On a second signal, a watchdog exits immediately and kills its processes, which are in separate groups.
-        for (patience, next) in [(grace, Signal::INT), (LAST_MOMENTS, Signal::KILL)] {
-            let ended = timeout(patience, self.ended.wait_for(Option::is_some)).await;
-            if ended.is_ok() {
+        for (limit, next) in [(grace, Signal::INT), (KILL_DELAY, Signal::KILL)] {
+            let exited = timeout(limit, self.exit_status.wait_for(Option::is_some)).await;
+            if exited.is_ok() {
                 return;
             }
             signal(next);
         }
-        _ = self.ended.wait_for(Option::is_some).await;
+        _ = self.exit_status.wait_for(Option::is_some).await;
     }
 }
 
-async fn listen(mut reader: Receiver, output: Output) {
-    let mut piece = [0; 1024];
-    while let Ok(n @ 1..) = reader.read(&mut piece).await {
-        output.write(&piece[..n]);
+async fn capture_output(mut reader: Receiver, output: Output) {
+    let mut buffer = [0; 1024];
+    while let Ok(n @ 1..) = reader.read(&mut buffer).await {
+        output.write(&buffer[..n]);
     }
-    output.end();
+    output.close();
 }

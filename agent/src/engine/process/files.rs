@@ -14,7 +14,7 @@ use std::{
 
 use api::ReplicaId;
 
-use super::sandbox::{DEVICES, SECRETS, SOURCE, STREAMS, below};
+use super::sandbox::{DEVICES, SECRETS, SOURCE, STREAMS, path_in_root};
 use crate::{
     engine::{GATEWAY_NAMES, PACKAGES},
     images::builtin::{Builtins, Program},
@@ -41,7 +41,7 @@ impl Files {
     }
 
     /// Recreates the shared root directory.
-    pub(super) fn lay_out(&self, builtins: &Builtins, gateway: IpAddr) -> io::Result<()> {
+    pub(super) fn create_root(&self, builtins: &Builtins, gateway: IpAddr) -> io::Result<()> {
         match fs::remove_dir_all(&self.run) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             _ => {}
@@ -50,12 +50,12 @@ impl Files {
         for directory in ["usr/bin", "bin", "tmp", "proc", "dev/pts", "etc", SECRETS, SOURCE] {
             fs::create_dir_all(root.join(directory))?;
         }
-        fs::create_dir_all(below(&root, Path::new(PACKAGES)))?;
+        fs::create_dir_all(path_in_root(&root, Path::new(PACKAGES)))?;
         for device in DEVICES {
             fs::write(root.join("dev").join(device), "")?;
         }
-        for (name, leads_to) in STREAMS {
-            symlink(leads_to, root.join("dev").join(name))?;
+        for (name, target) in STREAMS {
+            symlink(target, root.join("dev").join(name))?;
         }
         fs::write(
             root.join("etc/passwd"),
@@ -82,16 +82,16 @@ impl Files {
             // A symbolic link would not work, because a replica may have a host program mounted over a tool.
             fs::hard_link(root.join("usr/bin/functions"), root.join("bin").join(tool))?;
         }
-        open_to_all(&root)
+        make_world_readable(&root)
     }
 
     /// Adds the links to a host program, and the mount points for its files.
     pub(super) fn add(&self, program: &Program) -> io::Result<()> {
         let root = self.root();
-        let make_way = |path: &Path| path.parent().map_or(Ok(()), fs::create_dir_all);
+        let create_parent = |path: &Path| path.parent().map_or(Ok(()), fs::create_dir_all);
         for (link, target) in &program.links {
-            let link = below(&root, link);
-            make_way(&link)?;
+            let link = path_in_root(&root, link);
+            create_parent(&link)?;
             if fs::read_link(&link).is_ok_and(|earlier| earlier != *target) {
                 // The file may have a different name after a system upgrade.
                 _ = fs::remove_file(&link);
@@ -102,18 +102,18 @@ impl Files {
             }
         }
         for (_, inside) in program.kit.iter().flat_map(|kit| &kit.mounts) {
-            fs::create_dir_all(below(&root, inside))?;
+            fs::create_dir_all(path_in_root(&root, inside))?;
         }
         for file in &program.files {
-            let place = below(&root, file);
+            let mount_point = path_in_root(&root, file);
             if file.is_dir() {
-                fs::create_dir_all(place)?;
-            } else if !place.exists() {
-                make_way(&place)?;
-                fs::write(place, "")?;
+                fs::create_dir_all(mount_point)?;
+            } else if !mount_point.exists() {
+                create_parent(&mount_point)?;
+                fs::write(mount_point, "")?;
             }
         }
-        open_to_all(&root)
+        make_world_readable(&root)
     }
 
     /// Copies this machine's current resolver settings for the replicas.
@@ -123,12 +123,12 @@ impl Files {
         // Writes only if it has changed, because other replicas may be reading it.
         if fs::read(&copy).ok().as_ref() != Some(&current) {
             // If this fails, replicas can resolve only this node's names.
-            _ = fs::write(&copy, current).and_then(|()| open_to_all(&copy));
+            _ = fs::write(&copy, current).and_then(|()| make_world_readable(&copy));
         }
     }
 
     /// Creates an empty directory for this replica that `user` may write to.
-    pub(super) fn make_tmp(&self, replica: ReplicaId, user: Option<u32>) -> io::Result<PathBuf> {
+    pub(super) fn create_tmp(&self, replica: ReplicaId, user: Option<u32>) -> io::Result<PathBuf> {
         let tmp = self.tmp(replica);
         _ = fs::remove_dir_all(&tmp);
         fs::create_dir_all(&tmp)?;
@@ -146,20 +146,20 @@ impl Files {
 
 /// Lets all users read these files and enter the directories. Replicas run as a different user, and the appliance's
 /// umask denies other users all access.
-fn open_to_all(path: &Path) -> io::Result<()> {
-    let found = fs::symlink_metadata(path)?;
-    if found.is_symlink() {
+fn make_world_readable(path: &Path) -> io::Result<()> {
+    let metadata = fs::symlink_metadata(path)?;
+    if metadata.is_symlink() {
         return Ok(());
     }
-    let mode = found.permissions().mode();
+    let mode = metadata.permissions().mode();
     // Extends the owner's execute permission to all users.
-    let open = mode | 0o444 | (mode & 0o100) >> 3 | (mode & 0o100) >> 6;
-    if open != mode {
-        fs::set_permissions(path, fs::Permissions::from_mode(open))?;
+    let new_mode = mode | 0o444 | (mode & 0o100) >> 3 | (mode & 0o100) >> 6;
+    if new_mode != mode {
+        fs::set_permissions(path, fs::Permissions::from_mode(new_mode))?;
     }
-    if found.is_dir() {
+    if metadata.is_dir() {
         for entry in fs::read_dir(path)? {
-            open_to_all(&entry?.path())?;
+            make_world_readable(&entry?.path())?;
         }
     }
     Ok(())

@@ -37,11 +37,12 @@ use rustix::{
 use tokio::{net::TcpListener, sync::Notify};
 
 use super::{
-    CallerIdentity, Ending, Engine, EngineError, EngineFacts, LogsWanted, Measured, PACKAGES, Progress,
-    SOURCE_FILES, Seen, State, Step, UNLOAD_GRACE, Written, egress, last_output, packages_for,
+    CallerIdentity, Engine, EngineError, EngineFacts, ExitInfo, LogSelection, Measured, ObservedReplica,
+    OutputLine, PACKAGES, Progress, SOURCE_MAX_OPEN_FILES, State, Step, UNLOAD_GRACE, egress, last_output,
+    packages_for,
 };
 use crate::images::builtin::{self, Builtins, Programs};
-use child::{Running, Spawner};
+use child::{ChildProcess, Spawner};
 use files::Files;
 use sandbox::Settings;
 
@@ -75,14 +76,14 @@ pub struct ProcessEngine {
     config: ProcessConfig,
     files: Files,
     programs: Programs,
-    open: Mutex<Option<Open>>,
+    open: Mutex<Option<OpenState>>,
     replicas: Mutex<BTreeMap<ReplicaId, Replica>>,
     spawner: Spawner,
     changed: Arc<Notify>,
 }
 
 #[derive(Clone, Debug)]
-struct Open {
+struct OpenState {
     builtins: Arc<Builtins>,
     /// Whether replicas get a separate root directory.
     isolates: bool,
@@ -91,9 +92,9 @@ struct Open {
 
 #[derive(Debug)]
 struct Replica {
-    seen: Seen,
+    seen: ObservedReplica,
     memory_limit: Option<Memory>,
-    running: Running,
+    running: ChildProcess,
     frozen: bool,
     unloaded: bool,
     address: SocketAddr,
@@ -117,7 +118,7 @@ impl ProcessEngine {
         }
     }
 
-    fn opened(&self) -> Result<Open, EngineError> {
+    fn opened(&self) -> Result<OpenState, EngineError> {
         let open = self.open.lock().clone();
         open.ok_or_else(|| {
             EngineError::Refused(message!(
@@ -185,10 +186,10 @@ impl ProcessEngine {
                 known
             )));
         };
-        let needed = self.programs.get(function.needs).await;
-        let needed = needed.map_err(|error| EngineError::Refused(error.message()))?;
-        if let Some(needed) = &needed {
-            let added = self.files.add(needed);
+        let host_program = self.programs.get(function.needs).await;
+        let host_program = host_program.map_err(|error| EngineError::Refused(error.message()))?;
+        if let Some(host_program) = &host_program {
+            let added = self.files.add(host_program);
             added.map_err(failed(message!(
                 "engine.share-program",
                 "failed to make a host program available to the replica"
@@ -196,23 +197,23 @@ impl ProcessEngine {
         }
         let user = open.user;
         self.files.copy_resolver();
-        let tmp = self.files.make_tmp(replica, user).map_err(failed(message!(
+        let tmp = self.files.create_tmp(replica, user).map_err(failed(message!(
             "engine.create-directory",
             "failed to create the replica's directory"
         )))?;
         let address = free_address()
             .await
             .map_err(failed(message!("engine.find-port", "failed to find a free port")))?;
-        let (program, image_env) = function.start();
+        let (program, image_env) = function.command_and_env();
         let secrets = (!spec.secrets.is_empty()).then(|| self.config.secrets_dir.join(spec.name.to_string()));
         let source = desired
             .source
             .map(|_| self.config.sources_dir.join(spec.name.to_string()));
-        let kit = needed.as_ref().and_then(|program| program.kit.as_ref());
+        let kit = host_program.as_ref().and_then(|program| program.kit.as_ref());
         let packages = packages_for(desired, &self.config.packages_dir);
         let mut settings = Settings {
             memory: spec.memory_limit().map(Memory::bytes),
-            files: source.is_some().then_some(SOURCE_FILES),
+            files: source.is_some().then_some(SOURCE_MAX_OPEN_FILES),
             user,
             // The watchdog exits with its children when its input closes. The kernel kills replicas without a
             // watchdog.
@@ -229,7 +230,7 @@ impl ProcessEngine {
             settings.hostname = Some(crate::engine::hostname(replica, spec.name.name()));
             settings.secrets = secrets.clone();
             settings.source = source.clone();
-            let shared = needed.iter().flat_map(|program| &program.files);
+            let shared = host_program.iter().flat_map(|program| &program.files);
             settings.shared = shared.cloned().collect();
             settings.mounts = kit.map(|kit| kit.mounts.clone()).unwrap_or_default();
             settings
@@ -297,13 +298,13 @@ impl ProcessEngine {
             }
             command.envs(packages.map(|home| ("packages_path", home)));
         }
-        let running = Running::start(&self.spawner, command, self.changed.clone())
+        let running = ChildProcess::start(&self.spawner, command, self.changed.clone())
             .await
             .map_err(failed(message!(
                 "engine.start-process",
                 "failed to start the replica's process"
             )))?;
-        let seen = Seen {
+        let seen = ObservedReplica {
             function: spec.name.clone(),
             version: desired.version,
             generation,
@@ -328,34 +329,34 @@ impl ProcessEngine {
     }
 
     /// Returns the command with the program's full path, because the sandbox does not search `PATH`.
-    fn program(&self, words: &[String], isolates: bool) -> Vec<OsString> {
+    fn program(&self, args: &[String], isolates: bool) -> Vec<OsString> {
         let directory = if isolates {
             PathBuf::from("/usr/bin")
         } else {
             self.files.root().join("usr/bin")
         };
-        let mut words = words.iter();
-        let program = words
+        let mut args = args.iter();
+        let program = args
             .next()
             .map(|program| directory.join(program).into_os_string());
-        program.into_iter().chain(words.map(OsString::from)).collect()
+        program.into_iter().chain(args.map(OsString::from)).collect()
     }
 
     fn is_running(&self, replica: ReplicaId, version: u64) -> bool {
         let replicas = self.replicas.lock();
         replicas.get(&replica).is_some_and(|entry| {
-            let is_at_rest = entry.frozen || entry.unloaded;
-            entry.seen.version == version && !is_at_rest && entry.running.code().is_none()
+            let is_asleep = entry.frozen || entry.unloaded;
+            entry.seen.version == version && !is_asleep && entry.running.exit_code().is_none()
         })
     }
 
     async fn stop(&self, replica: ReplicaId, grace: Duration) {
-        let end = {
+        let handle = {
             let replicas = self.replicas.lock();
-            replicas.get(&replica).map(|entry| entry.running.end())
+            replicas.get(&replica).map(|entry| entry.running.stop_handle())
         };
-        if let Some(end) = end {
-            end.bring_about(grace).await;
+        if let Some(handle) = handle {
+            handle.stop(grace).await;
             self.replicas.lock().remove(&replica);
             self.files.remove_tmp(replica);
         }
@@ -363,15 +364,15 @@ impl ProcessEngine {
 
     /// Stops a replica's process but retains its entry. The next start replaces both.
     async fn unload(&self, replica: ReplicaId) {
-        let end = {
+        let handle = {
             let mut replicas = self.replicas.lock();
             replicas.get_mut(&replica).map(|entry| {
                 entry.unloaded = true;
-                entry.running.end()
+                entry.running.stop_handle()
             })
         };
-        if let Some(end) = end {
-            end.bring_about(UNLOAD_GRACE).await;
+        if let Some(handle) = handle {
+            handle.stop(UNLOAD_GRACE).await;
         }
     }
 
@@ -387,18 +388,19 @@ impl ProcessEngine {
 
 /// Returns the environment variables that a replica of `spec` gets in addition to its image's.
 fn environment(spec: &FunctionSpec) -> impl Iterator<Item = (&str, &str)> {
-    let own = [
+    let defaults = [
         ("OPENFAAS_NAME", Some(spec.name.name())),
         ("OPENFAAS_NAMESPACE", Some(spec.name.namespace())),
     ];
-    let users = spec
+    let user_vars = spec
         .env
         .iter()
         .map(|(name, value)| (name.as_str(), value.as_str()));
     let process = spec.process.as_deref().map(|process| ("fprocess", process));
-    own.into_iter()
+    defaults
+        .into_iter()
         .filter_map(|(name, value)| Some((name, value?)))
-        .chain(users)
+        .chain(user_vars)
         .chain(process)
 }
 
@@ -415,13 +417,13 @@ async fn free_address() -> io::Result<SocketAddr> {
 }
 
 impl Replica {
-    fn seen(&self) -> Seen {
+    fn observed(&self) -> ObservedReplica {
         let mut seen = self.seen.clone();
         if self.unloaded {
             seen.state = State::Unloaded;
-        } else if let Some(code) = self.running.code() {
+        } else if let Some(code) = self.running.exit_code() {
             let last_output = last_output::of(&self.running.output().tail());
-            seen.state = State::Ended(Ending {
+            seen.state = State::Exited(ExitInfo {
                 // The kernel does not kill processes for exceeding this kind of limit, so the allocator's error is the
                 // only sign.
                 out_of_memory: self.memory_limit.is_some() && last_output.contains("memory allocation of"),
@@ -442,7 +444,7 @@ impl Engine for ProcessEngine {
     async fn open(&self) -> Result<EngineFacts, EngineError> {
         let builtins = Arc::new(Builtins::load(&self.config.builtin_dir)?);
         self.files
-            .lay_out(&builtins, self.config.gateway)
+            .create_root(&builtins, self.config.gateway)
             .map_err(|source| EngineError::Failed {
                 what: message!(
                     "engine.prepare-directory",
@@ -469,7 +471,7 @@ impl Engine for ProcessEngine {
             ),
         };
         let platform = builtins.platform.clone();
-        *self.open.lock() = Some(Open {
+        *self.open.lock() = Some(OpenState {
             builtins,
             isolates: isolation.is_ok(),
             // Without a separate root, another user could not access the program.
@@ -483,11 +485,11 @@ impl Engine for ProcessEngine {
         })
     }
 
-    async fn list(&self) -> Result<BTreeMap<ReplicaId, Seen>, EngineError> {
+    async fn list(&self) -> Result<BTreeMap<ReplicaId, ObservedReplica>, EngineError> {
         let replicas = self.replicas.lock();
         Ok(replicas
             .iter()
-            .map(|(replica, entry)| (*replica, entry.seen()))
+            .map(|(replica, entry)| (*replica, entry.observed()))
             .collect())
     }
 
@@ -517,12 +519,12 @@ impl Engine for ProcessEngine {
     async fn logs(
         &self,
         replica: ReplicaId,
-        wanted: LogsWanted,
-    ) -> Result<BoxStream<'static, Written>, EngineError> {
+        selection: LogSelection,
+    ) -> Result<BoxStream<'static, OutputLine>, EngineError> {
         let replicas = self.replicas.lock();
         let lines = replicas
             .get(&replica)
-            .map(|replica| replica.running.output().read(wanted));
+            .map(|replica| replica.running.output().read(selection));
         Ok(lines.unwrap_or_else(|| stream::empty().boxed()))
     }
 

@@ -42,7 +42,7 @@ pub(super) const SECRETS: &str = "var/openfaas/secrets";
 pub(super) const SOURCE: &str = "home/app/function";
 
 /// The maximum number of processes for all replicas on a machine, if they run as a dedicated user.
-const PROCESSES: u64 = 4096;
+const MAX_PROCESSES: u64 = 4096;
 
 /// The settings of the sandbox.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -116,7 +116,8 @@ impl Settings {
     }
 
     fn parse(arguments: impl IntoIterator<Item = OsString>) -> io::Result<Self> {
-        let wrong = |what: &OsStr| io::Error::other(format!("sandbox: invalid argument {}", what.display()));
+        let invalid =
+            |argument: &OsStr| io::Error::other(format!("sandbox: invalid argument {}", argument.display()));
         let mut settings = Self::default();
         let mut arguments = arguments.into_iter();
         while let Some(name) = arguments.next() {
@@ -124,11 +125,11 @@ impl Settings {
                 settings.program = arguments.collect();
                 break;
             }
-            let value = arguments.next().ok_or_else(|| wrong(&name))?;
-            let text = value.to_str().ok_or_else(|| wrong(&value));
+            let value = arguments.next().ok_or_else(|| invalid(&name))?;
+            let text = value.to_str().ok_or_else(|| invalid(&value));
             match name.to_str() {
-                Some("--memory") => settings.memory = Some(text?.parse().map_err(|_| wrong(&value))?),
-                Some("--files") => settings.files = Some(text?.parse().map_err(|_| wrong(&value))?),
+                Some("--memory") => settings.memory = Some(text?.parse().map_err(|_| invalid(&value))?),
+                Some("--files") => settings.files = Some(text?.parse().map_err(|_| invalid(&value))?),
                 Some("--cgroup") => settings.cgroup = Some(value.into()),
                 Some("--root") => settings.root = Some(value.into()),
                 Some("--tmp") => settings.tmp = Some(value.into()),
@@ -136,13 +137,13 @@ impl Settings {
                 Some("--source") => settings.source = Some(value.into()),
                 Some("--share") => settings.shared.push(value.into()),
                 Some("--mount") => {
-                    let (host, inside) = text?.rsplit_once(':').ok_or_else(|| wrong(&value))?;
+                    let (host, inside) = text?.rsplit_once(':').ok_or_else(|| invalid(&value))?;
                     settings.mounts.push((host.into(), inside.into()));
                 }
                 Some("--hostname") => settings.hostname = Some(text?.to_owned()),
-                Some("--user") => settings.user = Some(text?.parse().map_err(|_| wrong(&value))?),
-                Some("--die-with") => settings.die_with = Some(text?.parse().map_err(|_| wrong(&value))?),
-                _ => return Err(wrong(&name)),
+                Some("--user") => settings.user = Some(text?.parse().map_err(|_| invalid(&value))?),
+                Some("--die-with") => settings.die_with = Some(text?.parse().map_err(|_| invalid(&value))?),
+                _ => return Err(invalid(&name)),
             }
         }
         if settings.program.is_empty() {
@@ -153,7 +154,7 @@ impl Settings {
 }
 
 /// Extends the sandbox `command` so that every replica joins `group`, if that has a cap.
-pub(crate) fn within(group: &CpuGroup, command: &[OsString]) -> Vec<OsString> {
+pub(crate) fn with_cpu_group(group: &CpuGroup, command: &[OsString]) -> Vec<OsString> {
     let option = group.cap().map(|_| ["--cgroup".into(), group.folder().into()]);
     command
         .iter()
@@ -171,59 +172,59 @@ pub fn exec(arguments: impl IntoIterator<Item = OsString>) -> io::Error {
 }
 
 fn confine(settings: &Settings) -> io::Result<()> {
-    let during =
-        |doing: &'static str| move |error| io::Error::other(format!("sandbox: failed to {doing}: {error}"));
+    let failed_to =
+        |action: &'static str| move |error| io::Error::other(format!("sandbox: failed to {action}: {error}"));
     // Replaces the OOM score inherited from the node, so that the replica is killed first. The other limits still apply
     // if this is denied.
     _ = fs::write("/proc/self/oom_score_adj", OOM_SCORE.to_string());
     if let Some(cgroup) = &settings.cgroup {
-        fs::write(cgroup.join("cgroup.procs"), "0").map_err(during("join the node's control group"))?;
+        fs::write(cgroup.join("cgroup.procs"), "0").map_err(failed_to("join the node's control group"))?;
     }
     if let Some(root) = &settings.root {
-        isolate(root, settings).map_err(during("isolate the replica"))?;
+        isolate(root, settings).map_err(failed_to("isolate the replica"))?;
     }
     if let Some(user) = settings.user {
-        become_user(user).map_err(during("drop root privileges"))?;
+        become_user(user).map_err(failed_to("drop root privileges"))?;
     }
     rustix::thread::set_no_new_privs(true)
         .map_err(io::Error::from)
-        .map_err(during("forbid new privileges"))?;
-    let limit = |resource, most| {
+        .map_err(failed_to("forbid new privileges"))?;
+    let limit = |resource, max| {
         setrlimit(
             resource,
             Rlimit {
-                current: Some(most),
-                maximum: Some(most),
+                current: Some(max),
+                maximum: Some(max),
             },
         )
     };
     limit(Resource::Core, 0)
         .map_err(io::Error::from)
-        .map_err(during("disable core dumps"))?;
+        .map_err(failed_to("disable core dumps"))?;
     if settings.user.is_some() {
-        limit(Resource::Nproc, PROCESSES)
+        limit(Resource::Nproc, MAX_PROCESSES)
             .map_err(io::Error::from)
-            .map_err(during("limit processes"))?;
+            .map_err(failed_to("limit processes"))?;
     }
     if let Some(files) = settings.files {
         limit(Resource::Nofile, files)
             .map_err(io::Error::from)
-            .map_err(during("limit open files"))?;
+            .map_err(failed_to("limit open files"))?;
     }
     if let Some(memory) = settings.memory {
         // Limits memory that is written to, not memory that is merely reserved: allocators reserve far more than they
         // use.
         limit(Resource::Data, memory)
             .map_err(io::Error::from)
-            .map_err(during("limit memory"))?;
+            .map_err(failed_to("limit memory"))?;
     }
     if let Some(parent) = settings.die_with {
         // This must follow the change of user, which would reset it.
         rustix::process::set_parent_process_death_signal(Some(Signal::KILL))
             .map_err(io::Error::from)
-            .map_err(during("set the parent-death signal"))?;
-        let is = getppid().and_then(|pid| u32::try_from(pid.as_raw_nonzero().get()).ok());
-        if is != Some(parent) {
+            .map_err(failed_to("set the parent-death signal"))?;
+        let actual_parent = getppid().and_then(|pid| u32::try_from(pid.as_raw_nonzero().get()).ok());
+        if actual_parent != Some(parent) {
             return Err(io::Error::other("sandbox: the node has exited"));
         }
     }
@@ -233,16 +234,16 @@ fn confine(settings: &Settings) -> io::Result<()> {
 /// Gives the process separate mount, UTS and IPC namespaces, with or without root privileges.
 fn isolate(root: &Path, settings: &Settings) -> io::Result<()> {
     let (user, group) = (getuid(), getgid());
-    let mut views = UnshareFlags::NEWNS | UnshareFlags::NEWUTS | UnshareFlags::NEWIPC;
+    let mut namespaces = UnshareFlags::NEWNS | UnshareFlags::NEWUTS | UnshareFlags::NEWIPC;
     if !user.is_root() {
         // An ordinary user may do this in a user namespace.
-        views |= UnshareFlags::NEWUSER;
+        namespaces |= UnshareFlags::NEWUSER;
     }
     #[expect(
         deprecated,
         reason = "unsafe only for file descriptor tables, which stay shared"
     )]
-    rustix::thread::unshare(views)?;
+    rustix::thread::unshare(namespaces)?;
     if !user.is_root() {
         fs::write("/proc/self/setgroups", "deny")?;
         fs::write("/proc/self/uid_map", format!("{0} {0} 1", user.as_raw()))?;
@@ -266,16 +267,16 @@ fn isolate(root: &Path, settings: &Settings) -> io::Result<()> {
         mount_bind_recursive(tmp, root.join("tmp"))?;
     }
     if let Some(secrets) = &settings.secrets {
-        mount_to_read(secrets, &root.join(SECRETS))?;
+        mount_read_only(secrets, &root.join(SECRETS))?;
     }
     if let Some(source) = &settings.source {
-        mount_to_read(source, &root.join(SOURCE))?;
+        mount_read_only(source, &root.join(SOURCE))?;
     }
     for path in &settings.shared {
-        mount_to_read(path, &below(root, path))?;
+        mount_read_only(path, &path_in_root(root, path))?;
     }
     for (host, inside) in &settings.mounts {
-        mount_to_read(host, &below(root, inside))?;
+        mount_read_only(host, &path_in_root(root, inside))?;
     }
     if let Some(hostname) = &settings.hostname {
         rustix::system::sethostname(hostname.as_bytes())?;
@@ -286,25 +287,31 @@ fn isolate(root: &Path, settings: &Settings) -> io::Result<()> {
 }
 
 /// Returns the location under `root` that a replica sees as `path`.
-pub(super) fn below(root: &Path, path: &Path) -> PathBuf {
+pub(super) fn path_in_root(root: &Path, path: &Path) -> PathBuf {
     root.join(path.strip_prefix("/").unwrap_or(path))
 }
 
 /// Mounts a file or directory read-only, even for its owner.
-fn mount_to_read(from: &Path, to: &Path) -> io::Result<()> {
+fn mount_read_only(from: &Path, to: &Path) -> io::Result<()> {
     mount_bind_recursive(from, to)?;
     // In a user namespace, the file system's existing restrictions must be retained.
-    let forbidden = statvfs(to)?.f_flag;
+    let restrictions = statvfs(to)?.f_flag;
     let mut flags = MountFlags::BIND | MountFlags::RDONLY;
-    flags.set(MountFlags::NOSUID, forbidden.contains(StatVfsMountFlags::NOSUID));
-    flags.set(MountFlags::NODEV, forbidden.contains(StatVfsMountFlags::NODEV));
-    flags.set(MountFlags::NOEXEC, forbidden.contains(StatVfsMountFlags::NOEXEC));
+    flags.set(
+        MountFlags::NOSUID,
+        restrictions.contains(StatVfsMountFlags::NOSUID),
+    );
+    flags.set(MountFlags::NODEV, restrictions.contains(StatVfsMountFlags::NODEV));
+    flags.set(
+        MountFlags::NOEXEC,
+        restrictions.contains(StatVfsMountFlags::NOEXEC),
+    );
     mount_remount(to, flags, "")?;
     Ok(())
 }
 
 fn become_user(user: u32) -> io::Result<()> {
-    give_pipes(user)?;
+    chown_pipes(user)?;
     rustix::thread::set_thread_groups(&[])?;
     rustix::thread::set_thread_gid(Gid::from_raw(user))?;
     rustix::thread::set_thread_uid(Uid::from_raw(user))?;
@@ -318,7 +325,7 @@ fn become_user(user: u32) -> io::Result<()> {
 
 /// Makes `user` the owner of this process's standard stream pipes, so that it can open them by name, such as
 /// `/dev/stderr`.
-fn give_pipes(user: u32) -> io::Result<()> {
+fn chown_pipes(user: u32) -> io::Result<()> {
     let (input, output, errors) = (io::stdin(), io::stdout(), io::stderr());
     for stream in [input.as_fd(), output.as_fd(), errors.as_fd()] {
         let mode = rustix::fs::fstat(stream)?.st_mode;

@@ -7,7 +7,7 @@ use api::{Memory, ReplicaId};
 use crate::engine::Measured;
 
 /// The maximum depth of a process tree. It prevents an endless loop if a reused process id forms a cycle.
-const GENERATIONS: usize = 64;
+const MAX_DEPTH: usize = 64;
 
 #[derive(Debug)]
 struct Process {
@@ -21,13 +21,16 @@ pub(super) fn of(proc: &Path, leaders: &BTreeMap<u32, ReplicaId>) -> BTreeMap<Re
     let processes: BTreeMap<u32, Process> = entries
         .filter_map(|entry| {
             let id = entry.file_name().to_str()?.parse().ok()?;
-            Some((id, read(&fs::read_to_string(entry.path().join("stat")).ok()?)?))
+            Some((
+                id,
+                parse_stat(&fs::read_to_string(entry.path().join("stat")).ok()?)?,
+            ))
         })
         .collect();
     let mut sums: BTreeMap<ReplicaId, Measured> = BTreeMap::new();
     for (id, process) in &processes {
         let parent = |id: &u32| Some(processes.get(id)?.parent);
-        let mut ancestors = iter::successors(Some(*id), parent).take(GENERATIONS);
+        let mut ancestors = iter::successors(Some(*id), parent).take(MAX_DEPTH);
         if let Some(replica) = ancestors.find_map(|id| leaders.get(&id)) {
             let sum = sums.entry(*replica).or_default();
             sum.cpu_time += process.measured.cpu_time;
@@ -38,7 +41,7 @@ pub(super) fn of(proc: &Path, leaders: &BTreeMap<u32, ReplicaId>) -> BTreeMap<Re
 }
 
 /// Parses `/proc/PID/stat`. The name is in parentheses, and may contain any character.
-fn read(stat: &str) -> Option<Process> {
+fn parse_stat(stat: &str) -> Option<Process> {
     let (_, fields) = stat.rsplit_once(") ")?;
     let fields: Vec<&str> = fields.split_whitespace().collect();
     let number = |index: usize| fields.get(index)?.parse::<u64>().ok();
@@ -63,7 +66,7 @@ mod tests {
         let proc = tempfile::tempdir().unwrap();
         let second = rustix::param::clock_ticks_per_second();
         // (id, name, parent, own seconds, seconds of reaped children, pages)
-        for (id, name, parent, own, ended, pages) in [
+        for (id, name, parent, own, reaped, pages) in [
             (1, "init", 0, 900, 900, 900),
             (10, "fwatchdog", 1, 1, 5, 3),
             (11, "sh) S 1 (", 10, 2, 0, 4),
@@ -75,7 +78,7 @@ mod tests {
             let stat = format!(
                 "{id} ({name}) S {parent} 1 1 0 -1 0 0 0 0 0 {} 0 0 {} 20 0 1 0 100 4096 {pages} 0\n",
                 own * second,
-                ended * second
+                reaped * second
             );
             fs::write(directory.join("stat"), stat).unwrap();
         }

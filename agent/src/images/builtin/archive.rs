@@ -81,7 +81,7 @@ struct History {
     created_by: &'static str,
 }
 
-const LONG_AGO: &str = "1970-01-01T00:00:00Z";
+const EPOCH: &str = "1970-01-01T00:00:00Z";
 
 impl Archive {
     /// Collects the images of all functions that need the host `program` or, without one, of those that need none.
@@ -149,18 +149,18 @@ fn config(
     layers: &[Layer],
     labels: &BTreeMap<&'static str, String>,
 ) -> Vec<u8> {
-    let (cmd, env) = function.start();
+    let (cmd, env) = function.command_and_env();
     let platform = builtins.platform.to_string();
     let mut parts = platform.split('/').skip(1);
-    let made = |_| History {
-        created: LONG_AGO,
+    let history_entry = |_| History {
+        created: EPOCH,
         created_by: "bramble",
     };
     let config = ImageConfig {
         architecture: parts.next().unwrap_or_default(),
         variant: parts.next(),
         os: "linux",
-        created: LONG_AGO,
+        created: EPOCH,
         config: ContainerConfig {
             user: USER,
             env: std::iter::once(format!("PATH={PATH}"))
@@ -178,7 +178,7 @@ fn config(
                 .map(|layer| format!("sha256:{}", layer.hash))
                 .collect(),
         },
-        history: layers.iter().map(made).collect(),
+        history: layers.iter().map(history_entry).collect(),
     };
     serde_json::to_vec(&config).expect("strings and maps with string keys always serialise")
 }

@@ -44,7 +44,10 @@ pub(super) fn check_static(bytes: &[u8]) -> Result<Platform, ElfError> {
     if let Some(loader) = elf.loader().ok_or(ElfError::NotElf)? {
         return Err(ElfError::Dynamic(loader));
     }
-    match elf.number(18, 2).and_then(|machine| u16::try_from(machine).ok()) {
+    match elf
+        .read_uint(18, 2)
+        .and_then(|machine| u16::try_from(machine).ok())
+    {
         Some(3) => Ok(Platform::new("linux", "386", "")),
         Some(40) => Ok(Platform::new("linux", "arm", "v7")),
         Some(62) => Ok(Platform::new("linux", "amd64", "")),
@@ -77,7 +80,7 @@ impl<'a> Elf<'a> {
         }
     }
 
-    fn number(&self, offset: usize, size: usize) -> Option<u64> {
+    fn read_uint(&self, offset: usize, size: usize) -> Option<u64> {
         let bytes = self.bytes.get(offset..offset.checked_add(size)?)?;
         Some(
             bytes
@@ -87,8 +90,8 @@ impl<'a> Elf<'a> {
         )
     }
 
-    fn place(&self, offset: usize, size: usize) -> Option<usize> {
-        usize::try_from(self.number(offset, size)?).ok()
+    fn read_usize(&self, offset: usize, size: usize) -> Option<usize> {
+        usize::try_from(self.read_uint(offset, size)?).ok()
     }
 
     /// Returns the offset of each entry in the segment table, or `None` if the file is truncated.
@@ -98,8 +101,8 @@ impl<'a> Elf<'a> {
         } else {
             (28, 42, 44, 4)
         };
-        let table = self.place(table, word)?;
-        let (entry_size, entries) = (self.place(entry_size, 2)?, self.place(entries, 2)?);
+        let table = self.read_usize(table, word)?;
+        let (entry_size, entries) = (self.read_usize(entry_size, 2)?, self.read_usize(entries, 2)?);
         (0..entries)
             .map(|entry| table.checked_add(entry.checked_mul(entry_size)?))
             .collect()
@@ -109,11 +112,11 @@ impl<'a> Elf<'a> {
     fn page_bytes(&self) -> Option<u32> {
         let mut smallest = None;
         for at in self.segments()? {
-            if self.number(at, 4)? != PT_LOAD {
+            if self.read_uint(at, 4)? != PT_LOAD {
                 continue;
             }
             let (offset, word) = if self.is_64 { (48, 8) } else { (28, 4) };
-            let alignment = u32::try_from(self.number(at.checked_add(offset)?, word)?).ok()?;
+            let alignment = u32::try_from(self.read_uint(at.checked_add(offset)?, word)?).ok()?;
             smallest = Some(smallest.map_or(alignment, |smallest: u32| smallest.min(alignment)));
         }
         smallest.filter(|smallest| smallest.is_power_of_two())
@@ -123,12 +126,12 @@ impl<'a> Elf<'a> {
     fn loader(&self) -> Option<Option<String>> {
         let word = if self.is_64 { 8 } else { 4 };
         for at in self.segments()? {
-            if self.number(at, 4)? != PT_INTERP {
+            if self.read_uint(at, 4)? != PT_INTERP {
                 continue;
             }
             let (offset, length) = if self.is_64 { (8, 32) } else { (4, 16) };
-            let start = self.place(at.checked_add(offset)?, word)?;
-            let end = start.checked_add(self.place(at.checked_add(length)?, word)?)?;
+            let start = self.read_usize(at.checked_add(offset)?, word)?;
+            let end = start.checked_add(self.read_usize(at.checked_add(length)?, word)?)?;
             let text = String::from_utf8_lossy(self.bytes.get(start..end)?);
             return Some(Some(text.trim_end_matches('\0').to_owned()));
         }
@@ -143,17 +146,17 @@ mod tests {
     #[test]
     fn invalid_programs_are_rejected_without_panicking() {
         assert_eq!(check_static(b"#!/bin/sh\n"), Err(ElfError::NotElf));
-        let shell = std::fs::read(std::env::current_exe().unwrap()).unwrap();
+        let program = std::fs::read(std::env::current_exe().unwrap()).unwrap();
         for cut in 0..200 {
-            assert!(check_static(&shell[..cut]).is_err());
+            assert!(check_static(&program[..cut]).is_err());
         }
     }
 
     #[test]
     fn the_error_for_a_dynamic_program_names_its_loader() {
         // The test binary itself is dynamically linked.
-        let own = std::fs::read(std::env::current_exe().unwrap()).unwrap();
-        match check_static(&own) {
+        let program = std::fs::read(std::env::current_exe().unwrap()).unwrap();
+        match check_static(&program) {
             Err(ElfError::Dynamic(loader)) => assert!(loader.contains("ld-"), "{loader}"),
             other => panic!("{other:?}"),
         }
@@ -161,12 +164,12 @@ mod tests {
 
     #[test]
     fn the_supported_page_size_is_read_from_the_program() {
-        let own = std::fs::read(std::env::current_exe().unwrap()).unwrap();
-        let pages = page_bytes(&own[..64 << 10]).unwrap();
+        let program = std::fs::read(std::env::current_exe().unwrap()).unwrap();
+        let pages = page_bytes(&program[..64 << 10]).unwrap();
         assert!(pages >= 4096 && pages.is_power_of_two(), "{pages}");
         assert_eq!(page_bytes(b"#!/bin/sh\n"), None);
         for cut in 0..200 {
-            _ = page_bytes(&own[..cut]);
+            _ = page_bytes(&program[..cut]);
         }
     }
 }

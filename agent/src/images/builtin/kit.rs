@@ -66,7 +66,7 @@ const NAMES: [&str; 25] = [
 const DISTRIBUTIONS: [&str; 3] = ["paho_mqtt", "pillow", "pyserial"];
 
 /// The system libraries that wheels expect, and that Python itself may not load.
-const FOR_WHEELS: [&str; 8] = [
+const WHEEL_LIBRARIES: [&str; 8] = [
     "libatomic.so.1",
     "libdl.so.2",
     "libgcc_s.so.1",
@@ -85,7 +85,7 @@ pub struct Kit {
     /// The file name suffix of the host's compiled modules, which identifies its Python version and architecture.
     suffix: String,
     /// The time at which a package was last installed or removed.
-    changed: Option<SystemTime>,
+    modified: Option<SystemTime>,
 }
 
 impl Kit {
@@ -101,7 +101,7 @@ impl Kit {
         for library in shell::libraries(&needed) {
             _ = link_library(python, libraries, library);
         }
-        for name in FOR_WHEELS {
+        for name in WHEEL_LIBRARIES {
             _ = link_library(python, libraries, &libraries.join(name));
         }
         let hosts = [packages, Path::new(FONTS), libraries].into_iter();
@@ -111,13 +111,13 @@ impl Kit {
                 .map(|(host, inside)| (host.into(), inside.into()))
                 .collect(),
             suffix: suffix.to_owned(),
-            changed: changed(),
+            modified: packages_modified(),
         }
     }
 
     /// Returns whether the host's packages are unchanged since the kit was found.
     pub(super) fn is_current(&self) -> bool {
-        self.changed == changed() && self.mounts.iter().all(|(host, _)| host.is_dir())
+        self.modified == packages_modified() && self.mounts.iter().all(|(host, _)| host.is_dir())
     }
 
     /// Returns the runtime's environment variables, for a replica that sees its image's files under `root`.
@@ -144,7 +144,7 @@ pub(crate) fn kit_versions() -> BTreeMap<String, String> {
     entries(Path::new(PACKAGES)).iter().filter_map(version).collect()
 }
 
-fn changed() -> Option<SystemTime> {
+fn packages_modified() -> Option<SystemTime> {
     fs::metadata(PACKAGES).and_then(|found| found.modified()).ok()
 }
 
@@ -215,11 +215,11 @@ fn link_library(python: &mut Program, libraries: &Path, library: &Path) -> io::R
     }
     // The link beside the file has no minor version in its name. Debian's alternatives are skipped, because they lead
     // through /etc.
-    let beside = file.with_file_name(name);
-    let is_direct = fs::read_link(&beside).is_ok_and(|target| Some(target.as_os_str()) == file.file_name());
-    match if is_direct { &beside } else { &file }.strip_prefix(libraries) {
-        Ok(below) if !python.files.contains(&file) => {
-            let target = Path::new(LIBRARIES).join(below);
+    let sibling = file.with_file_name(name);
+    let is_direct = fs::read_link(&sibling).is_ok_and(|target| Some(target.as_os_str()) == file.file_name());
+    match if is_direct { &sibling } else { &file }.strip_prefix(libraries) {
+        Ok(relative) if !python.files.contains(&file) => {
+            let target = Path::new(LIBRARIES).join(relative);
             python.links.insert(libraries.join(name), target);
             Ok(())
         }

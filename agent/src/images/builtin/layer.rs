@@ -45,12 +45,12 @@ pub(super) struct Layer {
 impl Layer {
     /// Computes the layer's size and hash, which reads all its files.
     pub(super) fn new(content: Content) -> io::Result<Self> {
-        let mut measure = Measure::default();
-        content.write(&mut measure)?;
+        let mut writer = HashingWriter::default();
+        content.write(&mut writer)?;
         Ok(Self {
             content,
-            hash: hex(&measure.hash.finalize()),
-            bytes: measure.bytes,
+            hash: hex(&writer.hash.finalize()),
+            bytes: writer.bytes,
         })
     }
 
@@ -69,14 +69,14 @@ impl Content {
     fn write(&self, out: &mut dyn Write) -> io::Result<()> {
         let mut layer = Builder::new(out);
         match self {
-            Self::Builtins(builtins) => own(&mut layer, builtins)?,
+            Self::Builtins(builtins) => add_builtins(&mut layer, builtins)?,
             Self::Program(program) => {
                 let folders = BTreeSet::new();
-                let mut copies = Copies {
+                let mut copier = FileCopier {
                     layer: &mut layer,
                     folders,
                 };
-                copies.program(program)?;
+                copier.add_program(program)?;
             }
             Self::ByteCode(bytes) => {
                 for name in ["usr/", "usr/lib/"] {
@@ -92,16 +92,16 @@ impl Content {
 
 /// A writer that only hashes and counts its input.
 #[derive(Debug, Default)]
-struct Measure {
+struct HashingWriter {
     hash: Sha256,
     bytes: u64,
 }
 
-impl Write for Measure {
-    fn write(&mut self, piece: &[u8]) -> io::Result<usize> {
-        self.hash.update(piece);
-        self.bytes += piece.len() as u64;
-        Ok(piece.len())
+impl Write for HashingWriter {
+    fn write(&mut self, chunk: &[u8]) -> io::Result<usize> {
+        self.hash.update(chunk);
+        self.bytes += chunk.len() as u64;
+        Ok(chunk.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -109,9 +109,9 @@ impl Write for Measure {
     }
 }
 
-type Layered<'a> = Builder<&'a mut dyn Write>;
+type LayerBuilder<'a> = Builder<&'a mut dyn Write>;
 
-fn own(layer: &mut Layered<'_>, builtins: &Builtins) -> io::Result<()> {
+fn add_builtins(layer: &mut LayerBuilder<'_>, builtins: &Builtins) -> io::Result<()> {
     for (name, mode) in [
         ("bin/", 0o755),
         ("etc/", 0o755),
@@ -146,27 +146,27 @@ fn own(layer: &mut Layered<'_>, builtins: &Builtins) -> io::Result<()> {
 }
 
 /// Copies host files into a layer, at the same paths.
-struct Copies<'a, 'b> {
-    layer: &'a mut Layered<'b>,
+struct FileCopier<'a, 'b> {
+    layer: &'a mut LayerBuilder<'b>,
     /// The folders that were already added.
     folders: BTreeSet<PathBuf>,
 }
 
-impl Copies<'_, '_> {
-    fn program(&mut self, program: &Program) -> io::Result<()> {
+impl FileCopier<'_, '_> {
+    fn add_program(&mut self, program: &Program) -> io::Result<()> {
         if program.kit.is_some() {
             // Includes the mount points, which Docker would otherwise create on the card for each container.
             for folder in kit::MOUNT_POINTS.map(Path::new) {
-                self.way_to(folder)?;
-                self.folder(folder)?;
+                self.add_parents(folder)?;
+                self.add_folder(folder)?;
             }
         }
         for (link, target) in &program.links {
-            self.way_to(link)?;
-            self.link(link, target)?;
+            self.add_parents(link)?;
+            self.add_link(link, target)?;
         }
         for file in &program.files {
-            self.way_to(file)?;
+            self.add_parents(file)?;
             // Copies the file itself, even if the path is a link.
             self.copy(file, &fs::metadata(file)?)?;
         }
@@ -174,55 +174,55 @@ impl Copies<'_, '_> {
     }
 
     /// Adds the parent directories of `path`, because an engine would create missing ones with other permissions.
-    fn way_to(&mut self, path: &Path) -> io::Result<()> {
-        let above: Vec<&Path> = path.ancestors().skip(1).collect();
+    fn add_parents(&mut self, path: &Path) -> io::Result<()> {
+        let parents: Vec<&Path> = path.ancestors().skip(1).collect();
         // The root directory already exists.
-        above
+        parents
             .into_iter()
             .rev()
             .skip(1)
-            .try_for_each(|folder| self.folder(folder))
+            .try_for_each(|folder| self.add_folder(folder))
     }
 
-    fn folder(&mut self, path: &Path) -> io::Result<()> {
+    fn add_folder(&mut self, path: &Path) -> io::Result<()> {
         if !self.folders.insert(path.to_owned()) {
             return Ok(());
         }
         let mut header = header(EntryType::Directory, 0o755, 0);
-        self.layer.append_data(&mut header, inside(path), io::empty())
+        self.layer.append_data(&mut header, layer_path(path), io::empty())
     }
 
-    fn link(&mut self, path: &Path, target: &Path) -> io::Result<()> {
+    fn add_link(&mut self, path: &Path, target: &Path) -> io::Result<()> {
         let mut header = header(EntryType::Symlink, 0o777, 0);
-        self.layer.append_link(&mut header, inside(path), target)
+        self.layer.append_link(&mut header, layer_path(path), target)
     }
 
-    fn copy(&mut self, path: &Path, found: &Metadata) -> io::Result<()> {
-        if found.is_dir() {
-            self.folder(path)?;
+    fn copy(&mut self, path: &Path, metadata: &Metadata) -> io::Result<()> {
+        if metadata.is_dir() {
+            self.add_folder(path)?;
             let names = fs::read_dir(path)?.map(|entry| Ok(entry?.file_name()));
             for name in names.collect::<io::Result<BTreeSet<_>>>()? {
-                if !python::is_left_out(&name.to_string_lossy()) {
+                if !python::is_excluded(&name.to_string_lossy()) {
                     let path = path.join(name);
                     self.copy(&path, &fs::symlink_metadata(&path)?)?;
                 }
             }
-        } else if found.is_symlink() {
-            self.link(path, &fs::read_link(path)?)?;
-        } else if found.is_file() {
-            let is_program = found.permissions().mode() & 0o100 != 0;
+        } else if metadata.is_symlink() {
+            self.add_link(path, &fs::read_link(path)?)?;
+        } else if metadata.is_file() {
+            let is_program = metadata.permissions().mode() & 0o100 != 0;
             let mode = if is_program { 0o755 } else { 0o644 };
-            let mut header = header(EntryType::Regular, mode, found.len());
-            header.set_mtime(u64::try_from(found.mtime()).unwrap_or(0));
+            let mut header = header(EntryType::Regular, mode, metadata.len());
+            header.set_mtime(u64::try_from(metadata.mtime()).unwrap_or(0));
             self.layer
-                .append_data(&mut header, inside(path), File::open(path)?)?;
+                .append_data(&mut header, layer_path(path), File::open(path)?)?;
         }
         Ok(())
     }
 }
 
 /// Converts a host path into a path inside a layer.
-fn inside(path: &Path) -> &Path {
+fn layer_path(path: &Path) -> &Path {
     path.strip_prefix("/").unwrap_or(path)
 }
 

@@ -141,13 +141,13 @@ impl Builtins {
             size += length;
             hash.update(length.to_le_bytes());
             hash.update(&bytes);
-            let made_for = elf::check_static(&bytes).map_err(|source| BuiltinError::NotStatic {
+            let target = elf::check_static(&bytes).map_err(|source| BuiltinError::NotStatic {
                 path: path.clone(),
                 source,
             })?;
-            platform = Some(made_for);
+            platform = Some(target);
         }
-        let table = Self::ask(&directory.join("functions"))?;
+        let table = Self::read_table(&directory.join("functions"))?;
         hash.update(format!("{table:?}"));
         Ok(Self {
             directory: directory.to_owned(),
@@ -158,7 +158,7 @@ impl Builtins {
         })
     }
 
-    fn ask(path: &Path) -> Result<Table, BuiltinError> {
+    fn read_table(path: &Path) -> Result<Table, BuiltinError> {
         let fail = |source| BuiltinError::Table {
             path: path.to_owned(),
             source,

@@ -57,7 +57,7 @@ impl Program {
     /// Adds a file or folder, and any links in its path.
     pub(super) fn add(&mut self, path: &Path) -> io::Result<()> {
         let file = path.canonicalize()?;
-        note_links(path, &mut self.links);
+        record_links(path, &mut self.links);
         if !self.files.iter().any(|folder| file.starts_with(folder)) {
             self.files.insert(file);
         }
@@ -66,17 +66,17 @@ impl Program {
 }
 
 /// Records each link in `path`, which must exist.
-fn note_links(path: &Path, links: &mut BTreeMap<PathBuf, PathBuf>) {
-    let (mut here, mut rest) = (PathBuf::new(), path.components());
+fn record_links(path: &Path, links: &mut BTreeMap<PathBuf, PathBuf>) {
+    let (mut current, mut rest) = (PathBuf::new(), path.components());
     while let Some(part) = rest.next() {
         match part {
-            Component::ParentDir => _ = here.pop(),
-            _ => here.push(part),
+            Component::ParentDir => _ = current.pop(),
+            _ => current.push(part),
         }
-        if let Ok(target) = fs::read_link(&here) {
-            let link = here.clone();
-            here.pop();
-            note_links(&here.join(&target).join(rest.as_path()), links);
+        if let Ok(target) = fs::read_link(&current) {
+            let link = current.clone();
+            current.pop();
+            record_links(&current.join(&target).join(rest.as_path()), links);
             links.insert(link, target);
             return;
         }
@@ -94,21 +94,21 @@ impl Programs {
     /// Returns [`NoPython`], which includes the fix.
     pub async fn get(&self, need: Option<Need>) -> Result<Option<Arc<Program>>, NoPython> {
         let Some(need) = need else { return Ok(None) };
-        let mut known = self.0.lock().await;
-        let there = known
+        let mut cache = self.0.lock().await;
+        let cached = cache
             .get(&need)
             .filter(|program| program.files.iter().all(|file| file.exists()))
             .filter(|program| program.kit.as_ref().is_none_or(Kit::is_current));
-        if let Some(there) = there {
-            return Ok(Some(there.clone()));
+        if let Some(cached) = cached {
+            return Ok(Some(cached.clone()));
         }
         let found = spawn_blocking(move || match need {
             Need::Python3 => python::find(),
-            Need::Sh => Ok(zones::added_to(shell::find())),
-            Need::Zoneinfo => Ok(zones::added_to(Program::new(need))),
+            Need::Sh => Ok(zones::add_to(shell::find())),
+            Need::Zoneinfo => Ok(zones::add_to(Program::new(need))),
         });
         let found = Arc::new(found.await.expect("reading files does not panic")?);
-        known.insert(need, found.clone());
+        cache.insert(need, found.clone());
         Ok(Some(found))
     }
 }

@@ -29,7 +29,7 @@ pub(super) const BYTE_CODE: &str = "usr/lib/bramble-python.bin";
 
 /// The name prefixes of standard library parts that no function needs: tests, GUI modules, tools for installing or
 /// embedding Python, the `help` texts, and `nis`, which alone would add eight libraries.
-const LEFT_OUT: [&str; 12] = [
+const EXCLUDED: [&str; 12] = [
     "_ctypes_test",
     "_test",
     "_tkinter",
@@ -45,8 +45,8 @@ const LEFT_OUT: [&str; 12] = [
 ];
 
 /// Returns whether a file or folder of the standard library is excluded.
-pub(super) fn is_left_out(name: &str) -> bool {
-    LEFT_OUT.iter().any(|beginning| name.starts_with(beginning))
+pub(super) fn is_excluded(name: &str) -> bool {
+    EXCLUDED.iter().any(|prefix| name.starts_with(prefix))
 }
 
 /// The host has no usable CPython.
@@ -67,7 +67,7 @@ impl ToMessage for NoPython {
 
 /// The output of `python.py`.
 #[derive(Debug, Deserialize)]
-struct Needs {
+struct Dependencies {
     version: String,
     program: PathBuf,
     folders: Vec<PathBuf>,
@@ -84,9 +84,9 @@ struct Needs {
 /// # Errors
 /// Returns [`NoPython`], which includes the fix.
 pub(super) fn find() -> Result<Program, NoPython> {
-    let of = |program| ask(program).and_then(|needs| with_files(&needs));
-    of(PROGRAM)
-        .or_else(|_| of("python3"))
+    let try_program = |program| query_dependencies(program).and_then(|needs| collect_files(&needs));
+    try_program(PROGRAM)
+        .or_else(|_| try_program("python3"))
         .map_err(|error| NoPython(error.to_string()))
 }
 
@@ -95,7 +95,7 @@ pub(super) fn find() -> Result<Program, NoPython> {
 pub(super) fn byte_code(functions: &Path) -> Option<Vec<u8>> {
     let mut command = Command::new(functions);
     command.args(["runtime", "python-byte-code"]);
-    if ask(PROGRAM).is_ok() {
+    if query_dependencies(PROGRAM).is_ok() {
         command.env("PATH", Path::new(PROGRAM).parent()?);
     }
     match command.output() {
@@ -108,7 +108,7 @@ pub(super) fn byte_code(functions: &Path) -> Option<Vec<u8>> {
     }
 }
 
-fn with_files(needs: &Needs) -> io::Result<Program> {
+fn collect_files(needs: &Dependencies) -> io::Result<Program> {
     let mut python = Program::new(Need::Python3);
     for path in needs.folders.iter().chain([&needs.program]) {
         python.add(path)?;
@@ -146,19 +146,19 @@ fn with_files(needs: &Needs) -> io::Result<Program> {
     Ok(python)
 }
 
-fn ask(program: &str) -> io::Result<Needs> {
+fn query_dependencies(program: &str) -> io::Result<Dependencies> {
     let output = Command::new(program)
         .args(["-I", "-S", "-c", include_str!("python.py")])
-        .args(LEFT_OUT)
+        .args(EXCLUDED)
         // This variable is not set in replicas.
         .env_remove("LD_LIBRARY_PATH")
         .output()?;
     if output.status.success() {
         return Ok(serde_json::from_slice(&output.stdout)?);
     }
-    let said = String::from_utf8_lossy(&output.stderr);
+    let stderr = String::from_utf8_lossy(&output.stderr);
     Err(io::Error::other(
-        said.lines().last().unwrap_or_default().to_owned(),
+        stderr.lines().last().unwrap_or_default().to_owned(),
     ))
 }
 
@@ -169,18 +169,18 @@ mod tests {
     #[test]
     fn the_host_python_is_found_with_its_dependencies() {
         let python = find().unwrap();
-        let needs = |end: &str| {
+        let includes = |part: &str| {
             python
                 .files
                 .iter()
-                .any(|file| file.to_string_lossy().contains(end))
+                .any(|file| file.to_string_lossy().contains(part))
         };
         for part in ["/bin/python3", "/lib/python3.", "libc.", "libssl", "libsqlite3"] {
-            assert!(needs(part), "{part} is missing: {python:?}");
+            assert!(includes(part), "{part} is missing: {python:?}");
         }
-        assert!(!needs("libtk") && !needs("lib-dynload"), "{python:?}");
+        assert!(!includes("libtk") && !includes("lib-dynload"), "{python:?}");
         // The kit is never copied.
-        assert!(!needs("dist-packages") && !needs("liblapack"), "{python:?}");
+        assert!(!includes("dist-packages") && !includes("liblapack"), "{python:?}");
     }
 
     #[test]
@@ -189,7 +189,7 @@ mod tests {
         let library = folder.path().join("libssl.so.3");
         let version = |text: &str| {
             fs::write(&library, text).unwrap();
-            let needs = Needs {
+            let needs = Dependencies {
                 version: "3.13.5".to_owned(),
                 program: library.clone(),
                 folders: Vec::new(),
@@ -198,7 +198,7 @@ mod tests {
                 suffix: ".none".to_owned(),
                 certificates: library.clone(),
             };
-            with_files(&needs).unwrap().version
+            collect_files(&needs).unwrap().version
         };
         assert_ne!(version("as it was"), version("mended"));
     }
@@ -207,7 +207,7 @@ mod tests {
     fn the_error_for_an_unusable_python_includes_the_reason() {
         let folder = tempfile::tempdir().unwrap();
         let missing = folder.path().join("python3");
-        assert!(ask(&missing.to_string_lossy()).is_err());
+        assert!(query_dependencies(&missing.to_string_lossy()).is_err());
         let error_text = NoPython("its version is 3.8".to_owned()).to_string();
         assert!(
             error_text.contains("(its version is 3.8)") && error_text.ends_with("install python3 on this Pi")

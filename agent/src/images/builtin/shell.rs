@@ -16,10 +16,10 @@ const SHELL: &str = "/bin/sh";
 
 /// Finds the shell, and asks the loader for its dependencies. Blocks for a few milliseconds.
 pub(super) fn find() -> Program {
-    at(Path::new(SHELL)).unwrap_or_else(|_| Program::new(Need::Sh))
+    find_at(Path::new(SHELL)).unwrap_or_else(|_| Program::new(Need::Sh))
 }
 
-fn at(path: &Path) -> io::Result<Program> {
+fn find_at(path: &Path) -> io::Result<Program> {
     let mut program = Program::new(Need::Sh);
     match check_static(&fs::read(path)?) {
         Ok(_) => {}
@@ -89,6 +89,6 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let script = folder.path().join("sh");
         fs::write(&script, "#!/bin/true\n").unwrap();
-        assert!(at(&script).is_err() && at(&folder.path().join("no")).is_err());
+        assert!(find_at(&script).is_err() && find_at(&folder.path().join("no")).is_err());
     }
 }

@@ -68,7 +68,7 @@ pub enum Mode {
 
 impl Mode {
     /// Returns the watchdog's name for this mode, or `None` if there is no watchdog.
-    pub fn of_watchdog(self) -> Option<&'static str> {
+    pub fn watchdog_name(self) -> Option<&'static str> {
         match self {
             Self::Serializing => Some("serializing"),
             Self::Http => Some("http"),
@@ -95,9 +95,9 @@ impl Table {
 
 impl Function {
     /// Returns the function's command and environment, excluding anything that a deployment adds.
-    pub fn start(&self) -> (Vec<String>, BTreeMap<String, String>) {
+    pub fn command_and_env(&self) -> (Vec<String>, BTreeMap<String, String>) {
         let mut env = self.env.clone();
-        if let Some(mode) = self.mode.of_watchdog() {
+        if let Some(mode) = self.mode.watchdog_name() {
             env.insert("mode".to_owned(), mode.to_owned());
             env.insert("fprocess".to_owned(), self.fprocess.clone().unwrap_or_default());
             return (vec!["fwatchdog".to_owned()], env);
@@ -119,14 +119,14 @@ mod tests {
     #[test]
     fn the_table_defines_start_commands_and_requirements() {
         let table = Table::parse(TABLE.as_bytes()).unwrap();
-        let (program, env) = table.functions[0].start();
+        let (program, env) = table.functions[0].command_and_env();
         assert_eq!(program, ["fwatchdog"]);
         let get = |name: &str| env.get(name).map(String::as_str);
         assert_eq!(
             (get("fprocess"), get("mode"), get("a")),
             (Some("env"), Some("serializing"), Some("b"))
         );
-        let (program, env) = table.functions[1].start();
+        let (program, env) = table.functions[1].command_and_env();
         assert_eq!(program, ["functions", "run", "echo"]);
         assert!(env.is_empty());
         let needs = |function: &Function| (function.hidden, function.needs);

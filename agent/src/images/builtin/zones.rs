@@ -10,11 +10,11 @@ use super::program::Program;
 const FOLDER: &str = "/usr/share/zoneinfo";
 
 /// Returns the program with the time zone data, if the host has any.
-pub(super) fn added_to(program: Program) -> Program {
-    with(program, Path::new(FOLDER))
+pub(super) fn add_to(program: Program) -> Program {
+    add_folder(program, Path::new(FOLDER))
 }
 
-fn with(mut program: Program, folder: &Path) -> Program {
+fn add_folder(mut program: Program, folder: &Path) -> Program {
     let is_added = program.add(folder).is_ok();
     // This file is the source of all zones, so it changes with every update of the data.
     let rules = fs::read(folder.join("tzdata.zi")).unwrap_or_default();
@@ -31,7 +31,7 @@ mod tests {
     fn an_image_is_rebuilt_when_time_zone_data_is_installed_or_updated() {
         let root = tempfile::tempdir().unwrap();
         let folder = root.path().canonicalize().unwrap().join("zoneinfo");
-        let find = || with(Program::new(Need::Zoneinfo), &folder);
+        let find = || add_folder(Program::new(Need::Zoneinfo), &folder);
         let missing = find();
         assert!(missing.files.is_empty());
 

@@ -33,10 +33,10 @@ impl Machine {
     }
 
     fn health_monitor(&self) -> HealthMonitor {
-        self.senses_below(self.root.path().to_owned())
+        self.health_monitor_at(self.root.path().to_owned())
     }
 
-    fn senses_below(&self, root: PathBuf) -> HealthMonitor {
+    fn health_monitor_at(&self, root: PathBuf) -> HealthMonitor {
         let config = AgentConfig {
             node: NodeId::from_number(1),
             name: "pi-3b-plus-0001".to_owned(),
@@ -46,7 +46,7 @@ impl Machine {
             state_dir: self.state.path().to_owned(),
             root,
             builtin_dir: "/".into(),
-            engine: EngineConfig::Docker { place: None },
+            engine: EngineConfig::Docker { address: None },
             rejected_peers: crate::RejectedPeers::default(),
             virtual_board: Some(VirtualBoard {
                 board: "Raspberry Pi 3 Model B Plus".to_owned(),
@@ -72,7 +72,7 @@ fn a_voltage_dip_is_reported_during_and_after_the_event() {
     const CHIP: &str = "sys/class/hwmon/hwmon1/in0_lcrit_alarm";
     let machine = Machine::new(&[("sys/class/hwmon/hwmon1/name", "rpi_volt\n"), (CHIP, "1\n")]);
     let mut health_monitor = machine.health_monitor();
-    let vitals = health_monitor.look();
+    let vitals = health_monitor.check();
     let problem = &vitals.problems[0];
     assert_eq!(
         (problem.code.as_str(), problem.light),
@@ -83,7 +83,7 @@ fn a_voltage_dip_is_reported_during_and_after_the_event() {
     assert_eq!(vitals.sensors.under_voltage, Some(true));
 
     machine.write(CHIP, "0\n");
-    let vitals = health_monitor.look();
+    let vitals = health_monitor.check();
     assert!(codes(&vitals).contains("power-dipped"), "{:?}", vitals.problems);
     assert_eq!(vitals.sensors.under_voltage, Some(false));
     assert_eq!(vitals.sensors.under_voltage_ago_s, Some(0));
@@ -92,7 +92,7 @@ fn a_voltage_dip_is_reported_during_and_after_the_event() {
 #[test]
 fn a_board_without_a_voltage_sensor_does_not_report_a_healthy_supply() {
     let under_voltage =
-        |files: &[(&str, &str)]| Machine::new(files).health_monitor().look().sensors.under_voltage;
+        |files: &[(&str, &str)]| Machine::new(files).health_monitor().check().sensors.under_voltage;
     let chip = [
         ("sys/class/hwmon/hwmon0/name", "rpi_volt\n"),
         ("sys/class/hwmon/hwmon0/in0_lcrit_alarm", "0\n"),
@@ -113,15 +113,15 @@ fn each_card_is_measured_only_once() {
         (found.writes, found.p50.as_micros()),
         (measured.writes, measured.p50.as_micros())
     );
-    assert!(kept(&machine.state.path().join(CARD_SPEED), Some("another card")).is_none());
+    assert!(load_card_speed(&machine.state.path().join(CARD_SPEED_FILE), Some("another card")).is_none());
 }
 
 #[test]
 fn a_virtual_pi_without_its_own_root_has_no_card_or_warnings() {
     let machine = Machine::new(&[]);
-    let mut health_monitor = machine.senses_below("/".into());
+    let mut health_monitor = machine.health_monitor_at("/".into());
     assert!(measure_card(&health_monitor.config).is_none());
-    let vitals = health_monitor.look();
+    let vitals = health_monitor.check();
     assert!(vitals.problems.is_empty() && vitals.sensors.is_empty());
     assert!(vitals.uptime_s > 0 && vitals.memory_available > Memory::ZERO);
 }
@@ -131,8 +131,8 @@ async fn a_two_second_voltage_dip_is_always_detected() {
     const CHIP: &str = "sys/class/hwmon/hwmon1/in0_lcrit_alarm";
     let machine = Machine::new(&[("sys/class/hwmon/hwmon1/name", "rpi_volt\n"), (CHIP, "0\n")]);
     let health_monitor = machine.health_monitor();
-    keep(
-        &machine.state.path().join(CARD_SPEED),
+    save_card_speed(
+        &machine.state.path().join(CARD_SPEED_FILE),
         None,
         &CardSpeed {
             writes: 1,
@@ -142,32 +142,32 @@ async fn a_two_second_voltage_dip_is_always_detected() {
     );
     let (output, mut vitals) = watch::channel(NodeVitals::default());
     let stop = CancellationToken::new();
-    let looking = tokio::spawn(run(health_monitor, output, stop.clone()));
+    let task = tokio::spawn(run(health_monitor, output, stop.clone()));
     // The dip starts right after a full check, when the next one is furthest away.
     vitals.changed().await.unwrap();
     machine.write(CHIP, "1\n");
     tokio::time::sleep(Duration::from_secs(2)).await;
     machine.write(CHIP, "0\n");
-    let told = tokio::time::timeout(
+    let reported = tokio::time::timeout(
         Duration::from_secs(60),
         vitals.wait_for(|vitals| vitals.sensors.under_voltage_ago_s.is_some()),
     );
-    assert!(told.await.unwrap().is_ok());
+    assert!(reported.await.unwrap().is_ok());
     stop.cancel();
-    looking.await.unwrap();
+    task.await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
 async fn only_a_lasting_memory_shortage_raises_a_warning() {
     let machine = Machine::new(&[("proc/meminfo", "MemTotal: 946176 kB\nMemAvailable: 600000 kB\n")]);
     let mut health_monitor = machine.health_monitor();
-    assert_eq!(health_monitor.look().shortage, Shortage::None);
+    assert_eq!(health_monitor.check().shortage, Shortage::None);
     machine.write("proc/meminfo", "MemTotal: 946176 kB\nMemAvailable: 60000 kB\n");
-    let vitals = health_monitor.look();
+    let vitals = health_monitor.check();
     assert_eq!(vitals.shortage, Shortage::Short);
     assert!(!codes(&vitals).contains(MEMORY_SHORT));
     tokio::time::advance(Duration::from_secs(20)).await;
-    let vitals = health_monitor.look();
+    let vitals = health_monitor.check();
     assert_eq!(vitals.shortage, Shortage::Lasting);
     assert!(codes(&vitals).contains(MEMORY_SHORT));
 }

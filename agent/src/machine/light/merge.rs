@@ -9,7 +9,7 @@ use api::{
 
 /// How long a node without a leader is shown as starting, because the other nodes may be starting too. After that, it
 /// is shown as searching.
-const STARTING: Duration = Duration::from_secs(5);
+const STARTUP_GRACE: Duration = Duration::from_secs(5);
 
 /// The local state that determines the light's signal.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -17,7 +17,7 @@ pub struct LocalStatus {
     /// The node's lifecycle stage.
     pub stage: Stage,
     /// The leader's last signal, and when it arrived.
-    pub told: Option<(Light, Duration)>,
+    pub from_leader: Option<(Light, Duration)>,
     /// The time until which a waiting node identifies its board to a user.
     pub identify_until: Option<Duration>,
     /// The time until which the light blinks for the self-test.
@@ -44,25 +44,29 @@ pub enum Stage {
 
 /// Returns the signal to show at `now`, the time since this node started. A disconnected node shows the last brightness
 /// and replicas that it received.
-pub fn merge(own: &LocalStatus, now: Duration) -> Light {
-    let told = own.told.as_ref();
-    let says = match (own.stage, told) {
+pub fn merge(status: &LocalStatus, now: Duration) -> Light {
+    let from_leader = status.from_leader.as_ref();
+    let signal = match (status.stage, from_leader) {
         (Stage::Leaving, _) => LightSignal::ShuttingDown,
-        _ if own.keep_plugged => LightSignal::ShuttingDown,
-        _ if own.test_until.is_some_and(|until| now < until) => LightSignal::Identify,
-        (Stage::Waiting, _) if own.identify_until.is_some_and(|until| now < until) => LightSignal::Identify,
+        _ if status.keep_plugged => LightSignal::ShuttingDown,
+        _ if status.test_until.is_some_and(|until| now < until) => LightSignal::Identify,
+        (Stage::Waiting, _) if status.identify_until.is_some_and(|until| now < until) => {
+            LightSignal::Identify
+        }
         (Stage::Waiting, _) => LightSignal::Waiting,
         (Stage::Looking, _) => LightSignal::Looking,
-        (Stage::Starting, None) if now < STARTING => LightSignal::Booting,
+        (Stage::Starting, None) if now < STARTUP_GRACE => LightSignal::Booting,
         (Stage::Starting | Stage::Member, None) => LightSignal::Looking,
-        (Stage::Starting | Stage::Member, Some((_, heard))) if now.saturating_sub(*heard) > SILENCE => {
+        (Stage::Starting | Stage::Member, Some((_, received_at)))
+            if now.saturating_sub(*received_at) > SILENCE =>
+        {
             LightSignal::CutOff
         }
         (Stage::Starting | Stage::Member, Some((light, _))) => light.says,
     };
     Light {
-        says,
-        ..told.map_or_else(Light::default, |(light, _)| light.clone())
+        says: signal,
+        ..from_leader.map_or_else(Light::default, |(light, _)| light.clone())
     }
 }
 
@@ -77,10 +81,11 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    fn own(stage: Stage, told: Option<(LightSignal, u64)>) -> LocalStatus {
+    fn local_status(stage: Stage, from_leader: Option<(LightSignal, u64)>) -> LocalStatus {
         LocalStatus {
             stage,
-            told: told.map(|(says, at)| (Light::of(says), SECOND * u32::try_from(at).unwrap())),
+            from_leader: from_leader
+                .map(|(signal, at)| (Light::of(signal), SECOND * u32::try_from(at).unwrap())),
             identify_until: None,
             test_until: None,
             keep_plugged: false,
@@ -90,19 +95,19 @@ mod tests {
     #[test]
     fn a_node_without_a_leader_shows_starting_and_then_searching() {
         assert_eq!(
-            merge(&own(Stage::Starting, None), SECOND).says,
+            merge(&local_status(Stage::Starting, None), SECOND).says,
             LightSignal::Booting
         );
         assert_eq!(
-            merge(&own(Stage::Starting, None), 9 * SECOND).says,
+            merge(&local_status(Stage::Starting, None), 9 * SECOND).says,
             LightSignal::Looking
         );
         assert_eq!(
-            merge(&own(Stage::Looking, None), SECOND).says,
+            merge(&local_status(Stage::Looking, None), SECOND).says,
             LightSignal::Looking
         );
         assert_eq!(
-            merge(&own(Stage::Waiting, None), SECOND).says,
+            merge(&local_status(Stage::Waiting, None), SECOND).says,
             LightSignal::Waiting
         );
     }
@@ -111,7 +116,7 @@ mod tests {
     fn the_self_test_blinks_the_light_until_its_time_is_up() {
         let tested = LocalStatus {
             test_until: Some(2 * SECOND),
-            ..own(Stage::Member, Some((LightSignal::Leader, 1)))
+            ..local_status(Stage::Member, Some((LightSignal::Leader, 1)))
         };
         assert_eq!(merge(&tested, SECOND).says, LightSignal::Identify);
         assert_eq!(merge(&tested, 2 * SECOND).says, LightSignal::Leader);
@@ -119,18 +124,18 @@ mod tests {
 
     #[test]
     fn a_waiting_node_identifies_its_board_for_the_requested_time() {
-        let waits = LocalStatus {
+        let waiting = LocalStatus {
             identify_until: Some(9 * SECOND),
-            ..own(Stage::Waiting, None)
+            ..local_status(Stage::Waiting, None)
         };
-        assert_eq!(merge(&waits, 8 * SECOND).says, LightSignal::Identify);
-        assert_eq!(merge(&waits, 9 * SECOND).says, LightSignal::Waiting);
-        let looks = LocalStatus {
+        assert_eq!(merge(&waiting, 8 * SECOND).says, LightSignal::Identify);
+        assert_eq!(merge(&waiting, 9 * SECOND).says, LightSignal::Waiting);
+        let searching = LocalStatus {
             stage: Stage::Looking,
-            ..waits
+            ..waiting
         };
         assert_eq!(
-            merge(&looks, 8 * SECOND).says,
+            merge(&searching, 8 * SECOND).says,
             LightSignal::Looking,
             "a node that is not waiting should not identify itself, because no user could stop it"
         );
@@ -138,44 +143,44 @@ mod tests {
 
     #[test]
     fn a_member_shows_the_signal_from_the_leader() {
-        for says in LightSignal::ALL.iter().copied() {
-            let own = own(Stage::Member, Some((says, 8)));
-            assert_eq!(merge(&own, 9 * SECOND).says, says);
+        for signal in LightSignal::ALL.iter().copied() {
+            let local = local_status(Stage::Member, Some((signal, 8)));
+            assert_eq!(merge(&local, 9 * SECOND).says, signal);
         }
     }
 
     #[test]
     fn losing_the_leader_overrides_the_last_signal() {
-        let own = own(Stage::Member, Some((LightSignal::Identify, 1)));
-        assert_eq!(merge(&own, 5 * SECOND).says, LightSignal::Identify);
-        assert_eq!(merge(&own, 6 * SECOND).says, LightSignal::CutOff);
+        let local = local_status(Stage::Member, Some((LightSignal::Identify, 1)));
+        assert_eq!(merge(&local, 5 * SECOND).says, LightSignal::Identify);
+        assert_eq!(merge(&local, 6 * SECOND).says, LightSignal::CutOff);
     }
 
     #[test]
     fn stopping_overrides_the_last_signal() {
-        let own = own(Stage::Leaving, Some((LightSignal::Identify, 1)));
-        assert_eq!(merge(&own, SECOND).says, LightSignal::ShuttingDown);
+        let local = local_status(Stage::Leaving, Some((LightSignal::Identify, 1)));
+        assert_eq!(merge(&local, SECOND).says, LightSignal::ShuttingDown);
     }
 
     #[test]
     fn writing_to_a_stick_shows_the_do_not_unplug_signal() {
-        let mut own = own(Stage::Member, Some((LightSignal::Leader, 1)));
-        own.keep_plugged = true;
-        assert_eq!(merge(&own, SECOND).says, LightSignal::ShuttingDown);
+        let mut local = local_status(Stage::Member, Some((LightSignal::Leader, 1)));
+        local.keep_plugged = true;
+        assert_eq!(merge(&local, SECOND).says, LightSignal::ShuttingDown);
     }
 
     #[test]
     fn brightness_and_replicas_are_retained_while_disconnected() {
-        let mut own = own(Stage::Member, Some((LightSignal::Joined, 1)));
-        let (light, _) = own.told.as_mut().unwrap();
+        let mut local = local_status(Stage::Member, Some((LightSignal::Joined, 1)));
+        let (light, _) = local.from_leader.as_mut().unwrap();
         light.brightness = 7;
         light.replicas.push(ReplicaLight {
             function: FunctionName::new("env", "").unwrap(),
             glow: Glow::Asleep,
         });
-        let told = light.clone();
-        let status = merge(&own, 60 * SECOND);
+        let received = light.clone();
+        let status = merge(&local, 60 * SECOND);
         assert_eq!(status.says, LightSignal::CutOff);
-        assert_eq!((status.brightness, status.replicas), (7, told.replicas));
+        assert_eq!((status.brightness, status.replicas), (7, received.replicas));
     }
 }

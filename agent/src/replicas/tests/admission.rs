@@ -18,8 +18,8 @@ fn order(world: &mut World, requests: &[(u64, u32)]) {
 fn crowded() -> World {
     let mut world = World::new();
     order(&mut world, &[(1, 600)]);
-    world.pass();
-    world.answer(R1, Ok(()));
+    world.reconcile();
+    world.probe_result(R1, Ok(()));
     world
 }
 
@@ -36,20 +36,20 @@ fn a_new_replica_reports_that_it_is_waiting_for_a_stopping_one() {
             world.replicas = Replicas::new(MEMORY);
         }
         order(&mut world, &[(2, 600)]);
-        assert_eq!(world.pass(), []);
+        assert_eq!(world.reconcile(), []);
         let report = world.report(R2);
         assert_eq!(
             (report.phase, report.reason.as_str()),
             (Phase::Starting, reason().as_str())
         );
 
-        world.wait(s(2));
+        world.wait(secs(2));
         let steps = world.replicas.steps(world.now);
         assert!(matches!(steps[..], [Step::Stop { .. }]), "{steps:?}");
-        assert_eq!(world.pass(), [], "the old replica is still stopping");
+        assert_eq!(world.reconcile(), [], "the old replica is still stopping");
         world.engine.run(&steps[0]);
-        world.replicas.ended(&steps[0], Ok(()), world.now);
-        assert_eq!(started(&world.pass()), [2]);
+        world.replicas.finish_step(&steps[0], Ok(()), world.now);
+        assert_eq!(started(&world.reconcile()), [2]);
         assert_eq!(world.report(R2).reason, "");
     }
 }
@@ -67,26 +67,26 @@ fn new_replicas_do_not_wait_for_wanted_or_crashed_replicas() {
     let mut world = crowded();
     order(&mut world, &[(1, 600), (2, 600)]);
     assert_eq!(
-        started(&world.pass()),
+        started(&world.reconcile()),
         [2],
         "the leader may overcommit during an update"
     );
 
     let mut world = crowded();
-    world.dies(R1, 137);
+    world.kill(R1, 137);
     order(&mut world, &[(2, 600)]);
-    assert_eq!(started(&world.pass()), [2]);
+    assert_eq!(started(&world.reconcile()), [2]);
 }
 
 #[test]
 fn a_sleeping_replica_keeps_its_memory_reservation() {
     let mut world = crowded();
     order(&mut world, &[(1, 600), (2, 200)]);
-    world.pass();
+    world.reconcile();
     world.engine.run(&Step::Unload { replica: R2 });
     order(&mut world, &[(2, 200), (3, 200)]);
-    world.called(true);
-    assert_eq!(started(&world.pass()), [2]);
+    world.set_called(true);
+    assert_eq!(started(&world.reconcile()), [2]);
 }
 
 #[test]

@@ -13,24 +13,24 @@ use crate::{engine::HealthCheck, replicas::health_check::repeat};
 /// Checks a ready replica every 10 seconds, and returns the second at which it is restarted. Each check takes
 /// `check_secs`, and `passes` maps the elapsed seconds to its result. Checking restarts every `awake_secs`, as it does
 /// after the replica has slept.
-async fn restart_time(takes: u64, awake: u64, passes: fn(u64) -> Option<bool>) -> Option<u64> {
+async fn restart_time(check_secs: u64, awake_secs: u64, passes: fn(u64) -> Option<bool>) -> Option<u64> {
     let mut world = World::new();
     world.order(&[(R1, function(""))]);
-    world.pass();
+    world.reconcile();
     let (_, run) = world.replicas.running().remove(&R1).unwrap();
     world
         .replicas
-        .answered(R1, &run, Question::Both, Ok(()), world.now);
+        .record_probe(R1, &run, ProbeKind::Both, Ok(()), world.now);
     let check = HealthCheck {
         command: Vec::new(),
-        interval: s(10),
-        timeout: s(5),
-        start_period: s(25),
+        interval: secs(10),
+        timeout: secs(5),
+        start_period: secs(25),
         retries: 3,
     };
     let (world, restarted, start) = (RefCell::new(world), Cell::new(None), Instant::now());
     let run_once = || async move {
-        sleep(s(takes)).await;
+        sleep(secs(check_secs)).await;
         Some(
             passes(start.elapsed().as_secs())?
                 .then_some(())
@@ -40,14 +40,14 @@ async fn restart_time(takes: u64, awake: u64, passes: fn(u64) -> Option<bool>) -
     let report = |question, result| {
         let (mut world, now) = (world.borrow_mut(), start.elapsed());
         world.now = now;
-        world.replicas.answered(R1, &run, question, result, now);
-        if matches!(world.pass()[..], [Step::Stop { .. }]) {
+        world.replicas.record_probe(R1, &run, question, result, now);
+        if matches!(world.reconcile()[..], [Step::Stop { .. }]) {
             restarted.set(Some(now.as_secs()));
         }
         ready(())
     };
-    while start.elapsed() < s(300) {
-        _ = timeout(s(awake), repeat(&check, run_once, report)).await;
+    while start.elapsed() < secs(300) {
+        _ = timeout(secs(awake_secs), repeat(&check, run_once, report)).await;
     }
     restarted.get()
 }

@@ -13,7 +13,7 @@ use super::*;
 use crate::{
     engine::fake::SharedFakeEngine,
     replicas::{
-        probe::{Answer, ask},
+        probe::{ProbeOutcome, send_probe},
         prober,
         reconciler::TaskEvent,
     },
@@ -43,30 +43,32 @@ fn annotated(annotations: &[(&str, &str)]) -> DesiredReplica {
 async fn changes(annotations: &[(&str, &str)], broken_path: Option<&'static str>) -> Vec<(Change, u64)> {
     let mut world = World::new();
     world.order(&[(R1, annotated(annotations))]);
-    world.pass();
+    world.reconcile();
     let (_, run) = world.replicas.running().remove(&R1).unwrap();
     let (readiness, liveness) = world.replicas.probes(R1);
     let start = Instant::now();
     let respond = move |probe: Probe| {
         let is_broken = broken_path.is_none() || broken_path == probe.path.as_deref();
         let fails = is_broken && start.elapsed() > FAILS_AFTER;
-        ready(Answer::Status(if fails { 500 } else { 200 }))
+        ready(ProbeOutcome::Status(if fails { 500 } else { 200 }))
     };
     let (sender, mut events) = mpsc::channel(1);
     let engine = Arc::new(SharedFakeEngine::default());
     let prober = tokio::spawn(prober::run(engine, sender, R1, respond, run, readiness, liveness));
 
     let (mut changes, mut was_ready) = (Vec::new(), false);
-    while let Ok(Some(TaskEvent::Answered {
+    while let Ok(Some(TaskEvent::ProbeFinished {
         run,
-        question,
-        answer,
+        kind: question,
+        result: response,
         ..
-    })) = timeout_at(start + s(60), events.recv()).await
+    })) = timeout_at(start + secs(60), events.recv()).await
     {
         world.now = start.elapsed();
-        world.replicas.answered(R1, &run, question, answer, world.now);
-        if matches!(world.pass()[..], [Step::Stop { .. }]) {
+        world
+            .replicas
+            .record_probe(R1, &run, question, response, world.now);
+        if matches!(world.reconcile()[..], [Step::Stop { .. }]) {
             changes.push((Restarted, world.now.as_secs()));
             break;
         }
@@ -160,11 +162,11 @@ async fn probes_use_the_annotated_path_and_timeout() {
     for (probe, path, limit) in [(spec.readiness(), "/ready", 20), (spec.liveness(), "/alive", 30)] {
         let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let expected = format!("no response to GET {path} within {limit} ms");
-        let answer = ask(silent.local_addr().unwrap(), &probe).await;
-        assert_eq!(answer, Answer::Silence(expected.as_str().into()));
+        let response = send_probe(silent.local_addr().unwrap(), &probe).await;
+        assert_eq!(response, ProbeOutcome::NoResponse(expected.as_str().into()));
 
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let patient = Probe {
+        let long_probe = Probe {
             timeout_ms: 120_000,
             ..probe
         };
@@ -172,7 +174,10 @@ async fn probes_use_the_annotated_path_and_timeout() {
             let (stream, _) = listener.accept().await.unwrap();
             BufReader::new(stream).lines().next_line().await.unwrap().unwrap()
         };
-        let (_, line) = tokio::join!(ask(listener.local_addr().unwrap(), &patient), request_line);
+        let (_, line) = tokio::join!(
+            send_probe(listener.local_addr().unwrap(), &long_probe),
+            request_line
+        );
         assert_eq!(line, format!("GET {path} HTTP/1.1"));
     }
 }

@@ -57,7 +57,7 @@ impl Node {
             ));
             desired.spec.name = format!("f{number}.{namespace}").parse().unwrap();
             desired.spec.image = api::functions::source::Runtime::Python.image().into();
-            desired.spec.let_sleep();
+            desired.spec.allow_sleep();
             desired.source = Some(1);
             (ReplicaId(number), desired)
         };
@@ -84,11 +84,11 @@ impl Node {
         for _ in 0..ticks {
             world
                 .replicas
-                .asleep(|_| false, |replica| host.called.contains(&replica));
+                .update_asleep(|_| false, |replica| host.called.contains(&replica));
             let mut steps = world.replicas.rotate(host, world.now);
             steps.extend(world.replicas.steps(world.now));
             for replica in world.replicas.running().into_keys() {
-                world.answer(replica, Ok(()));
+                world.probe_result(replica, Ok(()));
                 host.called.remove(&replica);
             }
             // Starts come first, because a real stop may be slow.
@@ -110,12 +110,12 @@ impl Node {
                     _ => self.containers_created += 1,
                 }
                 world.engine.run(step);
-                world.replicas.ended(step, Ok(()), world.now);
+                world.replicas.finish_step(step, Ok(()), world.now);
                 let used: u64 = world.engine.list().values().map(|seen| seen.memory.bytes()).sum();
                 assert!(used <= memory_for_replicas(MEMORY).bytes());
             }
             world.wait(TICK);
-            world.look();
+            world.observe();
         }
     }
 
@@ -155,7 +155,7 @@ fn later_call_does_not_take_a_sandbox_freed_for_an_earlier_call() {
         host.recycled.insert("a".into(), vacant);
         world
             .replicas
-            .asleep(|_| false, |replica| host.called.contains(&replica));
+            .update_asleep(|_| false, |replica| host.called.contains(&replica));
         let mut steps = world.replicas.rotate(host, world.now);
         steps.extend(world.replicas.steps(world.now));
         assert!(matches!(steps[..], [Step::Stop { .. }]), "{steps:?}");
@@ -165,7 +165,7 @@ fn later_call_does_not_take_a_sandbox_freed_for_an_earlier_call() {
 #[test]
 fn a_busy_namespace_takes_over_the_memory_of_an_idle_one() {
     let mut node = Node::new([('b', 400), ('a', 400), ('a', 400)]);
-    node.world.wait(s(60));
+    node.world.wait(secs(60));
     for number in [1, 2] {
         node.call(number);
         node.run(5);
@@ -180,7 +180,7 @@ fn a_replica_with_a_console_run_is_never_displaced() {
     for (claims, loaded) in [(1, 0), (0, 1)] {
         node.world
             .replicas
-            .known
+            .tracked
             .get_mut(&ReplicaId(0))
             .unwrap()
             .runs
@@ -262,7 +262,7 @@ fn random_calls_are_all_served_without_a_change_of_phase() {
             assert!(
                 report
                     .values()
-                    .all(|one| (one.phase, one.restarts) == (Phase::Ready, 0)),
+                    .all(|replica| (replica.phase, replica.restarts) == (Phase::Ready, 0)),
                 "seed {seed}"
             );
         }

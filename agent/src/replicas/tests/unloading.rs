@@ -6,28 +6,28 @@ use super::*;
 pub(super) fn with_r1_stopped() -> World {
     let mut world = World::new();
     world.order(&[(R1, function(r#","labels":{"com.openfaas.scale.zero":"true"}"#))]);
-    world.pass();
-    world.answer(R1, Ok(()));
+    world.reconcile();
+    world.probe_result(R1, Ok(()));
     world.engine.run(&Step::Unload { replica: R1 });
-    world.look();
-    world.called(false);
+    world.observe();
+    world.set_called(false);
     world
 }
 
 #[test]
 fn a_stopped_replica_counts_as_ready_and_is_started_for_a_call() {
     let mut world = with_r1_stopped();
-    assert!(world.pass().is_empty());
+    assert!(world.reconcile().is_empty());
     assert_eq!(world.phase(R1), Phase::Ready);
     assert_eq!(world.replicas.addresses(), [(R1, None)].into());
     assert!(world.replicas.may_sleep().is_empty());
 
-    world.called(true);
-    assert!(matches!(&world.pass()[..], [Step::Start { .. }]));
+    world.set_called(true);
+    assert!(matches!(&world.reconcile()[..], [Step::Start { .. }]));
     for _ in 0..9 {
-        world.answer(R1, Err("nothing listens on port 8080"));
+        world.probe_result(R1, Err("nothing listens on port 8080"));
     }
-    assert!(world.pass().is_empty(), "a slow start should be tolerated");
+    assert!(world.reconcile().is_empty(), "a slow start should be tolerated");
     assert_eq!(world.phase(R1), Phase::Ready);
     assert_eq!(
         world.replicas.addresses(),
@@ -35,7 +35,7 @@ fn a_stopped_replica_counts_as_ready_and_is_started_for_a_call() {
         "the replica has not responded yet"
     );
 
-    world.answer(R1, Ok(()));
+    world.probe_result(R1, Ok(()));
     assert!(world.replicas.addresses()[&R1].is_some());
     assert_eq!((world.phase(R1), world.report(R1).restarts), (Phase::Ready, 0));
 }
@@ -43,17 +43,17 @@ fn a_stopped_replica_counts_as_ready_and_is_started_for_a_call() {
 #[test]
 fn a_stopped_replica_fails_if_it_no_longer_starts_or_responds() {
     let mut world = with_r1_stopped();
-    world.called(true);
-    world.pass();
-    world.dies(R1, 1);
-    world.look();
+    world.set_called(true);
+    world.reconcile();
+    world.kill(R1, 1);
+    world.observe();
     assert_eq!(world.phase(R1), Phase::Failing);
     assert!(world.replicas.addresses().is_empty());
 
     let mut world = with_r1_stopped();
-    world.called(true);
-    world.pass();
-    world.answer(R1, Err("nothing listens on port 8080"));
+    world.set_called(true);
+    world.reconcile();
+    world.probe_result(R1, Err("nothing listens on port 8080"));
     world.now = world.replicas.due(world.now).unwrap();
     assert_eq!(world.phase(R1), Phase::Failing);
 }
@@ -62,11 +62,11 @@ fn a_stopped_replica_fails_if_it_no_longer_starts_or_responds() {
 fn restarted_agent_leaves_a_stopped_replica_stopped() {
     let mut world = with_r1_stopped();
     world.replicas = Replicas::new(MEMORY);
-    world.look();
+    world.observe();
     assert_eq!(world.phase(R1), Phase::Ready);
     world.order(&[(R1, function(r#","labels":{"com.openfaas.scale.zero":"true"}"#))]);
-    world.called(false);
-    assert!(world.pass().is_empty());
+    world.set_called(false);
+    assert!(world.reconcile().is_empty());
     assert_eq!(world.phase(R1), Phase::Ready);
 }
 
@@ -74,12 +74,12 @@ fn restarted_agent_leaves_a_stopped_replica_stopped() {
 fn a_stopped_replica_is_removed_or_started_when_it_may_no_longer_sleep() {
     let mut world = with_r1_stopped();
     world.order(&[]);
-    assert!(matches!(&world.pass()[..], [Step::Stop { .. }]));
+    assert!(matches!(&world.reconcile()[..], [Step::Stop { .. }]));
 
     let mut world = with_r1_stopped();
     world.order(&[(R1, env())]);
-    world.called(false);
-    assert!(matches!(&world.pass()[..], [Step::Start { .. }]));
+    world.set_called(false);
+    assert!(matches!(&world.reconcile()[..], [Step::Start { .. }]));
 }
 
 #[test]
@@ -89,30 +89,30 @@ fn a_replica_stays_ready_and_routed_while_its_runtime_is_replaced() {
     world.order(&[(R1, DesiredReplica { source, ..env() }), (R2, env())]);
     let renewable =
         |world: &World| -> Vec<_> { world.replicas.renewable().map(|(replica, _)| replica).collect() };
-    world.pass();
+    world.reconcile();
     assert!(renewable(&world).is_empty());
-    world.answer(R1, Ok(()));
-    world.answer(R2, Ok(()));
+    world.probe_result(R1, Ok(()));
+    world.probe_result(R2, Ok(()));
     assert_eq!(renewable(&world), [R1]);
 
     world.engine.run(&Step::Unload { replica: R1 });
-    world.look();
-    world.called(false);
+    world.observe();
+    world.set_called(false);
     let start = world.replicas.steps(world.now).remove(0);
     // The engine removes the old container before it creates the new one.
     let grace = Duration::ZERO;
     for step in [&Step::Stop { replica: R1, grace }, &start] {
         world.engine.run(step);
-        world.look();
+        world.observe();
         assert_eq!(
             (world.phase(R1), world.replicas.addresses()[&R1]),
             (Phase::Ready, None)
         );
         assert!(renewable(&world).is_empty());
     }
-    world.replicas.ended(&start, Ok(()), world.now);
-    world.look();
-    world.answer(R1, Ok(()));
+    world.replicas.finish_step(&start, Ok(()), world.now);
+    world.observe();
+    world.probe_result(R1, Ok(()));
     assert!(world.replicas.addresses()[&R1].is_some());
     assert_eq!((world.phase(R1), world.report(R1).restarts), (Phase::Ready, 0));
 }

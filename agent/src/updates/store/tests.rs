@@ -8,29 +8,29 @@ fn version(text: &str) -> Version {
     text.parse().unwrap()
 }
 
-fn node() -> (tempfile::TempDir, KeptVersions) {
+fn node() -> (tempfile::TempDir, VersionStore) {
     let state = tempfile::tempdir().unwrap();
     fs::write(state.path().join("update.pub"), PUBLIC_KEY).unwrap();
     let key = UpdateKey::read(&state.path().join("update.pub"));
-    let kept = KeptVersions::new(state.path(), key);
-    (state, kept)
+    let store = VersionStore::new(state.path(), key);
+    (state, store)
 }
 
 /// Installs this version as an update.
-fn bring(kept: &KeptVersions, text: &str, update: u64) {
-    let received = kept.unfinished(Some(0), false).unwrap();
+fn install(store: &VersionStore, text: &str, update: u64) {
+    let received = store.prepare_download(Some(0), false).unwrap();
     fs::write(&received, UpdateFile::new(text, SCRIPT).pack()).unwrap();
-    assert_eq!(kept.keep(&received).unwrap(), version(text).into());
-    kept.install(version(text), update).unwrap();
+    assert_eq!(store.add_file(&received).unwrap(), version(text).into());
+    store.install(version(text), update).unwrap();
 }
 
 /// Returns the version that a card with 0.5.0 starts and, if that is on trial, its fallback.
-fn starts(kept: &KeptVersions) -> Option<(String, Option<String>)> {
-    let chosen = kept.choose(version("0.5.0"))?;
+fn next_start(store: &VersionStore) -> Option<(String, Option<String>)> {
+    let chosen = store.choose(version("0.5.0"))?;
     assert!(chosen.program.exists());
     Some((
         chosen.version.to_string(),
-        chosen.before.map(|version| version.to_string()),
+        chosen.fallback.map(|version| version.to_string()),
     ))
 }
 
@@ -44,123 +44,128 @@ fn good(version: &str) -> Option<(String, Option<String>)> {
 
 #[test]
 fn an_unproven_version_is_abandoned_after_three_starts() {
-    let (_state, kept) = node();
-    assert_eq!(starts(&kept), None);
-    bring(&kept, "0.6.0", 7);
+    let (_state, store) = node();
+    assert_eq!(next_start(&store), None);
+    install(&store, "0.6.0", 7);
     for _ in 0..3 {
-        assert_eq!(starts(&kept), on_trial("0.6.0", "0.5.0"));
+        assert_eq!(next_start(&store), on_trial("0.6.0", "0.5.0"));
     }
-    assert_eq!(starts(&kept), None);
+    assert_eq!(next_start(&store), None);
     assert!(
-        kept.problem(version("0.6.0"), 7)
+        store
+            .problem(version("0.6.0"), 7)
             .unwrap()
             .starts_with("exited 3 times")
     );
-    let problem = kept.problem(version("0.6.0"), 7).unwrap();
+    let problem = store.problem(version("0.6.0"), 7).unwrap();
     assert_eq!(problem.id().unwrap().id, "updates.trial-crashed");
     // A later update may install the same version again.
-    assert_eq!(kept.problem(version("0.6.0"), 8), None);
-    bring(&kept, "0.6.0", 8);
-    assert_eq!(starts(&kept), on_trial("0.6.0", "0.5.0"));
+    assert_eq!(store.problem(version("0.6.0"), 8), None);
+    install(&store, "0.6.0", 8);
+    assert_eq!(next_start(&store), on_trial("0.6.0", "0.5.0"));
 }
 
 #[test]
 fn failed_version_rolls_back_to_the_last_good_version() {
-    let (_state, kept) = node();
-    bring(&kept, "0.6.0", 1);
-    kept.prove(version("0.6.0")).unwrap();
-    bring(&kept, "0.7.0", 2);
-    assert_eq!(starts(&kept), on_trial("0.7.0", "0.6.0"));
-    kept.give_up(version("0.7.0"), "heard no leader".into()).unwrap();
-    assert_eq!(starts(&kept), good("0.6.0"));
-    bring(&kept, "0.8.0", 3);
-    kept.prove(version("0.8.0")).unwrap();
-    assert_eq!(starts(&kept), good("0.8.0"));
-    assert!(!kept.of(version("0.6.0")).exists() && !kept.file(version("0.7.0")).exists());
+    let (_state, store) = node();
+    install(&store, "0.6.0", 1);
+    store.mark_good(version("0.6.0")).unwrap();
+    install(&store, "0.7.0", 2);
+    assert_eq!(next_start(&store), on_trial("0.7.0", "0.6.0"));
+    store.abandon(version("0.7.0"), "heard no leader".into()).unwrap();
+    assert_eq!(next_start(&store), good("0.6.0"));
+    install(&store, "0.8.0", 3);
+    store.mark_good(version("0.8.0")).unwrap();
+    assert_eq!(next_start(&store), good("0.8.0"));
+    assert!(!store.version_dir(version("0.6.0")).exists() && !store.file(version("0.7.0")).exists());
 }
 
 #[test]
 fn a_newer_card_or_package_wins_over_an_older_download() {
-    let (_state, kept) = node();
-    bring(&kept, "0.6.0", 1);
-    kept.prove(version("0.6.0")).unwrap();
-    assert_eq!(starts(&kept), good("0.6.0"));
-    assert_eq!(kept.choose(version("0.6.0")), None);
-    assert!(!kept.of(version("0.6.0")).exists());
+    let (_state, store) = node();
+    install(&store, "0.6.0", 1);
+    store.mark_good(version("0.6.0")).unwrap();
+    assert_eq!(next_start(&store), good("0.6.0"));
+    assert_eq!(store.choose(version("0.6.0")), None);
+    assert!(!store.version_dir(version("0.6.0")).exists());
 }
 
 #[test]
 fn a_corrupt_version_is_restored_instead_of_started() {
-    let (_state, kept) = node();
-    bring(&kept, "0.6.0", 1);
-    kept.prove(version("0.6.0")).unwrap();
+    let (_state, store) = node();
+    install(&store, "0.6.0", 1);
+    store.mark_good(version("0.6.0")).unwrap();
     let damage = || {
-        let program = kept.of(version("0.6.0")).join("bramble");
+        let program = store.version_dir(version("0.6.0")).join("bramble");
         fs::write(program, "#!/bin/sh\necho Bramble\n").unwrap();
     };
     damage();
-    assert_eq!(starts(&kept), good("0.6.0"), "from its update file");
+    assert_eq!(
+        next_start(&store),
+        good("0.6.0"),
+        "the version should be restored from its update file"
+    );
     damage();
-    fs::write(kept.file(version("0.6.0")), "damaged as well").unwrap();
-    assert_eq!(starts(&kept), None);
-    assert!(!kept.of(version("0.6.0")).exists());
-    bring(&kept, "0.6.0", 1);
-    assert_eq!(starts(&kept), on_trial("0.6.0", "0.5.0"));
+    fs::write(store.file(version("0.6.0")), "damaged as well").unwrap();
+    assert_eq!(next_start(&store), None);
+    assert!(!store.version_dir(version("0.6.0")).exists());
+    install(&store, "0.6.0", 1);
+    assert_eq!(next_start(&store), on_trial("0.6.0", "0.5.0"));
 }
 
 #[test]
 fn a_damaged_trial_record_restarts_the_trial() {
-    let (_state, kept) = node();
-    bring(&kept, "0.6.0", 1);
-    kept.prove(version("0.6.0")).unwrap();
-    let file = kept.of(version("0.6.0")).join("trial");
+    let (_state, store) = node();
+    install(&store, "0.6.0", 1);
+    store.mark_good(version("0.6.0")).unwrap();
+    let file = store.version_dir(version("0.6.0")).join("trial");
     let mut trial = fs::read(&file).unwrap();
     *trial.last_mut().unwrap() ^= 1;
     fs::write(&file, trial).unwrap();
-    assert_eq!(starts(&kept), on_trial("0.6.0", "0.5.0"));
-    kept.prove(version("0.6.0")).unwrap();
-    assert_eq!(starts(&kept), good("0.6.0"));
+    assert_eq!(next_start(&store), on_trial("0.6.0", "0.5.0"));
+    store.mark_good(version("0.6.0")).unwrap();
+    assert_eq!(next_start(&store), good("0.6.0"));
 }
 
 #[test]
 fn partial_files_from_a_power_cut_are_ignored() {
-    let (_state, kept) = node();
-    bring(&kept, "0.6.0", 1);
-    let half = kept.folder.join(".new/builtin");
-    fs::create_dir_all(&half).unwrap();
-    fs::write(half.join("functions"), "half of").unwrap();
-    fs::create_dir(kept.of(version("0.9.0"))).unwrap();
-    fs::write(kept.unfinished(Some(0), false).unwrap(), "half of").unwrap();
-    assert_eq!(starts(&kept), on_trial("0.6.0", "0.5.0"));
-    assert!(!half.exists() && !kept.unfinished(Some(0), false).unwrap().exists());
-    bring(&kept, "0.7.0", 2);
-    assert_eq!(starts(&kept), on_trial("0.7.0", "0.5.0"));
+    let (_state, store) = node();
+    install(&store, "0.6.0", 1);
+    let partial = store.folder.join(".new/builtin");
+    fs::create_dir_all(&partial).unwrap();
+    fs::write(partial.join("functions"), "half of").unwrap();
+    fs::create_dir(store.version_dir(version("0.9.0"))).unwrap();
+    fs::write(store.prepare_download(Some(0), false).unwrap(), "half of").unwrap();
+    assert_eq!(next_start(&store), on_trial("0.6.0", "0.5.0"));
+    assert!(!partial.exists() && !store.prepare_download(Some(0), false).unwrap().exists());
+    install(&store, "0.7.0", 2);
+    assert_eq!(next_start(&store), on_trial("0.7.0", "0.5.0"));
 }
 
 #[test]
 fn incompatible_program_is_rejected_during_installation() {
-    let (_state, kept) = node();
-    let received = kept.unfinished(Some(0), false).unwrap();
+    let (_state, store) = node();
+    let received = store.prepare_download(Some(0), false).unwrap();
     let script = "#!/bin/sh\necho 'version GLIBC_2.99 not found' >&2\nexit 1\n";
     fs::write(&received, UpdateFile::new("0.6.0", script).pack()).unwrap();
-    kept.keep(&received).unwrap();
-    let error = kept.install(version("0.6.0"), 1).unwrap_err().to_string();
+    store.add_file(&received).unwrap();
+    let error = store.install(version("0.6.0"), 1).unwrap_err().to_string();
     assert!(error.ends_with("GLIBC_2.99 not found"), "{error}");
     assert!(
-        !kept.folder.join(NEW).exists(),
+        !store.folder.join(STAGING_DIR).exists(),
         "the unpacked files should be removed"
     );
-    assert_eq!(starts(&kept), None);
+    assert_eq!(next_start(&store), None);
 }
 
 #[test]
 fn an_update_is_rejected_with_a_reason_if_the_card_lacks_space() {
     let mb = |mb: u64| mb << 20;
     assert!(check_room(Some(mb(60)), false, mb(120)).is_ok());
-    let refused = check_room(Some(mb(60)), false, mb(119)).unwrap_err().to_string();
+    let error = check_room(Some(mb(60)), false, mb(119)).unwrap_err().to_string();
     assert!(
-        refused.contains("120 MB are needed, but only 119 MB are free"),
-        "{refused}"
+        error.contains("120 MB are needed, but only 119 MB are free"),
+        "{error}"
     );
     assert!(
         check_room(None, false, mb(511)).is_err(),
@@ -173,12 +178,12 @@ fn an_update_is_rejected_with_a_reason_if_the_card_lacks_space() {
 
 #[test]
 fn the_newest_signed_update_on_a_stick_is_found() {
-    let (state, kept) = node();
+    let (state, store) = node();
     let put = |name: &str, file: &UpdateFile| fs::write(state.path().join(name), file.pack()).unwrap();
     put("a.update", &UpdateFile::new("0.6.0", SCRIPT));
     put("b.update", &UpdateFile::new("0.10.0", SCRIPT));
     put("c.update", &UpdateFile::new("0.11.0", SCRIPT).signed_by_another());
-    let (found, path) = updates_in(state.path(), &kept.key).pop_last().unwrap();
+    let (found, path) = updates_in(state.path(), &store.key).pop_last().unwrap();
     assert_eq!(
         (found, path),
         (version("0.10.0").into(), state.path().join("b.update"))
@@ -193,39 +198,39 @@ fn a_program_that_hangs_during_its_check_is_killed() {
         file.write_all(b"#!/bin/sh\nexec sleep 600\n")
     })
     .unwrap();
-    let said = says_version(&program, Duration::from_millis(50));
-    assert_eq!(said.unwrap_err().kind(), io::ErrorKind::TimedOut);
+    let output = run_version_check(&program, Duration::from_millis(50));
+    assert_eq!(output.unwrap_err().kind(), io::ErrorKind::TimedOut);
 }
 
 #[test]
 fn a_card_holds_one_system_update_beside_the_program_update() {
-    let (_state, kept) = node();
-    bring(&kept, "0.6.0", 1);
+    let (_state, versions) = node();
+    install(&versions, "0.6.0", 1);
     let store = |text: &str| {
-        let received = kept.unfinished(Some(0), true).unwrap();
-        assert_eq!(updates_in(&kept.folder, &kept.key).len(), 1);
+        let received = versions.prepare_download(Some(0), true).unwrap();
+        assert_eq!(updates_in(&versions.folder, &versions.key).len(), 1);
         fs::write(&received, UpdateFile::system(text, "arm64", "root").pack()).unwrap();
-        kept.keep(&received).unwrap()
+        versions.add_file(&received).unwrap()
     };
     store("0.7.0");
     let newest = store("0.8.0");
-    let stored: Vec<_> = updates_in(&kept.folder, &kept.key).into_keys().collect();
+    let stored: Vec<_> = updates_in(&versions.folder, &versions.key).into_keys().collect();
     assert_eq!(stored, [version("0.6.0").into(), newest]);
 }
 
 #[test]
 fn a_system_on_trial_keeps_the_program_that_a_rollback_needs() {
-    let (state, kept) = node();
-    bring(&kept, "0.6.0", 1);
-    kept.prove(version("0.6.0")).unwrap();
+    let (state, store) = node();
+    install(&store, "0.6.0", 1);
+    store.mark_good(version("0.6.0")).unwrap();
     let status = r#"{"v":1,"body":{"version":"0.5.0","architecture":"arm64","trial":{"version":"0.6.0","program":"0.6.0"}}}"#;
     fs::create_dir_all(state.path().join("run/bramble-system")).unwrap();
     fs::write(state.path().join("run/bramble-system/status"), status).unwrap();
 
     assert_eq!(
-        kept.clone().on_machine(state.path()).choose(version("0.6.0")),
+        store.clone().on_machine(state.path()).choose(version("0.6.0")),
         None
     );
 
-    assert_eq!(starts(&kept), good("0.6.0"));
+    assert_eq!(next_start(&store), good("0.6.0"));
 }

@@ -12,7 +12,7 @@ use api::{
     FunctionSpec, Generation, NodeId, ReplicaId,
     encoding::versioned,
     functions::openfaas::FunctionDeployment,
-    leader::sync::{DesiredReplica, MAX_WAIT, Orders, Phase, Routes, SYNC_PATH, SyncAnswer, SyncRequest},
+    leader::sync::{DesiredReplica, MAX_WAIT, Orders, Phase, Routes, SYNC_PATH, SyncRequest, SyncResponse},
     nodes::light::Light,
 };
 use bytes::Bytes;
@@ -33,8 +33,8 @@ const WAIT: Wait = Wait::up_to(wait::LIMIT).every(Duration::from_millis(5));
 pub(super) struct Leader {
     pub(super) id: NodeId,
     pub(super) address: SocketAddr,
-    pub(super) answer: watch::Sender<SyncAnswer>,
-    pub(super) heard: Arc<Mutex<Vec<(Instant, SyncRequest)>>>,
+    pub(super) response: watch::Sender<SyncResponse>,
+    pub(super) requests: Arc<Mutex<Vec<(Instant, SyncRequest)>>>,
     /// The status that this controller assigns to every node.
     pub(super) status: Arc<Mutex<PeerStatus>>,
     _stop: Arc<DropGuard>,
@@ -48,36 +48,38 @@ impl Leader {
         let leader = Self {
             id: identity.id(),
             address: listener.local_addr().unwrap(),
-            answer: watch::Sender::new(SyncAnswer::NotAdmitted),
-            heard: Arc::default(),
+            response: watch::Sender::new(SyncResponse::NotAdmitted),
+            requests: Arc::default(),
             status: Arc::new(Mutex::new(PeerStatus::Member)),
             _stop: Arc::new(stop.clone().drop_guard()),
         };
-        let (answer, heard) = (leader.answer.clone(), leader.heard.clone());
+        let (response, requests) = (leader.response.clone(), leader.requests.clone());
         let service = service_fn(move |request: Request<Incoming>| {
-            let (mut answer, heard) = (answer.subscribe(), heard.clone());
+            let (mut response, requests) = (response.subscribe(), requests.clone());
             async move {
                 assert_eq!(request.uri().path(), SYNC_PATH);
                 let peer = *request.extensions().get::<PeerId>().unwrap();
                 let body = request.into_body().collect().await.unwrap().to_bytes();
                 let request: SyncRequest = versioned::decode(&body).unwrap();
                 assert_ne!(peer.0, NodeId::default());
-                heard.lock().push((Instant::now(), request.clone()));
+                requests.lock().push((Instant::now(), request.clone()));
                 // Holds the request open until something changes for this node.
-                let is_news = |answer: &SyncAnswer| match answer {
-                    SyncAnswer::Orders(orders) => request.generation != Some(orders.generation),
+                let has_changed = |response: &SyncResponse| match response {
+                    SyncResponse::Orders(orders) => request.generation != Some(orders.generation),
                     _ => true,
                 };
-                _ = timeout(MAX_WAIT, answer.wait_for(is_news)).await;
-                let mut answer = answer.borrow().clone();
-                if let SyncAnswer::Orders(orders) = &mut answer {
+                _ = timeout(MAX_WAIT, response.wait_for(has_changed)).await;
+                let mut response = response.borrow().clone();
+                if let SyncResponse::Orders(orders) = &mut response {
                     orders
                         .desired
                         .take_if(|_| request.generation == Some(orders.generation));
                     let known = request.routes;
                     orders.routes.take_if(|routes| known == Some(routes.revision));
                 }
-                Ok::<_, Infallible>(Response::new(Full::new(Bytes::from(versioned::encode(&answer)))))
+                Ok::<_, Infallible>(Response::new(Full::new(Bytes::from(versioned::encode(
+                    &response,
+                )))))
             }
         });
         let status = leader.status.clone();
@@ -86,33 +88,34 @@ impl Leader {
         leader
     }
 
-    pub(super) fn treats_nodes_as(&self, status: PeerStatus) {
+    pub(super) fn set_peer_status(&self, status: PeerStatus) {
         *self.status.lock() = status;
     }
 
     /// Makes this controller respond that it is not the leader, and that no leader is known.
-    pub(super) fn steps_down(&self) {
-        self.answer.send_replace(SyncAnswer::NotLeader { leader: None });
+    pub(super) fn step_down(&self) {
+        self.response
+            .send_replace(SyncResponse::NotLeader { leader: None });
     }
 
     /// Orders these replicas from now on.
     pub(super) fn order(&self, number: u64, replicas: &[ReplicaId]) {
         let generation = Generation { epoch: 1, number };
-        let written = FunctionDeployment {
+        let deployment = FunctionDeployment {
             service: "env".to_owned(),
             image: "bramble/env:latest".to_owned(),
             ..FunctionDeployment::default()
         };
         let desired = DesiredReplica {
             version: 1,
-            spec: FunctionSpec::check(&written, "").unwrap(),
+            spec: FunctionSpec::check(&deployment, "").unwrap(),
             image: None,
             secrets: Default::default(),
             devices: Default::default(),
             source: None,
             egress: None,
         };
-        self.answer.send_replace(SyncAnswer::Orders(Orders {
+        self.response.send_replace(SyncResponse::Orders(Orders {
             urgent: Default::default(),
             pools: Vec::new(),
             generation,
@@ -149,37 +152,47 @@ impl Leader {
     }
 
     pub(super) fn last(&self) -> Option<SyncRequest> {
-        self.heard.lock().last().map(|(_, request)| request.clone())
+        self.requests.lock().last().map(|(_, request)| request.clone())
     }
 
     /// Waits until the latest request matches `predicate`, and returns it.
-    pub(super) async fn hears(&self, what: &str, is_it: impl Fn(&SyncRequest) -> bool) -> SyncRequest {
+    pub(super) async fn wait_for_request(
+        &self,
+        description: &str,
+        predicate: impl Fn(&SyncRequest) -> bool,
+    ) -> SyncRequest {
         let check = async || match self.last() {
-            Some(request) if is_it(&request) => Ok(request),
+            Some(request) if predicate(&request) => Ok(request),
             last => Err(Box::new(last)),
         };
-        WAIT.until_async(&format!("a request in which {what}"), check)
+        WAIT.until_async(&format!("a request in which {description}"), check)
             .await
     }
 
     /// Waits until any request after the first `skip` matches `predicate`. Use this for data that later requests may
     /// omit.
-    pub(super) async fn hears_after(&self, known: usize, what: &str, is_it: impl Fn(&SyncRequest) -> bool) {
-        let is_heard = async || {
-            let heard = self.heard.lock();
-            heard[known..].iter().any(|(_, request)| is_it(request))
+    pub(super) async fn wait_for_request_after(
+        &self,
+        skip: usize,
+        description: &str,
+        predicate: impl Fn(&SyncRequest) -> bool,
+    ) {
+        let has_match = async || {
+            let requests = self.requests.lock();
+            requests[skip..].iter().any(|(_, request)| predicate(request))
         };
-        WAIT.until_async(&format!("a request in which {what}"), is_heard)
+        WAIT.until_async(&format!("a request in which {description}"), has_match)
             .await;
     }
 
-    pub(super) async fn hears_phase(&self, replica: ReplicaId, phase: Phase) -> SyncRequest {
-        let is_it = |request: &SyncRequest| {
+    pub(super) async fn wait_for_phase(&self, replica: ReplicaId, phase: Phase) -> SyncRequest {
+        let has_phase = |request: &SyncRequest| {
             request
                 .replicas
                 .as_ref()
-                .is_some_and(|all| all.get(&replica).is_some_and(|one| one.phase == phase))
+                .is_some_and(|all| all.get(&replica).is_some_and(|report| report.phase == phase))
         };
-        self.hears(&format!("{replica} is {phase}"), is_it).await
+        self.wait_for_request(&format!("{replica} is {phase}"), has_phase)
+            .await
     }
 }

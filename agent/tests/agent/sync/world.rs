@@ -48,7 +48,7 @@ impl Drop for World {
 }
 
 /// Responds to every request with 200, on behalf of the fake engine's replicas.
-async fn healthy() -> SocketAddr {
+async fn start_healthy_server() -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     tokio::spawn(async move {
@@ -84,7 +84,7 @@ impl World {
         };
         Self {
             leader: Leader::start(&authority).await,
-            engine: SharedFakeEngine::new(FakeEngine::answering_at(healthy().await)),
+            engine: SharedFakeEngine::new(FakeEngine::listening_at(start_healthy_server().await)),
             gateway: Gateway::new(config, Client::new(identity.clone())),
             authority,
             state: tempfile::tempdir().unwrap(),
@@ -108,11 +108,11 @@ impl World {
             state_dir: self.state.path().to_owned(),
             root: "/".into(),
             builtin_dir: "/nonexistent".into(),
-            engine: EngineConfig::Docker { place: None },
+            engine: EngineConfig::Docker { address: None },
             rejected_peers: agent::RejectedPeers::default(),
             virtual_board: None,
         };
-        let before = agent::BeforeStart {
+        let before = agent::SavedCluster {
             controllers,
             members: None,
         };
@@ -133,7 +133,7 @@ impl World {
         let beats = self.beats.clone();
         let agent = agent.with_heartbeat(Heartbeat::new(move || _ = beats.fetch_add(1, Ordering::Relaxed)));
         self.counts = Some(agent.counts());
-        self.leave = Some((agent.leave(), Box::pin(agent.is_empty())));
+        self.leave = Some((agent.leave(), Box::pin(agent.wait_until_empty())));
         tokio::spawn(agent.run_with(self.engine.clone(), self.stop.clone()));
     }
 
@@ -148,7 +148,7 @@ impl World {
     pub(super) async fn with_r1() -> Self {
         let world = Self::new().await;
         world.leader.order(2, &[R1]);
-        world.leader.hears_phase(R1, Phase::Ready).await;
+        world.leader.wait_for_phase(R1, Phase::Ready).await;
         world
     }
 
@@ -161,7 +161,7 @@ impl World {
             (world.leader.id, world.leader.address),
             (other.id, other.address),
         ]);
-        world.leader.hears_phase(R1, Phase::Ready).await;
+        world.leader.wait_for_phase(R1, Phase::Ready).await;
         (world, other)
     }
 }

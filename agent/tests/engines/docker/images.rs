@@ -56,7 +56,7 @@ pub(crate) fn archive_of(
     name: Option<&str>,
     platform: &str,
     config: &Value,
-    more: impl FnOnce(&mut Builder<Vec<u8>>),
+    add_files: impl FnOnce(&mut Builder<Vec<u8>>),
 ) -> Vec<u8> {
     use sha2::Digest as _;
     let mut layer = Builder::new(Vec::new());
@@ -64,7 +64,7 @@ pub(crate) fn archive_of(
         let bytes = std::fs::read(builtin_dir().join(file)).unwrap();
         add(&mut layer, &format!("usr/bin/{file}"), 0o755, &bytes);
     }
-    more(&mut layer);
+    add_files(&mut layer);
     let layer = layer.into_inner().unwrap();
     let diff_id = format!("sha256:{}", hex(&sha2::Sha256::digest(&layer)));
     let mut parts = platform.split('/').skip(1);
@@ -77,16 +77,21 @@ pub(crate) fn archive_of(
     .to_string();
     let config_name = format!("{}.json", hex(&sha2::Sha256::digest(config.as_bytes())));
     let names: Vec<&str> = name.into_iter().collect();
-    let table = json!([{"Config": config_name, "RepoTags": names, "Layers": ["layer.tar"]}]);
+    let manifest = json!([{"Config": config_name, "RepoTags": names, "Layers": ["layer.tar"]}]);
     let mut archive = Builder::new(Vec::new());
     add(&mut archive, "layer.tar", 0o644, &layer);
     add(&mut archive, &config_name, 0o644, config.as_bytes());
-    add(&mut archive, "manifest.json", 0o644, table.to_string().as_bytes());
+    add(
+        &mut archive,
+        "manifest.json",
+        0o644,
+        manifest.to_string().as_bytes(),
+    );
     archive.into_inner().unwrap()
 }
 
 /// Starts a fake node that serves `archive`, and reports `content` as the image's content hash.
-async fn holder(world: &mut World, archive: Vec<u8>, content: &str) -> CancellationToken {
+async fn start_holder(world: &mut World, archive: Vec<u8>, content: &str) -> CancellationToken {
     let authority = Authority::create().unwrap();
     let (own, other) = (
         Arc::new(Identity::issued_by(&authority).unwrap()),
@@ -97,13 +102,13 @@ async fn holder(world: &mut World, archive: Vec<u8>, content: &str) -> Cancellat
     let (content, bytes) = (content.to_owned(), Bytes::from(archive));
     let service = service_fn(move |request: Request<Incoming>| {
         assert_eq!(request.uri().path(), EXPORT_PATH);
-        let answer = Response::builder()
+        let response = Response::builder()
             .status(StatusCode::OK)
             .header("x-bramble-node", "pi-other")
             .header("x-bramble-content", &content)
             .header("x-bramble-size", bytes.len())
             .body(Full::new(bytes.clone()));
-        async move { answer }
+        async move { response }
     });
     let (id, stop) = (other.id(), CancellationToken::new());
     tokio::spawn(transport::serve(listener, other, |_| true, service, stop.clone()));
@@ -114,8 +119,8 @@ async fn holder(world: &mut World, archive: Vec<u8>, content: &str) -> Cancellat
     });
     let holders: BTreeMap<String, BTreeSet<NodeId>> = [("sha256:wanted".to_owned(), [id].into())].into();
     // The receiver keeps the last value.
-    let (_, said) = watch::channel(holders);
-    world.config.sources = Sources::new(Client::new(own.clone()), Client::bulk(own), gateway, said);
+    let (_, receiver) = watch::channel(holders);
+    world.config.sources = Sources::new(Client::new(own.clone()), Client::bulk(own), gateway, receiver);
     world.engine = DockerEngine::new(world.config.clone());
     world.engine.open().await.unwrap();
     stop
@@ -184,21 +189,24 @@ async fn copy_of(world: &World, content: &str) -> Option<HeldImage> {
 }
 
 /// Serialises the tests that copy images, because one test could remove another's copy as unused.
-const COPIES: &str = "docker-copies";
+const COPY_LOCK: &str = "docker-copies";
 
 #[test]
 fn copied_image_is_removed_on_low_disk_space_only_if_unused() {
-    let _turn = fixtures::lock(COPIES);
+    let _lock = fixtures::lock(COPY_LOCK);
     with_docker(async |world| {
         let mark = format!("copied-{}", world.config.node.tail());
         let content = content_of(world, &mark).await;
-        let nameless = archive(None, &world.engine_facts.platforms[0].to_string(), &mark);
-        let stop_serving = holder(world, nameless, &content).await;
+        let untagged = archive(None, &world.engine_facts.platforms[0].to_string(), &mark);
+        let stop_serving = start_holder(world, untagged, &content).await;
         let replica = wanted(world, &content);
         world.run(start(R1, replica)).await;
         world.ready(R1).await;
-        let told = world.progress_log.lock().join("\n");
-        assert!(told.contains("copying team/copied:1 from pi-other: "), "{told}");
+        let progress = world.progress_log.lock().join("\n");
+        assert!(
+            progress.contains("copying team/copied:1 from pi-other: "),
+            "{progress}"
+        );
         let copy = copy_of(world, &content).await.unwrap();
         assert_eq!(copy.brought, Some(ImageOrigin::Copied));
         assert!(copy.page_bytes.is_some_and(|bytes| bytes >= 4096), "{copy:?}");
@@ -225,7 +233,7 @@ fn copied_image_is_removed_on_low_disk_space_only_if_unused() {
 }
 
 /// Returns Bramble's tags on the image `id`.
-async fn marks(world: &World, id: &str) -> Vec<String> {
+async fn bramble_tags(world: &World, id: &str) -> Vec<String> {
     let tags = world.docker.inspect_image(id).await.unwrap().repo_tags.unwrap();
     tags.into_iter()
         .filter(|tag| tag.starts_with("bramble.local/"))
@@ -234,21 +242,21 @@ async fn marks(world: &World, id: &str) -> Vec<String> {
 
 #[test]
 fn using_a_copied_image_replaces_a_legacy_tag_with_a_dated_tag() {
-    let _turn = fixtures::lock(COPIES);
+    let _lock = fixtures::lock(COPY_LOCK);
     with_docker(async |world| {
         let mark = format!("used-{}", world.config.node.tail());
         let content = content_of(world, &mark).await;
-        let nameless = archive(None, &world.engine_facts.platforms[0].to_string(), &mark);
-        let stop_serving = holder(world, nameless, &content).await;
+        let untagged = archive(None, &world.engine_facts.platforms[0].to_string(), &mark);
+        let stop_serving = start_holder(world, untagged, &content).await;
         let replica = wanted(world, &content);
         world.run(start(R1, replica.clone())).await;
         let id = copy_of(world, &content).await.unwrap().id;
-        let noted = marks(world, &id).await;
-        world.images.extend(noted.clone());
+        let first_tags = bramble_tags(world, &id).await;
+        world.images.extend(first_tags.clone());
         let bare = format!("bramble.local/copied:{}", id.trim_start_matches("sha256:"));
         assert!(
-            noted.len() == 1 && noted[0].starts_with(&format!("{bare}-")),
-            "{noted:?}"
+            first_tags.len() == 1 && first_tags[0].starts_with(&format!("{bare}-")),
+            "{first_tags:?}"
         );
 
         // Simulates a tag from an earlier release, which has no last-use time.
@@ -259,12 +267,19 @@ fn using_a_copied_image_replaces_a_legacy_tag_with_a_dated_tag() {
             .build();
         world.docker.tag_image(&id, Some(options)).await.unwrap();
         let options = None::<RemoveImageOptions>;
-        world.docker.remove_image(&noted[0], options, None).await.unwrap();
-        assert_eq!(marks(world, &id).await, [bare]);
+        world
+            .docker
+            .remove_image(&first_tags[0], options, None)
+            .await
+            .unwrap();
+        assert_eq!(bramble_tags(world, &id).await, [bare]);
         world.run(start(R2, replica)).await;
-        let again = marks(world, &id).await;
-        world.images.extend(again.clone());
-        assert!(again.len() == 1 && again >= noted, "{again:?} after {noted:?}");
+        let new_tags = bramble_tags(world, &id).await;
+        world.images.extend(new_tags.clone());
+        assert!(
+            new_tags.len() == 1 && new_tags >= first_tags,
+            "{new_tags:?} after {first_tags:?}"
+        );
         stop_serving.cancel();
     });
 }
@@ -275,9 +290,9 @@ fn a_copy_that_does_not_match_the_deployed_image_is_rejected_and_removed() {
         let mark = format!("other-{}", world.config.node.tail());
         let other = archive(None, &world.engine_facts.platforms[0].to_string(), &mark);
         let real = content_of(world, &mark).await;
-        let stop_serving = holder(world, other, "sha256:something-else").await;
+        let stop_serving = start_holder(world, other, "sha256:something-else").await;
         let replica = wanted(world, "sha256:something-else");
-        let reason = world.refusal(start(R1, replica)).await;
+        let reason = world.run_expecting_error(start(R1, replica)).await;
         assert!(
             reason.contains("the copy from pi-other does not match the deployed image `team/copied:1`"),
             "{reason}"

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use agent::engine::{Engine, LogsWanted};
+use agent::engine::{Engine, LogSelection};
 use futures_util::StreamExt;
 use tokio::{io::AsyncWriteExt, net::TcpStream, time::sleep};
 
@@ -21,7 +21,7 @@ fn log_flood_is_throttled_and_the_container_can_still_stop() {
         // This takes half an hour at the allowed rate, and is far more than Docker buffers.
         let flood = format!("{}\n", "x".repeat(999)).repeat(30_000);
         let call = tokio::spawn(async move {
-            let (mut answer, mut request) = TcpStream::connect(address).await?.into_split();
+            let (mut response, mut request) = TcpStream::connect(address).await?.into_split();
             let head = format!(
                 "POST / HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: {}\r\n\r\n",
                 flood.len()
@@ -29,13 +29,13 @@ fn log_flood_is_throttled_and_the_container_can_still_stop() {
             let (request_text, mut sink) = (head + &flood, tokio::io::sink());
             tokio::try_join!(
                 request.write_all(request_text.as_bytes()),
-                tokio::io::copy(&mut answer, &mut sink)
+                tokio::io::copy(&mut response, &mut sink)
             )
         });
         wait::until_async("a notice in its log", async || {
-            let wanted = LogsWanted {
+            let wanted = LogSelection {
                 tail: Some(1),
-                ..LogsWanted::default()
+                ..LogSelection::default()
             };
             let first = world.engine.logs(R1, wanted).await.unwrap().next().await;
             first.is_some_and(|line| line.text.contains("more than its share of 16Ki per second"))
@@ -43,7 +43,7 @@ fn log_flood_is_throttled_and_the_container_can_still_stop() {
         .await;
         // Without throttling, the call would finish well within this time.
         sleep(Duration::from_secs(2)).await;
-        assert!(!call.is_finished(), "it was not slowed down");
+        assert!(!call.is_finished(), "the call was not throttled");
         call.abort();
         world.run(stop(R1)).await;
         assert!(world.list().await.is_empty());

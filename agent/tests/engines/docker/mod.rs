@@ -32,15 +32,15 @@ pub(crate) async fn invoke(address: std::net::SocketAddr, body: &[u8]) -> (u16, 
     );
     stream.write_all(head.as_bytes()).await.unwrap();
     stream.write_all(body).await.unwrap();
-    let mut answer = Vec::new();
-    stream.read_to_end(&mut answer).await.unwrap();
-    let head_end = answer
+    let mut response = Vec::new();
+    stream.read_to_end(&mut response).await.unwrap();
+    let head_end = response
         .windows(4)
-        .position(|four| four == b"\r\n\r\n")
+        .position(|window| window == b"\r\n\r\n")
         .expect("the response should have headers")
         + 4;
-    let head = String::from_utf8(answer[..head_end].to_vec()).unwrap();
-    (head[9..12].parse().unwrap(), answer[head_end..].to_vec())
+    let head = String::from_utf8(response[..head_end].to_vec()).unwrap();
+    (head[9..12].parse().unwrap(), response[head_end..].to_vec())
 }
 
 /// Starts a call, and returns once the replica is working on it. The task returns the status.
@@ -75,8 +75,8 @@ fn a_built_in_function_runs_in_a_confined_and_labelled_container() {
             .run(start(R1, desired("env", "bramble/env:latest", limits)))
             .await;
         let address = world.ready(R1).await;
-        let (status, answer) = invoke(address, b"").await;
-        let answer = String::from_utf8(answer).unwrap();
+        let (status, response) = invoke(address, b"").await;
+        let response = String::from_utf8(response).unwrap();
         assert_eq!(status, 200);
         for line in [
             "colour=red",
@@ -85,8 +85,8 @@ fn a_built_in_function_runs_in_a_confined_and_labelled_container() {
             "Http_Method=POST",
         ] {
             assert!(
-                answer.lines().any(|l| l == line),
-                "{line} is missing from {answer}"
+                response.lines().any(|l| l == line),
+                "{line} is missing from {response}"
             );
         }
 
@@ -154,12 +154,12 @@ fn bodies_go_through_pipelines_of_small_tools_intact() {
         let body: Vec<u8> = (0..5_000_000_u32)
             .map(|n| (n.wrapping_mul(2_654_435_761) >> 24) as u8)
             .collect();
-        let (status, answer) = invoke(address, &body).await;
+        let (status, response) = invoke(address, &body).await;
         assert_eq!(status, 200);
         assert!(
-            answer == body,
+            response == body,
             "{} bytes came back of {}",
-            answer.len(),
+            response.len(),
             body.len()
         );
     });
@@ -232,7 +232,7 @@ fn an_exit_is_reported_with_the_last_output() {
             r#","envVars":{"mode":"carrier-pigeon"}"#,
         );
         world.run(start(R1, broken)).await;
-        let ending = world.ending(R1).await;
+        let ending = world.wait_for_exit(R1).await;
         assert!(ending.code != 0 && !ending.out_of_memory);
         assert!(
             ending.last_output.contains("carrier-pigeon"),
@@ -258,7 +258,7 @@ fn an_oom_kill_is_distinguished_from_a_crash() {
         );
         greedy.spec.process = Some("tac /dev/zero".to_owned());
         world.run(start(R1, greedy)).await;
-        let ending = world.ending(R1).await;
+        let ending = world.wait_for_exit(R1).await;
         assert!(ending.out_of_memory, "{ending:?}");
         assert_eq!(ending.memory_limit, Some(Memory::from_mib(16)));
     });
@@ -272,12 +272,12 @@ fn a_stopping_replica_finishes_its_calls() {
         let address = world.ready(R1).await;
         let invocation = begin_call(address).await;
         let grace = Duration::from_secs(100);
-        let end = agent::replicas::plan::Step::Stop { replica: R1, grace };
-        let began = Instant::now();
-        world.run(end).await;
+        let stop_step = agent::replicas::plan::Step::Stop { replica: R1, grace };
+        let started = Instant::now();
+        world.run(stop_step).await;
         assert_eq!(invocation.await.unwrap(), 200);
         assert!(
-            began.elapsed() < grace,
+            started.elapsed() < grace,
             "the replica did not exit within its grace period"
         );
         assert!(world.list().await.is_empty());
@@ -290,7 +290,7 @@ fn a_stopping_replica_finishes_its_calls() {
 fn an_unavailable_image_is_reported_with_the_reason() {
     with_docker(async |world| {
         let reason = world
-            .refusal(start(R1, desired("x", "bramble/nonsense:latest", "")))
+            .run_expecting_error(start(R1, desired("x", "bramble/nonsense:latest", "")))
             .await;
         assert!(
             reason.contains("unknown built-in function") && reason.contains("bramble/env"),
@@ -298,7 +298,7 @@ fn an_unavailable_image_is_reported_with_the_reason() {
         );
         // A registry that cannot be reached.
         let reason = world
-            .refusal(start(R1, desired("x", "127.0.0.1:9/nothing/here:1", "")))
+            .run_expecting_error(start(R1, desired("x", "127.0.0.1:9/nothing/here:1", "")))
             .await;
         assert!(reason.contains("its registry is unreachable"), "{reason}");
         assert!(
@@ -331,14 +331,14 @@ fn an_image_is_pulled_once_and_then_reused() {
         );
 
         let reason = world
-            .refusal(start(
+            .run_expecting_error(start(
                 ReplicaId(3),
                 desired("env2", &format!("{registry}/team/none:1"), ""),
             ))
             .await;
         assert!(reason.contains("does not exist or is private"), "{reason}");
         let reason = world
-            .refusal(start(
+            .run_expecting_error(start(
                 ReplicaId(3),
                 desired("env2", &format!("{registry}/team/foreign:1"), ""),
             ))
@@ -389,7 +389,7 @@ fn python_and_shell_functions_run_with_a_full_runtime() {
         dice.source = Some(1);
         world.run(start(R1, dice)).await;
         let address = world.ready(R1).await;
-        assert_eq!(invoke(address, b"").await, (200, source_code::python_answer()));
+        assert_eq!(invoke(address, b"").await, (200, source_code::python_response()));
         let mut dice = desired("dice", "bramble/shell:latest", "");
         dice.source = Some(1);
         world.run(start(R2, dice)).await;
@@ -414,7 +414,7 @@ fn python_function_can_use_the_mounted_library_kit() {
             let (_, body) = invoke(address, b"").await;
             assert_eq!(
                 body,
-                source_code::KIT_ANSWER,
+                source_code::KIT_RESPONSE,
                 "{}",
                 String::from_utf8_lossy(&body)
             );
@@ -437,8 +437,8 @@ fn tmp_is_writable_and_executable_with_a_read_only_root() {
         assert_eq!(invoke(address, b"x").await.0, 200);
         world.run(start(R2, sh("tee /home/app/there", extra))).await;
         let address = world.ready(R2).await;
-        let (status, answer) = invoke(address, b"x").await;
-        assert_eq!(status, 500, "{}", String::from_utf8_lossy(&answer));
+        let (status, response) = invoke(address, b"x").await;
+        assert_eq!(status, 500, "{}", String::from_utf8_lossy(&response));
         world
             .run(start(ReplicaId(3), sh("cat /proc/mounts", extra)))
             .await;
@@ -484,7 +484,7 @@ fn a_watchdog_without_a_health_route_is_ready_with_its_lock_file() {
 fn an_unresponsive_docker_is_reported_with_its_address() {
     let config = agent::engine::docker::DockerConfig {
         sandboxes_dir: std::env::temp_dir().join("bramble-test-sandboxes"),
-        place: Some("unix:///nonexistent/docker.sock".to_owned()),
+        address: Some("unix:///nonexistent/docker.sock".to_owned()),
         node: NodeId::from_number(1),
         bramble: "test".to_owned(),
         builtin_dir: "/nonexistent".into(),
@@ -513,20 +513,20 @@ fn an_unresponsive_docker_is_reported_with_its_address() {
 
 /// Creates a root directory in which the GPIO chip is a device that yields zeros. If the test may create devices, the
 /// device belongs to a group without members.
-fn zeros_for_pins() -> tempfile::TempDir {
+fn root_with_fake_gpio() -> tempfile::TempDir {
     use rustix::fs::{CWD, FileType, Mode, chown, makedev, mknodat};
 
     let root = tempfile::tempdir().unwrap();
     let chip = root.path().join("dev/gpiochip0");
     std::fs::create_dir(root.path().join("dev")).unwrap();
-    let made = mknodat(
+    let created = mknodat(
         CWD,
         &chip,
         FileType::CharacterDevice,
         Mode::from_raw_mode(0o660),
         makedev(1, 5),
     );
-    match made {
+    match created {
         Ok(()) => {
             chown(&chip, None, Some(rustix::fs::Gid::from_raw(54_321))).unwrap();
             std::fs::set_permissions(&chip, std::os::unix::fs::PermissionsExt::from_mode(0o660)).unwrap();
@@ -539,19 +539,19 @@ fn zeros_for_pins() -> tempfile::TempDir {
 #[test]
 fn a_replica_can_use_an_allowed_device_as_an_ordinary_user() {
     with_docker(async |world| {
-        let root = zeros_for_pins();
+        let root = root_with_fake_gpio();
         world.config.root = root.path().to_owned();
         world.restart_agent().await;
-        let mut reads = sh(
+        let mut reader = sh(
             "head -c 3 /dev/gpiochip0",
             r#","annotations":{"bramble.devices":"gpio"}"#,
         );
-        let reason = world.refusal(start(R1, reads.clone())).await;
+        let reason = world.run_expecting_error(start(R1, reader.clone())).await;
         assert!(reason.contains("which is not allowed on this node"), "{reason}");
         assert!(world.list().await.is_empty());
 
-        reads.devices = "gpio".parse().unwrap();
-        world.run(start(R1, reads)).await;
+        reader.devices = "gpio".parse().unwrap();
+        world.run(start(R1, reader)).await;
         let address = world.ready(R1).await;
         assert_eq!(invoke(address, b"").await, (200, vec![0; 3]));
         let host = world.inspect(R1).await.host_config.unwrap();

@@ -15,7 +15,7 @@ use tokio::net::TcpListener;
 const MANIFEST: &str = "application/vnd.docker.distribution.manifest.v2+json";
 const LIST: &str = "application/vnd.docker.distribution.manifest.list.v2+json";
 
-struct Stored {
+struct Blobs {
     config: Bytes,
     layer: Bytes,
     manifest: Bytes,
@@ -74,7 +74,7 @@ pub(crate) async fn start() -> SocketAddr {
             "platform": {"os": "linux", "architecture": "s390x"},
         }],
     });
-    let stored = Arc::new(Stored {
+    let stored = Arc::new(Blobs {
         config,
         layer,
         manifest,
@@ -86,8 +86,8 @@ pub(crate) async fn start() -> SocketAddr {
         while let Ok((stream, _)) = listener.accept().await {
             let stored = stored.clone();
             let service = service_fn(move |request: http::Request<hyper::body::Incoming>| {
-                let answer = stored.answer(request.uri().path());
-                async move { Ok::<_, Infallible>(answer) }
+                let response = stored.respond(request.uri().path());
+                async move { Ok::<_, Infallible>(response) }
             });
             tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
         }
@@ -95,8 +95,8 @@ pub(crate) async fn start() -> SocketAddr {
     address
 }
 
-impl Stored {
-    fn answer(&self, path: &str) -> Response<Full<Bytes>> {
+impl Blobs {
+    fn respond(&self, path: &str) -> Response<Full<Bytes>> {
         let by_digest = |wanted: &str| {
             [&self.config, &self.layer, &self.manifest]
                 .into_iter()
@@ -113,13 +113,13 @@ impl Stored {
             path => by_digest(path.rsplit('/').next().unwrap())
                 .map(|bytes| (bytes.clone(), "application/octet-stream")),
         };
-        let answer = Response::builder();
+        let response = Response::builder();
         match found {
-            Some((bytes, kind)) => answer
+            Some((bytes, kind)) => response
                 .header(header::CONTENT_TYPE, kind)
                 .header("docker-content-digest", digest(&bytes))
                 .body(Full::new(bytes)),
-            None => answer
+            None => response
                 .status(StatusCode::NOT_FOUND)
                 .header(header::CONTENT_TYPE, "application/json")
                 .body(Full::new(

@@ -18,9 +18,9 @@ const ENTRYPOINT: &str = "chmod 1777 /tmp && chown 1000:1000 /data && chmod 700 
 fn programs(names: &[&str]) -> BTreeSet<String> {
     let find = |name: &&str| format!("/usr/bin/{name}");
     let programs: BTreeSet<String> = names.iter().map(find).collect();
-    let needs = Command::new("ldd").args(&programs).output().unwrap();
-    let needs = String::from_utf8(needs.stdout).unwrap();
-    let libraries = needs
+    let ldd_output = Command::new("ldd").args(&programs).output().unwrap();
+    let ldd_output = String::from_utf8(ldd_output.stdout).unwrap();
+    let libraries = ldd_output
         .split_whitespace()
         .filter(|word| word.starts_with('/') && !word.ends_with(':'));
     libraries.map(str::to_owned).chain(programs).collect()

@@ -25,7 +25,7 @@ fn a_frozen_replica_responds_again_after_thawing() {
         let call = tokio::spawn(invoke(address, b""));
         // This takes longer than a running replica needs to respond.
         world.inspect(R1).await;
-        assert!(!call.is_finished(), "it was not frozen");
+        assert!(!call.is_finished(), "the replica was not frozen");
         for _ in 0..2 {
             world.run(Step::Thaw { replica: R1 }).await;
         }
@@ -68,11 +68,11 @@ fn a_frozen_replica_stops_gracefully() {
         // Stopping also works if a different agent froze the replica.
         world.restart_agent().await;
         let grace = Duration::from_secs(60);
-        let end = Step::Stop { replica: R1, grace };
-        let began = Instant::now();
-        world.run(end).await;
+        let stop_step = Step::Stop { replica: R1, grace };
+        let started = Instant::now();
+        world.run(stop_step).await;
         assert!(
-            began.elapsed() < grace,
+            started.elapsed() < grace,
             "the replica did not exit within its grace period"
         );
         assert!(world.list().await.is_empty());
@@ -107,28 +107,28 @@ fn an_unloaded_replica_restarts_unchanged() {
         let before = world.inspect(R1).await;
         world.run(Step::Freeze { replica: R1 }).await;
         world.run(unload()).await;
-        world.shows(R1, &State::Unloaded).await;
+        world.wait_for_state(R1, &State::Unloaded).await;
         world.run(unload()).await;
         // A restarted agent does not mistake the unloaded replica for a crashed one.
         world.restart_agent().await;
         assert_eq!(world.state(R1).await, State::Unloaded);
 
-        let began = Instant::now();
+        let started = Instant::now();
         world.run(env()).await;
         world.ready(R1).await;
-        let took = began.elapsed();
+        let took = started.elapsed();
         let after = world.inspect(R1).await;
         assert_eq!((&after.id, &after.name), (&before.id, &before.name));
 
         let id = after.id.unwrap();
-        let at_once = StopContainerOptionsBuilder::default().t(0).build();
-        world.docker.stop_container(&id, Some(at_once)).await.unwrap();
-        let began = Instant::now();
+        let no_grace = StopContainerOptionsBuilder::default().t(0).build();
+        world.docker.stop_container(&id, Some(no_grace)).await.unwrap();
+        let started = Instant::now();
         world.docker.start_container(&id, None).await.unwrap();
         world.ready(R1).await;
         println!(
             "a stopped replica answered after {took:?}, by a bare `docker start` after {:?}",
-            began.elapsed()
+            started.elapsed()
         );
 
         world.run(unload()).await;
@@ -159,7 +159,7 @@ fn an_unloaded_replica_is_recreated_only_if_its_runtime_is_outdated() {
                 is_outdated
             );
             world.run(Step::Unload { replica: R1 }).await;
-            world.shows(R1, &State::Unloaded).await;
+            world.wait_for_state(R1, &State::Unloaded).await;
             world.run(start(R1, dice.clone())).await;
             assert_eq!(invoke(world.ready(R1).await, b"").await.0, 200);
             assert_eq!(world.list().await[&R1].run != first, is_outdated);

@@ -10,7 +10,7 @@ use std::{
 
 use agent::{
     engine::{
-        Engine, EngineError, EngineFacts, Progress, Seen, State,
+        Engine, EngineError, EngineFacts, ObservedReplica, Progress, State,
         docker::{self, DockerConfig, DockerEngine, labels},
     },
     images::{Sources, builtin},
@@ -71,10 +71,10 @@ pub(crate) fn with_docker(test: impl AsyncFnOnce(&mut World)) {
 
 pub(crate) fn desired(name: &str, image: &str, extra: &str) -> DesiredReplica {
     let text = format!(r#"{{"service":"{name}","image":"{image}"{extra}}}"#);
-    let written: FunctionDeployment = serde_json::from_str(&text).unwrap();
+    let deployment: FunctionDeployment = serde_json::from_str(&text).unwrap();
     DesiredReplica {
         version: 1,
-        spec: FunctionSpec::check(&written, "").unwrap(),
+        spec: FunctionSpec::check(&deployment, "").unwrap(),
         image: None,
         secrets: Default::default(),
         devices: Default::default(),
@@ -101,7 +101,7 @@ pub(crate) fn stop(replica: ReplicaId) -> Step {
 impl World {
     async fn new() -> Self {
         let config = DockerConfig {
-            place: None,
+            address: None,
             node: NodeId::from_number(u128::from_be_bytes(random())),
             bramble: "test".to_owned(),
             builtin_dir: builtin_dir(),
@@ -152,11 +152,11 @@ impl World {
             .unwrap_or_else(|error| panic!("{}", error.message()));
     }
 
-    pub(crate) async fn refusal(&self, step: Step) -> String {
+    pub(crate) async fn run_expecting_error(&self, step: Step) -> String {
         self.try_run(step).await.unwrap_err().message().into()
     }
 
-    pub(crate) async fn list(&self) -> BTreeMap<ReplicaId, Seen> {
+    pub(crate) async fn list(&self) -> BTreeMap<ReplicaId, ObservedReplica> {
         self.engine.list().await.unwrap()
     }
 
@@ -165,7 +165,7 @@ impl World {
     }
 
     /// Waits until Docker's listing, which lags slightly, shows the replica in this state.
-    pub(crate) async fn shows(&self, replica: ReplicaId, state: &State) {
+    pub(crate) async fn wait_for_state(&self, replica: ReplicaId, state: &State) {
         wait::until_async(&format!("{state:?}"), async || {
             self.state(replica).await == *state
         })
@@ -180,8 +180,8 @@ impl World {
                 panic!("{state:?}")
             };
             let probe = api::functions::spec::Probe::default();
-            let answer = probe::ask(address, &probe).await;
-            probe::judge(answer, &probe, async { false })
+            let response = probe::send_probe(address, &probe).await;
+            probe::evaluate(response, &probe, async { false })
                 .await
                 .map(|()| address)
         })
@@ -189,9 +189,9 @@ impl World {
     }
 
     /// Waits for the replica to exit, and returns the details of its exit.
-    pub(crate) async fn ending(&self, replica: ReplicaId) -> agent::engine::Ending {
+    pub(crate) async fn wait_for_exit(&self, replica: ReplicaId) -> agent::engine::ExitInfo {
         wait::until_async("the replica to exit", async || match self.state(replica).await {
-            State::Ended(ending) => Ok(ending),
+            State::Exited(ending) => Ok(ending),
             state => Err(format!("{state:?}")),
         })
         .await

@@ -123,7 +123,7 @@ async fn an_exit_is_reported_with_the_last_output() {
     tokio::time::timeout(wait::LIMIT, world.engine.changed())
         .await
         .unwrap();
-    let State::Ended(ending) = world.state(R1).await else {
+    let State::Exited(ending) = world.state(R1).await else {
         panic!("{:?}", world.state(R1).await)
     };
     assert!(
@@ -170,7 +170,7 @@ async fn a_replica_that_does_not_exit_is_killed_after_its_grace_period() {
         )
         .await;
     assert_eq!(is_ready(address).await, Ok(()));
-    let began = Instant::now();
+    let started = Instant::now();
     world
         .run(Step::Stop {
             replica: R1,
@@ -179,9 +179,9 @@ async fn a_replica_that_does_not_exit_is_killed_after_its_grace_period() {
         .await
         .unwrap();
     assert!(
-        (Duration::from_secs(1)..wait::LIMIT).contains(&began.elapsed()),
+        (Duration::from_secs(1)..wait::LIMIT).contains(&started.elapsed()),
         "{:?}",
-        began.elapsed()
+        started.elapsed()
     );
     assert!(is_ready(address).await.is_err());
 }

@@ -12,7 +12,7 @@ use std::{
 
 use agent::{
     engine::{
-        CallerIdentity, Engine, LogsWanted, Progress, State,
+        CallerIdentity, Engine, LogSelection, Progress, State,
         process::{ProcessConfig, ProcessEngine},
     },
     replicas::{plan::Step, probe},
@@ -36,8 +36,8 @@ const R1: ReplicaId = ReplicaId(1);
 
 /// Returns the path of the example program, which cargo builds along with the tests.
 fn example() -> PathBuf {
-    let own = std::env::current_exe().unwrap();
-    let example = own
+    let test_binary = std::env::current_exe().unwrap();
+    let example = test_binary
         .parent()
         .unwrap()
         .parent()
@@ -90,10 +90,10 @@ impl World {
 
     async fn try_start(&self, replica: ReplicaId, image: &str, extra: &str) -> Result<(), Message> {
         let text = format!(r#"{{"service":"test","image":"{image}"{extra}}}"#);
-        let written: FunctionDeployment = serde_json::from_str(&text).unwrap();
+        let deployment: FunctionDeployment = serde_json::from_str(&text).unwrap();
         let desired = DesiredReplica {
             version: 1,
-            spec: FunctionSpec::check(&written, "").unwrap(),
+            spec: FunctionSpec::check(&deployment, "").unwrap(),
             image: None,
             secrets: Default::default(),
             devices: Default::default(),
@@ -129,9 +129,9 @@ impl World {
     }
 
     /// Asserts that a Python function and a shell function both work.
-    async fn runs_what_is_written(&self) {
+    async fn assert_runs_source_code(&self) {
         let python = self.start(ReplicaId(8), "bramble/python", "").await;
-        assert_eq!(invoke(python, b"").await, (200, source_code::python_answer()));
+        assert_eq!(invoke(python, b"").await, (200, source_code::python_response()));
         let shell = self.start(ReplicaId(9), "bramble/shell", "").await;
         assert_eq!(invoke(shell, b"a\nb\n").await, (200, b"a\nb\n".to_vec()));
     }
@@ -147,8 +147,8 @@ impl World {
 }
 
 async fn is_ready(address: SocketAddr) -> Result<(), Message> {
-    let answer = probe::ask(address, &Probe::default()).await;
-    probe::judge(answer, &Probe::default(), async { false }).await
+    let response = probe::send_probe(address, &Probe::default()).await;
+    probe::evaluate(response, &Probe::default(), async { false }).await
 }
 
 async fn invoke(address: SocketAddr, body: &[u8]) -> (u16, Vec<u8>) {
@@ -158,20 +158,20 @@ async fn invoke(address: SocketAddr, body: &[u8]) -> (u16, Vec<u8>) {
         body.len()
     );
     let (mut reader, mut writer) = stream.split();
-    let mut answer = Vec::new();
+    let mut response = Vec::new();
     let send = async {
         writer.write_all(head.as_bytes()).await.unwrap();
         writer.write_all(body).await.unwrap();
     };
-    let (read, ()) = tokio::join!(reader.read_to_end(&mut answer), send);
+    let (read, ()) = tokio::join!(reader.read_to_end(&mut response), send);
     read.unwrap();
-    let head_end = answer
+    let head_end = response
         .windows(4)
-        .position(|four| four == b"\r\n\r\n")
+        .position(|window| window == b"\r\n\r\n")
         .expect("the response should have headers")
         + 4;
-    let status = String::from_utf8_lossy(&answer[9..12]).parse().unwrap();
-    (status, answer[head_end..].to_vec())
+    let status = String::from_utf8_lossy(&response[9..12]).parse().unwrap();
+    (status, response[head_end..].to_vec())
 }
 
 #[tokio::test]
@@ -180,17 +180,17 @@ async fn a_built_in_function_runs_with_a_clean_environment() {
     let address = world
         .start(R1, "bramble/env:latest", r#","envVars":{"colour":"red"}"#)
         .await;
-    let (status, answer) = invoke(address, b"").await;
-    let answer = String::from_utf8(answer).unwrap();
+    let (status, response) = invoke(address, b"").await;
+    let response = String::from_utf8(response).unwrap();
     assert_eq!(status, 200);
-    assert!(answer.lines().any(|line| line == "colour=red"), "{answer}");
+    assert!(response.lines().any(|line| line == "colour=red"), "{response}");
     assert!(
-        answer.lines().any(|line| line == "OPENFAAS_NAME=test"),
-        "{answer}"
+        response.lines().any(|line| line == "OPENFAAS_NAME=test"),
+        "{response}"
     );
     assert!(
-        !answer.contains("CARGO") && !answer.contains("bramble_exit_with_stdin"),
-        "{answer}"
+        !response.contains("CARGO") && !response.contains("bramble_exit_with_stdin"),
+        "{response}"
     );
 }
 
@@ -200,9 +200,9 @@ async fn a_replica_is_identified_by_its_store_url_while_it_runs() {
     let mut tokens = Vec::new();
     for number in 1..=2 {
         let address = world.start(ReplicaId(number), "bramble/env:latest", "").await;
-        let (_, answer) = invoke(address, b"").await;
-        let answer = String::from_utf8(answer).unwrap();
-        let url = answer
+        let (_, response) = invoke(address, b"").await;
+        let response = String::from_utf8(response).unwrap();
+        let url = response
             .lines()
             .find_map(|line| line.strip_prefix("kv_url="))
             .unwrap();
@@ -235,11 +235,11 @@ async fn a_body_of_5_mb_comes_back_intact_and_pipelines_work() {
     let body: Vec<u8> = (0..5_000_000_u32)
         .map(|n| n.wrapping_mul(2_654_435_761).to_be_bytes()[0])
         .collect();
-    let (status, answer) = invoke(address, &body).await;
+    let (status, response) = invoke(address, &body).await;
     assert!(
-        status == 200 && answer == body,
+        status == 200 && response == body,
         "{status}, {} bytes of {}",
-        answer.len(),
+        response.len(),
         body.len()
     );
 
@@ -277,16 +277,19 @@ async fn a_function_can_open_its_standard_streams_by_name() {
     let world = World::new().await;
     // Covers both direct streams and streams that the watchdog relays.
     for (number, relayed) in [(1, "true"), (2, "false")] {
-        let more =
+        let extra =
             format!(r#","envProcess":"tee /dev/stderr /dev/stdout","envVars":{{"prefix_logs":"{relayed}"}}"#);
-        let address = world.start(ReplicaId(number), "bramble/sh", &more).await;
-        let (status, answer) = invoke(address, b"by name\n").await;
+        let address = world.start(ReplicaId(number), "bramble/sh", &extra).await;
+        let (status, response) = invoke(address, b"by name\n").await;
         assert_eq!(
-            (status, String::from_utf8_lossy(&answer).as_ref()),
+            (status, String::from_utf8_lossy(&response).as_ref()),
             (200, "by name\nby name\n")
         );
         wait::until_async("the log line", async || {
-            let lines = world.engine.logs(ReplicaId(number), LogsWanted::default()).await;
+            let lines = world
+                .engine
+                .logs(ReplicaId(number), LogSelection::default())
+                .await;
             let lines: Vec<_> = lines.unwrap().collect().await;
             lines
                 .iter()
@@ -311,8 +314,8 @@ async fn replicas_get_separate_files_and_host_names_if_the_kernel_allows() {
     assert_eq!(status == 500, isolated);
     if isolated {
         let address = world.start(ReplicaId(2), "bramble/nodeinfo", "").await;
-        let (_, answer) = invoke(address, b"").await;
-        assert!(String::from_utf8_lossy(&answer).contains("Hostname: test-r2"));
+        let (_, response) = invoke(address, b"").await;
+        assert!(String::from_utf8_lossy(&response).contains("Hostname: test-r2"));
     }
     // Each replica has its own /tmp.
     let write = world
@@ -326,31 +329,31 @@ async fn replicas_get_separate_files_and_host_names_if_the_kernel_allows() {
 async fn source_code_is_read_only_for_a_replica() {
     let world = World::new().await;
     let isolated = world.isolates();
-    let place = if isolated {
+    let source_dir = if isolated {
         PathBuf::from("/home/app/function")
     } else {
         world.directory.path().join("sources/test.openfaas-fn")
     };
-    let process = |does: &str, file: &str| {
-        let file = place.join(file);
-        format!(r#","envProcess":"{does} {}""#, file.display())
+    let process = |command: &str, file: &str| {
+        let file = source_dir.join(file);
+        format!(r#","envProcess":"{command} {}""#, file.display())
     };
-    let reads = world.start(R1, "bramble/sh", &process("cat", "current")).await;
-    assert_eq!(invoke(reads, b"").await, (200, b"1".to_vec()));
+    let reader = world.start(R1, "bramble/sh", &process("cat", "current")).await;
+    assert_eq!(invoke(reader, b"").await, (200, b"1".to_vec()));
     if isolated {
-        let writes = process("tee", "2");
-        let writes = world.start(ReplicaId(2), "bramble/sh", &writes).await;
-        assert_eq!(invoke(writes, b"").await.0, 500);
+        let writer = process("tee", "2");
+        let writer = world.start(ReplicaId(2), "bramble/sh", &writer).await;
+        assert_eq!(invoke(writer, b"").await.0, 500);
     }
 }
 
 #[tokio::test]
 async fn python_and_shell_functions_run_with_a_full_runtime() {
     let world = World::new().await;
-    world.runs_what_is_written().await;
+    world.assert_runs_source_code().await;
     // Other functions still get the built-in shell.
-    let torn = r#","envProcess":"sh -c 'cat | rev'""#;
-    let address = world.start(ReplicaId(7), "bramble/sh", torn).await;
+    let pipeline = r#","envProcess":"sh -c 'cat | rev'""#;
+    let address = world.start(ReplicaId(7), "bramble/sh", pipeline).await;
     assert_eq!(invoke(address, b"hello").await, (200, b"olleh".to_vec()));
 }
 
@@ -364,7 +367,7 @@ async fn a_python_function_can_use_the_kit_within_the_default_memory_limit() {
         let (_, body) = invoke(address, b"").await;
         assert_eq!(
             body,
-            source_code::KIT_ANSWER,
+            source_code::KIT_RESPONSE,
             "{}",
             String::from_utf8_lossy(&body)
         );
@@ -373,12 +376,12 @@ async fn a_python_function_can_use_the_kit_within_the_default_memory_limit() {
 
 #[tokio::test]
 async fn replicas_run_with_a_warning_if_the_kernel_forbids_namespaces() {
-    let forbids =
+    let script =
         r#"case " $* " in *" --root "*) echo "not allowed here" >&2; exit 1;; esac; exec "$0" sandbox "$@""#;
     let world = World::with(vec![
         "/bin/sh".into(),
         "-c".into(),
-        forbids.into(),
+        script.into(),
         example().into(),
     ])
     .await;
@@ -394,7 +397,7 @@ async fn replicas_run_with_a_warning_if_the_kernel_forbids_namespaces() {
     assert!(world.directory.path().join("run/r1/.lock").exists());
     let address = world.start(ReplicaId(2), "bramble/echo", "").await;
     assert_eq!(invoke(address, b"hello").await, (200, b"hello".to_vec()));
-    world.runs_what_is_written().await;
+    world.assert_runs_source_code().await;
 }
 
 #[tokio::test]
@@ -418,8 +421,8 @@ async fn the_memory_limit_is_enforced() {
     let world = World::new().await;
     let limited = r#","envProcess":"tac /dev/zero","limits":{"memory":"32Mi"}"#;
     let address = world.start(R1, "bramble/sh", limited).await;
-    let (status, answer) = invoke(address, b"").await;
-    assert_eq!(status, 500, "{}", String::from_utf8_lossy(&answer));
+    let (status, response) = invoke(address, b"").await;
+    assert_eq!(status, 500, "{}", String::from_utf8_lossy(&response));
     assert!(matches!(world.state(R1).await, State::Running { .. }));
 }
 
@@ -434,8 +437,8 @@ async fn a_frozen_replica_responds_again_after_thawing() {
         ..Probe::default()
     };
     assert!(matches!(
-        probe::ask(address, &quick).await,
-        probe::Answer::Silence(_)
+        probe::send_probe(address, &quick).await,
+        probe::ProbeOutcome::NoResponse(_)
     ));
     world.run(Step::Thaw { replica: R1 }).await.unwrap();
     assert_eq!(is_ready(address).await, Ok(()));

@@ -110,7 +110,7 @@ pub struct ImageVariant {
 
 impl ImageFacts {
     /// Creates the result for an image that was not found.
-    pub fn nowhere(problem: impl Into<Message>, at: Timestamp) -> Self {
+    pub fn not_found(problem: impl Into<Message>, at: Timestamp) -> Self {
         Self {
             digest: String::new(),
             source: ImageSource::Nowhere,
@@ -128,22 +128,22 @@ impl ImageFacts {
     }
 
     /// Whether `held` is this image, for any platform.
-    pub fn is(&self, held: &HeldImage) -> bool {
+    pub fn matches(&self, held: &HeldImage) -> bool {
         self.variants
             .get(&held.platform)
-            .is_some_and(|variant| variant.is(held, &self.digest))
+            .is_some_and(|variant| variant.matches(held, &self.digest))
     }
 }
 
 impl ImageVariant {
     /// Whether `held` is this variant of the image with this manifest `digest`.
-    pub fn is(&self, held: &HeldImage, digest: &str) -> bool {
+    pub fn matches(&self, held: &HeldImage, digest: &str) -> bool {
         let by_digest = || {
             let known = |known: &str| known == digest || self.ids.contains(known);
             held.digests
                 .iter()
                 .filter_map(|text| text.split_once('@'))
-                .any(|(_, it)| known(it))
+                .any(|(_, held_digest)| known(held_digest))
         };
         let by_content = || self.content.as_ref() == Some(&held.content);
         held.id == digest || self.ids.contains(&held.id) || by_content() || by_digest()
@@ -265,12 +265,12 @@ impl std::fmt::Debug for RegistryCredentials {
 
 /// Response to [`CREDENTIALS_PATH`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CredentialsAnswer {
+pub struct CredentialsResponse {
     /// The credentials for the registry, if any.
     pub credentials: Option<RegistryCredentials>,
 }
 
-impl Versioned for CredentialsAnswer {
+impl Versioned for CredentialsResponse {
     const NAME: &'static str = "registry credentials";
     const VERSION: u32 = 1;
 }
@@ -315,14 +315,14 @@ mod tests {
             held("sha256:other", "sha256:content", &[]),
             held("sha256:other", "", &["ghcr.io/x/y@sha256:list"]),
         ] {
-            assert!(facts.is(&same), "{same:?}");
-            let elsewhere = HeldImage {
+            assert!(facts.matches(&same), "{same:?}");
+            let other_platform = HeldImage {
                 platform: Platform::new("linux", "arm", "v7"),
                 ..same
             };
-            assert!(!facts.is(&elsewhere), "{elsewhere:?}");
+            assert!(!facts.matches(&other_platform), "{other_platform:?}");
         }
-        assert!(!facts.is(&held("sha256:other", "sha256:else", &["a@sha256:b"])));
+        assert!(!facts.matches(&held("sha256:other", "sha256:else", &["a@sha256:b"])));
     }
 
     #[test]
@@ -330,7 +330,7 @@ mod tests {
         let arm_v7 = Platform::new("linux", "arm", "v7");
         let facts = ImageFacts {
             variants: [(arm_v7.clone(), ImageVariant::default())].into(),
-            ..ImageFacts::nowhere(String::new(), Timestamp::default())
+            ..ImageFacts::not_found(String::new(), Timestamp::default())
         };
         let pi_4 = [Platform::new("linux", "arm64", ""), arm_v7.clone()];
         assert_eq!(facts.variant_for(&pi_4).unwrap().0, &arm_v7);

@@ -87,10 +87,10 @@ impl FromStr for Reference {
     type Err = ReferenceError;
 
     fn from_str(text: &str) -> Result<Self, ReferenceError> {
-        let refuse = || ReferenceError(text.to_owned());
+        let invalid = || ReferenceError(text.to_owned());
         let (name, digest) = match text.split_once('@') {
             Some((name, digest)) if is_digest(digest) => (name, Some(digest.to_owned())),
-            Some(_) => return Err(refuse()),
+            Some(_) => return Err(invalid()),
             None => (text, None),
         };
         let (name, tag) = match name.rsplit_once(':') {
@@ -114,7 +114,7 @@ impl FromStr for Reference {
         };
         let tag = tag.unwrap_or("latest");
         if !repository.split('/').all(is_path_part) || !is_tag(tag) || registry.is_empty() {
-            return Err(refuse());
+            return Err(invalid());
         }
         Ok(Self {
             registry: registry.to_owned(),
@@ -127,8 +127,10 @@ impl FromStr for Reference {
 
 fn is_path_part(part: &str) -> bool {
     let allowed = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b"._-".contains(&b);
-    let ends = |b: Option<&u8>| b.is_some_and(|b| b.is_ascii_lowercase() || b.is_ascii_digit());
-    part.bytes().all(allowed) && ends(part.as_bytes().first()) && ends(part.as_bytes().last())
+    let is_alphanumeric = |b: Option<&u8>| b.is_some_and(|b| b.is_ascii_lowercase() || b.is_ascii_digit());
+    part.bytes().all(allowed)
+        && is_alphanumeric(part.as_bytes().first())
+        && is_alphanumeric(part.as_bytes().last())
 }
 
 fn is_tag(tag: &str) -> bool {
@@ -146,7 +148,7 @@ fn is_digest(text: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn read(text: &str) -> Reference {
+    fn parse(text: &str) -> Reference {
         text.parse().unwrap()
     }
 
@@ -168,22 +170,22 @@ mod tests {
             ("localhost:5000/team/x", "localhost:5000", "team/x", "latest"),
             ("127.0.0.1:5000/x:2", "127.0.0.1:5000", "x", "2"),
         ] {
-            let found = read(text);
+            let found = parse(text);
             assert_eq!(
                 (found.registry(), found.repository(), found.tag()),
                 (registry, repository, tag),
                 "{text}"
             );
         }
-        assert_eq!(read("figlet"), read("docker.io/library/figlet:latest"));
-        assert_eq!(read("docker.io/library/figlet").to_string(), "figlet:latest");
-        assert_eq!(read("ghcr.io/x/y").to_string(), "ghcr.io/x/y:latest");
+        assert_eq!(parse("figlet"), parse("docker.io/library/figlet:latest"));
+        assert_eq!(parse("docker.io/library/figlet").to_string(), "figlet:latest");
+        assert_eq!(parse("ghcr.io/x/y").to_string(), "ghcr.io/x/y:latest");
     }
 
     #[test]
     fn digest_takes_precedence_over_tag() {
         let digest = format!("sha256:{}", "0a".repeat(32));
-        let found = read(&format!("ghcr.io/x/y:1@{digest}"));
+        let found = parse(&format!("ghcr.io/x/y:1@{digest}"));
         assert_eq!((found.tag(), found.digest()), ("1", Some(digest.as_str())));
         assert_eq!(found.to_string(), format!("ghcr.io/x/y@{digest}"));
     }
@@ -208,7 +210,7 @@ mod tests {
 
     #[test]
     fn loopback_registries_are_detected() {
-        for (text, is) in [
+        for (text, expected) in [
             ("localhost:5000/x", true),
             ("127.0.0.1:5000/x", true),
             ("127.9.9.9/x", true),
@@ -216,7 +218,7 @@ mod tests {
             ("ghcr.io/x", false),
             ("localhost.example.org/x", false),
         ] {
-            assert_eq!(read(text).is_on_loopback(), is, "{text}");
+            assert_eq!(parse(text).is_on_loopback(), expected, "{text}");
         }
     }
 }

@@ -123,7 +123,7 @@ pub struct FunctionResources {
 }
 
 /// A smaller amount of memory almost certainly lacks its unit.
-const LEAST_MEMORY: Memory = Memory::from_mib(1);
+const MIN_MEMORY: Memory = Memory::from_mib(1);
 
 /// The units of memory and CPU that every version of this program reads.
 const MEMORY_UNITS: [&str; 9] = ["", "k", "M", "G", "T", "Ki", "Mi", "Gi", "Ti"];
@@ -151,7 +151,7 @@ where
 
 impl FunctionResources {
     /// Validates the amounts. Returns `None` if none is set.
-    pub(crate) fn check(&self, which: &'static str) -> Result<Option<Resources>, SpecError> {
+    pub(crate) fn check(&self, section: &'static str) -> Result<Option<Resources>, SpecError> {
         for (field, value) in [
             ("nvidia.com/gpu", &self.nvidia_gpu),
             ("amd.com/gpu", &self.amd_gpu),
@@ -161,23 +161,23 @@ impl FunctionResources {
                 return Err(SpecError::Gpu(field));
             }
         }
-        let is_limit = which == "limits";
+        let is_limit = section == "limits";
         let (memory_field, cpu_field) = if is_limit {
             ("limits.memory", "limits.cpu")
         } else {
             ("requests.memory", "requests.cpu")
         };
-        let wrong = |field| move |source| SpecError::Quantity { field, source };
+        let invalid = |field| move |source| SpecError::Quantity { field, source };
         let memory: Option<Written<Memory>> =
-            amount(&self.memory, &MEMORY_UNITS).map_err(wrong(memory_field))?;
-        let cpu: Option<Written<Cpu>> = amount(&self.cpu, &CPU_UNITS).map_err(wrong(cpu_field))?;
+            amount(&self.memory, &MEMORY_UNITS).map_err(invalid(memory_field))?;
+        let cpu: Option<Written<Cpu>> = amount(&self.cpu, &CPU_UNITS).map_err(invalid(cpu_field))?;
         let bytes = memory.as_ref().map(|memory| memory.value);
-        if let Some(memory) = bytes.filter(|memory| *memory > Memory::ZERO && *memory < LEAST_MEMORY) {
+        if let Some(memory) = bytes.filter(|memory| *memory > Memory::ZERO && *memory < MIN_MEMORY) {
             return Err(SpecError::TooLittleMemory {
                 field: memory_field,
                 text: self.memory.clone(),
                 memory,
-                least: LEAST_MEMORY,
+                min: MIN_MEMORY,
             });
         }
         // As in Docker, 0 means no limit. Drop it, because it would either lift the node's default limit or allow no

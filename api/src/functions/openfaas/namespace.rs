@@ -36,8 +36,8 @@ impl FunctionNamespace {
     /// Adds the label and annotation that official clients use to recognise a function namespace.
     #[must_use]
     pub fn marked(mut self) -> Self {
-        for texts in [&mut self.annotations, &mut self.labels] {
-            texts.entry(MARK.to_owned()).or_insert_with(|| "1".to_owned());
+        for map in [&mut self.annotations, &mut self.labels] {
+            map.entry(MARK.to_owned()).or_insert_with(|| "1".to_owned());
         }
         self
     }

@@ -58,7 +58,7 @@ impl Runtime {
     }
 
     /// Returns the runtime whose built-in image is `image`, if any.
-    pub fn of_image(image: &str) -> Option<Self> {
+    pub fn from_image(image: &str) -> Option<Self> {
         let name = built_in(image)?;
         Self::ALL
             .into_iter()
@@ -213,8 +213,8 @@ pub fn is_text(text: &str) -> bool {
 /// Whether `name` is a valid relative path within the function's directory. Hidden files are reserved for the platform.
 pub fn is_file_name(name: &str) -> bool {
     let is_part = |part: &str| {
-        let usual = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '-' | '.');
-        !part.is_empty() && !part.starts_with('.') && part.chars().all(usual)
+        let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '-' | '.');
+        !part.is_empty() && !part.starts_with('.') && part.chars().all(is_allowed)
     };
     name.len() <= MAX_NAME && name.split('/').all(is_part)
 }
@@ -238,7 +238,7 @@ impl Versioned for SourceRequest {
 
 /// The response to a [`SourceRequest`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SourceAnswer {
+pub struct SourceResponse {
     /// Version of the source code.
     pub version: u64,
     /// The source code.
@@ -251,7 +251,7 @@ pub struct SourceAnswer {
     pub data: DataFiles,
 }
 
-impl Versioned for SourceAnswer {
+impl Versioned for SourceResponse {
     const NAME: &'static str = "source answer";
     const VERSION: u32 = 1;
 }
@@ -286,15 +286,15 @@ mod tests {
             "",
             "ä.py",
         ] {
-            let written = source(&[("handler.py", "x"), (bad, "")]);
-            assert_eq!(written.check(), Err(SourceError::Name(bad.to_owned())));
+            let invalid = source(&[("handler.py", "x"), (bad, "")]);
+            assert_eq!(invalid.check(), Err(SourceError::Name(bad.to_owned())));
         }
-        let both = source(&[("handler.py", "x"), ("lib", ""), ("lib/dice.py", "")]);
-        assert_eq!(both.check(), Err(SourceError::Folder("lib".to_owned())));
+        let conflicting = source(&[("handler.py", "x"), ("lib", ""), ("lib/dice.py", "")]);
+        assert_eq!(conflicting.check(), Err(SourceError::Folder("lib".to_owned())));
     }
 
     #[test]
-    fn a_source_is_text() {
+    fn binary_files_are_rejected() {
         let text = "# Grüße 🍓\r\n\tprint('hi')\x0c";
         assert_eq!(source(&[("handler.py", text)]).check(), Ok(()));
         let binary = source(&[("handler.py", ""), ("data.bin", "\0\x01")]);
@@ -308,10 +308,10 @@ mod tests {
             "bramble/python:latest",
             "docker.io/bramble/python",
         ] {
-            assert_eq!(Runtime::of_image(image), Some(Runtime::Python));
+            assert_eq!(Runtime::from_image(image), Some(Runtime::Python));
         }
         for image in ["bramble/env", "python", "ghcr.io/bramble/python"] {
-            assert_eq!(Runtime::of_image(image), None);
+            assert_eq!(Runtime::from_image(image), None);
         }
     }
 

@@ -43,11 +43,11 @@ impl Constraint {
     /// # Errors
     /// [`SpecError::Constraint`] if it has another form or names an unknown fact.
     pub fn parse(text: &str) -> Result<Self, SpecError> {
-        let refuse = || SpecError::Constraint(text.to_owned());
+        let invalid = || SpecError::Constraint(text.to_owned());
         let (key, value) = text
             .split_once("==")
             .or_else(|| text.split_once('='))
-            .ok_or_else(refuse)?;
+            .ok_or_else(invalid)?;
         let key = match key.trim() {
             "kubernetes.io/arch" | "beta.kubernetes.io/arch" | "node.platform.arch" | "arch" => {
                 ConstraintKey::Arch
@@ -55,11 +55,11 @@ impl Constraint {
             "kubernetes.io/os" | "beta.kubernetes.io/os" | "node.platform.os" | "os" => ConstraintKey::Os,
             "kubernetes.io/hostname" | "node.hostname" | "node" => ConstraintKey::Node,
             "board" => ConstraintKey::Board,
-            _ => return Err(refuse()),
+            _ => return Err(invalid()),
         };
         let value = value.trim();
         if value.is_empty() {
-            return Err(refuse());
+            return Err(invalid());
         }
         Ok(Self {
             text: text.to_owned(),

@@ -51,7 +51,7 @@ pub enum SpecError {
         /// The parsed amount.
         memory: Memory,
         /// The minimum.
-        least: Memory,
+        min: Memory,
     },
     /// A constraint of an unknown form.
     Constraint(String),
@@ -132,7 +132,7 @@ impl ToMessage for SpecError {
                 field,
                 text,
                 memory,
-                least,
+                min: least,
             } => in_field(
                 field,
                 &message!(

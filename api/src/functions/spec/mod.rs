@@ -27,7 +27,7 @@ use crate::{
         source::Runtime,
         templates::{HANDLER_TEMPLATE, check_conventions},
     },
-    gateway::{LONGEST, PUBLIC},
+    gateway::{MAX_TIMEOUT, PUBLIC},
     ids::FunctionName,
     nodes::devices::{self, Devices},
     queue::events::EventKind,
@@ -76,12 +76,12 @@ pub(crate) const SOURCE_MEMORY_LIMIT: &str = "128Mi";
 pub const MAX_REPLICAS: u32 = 10_000;
 
 /// The default for each of the watchdog's timeouts.
-const USUAL_TIMEOUT: Duration = Duration::from_secs(30);
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// When `exec_timeout` is raised, the read and write timeouts are at least this long, and exceed it by
 /// `TIMEOUT_MARGIN`.
-const LEAST_TIMEOUT: Duration = Duration::from_secs(600);
-const TO_SPARE: Duration = Duration::from_secs(5);
+const MIN_IO_TIMEOUT: Duration = Duration::from_secs(600);
+const TIMEOUT_MARGIN: Duration = Duration::from_secs(5);
 
 /// The variables that set durations in watchdogs.
 const WATCHDOG_DURATIONS: [&str; 4] = [
@@ -153,27 +153,27 @@ impl FunctionSpec {
     ///
     /// # Errors
     /// [`SpecError`] names the first invalid field.
-    pub fn check(written: &FunctionDeployment, namespace: &str) -> Result<Self, SpecError> {
-        if written.service.is_empty() {
+    pub fn check(deployment: &FunctionDeployment, namespace: &str) -> Result<Self, SpecError> {
+        if deployment.service.is_empty() {
             return Err(SpecError::NoName);
         }
-        let image = match &written.source {
+        let image = match &deployment.source {
             Some(source) => {
                 source.check()?;
                 let image = source.runtime.image();
-                if !written.image.is_empty() && written.image != image {
+                if !deployment.image.is_empty() && deployment.image != image {
                     return Err(SpecError::ImageAndSource);
                 }
                 image
             }
-            None if written.image.is_empty() => return Err(SpecError::NoImage),
-            None => &written.image,
+            None if deployment.image.is_empty() => return Err(SpecError::NoImage),
+            None => &deployment.image,
         };
-        let name = FunctionName::new(&written.service, namespace).map_err(SpecError::Name)?;
+        let name = FunctionName::new(&deployment.service, namespace).map_err(SpecError::Name)?;
         if !is_image_reference(image) {
             return Err(SpecError::Image(image.to_owned()));
         }
-        let mut env = written.env_vars.clone().unwrap_or_default();
+        let mut env = deployment.env_vars.clone().unwrap_or_default();
         for (name, value) in &env {
             if name.is_empty() || name.contains(['=', '\0']) {
                 return Err(SpecError::EnvName(name.clone()));
@@ -182,14 +182,15 @@ impl FunctionSpec {
                 return Err(SpecError::EnvValue(name.clone()));
             }
         }
-        let has_zero = |process: &String| process.contains('\0');
-        if written.env_process.as_ref().is_some_and(has_zero) {
+        let has_null_byte = |process: &String| process.contains('\0');
+        if deployment.env_process.as_ref().is_some_and(has_null_byte) {
             return Err(SpecError::EnvValue("fprocess".to_owned()));
         }
         // Watchdogs silently ignore an invalid duration.
         for name in WATCHDOG_DURATIONS {
             if let Some(text) = env.get_mut(name).filter(|text| !text.is_empty()) {
-                *text = duration::for_go(text).ok_or_else(|| SpecError::Duration(name, text.clone()))?;
+                *text =
+                    duration::to_go_syntax(text).ok_or_else(|| SpecError::Duration(name, text.clone()))?;
             }
         }
         // Watchdogs treat a non-numeric value as no limit.
@@ -197,26 +198,26 @@ impl FunctionSpec {
         if let Some(text) = max_inflight.filter(|text| !text.is_empty() && text.parse::<u32>().is_err()) {
             return Err(SpecError::MaxInflight(text.to_owned()));
         }
-        let constraints = written
+        let constraints = deployment
             .constraints
             .iter()
             .flatten()
             .map(|text| Constraint::parse(text))
             .collect::<Result<_, _>>()?;
-        let mut limits = written
+        let mut limits = deployment
             .limits
             .as_ref()
             .map(|r| r.check("limits"))
             .transpose()?
             .flatten();
-        let mut requests = written
+        let mut requests = deployment
             .requests
             .as_ref()
             .map(|r| r.check("requests"))
             .transpose()?
             .flatten();
         // An update need not send the source code again.
-        if let Some(runtime) = Runtime::of_image(image) {
+        if let Some(runtime) = Runtime::from_image(image) {
             set_memory(runtime, &mut limits, &mut requests);
             if let Some(value) = env.get(HANDLER_TEMPLATE) {
                 check_conventions(runtime, value).map_err(SpecError::Conventions)?;
@@ -225,25 +226,25 @@ impl FunctionSpec {
         let mut spec = Self {
             name,
             image: image.to_owned(),
-            process: written.env_process.clone().filter(|p| !p.trim().is_empty()),
+            process: deployment.env_process.clone().filter(|p| !p.trim().is_empty()),
             env,
-            labels: written.labels.clone().unwrap_or_default(),
-            annotations: written.annotations.clone().unwrap_or_default(),
+            labels: deployment.labels.clone().unwrap_or_default(),
+            annotations: deployment.annotations.clone().unwrap_or_default(),
             constraints,
             limits,
             requests,
-            secrets: secrets(written)?,
-            read_only_root: written.read_only_root_filesystem,
+            secrets: secrets(deployment)?,
+            read_only_root: deployment.read_only_root_filesystem,
             standalone_schedule: false,
             pinned: BTreeSet::new(),
             events: BTreeSet::new(),
         };
         spec.check_amounts()?;
         Probe::check(&spec.annotations)?;
-        spec.asked_devices()
+        spec.devices_annotation()
             .map_or(Ok(Devices::default()), str::parse)
             .map_err(SpecError::Device)?;
-        spec.asked_egress()
+        spec.egress_annotation()
             .map_or(Ok(Egress::default()), str::parse)
             .map_err(SpecError::Egress)?;
         spec.accept_triggers()?;
@@ -268,17 +269,17 @@ impl FunctionSpec {
 
     /// Returns a replica's memory request, falling back to its limit and then to [`DEFAULT_MEMORY_REQUEST`].
     pub fn memory_request(&self) -> Memory {
-        let of = |r: &Option<Resources>| r.as_ref().and_then(|r| r.memory.as_ref()).map(|m| m.value);
-        of(&self.requests)
-            .or_else(|| of(&self.limits))
+        let memory_of = |r: &Option<Resources>| r.as_ref().and_then(|r| r.memory.as_ref()).map(|m| m.value);
+        memory_of(&self.requests)
+            .or_else(|| memory_of(&self.limits))
             .unwrap_or(DEFAULT_MEMORY_REQUEST)
     }
 
     /// Returns a replica's CPU request, falling back to its limit and then to [`DEFAULT_CPU_REQUEST`].
     pub fn cpu_request(&self) -> Cpu {
-        let of = |r: &Option<Resources>| r.as_ref().and_then(|r| r.cpu.as_ref()).map(|c| c.value);
-        of(&self.requests)
-            .or_else(|| of(&self.limits))
+        let cpu_of = |r: &Option<Resources>| r.as_ref().and_then(|r| r.cpu.as_ref()).map(|c| c.value);
+        cpu_of(&self.requests)
+            .or_else(|| cpu_of(&self.limits))
             .unwrap_or(DEFAULT_CPU_REQUEST)
     }
 
@@ -306,26 +307,28 @@ impl FunctionSpec {
         self.limits.as_ref()?.cpu.as_ref().map(|c| c.value)
     }
 
-    fn asked_devices(&self) -> Option<&str> {
+    fn devices_annotation(&self) -> Option<&str> {
         self.annotations.get(devices::ANNOTATION).map(String::as_str)
     }
 
     /// Returns the devices that the function requests.
     pub fn devices(&self) -> Devices {
-        self.asked_devices().map(Devices::named_in).unwrap_or_default()
+        self.devices_annotation()
+            .map(Devices::from_list)
+            .unwrap_or_default()
     }
 
-    fn asked_egress(&self) -> Option<&str> {
+    fn egress_annotation(&self) -> Option<&str> {
         self.annotations.get(namespaces::ANNOTATION).map(String::as_str)
     }
 
     /// Returns the requested egress, or `None` to use the namespace's default.
     pub fn egress(&self) -> Option<Egress> {
-        self.asked_egress()?.parse().ok()
+        self.egress_annotation()?.parse().ok()
     }
 
-    fn scale_label(&self, which: &str) -> Option<u32> {
-        let text = self.labels.get(&format!("com.openfaas.scale.{which}"))?;
+    fn scale_label(&self, suffix: &str) -> Option<u32> {
+        let text = self.labels.get(&format!("com.openfaas.scale.{suffix}"))?;
         let number = text.trim().parse::<u32>().ok();
         number.filter(|number| *number <= MAX_REPLICAS)
     }
@@ -344,16 +347,16 @@ impl FunctionSpec {
     /// if its labels do not specify whether it may sleep.
     pub fn idle_limit(&self, unlabelled: Option<Duration>) -> Option<Duration> {
         let label = |key: &str| self.labels.get(key).map(|text| text.trim());
-        let usual = match label(ZERO) {
+        let fallback = match label(ZERO) {
             Some(text) => text.eq_ignore_ascii_case("true").then_some(IDLE_LIMIT),
             None => unlabelled,
         };
         let limit = label(ZERO_DURATION).and_then(duration::parse);
-        usual.map(|usual| limit.filter(|limit| !limit.is_zero()).unwrap_or(usual))
+        fallback.map(|fallback| limit.filter(|limit| !limit.is_zero()).unwrap_or(fallback))
     }
 
     /// Allows the function to sleep, unless its labels forbid it.
-    pub fn let_sleep(&mut self) {
+    pub fn allow_sleep(&mut self) {
         self.labels
             .entry(ZERO.to_owned())
             .or_insert_with(|| "true".to_owned());
@@ -377,8 +380,8 @@ impl FunctionSpec {
     pub fn max_inflight(&self) -> Option<u32> {
         let limit = self.labels.get(MAX_INFLIGHT);
         let limit = limit.or_else(|| self.env.get("max_inflight"));
-        let most = limit?.trim().parse().ok()?;
-        (most > 0).then_some(most)
+        let max = limit?.trim().parse().ok()?;
+        (max > 0).then_some(max)
     }
 
     /// Returns the user id that overrides the image's user, if set.
@@ -397,17 +400,17 @@ impl FunctionSpec {
         label.is_some_and(|text| text.trim().eq_ignore_ascii_case("true"))
     }
 
-    fn variable(&self, name: &str) -> Option<Duration> {
+    fn duration_variable(&self, name: &str) -> Option<Duration> {
         self.env.get(name).and_then(|text| duration::parse(text))
     }
 
     /// Returns the watchdog's `exec_timeout`, if set. It is capped at one day, which also represents no limit.
     pub fn exec_timeout(&self) -> Option<Duration> {
-        let limit = self.variable("exec_timeout")?;
+        let limit = self.duration_variable("exec_timeout")?;
         Some(if limit.is_zero() {
-            LONGEST
+            MAX_TIMEOUT
         } else {
-            limit.min(LONGEST)
+            limit.min(MAX_TIMEOUT)
         })
     }
 
@@ -416,46 +419,48 @@ impl FunctionSpec {
     /// A replica receives no more calls once it is asked to stop, so the watchdog need not wait for traffic to drain.
     /// If `exec_timeout` is long, the read and write timeouts are raised so that they do not cut calls short.
     pub fn watchdog_env(&self) -> impl Iterator<Item = (&'static str, String)> {
-        let limit = self.exec_timeout().filter(|limit| *limit > USUAL_TIMEOUT);
-        let limit = limit.map(|limit| format!("{}s", (limit + TO_SPARE).max(LEAST_TIMEOUT).as_secs()));
-        let others = ["read_timeout", "write_timeout"].into_iter();
-        let others = others.flat_map(move |name| Some((name, limit.clone()?)));
+        let limit = self.exec_timeout().filter(|limit| *limit > DEFAULT_TIMEOUT);
+        let limit = limit.map(|limit| format!("{}s", (limit + TIMEOUT_MARGIN).max(MIN_IO_TIMEOUT).as_secs()));
+        let timeouts = ["read_timeout", "write_timeout"].into_iter();
+        let timeouts = timeouts.flat_map(move |name| Some((name, limit.clone()?)));
         [("healthcheck_interval", "1s".to_owned())]
             .into_iter()
-            .chain(others)
+            .chain(timeouts)
     }
 
     /// Returns the grace period for stopping a replica. This is the watchdog's `healthcheck_interval` plus
     /// `write_timeout` (30 s each by default upstream), capped at ten minutes or the call timeout, whichever is longer.
     pub fn stop_grace(&self) -> Duration {
-        let most = Duration::from_secs(600);
+        let max = Duration::from_secs(600);
         // A call without a timeout may never end, and its replica would hold memory that the next version needs.
         let call = self.exec_timeout().unwrap_or_default();
-        let call = if call < LONGEST { call } else { most };
-        let write = self.variable("write_timeout").unwrap_or(USUAL_TIMEOUT.max(call));
-        let quiet = self.variable("healthcheck_interval").unwrap_or(write);
-        (write + quiet).min(most.max(call))
+        let call = if call < MAX_TIMEOUT { call } else { max };
+        let write = self
+            .duration_variable("write_timeout")
+            .unwrap_or(DEFAULT_TIMEOUT.max(call));
+        let drain = self.duration_variable("healthcheck_interval").unwrap_or(write);
+        (write + drain).min(max.max(call))
     }
 }
 
 /// Fills in the default memory limit and request for a source code function, keeping them consistent with explicit
 /// values.
 fn set_memory(runtime: Runtime, limits: &mut Option<Resources>, requests: &mut Option<Resources>) {
-    let set = |amounts: &Option<Resources>| amounts.as_ref().and_then(|amounts| amounts.memory.clone());
-    let (limit, request) = (set(limits), set(requests));
-    let with = |usual: &str, other: &Option<Written<Memory>>| {
-        let usual = usual.parse::<Written<Memory>>().ok();
-        usual.into_iter().chain(other.clone())
+    let memory_of = |amounts: &Option<Resources>| amounts.as_ref().and_then(|amounts| amounts.memory.clone());
+    let (limit, request) = (memory_of(limits), memory_of(requests));
+    let candidates = |fallback: &str, other: &Option<Written<Memory>>| {
+        let fallback = fallback.parse::<Written<Memory>>().ok();
+        fallback.into_iter().chain(other.clone())
     };
-    let usual_limit = with(SOURCE_MEMORY_LIMIT, &request).max_by_key(|memory| memory.value);
-    let usual_request = with(runtime.memory_request(), &limit).min_by_key(|memory| memory.value);
-    limits.get_or_insert_default().memory = limit.or(usual_limit);
-    requests.get_or_insert_default().memory = request.or(usual_request);
+    let default_limit = candidates(SOURCE_MEMORY_LIMIT, &request).max_by_key(|memory| memory.value);
+    let default_request = candidates(runtime.memory_request(), &limit).min_by_key(|memory| memory.value);
+    limits.get_or_insert_default().memory = limit.or(default_limit);
+    requests.get_or_insert_default().memory = request.or(default_request);
 }
 
 /// Validates and deduplicates a deployment's secret names.
-fn secrets(written: &FunctionDeployment) -> Result<BTreeSet<String>, SpecError> {
-    let names = written.secrets.iter().flatten();
+fn secrets(deployment: &FunctionDeployment) -> Result<BTreeSet<String>, SpecError> {
+    let names = deployment.secrets.iter().flatten();
     names
         .map(|name| {
             check_name(name)?;

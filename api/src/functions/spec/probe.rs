@@ -52,7 +52,7 @@ impl Probe {
             let time = get(key).and_then(|text| duration::parse(text))?;
             u64::try_from(time.as_millis()).ok()
         };
-        let usual = Self::default();
+        let defaults = Self::default();
         let path = get("path")
             .map(|path| path.trim())
             .filter(|path| !path.is_empty());
@@ -63,15 +63,15 @@ impl Probe {
         };
         Self {
             path: path.map(|path| format!("/{}", path.trim_start_matches('/'))),
-            initial_delay_ms: delay.unwrap_or(usual.initial_delay_ms),
+            initial_delay_ms: delay.unwrap_or(defaults.initial_delay_ms),
             period_ms: milliseconds("periodSeconds")
                 .filter(|ms| *ms > 0)
-                .unwrap_or(usual.period_ms),
+                .unwrap_or(defaults.period_ms),
             timeout_ms: milliseconds("timeoutSeconds")
                 .filter(|ms| *ms > 0)
-                .unwrap_or(usual.timeout_ms),
-            failures: number("failureThreshold").unwrap_or(usual.failures),
-            successes: number("successThreshold").unwrap_or(usual.successes),
+                .unwrap_or(defaults.timeout_ms),
+            failures: number("failureThreshold").unwrap_or(defaults.failures),
+            successes: number("successThreshold").unwrap_or(defaults.successes),
             runs_health_check: false,
         }
     }
@@ -79,17 +79,17 @@ impl Probe {
     /// Validates the probes' numbers and durations, because invalid ones would be silently ignored.
     pub(super) fn check(annotations: &BTreeMap<String, String>) -> Result<(), SpecError> {
         type IsValid = fn(&str) -> bool;
-        let a_duration = message!("spec.expected-probe-duration", "a duration such as 5 or 1m30s");
-        let a_number = message!("spec.expected-count", "a number such as 3");
+        let expected_duration = message!("spec.expected-probe-duration", "a duration such as 5 or 1m30s");
+        let expected_number = message!("spec.expected-count", "a number such as 3");
         let is_duration = |text: &str| duration::parse(text).is_some();
         let is_number = |text: &str| text.trim().parse::<u32>().is_ok();
         let checks: [(&str, IsValid, &Message); 6] = [
-            ("initialDelay", is_duration, &a_duration),
-            ("initialDelaySeconds", is_duration, &a_duration),
-            ("periodSeconds", is_duration, &a_duration),
-            ("timeoutSeconds", is_duration, &a_duration),
-            ("failureThreshold", is_number, &a_number),
-            ("successThreshold", is_number, &a_number),
+            ("initialDelay", is_duration, &expected_duration),
+            ("initialDelaySeconds", is_duration, &expected_duration),
+            ("periodSeconds", is_duration, &expected_duration),
+            ("timeoutSeconds", is_duration, &expected_duration),
+            ("failureThreshold", is_number, &expected_number),
+            ("successThreshold", is_number, &expected_number),
         ];
         for kind in ["ready", "health"] {
             for (key, is_valid, expected) in checks {
@@ -134,15 +134,15 @@ mod tests {
         assert_eq!(spec.liveness().period_ms, 5000);
         let spec = check(r#","annotations":{"com.openfaas.health.http.path":"ok"}"#).unwrap();
         assert_eq!(spec.liveness().path.as_deref(), Some("/ok"));
-        for (key, written, words) in [
+        for (key, value, expected) in [
             ("initialDelay", "soon", "`soon`, but it must be a duration"),
             ("failureThreshold", "few", "`few`, but it must be a number"),
         ] {
-            let refused = check(&format!(
-                r#","annotations":{{"com.openfaas.health.http.{key}":"{written}"}}"#
+            let error = check(&format!(
+                r#","annotations":{{"com.openfaas.health.http.{key}":"{value}"}}"#
             ));
-            let refused = refused.unwrap_err().to_string();
-            assert!(refused.contains(words), "{refused}");
+            let error = error.unwrap_err().to_string();
+            assert!(error.contains(expected), "{error}");
         }
     }
 }

@@ -73,25 +73,25 @@ impl FunctionSpec {
 
     /// Returns the names of the callers in [`ALLOW`].
     pub fn grants(&self) -> impl Iterator<Item = String> {
-        let written = self
+        let entries = self
             .annotations
             .get(ALLOW)
             .into_iter()
             .flat_map(|text| items(text));
-        written.filter_map(|item| grant(item, self.name.namespace()))
+        entries.filter_map(|item| grant(item, self.name.namespace()))
     }
 
     /// Removes `callers` from [`ALLOW`]. The function stays protected even if no grant is left.
     pub fn revoke(&mut self, callers: &BTreeSet<String>) {
-        let written = self.annotations.remove(ALLOW).unwrap_or_default();
-        let kept: Vec<_> = items(&written)
+        let annotation = self.annotations.remove(ALLOW).unwrap_or_default();
+        let remaining: Vec<_> = items(&annotation)
             .filter(|item| grant(item, self.name.namespace()).is_some_and(|name| !callers.contains(&name)))
             .collect();
-        if kept.is_empty() {
+        if remaining.is_empty() {
             self.pinned.remove(ALLOW);
             self.require_auth();
         } else {
-            self.annotations.insert(ALLOW.to_owned(), kept.join(", "));
+            self.annotations.insert(ALLOW.to_owned(), remaining.join(", "));
         }
     }
 }

@@ -20,14 +20,14 @@ use crate::{
 
 /// The expected format of a setting.
 #[derive(Clone, Copy, Debug)]
-enum Form {
+enum Format {
     Replicas,
     Amount,
     Count,
     Duration,
     /// A duration greater than zero.
     Period,
-    Switch,
+    Boolean,
     Statuses,
     MissedRuns,
     Required,
@@ -35,42 +35,42 @@ enum Form {
     Networks,
 }
 
-const LABELS: [(&str, Form); 10] = [
-    ("com.openfaas.scale.min", Form::Replicas),
-    ("com.openfaas.scale.max", Form::Replicas),
-    ("com.openfaas.scale.target", Form::Amount),
-    ("com.openfaas.scale.target-proportion", Form::Amount),
-    ("com.openfaas.scale.factor", Form::Amount),
-    ("com.openfaas.scale.down.window", Form::Duration),
-    ("com.openfaas.scale.zero", Form::Switch),
-    (ZERO_DURATION, Form::Period),
-    (MAX_INFLIGHT, Form::Count),
-    (PUBLIC, Form::Switch),
+const LABELS: [(&str, Format); 10] = [
+    ("com.openfaas.scale.min", Format::Replicas),
+    ("com.openfaas.scale.max", Format::Replicas),
+    ("com.openfaas.scale.target", Format::Amount),
+    ("com.openfaas.scale.target-proportion", Format::Amount),
+    ("com.openfaas.scale.factor", Format::Amount),
+    ("com.openfaas.scale.down.window", Format::Duration),
+    ("com.openfaas.scale.zero", Format::Boolean),
+    (ZERO_DURATION, Format::Period),
+    (MAX_INFLIGHT, Format::Count),
+    (PUBLIC, Format::Boolean),
 ];
 
-const ANNOTATIONS: [(&str, Form); 8] = [
-    (super::TASK, Form::Switch),
-    (MISSED_RUNS, Form::MissedRuns),
-    (USER, Form::Count),
-    (health_check::ANNOTATION, Form::Switch),
-    ("com.openfaas.retry.attempts", Form::Count),
-    ("com.openfaas.retry.codes", Form::Statuses),
-    ("com.openfaas.retry.min_wait", Form::Duration),
-    ("com.openfaas.retry.max_wait", Form::Duration),
+const ANNOTATIONS: [(&str, Format); 8] = [
+    (super::TASK, Format::Boolean),
+    (MISSED_RUNS, Format::MissedRuns),
+    (USER, Format::Count),
+    (health_check::ANNOTATION, Format::Boolean),
+    ("com.openfaas.retry.attempts", Format::Count),
+    ("com.openfaas.retry.codes", Format::Statuses),
+    ("com.openfaas.retry.min_wait", Format::Duration),
+    ("com.openfaas.retry.max_wait", Format::Duration),
 ];
 
 /// The annotations that restrict who may call a function.
-const PROTECTION: [(&str, Form); 3] = [
-    (protection::AUTH, Form::Required),
-    (protection::ALLOW, Form::Callers),
-    (protection::ALLOW_FROM, Form::Networks),
+const PROTECTION: [(&str, Format); 3] = [
+    (protection::AUTH, Format::Required),
+    (protection::ALLOW, Format::Callers),
+    (protection::ALLOW_FROM, Format::Networks),
 ];
 
 /// The prefix of Bramble's own labels and annotations.
 const OWN_PREFIX: &str = "bramble.";
 
-impl Form {
-    fn fits(self, text: &str) -> bool {
+impl Format {
+    fn accepts(self, text: &str) -> bool {
         let text = text.trim();
         match self {
             Self::Replicas => text.parse::<u32>().is_ok_and(|number| number <= MAX_REPLICAS),
@@ -86,7 +86,7 @@ impl Form {
             }
             Self::Duration => duration::parse(text).is_some(),
             Self::Period => duration::parse(text).is_some_and(|period| !period.is_zero()),
-            Self::Switch => ["true", "false"]
+            Self::Boolean => ["true", "false"]
                 .iter()
                 .any(|word| text.eq_ignore_ascii_case(word)),
             Self::MissedRuns => ["once", "skip", ""].contains(&text),
@@ -123,7 +123,7 @@ impl Form {
                 message!("spec.expected-duration", "a duration such as 15m or 1h30m")
             }
             Self::MissedRuns => message!("spec.expected-missed-runs", "once or skip"),
-            Self::Switch => message!("spec.expected-switch", "true or false"),
+            Self::Boolean => message!("spec.expected-switch", "true or false"),
             Self::Statuses => message!(
                 "spec.expected-statuses",
                 "a comma-separated list of HTTP status codes, such as 500,502"
@@ -153,12 +153,12 @@ pub(super) fn check(
 
 /// Returns the key, the value and the expected format of the first invalid setting.
 fn first_invalid(
-    forms: &[(&str, Form)],
+    formats: &[(&str, Format)],
     values: &BTreeMap<String, String>,
 ) -> Option<(String, String, Box<Message>)> {
-    forms.iter().find_map(|(key, form)| {
-        let text = values.get(*key).filter(|text| !form.fits(text))?;
-        Some(((*key).to_owned(), text.clone(), Box::new(form.description())))
+    formats.iter().find_map(|(key, expected)| {
+        let text = values.get(*key).filter(|text| !expected.accepts(text))?;
+        Some(((*key).to_owned(), text.clone(), Box::new(expected.description())))
     })
 }
 
@@ -220,14 +220,14 @@ fn unknown(key: &str, known: &[&str]) -> Message {
 mod tests {
     use super::*;
 
-    fn of(key: &str, text: &str) -> Result<(), SpecError> {
-        let set = BTreeMap::from([(key.to_owned(), text.to_owned())]);
-        check(&set, &set)
+    fn check_setting(key: &str, text: &str) -> Result<(), SpecError> {
+        let settings = BTreeMap::from([(key.to_owned(), text.to_owned())]);
+        check(&settings, &settings)
     }
 
     #[test]
     fn invalid_settings_are_rejected_with_the_expected_format() {
-        for (key, text, needed) in [
+        for (key, text, expected) in [
             ("com.openfaas.scale.min", "many", "0 to 10000"),
             ("com.openfaas.scale.target", "5,5", "50 or 0.9"),
             ("com.openfaas.scale.down.window", "soon", "a duration"),
@@ -238,8 +238,8 @@ mod tests {
             ("com.openfaas.retry.codes", "500;502", "500,502"),
             ("com.openfaas.retry.attempts", "-1", "such as 3"),
         ] {
-            let words = of(key, text).unwrap_err().to_string();
-            assert!(words.contains(key) && words.contains(needed), "{words}");
+            let error = check_setting(key, text).unwrap_err().to_string();
+            assert!(error.contains(key) && error.contains(expected), "{error}");
         }
     }
 
@@ -254,7 +254,7 @@ mod tests {
             ("com.openfaas.retry.min_wait", "0s"),
             ("com.openfaas.scale.type", "whatever"),
         ] {
-            assert_eq!(of(key, text), Ok(()), "{key}");
+            assert_eq!(check_setting(key, text), Ok(()), "{key}");
         }
     }
 }

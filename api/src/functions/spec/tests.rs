@@ -116,9 +116,9 @@ fn validation_errors_name_the_invalid_field() {
             "bramble.egress: invalid destination `home`",
         ),
     ];
-    for (extra, word) in cases {
+    for (extra, expected) in cases {
         let error = check(extra).unwrap_err().to_string();
-        assert!(error.contains(word), "{extra}: {error}");
+        assert!(error.contains(expected), "{extra}: {error}");
     }
 }
 
@@ -198,14 +198,18 @@ fn long_exec_timeout_raises_io_timeouts_and_stop_grace() {
             .collect();
         (env.join(" "), spec.stop_grace().as_secs())
     };
-    let quiet = "healthcheck_interval=1s".to_owned();
-    assert_eq!(watchdog(""), (quiet.clone(), 60));
-    assert_eq!(watchdog(r#""exec_timeout":"20s""#), (quiet.clone(), 60));
-    let both = |seconds: u64| format!("{quiet} read_timeout={seconds}s write_timeout={seconds}s");
-    assert_eq!(watchdog(r#""exec_timeout":"1m""#), (both(600), 120));
-    assert_eq!(watchdog(r#""exec_timeout":"10m""#), (both(605), 600));
-    assert_eq!(watchdog(r#""exec_timeout":"2h""#), (both(7205), 7200));
-    assert_eq!(watchdog(r#""exec_timeout":"0""#), (both(86_405), 600), "no limit");
+    let base = "healthcheck_interval=1s".to_owned();
+    assert_eq!(watchdog(""), (base.clone(), 60));
+    assert_eq!(watchdog(r#""exec_timeout":"20s""#), (base.clone(), 60));
+    let with_timeouts = |seconds: u64| format!("{base} read_timeout={seconds}s write_timeout={seconds}s");
+    assert_eq!(watchdog(r#""exec_timeout":"1m""#), (with_timeouts(600), 120));
+    assert_eq!(watchdog(r#""exec_timeout":"10m""#), (with_timeouts(605), 600));
+    assert_eq!(watchdog(r#""exec_timeout":"2h""#), (with_timeouts(7205), 7200));
+    assert_eq!(
+        watchdog(r#""exec_timeout":"0""#),
+        (with_timeouts(86_405), 600),
+        "no limit"
+    );
 }
 
 #[test]

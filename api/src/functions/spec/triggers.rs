@@ -29,7 +29,7 @@ impl FunctionSpec {
     }
 
     /// Returns the `schedule` annotation, unless it is blank.
-    pub fn written_schedule(&self) -> Option<&str> {
+    pub fn schedule_annotation(&self) -> Option<&str> {
         let text = self.annotations.get(schedule::ANNOTATION)?.trim();
         (!text.is_empty()).then_some(text)
     }
@@ -37,12 +37,14 @@ impl FunctionSpec {
     /// Whether the function has a schedule that was ignored at deployment. Such a schedule stays off until the next
     /// deployment.
     pub fn has_dormant_schedule(&self) -> bool {
-        self.written_schedule().is_some() && !self.standalone_schedule && !self.has_cron_topic()
+        self.schedule_annotation().is_some() && !self.standalone_schedule && !self.has_cron_topic()
     }
 
     /// Returns the function's active schedule, if any.
     pub fn schedule(&self) -> Option<Schedule> {
-        let text = self.written_schedule().filter(|_| !self.has_dormant_schedule())?;
+        let text = self
+            .schedule_annotation()
+            .filter(|_| !self.has_dormant_schedule())?;
         Schedule::parse(text).ok()
     }
 
@@ -51,14 +53,14 @@ impl FunctionSpec {
     /// # Errors
     /// Returns the reason why the schedule would never run.
     pub fn check_schedule(&self) -> Result<(), ScheduleError> {
-        match self.written_schedule() {
+        match self.schedule_annotation() {
             Some(text) => Schedule::check(text),
             None if self.listed_topics().count() > self.topics().count() => Err(ScheduleError::Missing),
             None => Ok(()),
         }
     }
 
-    fn written_events(&self) -> &str {
+    fn events_annotation(&self) -> &str {
         self.annotations
             .get(events::ANNOTATION)
             .map_or("", String::as_str)
@@ -66,7 +68,7 @@ impl FunctionSpec {
 
     /// Whether the function lists events, but was deployed by a version that ignored them.
     pub fn has_dormant_events(&self) -> bool {
-        self.events.is_empty() && !events::parse(self.written_events()).is_ok_and(|kinds| kinds.is_empty())
+        self.events.is_empty() && !events::parse(self.events_annotation()).is_ok_and(|kinds| kinds.is_empty())
     }
 
     /// Checks the triggers of a new deployment, and turns its schedule on.
@@ -79,7 +81,7 @@ impl FunctionSpec {
                 Err(error) => return Err(SpecError::Topic(error)),
             }
         }
-        self.events = events::parse(self.written_events()).map_err(SpecError::Event)?;
+        self.events = events::parse(self.events_annotation()).map_err(SpecError::Event)?;
         self.standalone_schedule = self.has_dormant_schedule();
         Ok(())
     }

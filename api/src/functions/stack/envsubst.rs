@@ -23,7 +23,7 @@ use text::glob::{self, Pattern};
 use crate::{Message, ToMessage, encoding::yaml, message};
 
 /// The maximum nesting depth of substitutions, which bounds the recursion.
-const DEEPEST: usize = 16;
+const MAX_DEPTH: usize = 16;
 
 /// A substitution that is unterminated or has an unknown form.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,7 +31,7 @@ pub(super) struct BadSubstitution {
     /// The line number, starting at 1.
     pub(super) line: usize,
     /// The first characters of the substitution.
-    pub(super) begins: String,
+    pub(super) excerpt: String,
 }
 
 impl ToMessage for BadSubstitution {
@@ -39,34 +39,34 @@ impl ToMessage for BadSubstitution {
         let problem = message!(
             "stack.invalid-substitution",
             "`{text}` is not a valid substitution; use $$ for a literal dollar sign",
-            text = self.begins
+            text = self.excerpt
         );
         yaml::at_line(self.line, &problem)
     }
 }
 
-/// Replaces every `${…}` in `text`, looking up variables with `value`. An empty value means that the variable is not
+/// Replaces every `${…}` in `text`, looking up variables with `lookup`. An empty value means that the variable is not
 /// set.
 ///
 /// # Errors
 /// Returns the first substitution that cannot be parsed.
-pub(super) fn substitute(text: &str, value: &dyn Fn(&str) -> String) -> Result<String, BadSubstitution> {
+pub(super) fn substitute(text: &str, lookup: &dyn Fn(&str) -> String) -> Result<String, BadSubstitution> {
     let mut reader = Reader {
         text,
-        at: 0,
+        position: 0,
         depth: 0,
-        value,
+        lookup,
     };
-    let mut done = String::with_capacity(text.len());
+    let mut output = String::with_capacity(text.len());
     while let Some(c) = reader.next() {
         match (c, reader.peek()) {
-            ('$', Some('$')) | ('\\', Some('/' | '\\')) => done.extend(reader.next()),
+            ('$', Some('$')) | ('\\', Some('/' | '\\')) => output.extend(reader.next()),
             ('$', Some('{')) => {
-                let begin = reader.at - 1;
+                let start = reader.position - 1;
                 reader.next();
                 let replaced = reader.substitution().ok_or_else(|| BadSubstitution {
-                    line: text[..begin].matches('\n').count() + 1,
-                    begins: text[begin..]
+                    line: text[..start].matches('\n').count() + 1,
+                    excerpt: text[start..]
                         .lines()
                         .next()
                         .unwrap_or_default()
@@ -74,25 +74,25 @@ pub(super) fn substitute(text: &str, value: &dyn Fn(&str) -> String) -> Result<S
                         .take(30)
                         .collect(),
                 })?;
-                done.push_str(&replaced);
+                output.push_str(&replaced);
             }
-            _ => done.push(c),
+            _ => output.push(c),
         }
     }
-    Ok(done)
+    Ok(output)
 }
 
 struct Reader<'a> {
     text: &'a str,
-    at: usize,
+    position: usize,
     /// The current nesting depth.
     depth: usize,
-    value: &'a dyn Fn(&str) -> String,
+    lookup: &'a dyn Fn(&str) -> String,
 }
 
 impl Reader<'_> {
     fn rest(&self) -> &str {
-        &self.text[self.at..]
+        &self.text[self.position..]
     }
 
     fn peek(&self) -> Option<char> {
@@ -101,16 +101,16 @@ impl Reader<'_> {
 
     fn next(&mut self) -> Option<char> {
         let c = self.peek()?;
-        self.at += c.len_utf8();
+        self.position += c.len_utf8();
         Some(c)
     }
 
     fn take(&mut self, text: &str) -> bool {
-        let there = self.rest().starts_with(text);
-        if there {
-            self.at += text.len();
+        let found = self.rest().starts_with(text);
+        if found {
+            self.position += text.len();
         }
-        there
+        found
     }
 
     /// Consumes the first of `choices` that matches. Longer choices must come first.
@@ -118,11 +118,11 @@ impl Reader<'_> {
         choices.iter().copied().find(|choice| self.take(choice))
     }
 
-    fn take_while(&mut self, wanted: impl Fn(char) -> bool) -> String {
+    fn take_while(&mut self, accept: impl Fn(char) -> bool) -> String {
         let mut taken = String::new();
-        while let Some(c) = self.peek().filter(|c| wanted(*c)) {
+        while let Some(c) = self.peek().filter(|c| accept(*c)) {
             taken.push(c);
-            self.at += c.len_utf8();
+            self.position += c.len_utf8();
         }
         taken
     }
@@ -134,23 +134,23 @@ impl Reader<'_> {
 
     /// Expands the substitution that follows `${`, and consumes its closing brace.
     fn substitution(&mut self) -> Option<String> {
-        if self.depth == DEEPEST {
+        if self.depth == MAX_DEPTH {
             return None;
         }
         self.depth += 1;
-        let replaced = self.any_form();
+        let replaced = self.expand();
         self.depth -= 1;
         replaced
     }
 
-    fn any_form(&mut self) -> Option<String> {
+    fn expand(&mut self) -> Option<String> {
         if self.take("#") {
             let name = self.name()?;
-            let length = (self.value)(&name).chars().count();
+            let length = (self.lookup)(&name).chars().count();
             return self.take("}").then(|| length.to_string());
         }
         let name = self.name()?;
-        let value = (self.value)(&name);
+        let value = (self.lookup)(&name);
         if self.take("}") {
             return Some(value);
         }
@@ -158,17 +158,17 @@ impl Reader<'_> {
             let default = self.default()?;
             return Some(if value.is_empty() { default } else { value });
         }
-        if let Some(which) = self.take_any(&["^^", "^", ",,", ","]) {
-            return self.take("}").then(|| change_case(&value, which));
+        if let Some(operator) = self.take_any(&["^^", "^", ",,", ","]) {
+            return self.take("}").then(|| change_case(&value, operator));
         }
         if self.take(":") {
-            return self.part_of(&value);
+            return self.expand_substring(&value);
         }
-        if let Some(which) = self.take_any(&["##", "#", "%%", "%"]) {
+        if let Some(operator) = self.take_any(&["##", "#", "%%", "%"]) {
             let pattern = self.argument(|c| c != '}', false)?;
-            return self.take("}").then(|| cut(&value, which, &pattern));
+            return self.take("}").then(|| strip_pattern(&value, operator, &pattern));
         }
-        let which = self.take_any(&["//", "/#", "/%", "/"])?;
+        let operator = self.take_any(&["//", "/#", "/%", "/"])?;
         let old = self.argument(|c| c != '/', true)?;
         if self.take_while(|c| c == '/').is_empty() {
             return None;
@@ -177,7 +177,7 @@ impl Reader<'_> {
             '}' => String::new(),
             _ => self.argument(|c| c != '}', true)?,
         };
-        self.take("}").then(|| replace(&value, which, &old, &new))
+        self.take("}").then(|| replace(&value, operator, &old, &new))
     }
 
     /// Reads a default value, including nested substitutions and the closing `}`.
@@ -196,7 +196,7 @@ impl Reader<'_> {
     }
 
     /// Reads one nested substitution, or a non-empty run of characters that satisfy `accept`.
-    fn argument(&mut self, wanted: impl Fn(char) -> bool, escapes: bool) -> Option<String> {
+    fn argument(&mut self, accept: impl Fn(char) -> bool, escapes: bool) -> Option<String> {
         if self.take("${") {
             return self.substitution();
         }
@@ -206,7 +206,7 @@ impl Reader<'_> {
             if escaped {
                 self.next();
                 text.extend(self.next());
-            } else if wanted(c) && !self.rest().starts_with("${") {
+            } else if accept(c) && !self.rest().starts_with("${") {
                 text.extend(self.next());
             } else {
                 break;
@@ -216,19 +216,19 @@ impl Reader<'_> {
     }
 
     /// Reads `p}` or `p:n}`, and returns that substring of `value`.
-    fn part_of(&mut self, value: &str) -> Option<String> {
+    fn expand_substring(&mut self, value: &str) -> Option<String> {
         let from = self.argument(|c| c != ':' && c != '}', false)?;
         let length = if self.take(":") {
             Some(self.argument(|c| c != '}', false)?)
         } else {
             None
         };
-        self.take("}").then(|| part(value, &from, length.as_deref()))
+        self.take("}").then(|| substring(value, &from, length.as_deref()))
     }
 }
 
 /// As in shells, an invalid number selects the whole value.
-fn part(value: &str, from: &str, length: Option<&str>) -> String {
+fn substring(value: &str, from: &str, length: Option<&str>) -> String {
     let characters: Vec<char> = value.chars().collect();
     let Ok(from) = from.parse::<i64>() else {
         return value.to_owned();
@@ -244,13 +244,13 @@ fn part(value: &str, from: &str, length: Option<&str>) -> String {
         Some(Ok(length)) => from.saturating_add(length.max(0)).min(end),
         Some(Err(_)) => return value.to_owned(),
     };
-    let place = |number: i64| usize::try_from(number).unwrap_or(0);
-    characters[place(from)..place(to)].iter().collect()
+    let index = |number: i64| usize::try_from(number).unwrap_or(0);
+    characters[index(from)..index(to)].iter().collect()
 }
 
-fn change_case(value: &str, which: &str) -> String {
+fn change_case(value: &str, operator: &str) -> String {
     let mut characters = value.chars();
-    match which {
+    match operator {
         "^^" => value.to_uppercase(),
         ",," => value.to_lowercase(),
         "^" => characters
@@ -262,10 +262,10 @@ fn change_case(value: &str, which: &str) -> String {
     }
 }
 
-fn cut(value: &str, which: &str, pattern: &str) -> String {
+fn strip_pattern(value: &str, operator: &str, pattern: &str) -> String {
     let pattern: Pattern = glob::parse(pattern);
-    let ends = value.char_indices().map(|(at, _)| at).chain([value.len()]);
-    let from_start = which.starts_with('#');
+    let boundaries = value.char_indices().map(|(at, _)| at).chain([value.len()]);
+    let from_start = operator.starts_with('#');
     let matching = |at: &usize| {
         if from_start {
             *at > 0 && glob::matches(&pattern, &value[..*at])
@@ -273,21 +273,21 @@ fn cut(value: &str, which: &str, pattern: &str) -> String {
             *at < value.len() && glob::matches(&pattern, &value[*at..])
         }
     };
-    let mut places = ends.filter(matching);
+    let mut positions = boundaries.filter(matching);
     // The first match is the shortest prefix or the longest suffix.
-    let place = match which {
-        "#" | "%%" => places.next(),
-        _ => places.next_back(),
+    let position = match operator {
+        "#" | "%%" => positions.next(),
+        _ => positions.next_back(),
     };
-    match place {
+    match position {
         None => value.to_owned(),
         Some(at) if from_start => value[at..].to_owned(),
         Some(at) => value[..at].to_owned(),
     }
 }
 
-fn replace(value: &str, which: &str, old: &str, new: &str) -> String {
-    match which {
+fn replace(value: &str, operator: &str, old: &str, new: &str) -> String {
+    match operator {
         "//" => value.replace(old, new),
         "/#" => value
             .strip_prefix(old)
@@ -404,7 +404,7 @@ mod tests {
         for text in bad {
             let error = substitute(&format!("a\nb: {text}\nc"), &value).unwrap_err();
             assert_eq!(error.line, 2, "{text}: {error:?}");
-            assert!(error.begins.starts_with(text), "{text}: {error:?}");
+            assert!(error.excerpt.starts_with(text), "{text}: {error:?}");
         }
     }
 }

@@ -49,8 +49,8 @@ pub struct ListedFunction {
 
 impl StackListing {
     /// Parses a stack file without reading any other file or the environment.
-    pub fn of(bytes: &[u8]) -> Self {
-        let (text, guesses) = yaml::understood(bytes);
+    pub fn parse(bytes: &[u8]) -> Self {
+        let (text, guesses) = yaml::decode_leniently(bytes);
         let notes = guesses.into_iter().chain(unused_keys(&text)).collect();
         let variables = RefCell::new(BTreeSet::new());
         let unset = |name: &str| {

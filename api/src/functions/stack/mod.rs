@@ -72,7 +72,7 @@ struct Provider {
 }
 
 /// A map of strings, in which a missing value means the empty string.
-pub type Texts = BTreeMap<String, Option<String>>;
+pub type StringMap = BTreeMap<String, Option<String>>;
 
 /// One function of a stack file as written.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
@@ -88,13 +88,13 @@ pub struct StackFunction {
     pub skip_build: Option<bool>,
     /// The Dockerfile's build arguments.
     #[serde(default)]
-    pub build_args: Option<Texts>,
+    pub build_args: Option<StringMap>,
     /// The template's package groups to install in the image.
     #[serde(default)]
     pub build_options: Option<Vec<String>>,
     /// Files with secrets for the build.
     #[serde(default)]
-    pub build_secrets: Option<Texts>,
+    pub build_secrets: Option<StringMap>,
     /// Whether the `platforms` key is present.
     #[serde(default, alias = "Platforms", deserialize_with = "is_present")]
     pub platforms: bool,
@@ -109,7 +109,7 @@ pub struct StackFunction {
     pub namespace: Option<String>,
     /// Environment variables.
     #[serde(default, alias = "Environment")]
-    pub environment: Option<Texts>,
+    pub environment: Option<StringMap>,
     /// Files with further variables, which override `environment`.
     #[serde(default)]
     pub environment_file: Option<Vec<String>>,
@@ -121,10 +121,10 @@ pub struct StackFunction {
     pub constraints: Option<Vec<String>>,
     /// Labels.
     #[serde(default, alias = "Labels")]
-    pub labels: Option<Texts>,
+    pub labels: Option<StringMap>,
     /// Annotations.
     #[serde(default, alias = "Annotations")]
-    pub annotations: Option<Texts>,
+    pub annotations: Option<StringMap>,
     /// Resource limits for each replica.
     #[serde(default, alias = "Limits")]
     pub limits: Option<StackResources>,
@@ -139,7 +139,7 @@ pub struct StackFunction {
 impl StackFunction {
     /// Returns the request that deploys this function as `name`.
     pub fn deployment(self, name: &str) -> FunctionDeployment {
-        let environment = texts(self.environment);
+        let environment = string_map(self.environment);
         FunctionDeployment {
             service: name.to_owned(),
             image: self.image.unwrap_or_default(),
@@ -147,11 +147,11 @@ impl StackFunction {
             namespace: self.namespace.unwrap_or_default(),
             env_process: self.fprocess.filter(|process| !process.is_empty()),
             env_vars: (!environment.is_empty()).then_some(environment),
-            constraints: self.constraints.filter(|all| !all.is_empty()),
-            secrets: self.secrets.filter(|all| !all.is_empty()),
+            constraints: self.constraints.filter(|list| !list.is_empty()),
+            secrets: self.secrets.filter(|list| !list.is_empty()),
             // Sent even when empty, as other clients do.
-            labels: Some(texts(self.labels)),
-            annotations: Some(texts(self.annotations)),
+            labels: Some(string_map(self.labels)),
+            annotations: Some(string_map(self.annotations)),
             limits: self.limits.and_then(resources),
             requests: self.requests.and_then(resources),
             read_only_root_filesystem: self.readonly_root_filesystem.unwrap_or(false),
@@ -163,17 +163,17 @@ fn is_present<'de, D: serde::Deserializer<'de>>(value: D) -> Result<bool, D::Err
     Ok(Option::<serde::de::IgnoredAny>::deserialize(value)?.is_some())
 }
 
-fn texts(texts: Option<Texts>) -> BTreeMap<String, String> {
+fn string_map(texts: Option<StringMap>) -> BTreeMap<String, String> {
     let pairs = texts.into_iter().flatten();
     pairs
         .map(|(key, value)| (key, value.unwrap_or_default()))
         .collect()
 }
 
-fn resources(written: StackResources) -> Option<FunctionResources> {
+fn resources(amounts: StackResources) -> Option<FunctionResources> {
     let resources = FunctionResources {
-        memory: written.memory.unwrap_or_default(),
-        cpu: written.cpu.unwrap_or_default(),
+        memory: amounts.memory.unwrap_or_default(),
+        cpu: amounts.cpu.unwrap_or_default(),
         ..FunctionResources::default()
     };
     (resources != FunctionResources::default()).then_some(resources)
@@ -195,7 +195,7 @@ pub struct StackResources {
 pub struct EnvironmentFile {
     /// The environment.
     #[serde(default)]
-    pub environment: Option<Texts>,
+    pub environment: Option<StringMap>,
 }
 
 /// A template's settings, stored alongside its files.
@@ -229,7 +229,7 @@ impl Stack {
     /// Returns the problem, with its line number if known.
     pub fn parse(text: &str, environment: Option<&dyn Fn(&str) -> String>) -> Result<Self, Message> {
         let text = match environment {
-            Some(value) => &envsubst::substitute(text, value).map_err(|bad| bad.message())?,
+            Some(value) => &envsubst::substitute(text, value).map_err(|error| error.message())?,
             None => text,
         };
         let stack: Self = yaml::read(text)?;

@@ -83,12 +83,12 @@ fn capitalised_keys_are_accepted_and_typos_are_reported() {
     );
     assert_eq!(unused_keys(&text), [""; 0]);
     let text = STACK.replace("    environment:", "    enviroment:");
-    let told = unused_keys(&text);
+    let warnings = unused_keys(&text);
     assert!(
-        told.len() == 1
-            && told[0].contains("`enviroment`")
-            && told[0].ends_with("did you mean `environment`?"),
-        "{told:?}"
+        warnings.len() == 1
+            && warnings[0].contains("`enviroment`")
+            && warnings[0].ends_with("did you mean `environment`?"),
+        "{warnings:?}"
     );
 }
 
@@ -168,20 +168,20 @@ functions:
       greeting: "Grüße"
 "#;
     let windows = clean.replace('\n', "\r\n");
-    let old_windows = windows.chars().map(|letter| u8::try_from(letter).unwrap());
+    let latin1 = windows.chars().map(|letter| u8::try_from(letter).unwrap());
     let notepad = format!("\u{feff}{windows}");
-    let two_bytes = notepad.encode_utf16().flat_map(u16::to_le_bytes);
-    let phone = clean.replace(": \"", ": “").replace("\"\n", "”\n");
-    let page = clean.replace("  ", "\u{a0} ");
-    let read = |bytes: &[u8]| Stack::parse(&yaml::understood(bytes).0, None);
+    let utf16 = notepad.encode_utf16().flat_map(u16::to_le_bytes);
+    let curly_quotes = clean.replace(": \"", ": “").replace("\"\n", "”\n");
+    let non_breaking_spaces = clean.replace("  ", "\u{a0} ");
+    let read = |bytes: &[u8]| Stack::parse(&yaml::decode_leniently(bytes).0, None);
     let expected = read(clean.as_bytes());
     assert!(expected.is_ok(), "{expected:?}");
     for saved in [
-        old_windows.collect(),
-        two_bytes.collect(),
+        latin1.collect(),
+        utf16.collect(),
         notepad.into_bytes(),
-        phone.into_bytes(),
-        page.into_bytes(),
+        curly_quotes.into_bytes(),
+        non_breaking_spaces.into_bytes(),
         format!("```yaml{clean}```\n").into_bytes(),
     ] {
         assert_eq!(read(&saved), expected, "{saved:?}");
@@ -192,7 +192,7 @@ const HEAD: &str = "provider:\n  name: openfaas\nfunctions:\n";
 
 #[test]
 fn listing_reports_variables_and_files_without_reading_them() {
-    let listing = StackListing::of(
+    let listing = StackListing::parse(
         format!("{STACK}    lang: node\n    handler: ./fn1\n    environment_file: [Cargo.toml]\n    lables: {{a: “${{PATH}}”}}\n").as_bytes(),
     );
     assert_eq!(listing.problem, None);
@@ -204,14 +204,14 @@ fn listing_reports_variables_and_files_without_reading_them() {
     assert_eq!(first.environment_files, ["Cargo.toml"]);
     assert_eq!(first.deployment.env_vars, None);
     assert_eq!(ping.deployment.image, "docker.io/me/url-ping:latest");
-    assert_eq!(ping.handler, None, "somebody else builds it");
+    assert_eq!(ping.handler, None, "skip_build is set");
     let notes = listing.notes.join("\n");
     assert!(
         notes.contains("curly") && notes.contains("did you mean `labels`?"),
         "{notes}"
     );
 
-    let path = StackListing::of(format!("{HEAD}  a:\n    fprocess: echo ${{PATH}}.\n").as_bytes());
+    let path = StackListing::parse(format!("{HEAD}  a:\n    fprocess: echo ${{PATH}}.\n").as_bytes());
     assert_eq!(
         path.functions[0].deployment.env_process.as_deref(),
         Some("echo .")
@@ -243,7 +243,7 @@ fn files_that_would_exhaust_memory_or_stack_are_rejected() {
     ] {
         // Half the stack size of a node's threads.
         let thread = std::thread::Builder::new().stack_size(512 << 10);
-        let read = thread.spawn(move || StackListing::of(format!("{HEAD}{functions}").as_bytes()));
+        let read = thread.spawn(move || StackListing::parse(format!("{HEAD}{functions}").as_bytes()));
         let listing = read.unwrap().join().unwrap();
         let problem = listing.problem.unwrap();
         assert!(problem.contains(expected), "{expected}: {problem}");

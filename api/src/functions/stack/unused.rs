@@ -88,11 +88,11 @@ pub fn unused_keys(text: &str) -> Vec<Message> {
 
 /// Returns the keys that are neither `known` nor extensions (`x-…`). Single-word keys may be capitalised.
 fn unknown<'a>(keys: &'a Keys, known: &'a [&str]) -> impl Iterator<Item = &'a str> {
-    let is = |key: &str, known: &str| {
+    let is_match = |key: &str, known: &str| {
         key == known || !known.contains('_') && key.eq_ignore_ascii_case(known) && key[1..] == known[1..]
     };
     let keys = keys.keys().map(String::as_str);
-    keys.filter(move |key| !key.starts_with("x-") && !known.iter().any(|known| is(key, known)))
+    keys.filter(move |key| !key.starts_with("x-") && !known.iter().any(|known| is_match(key, known)))
 }
 
 fn note(key: &str, known: &[&str]) -> Message {

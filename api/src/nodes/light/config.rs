@@ -66,26 +66,26 @@ pub enum ParseLightConfigError {
     #[error("invalid LED name `{0}`: use one listed by `ls /sys/class/leds`, such as `led:ACT`")]
     BadName(String),
     /// Not a number, or the wrong number of pins.
-    #[error("`{text}` must specify {wanted} by GPIO number, such as `{example}`")]
+    #[error("`{text}` must specify {expected} by GPIO number, such as `{example}`")]
     BadPins {
         /// The invalid setting.
         text: String,
         /// How many pins are needed.
-        wanted: &'static str,
+        expected: &'static str,
         /// An example of a valid setting.
         example: &'static str,
     },
     /// A pin that must not be used.
-    #[error("GPIO {pin} {why}: use one of 5, 6, 12, 13, 16, 17, 22 to 27")]
-    Taken {
+    #[error("GPIO {pin} {reason}: use one of 5, 6, 12, 13, 16, 17, 22 to 27")]
+    ReservedPin {
         /// The pin.
         pin: u8,
         /// Why the pin cannot be used.
-        why: &'static str,
+        reason: &'static str,
     },
     /// One pin was named twice.
     #[error("GPIO {0} is listed twice: each colour needs a separate pin, as in `rgb:17,27,22`")]
-    Twice(u8),
+    DuplicatePin(u8),
 }
 
 const INVERTED: &str = ",inverted";
@@ -112,11 +112,11 @@ impl FromStr for LightConfig {
                 inverted,
             },
             ("gpio", Some(pins)) => {
-                let [pin] = numbers(text, pins, "one pin", "gpio:17")?;
+                let [pin] = parse_pins(text, pins, "one pin", "gpio:17")?;
                 Self::Gpio { pin, inverted }
             }
             ("rgb", Some(pins)) => Self::Rgb {
-                pins: numbers(text, pins, "three pins", "rgb:17,27,22")?,
+                pins: parse_pins(text, pins, "three pins", "rgb:17,27,22")?,
                 inverted,
             },
             ("onboard", None) if inverted => Self::OnboardInverted,
@@ -139,33 +139,33 @@ fn led_name(name: &str) -> Result<String, ParseLightConfigError> {
     Ok(name.to_owned())
 }
 
-fn numbers<const N: usize>(
+fn parse_pins<const N: usize>(
     text: &str,
     pins: &str,
-    wanted: &'static str,
+    expected: &'static str,
     example: &'static str,
 ) -> Result<[u8; N], ParseLightConfigError> {
-    let bad = || ParseLightConfigError::BadPins {
+    let invalid = || ParseLightConfigError::BadPins {
         text: text.to_owned(),
-        wanted,
+        expected,
         example,
     };
     let pins: Vec<u8> = pins
         .split(',')
         .map(|pin| pin.trim().parse().ok().filter(|pin| *pin <= 27))
         .collect::<Option<_>>()
-        .ok_or_else(bad)?;
+        .ok_or_else(invalid)?;
     for (n, pin) in pins.iter().copied().enumerate() {
-        let why = match pin {
+        let reason = match pin {
             0 | 1 => "is reserved for HATs, such as PoE boards",
             2 | 3 => "is pulled up for I2C, so an LED on it would never turn off",
             14 | 15 => "is used by the serial console",
-            _ if pins[..n].contains(&pin) => return Err(ParseLightConfigError::Twice(pin)),
+            _ if pins[..n].contains(&pin) => return Err(ParseLightConfigError::DuplicatePin(pin)),
             _ => continue,
         };
-        return Err(ParseLightConfigError::Taken { pin, why });
+        return Err(ParseLightConfigError::ReservedPin { pin, reason });
     }
-    pins.try_into().map_err(|_| bad())
+    pins.try_into().map_err(|_| invalid())
 }
 
 impl fmt::Display for LightConfig {
@@ -235,7 +235,7 @@ mod tests {
 
     #[test]
     fn every_error_suggests_a_fix() {
-        for (text, cure) in [
+        for (text, hint) in [
             ("", "`onboard`"),
             ("disco", "unknown light `disco`: use `onboard`, `led:NAME`"),
             ("blinkt,inverted", "unknown light `blinkt,inverted`"),
@@ -255,7 +255,7 @@ mod tests {
             ("rgb:17,27,17", "GPIO 17 is listed twice"),
         ] {
             let error = text.parse::<LightConfig>().unwrap_err().to_string();
-            assert!(error.contains(cure), "{text}: {error}");
+            assert!(error.contains(hint), "{text}: {error}");
         }
     }
 }

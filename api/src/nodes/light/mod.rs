@@ -40,9 +40,9 @@ pub struct Light {
 
 impl Light {
     /// Creates a light that shows `signal` at the default brightness, with no calls or replicas.
-    pub fn of(says: LightSignal) -> Self {
+    pub fn of(signal: LightSignal) -> Self {
         Self {
-            says,
+            says: signal,
             ..Self::default()
         }
     }
@@ -99,7 +99,7 @@ impl LightSettings {
     /// Returns the brightness at this minute of the day, in percent.
     pub fn brightness_at(self, minute_of_day: u16) -> u8 {
         match self.quiet {
-            Some(quiet) if quiet.contain(minute_of_day) => 0,
+            Some(quiet) if quiet.contains(minute_of_day) => 0,
             _ => self.brightness.min(100),
         }
     }

@@ -32,7 +32,7 @@ impl ToMessage for ParseQuietHoursError {
 
 impl QuietHours {
     /// Whether lights stay dark at this minute of the day, local time.
-    pub fn contain(self, minute_of_day: u16) -> bool {
+    pub fn contains(self, minute_of_day: u16) -> bool {
         if self.from <= self.to {
             (self.from..self.to).contains(&minute_of_day)
         } else {
@@ -100,11 +100,11 @@ mod tests {
     #[test]
     fn quiet_hours_may_span_midnight() {
         let night: QuietHours = "22:00 - 7:30".parse().unwrap();
-        let quiet = |hour: u16, minute: u16| night.contain(hour * 60 + minute);
+        let quiet = |hour: u16, minute: u16| night.contains(hour * 60 + minute);
         assert!(quiet(22, 0) && quiet(0, 0) && quiet(7, 29));
         assert!(!quiet(21, 59) && !quiet(7, 30) && !quiet(12, 0));
         let lesson: QuietHours = "09:00-10:00".parse().unwrap();
-        assert!(lesson.contain(9 * 60) && !lesson.contain(10 * 60) && !lesson.contain(0));
+        assert!(lesson.contains(9 * 60) && !lesson.contains(10 * 60) && !lesson.contains(0));
         assert_eq!(night.to_string(), "22:00-07:30");
     }
 

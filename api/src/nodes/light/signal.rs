@@ -220,8 +220,8 @@ mod tests {
 
     #[test]
     fn signals_are_serialised_by_name() {
-        for says in LightSignal::ALL {
-            assert_eq!(serde_json::to_value(says).unwrap(), says.name());
+        for signal in LightSignal::ALL {
+            assert_eq!(serde_json::to_value(signal).unwrap(), signal.name());
         }
     }
 

@@ -86,7 +86,7 @@ impl Field {
 struct Set(u64);
 
 impl Set {
-    fn has(self, value: i8) -> bool {
+    fn contains(self, value: i8) -> bool {
         self.0 >> value & 1 == 1
     }
 }
@@ -125,11 +125,11 @@ impl Days {
         }
     }
 
-    fn include(self, date: Date) -> bool {
+    fn includes(self, date: Date) -> bool {
         let (day, last) = (date.day(), date.days_in_month());
         let weekday = date.weekday().to_sunday_zero_offset();
         match self {
-            Self::OfMonth(days) => days.has(day),
+            Self::OfMonth(days) => days.contains(day),
             Self::LastOfMonth => day == last,
             Self::NearestWorkday(near) if near > last => false,
             Self::NearestWorkday(near) => match date.weekday() {
@@ -138,7 +138,7 @@ impl Days {
                 Weekday::Friday => near == day || near == day + 1 || (near == last && near == day + 2),
                 _ => near == day,
             },
-            Self::OfWeek(days) => days.has(weekday) || (weekday == 0 && days.has(7)),
+            Self::OfWeek(days) => days.contains(weekday) || (weekday == 0 && days.contains(7)),
             Self::LastWeekday(wanted) => weekday == wanted && day + 7 > last,
             Self::NthWeekday(wanted, nth) => weekday == wanted && (day + 6) / 7 == nth,
         }
@@ -196,12 +196,13 @@ impl Crontab {
         let from = from.checked_add(SignedDuration::from_secs(59)).ok()?;
         let (mut date, mut earliest) = (from.date(), (from.hour(), from.minute()));
         while date.year() <= last_year {
-            if !self.months.has(date.month()) {
+            if !self.months.contains(date.month()) {
                 date = date.last_of_month();
-            } else if self.days.is_empty() || self.days.iter().any(|days| days.include(date)) {
-                let hours = (earliest.0..24).filter(|hour| self.hours.has(*hour));
+            } else if self.days.is_empty() || self.days.iter().any(|days| days.includes(date)) {
+                let hours = (earliest.0..24).filter(|hour| self.hours.contains(*hour));
                 let mut times = hours.flat_map(|hour| (0..60).map(move |minute| (hour, minute)));
-                if let Some((hour, minute)) = times.find(|time| *time >= earliest && self.minutes.has(time.1))
+                if let Some((hour, minute)) =
+                    times.find(|time| *time >= earliest && self.minutes.contains(time.1))
                 {
                     return Some(date.at(hour, minute, 0, 0));
                 }

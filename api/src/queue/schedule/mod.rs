@@ -113,10 +113,10 @@ impl Schedule {
         if rules(text).count() > MAX_RULES {
             return Err(ScheduleError::TooMany);
         }
-        for (rule, written) in Self::parse(text)?.0.iter().zip(rules(text)) {
+        for (rule, rule_text) in Self::parse(text)?.0.iter().zip(rules(text)) {
             if let Rule::Crontab(crontab, _) = rule {
                 let first = crontab.next_after(jiff::Timestamp::UNIX_EPOCH, &TimeZone::UTC);
-                first.ok_or_else(|| ScheduleError::Never(written.to_owned()))?;
+                first.ok_or_else(|| ScheduleError::Never(rule_text.to_owned()))?;
             }
         }
         Ok(())
@@ -146,27 +146,27 @@ impl Schedule {
 
 impl Rule {
     fn parse(text: &str) -> Result<Self, ScheduleError> {
-        let wrong = || ScheduleError::Invalid(text.to_owned());
+        let invalid = || ScheduleError::Invalid(text.to_owned());
         let zoned = text.strip_prefix("CRON_TZ=").or_else(|| text.strip_prefix("TZ="));
         let (zone, text) = match zoned {
-            Some(zoned) => zoned.split_once(' ').ok_or_else(wrong)?,
+            Some(zoned) => zoned.split_once(' ').ok_or_else(invalid)?,
             None => ("", text),
         };
         let text = text.trim_start();
         if let Some(every) = text.strip_prefix("@every") {
             let every = duration::parse(every).filter(|every| *every >= Duration::from_secs(1));
-            return every.map(Self::Every).ok_or_else(wrong);
+            return every.map(Self::Every).ok_or_else(invalid);
         }
         let named = NAMED.iter().find(|(name, _)| text.eq_ignore_ascii_case(name));
         // The cron connector also accepts `?` as a wildcard.
         let fields = named.map_or(text, |(_, crontab)| crontab).replace('?', "*");
         let words: Vec<&str> = fields.split_whitespace().chain(zone.split_whitespace()).collect();
-        let (fields, zone) = match words.split_first_chunk().ok_or_else(wrong)? {
+        let (fields, zone) = match words.split_first_chunk().ok_or_else(invalid)? {
             (fields, []) => (fields, None),
-            (fields, [zone]) => (fields, Some(time_zone(zone).ok_or_else(wrong)?)),
-            _ => return Err(wrong()),
+            (fields, [zone]) => (fields, Some(time_zone(zone).ok_or_else(invalid)?)),
+            _ => return Err(invalid()),
         };
-        Ok(Self::Crontab(Crontab::parse(*fields).ok_or_else(wrong)?, zone))
+        Ok(Self::Crontab(Crontab::parse(*fields).ok_or_else(invalid)?, zone))
     }
 }
 
@@ -281,7 +281,7 @@ mod tests {
 
     #[test]
     fn invalid_schedules_are_rejected_with_an_example() {
-        for wrong in [
+        for invalid in [
             "",
             "soon",
             "* * * *",
@@ -297,8 +297,8 @@ mod tests {
             "CRON_TZ=Asia/Tokyo",
             "CRON_TZ=Nowhere 0 8 * * *",
         ] {
-            let error = Schedule::parse(wrong).unwrap_err().to_string();
-            assert!(error.contains("*/5 * * * *"), "{wrong}: {error}");
+            let error = Schedule::parse(invalid).unwrap_err().to_string();
+            assert!(error.contains("*/5 * * * *"), "{invalid}: {error}");
         }
     }
 }

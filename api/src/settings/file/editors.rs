@@ -2,7 +2,7 @@
 
 use toml::de::DeTable;
 
-use super::parts::{Begins, begins};
+use super::parts::{LineKind, line_kind};
 use crate::text;
 
 /// The fix for a file that a word processor has saved in its own format.
@@ -98,7 +98,7 @@ fn is_assignment(text: &str) -> bool {
 /// `ssid` may have swallowed the password.
 fn is_valid_string_setting(line: &str) -> bool {
     let has_strings = |table: &DeTable<'_>| table.values().all(|value| value.get_ref().is_str());
-    matches!(begins(line), Begins::OtherKey | Begins::CardKey)
+    matches!(line_kind(line), LineKind::OtherKey | LineKind::CardKey)
         && DeTable::parse(line).is_ok_and(|table| has_strings(table.get_ref()))
 }
 

@@ -17,8 +17,8 @@ use std::{collections::BTreeMap, fmt, net::SocketAddr};
 use toml::{Spanned, de::DeValue};
 
 use self::{
-    parts::Begins,
-    sections::{Piece, read_string},
+    parts::LineKind,
+    sections::{Section, read_string},
 };
 use crate::{
     Message, message,
@@ -53,14 +53,14 @@ const KEYS: [&str; 13] = [
 ];
 
 /// The minimum length of a join key, in characters. It admits five words, but not a single word or a date.
-pub const SHORTEST_JOIN_KEY: usize = 16;
+pub const MIN_JOIN_KEY_CHARS: usize = 16;
 
 /// The maximum length of a join key, in characters. Anything longer is probably a file pasted by mistake.
-pub const LONGEST_JOIN_KEY: usize = 256;
+pub const MAX_JOIN_KEY_CHARS: usize = 256;
 
 /// A string from the file with its line number, for reporting problems later.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Written {
+pub struct LocatedString {
     /// The line, counted from 1.
     pub line: usize,
     /// The text.
@@ -85,7 +85,7 @@ pub struct Settings {
     /// A new admin password, for users who have forgotten theirs. Each one works only once.
     pub admin_password: Option<String>,
     /// Network interfaces on which nodes look for each other; if empty, all physical ones.
-    pub interfaces: Vec<Written>,
+    pub interfaces: Vec<LocatedString>,
     /// Other nodes, for networks that filter multicast: `address`, `address:port` or `name`.
     pub peers: Vec<Peer>,
     /// The engine that runs replicas.
@@ -112,7 +112,7 @@ impl fmt::Debug for Settings {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Peer {
     /// An IP address or host name.
-    pub place: String,
+    pub host: String,
     /// The node-to-node port.
     pub port: u16,
 }
@@ -120,7 +120,7 @@ pub struct Peer {
 impl From<SocketAddr> for Peer {
     fn from(address: SocketAddr) -> Self {
         Self {
-            place: match address {
+            host: match address {
                 SocketAddr::V6(v6) if v6.scope_id() != 0 => format!("{}%{}", v6.ip(), v6.scope_id()),
                 address => address.ip().to_string(),
             },
@@ -135,18 +135,22 @@ impl Peer {
     /// # Errors
     /// Returns a message that explains why `text` is invalid.
     pub fn parse(text: &str) -> Result<Self, String> {
-        if let Some(address) = text.parse::<SocketAddr>().ok().filter(|it| it.port() > 0) {
+        if let Some(address) = text
+            .parse::<SocketAddr>()
+            .ok()
+            .filter(|address| address.port() > 0)
+        {
             return Ok(address.into());
         }
-        if let Some((place, port)) = ip_and_port(text) {
+        if let Some((host, port)) = ip_and_port(text) {
             return Ok(Self {
-                place: place.to_owned(),
+                host: host.to_owned(),
                 port,
             });
         }
         // Brackets or an interface suffix indicate a malformed address rather than a host name.
         if text.contains(['[', ']', '%']) {
-            return Err(no_place(text));
+            return Err(invalid_address(text));
         }
         let (name, port) = match text.split_once(':') {
             None => (text, NODE_PORT),
@@ -166,39 +170,39 @@ impl Peer {
         let is_name = name.contains(|c: char| !c.is_ascii_digit() && c != '.');
         if is_name && name.split('.').all(is_label) && port > 0 {
             Ok(Self {
-                place: name.to_owned(),
+                host: name.to_owned(),
                 port,
             })
         } else {
-            Err(no_place(text))
+            Err(invalid_address(text))
         }
     }
 }
 
-fn no_place(text: &str) -> String {
+fn invalid_address(text: &str) -> String {
     format!("`{text}` is not a valid address: use one such as 192.168.1.20 or pi-4b-7f2a.local")
 }
 
 /// Parses an IPv6 address with or without brackets, port and interface, or a bare IPv4 address.
 fn ip_and_port(text: &str) -> Option<(&str, u16)> {
-    let (place, port) = match text.strip_prefix('[') {
+    let (host, port) = match text.strip_prefix('[') {
         None => (text, NODE_PORT),
         Some(rest) => match rest.split_once(']')? {
-            (place, "") => (place, NODE_PORT),
-            (place, port) => (
-                place,
+            (host, "") => (host, NODE_PORT),
+            (host, port) => (
+                host,
                 port.strip_prefix(':')?.parse().ok().filter(|port| *port > 0)?,
             ),
         },
     };
-    let (ip, interface) = place.split_once('%').unwrap_or((place, "eth0"));
-    let is_one = if place.contains('%') {
+    let (ip, interface) = host.split_once('%').unwrap_or((host, "eth0"));
+    let is_ip = if host.contains('%') {
         ip.parse::<std::net::Ipv6Addr>().is_ok()
     } else {
         ip.parse::<std::net::IpAddr>().is_ok()
     };
     let is_interface = !interface.is_empty() && !interface.contains(|c: char| c.is_whitespace() || c == '/');
-    (is_one && is_interface).then_some((place, port))
+    (is_ip && is_interface).then_some((host, port))
 }
 
 /// One problem in a file.
@@ -207,12 +211,12 @@ pub struct SettingsProblem {
     /// The line, counted from 1.
     pub line: usize,
     /// The problem and its fix, as a clause without a full stop.
-    pub words: String,
+    pub message: String,
 }
 
 impl fmt::Display for SettingsProblem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{FILE_NAME}, line {}: {}", self.line, self.words)
+        write!(f, "{FILE_NAME}, line {}: {}", self.line, self.message)
     }
 }
 
@@ -236,55 +240,60 @@ pub fn read(text: &str) -> (Settings, Vec<SettingsProblem>) {
     // The byte order mark that Notepad writes.
     let text = text.trim_start_matches('\u{feff}');
     let mut reader = Reader::default();
-    for piece in sections::pieces(text, |begins| begins != Begins::Nothing) {
-        reader.complaints.extend(piece.problem.clone());
-        for (key, value) in &piece.table {
-            let line = piece.line(key.span().start);
+    for section in sections::sections(text, |kind| kind != LineKind::Continuation) {
+        reader.problems.extend(section.problem.clone());
+        for (key, value) in &section.table {
+            let line = section.line(key.span().start);
             let key = key.get_ref().as_ref();
             let is_known = KEYS.contains(&key);
             // An invalid line may be part of a password, so it must not be quoted as an unknown key.
-            if !is_known && !piece.is_complete(value) {
+            if !is_known && !section.is_complete(value) {
                 continue;
             }
-            let taken = match reader.lines.get(key) {
+            let result = match reader.lines.get(key) {
                 Some(first) => Err(sections::set_twice(key, *first)),
-                None => reader.take(&piece, key, value),
+                None => reader.apply(&section, key, value),
             };
             // `[bramble]` is a header, which must not hide the key.
             if is_known && !value.get_ref().is_table() {
                 reader.lines.entry(key.to_owned()).or_insert(line);
             }
-            if let Err(words) = taken {
-                reader.complain(line, words);
+            if let Err(message) = result {
+                reader.report(line, message);
             }
         }
     }
-    reader.compare_names();
-    reader.complaints.sort_by_key(|complaint| complaint.line);
-    reader.complaints.dedup();
-    (reader.settings, reader.complaints)
+    reader.check_node_name();
+    reader.problems.sort_by_key(|problem| problem.line);
+    reader.problems.dedup();
+    (reader.settings, reader.problems)
 }
 
 #[derive(Default)]
 struct Reader {
     settings: Settings,
-    complaints: Vec<SettingsProblem>,
+    problems: Vec<SettingsProblem>,
     /// The line on which each key first appears.
     lines: BTreeMap<String, usize>,
 }
 
 impl Reader {
-    fn complain(&mut self, line: usize, words: String) {
-        self.complaints.push(SettingsProblem { line, words });
+    fn report(&mut self, line: usize, message: String) {
+        self.problems.push(SettingsProblem { line, message });
     }
 
-    fn take(&mut self, piece: &Piece<'_>, key: &str, spanned: &Spanned<DeValue<'_>>) -> Result<(), String> {
+    fn apply(
+        &mut self,
+        section: &Section<'_>,
+        key: &str,
+        spanned: &Spanned<DeValue<'_>>,
+    ) -> Result<(), String> {
         let value = spanned.get_ref();
         match key {
             "bramble" => self.settings.bramble = Some(name(key, value)?),
             "portal" => self.settings.portal = Some(name(key, value)?),
             "node_name" => match name(key, value)? {
-                everybody if everybody == "localhost" => {
+                reserved if reserved == "localhost" => {
                     return Err("node_name = \"localhost\" is reserved: choose another name".to_owned());
                 }
                 name => self.settings.node_name = Some(name),
@@ -332,42 +341,42 @@ impl Reader {
                 let number = value.as_integer();
                 let port =
                     number.and_then(|number| u16::from_str_radix(number.as_str(), number.radix()).ok());
-                let wrong =
+                let invalid =
                     "https_port must be a number up to 65535 without quotes, such as 443; 0 disables HTTPS";
-                self.settings.https_port = Some(port.ok_or(wrong)?);
+                self.settings.https_port = Some(port.ok_or(invalid)?);
             }
-            "interfaces" => self.settings.interfaces = self.list(piece, key, spanned)?,
+            "interfaces" => self.settings.interfaces = self.list(section, key, spanned)?,
             "light" => {
-                for written in self.list(piece, key, spanned)? {
-                    self.add_light(&written);
+                for item in self.list(section, key, spanned)? {
+                    self.add_light(&item);
                 }
             }
             "peers" => {
-                for Written { line, text } in self.list(piece, key, spanned)? {
+                for LocatedString { line, text } in self.list(section, key, spanned)? {
                     match Peer::parse(&text) {
                         Ok(peer) => self.settings.peers.push(peer),
-                        Err(words) => self.complain(line, format!("peers: {words}")),
+                        Err(error) => self.report(line, format!("peers: {error}")),
                     }
                 }
             }
-            unknown => return Err(not_known(unknown)),
+            unknown => return Err(unknown_key(unknown)),
         }
         Ok(())
     }
 
     /// Adds a light. If it is invalid, the on-board LED takes its place.
-    fn add_light(&mut self, written: &Written) {
-        let light = written.text.parse().unwrap_or_else(|error| {
-            self.complain(written.line, format!("light: {error}"));
+    fn add_light(&mut self, item: &LocatedString) {
+        let light = item.text.parse().unwrap_or_else(|error| {
+            self.report(item.line, format!("light: {error}"));
             LightConfig::Onboard
         });
         let lights = &mut self.settings.lights;
         let is_onboard =
             |light: &LightConfig| matches!(light, LightConfig::Onboard | LightConfig::OnboardInverted);
-        let mut taken = lights.iter().flat_map(LightConfig::pins).copied();
-        if let Some(pin) = taken.find(|pin| light.pins().contains(pin)) {
-            self.complain(
-                written.line,
+        let mut used_pins = lights.iter().flat_map(LightConfig::pins).copied();
+        if let Some(pin) = used_pins.find(|pin| light.pins().contains(pin)) {
+            self.report(
+                item.line,
                 format!("light: two lights use GPIO {pin}; only the first is used"),
             );
         } else if light != LightConfig::Onboard || !lights.iter().any(is_onboard) {
@@ -377,14 +386,14 @@ impl Reader {
     }
 
     /// Reports a node with the name of the bramble or its portal, which must not be tied to one node.
-    fn compare_names(&mut self) {
+    fn check_node_name(&mut self) {
         let bramble = self.settings.bramble.as_deref().unwrap_or(DEFAULT_NAME);
-        let leaders = [Some(bramble), self.settings.portal.as_deref()];
-        if self.settings.node_name.is_none() || !leaders.contains(&self.settings.node_name.as_deref()) {
+        let shared_names = [Some(bramble), self.settings.portal.as_deref()];
+        if self.settings.node_name.is_none() || !shared_names.contains(&self.settings.node_name.as_deref()) {
             return;
         }
         let name = self.settings.node_name.take().unwrap_or_default();
-        self.complain(
+        self.report(
             self.lines.get("node_name").copied().unwrap_or_default(),
             format!(
                 "node_name = \"{name}\" is already the name of the bramble: choose another name, or remove the line"
@@ -395,32 +404,32 @@ impl Reader {
     /// Returns the strings in a list, and reports any other items.
     fn list(
         &mut self,
-        piece: &Piece<'_>,
+        section: &Section<'_>,
         key: &str,
         value: &Spanned<DeValue<'_>>,
-    ) -> Result<Vec<Written>, String> {
+    ) -> Result<Vec<LocatedString>, String> {
         let items = match value.get_ref() {
             DeValue::Array(items) => items.iter().collect(),
             DeValue::String(_) => vec![value],
             _ => return Err(format!("{key} must be a list: {key} = [\"…\", \"…\"]")),
         };
         let is_list = matches!(value.get_ref(), DeValue::Array(_));
-        let mut good = Vec::new();
+        let mut valid = Vec::new();
         for item in items {
-            let line = piece.line(item.span().start);
+            let line = section.line(item.span().start);
             if is_list && !item.get_ref().is_str() {
-                self.complain(
+                self.report(
                     line,
                     format!("{key}: each item must be in quotes: {key} = [\"…\", \"…\"]"),
                 );
                 continue;
             }
             match read_string(key, item.get_ref()) {
-                Ok(text) => good.push(Written { line, text }),
-                Err(words) => self.complain(line, words),
+                Ok(text) => valid.push(LocatedString { line, text }),
+                Err(message) => self.report(line, message),
             }
         }
-        Ok(good)
+        Ok(valid)
     }
 }
 
@@ -440,11 +449,11 @@ pub fn weak_join_key(join_key: &str) -> Option<&'static str> {
 /// Checks the length of a join key.
 fn join_key(text: String) -> Result<String, String> {
     match text.chars().count() {
-        short if short < SHORTEST_JOIN_KEY => Err(format!(
-            "join_key has {short} characters but needs at least {SHORTEST_JOIN_KEY}: use five random words, for example; until then, this node must be admitted manually"
+        short if short < MIN_JOIN_KEY_CHARS => Err(format!(
+            "join_key has {short} characters but needs at least {MIN_JOIN_KEY_CHARS}: use five random words, for example; until then, this node must be admitted manually"
         )),
-        long if long > LONGEST_JOIN_KEY => Err(format!(
-            "join_key has {long} characters, but the limit is {LONGEST_JOIN_KEY}: use five random words, for example"
+        long if long > MAX_JOIN_KEY_CHARS => Err(format!(
+            "join_key has {long} characters, but the limit is {MAX_JOIN_KEY_CHARS}: use five random words, for example"
         )),
         _ => Ok(text),
     }
@@ -464,14 +473,14 @@ fn is_password_hash(text: &str) -> bool {
         .is_some_and(|(salt, hash)| is_base64(salt, 22) && is_base64(hash, 43))
 }
 
-fn not_known(key: &str) -> String {
-    let plain = |text: &str| text.to_ascii_lowercase().replace(['-', '_', ' '], "");
-    let near = KEYS.iter().find(|known| {
-        let (known, key) = (plain(known), plain(key));
-        let begun = known.starts_with(&key) && key.len() > 2;
-        begun || key.len() > 3 && strsim::osa_distance(&known, &key) <= 2
+fn unknown_key(key: &str) -> String {
+    let normalise = |text: &str| text.to_ascii_lowercase().replace(['-', '_', ' '], "");
+    let suggestion = KEYS.iter().find(|known| {
+        let (known, key) = (normalise(known), normalise(key));
+        let is_prefix = known.starts_with(&key) && key.len() > 2;
+        is_prefix || key.len() > 3 && strsim::osa_distance(&known, &key) <= 2
     });
-    match near {
+    match suggestion {
         Some(known) => format!("unknown key `{key}`; did you mean `{known}`?"),
         None => format!(
             "unknown key `{key}` is ignored; valid keys are {}",

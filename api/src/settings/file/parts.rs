@@ -33,7 +33,7 @@ pub const NETWORK_KEYS: [&str; 8] = [
 
 /// The kind of a line, judging by how it starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Begins {
+pub enum LineKind {
     /// `[card]`, `[[card.wifi]]` and the like.
     CardHeader,
     /// The header of another table.
@@ -45,32 +45,32 @@ pub enum Begins {
     /// A key that does not belong to the card.
     OtherKey,
     /// The continuation of a value, or any other line without a key.
-    Nothing,
+    Continuation,
 }
 
 /// Classifies the beginning of `line`.
-pub(super) fn begins(line: &str) -> Begins {
+pub(super) fn line_kind(line: &str) -> LineKind {
     let line = line.trim_start_matches('\u{feff}').trim_start();
     if let Some(rest) = line.strip_prefix('[') {
         return match first_word(rest.trim_start_matches('[')) {
             // A list within a list.
-            None => Begins::Nothing,
-            Some((word, _)) if is_card(word) => Begins::CardHeader,
+            None => LineKind::Continuation,
+            Some((word, _)) if is_card(word) => LineKind::CardHeader,
             // `[wifi]` written instead of `[card.wifi]`.
-            Some((word, _)) if CARD_KEYS.contains(&word) => Begins::CardKey,
-            Some((_, rest)) if rest.starts_with([']', '.']) => Begins::OtherHeader,
-            Some(_) => Begins::Nothing,
+            Some((word, _)) if CARD_KEYS.contains(&word) => LineKind::CardKey,
+            Some((_, rest)) if rest.starts_with([']', '.']) => LineKind::OtherHeader,
+            Some(_) => LineKind::Continuation,
         };
     }
     match first_word(line) {
         Some((word, rest)) if rest.starts_with('=') => match word {
-            word if CARD_KEYS.contains(&word) => Begins::CardKey,
-            word if NETWORK_KEYS.contains(&word) => Begins::NetworkKey,
-            _ => Begins::OtherKey,
+            word if CARD_KEYS.contains(&word) => LineKind::CardKey,
+            word if NETWORK_KEYS.contains(&word) => LineKind::NetworkKey,
+            _ => LineKind::OtherKey,
         },
-        Some((word, rest)) if rest.starts_with('.') && is_card(word) => Begins::CardKey,
-        Some((_, rest)) if rest.starts_with('.') && rest.contains('=') => Begins::OtherKey,
-        _ => Begins::Nothing,
+        Some((word, rest)) if rest.starts_with('.') && is_card(word) => LineKind::CardKey,
+        Some((_, rest)) if rest.starts_with('.') && rest.contains('=') => LineKind::OtherKey,
+        _ => LineKind::Continuation,
     }
 }
 
@@ -95,21 +95,21 @@ fn first_word(text: &str) -> Option<(&str, &str)> {
 /// Splits a `bramble.toml` into the node's part and the card's part. Both keep the original line numbers.
 pub fn split(text: &str) -> (String, String) {
     let (mut node, mut card) = (String::new(), String::new());
-    let (mut below_card, mut is_cards) = (false, false);
+    let (mut in_card_table, mut is_card_line) = (false, false);
     for line in text.lines() {
-        match begins(line) {
-            Begins::CardHeader => below_card = true,
-            Begins::OtherHeader => below_card = false,
+        match line_kind(line) {
+            LineKind::CardHeader => in_card_table = true,
+            LineKind::OtherHeader => in_card_table = false,
             _ => {}
         }
-        is_cards = match begins(line) {
-            _ if below_card => true,
+        is_card_line = match line_kind(line) {
+            _ if in_card_table => true,
             // A card key misplaced outside `[card]`. This is unambiguous, because the node has no such key.
-            Begins::CardKey | Begins::NetworkKey => true,
-            Begins::OtherKey | Begins::OtherHeader => false,
-            _ => is_cards,
+            LineKind::CardKey | LineKind::NetworkKey => true,
+            LineKind::OtherKey | LineKind::OtherHeader => false,
+            _ => is_card_line,
         };
-        if is_cards {
+        if is_card_line {
             card += line;
         } else {
             node += line;

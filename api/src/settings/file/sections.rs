@@ -8,7 +8,7 @@ use toml::{
 
 use super::{
     SettingsProblem,
-    parts::{Begins, begins},
+    parts::{LineKind, line_kind},
 };
 
 /// The fix for a backslash that was not meant as an escape.
@@ -16,9 +16,9 @@ pub const BACKSLASH_FIX: &str = "write each backslash twice, or put the value in
 
 /// One key or table, with the lines that follow it.
 #[expect(missing_debug_implementations, reason = "it may contain passwords")]
-pub struct Piece<'a> {
+pub struct Section<'a> {
     /// The kind of the section's first line.
-    pub begins: Begins,
+    pub kind: LineKind,
     /// The keys and values, as far as they could be parsed.
     pub table: DeTable<'a>,
     /// The first syntax error. Any others usually follow from it.
@@ -30,18 +30,18 @@ pub struct Piece<'a> {
 }
 
 /// Splits `text` before each line for which `starts_section` is true, and parses the sections.
-pub fn pieces(text: &str, starts_piece: impl Fn(Begins) -> bool) -> Vec<Piece<'_>> {
-    let mut pieces = Vec::new();
+pub fn sections(text: &str, starts_section: impl Fn(LineKind) -> bool) -> Vec<Section<'_>> {
+    let mut chunks = Vec::new();
     let (mut start, mut offset, mut lines_before) = (0, 0, 0);
     for (number, line) in text.split_inclusive('\n').enumerate() {
-        if starts_piece(begins(line)) && !is_inside_string(&text[start..offset], &text[offset..]) {
-            pieces.push(Piece::parse(&text[start..offset], lines_before));
+        if starts_section(line_kind(line)) && !is_inside_string(&text[start..offset], &text[offset..]) {
+            chunks.push(Section::parse(&text[start..offset], lines_before));
             (start, lines_before) = (offset, number);
         }
         offset += line.len();
     }
-    pieces.push(Piece::parse(&text[start..], lines_before));
-    pieces
+    chunks.push(Section::parse(&text[start..], lines_before));
+    chunks
 }
 
 /// Returns whether `before` opens a multi-line string that `after` closes.
@@ -55,21 +55,21 @@ fn is_inside_string(before: &str, after: &str) -> bool {
     })
 }
 
-impl<'a> Piece<'a> {
+impl<'a> Section<'a> {
     fn parse(text: &'a str, lines_before: usize) -> Self {
         let (table, errors) = DeTable::parse_recoverable(text);
         let offset = |error: &Error| error.span().map_or(0, |span| span.start);
         let error = errors.iter().min_by_key(|error| offset(error));
-        let mut piece = Self {
-            begins: begins(text.lines().next().unwrap_or_default()),
+        let mut section = Self {
+            kind: line_kind(text.lines().next().unwrap_or_default()),
             table: table.into_inner(),
             problem: None,
             text,
             lines_before,
             error_at: error.map_or(usize::MAX, offset),
         };
-        piece.problem = error.map(|error| piece.explain(error));
-        piece
+        section.problem = error.map(|error| section.explain(error));
+        section
     }
 
     /// Describes a syntax error without quoting the line, which may contain a password.
@@ -92,14 +92,14 @@ impl<'a> Piece<'a> {
         // A backslash at the end of a value escapes the closing quote.
         let escaped_quotes = line.matches("\\\"").count();
         let is_unclosed = escaped_quotes > 0 && (line.matches('"').count() - escaped_quotes) % 2 == 1;
-        let words = if is_escape && line.contains('\\') || is_unclosed {
+        let explanation = if is_escape && line.contains('\\') || is_unclosed {
             format!("this line has a stray backslash: {BACKSLASH_FIX}")
         } else {
             format!("this line is invalid ({message}); the other settings still apply")
         };
         SettingsProblem {
             line: self.lines_before + index + 1,
-            words,
+            message: explanation,
         }
     }
 
@@ -113,12 +113,12 @@ impl<'a> Piece<'a> {
     /// as open.
     pub fn is_complete(&self, value: &Spanned<DeValue<'_>>) -> bool {
         let end = value.span().end;
-        let written = self.text.get(value.span()).unwrap_or_default();
+        let raw = self.text.get(value.span()).unwrap_or_default();
         let is_table = value.get_ref().is_table();
-        if is_table && written.starts_with('[') {
+        if is_table && raw.starts_with('[') {
             // The span of a table with a header covers only the header.
             self.problem.is_none()
-        } else if is_table && written.ends_with('}') {
+        } else if is_table && raw.ends_with('}') {
             // The error of an unclosed list is at the end of its last item.
             end <= self.error_at
         } else {

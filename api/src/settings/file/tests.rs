@@ -4,22 +4,22 @@ use super::*;
 
 const EXAMPLE: &str = include_str!("../../../../docs/reference/bramble.toml");
 
-fn complaints(text: &str) -> Vec<String> {
+fn problem_messages(text: &str) -> Vec<String> {
     read(text).1.iter().map(ToString::to_string).collect()
 }
 
 #[test]
 fn example_file_sets_nothing_until_uncommented_and_covers_all_keys() {
     assert_eq!(read(EXAMPLE), (Settings::default(), Vec::new()));
-    let used: String = EXAMPLE
+    let uncommented: String = EXAMPLE
         .lines()
         .map(|line| line.strip_prefix("#: ").unwrap_or(line).to_owned() + "\n")
         .collect();
-    let (settings, complaints) = read(&used);
-    assert_eq!(complaints, []);
+    let (settings, problems) = read(&uncommented);
+    assert_eq!(problems, []);
     for key in KEYS {
         assert!(
-            used.contains(&format!("\n{key} = ")),
+            uncommented.contains(&format!("\n{key} = ")),
             "{key} is not in docs/reference/bramble.toml"
         );
     }
@@ -29,7 +29,7 @@ fn example_file_sets_nothing_until_uncommented_and_covers_all_keys() {
 }
 
 /// Invalid values for every key, and fragments that the error must contain.
-const WRONG: [(&str, &str, &[&str]); 38] = [
+const INVALID_VALUES: [(&str, &str, &[&str]); 38] = [
     ("https_port", "\"443\"", &["without quotes", "0 disables HTTPS"]),
     ("https_port", "70000", &["up to 65535"]),
     ("bramble", "3", &["must be in quotes: bramble = "]),
@@ -125,43 +125,51 @@ const WRONG: [(&str, &str, &[&str]); 38] = [
 #[test]
 fn each_invalid_value_is_reported_and_other_settings_apply() {
     for key in KEYS {
-        assert!(WRONG.iter().any(|(of, ..)| *of == key), "{key} is not looked at");
+        assert!(
+            INVALID_VALUES.iter().any(|(entry, ..)| *entry == key),
+            "{key} has no test case"
+        );
     }
-    for (key, value, cure) in WRONG {
+    for (key, value, fragments) in INVALID_VALUES {
         let value = value.replace("LONG", &format!("\"{}\"", "x".repeat(300)));
         // Valid values for all other keys, before and after.
-        let near = |other: &str| other == key || other.replace('_', "") == key.replace(['_', '-'], "");
+        let is_tested_key =
+            |other: &str| other == key || other.replace('_', "") == key.replace(['_', '-'], "");
         let name = if key == "node_name" {
             "\"bramble\""
         } else {
             "\"garden\""
         };
-        let good = [
+        let valid = [
             ("bramble", name),
             ("node_name", "\"desk\""),
             ("engine", "\"process\""),
             ("peers", "[\"10.0.0.1\"]"),
         ];
-        let lines = |of: &[(&str, &str)]| -> String {
-            let others = of.iter().filter(|(other, _)| !near(other));
+        let lines = |entry: &[(&str, &str)]| -> String {
+            let others = entry.iter().filter(|(other, _)| !is_tested_key(other));
             others.map(|(key, value)| format!("{key} = {value}\n")).collect()
         };
-        let (before, after) = (lines(&good[..2]), lines(&good[2..]));
+        let (before, after) = (lines(&valid[..2]), lines(&valid[2..]));
         let line = 2 + before.lines().count();
         let text = format!("# A card.\n{before}{key} = {value}\n{after}");
-        let (settings, complaints) = read(&text);
-        assert_eq!(complaints.len(), 1, "{text}: {complaints:?}");
-        assert_eq!(complaints[0].line, line, "{text}: {complaints:?}");
-        for words in cure {
-            assert!(complaints[0].words.contains(words), "{words}: {complaints:?}");
+        let (settings, problems) = read(&text);
+        assert_eq!(problems.len(), 1, "{text}: {problems:?}");
+        assert_eq!(problems[0].line, line, "{text}: {problems:?}");
+        for fragment in fragments {
+            assert!(problems[0].message.contains(fragment), "{fragment}: {problems:?}");
         }
-        assert_eq!(settings.bramble.is_some(), !near("bramble"), "{text}");
-        assert_eq!(settings.node_name.is_some(), !near("node_name"), "{text}");
-        assert_eq!(settings.engine.is_some(), !near("engine"), "{text}");
+        assert_eq!(settings.bramble.is_some(), !is_tested_key("bramble"), "{text}");
+        assert_eq!(
+            settings.node_name.is_some(),
+            !is_tested_key("node_name"),
+            "{text}"
+        );
+        assert_eq!(settings.engine.is_some(), !is_tested_key("engine"), "{text}");
         // In a list with an invalid value, the others take effect.
         assert_eq!(
             settings.peers.len(),
-            usize::from(!near("peers") || value.contains("10.0.0.9")),
+            usize::from(!is_tested_key("peers") || value.contains("10.0.0.9")),
             "{text}"
         );
         assert_eq!(
@@ -174,7 +182,7 @@ fn each_invalid_value_is_reported_and_other_settings_apply() {
 #[test]
 fn interfaces_keep_their_line_numbers() {
     let (settings, _) = read("# A card.\nlight = [\n  \"blinkt\",\n  \"gpio:99\"]\ninterfaces = \"eht0\"\n");
-    let lines = |all: &[Written]| all.iter().map(|one| one.line).collect::<Vec<_>>();
+    let lines = |items: &[LocatedString]| items.iter().map(|item| item.line).collect::<Vec<_>>();
     assert_eq!(lines(&settings.interfaces), [5]);
 }
 
@@ -191,12 +199,12 @@ fn multiple_problems_are_reported_with_lines_and_fixes() {
     assert_eq!(
         settings.peers,
         [Peer {
-            place: "192.168.1.20".to_owned(),
+            host: "192.168.1.20".to_owned(),
             port: 7443
         }]
     );
     assert_eq!(
-        complaints(text),
+        problem_messages(text),
         [
             "bramble.toml, line 2: unknown key `join-key`; did you mean `join_key`?",
             "bramble.toml, line 3: engine = \"podman\" is not supported: use \"docker\" or \"process\"",
@@ -215,11 +223,11 @@ fn invalid_toml_line_does_not_affect_other_settings() {
         "engine = \"docker",
     ] {
         let text = format!("bramble = \"garden\"\n{broken}\n");
-        let (settings, complaints) = read(&text);
+        let (settings, problems) = read(&text);
         assert_eq!(settings.bramble.as_deref(), Some("garden"), "{broken}");
         assert!(
-            !complaints.is_empty() && complaints[0].line >= 2,
-            "{broken}: {complaints:?}"
+            !problems.is_empty() && problems[0].line >= 2,
+            "{broken}: {problems:?}"
         );
     }
 }
@@ -229,7 +237,7 @@ fn duplicate_key_is_reported_and_the_first_value_wins() {
     let text = "bramble = \"class-4b\"\nportal = \"a\"\nbramble = \"class-5\"\n";
     assert_eq!(read(text).0.bramble.as_deref(), Some("class-4b"));
     assert_eq!(
-        complaints(text),
+        problem_messages(text),
         ["bramble.toml, line 3: `bramble` is set twice; the value on line 1 is used: remove one of them"]
     );
 }
@@ -283,7 +291,7 @@ fn stray_backslash_is_reported() {
         r#""my secret\""#,
         r#"["my secret\" ]"#,
     ] {
-        let problems = complaints(&format!("admin_password = {value}\n"));
+        let problems = problem_messages(&format!("admin_password = {value}\n"));
         assert!(problems[0].contains("stray backslash"), "{value}: {problems:?}");
     }
 }
@@ -332,14 +340,14 @@ fn the_onboard_led_replaces_an_invalid_light() {
 
 #[test]
 fn byte_order_mark_and_crlf_are_accepted() {
-    let (settings, complaints) = read("\u{feff}bramble = \"garden\"\r\nengine = \"docker\"\r\n");
-    assert_eq!(complaints, []);
+    let (settings, problems) = read("\u{feff}bramble = \"garden\"\r\nengine = \"docker\"\r\n");
+    assert_eq!(problems, []);
     assert_eq!(settings.bramble.as_deref(), Some("garden"));
 }
 
 #[test]
 fn peers_are_addresses_or_names_with_or_without_port() {
-    let peer = |text: &str| Peer::parse(text).map(|peer| (peer.place, peer.port));
+    let peer = |text: &str| Peer::parse(text).map(|peer| (peer.host, peer.port));
     assert_eq!(peer("10.0.0.1:99"), Ok(("10.0.0.1".to_owned(), 99)));
     assert_eq!(peer("[fe80::1]:7443"), Ok(("fe80::1".to_owned(), 7443)));
     assert_eq!(peer("[fe80::1]"), Ok(("fe80::1".to_owned(), 7443)));

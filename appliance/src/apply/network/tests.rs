@@ -3,20 +3,20 @@
 use super::*;
 use crate::{
     apply::{Applied, apply},
-    card::A_CERTIFICATE,
+    card::TEST_CERTIFICATE,
 };
 
-fn on(serial: &str, settings: &str) -> Applied {
+fn apply_settings(serial: &str, settings: &str) -> Applied {
     let files = [
         ("bramble.toml", format!("[card]\n{settings}\n")),
-        ("school.crt", A_CERTIFICATE.to_owned()),
+        ("school.crt", TEST_CERTIFICATE.to_owned()),
     ];
-    apply(&Found {
+    apply(&CardInput {
         files: files
             .map(|(name, text)| (name.to_owned(), text.into_bytes()))
             .into(),
         serial: serial.to_owned(),
-        ..Found::default()
+        ..CardInput::default()
     })
 }
 
@@ -36,12 +36,12 @@ fn one_file_gives_each_pi_its_own_address() {
         ("10000000abcd0002", Some("eth0 10.0.0.12/24")),
         ("10000000abcd0004", None),
     ] {
-        let applied = on(serial, settings);
+        let applied = apply_settings(serial, settings);
         assert_eq!(applied.complaints, [""; 0]);
         let assigned = applied
             .assignments
             .iter()
-            .map(|it| format!("{} {}", it.interface, it.address));
+            .map(|assignment| format!("{} {}", assignment.interface, assignment.address));
         let expected: Vec<&str> = ["b8:27:eb:00:00:03 10.0.0.13/24"]
             .into_iter()
             .chain(own)
@@ -57,7 +57,7 @@ fn one_file_gives_each_pi_its_own_address() {
 
 #[test]
 fn a_fixed_address_is_checked_for_duplicates_and_keeps_mdns_and_link_local() {
-    let applied = on(
+    let applied = apply_settings(
         "1",
         "address = \"10.0.0.11/24\"\ngateway = \"10.0.0.1\"\nwifi = { ssid = \"A\" }",
     );
@@ -75,7 +75,7 @@ fn a_fixed_address_is_checked_for_duplicates_and_keeps_mdns_and_link_local() {
 
 #[test]
 fn time_and_dns_servers_also_apply_with_dhcp() {
-    let applied = on(
+    let applied = apply_settings(
         "1",
         "time_servers = [\"ntp.example.org\", \"fd00::1\"]\ndns_servers = \"10.0.0.2\"",
     );
@@ -119,7 +119,7 @@ fn each_mistake_is_reported_once_with_its_fix() {
         ("proxy_exceptions = [\"b\"]", "without a proxy"),
         ("proxy_ca = \"other.crt\"", "other.crt is missing"),
     ] {
-        let complaints = on("1", settings).complaints;
+        let complaints = apply_settings("1", settings).complaints;
         assert!(
             complaints.len() == 1 && complaints[0].contains(fix),
             "{settings}: {complaints:?}"
@@ -131,9 +131,9 @@ fn each_mistake_is_reported_once_with_its_fix() {
 fn docker_and_the_node_use_the_proxy_and_its_authority() {
     for ca in [
         "\"School.CRT\"".to_owned(),
-        format!("\"\"\"\n{A_CERTIFICATE}\"\"\""),
+        format!("\"\"\"\n{TEST_CERTIFICATE}\"\"\""),
     ] {
-        let applied = on(
+        let applied = apply_settings(
             "1",
             &format!("proxy_ca = {ca}\nproxy = \"proxy:3128\"\nproxy_exceptions = [\".example.org\"]"),
         );
@@ -151,7 +151,7 @@ fn docker_and_the_node_use_the_proxy_and_its_authority() {
             "SSL_CERT_DIR=/run/bramble/authorities\n",
         ];
         assert_has(&applied, "run/bramble/environment", &node);
-        assert_has(&applied, "run/bramble/authorities/proxy.crt", &[A_CERTIFICATE]);
+        assert_has(&applied, "run/bramble/authorities/proxy.crt", &[TEST_CERTIFICATE]);
     }
     let unit = include_str!("../../../files/usr/lib/systemd/system/docker.service.d/50-bramble.conf");
     assert!(unit.contains(AUTHORITIES));
@@ -164,7 +164,7 @@ fn only_root_can_read_the_proxy_password() {
         "http://anna:hunter2@proxy",
         "ftp://anna:hunter2@proxy:1",
     ] {
-        let applied = on("1", &format!("proxy = \"{proxy}\""));
+        let applied = apply_settings("1", &format!("proxy = \"{proxy}\""));
         assert!(!applied.complaints.concat().contains("hunter2"));
         for (path, (mode, text)) in &applied.files {
             assert!(*mode == 0o600 || !text.contains("hunter2"), "{path}");
@@ -188,7 +188,7 @@ fn addresses_derived_from_the_serial_number_are_valid_and_differ() {
     }
     let line = format!("IPv4LLStartAddress={}\n", link_local("1", false));
     assert_has(
-        &on("1", ""),
+        &apply_settings("1", ""),
         "run/systemd/network/80-bramble.network.d/50-card.conf",
         &[&line],
     );

@@ -33,7 +33,7 @@ fn enterprise() -> Wifi {
 }
 
 fn searching(seen: &[(&str, &str)], supports_wpa3: bool) -> Radio {
-    let seen = seen.iter().map(|(ssid, flags)| Seen {
+    let seen = seen.iter().map(|(ssid, flags)| ScanResult {
         ssid: (*ssid).into(),
         flags: (*flags).to_owned(),
     });
@@ -43,7 +43,7 @@ fn searching(seen: &[(&str, &str)], supports_wpa3: bool) -> Radio {
     }
 }
 
-fn after(events: &[&str]) -> History {
+fn history_of(events: &[&str]) -> History {
     let mut history = History::default();
     events.iter().for_each(|event| history.record(event));
     history
@@ -81,7 +81,7 @@ fn scan_results_show_what_a_network_needs() {
         ),
     ] {
         let radio = searching(&[("Other", WPA2), ("Büro", flags)], supports_wpa3);
-        let text = explain(std::slice::from_ref(wifi), true, &radio, &after(&[]), false).concat();
+        let text = explain(std::slice::from_ref(wifi), true, &radio, &history_of(&[]), false).concat();
         assert!(
             text.starts_with("Wi-Fi Büro: ") && text.contains(expected),
             "{flags}: {text}"
@@ -144,7 +144,7 @@ fn events_show_why_an_attempt_failed() {
             personal("long enough")
         }];
         let radio = searching(&[("Büro", flags)], true);
-        let mut history = after(&[&[TRYING], events].concat());
+        let mut history = history_of(&[&[TRYING], events].concat());
         let text = explain(&networks, true, &radio, &history, false);
         assert!(text.concat().contains(expected), "{events:?}: {text:?}");
         history.record(TRYING);
@@ -162,12 +162,12 @@ fn a_missing_network_or_address_is_explained() {
         personal("long enough"),
         Wifi::new("Home".into(), None, false).unwrap(),
     ];
-    let scanned = after(&["CTRL-EVENT-SCAN-RESULTS "]);
+    let scanned = history_of(&["CTRL-EVENT-SCAN-RESULTS "]);
     let text = |radio: Radio, has_country, history: &History, lacks_address| {
         explain(&networks, has_country, &radio, history, lacks_address).join("\n")
     };
     assert_eq!(
-        text(searching(&[], true), true, &after(&[]), false),
+        text(searching(&[], true), true, &history_of(&[]), false),
         "Wi-Fi Büro, Home: searching."
     );
     assert!(text(searching(&[], true), true, &scanned, false).contains("Home: network not found. Check"));
@@ -180,7 +180,7 @@ fn a_missing_network_or_address_is_explained() {
         text(
             searching(&[("A", WPA2)], true),
             true,
-            &after(&[TRYING, FULL]),
+            &history_of(&[TRYING, FULL]),
             false
         )
         .contains("not found")

@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// Timeout for checking a password.
-const LIMIT: Duration = Duration::from_secs(10);
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Arguments of `login`.
 #[derive(Args, Debug)]
@@ -58,8 +58,8 @@ pub(crate) struct LogoutArgs {
 
 /// Prompts for a password, and saves it if the gateway accepts it.
 pub(crate) async fn login(args: LoginArgs, out: &Out) -> Result<(), Failure> {
-    let named = args.username.as_deref().unwrap_or("admin");
-    if named.is_empty() || named.contains(':') {
+    let username = args.username.as_deref().unwrap_or("admin");
+    if username.is_empty() || username.contains(':') {
         return Err(Failure::usage(
             "the user name must not be empty or contain a colon",
         ));
@@ -70,18 +70,18 @@ pub(crate) async fn login(args: LoginArgs, out: &Out) -> Result<(), Failure> {
             "Warning: the connection to {url} is not encrypted, so others can read the password. Use https:// if possible."
         ));
     }
-    let password = password(&args, named, &url, out)?;
+    let password = password(&args, username, &url, out)?;
     if password.is_empty() {
         return Err(Failure::usage("the password is empty"));
     }
     let user = if args.username.is_none() && api::access::tokens::is_token(&password) {
         owner(&args, &url, &password).await?
     } else {
-        named.to_owned()
+        username.to_owned()
     };
     let token = STANDARD.encode(format!("{user}:{password}"));
     check(&args, &url, &token).await?;
-    let file = LoginFile::of_user();
+    let file = LoginFile::for_current_user();
     let mut logins = file.read()?;
     logins.put(&url, &token);
     file.write(&logins)?;
@@ -93,34 +93,46 @@ pub(crate) async fn login(args: LoginArgs, out: &Out) -> Result<(), Failure> {
 
 /// Returns the owner of a token.
 async fn owner(args: &LoginArgs, url: &str, token: &str) -> Result<String, Failure> {
-    let failure = |error| Failure::of_client(error, url, true);
+    let failure = |error| Failure::from_client_error(error, url, true);
     let client = ApiClient::with_token(url, None, args.target.trust()).map_err(failure)?;
     let mut bearer = HeaderValue::from_str(&format!("Bearer {token}"))
         .map_err(|_| Failure::usage("the token contains invalid characters"))?;
     bearer.set_sensitive(true);
     let headers = HeaderMap::from_iter([(header::AUTHORIZATION, bearer)]);
-    let answer = client
-        .send_with(Method::GET, "/api/v1/session", headers, Bytes::new(), LIMIT)
+    let response = client
+        .send_with(
+            Method::GET,
+            "/api/v1/session",
+            headers,
+            Bytes::new(),
+            LOGIN_TIMEOUT,
+        )
         .await
         .map_err(failure)?;
-    let session = serde_json::from_slice::<v1::Session>(&answer.body).ok();
-    let session = session.filter(|_| answer.status == StatusCode::OK);
+    let session = serde_json::from_slice::<v1::Session>(&response.body).ok();
+    let session = session.filter(|_| response.status == StatusCode::OK);
     session.map(|session| session.user).ok_or_else(|| {
-        let words = format!("{url} rejected the token: {}.", answer.error_text());
-        Failure::new(Exit::NotSignedIn, words)
+        let message = format!("{url} rejected the token: {}.", response.error_text());
+        Failure::new(Exit::NotSignedIn, message)
     })
 }
 
 /// Checks that the gateway accepts the password.
 async fn check(args: &LoginArgs, url: &str, token: &str) -> Result<(), Failure> {
-    let failure = |error| Failure::of_client(error, url, true);
+    let failure = |error| Failure::from_client_error(error, url, true);
     let client = ApiClient::with_token(url, Some(token), args.target.trust()).map_err(failure)?;
     let json = HeaderMap::from_iter([(header::ACCEPT, HeaderValue::from_static("application/json"))]);
-    let answer = client
-        .send_with(Method::GET, "/system/functions", json, Bytes::new(), LIMIT)
+    let response = client
+        .send_with(
+            Method::GET,
+            "/system/functions",
+            json,
+            Bytes::new(),
+            LOGIN_TIMEOUT,
+        )
         .await
         .map_err(failure)?;
-    match answer.status {
+    match response.status {
         StatusCode::OK => Ok(()),
         StatusCode::UNAUTHORIZED => Err(Failure::new(
             Exit::NotSignedIn,
@@ -132,11 +144,11 @@ async fn check(args: &LoginArgs, url: &str, token: &str) -> Result<(), Failure> 
         ))),
         StatusCode::SERVICE_UNAVAILABLE => Err(Failure::failed(format!(
             "{url} is not ready yet: {} Try again in a moment.",
-            answer.error_text()
+            response.error_text()
         ))),
         status => Err(Failure::failed(format!(
             "{url} returned {status}: {}",
-            answer.error_text()
+            response.error_text()
         ))),
     }
 }
@@ -158,7 +170,7 @@ fn password(args: &LoginArgs, user: &str, url: &str, out: &Out) -> Result<String
 
 /// Removes a saved login.
 pub(crate) async fn logout(args: LogoutArgs, out: &Out) -> Result<(), Failure> {
-    let file = LoginFile::of_user();
+    let file = LoginFile::for_current_user();
     let mut logins = file.read()?;
     // The default is the gateway that other commands use.
     let url = args.target.url(None, logins.newest()).await?;

@@ -222,7 +222,7 @@ fn table(namespaces: &[Namespace]) -> Table {
         Column::new("REPLICAS").right(),
         Column::new("MEMORY").right(),
         Column::new("CPU").right(),
-        Column::new("EGRESS").flexible().spare(1),
+        Column::new("EGRESS").flexible().drop_priority(1),
     ];
     let shows_auth = namespaces.iter().any(|namespace| namespace.auth_required);
     if shows_auth
@@ -230,7 +230,7 @@ fn table(namespaces: &[Namespace]) -> Table {
             .iter()
             .any(|namespace| !namespace.publish_prefixes.is_empty())
     {
-        columns.push(Column::new("PUBLISH").flexible().spare(2));
+        columns.push(Column::new("PUBLISH").flexible().drop_priority(2));
     }
     if shows_auth {
         columns.push(Column::new("AUTH"));
@@ -247,14 +247,14 @@ fn table(namespaces: &[Namespace]) -> Table {
     } in namespaces
     {
         let number = |number: Option<u32>| number.map(|number| number.to_string());
-        let memory = |of: &Quota| of.memory.as_ref().map(|memory| memory.text().to_owned());
-        let cpu = |of: &Quota| of.cpu.as_ref().map(|cpu| cpu.text().to_owned());
+        let memory = |amounts: &Quota| amounts.memory.as_ref().map(|memory| memory.text().to_owned());
+        let cpu = |amounts: &Quota| amounts.cpu.as_ref().map(|cpu| cpu.text().to_owned());
         table.row([
             name.as_str().into(),
-            share(number(used.functions), number(quota.functions)).into(),
-            share(number(used.replicas), number(quota.replicas)).into(),
-            share(memory(used), memory(quota)).into(),
-            share(cpu(used), cpu(quota)).into(),
+            format_usage(number(used.functions), number(quota.functions)).into(),
+            format_usage(number(used.replicas), number(quota.replicas)).into(),
+            format_usage(memory(used), memory(quota)).into(),
+            format_usage(cpu(used), cpu(quota)).into(),
             egress.to_string().into(),
             publish_prefixes.join(",").into(),
             if *auth_required { "required" } else { "optional" }.into(),
@@ -264,7 +264,7 @@ fn table(namespaces: &[Namespace]) -> Table {
 }
 
 /// Formats usage as `3 of 5`, or as `3` if there is no limit.
-fn share(used: Option<String>, limit: Option<String>) -> String {
+fn format_usage(used: Option<String>, limit: Option<String>) -> String {
     let used = used.unwrap_or_default();
     match limit {
         Some(limit) => format!("{used} of {limit}"),
@@ -299,7 +299,7 @@ async fn update(args: ChangeArgs, out: &Out) -> Result<(), Failure> {
     let api = target.connect(None).await?;
     let before = match api.get::<Namespace>(&path(&name)).await {
         Ok(before) => before.quota,
-        Err(failure) => return Err(with_nearest(failure, &api, &name).await),
+        Err(failure) => return Err(with_suggestion(failure, &api, &name).await),
     };
     let change = limits.change(before);
     api.send_json(Method::PUT, &path(&name), &change).await?;
@@ -315,11 +315,11 @@ async fn remove(RemoveArgs { name, target }: RemoveArgs, out: &Out) -> Result<()
     let path = format!("/system/namespace/{name}");
     match api.send_json(Method::DELETE, &path, &namespace.marked()).await {
         Ok(_) => out.line(format!("Removed: {name}, including its functions and secrets.")),
-        Err(failure) => Err(with_nearest(failure, &api, &name).await),
+        Err(failure) => Err(with_suggestion(failure, &api, &name).await),
     }
 }
 
-async fn with_nearest(failure: Failure, api: &Api, name: &str) -> Failure {
+async fn with_suggestion(failure: Failure, api: &Api, name: &str) -> Failure {
     if failure.exit != Exit::NotFound {
         return failure;
     }
@@ -338,7 +338,7 @@ mod tests {
     use super::*;
 
     #[derive(Debug, clap::Parser)]
-    struct Line {
+    struct CommandLine {
         #[command(flatten)]
         args: ChangeArgs,
     }
@@ -349,7 +349,7 @@ mod tests {
         let line = [
             "update", "lab", "--memory", "none", "--cpu", "500m", "--egress", "lan",
         ];
-        let change = Line::parse_from(line).args.limits.change(before);
+        let change = CommandLine::parse_from(line).args.limits.change(before);
         assert_eq!(
             serde_json::to_string(&change).unwrap(),
             r#"{"quota":{"functions":5,"cpu":"500m"},"egress":"lan"}"#
@@ -358,14 +358,14 @@ mod tests {
             ["update", "Lab!", "--cpu", "1"],
             ["update", "lab", "--cpu", "many"],
         ] {
-            assert!(Line::try_parse_from(wrong).is_err(), "{wrong:?}");
+            assert!(CommandLine::try_parse_from(wrong).is_err(), "{wrong:?}");
         }
     }
 
     #[test]
     fn topic_prefixes_are_granted_as_a_list_and_revoked_with_none() {
         let granted = |text| {
-            let line = Line::try_parse_from(["update", "lab", "--publish", text]).ok()?;
+            let line = CommandLine::try_parse_from(["update", "lab", "--publish", text]).ok()?;
             line.args.limits.change(Quota::default()).publish_prefixes
         };
         assert_eq!(granted("garden/, class/lab").unwrap(), ["class/lab", "garden"]);

@@ -85,7 +85,7 @@ async fn list(args: Listing, out: &Out) -> Result<(), Failure> {
     let mut columns = vec![
         Column::new("NAME").flexible(),
         Column::new("USER"),
-        Column::new("CREATED").spare(1),
+        Column::new("CREATED").drop_priority(1),
         Column::new("EXPIRES"),
         Column::new("ID"),
     ];
@@ -105,7 +105,7 @@ async fn list(args: Listing, out: &Out) -> Result<(), Failure> {
             human::ago(&token.created, human::now()).into(),
             expiry,
             token.id.to_string().into(),
-            Vec::from_iter(token.functions.iter().map(connect::of))
+            Vec::from_iter(token.functions.iter().map(connect::display_name))
                 .join(",")
                 .into(),
         ]);
@@ -117,7 +117,7 @@ async fn create(args: CreateArgs, out: &Out) -> Result<(), Failure> {
     let api = args.target.connect(None).await?;
     let (name, days) = (args.name, args.days);
     let functions = (!args.functions.is_empty()).then(|| args.functions.into_iter().collect());
-    let answer = api
+    let response = api
         .send_json(
             Method::POST,
             PATH,
@@ -128,7 +128,7 @@ async fn create(args: CreateArgs, out: &Out) -> Result<(), Failure> {
             },
         )
         .await?;
-    let created: CreatedToken = serde_json::from_slice(&answer.body).map_err(|error| {
+    let created: CreatedToken = serde_json::from_slice(&response.body).map_err(|error| {
         Failure::failed(format!(
             "the response from {} contains no token: {error}",
             api.base()
@@ -146,22 +146,22 @@ async fn create(args: CreateArgs, out: &Out) -> Result<(), Failure> {
 async fn remove(args: RemoveArgs, out: &Out) -> Result<(), Failure> {
     let api = args.target.connect(None).await?;
     let tokens: Vec<Token> = api.get(PATH).await?;
-    let is_meant = |token: &&Token| token.name == args.token || token.id.to_string() == args.token;
-    let token = match &Vec::from_iter(tokens.iter().filter(is_meant))[..] {
+    let is_match = |token: &&Token| token.name == args.token || token.id.to_string() == args.token;
+    let token = match &Vec::from_iter(tokens.iter().filter(is_match))[..] {
         [] => {
-            let words = format!(
+            let message = format!(
                 "Token {} was not found. Run `bramble token list` to list all tokens.",
                 args.token
             );
-            return Err(Failure::not_found(words));
+            return Err(Failure::not_found(message));
         }
         [token] => *token,
         _ => {
-            let words = format!(
+            let message = format!(
                 "several tokens are named {}: specify the ID shown by `bramble token list`",
                 args.token
             );
-            return Err(Failure::usage(words));
+            return Err(Failure::usage(message));
         }
     };
     let path = format!("{PATH}/{}", token.id);

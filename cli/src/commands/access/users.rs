@@ -155,7 +155,7 @@ async fn list(args: Listing, out: &Out) -> Result<(), Failure> {
         Column::new("WRITE ACCESS").flexible(),
     ]);
     for user in &users {
-        let places = match (&user.namespaces, user.role.as_str()) {
+        let write_access = match (&user.namespaces, user.role.as_str()) {
             (Some(namespaces), _) if namespaces.is_empty() => "no namespace".to_owned(),
             (Some(namespaces), _) => Vec::from_iter(namespaces.iter().map(String::as_str)).join(", "),
             (None, "admin" | "deployer") => "all namespaces".to_owned(),
@@ -164,23 +164,23 @@ async fn list(args: Listing, out: &Out) -> Result<(), Failure> {
         table.row([
             user.name.as_str().into(),
             user.role.as_str().into(),
-            places.into(),
+            write_access.into(),
         ]);
     }
     out.table(&table)
 }
 
-fn set(namespaces: Vec<String>) -> Option<BTreeSet<String>> {
+fn non_empty_set(namespaces: Vec<String>) -> Option<BTreeSet<String>> {
     (!namespaces.is_empty()).then(|| namespaces.into_iter().collect())
 }
 
 async fn add(args: AddArgs, out: &Out) -> Result<(), Failure> {
     let api = args.target.connect(None).await?;
     let user = NewUser {
-        password: passwords::choose(&args.name, args.password_stdin)?,
+        password: passwords::read_new(&args.name, args.password_stdin)?,
         name: args.name,
         role: args.role,
-        namespaces: set(args.namespace),
+        namespaces: non_empty_set(args.namespace),
     };
     api.send_json(Method::POST, PATH, &user).await?;
     out.line(format!("Added: {}, {}.", user.name, user.role))
@@ -188,15 +188,15 @@ async fn add(args: AddArgs, out: &Out) -> Result<(), Failure> {
 
 async fn change(args: ChangeArgs, out: &Out) -> Result<(), Failure> {
     let api = args.target.connect(None).await?;
-    let asked = args.password || args.password_stdin;
-    let password = asked.then(|| passwords::choose(&args.name, args.password_stdin));
+    let changes_password = args.password || args.password_stdin;
+    let password = changes_password.then(|| passwords::read_new(&args.name, args.password_stdin));
     let change = UserChange {
         password: password.transpose()?,
         role: args.role,
         namespaces: if args.all_namespaces {
             Some(None)
         } else {
-            set(args.namespace).map(Some)
+            non_empty_set(args.namespace).map(Some)
         },
     };
     let path = format!("{PATH}/{}", args.name);
@@ -206,7 +206,7 @@ async fn change(args: ChangeArgs, out: &Out) -> Result<(), Failure> {
 
 /// Changes the signed-in user's password and updates the saved login.
 pub(crate) async fn password(args: PasswordArgs, out: &Out) -> Result<(), Failure> {
-    let file = LoginFile::of_user();
+    let file = LoginFile::for_current_user();
     let mut logins = file.read()?;
     let url = args.target.url(None, logins.newest()).await?;
     let Some((user, saved)) = logins.credentials(&url) else {
@@ -221,7 +221,7 @@ pub(crate) async fn password(args: PasswordArgs, out: &Out) -> Result<(), Failur
     } else {
         saved
     };
-    let new = passwords::choose(&user, args.password_stdin)?;
+    let new = passwords::read_new(&user, args.password_stdin)?;
     let change = NewPassword { old, new };
     api.send_json(Method::PUT, "/api/v1/session/password", &change)
         .await?;

@@ -24,7 +24,7 @@ use tokio::{sync::mpsc, task::spawn_blocking, time::timeout};
 
 use super::files::Remote;
 use crate::{
-    client::whole,
+    client::full_body,
     commands::{
         connection::connect::{Api, Target},
         failure::Failure,
@@ -33,11 +33,11 @@ use crate::{
 };
 
 /// The size of each chunk, and the number of chunks that the channel can buffer.
-const PIECE: usize = 256 << 10;
-const QUEUE: usize = 8;
+const CHUNK_BYTES: usize = 256 << 10;
+const CHANNEL_CAPACITY: usize = 8;
 
 const BAR_WIDTH: u64 = 30;
-const REDRAW: Duration = Duration::from_millis(200);
+const REDRAW_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Arguments of `app cp`.
 #[derive(Args, Debug)]
@@ -89,10 +89,10 @@ fn progress_line(done: u64, total: u64, elapsed: Duration) -> String {
 impl From<FileError> for Failure {
     fn from(error: FileError) -> Self {
         // Sanitise the message, because file names in the archive come from the app.
-        let words = table::plain(&error.to_string());
+        let message = table::plain(&error.to_string());
         match error {
-            FileError::Missing(_) => Self::not_found(words),
-            _ => Self::failed(words),
+            FileError::Missing(_) => Self::not_found(message),
+            _ => Self::failed(message),
         }
     }
 }
@@ -109,7 +109,7 @@ pub(super) async fn copy(args: CopyArgs, out: &Out) -> Result<(), Failure> {
     };
     let api = args.target.connect(None).await?;
     let url = remote.url("archive", args.service.as_deref());
-    let (progress, began) = (Arc::new(Progress::default()), Instant::now());
+    let (progress, started) = (Arc::new(Progress::default()), Instant::now());
     let mut transfer = Box::pin(async {
         if is_upload {
             upload(&api, &url, &args, progress.clone()).await
@@ -118,16 +118,16 @@ pub(super) async fn copy(args: CopyArgs, out: &Out) -> Result<(), Failure> {
         }
     });
     let result = loop {
-        match timeout(REDRAW, &mut transfer).await {
+        match timeout(REDRAW_INTERVAL, &mut transfer).await {
             Ok(result) => break result,
             Err(_) if args.quiet => {}
             Err(_) => {
                 let (done, total) = (progress.done.load(Relaxed), progress.total.load(Relaxed));
-                out.progress(&progress_line(done, total, began.elapsed()));
+                out.progress(&progress_line(done, total, started.elapsed()));
             }
         }
     };
-    out.progress_is_over();
+    out.clear_progress();
     result?;
     if !args.quiet && args.destination != "-" {
         let size = human::bytes(progress.done.load(Relaxed));
@@ -149,10 +149,10 @@ async fn upload(api: &Api, url: &str, args: &CopyArgs, progress: Arc<Progress>) 
         progress.total.store(source.measure()?, Relaxed);
     }
     let url = format!("{url}&as_copy={}&keep_owners={}", source.is_some(), args.archive);
-    let (sender, receiver) = mpsc::channel(QUEUE);
+    let (sender, receiver) = mpsc::channel(CHANNEL_CAPACITY);
     let (failed, mut failure) = mpsc::channel(1);
     spawn_blocking(move || {
-        let mut sink = BufWriter::with_capacity(PIECE, Sending(sender.clone()));
+        let mut sink = BufWriter::with_capacity(CHUNK_BYTES, ChannelWriter(sender.clone()));
         let sent = match source {
             Some(source) => source.pack(&mut sink).map_err(Failure::from),
             None => read_archive(&mut sink)
@@ -167,17 +167,17 @@ async fn upload(api: &Api, url: &str, args: &CopyArgs, progress: Arc<Progress>) 
             _ = sender.blocking_send(Err(io::ErrorKind::Other.into()));
         }
     });
-    let pieces = stream::unfold((receiver, progress), |(mut receiver, progress)| async {
-        let piece = receiver.recv().await?;
-        let size = piece.as_ref().map_or(0, Bytes::len);
+    let chunks = stream::unfold((receiver, progress), |(mut receiver, progress)| async {
+        let chunk = receiver.recv().await?;
+        let size = chunk.as_ref().map_or(0, Bytes::len);
         progress.done.fetch_add(size as u64, Relaxed);
-        Some((piece.map(Frame::data), (receiver, progress)))
+        Some((chunk.map(Frame::data), (receiver, progress)))
     });
     let headers = HeaderMap::from_iter([(
         header::CONTENT_TYPE,
         HeaderValue::from_static("application/x-tar"),
     )]);
-    let body = StreamBody::new(pieces).boxed_unsync();
+    let body = StreamBody::new(chunks).boxed_unsync();
     let response = api.open(Method::PUT, &url, headers, body).await;
     if let Ok(failure) = failure.try_recv() {
         return Err(failure);
@@ -204,7 +204,7 @@ async fn download(api: &Api, url: &str, args: &CopyArgs, progress: &Progress) ->
     }
     let url = format!("{url}&follow_link={}", args.follow_link);
     let response = api
-        .open(Method::GET, &url, HeaderMap::new(), whole(Bytes::new()))
+        .open(Method::GET, &url, HeaderMap::new(), full_body(Bytes::new()))
         .await?;
     if !response.status().is_success() {
         return Err(api.refusal(response).await);
@@ -221,9 +221,9 @@ async fn download(api: &Api, url: &str, args: &CopyArgs, progress: &Progress) ->
             Owners::Caller
         },
     );
-    let (sender, receiver) = mpsc::channel(QUEUE);
+    let (sender, receiver) = mpsc::channel(CHANNEL_CAPACITY);
     let extraction = spawn_blocking(move || {
-        let mut archive = Receiving(receiver, Bytes::new());
+        let mut archive = ChannelReader(receiver, Bytes::new());
         if is_stream {
             return print(&mut archive);
         }
@@ -238,12 +238,12 @@ async fn download(api: &Api, url: &str, args: &CopyArgs, progress: &Progress) ->
     let mut body = response.into_body();
     let forward = async {
         while let Some(frame) = body.frame().await {
-            let piece = frame.map(|frame| frame.into_data().unwrap_or_default());
-            let size = piece.as_ref().map_or(0, Bytes::len);
+            let chunk = frame.map(|frame| frame.into_data().unwrap_or_default());
+            let size = chunk.as_ref().map_or(0, Bytes::len);
             progress.done.fetch_add(size as u64, Relaxed);
-            let piece =
-                piece.map_err(|_| io::Error::other("the connection was lost, or a file could not be read"));
-            if sender.send(piece).await.is_err() {
+            let chunk =
+                chunk.map_err(|_| io::Error::other("the connection was lost, or a file could not be read"));
+            if sender.send(chunk).await.is_err() {
                 break;
             }
         }
@@ -261,20 +261,20 @@ async fn download(api: &Api, url: &str, args: &CopyArgs, progress: &Progress) ->
         .map_err(|error| Failure::failed(error.to_string()))?
 }
 
-fn print(archive: &mut Receiving) -> Result<(), Failure> {
+fn print(archive: &mut ChannelReader) -> Result<(), Failure> {
     let mut stdout = io::stdout().lock();
-    while let Some(piece) = archive.0.blocking_recv() {
+    while let Some(chunk) = archive.0.blocking_recv() {
         stdout.write_all(
-            &piece.map_err(|error| Failure::failed(format!("the copy is incomplete: {error}")))?,
+            &chunk.map_err(|error| Failure::failed(format!("the copy is incomplete: {error}")))?,
         )?;
     }
     Ok(stdout.flush()?)
 }
 
 /// Passes bytes to the connection.
-struct Sending(mpsc::Sender<io::Result<Bytes>>);
+struct ChannelWriter(mpsc::Sender<io::Result<Bytes>>);
 
-impl Write for Sending {
+impl Write for ChannelWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let sent = self.0.blocking_send(Ok(Bytes::copy_from_slice(bytes)));
         sent.map(|()| bytes.len())
@@ -287,19 +287,19 @@ impl Write for Sending {
 }
 
 /// Reads bytes from the connection. The second field holds the rest of the current chunk.
-struct Receiving(mpsc::Receiver<io::Result<Bytes>>, Bytes);
+struct ChannelReader(mpsc::Receiver<io::Result<Bytes>>, Bytes);
 
-impl Read for Receiving {
+impl Read for ChannelReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         while self.1.is_empty() {
             match self.0.blocking_recv() {
-                Some(piece) => self.1 = piece?,
+                Some(chunk) => self.1 = chunk?,
                 None => return Ok(0),
             }
         }
-        let piece = self.1.split_to(buffer.len().min(self.1.len()));
-        buffer[..piece.len()].copy_from_slice(&piece);
-        Ok(piece.len())
+        let chunk = self.1.split_to(buffer.len().min(self.1.len()));
+        buffer[..chunk.len()].copy_from_slice(&chunk);
+        Ok(chunk.len())
     }
 }
 

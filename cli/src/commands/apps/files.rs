@@ -10,7 +10,7 @@ use http::{HeaderMap, Method};
 
 use super::{manage::encoded, path};
 use crate::{
-    client::whole,
+    client::full_body,
     commands::{
         connection::connect,
         failure::Failure,
@@ -82,7 +82,7 @@ pub(super) async fn files(args: FilesArgs, out: &Out) -> Result<(), Failure> {
     if args.delete {
         let api = args.listing.target.connect(None).await?;
         let url = format!("{url}&recursive={}", args.recursive);
-        let response = api.open(Method::DELETE, &url, HeaderMap::new(), whole(Bytes::new()));
+        let response = api.open(Method::DELETE, &url, HeaderMap::new(), full_body(Bytes::new()));
         api.content(response.await?).await?;
         return out.line(table::plain(&format!("Deleted {}.", args.place.path)));
     }

@@ -13,7 +13,7 @@ use tokio_util::io::StreamReader;
 
 use super::{Named, manage::encoded, path};
 use crate::{
-    client::whole,
+    client::full_body,
     commands::{
         failure::{Exit, Failure},
         output::{out::Out, table},
@@ -53,7 +53,7 @@ pub(super) async fn logs(
         .unwrap_or_default();
     let path = format!("{}/logs?tail={tail}&follow={follow}{service}", path(&app.name));
     let response = api
-        .open(Method::GET, &path, HeaderMap::new(), whole(Bytes::new()))
+        .open(Method::GET, &path, HeaderMap::new(), full_body(Bytes::new()))
         .await?;
     if !response.status().is_success() {
         return Err(api.refusal(response).await);

@@ -18,13 +18,13 @@ use crate::commands::{
     output::{human, out::Out, table},
 };
 
-const POLL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How many consecutive polls may fail, as they do during an election.
-const FAILED_POLLS: u32 = 15;
+const MAX_FAILED_POLLS: u32 = 15;
 
 /// Extra time for formatting a large disk.
-const FORMATTING: Duration = Duration::from_secs(600);
+const FORMAT_EXTRA_TIME: Duration = Duration::from_secs(600);
 
 /// Arguments of `app move`.
 #[derive(Args, Debug)]
@@ -122,7 +122,7 @@ pub(super) async fn watch(
 ) -> Result<App, Failure> {
     let mut failures = 0;
     let result = loop {
-        tokio::time::sleep(POLL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         match api.get::<App>(&path(name)).await {
             Ok(app) if done(&app) => break Ok(app),
             Ok(app) => {
@@ -147,11 +147,13 @@ pub(super) async fn watch(
                     },
                 ));
             }
-            Err(failure) if failure.exit == Exit::NotFound || failures == FAILED_POLLS => break Err(failure),
+            Err(failure) if failure.exit == Exit::NotFound || failures == MAX_FAILED_POLLS => {
+                break Err(failure);
+            }
             Err(_) => failures += 1,
         }
     };
-    out.progress_is_over();
+    out.clear_progress();
     result
 }
 
@@ -260,7 +262,7 @@ pub(super) async fn format(
     target
         .connect(None)
         .await?
-        .send_json_slowly(Method::POST, &path, &confirmation, FORMATTING)
+        .send_json_with_extra_time(Method::POST, &path, &confirmation, FORMAT_EXTRA_TIME)
         .await?;
     out.line("Formatted the disk. Run `bramble app disks` to see its new id.")
 }

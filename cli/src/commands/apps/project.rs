@@ -335,17 +335,17 @@ pub(super) fn name_of(folder: &Path) -> String {
 }
 
 fn unreadable(path: &Path, error: &io::Error) -> Failure {
-    let words = format!("cannot read {}: {error}", path.display());
+    let message = format!("cannot read {}: {error}", path.display());
     if error.kind() == io::ErrorKind::NotFound {
-        Failure::not_found(words)
+        Failure::not_found(message)
     } else {
-        Failure::failed(words)
+        Failure::failed(message)
     }
 }
 
 fn read_text(file: &Path) -> Result<String, Failure> {
     let bytes = fs::read(file).map_err(|error| unreadable(file, &error))?;
-    match text::letters(&bytes) {
+    match text::decode_verbatim(&bytes) {
         (text, None) => Ok(text.into_owned()),
         (_, Some(_)) => Err(Failure::failed(format!(
             "{} is not valid UTF-8; save it with that encoding",
@@ -360,13 +360,13 @@ fn add(project: &mut Project, folder: &Path, path: &str, out: &Out) -> io::Resul
         vec![(path.to_owned(), fs::metadata(folder.join(path)))],
         project.bytes(),
     );
-    while let Some((path, found)) = pending.pop() {
-        let found = match found {
+    while let Some((path, metadata)) = pending.pop() {
+        let metadata = match metadata {
             Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
-            found => found?,
+            metadata => metadata?,
         };
         let file = folder.join(&path);
-        if found.is_dir() {
+        if metadata.is_dir() {
             let prefix = if path == "." {
                 String::new()
             } else {
@@ -384,18 +384,18 @@ fn add(project: &mut Project, folder: &Path, path: &str, out: &Out) -> io::Resul
                     entry.metadata(),
                 ));
             }
-        } else if !found.is_file() {
+        } else if !metadata.is_file() {
             out.note(format!(
                 "Warning: skipped {}, because links and sockets are not sent.",
                 file.display()
             ));
         } else if let Entry::Vacant(entry) = project.files.entry(path) {
             bytes = (bytes + entry.key().len())
-                .saturating_add(usize::try_from(found.len()).unwrap_or(usize::MAX));
+                .saturating_add(usize::try_from(metadata.len()).unwrap_or(usize::MAX));
             if bytes > MAX_PROJECT_BYTES {
                 return Ok(false);
             }
-            let mode = found.permissions().mode() & 0o777;
+            let mode = metadata.permissions().mode() & 0o777;
             entry.insert(File {
                 content: fs::read(file)?,
                 executable: mode & 0o111 != 0,

@@ -23,7 +23,7 @@ use crate::commands::{
 pub(super) const APPS: &str = "/api/v1/apps";
 
 /// Extra time for deleting a large volume.
-const DELETING: Duration = Duration::from_secs(600);
+const DELETE_EXTRA_TIME: Duration = Duration::from_secs(600);
 
 /// Arguments of `app volumes`.
 #[derive(Args, Debug)]
@@ -162,7 +162,8 @@ pub(super) async fn volumes(VolumesArgs { delete, listing }: VolumesArgs, out: &
                 "Deleted the volumes.",
             ),
         };
-        api.send_json_slowly(Method::DELETE, &path, &(), DELETING).await?;
+        api.send_json_with_extra_time(Method::DELETE, &path, &(), DELETE_EXTRA_TIME)
+            .await?;
         return out.line(done);
     }
     let Some(Apps { apps, kept, .. }) = listing.get(APPS, out).await? else {

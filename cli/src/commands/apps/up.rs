@@ -24,7 +24,7 @@ use crate::commands::{
 };
 
 /// Extra time for the bramble to look up the images.
-pub(super) const LOOKUP: Duration = Duration::from_secs(120);
+pub(super) const LOOKUP_EXTRA_TIME: Duration = Duration::from_secs(120);
 
 /// How many consecutive polls must find an app failing, since the first ones can still describe its previous version.
 const FAILING_POLLS: u32 = 20;
@@ -89,8 +89,11 @@ pub(super) async fn up(mut args: UpArgs, out: &Out) -> Result<(), Failure> {
         keep_volumes: !args.yes && io::stdin().is_terminal() && io::stderr().is_terminal(),
     };
     let deployed: App = loop {
-        match api.propose(Method::PUT, &path(&name), &request, LOOKUP).await? {
-            Ok(answer) => break answer.json(&path(&name)).map_err(|error| api.failure(error))?,
+        match api
+            .propose(Method::PUT, &path(&name), &request, LOOKUP_EXTRA_TIME)
+            .await?
+        {
+            Ok(response) => break response.json(&path(&name)).map_err(|error| api.failure(error))?,
             Err(question) => out.note(table::plain(&question)),
         }
         confirm(out)?;

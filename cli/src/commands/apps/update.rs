@@ -73,10 +73,10 @@ pub(super) async fn update(args: UpdateArgs, out: &Out) -> Result<(), Failure> {
     let request = UpdateApp {
         no_copy: args.no_copy,
     };
-    let answer = api
-        .send_json_slowly(Method::POST, &route, &request, up::LOOKUP)
+    let response = api
+        .send_json_with_extra_time(Method::POST, &route, &request, up::LOOKUP_EXTRA_TIME)
         .await?;
-    let found: AppUpdateCheck = answer.json(&route).map_err(|error| api.failure(error))?;
+    let found: AppUpdateCheck = response.json(&route).map_err(|error| api.failure(error))?;
     for problem in &found.problems {
         out.note(table::plain(&format!("Warning: {}", problem.text)));
     }

@@ -20,7 +20,7 @@ use super::{
     logins::{LoginFile, Logins},
 };
 use crate::{
-    client::{Answer, ApiClient, ClientError, RequestBody, Trust},
+    client::{ApiClient, ApiResponse, ClientError, RequestBody, Trust},
     commands::{
         failure::Failure,
         output::{human, out::Out},
@@ -29,16 +29,16 @@ use crate::{
 };
 
 /// Timeout for resolving `bramble.local`.
-const LOOK_UP_LIMIT: Duration = Duration::from_secs(1);
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Maximum number of redirects in a download.
 const MAX_REDIRECTS: usize = 5;
 
 /// How long a download may take.
-const DOWNLOAD_LIMIT: Duration = Duration::from_secs(30);
+const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Whether the warning about stale data was already shown.
-static SAID: AtomicBool = AtomicBool::new(false);
+static WARNED_STALE: AtomicBool = AtomicBool::new(false);
 
 /// Selects a gateway.
 #[derive(Args, Clone, Debug, Default)]
@@ -57,7 +57,7 @@ impl Target {
     /// Returns the certificates to trust.
     pub(crate) fn trust(&self) -> Trust {
         if self.tls_no_verify {
-            Trust::Everybody
+            Trust::Any
         } else {
             Trust::System
         }
@@ -66,13 +66,13 @@ impl Target {
     /// Returns the gateway's URL. `stack` is the URL in the stack file, and `login` is that of the last
     /// login.
     pub(crate) async fn url(&self, stack: Option<&str>, login: Option<&str>) -> Result<String, Failure> {
-        let said = GatewaySources {
+        let sources = GatewaySources {
             flag: self.gateway.clone(),
             stack: stack.map(str::to_owned),
             environment: std::env::var("OPENFAAS_URL").ok(),
             login: login.map(str::to_owned),
         };
-        match gateway::choose(&said).map_err(Failure::usage)? {
+        match gateway::choose(&sources).map_err(Failure::usage)? {
             Some(url) => Ok(url),
             None => Ok(default_gateway().await.to_owned()),
         }
@@ -83,7 +83,8 @@ impl Target {
     /// # Errors
     /// [`Failure`] if the URL or the login file is invalid.
     pub(crate) async fn connect(&self, stack: Option<&str>) -> Result<Api, Failure> {
-        self.connect_with(&LoginFile::of_user().read()?, stack).await
+        self.connect_with(&LoginFile::for_current_user().read()?, stack)
+            .await
     }
 
     /// Like [`Self::connect`], with logins that were already read.
@@ -98,7 +99,7 @@ impl Target {
     /// [`Failure`] if TLS is needed and the system has no trusted certificates.
     pub(crate) fn connect_to(&self, url: &str, token: Option<&str>) -> Result<Api, Failure> {
         let client = ApiClient::with_token(url, token, self.trust())
-            .map_err(|error| Failure::of_client(error, url, token.is_some()))?;
+            .map_err(|error| Failure::from_client_error(error, url, token.is_some()))?;
         Ok(Api { client })
     }
 }
@@ -119,7 +120,7 @@ impl Listing {
     pub(crate) async fn get<T: DeserializeOwned>(&self, path: &str, out: &Out) -> Result<Option<T>, Failure> {
         let api = self.target.connect(None).await?;
         if self.json {
-            out.json(&api.get_answer(path).await?.body)?;
+            out.json(&api.get_response(path).await?.body)?;
             return Ok(None);
         }
         api.get(path).await.map(Some)
@@ -128,9 +129,13 @@ impl Listing {
 
 /// Returns `bramble.local` if that name resolves, otherwise a gateway on this computer.
 async fn default_gateway() -> &'static str {
-    let found = tokio::time::timeout(LOOK_UP_LIMIT, tokio::net::lookup_host(("bramble.local", 80))).await;
-    let known = found.is_ok_and(|found| found.is_ok_and(|mut addresses| addresses.next().is_some()));
-    if known { gateway::BY_NAME } else { gateway::LOCAL }
+    let found = tokio::time::timeout(LOOKUP_TIMEOUT, tokio::net::lookup_host(("bramble.local", 80))).await;
+    let resolves = found.is_ok_and(|found| found.is_ok_and(|mut addresses| addresses.next().is_some()));
+    if resolves {
+        gateway::BY_NAME
+    } else {
+        gateway::LOCAL
+    }
 }
 
 /// A connection to a bramble's API.
@@ -147,38 +152,38 @@ impl Api {
 
     /// Converts a client error.
     pub(crate) fn failure(&self, error: ClientError) -> Failure {
-        Failure::of_client(error, self.base(), self.client.has_credentials())
+        Failure::from_client_error(error, self.base(), self.client.has_credentials())
     }
 
     /// Fetches `path` and parses the response as JSON.
     pub(crate) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, Failure> {
-        let answer = self.get_answer(path).await?;
+        let response = self.get_response(path).await?;
         let url = format!("{}{path}", self.base());
-        answer.json(&url).map_err(|error| self.failure(error))
+        response.json(&url).map_err(|error| self.failure(error))
     }
 
     /// Fetches `path` without parsing the response. Warns once if the data is stale.
-    pub(crate) async fn get_answer(&self, path: &str) -> Result<Answer, Failure> {
-        let answer = self.client.get_answer(path).await;
-        let answer = answer.map_err(|error| self.failure(error))?;
-        if let Some(seconds) = answer.stale()
-            && !SAID.swap(true, Relaxed)
+    pub(crate) async fn get_response(&self, path: &str) -> Result<ApiResponse, Failure> {
+        let response = self.client.get_response(path).await;
+        let response = response.map_err(|error| self.failure(error))?;
+        if let Some(seconds) = response.stale()
+            && !WARNED_STALE.swap(true, Relaxed)
         {
             let age = human::duration(Duration::from_secs(seconds));
-            let known = format!("This information is {age} old.");
-            let words = match self.why_nobody_leads().await {
-                Some(why) => format!("{why} {known}"),
-                None => known,
+            let age_note = format!("This information is {age} old.");
+            let message = match self.no_leader_reason().await {
+                Some(reason) => format!("{reason} {age_note}"),
+                None => age_note,
             };
-            Out::of_process().note(words);
+            Out::detect().note(message);
         }
-        Ok(answer)
+        Ok(response)
     }
 
     /// Returns the bramble's explanation of why it has no leader, or `None` if it has one.
-    async fn why_nobody_leads(&self) -> Option<String> {
-        match self.client.get_answer("/api/v1/leader").await {
-            Err(ClientError::Refused { words, .. }) => Some(words),
+    async fn no_leader_reason(&self) -> Option<String> {
+        match self.client.get_response("/api/v1/leader").await {
+            Err(ClientError::Refused { message, .. }) => Some(message),
             _ => None,
         }
     }
@@ -189,9 +194,9 @@ impl Api {
         method: Method,
         path: &str,
         value: &impl Serialize,
-    ) -> Result<Answer, Failure> {
-        let answer = self.client.send_json(method, path, value).await;
-        answer.map_err(|error| self.failure(error))
+    ) -> Result<ApiResponse, Failure> {
+        let response = self.client.send_json(method, path, value).await;
+        response.map_err(|error| self.failure(error))
     }
 
     /// Like [`Self::send_json_with_extra_time`], but returns the bramble's question if it needs confirmation.
@@ -201,27 +206,34 @@ impl Api {
         path: &str,
         value: &impl Serialize,
         extra: Duration,
-    ) -> Result<Result<Answer, String>, Failure> {
-        match self.client.send_json_slowly(method, path, value, extra).await {
-            Ok(answer) => Ok(Ok(answer)),
+    ) -> Result<Result<ApiResponse, String>, Failure> {
+        match self
+            .client
+            .send_json_with_extra_time(method, path, value, extra)
+            .await
+        {
+            Ok(response) => Ok(Ok(response)),
             Err(ClientError::Refused {
                 status: StatusCode::PRECONDITION_REQUIRED,
-                words,
-            }) => Ok(Err(words)),
+                message,
+            }) => Ok(Err(message)),
             Err(error) => Err(self.failure(error)),
         }
     }
 
     /// Sends JSON, and waits `extra` longer for the response.
-    pub(crate) async fn send_json_slowly(
+    pub(crate) async fn send_json_with_extra_time(
         &self,
         method: Method,
         path: &str,
         value: &impl Serialize,
         extra: Duration,
-    ) -> Result<Answer, Failure> {
-        let answer = self.client.send_json_slowly(method, path, value, extra).await;
-        answer.map_err(|error| self.failure(error))
+    ) -> Result<ApiResponse, Failure> {
+        let response = self
+            .client
+            .send_json_with_extra_time(method, path, value, extra)
+            .await;
+        response.map_err(|error| self.failure(error))
     }
 
     /// Sends a request unchanged and returns the response, whatever its status. The caller reads the body.
@@ -239,9 +251,9 @@ impl Api {
     /// Converts an unsuccessful response to a failure.
     pub(crate) async fn refusal(&self, response: Response<Incoming>) -> Failure {
         match self.client.read(response).await {
-            Ok(answer) => self.failure(ClientError::Refused {
-                status: answer.status,
-                words: answer.error_text(),
+            Ok(response) => self.failure(ClientError::Refused {
+                status: response.status,
+                message: response.error_text(),
             }),
             Err(error) => self.failure(error),
         }
@@ -259,16 +271,24 @@ impl Api {
     }
 
     /// Suggests a similar name if the failure is that the function `name` does not exist.
-    pub(crate) async fn with_nearest(&self, failure: Failure, name: &FunctionName) -> Failure {
+    pub(crate) async fn with_suggestion(&self, failure: Failure, name: &FunctionName) -> Failure {
         if failure.exit != crate::commands::failure::Exit::NotFound {
             return failure;
         }
         let path = format!("/system/functions?namespace={}", name.namespace());
-        let there = self
+        let functions = self
             .get::<Vec<api::functions::openfaas::FunctionStatus>>(&path)
             .await;
-        let names: Vec<String> = there.unwrap_or_default().into_iter().map(|f| f.name).collect();
-        let base = format!("Function {} was not found at {}.", of(name), self.base());
+        let names: Vec<String> = functions
+            .unwrap_or_default()
+            .into_iter()
+            .map(|f| f.name)
+            .collect();
+        let base = format!(
+            "Function {} was not found at {}.",
+            display_name(name),
+            self.base()
+        );
         Failure::not_found(match suggest::nearest(name.name(), &names) {
             Some(near) => format!("{base} Did you mean {near}?"),
             None => format!("{base} Run `bramble functions` to list all functions."),
@@ -313,12 +333,12 @@ pub(crate) fn function(name: &str, namespace: Option<&str>) -> Result<FunctionNa
 }
 
 /// Formats a function's name, omitting the default namespace.
-pub(crate) fn of(name: &FunctionName) -> String {
-    shown(name.name(), name.namespace())
+pub(crate) fn display_name(name: &FunctionName) -> String {
+    format_name(name.name(), name.namespace())
 }
 
 /// Like [`display_name`], for a separate name and namespace.
-pub(crate) fn shown(name: &str, namespace: &str) -> String {
+pub(crate) fn format_name(name: &str, namespace: &str) -> String {
     if namespace.is_empty() || namespace == DEFAULT_NAMESPACE {
         name.to_owned()
     } else {
@@ -333,27 +353,35 @@ pub(crate) fn shown(name: &str, namespace: &str) -> String {
 pub(crate) async fn download(url: &str) -> Result<Bytes, Failure> {
     let mut url = url.to_owned();
     for _ in 0..MAX_REDIRECTS {
-        let failure = |error| Failure::of_client(error, &url, false);
+        let failure = |error| Failure::from_client_error(error, &url, false);
         let (base, path) = split(&url)?;
         let client = ApiClient::with_token(base, None, Trust::System).map_err(failure)?;
-        let answer = client
-            .send_with(Method::GET, path, HeaderMap::new(), Bytes::new(), DOWNLOAD_LIMIT)
+        let response = client
+            .send_with(
+                Method::GET,
+                path,
+                HeaderMap::new(),
+                Bytes::new(),
+                DOWNLOAD_TIMEOUT,
+            )
             .await
             .map_err(failure)?;
-        if answer.status.is_success() {
-            return Ok(answer.body);
+        if response.status.is_success() {
+            return Ok(response.body);
         }
-        let location = answer
+        let location = response
             .headers
             .get(header::LOCATION)
             .and_then(|value| value.to_str().ok());
         url = match location {
-            Some(next) if answer.status.is_redirection() && next.starts_with("http") => next.to_owned(),
-            Some(next) if answer.status.is_redirection() && next.starts_with('/') => format!("{base}{next}"),
-            _ if answer.status == StatusCode::NOT_FOUND => {
+            Some(next) if response.status.is_redirection() && next.starts_with("http") => next.to_owned(),
+            Some(next) if response.status.is_redirection() && next.starts_with('/') => {
+                format!("{base}{next}")
+            }
+            _ if response.status == StatusCode::NOT_FOUND => {
                 return Err(Failure::not_found(format!("{url} was not found")));
             }
-            _ => return Err(Failure::failed(format!("{url} returned {}", answer.status))),
+            _ => return Err(Failure::failed(format!("{url} returned {}", response.status))),
         };
     }
     Err(Failure::failed(format!(
@@ -363,11 +391,11 @@ pub(crate) async fn download(url: &str) -> Result<Bytes, Failure> {
 
 /// Splits a URL into its origin and its path.
 fn split(url: &str) -> Result<(&str, &str), Failure> {
-    let begin = url.find("://").map_or(0, |at| at + 3);
+    let host_start = url.find("://").map_or(0, |at| at + 3);
     let url = url.split('#').next().unwrap_or(url);
-    match url[begin..].find('/') {
-        Some(slash) => Ok(url.split_at(begin + slash)),
-        None if begin > 0 => Ok((url, "/")),
+    match url[host_start..].find('/') {
+        Some(slash) => Ok(url.split_at(host_start + slash)),
+        None if host_start > 0 => Ok((url, "/")),
         None => Err(Failure::usage(format!(
             "{url} is not a valid URL: it must start with http:// or https://"
         ))),
@@ -389,14 +417,14 @@ mod tests {
         for (name, namespace, short, long) in rows {
             let function = function(name, namespace).unwrap();
             assert_eq!(
-                (of(&function).as_str(), function.to_string().as_str()),
+                (display_name(&function).as_str(), function.to_string().as_str()),
                 (short, long)
             );
         }
         assert!(
             function("Not A Name", None)
                 .unwrap_err()
-                .words
+                .message
                 .contains("invalid function name")
         );
     }

@@ -60,19 +60,22 @@ pub(crate) struct GatewaySources {
 ///
 /// # Errors
 /// A message if its URL is invalid.
-pub(crate) fn choose(said: &GatewaySources) -> Result<Option<String>, String> {
-    let filled = |text: &&String| !text.trim().is_empty();
-    if let Some(flag) = said.flag.as_ref() {
+pub(crate) fn choose(sources: &GatewaySources) -> Result<Option<String>, String> {
+    let is_set = |text: &&String| !text.trim().is_empty();
+    if let Some(flag) = sources.flag.as_ref() {
         return normalize(flag).map(Some);
     }
-    if let Some(stack) = said.stack.as_ref().filter(filled) {
+    if let Some(stack) = sources.stack.as_ref().filter(is_set) {
         let stack = normalize(stack)?;
         if stack != LOCAL {
             return Ok(Some(stack));
         }
     }
-    let rest = said.environment.as_ref().filter(filled);
-    rest.or(said.login.as_ref()).map(|url| normalize(url)).transpose()
+    let environment = sources.environment.as_ref().filter(is_set);
+    environment
+        .or(sources.login.as_ref())
+        .map(|url| normalize(url))
+        .transpose()
 }
 
 /// Whether a password sent to `url` would cross a public network unencrypted: plain HTTP to a host that is
@@ -121,7 +124,7 @@ mod tests {
         }
     }
 
-    fn said(flag: &str, stack: &str, environment: &str, login: &str) -> GatewaySources {
+    fn sources(flag: &str, stack: &str, environment: &str, login: &str) -> GatewaySources {
         let some = |text: &str| (!text.is_empty()).then(|| text.to_owned());
         GatewaySources {
             flag: some(flag),
@@ -132,19 +135,19 @@ mod tests {
     }
 
     #[test]
-    fn the_strongest_word_counts() {
+    fn gateway_precedence_is_flag_stack_environment_login() {
         let rows = [
-            (said("a", "b", "c", "d"), Some("http://a")),
-            (said("", "b", "c", "d"), Some("http://b")),
-            (said("", "", "c", "d"), Some("http://c")),
-            (said("", "", "", "d"), Some("http://d")),
-            (said("", "", "", ""), None),
+            (sources("a", "b", "c", "d"), Some("http://a")),
+            (sources("", "b", "c", "d"), Some("http://b")),
+            (sources("", "", "c", "d"), Some("http://c")),
+            (sources("", "", "", "d"), Some("http://d")),
+            (sources("", "", "", ""), None),
             // The default address that tools write into stack files is ignored.
-            (said("", "http://127.0.0.1:8080", "c", ""), Some("http://c")),
-            (said("http://127.0.0.1:8080", "b", "c", ""), Some(LOCAL)),
+            (sources("", "http://127.0.0.1:8080", "c", ""), Some("http://c")),
+            (sources("http://127.0.0.1:8080", "b", "c", ""), Some(LOCAL)),
         ];
-        for (said, expected) in rows {
-            assert_eq!(choose(&said).unwrap().as_deref(), expected, "{said:?}");
+        for (input, expected) in rows {
+            assert_eq!(choose(&input).unwrap().as_deref(), expected, "{input:?}");
         }
     }
 

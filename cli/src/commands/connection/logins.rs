@@ -76,10 +76,10 @@ impl Logins {
 
     /// Returns the token that was saved for exactly this `gateway`.
     pub(crate) fn token(&self, gateway: &str) -> Option<&str> {
-        let of_gateway = |login: &&Login| login.auth == BASIC && is(login, gateway);
+        let is_match = |login: &&Login| login.auth == BASIC && is_for_gateway(login, gateway);
         self.entries()
             .iter()
-            .find(of_gateway)
+            .find(is_match)
             .map(|login| login.token.as_str())
     }
 
@@ -118,7 +118,7 @@ impl Logins {
             return false;
         };
         let before = auths.len();
-        auths.retain(|login| !is(login, gateway));
+        auths.retain(|login| !is_for_gateway(login, gateway));
         auths.len() < before
     }
 
@@ -145,8 +145,8 @@ impl Logins {
 }
 
 /// Whether `login` is for `gateway`, whichever tool wrote it.
-fn is(login: &Login, gateway: &str) -> bool {
-    gateway::normalize(&login.gateway).is_ok_and(|its| its == gateway)
+fn is_for_gateway(login: &Login, gateway: &str) -> bool {
+    gateway::normalize(&login.gateway).is_ok_and(|saved| saved == gateway)
 }
 
 /// The file's path.
@@ -155,7 +155,7 @@ pub(crate) struct LoginFile(PathBuf);
 
 impl LoginFile {
     /// Locates the user's file. Its folder is `OPENFAAS_CONFIG` if set, `.openfaas` in CI, and `~/.openfaas` otherwise.
-    pub(crate) fn of_user() -> Self {
+    pub(crate) fn for_current_user() -> Self {
         Self::from_environment(|name| std::env::var_os(name))
     }
 
@@ -183,8 +183,8 @@ impl LoginFile {
     pub(crate) fn read(&self) -> Result<Logins, Failure> {
         let path = self.0.display();
         match fs::read(&self.0) {
-            Ok(bytes) => Logins::parse(&text::decode(&bytes).0).map_err(|why| {
-                Failure::failed(format!("{path} is not valid: {why}. Fix or remove the file."))
+            Ok(bytes) => Logins::parse(&text::decode(&bytes).0).map_err(|reason| {
+                Failure::failed(format!("{path} is not valid: {reason}. Fix or remove the file."))
             }),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Logins::default()),
             Err(error) => Err(Failure::failed(format!("cannot read {path}: {error}"))),
@@ -289,7 +289,7 @@ mod tests {
 
     #[test]
     fn login_file_path_depends_on_the_environment() {
-        let place = |vars: &[(&str, &str)]| {
+        let path_for = |vars: &[(&str, &str)]| {
             let get = |name: &str| {
                 let found = vars.iter().find(|(key, _)| *key == name);
                 found.map(|(_, value)| OsString::from(value))
@@ -297,14 +297,17 @@ mod tests {
             LoginFile::from_environment(get).0
         };
         let home = ("HOME", "/home/x");
-        assert_eq!(place(&[home]), Path::new("/home/x/.openfaas/config.yml"));
-        assert_eq!(place(&[home, ("CI", "true")]), Path::new(".openfaas/config.yml"));
+        assert_eq!(path_for(&[home]), Path::new("/home/x/.openfaas/config.yml"));
         assert_eq!(
-            place(&[home, ("CI", "true"), ("OPENFAAS_CONFIG", "/c")]),
+            path_for(&[home, ("CI", "true")]),
+            Path::new(".openfaas/config.yml")
+        );
+        assert_eq!(
+            path_for(&[home, ("CI", "true"), ("OPENFAAS_CONFIG", "/c")]),
             Path::new("/c/config.yml")
         );
         assert_eq!(
-            place(&[home, ("OPENFAAS_CONFIG", "~/c")]),
+            path_for(&[home, ("OPENFAAS_CONFIG", "~/c")]),
             Path::new("/home/x/c/config.yml")
         );
     }

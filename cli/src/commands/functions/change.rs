@@ -96,23 +96,23 @@ pub(crate) async fn scale(args: ScaleArgs, out: &Out) -> Result<(), Failure> {
         name.name(),
         name.namespace()
     );
-    let said = match api.send_json(Method::POST, &path, &request).await {
-        Ok(answer) => answer.error_text(),
-        Err(failure) => return Err(api.with_nearest(failure, &name).await),
+    let notice = match api.send_json(Method::POST, &path, &request).await {
+        Ok(response) => response.error_text(),
+        Err(failure) => return Err(api.with_suggestion(failure, &name).await),
     };
     out.line(match args.replicas {
         // The gateway sends a notice if a label limits the function to a different number of replicas.
-        _ if !said.is_empty() => said,
+        _ if !notice.is_empty() => notice,
         0 => format!(
             "{} is scaled to zero. The next call will start a replica.",
-            connect::of(&name)
+            connect::display_name(&name)
         ),
-        1 => format!("{} is scaled to 1 replica.", connect::of(&name)),
-        n => format!("{} is scaled to {n} replicas.", connect::of(&name)),
+        1 => format!("{} is scaled to 1 replica.", connect::display_name(&name)),
+        n => format!("{} is scaled to {n} replicas.", connect::display_name(&name)),
     })?;
     if args.wait {
-        let patience = Duration::from_secs(u64::from(args.timeout));
-        wait::until_ready(&api, &name, patience, out).await?;
+        let timeout = Duration::from_secs(u64::from(args.timeout));
+        wait::until_ready(&api, &name, timeout, out).await?;
     }
     Ok(())
 }
@@ -123,16 +123,16 @@ pub(crate) async fn remove(args: RemoveArgs, out: &Out) -> Result<(), Failure> {
     let mut gateway = None;
     if args.yaml.is_some() {
         let selection = Selection::new(args.filter, args.regex.as_deref())?;
-        let from = StackFlags {
+        let flags = StackFlags {
             yaml: args.yaml,
             envsubst: true,
             ..StackFlags::default()
         };
-        let stack = source::read(from.yaml.as_deref(), from.envsubst, out)
+        let stack = source::read(flags.yaml.as_deref(), flags.envsubst, out)
             .await?
             .unwrap_or_default();
         gateway = stack.gateway().map(str::to_owned);
-        for (name, function) in selection.of(stack)? {
+        for (name, function) in selection.select(stack)? {
             let namespace = args.namespace.clone().or(function.namespace);
             names.push(connect::function(&name, namespace.as_deref())?);
         }
@@ -141,17 +141,17 @@ pub(crate) async fn remove(args: RemoveArgs, out: &Out) -> Result<(), Failure> {
         names.push(connect::function(name, args.namespace.as_deref())?);
     }
     let api = args.target.connect(gateway.as_deref()).await?;
-    let mut first_failure = None;
+    let mut last_failure = None;
     for name in &names {
         match deploy::remove(&api, name).await {
-            Ok(()) => out.line(format!("Removed: {}.", connect::of(name)))?,
+            Ok(()) => out.line(format!("Removed: {}.", connect::display_name(name)))?,
             Err(failure) => {
-                let failure = api.with_nearest(failure, name).await;
-                if let Some(earlier) = first_failure.replace(failure) {
-                    out.note(format!("bramble: {}", earlier.words));
+                let failure = api.with_suggestion(failure, name).await;
+                if let Some(earlier) = last_failure.replace(failure) {
+                    out.note(format!("bramble: {}", earlier.message));
                 }
             }
         }
     }
-    first_failure.map_or(Ok(()), Err)
+    last_failure.map_or(Ok(()), Err)
 }

@@ -12,7 +12,7 @@ use http::Method;
 use super::{
     deployment::{self, SpecFlags},
     describe,
-    stack::{Selection, StackFunction, Texts, source},
+    stack::{Selection, StackFunction, StringMap, source},
     wait,
 };
 use crate::commands::{
@@ -50,7 +50,7 @@ pub(crate) struct DeployArgs {
     spec: SpecFlags,
 
     #[command(flatten)]
-    how: HowFlags,
+    how: DeployFlags,
 }
 
 /// Selects a stack file and functions in it.
@@ -83,7 +83,7 @@ pub(crate) struct StackFlags {
 /// How functions are deployed.
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Deployment")]
-pub(crate) struct HowFlags {
+pub(crate) struct DeployFlags {
     /// Update the function if it already exists
     #[arg(long, value_name = "BOOL", default_value_t = true, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
     update: bool,
@@ -101,7 +101,7 @@ pub(crate) struct HowFlags {
     timeout: u32,
 }
 
-impl HowFlags {
+impl DeployFlags {
     /// Creates or updates the function without waiting for it.
     pub(crate) const UPDATE: Self = Self {
         update: true,
@@ -121,7 +121,7 @@ pub(crate) async fn deploy(args: DeployArgs, out: &Out) -> Result<(), Failure> {
         image: args.image.clone(),
         ..StackFunction::default()
     };
-    let deployment = deployment::build(name, function, Texts::new(), &args.spec)?;
+    let deployment = deployment::build(name, function, StringMap::new(), &args.spec)?;
     let api = args.target.connect(None).await?;
     send(&api, &deployment, &args.how, out).await
 }
@@ -138,8 +138,8 @@ async fn deploy_stack(args: DeployArgs, out: &Out) -> Result<(), Failure> {
     let gateway = stack.gateway().map(str::to_owned);
     // Everything is read and checked before anything is sent.
     let mut deployments = Vec::new();
-    for (name, function) in selection.of(stack)? {
-        deployments.push(of_stack(&name, function, &args.spec, out)?);
+    for (name, function) in selection.select(stack)? {
+        deployments.push(from_stack(&name, function, &args.spec, out)?);
     }
     let api = args.target.connect(gateway.as_deref()).await?;
     let mut failed = Vec::new();
@@ -149,7 +149,7 @@ async fn deploy_stack(args: DeployArgs, out: &Out) -> Result<(), Failure> {
             Err(failure) if deployments.len() == 1 || failure.exit != Exit::Failed => return Err(failure),
             // One bad function does not hold up the others.
             Err(failure) => {
-                out.note(format!("{}: {}", deployment.service, failure.words));
+                out.note(format!("{}: {}", deployment.service, failure.message));
                 failed.push(deployment.service.as_str());
             }
         }
@@ -165,7 +165,7 @@ async fn deploy_stack(args: DeployArgs, out: &Out) -> Result<(), Failure> {
 }
 
 /// Builds the deployment for a function in a stack file, reading the files that it refers to.
-pub(crate) fn of_stack(
+pub(crate) fn from_stack(
     name: &str,
     mut function: StackFunction,
     flags: &SpecFlags,
@@ -183,11 +183,11 @@ pub(crate) fn of_stack(
 pub(crate) async fn send(
     api: &Api,
     deployment: &FunctionDeployment,
-    how: &HowFlags,
+    flags: &DeployFlags,
     out: &Out,
 ) -> Result<(), Failure> {
     let name = connect::function(&deployment.service, Some(&deployment.namespace))?;
-    out.line(format!("Deploying: {}.", connect::of(&name)))?;
+    out.line(format!("Deploying: {}.", connect::display_name(&name)))?;
     if deployment
         .annotations
         .iter()
@@ -196,7 +196,7 @@ pub(crate) async fn send(
     {
         protection::check_support(api, &name).await?;
     }
-    if how.replace {
+    if flags.replace {
         match remove(api, &name).await {
             Err(failure) if failure.exit != Exit::NotFound => return Err(failure),
             _ => {}
@@ -209,26 +209,33 @@ pub(crate) async fn send(
         .and_then(api::functions::source::Source::requirements);
     // The bramble responds when it has downloaded the packages.
     let extra = Duration::from_secs(if requirements.is_some() { 600 } else { 0 });
-    let updated = if how.update && !how.replace {
-        match api.send_json_slowly(Method::PUT, path, deployment, extra).await {
+    let updated = if flags.update && !flags.replace {
+        match api
+            .send_json_with_extra_time(Method::PUT, path, deployment, extra)
+            .await
+        {
             Err(failure) if failure.exit == Exit::NotFound => None,
-            answer => Some(answer?),
+            response => Some(response?),
         }
     } else {
         None
     };
-    let answer = match updated {
-        Some(answer) => answer,
+    let response = match updated {
+        Some(response) => response,
         None => {
-            api.send_json_slowly(Method::POST, path, deployment, extra)
+            api.send_json_with_extra_time(Method::POST, path, deployment, extra)
                 .await?
         }
     };
-    out.line(format!("\nDeployed. {}.", answer.status))?;
-    out.line(format!("URL: {}/function/{}\n", api.base(), connect::of(&name)))?;
-    if how.wait {
-        let patience = Duration::from_secs(u64::from(how.timeout));
-        wait::until_ready(api, &name, patience, out).await?;
+    out.line(format!("\nDeployed. {}.", response.status))?;
+    out.line(format!(
+        "URL: {}/function/{}\n",
+        api.base(),
+        connect::display_name(&name)
+    ))?;
+    if flags.wait {
+        let timeout = Duration::from_secs(u64::from(flags.timeout));
+        wait::until_ready(api, &name, timeout, out).await?;
     }
     if deployment.source.is_none() && api::functions::images::built_in(&deployment.image).is_none() {
         advise_on_health_check(api, &name, out).await;
@@ -246,7 +253,7 @@ async fn advise_on_health_check(api: &Api, name: &FunctionName, out: &Out) {
             .id()
             .is_some_and(|id| id.id.starts_with("status.health-check-"))
         {
-            out.note(format!("{}: {sentence}", connect::of(name)));
+            out.note(format!("{}: {sentence}", connect::display_name(name)));
         }
     }
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use api::functions::openfaas::FunctionDeployment;
 use clap::Args;
 
-use super::stack::{StackFunction, StackResources, Texts};
+use super::stack::{StackFunction, StackResources, StringMap};
 use crate::commands::failure::Failure;
 
 /// Flags for every deployed function.
@@ -71,7 +71,7 @@ pub(crate) struct SpecFlags {
 pub(crate) fn build(
     name: &str,
     mut function: StackFunction,
-    from_files: Texts,
+    from_files: StringMap,
     flags: &SpecFlags,
 ) -> Result<FunctionDeployment, Failure> {
     if function
@@ -132,14 +132,14 @@ pub(crate) fn pairs(flag: &str, given: &[String]) -> Result<BTreeMap<String, Str
 }
 
 fn resources(
-    written: Option<StackResources>,
+    from_file: Option<StackResources>,
     memory: &Option<String>,
     cpu: &Option<String>,
 ) -> StackResources {
-    let written = written.unwrap_or_default();
+    let from_file = from_file.unwrap_or_default();
     StackResources {
-        memory: memory.clone().or(written.memory),
-        cpu: cpu.clone().or(written.cpu),
+        memory: memory.clone().or(from_file.memory),
+        cpu: cpu.clone().or(from_file.cpu),
     }
 }
 
@@ -154,17 +154,17 @@ mod tests {
         list.iter().map(|text| (*text).to_owned()).collect()
     }
 
-    fn written(pairs: &[(&str, &str)]) -> Texts {
-        let own = |(key, value): &(&str, &str)| ((*key).to_owned(), Some((*value).to_owned()));
-        pairs.iter().map(own).collect()
+    fn texts(pairs: &[(&str, &str)]) -> StringMap {
+        let to_owned = |(key, value): &(&str, &str)| ((*key).to_owned(), Some((*value).to_owned()));
+        pairs.iter().map(to_owned).collect()
     }
 
     #[test]
     fn flags_override_env_files_which_override_the_stack() {
         let function = StackFunction {
             image: Some("x".to_owned()),
-            environment: Some(written(&[("a", "stack"), ("b", "stack"), ("c", "stack")])),
-            labels: Some(written(&[("l", "stack"), ("m", "stack")])),
+            environment: Some(texts(&[("a", "stack"), ("b", "stack"), ("c", "stack")])),
+            labels: Some(texts(&[("l", "stack"), ("m", "stack")])),
             ..StackFunction::default()
         };
         let flags = SpecFlags {
@@ -172,7 +172,7 @@ mod tests {
             label: owned(&["m=flag"]),
             ..SpecFlags::default()
         };
-        let files = written(&[("b", "file"), ("c", "file")]);
+        let files = texts(&[("b", "file"), ("c", "file")]);
         let deployment = build("f", function, files, &flags).unwrap();
         let environment = deployment.env_vars.unwrap();
         let all: Vec<_> = environment.iter().map(|(k, v)| format!("{k}:{v}")).collect();
@@ -192,11 +192,11 @@ mod tests {
             secrets: Some(owned(&["two", "three"])),
             ..StackFunction::default()
         };
-        let deployment = build("f", function.clone(), Texts::new(), &flags).unwrap();
+        let deployment = build("f", function.clone(), StringMap::new(), &flags).unwrap();
         assert_eq!(deployment.secrets.unwrap(), ["one", "two", "three"]);
         assert_eq!(deployment.constraints.unwrap(), ["arch=arm64"]);
         function.constraints = Some(owned(&["os=linux"]));
-        let deployment = build("f", function, Texts::new(), &flags).unwrap();
+        let deployment = build("f", function, StringMap::new(), &flags).unwrap();
         assert_eq!(deployment.constraints.unwrap(), ["os=linux"]);
     }
 
@@ -214,7 +214,7 @@ mod tests {
             memory_limit: Some("64Mi".to_owned()),
             ..SpecFlags::default()
         };
-        let deployment = build("f", function, Texts::new(), &flags).unwrap();
+        let deployment = build("f", function, StringMap::new(), &flags).unwrap();
         let limits = deployment.limits.unwrap();
         assert_eq!((limits.memory.as_str(), limits.cpu.as_str()), ("64Mi", "1"));
         assert_eq!(deployment.requests, None);
@@ -227,7 +227,7 @@ mod tests {
             fprocess: Some("env".to_owned()),
             ..StackFunction::default()
         };
-        let deployment = build("env", function, Texts::new(), &SpecFlags::default()).unwrap();
+        let deployment = build("env", function, StringMap::new(), &SpecFlags::default()).unwrap();
         assert_eq!(
             serde_json::to_string(&deployment).unwrap(),
             r#"{"service":"env","image":"functions/alpine:latest","envProcess":"env","labels":{},"annotations":{}}"#
@@ -238,7 +238,7 @@ mod tests {
     fn deployed(stack: &str) -> Result<FunctionSpec, SpecError> {
         let mut functions = Stack::parse(stack, None).unwrap().functions();
         let (name, function) = functions.pop_first().unwrap();
-        let deployment = build(&name, function, Texts::new(), &SpecFlags::default()).unwrap();
+        let deployment = build(&name, function, StringMap::new(), &SpecFlags::default()).unwrap();
         FunctionSpec::check(&deployment, "")
     }
 
@@ -262,11 +262,17 @@ mod tests {
 
     #[test]
     fn missing_image_and_malformed_pairs_are_reported() {
-        let failure = build("f", StackFunction::default(), Texts::new(), &SpecFlags::default()).unwrap_err();
-        assert!(failure.words.contains("f has no image"), "{}", failure.words);
+        let failure = build(
+            "f",
+            StackFunction::default(),
+            StringMap::new(),
+            &SpecFlags::default(),
+        )
+        .unwrap_err();
+        assert!(failure.message.contains("f has no image"), "{}", failure.message);
         for bad in ["x", "=x", ""] {
             let failure = pairs("--env", &owned(&[bad])).unwrap_err();
-            assert!(failure.words.contains("NAME=VALUE"), "{}", failure.words);
+            assert!(failure.message.contains("NAME=VALUE"), "{}", failure.message);
         }
     }
 }

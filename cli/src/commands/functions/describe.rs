@@ -16,10 +16,10 @@ use crate::commands::{
 };
 
 /// Number of events to show.
-const EVENTS: usize = 8;
+const MAX_EVENTS: usize = 8;
 
 /// Width of the field labels.
-const LABEL: usize = 13;
+const LABEL_WIDTH: usize = 13;
 
 /// Arguments of `describe`.
 #[derive(Args, Debug)]
@@ -53,7 +53,7 @@ pub(crate) struct WhyArgs {
 pub(crate) async fn read(api: &Api, name: &api::FunctionName) -> Result<v1::Function, Failure> {
     match api.get(&path(name)).await {
         Ok(function) => Ok(function),
-        Err(failure) => Err(api.with_nearest(failure, name).await),
+        Err(failure) => Err(api.with_suggestion(failure, name).await),
     }
 }
 
@@ -89,13 +89,13 @@ pub(crate) async fn describe(args: DescribeArgs, out: &Out) -> Result<(), Failur
     let name = args.function.parse()?;
     let api = args.function.target.connect(None).await?;
     if args.json {
-        return match api.get_answer(&path(&name)).await {
-            Ok(answer) => out.json(&answer.body),
-            Err(failure) => Err(api.with_nearest(failure, &name).await),
+        return match api.get_response(&path(&name)).await {
+            Ok(response) => out.json(&response.body),
+            Err(failure) => Err(api.with_suggestion(failure, &name).await),
         };
     }
     let function = read(&api, &name).await?;
-    let url = format!("{}/function/{}", api.base(), connect::of(&name));
+    let url = format!("{}/function/{}", api.base(), connect::display_name(&name));
     print(&function, &url, out)
 }
 
@@ -106,14 +106,14 @@ fn print(function: &v1::Function, url: &str, out: &Out) -> Result<(), Failure> {
         if value.is_empty() {
             return Ok(());
         }
-        let label = format!("{label:<LABEL$}");
+        let label = format!("{label:<LABEL_WIDTH$}");
         out.line(format!(
             "{} {}",
             out.paint(&label, Tone::Bold),
             table::plain(value)
         ))
     };
-    field("Name", &connect::shown(&status.name, &status.namespace))?;
+    field("Name", &connect::format_name(&status.name, &status.namespace))?;
     for (i, sentence) in sentences(function).iter().enumerate() {
         field(if i == 0 { "Status" } else { "" }, sentence)?;
     }
@@ -200,7 +200,7 @@ fn print(function: &v1::Function, url: &str, out: &Out) -> Result<(), Failure> {
             Column::new("ACTOR"),
             Column::new("EVENT").flexible(),
         ]);
-        for event in function.events.iter().take(EVENTS) {
+        for event in function.events.iter().take(MAX_EVENTS) {
             table.row([
                 human::ago(&event.time, now).into(),
                 event.actor.as_str().into(),
@@ -218,7 +218,7 @@ fn placements(placements: &[v1::Placement]) -> Table {
         Column::new("REPLICA"),
         Column::new("NODE"),
         Column::new("PHASE"),
-        Column::new("RESTARTS").right().spare(1),
+        Column::new("RESTARTS").right().drop_priority(1),
         Column::new("REASON").flexible(),
     ]);
     for placement in placements {
@@ -255,7 +255,7 @@ fn amounts(resources: Option<&FunctionResources>) -> String {
     let Some(resources) = resources else {
         return String::new();
     };
-    let amount = |what: &str, text: &str| (!text.is_empty()).then(|| format!("{what} {text}"));
+    let amount = |label: &str, text: &str| (!text.is_empty()).then(|| format!("{label} {text}"));
     let amounts = [amount("memory", &resources.memory), amount("CPU", &resources.cpu)];
     amounts.into_iter().flatten().collect::<Vec<_>>().join(", ")
 }

@@ -20,7 +20,7 @@ use tokio_util::io::ReaderStream;
 
 use super::deployment::pairs;
 use crate::{
-    client::{RequestBody, answering_node, whole},
+    client::{RequestBody, full_body, responding_node},
     commands::{
         connection::{
             connect::{self, Api, Named},
@@ -33,10 +33,10 @@ use crate::{
 };
 
 /// A body up to this size is buffered, so that the function receives a `Content-Length`.
-const SMALL_BYTES: u64 = 64 << 10;
+const MAX_BUFFERED_BYTES: u64 = 64 << 10;
 
 /// Marks a response that comes from the gateway rather than from the function.
-const INTERNAL: &str = "x-openfaas-internal";
+const INTERNAL_HEADER: &str = "x-openfaas-internal";
 
 /// Arguments of `invoke`.
 #[derive(Args, Debug)]
@@ -110,10 +110,10 @@ pub(crate) async fn invoke(args: InvokeArgs, out: &Out) -> Result<(), Failure> {
     let path = path(&args, &name)?;
     let mut headers = headers(&args)?;
     let body = body(&args, &method, &mut headers, out).await?;
-    let logins = LoginFile::of_user().read()?;
+    let logins = LoginFile::for_current_user().read()?;
     let url = args.function.target.url(None, logins.newest()).await?;
     let api = args.function.target.connect_to(&url, None)?;
-    let began = Instant::now();
+    let started = Instant::now();
     let may_sign_in = logins.token(&url).is_some() && !headers.contains_key(header::AUTHORIZATION);
     let response = if body.size_hint().exact().is_some() {
         let bytes = body
@@ -122,14 +122,14 @@ pub(crate) async fn invoke(args: InvokeArgs, out: &Out) -> Result<(), Failure> {
             .map(|body| body.to_bytes())
             .unwrap_or_default();
         let response = api
-            .open(method.clone(), &path, headers.clone(), whole(bytes.clone()))
+            .open(method.clone(), &path, headers.clone(), full_body(bytes.clone()))
             .await?;
         if may_sign_in
             && protection::needs_key(&response)
             && let Some(key) = protection::call_key(&args.function).await
         {
             headers.insert(CALL_KEY_HEADER, key);
-            api.open(method, &path, headers, whole(bytes)).await?
+            api.open(method, &path, headers, full_body(bytes)).await?
         } else {
             response
         }
@@ -141,11 +141,11 @@ pub(crate) async fn invoke(args: InvokeArgs, out: &Out) -> Result<(), Failure> {
         api.open(method, &path, headers, body).await?
     };
     let status = response.status();
-    let from_gateway = response.headers().contains_key(INTERNAL);
+    let from_gateway = response.headers().contains_key(INTERNAL_HEADER);
     if status == StatusCode::NOT_FOUND && (from_gateway || args.later) {
-        return Err(not_there(&args, &name, &url).await);
+        return Err(not_found_failure(&args, &name, &url).await);
     }
-    let node = answering_node(response.headers());
+    let node = responding_node(response.headers());
     let mut body = response.into_body();
     let mut last = None;
     while let Some(frame) = body.frame().await {
@@ -171,7 +171,7 @@ pub(crate) async fn invoke(args: InvokeArgs, out: &Out) -> Result<(), Failure> {
         let node = node.map_or_else(String::new, |node| format!(" from {node}"));
         out.note(format!(
             "{status}{node} in {}",
-            human::milliseconds(began.elapsed())
+            human::milliseconds(started.elapsed())
         ));
     }
     if status.is_success() {
@@ -179,13 +179,13 @@ pub(crate) async fn invoke(args: InvokeArgs, out: &Out) -> Result<(), Failure> {
     } else {
         Err(Failure::failed(format!(
             "{} returned {status}",
-            connect::of(&name)
+            connect::display_name(&name)
         )))
     }
 }
 
 /// Returns the failure for a 404 from the gateway.
-async fn not_there(args: &InvokeArgs, name: &FunctionName, url: &str) -> Failure {
+async fn not_found_failure(args: &InvokeArgs, name: &FunctionName, url: &str) -> Failure {
     if args.later {
         return Failure::failed(format!(
             "{url} does not support asynchronous invocations: omit --async to wait for the response."
@@ -195,13 +195,13 @@ async fn not_there(args: &InvokeArgs, name: &FunctionName, url: &str) -> Failure
     // Only signed-in users can list the existing names.
     let signed_in: Result<Api, Failure> = args.function.target.connect(None).await;
     match signed_in {
-        Ok(api) => api.with_nearest(failure, name).await,
+        Ok(api) => api.with_suggestion(failure, name).await,
         Err(failure) => failure,
     }
 }
 
 /// Characters that users may type but URLs cannot contain. Existing escapes are left unchanged.
-const ODD: &AsciiSet = &CONTROLS
+const PATH_ENCODE_SET: &AsciiSet = &CONTROLS
     .add(b' ')
     .add(b'"')
     .add(b'#')
@@ -216,20 +216,20 @@ const ODD: &AsciiSet = &CONTROLS
 
 fn path(args: &InvokeArgs, name: &FunctionName) -> Result<String, Failure> {
     let route = if args.later { "async-function" } else { "function" };
-    let mut path = format!("/{route}/{}", connect::of(name));
-    if let Some(below) = &args.path {
-        let below = utf8_percent_encode(below.trim_start_matches('/'), ODD);
-        path = format!("{path}/{below}");
+    let mut path = format!("/{route}/{}", connect::display_name(name));
+    if let Some(subpath) = &args.path {
+        let subpath = utf8_percent_encode(subpath.trim_start_matches('/'), PATH_ENCODE_SET);
+        path = format!("{path}/{subpath}");
     }
     // Text copied from a URL is already encoded.
-    let encoded = |text: &str| -> String {
+    let encode = |text: &str| -> String {
         let bytes: Vec<u8> = percent_decode_str(text).collect();
         form_urlencoded::byte_serialize(&bytes).collect()
     };
     for text in &args.query {
         for (name, value) in pairs("--query", std::slice::from_ref(text))? {
-            let sign = if path.contains('?') { '&' } else { '?' };
-            path = format!("{path}{sign}{}={}", encoded(&name), encoded(&value));
+            let separator = if path.contains('?') { '&' } else { '?' };
+            path = format!("{path}{separator}{}={}", encode(&name), encode(&value));
         }
     }
     Ok(path)
@@ -237,8 +237,8 @@ fn path(args: &InvokeArgs, name: &FunctionName) -> Result<String, Failure> {
 
 fn headers(args: &InvokeArgs) -> Result<HeaderMap, Failure> {
     let mut headers = HeaderMap::new();
-    let wrong = |text: &str| Failure::usage(format!("-H '{text}': use the format 'Name: value'"));
-    let kind = HeaderValue::from_str(&args.content_type).map_err(|_| {
+    let invalid = |text: &str| Failure::usage(format!("-H '{text}': use the format 'Name: value'"));
+    let content_type = HeaderValue::from_str(&args.content_type).map_err(|_| {
         Failure::usage(format!(
             "--content-type {}: not a valid content type",
             args.content_type
@@ -247,12 +247,12 @@ fn headers(args: &InvokeArgs) -> Result<HeaderMap, Failure> {
     for text in &args.header {
         // faas-cli also accepts an equals sign. Neither separator can occur in a name, but both can in a
         // value.
-        let (name, value) = text.split_once([':', '=']).ok_or_else(|| wrong(text))?;
-        let name: HeaderName = name.trim().parse().map_err(|_| wrong(text))?;
-        let value = HeaderValue::from_str(value.trim()).map_err(|_| wrong(text))?;
+        let (name, value) = text.split_once([':', '=']).ok_or_else(|| invalid(text))?;
+        let name: HeaderName = name.trim().parse().map_err(|_| invalid(text))?;
+        let value = HeaderValue::from_str(value.trim()).map_err(|_| invalid(text))?;
         headers.append(name, value);
     }
-    headers.entry(header::CONTENT_TYPE).or_insert(kind);
+    headers.entry(header::CONTENT_TYPE).or_insert(content_type);
     Ok(headers)
 }
 
@@ -264,7 +264,7 @@ async fn body(
 ) -> Result<RequestBody, Failure> {
     if let Some(text) = &args.body {
         sign(args, text.as_bytes(), headers)?;
-        return Ok(whole(text.clone()));
+        return Ok(full_body(text.clone()));
     }
     let mut input: Box<dyn AsyncRead + Send + Unpin> = match &args.file {
         Some(file) => {
@@ -279,7 +279,7 @@ async fn body(
         None => {
             if std::io::stdin().is_terminal() {
                 if [Method::GET, Method::HEAD, Method::DELETE, Method::OPTIONS].contains(method) {
-                    return Ok(whole(Bytes::new()));
+                    return Ok(full_body(Bytes::new()));
                 }
                 out.note("Reading the body from standard input. Press Ctrl-D to finish, or use --body.");
             }
@@ -287,25 +287,25 @@ async fn body(
         }
     };
     let unreadable = |error| Failure::failed(format!("cannot read the body: {error}"));
-    let mut begin = Vec::new();
+    let mut prefix = Vec::new();
     if args.sign.is_some() {
-        input.read_to_end(&mut begin).await.map_err(unreadable)?;
-        sign(args, &begin, headers)?;
-        return Ok(whole(begin));
+        input.read_to_end(&mut prefix).await.map_err(unreadable)?;
+        sign(args, &prefix, headers)?;
+        return Ok(full_body(prefix));
     }
     (&mut input)
-        .take(SMALL_BYTES)
-        .read_to_end(&mut begin)
+        .take(MAX_BUFFERED_BYTES)
+        .read_to_end(&mut prefix)
         .await
         .map_err(unreadable)?;
-    if u64::try_from(begin.len()).is_ok_and(|length| length < SMALL_BYTES) {
-        return Ok(whole(begin));
+    if u64::try_from(prefix.len()).is_ok_and(|length| length < MAX_BUFFERED_BYTES) {
+        return Ok(full_body(prefix));
     }
-    let begin = stream::iter([Ok(Bytes::from(begin))]);
-    let all = begin
+    let prefix = stream::iter([Ok(Bytes::from(prefix))]);
+    let frames = prefix
         .chain(ReaderStream::with_capacity(input, 64 << 10))
         .map_ok(Frame::data);
-    Ok(StreamBody::new(all).boxed_unsync())
+    Ok(StreamBody::new(frames).boxed_unsync())
 }
 
 /// Adds a header with `sha256=` and the body's signature in hexadecimal, as faas-cli does.
@@ -335,13 +335,13 @@ mod tests {
     use super::*;
 
     #[derive(Debug, clap::Parser)]
-    struct Line {
+    struct TestCli {
         #[command(flatten)]
         args: InvokeArgs,
     }
 
-    fn args(words: &[&str]) -> InvokeArgs {
-        Line::parse_from(["invoke", "env"].iter().chain(words)).args
+    fn args(argv: &[&str]) -> InvokeArgs {
+        TestCli::parse_from(["invoke", "env"].iter().chain(argv)).args
     }
 
     #[test]
@@ -355,16 +355,16 @@ mod tests {
     #[test]
     fn an_explicit_content_type_always_replaces_the_default() {
         let json = "Content-Type: application/json";
-        for (words, expected) in [
+        for (argv, expected) in [
             (&[][..], "text/plain"),
             (&["--content-type", "image/png"], "image/png"),
             (&["-H", json], "application/json"),
             (&["-H", "Content-Type-Options: x", "-H", json], "application/json"),
             (&["-H", json, "--content-type", "image/png"], "application/json"),
         ] {
-            let headers = headers(&args(words)).unwrap();
+            let headers = headers(&args(argv)).unwrap();
             let sent: Vec<_> = headers.get_all("content-type").iter().collect();
-            assert_eq!(sent, [expected], "{words:?}");
+            assert_eq!(sent, [expected], "{argv:?}");
         }
     }
 
@@ -376,7 +376,7 @@ mod tests {
 
     #[test]
     fn query_parameters_are_encoded_exactly_once() {
-        for (typed, sent) in [
+        for (input, expected) in [
             ("x=a b", "x=a+b"),
             ("x=a%20b", "x=a+b"),
             ("x=100%", "x=100%25"),
@@ -384,12 +384,12 @@ mod tests {
             ("na%20me=1", "na+me=1"),
             ("f=%E4", "f=%E4"),
         ] {
-            let args = args(&["--query", typed]);
+            let args = args(&["--query", input]);
             let name = connect::function("env", None).unwrap();
             assert_eq!(
                 path(&args, &name).unwrap(),
-                format!("/function/env?{sent}"),
-                "{typed}"
+                format!("/function/env?{expected}"),
+                "{input}"
             );
         }
     }

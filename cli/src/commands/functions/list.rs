@@ -9,7 +9,7 @@ use api::{
 use clap::Args;
 
 use crate::commands::{
-    connection::connect::{Target, shown},
+    connection::connect::{Target, format_name},
     failure::Failure,
     output::{
         human,
@@ -76,7 +76,7 @@ pub(crate) async fn nodes(args: NodesArgs, out: &Out) -> Result<(), Failure> {
     }
     let api = args.target.connect(None).await?;
     if args.json {
-        return out.json(&api.get_answer("/api/v1/nodes").await?.body);
+        return out.json(&api.get_response("/api/v1/nodes").await?.body);
     }
     let nodes: Vec<Node> = api.get("/api/v1/nodes").await?;
     if args.quiet {
@@ -86,10 +86,10 @@ pub(crate) async fn nodes(args: NodesArgs, out: &Out) -> Result<(), Failure> {
     for line in warnings(&nodes) {
         out.line(out.paint(&crate::commands::output::table::plain(&line), Tone::Fair))?;
     }
-    if let Some(line) = keep_on(&nodes) {
+    if let Some(line) = quorum_note(&nodes) {
         out.line(crate::commands::output::table::plain(&line))?;
     }
-    if let Some(line) = unmeasured(&nodes) {
+    if let Some(line) = unmeasured_power_note(&nodes) {
         out.line(out.paint(&crate::commands::output::table::plain(&line), Tone::Dim))?;
     }
     for (node, old) in nodes
@@ -106,10 +106,10 @@ pub(crate) async fn nodes(args: NodesArgs, out: &Out) -> Result<(), Failure> {
 
 /// Returns one line per distinct warning, with the nodes that it affects.
 fn warnings(nodes: &[Node]) -> Vec<String> {
-    let mut of_warning: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    let mut nodes_by_warning: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for node in nodes {
         for warning in &node.warnings {
-            of_warning.entry(warning).or_default().push(&node.name);
+            nodes_by_warning.entry(warning).or_default().push(&node.name);
         }
     }
     let line = |(warning, names): (&str, Vec<&str>)| {
@@ -119,28 +119,28 @@ fn warnings(nodes: &[Node]) -> Vec<String> {
             format!("{}: {warning}", names.join(", "))
         }
     };
-    of_warning.into_iter().map(line).collect()
+    nodes_by_warning.into_iter().map(line).collect()
 }
 
 /// Returns a note on the nodes that are needed for quorum.
-fn keep_on(nodes: &[Node]) -> Option<String> {
+fn quorum_note(nodes: &[Node]) -> Option<String> {
     let needed = nodes.iter().filter(|node| node.keep_on);
     let names: Vec<&str> = needed.map(|node| node.name.as_str()).collect();
-    let them = if names.len() > 1 { "any of them" } else { "it" };
+    let pronoun = if names.len() > 1 { "any of them" } else { "it" };
     (!names.is_empty()).then(|| {
         format!(
-            "Keep {} switched on. Without {them}, functions keep running, but no changes can be made.",
+            "Keep {} switched on. Without {pronoun}, functions keep running, but no changes can be made.",
             names.join(", ")
         )
     })
 }
 
 /// Returns a note on the nodes whose power supply cannot be measured.
-fn unmeasured(nodes: &[Node]) -> Option<String> {
-    let is_open = |node: &&Node| node.sensors.as_ref().is_some_and(Sensors::leave_power_open);
+fn unmeasured_power_note(nodes: &[Node]) -> Option<String> {
+    let is_unmeasured = |node: &&Node| node.sensors.as_ref().is_some_and(Sensors::lacks_voltage_sensor);
     let names: Vec<&str> = nodes
         .iter()
-        .filter(is_open)
+        .filter(is_unmeasured)
         .map(|node| node.name.as_str())
         .collect();
     (!names.is_empty()).then(|| format!("Power supply not measured: {}.", names.join(", ")))
@@ -149,17 +149,20 @@ fn unmeasured(nodes: &[Node]) -> Option<String> {
 /// Returns a node's role and its controller preference. A controller without a vote is not shown as a
 /// controller.
 fn role(node: &Node) -> String {
-    let is = match (node.leader, node.controller && node.votes != Some(false)) {
+    let current = match (node.leader, node.controller && node.votes != Some(false)) {
         (true, _) => "leader",
         (false, true) => "controller",
         (false, false) => "",
     };
-    let should = match node.controller_preference.as_str() {
+    let preference = match node.controller_preference.as_str() {
         "pinned" => "always",
         "excluded" => "never",
         _ => "",
     };
-    let words: Vec<_> = [is, should].into_iter().filter(|word| !word.is_empty()).collect();
+    let words: Vec<_> = [current, preference]
+        .into_iter()
+        .filter(|word| !word.is_empty())
+        .collect();
     words.join(", ")
 }
 
@@ -167,15 +170,15 @@ fn node_table(nodes: &[Node]) -> Table {
     let mut table = Table::new([
         Column::new("NAME"),
         Column::new("STATE"),
-        Column::new("ROLE").spare(2),
+        Column::new("ROLE").drop_priority(2),
         Column::new("REPLICAS").right(),
         Column::new("MEMORY RESERVED").right(),
-        Column::new("FREE").right().spare(3),
-        Column::new("LOAD").right().spare(4),
-        Column::new("TEMP").right().spare(5),
-        Column::new("UPTIME").right().spare(6),
-        Column::new("PLATFORM").spare(7),
-        Column::new("BOARD").flexible().spare(1),
+        Column::new("FREE").right().drop_priority(3),
+        Column::new("LOAD").right().drop_priority(4),
+        Column::new("TEMP").right().drop_priority(5),
+        Column::new("UPTIME").right().drop_priority(6),
+        Column::new("PLATFORM").drop_priority(7),
+        Column::new("BOARD").flexible().drop_priority(1),
     ]);
     for node in nodes {
         let state = match (node.power, node.phase) {
@@ -220,14 +223,14 @@ fn node_table(nodes: &[Node]) -> Table {
 pub(crate) async fn functions(args: FunctionsArgs, out: &Out) -> Result<(), Failure> {
     let api = args.target.connect(None).await?;
     if args.json {
-        return out.json(&api.get_answer("/api/v1/functions").await?.body);
+        return out.json(&api.get_response("/api/v1/functions").await?.body);
     }
     let mut functions: Vec<FunctionSummary> = api.get("/api/v1/functions").await?;
     if let Some(namespace) = &args.namespace {
         functions.retain(|function| function.function.namespace == *namespace);
     }
     if args.quiet {
-        let name = |f: &FunctionSummary| shown(&f.function.name, &f.function.namespace);
+        let name = |f: &FunctionSummary| format_name(&f.function.name, &f.function.namespace);
         return functions.iter().try_for_each(|function| out.line(name(function)));
     }
     if functions.is_empty() {
@@ -235,8 +238,11 @@ pub(crate) async fn functions(args: FunctionsArgs, out: &Out) -> Result<(), Fail
         return Ok(());
     }
     out.table(&function_table(&functions))?;
-    for summary in functions.iter().filter(|it| it.status == FunctionPhase::Failing) {
-        let name = shown(&summary.function.name, &summary.function.namespace);
+    for summary in functions
+        .iter()
+        .filter(|summary| summary.status == FunctionPhase::Failing)
+    {
+        let name = format_name(&summary.function.name, &summary.function.namespace);
         out.note(crate::commands::output::table::plain(&format!(
             "{name}: {}",
             summary.sentence
@@ -251,9 +257,9 @@ fn function_table(functions: &[FunctionSummary]) -> Table {
         Column::new("STATUS"),
         Column::new("READY").right(),
         Column::new("INVOCATIONS").right(),
-        Column::new("CALLS/S").right().spare(2),
-        Column::new("IMAGE").flexible().spare(1),
-        Column::new("NODES").flexible().spare(3),
+        Column::new("CALLS/S").right().drop_priority(2),
+        Column::new("IMAGE").flexible().drop_priority(1),
+        Column::new("NODES").flexible().drop_priority(3),
     ]);
     for summary in functions {
         let function = &summary.function;
@@ -261,7 +267,7 @@ fn function_table(functions: &[FunctionSummary]) -> Table {
         nodes.dedup();
         let (status, tone) = status(summary.status);
         table.row([
-            shown(&function.name, &function.namespace).into(),
+            format_name(&function.name, &function.namespace).into(),
             Cell::toned(status, tone),
             format!("{}/{}", summary.ready, function.replicas).into(),
             human::count(function.invocation_count).into(),

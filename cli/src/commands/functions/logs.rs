@@ -12,7 +12,7 @@ use tokio::io::AsyncBufReadExt;
 use tokio_util::io::StreamReader;
 
 use crate::{
-    client::whole,
+    client::full_body,
     commands::{
         connection::connect::{self, Named},
         failure::{Exit, Failure},
@@ -90,12 +90,14 @@ pub(crate) async fn logs(args: LogsArgs, out: &Out) -> Result<(), Failure> {
     let name = args.function.parse()?;
     let path = query(&args, &name, human::now())?;
     let api = args.function.target.connect(None).await?;
-    let response = api.open(Method::GET, &path, HeaderMap::new(), whole("")).await?;
+    let response = api
+        .open(Method::GET, &path, HeaderMap::new(), full_body(""))
+        .await?;
     if !response.status().is_success() {
         let failure = api.refusal(response).await;
-        return Err(api.with_nearest(failure, &name).await);
+        return Err(api.with_suggestion(failure, &name).await);
     }
-    let broken = |error: std::io::Error| {
+    let interrupted = |error: std::io::Error| {
         Failure::new(
             Exit::Unreachable,
             format!("the log stream was interrupted: {error}. Run the command again to continue."),
@@ -107,10 +109,10 @@ pub(crate) async fn logs(args: LogsArgs, out: &Out) -> Result<(), Failure> {
         .map_err(std::io::Error::other);
     let mut lines = StreamReader::new(data).lines();
     let mut colours = HashMap::new();
-    while let Some(line) = lines.next_line().await.map_err(broken)? {
+    while let Some(line) = lines.next_line().await.map_err(interrupted)? {
         match serde_json::from_str::<Message>(&line) {
             Ok(message) if args.output != Format::Json => {
-                out.line(show(&message, args.output, out, &mut colours))?
+                out.line(format_line(&message, args.output, out, &mut colours))?
             }
             _ if line.trim().is_empty() => {}
             _ => out.line(&line)?,
@@ -134,11 +136,11 @@ fn query(args: &LogsArgs, name: &api::FunctionName, now: Timestamp) -> Result<St
     }
     let since = match (&args.since, &args.since_time) {
         (Some(text), _) => {
-            let before = api::text::duration::parse(text).ok_or_else(|| {
+            let age = api::text::duration::parse(text).ok_or_else(|| {
                 Failure::usage(format!("--since {text}: use a duration such as 30s, 5m or 1h"))
             })?;
-            let before = u64::try_from(before.as_millis()).unwrap_or(u64::MAX);
-            Some(Timestamp::from_millis(now.millis().saturating_sub(before)).to_rfc3339())
+            let age = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
+            Some(Timestamp::from_millis(now.millis().saturating_sub(age)).to_rfc3339())
         }
         (None, Some(time)) => match Timestamp::from_rfc3339(time) {
             Some(_) => Some(time.clone()),
@@ -158,7 +160,7 @@ fn query(args: &LogsArgs, name: &api::FunctionName, now: Timestamp) -> Result<St
     Ok(format!("/system/logs?{}", query.finish()))
 }
 
-fn show(message: &Message, format: Format, out: &Out, colours: &mut HashMap<String, usize>) -> String {
+fn format_line(message: &Message, format: Format, out: &Out, colours: &mut HashMap<String, usize>) -> String {
     let text = message.text.trim_end_matches(['\r', '\n']);
     let Message {
         name,
@@ -172,16 +174,16 @@ fn show(message: &Message, format: Format, out: &Out, colours: &mut HashMap<Stri
             "timestamp=\"{timestamp}\" name=\"{name}\" namespace=\"{namespace}\" instance=\"{instance}\" text=\"{text}\""
         );
     }
-    let who = format!("{} ({instance})", connect::shown(name, namespace));
-    let turn = colours.len();
-    let colour = *colours.entry(instance.clone()).or_insert(turn);
+    let source = format!("{} ({instance})", connect::format_name(name, namespace));
+    let next_colour = colours.len();
+    let colour = *colours.entry(instance.clone()).or_insert(next_colour);
     if out.has_colour() {
         format!(
-            "{timestamp} \x1b[{}m{who}\x1b[0m {text}",
+            "{timestamp} \x1b[{}m{source}\x1b[0m {text}",
             COLOURS[colour % COLOURS.len()]
         )
     } else {
-        format!("{timestamp} {who} {text}")
+        format!("{timestamp} {source} {text}")
     }
 }
 
@@ -192,13 +194,13 @@ mod tests {
     use super::*;
 
     #[derive(Debug, clap::Parser)]
-    struct Line {
+    struct TestCli {
         #[command(flatten)]
         args: LogsArgs,
     }
 
-    fn path(words: &[&str]) -> Result<String, Failure> {
-        let args = Line::parse_from(["logs"].iter().chain(words)).args;
+    fn path(argv: &[&str]) -> Result<String, Failure> {
+        let args = TestCli::parse_from(["logs"].iter().chain(argv)).args;
         let name = args.function.parse()?;
         query(&args, &name, Timestamp::from_millis(1_800_000_000_000))
     }
@@ -223,11 +225,11 @@ mod tests {
                 "&follow=true&instance=r12&since=2026-11-21T10%3A20%3A30Z",
             ),
         ];
-        for (words, expected) in rows {
-            assert_eq!(path(words).unwrap(), format!("{base}{expected}"), "{words:?}");
+        for (argv, expected) in rows {
+            assert_eq!(path(argv).unwrap(), format!("{base}{expected}"), "{argv:?}");
         }
-        for words in [["env", "--since", "soon"], ["env", "--since-time", "now"]] {
-            assert!(path(&words).unwrap_err().words.contains(": use a "), "{words:?}");
+        for argv in [["env", "--since", "soon"], ["env", "--since-time", "now"]] {
+            assert!(path(&argv).unwrap_err().message.contains(": use a "), "{argv:?}");
         }
     }
 }

@@ -30,7 +30,7 @@ pub(crate) struct NewArgs {
     name: Option<String>,
 
     /// Template to use, such as python3-http, node or shell
-    #[arg(long, value_name = "TEMPLATE", required_unless_present = "list", value_parser = known_lang)]
+    #[arg(long, value_name = "TEMPLATE", required_unless_present = "list", value_parser = parse_lang)]
     lang: Option<String>,
 
     /// List the available templates
@@ -38,7 +38,7 @@ pub(crate) struct NewArgs {
     list: bool,
 }
 
-fn known_lang(lang: &str) -> Result<String, String> {
+fn parse_lang(lang: &str) -> Result<String, String> {
     let names: Vec<&str> = TEMPLATES.iter().map(|template| template.name).collect();
     match templates::nearest(lang) {
         Some(_) => {
@@ -62,25 +62,25 @@ pub(crate) fn create(args: &NewArgs, out: &Out) -> Result<(), Failure> {
             "{name} already exists: choose another name"
         )));
     }
-    let stack_file = source::usual().unwrap_or("stack.yaml");
-    let cannot = |path: &Path, error: io::Error| Failure::failed(format!("{}: {error}", path.display()));
-    let written = match fs::read_to_string(stack_file) {
+    let stack_file = source::find_default().unwrap_or("stack.yaml");
+    let io_failure = |path: &Path, error: io::Error| Failure::failed(format!("{}: {error}", path.display()));
+    let existing = match fs::read_to_string(stack_file) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => None,
-        read => Some(read.map_err(|error| cannot(Path::new(stack_file), error))?),
+        read => Some(read.map_err(|error| io_failure(Path::new(stack_file), error))?),
     };
-    let stack = with_function(written.as_deref(), name, lang)
-        .map_err(|why| Failure::failed(format!("{stack_file}: {why}")))?;
+    let stack = with_function(existing.as_deref(), name, lang)
+        .map_err(|reason| Failure::failed(format!("{stack_file}: {reason}")))?;
     let mut files = Vec::new();
     for (path, text) in template.files {
         if let Some(path) = path.strip_prefix("function/") {
             let path = folder.join(path);
             fs::create_dir_all(folder)
                 .and_then(|()| fs::write(&path, text))
-                .map_err(|error| cannot(&path, error))?;
+                .map_err(|error| io_failure(&path, error))?;
             files.push(path.display().to_string());
         }
     }
-    fs::write(stack_file, stack).map_err(|error| cannot(Path::new(stack_file), error))?;
+    fs::write(stack_file, stack).map_err(|error| io_failure(Path::new(stack_file), error))?;
     out.line(format!(
         "Created {} and added {name} to {stack_file}.",
         files.join(", ")
@@ -108,7 +108,7 @@ fn list(out: &Out) -> Result<(), Failure> {
 ///
 /// # Errors
 /// If the file is invalid, already contains the function, or does not end with the list of functions.
-fn with_function(written: Option<&str>, name: &str, lang: &str) -> Result<String, String> {
+fn with_function(existing: Option<&str>, name: &str, lang: &str) -> Result<String, String> {
     let functions = |text: &str| Stack::parse(text, None).map(Stack::functions);
     let mut function =
         format!("  {name}:\n    lang: {lang}\n    handler: ./{name}\n    image: {name}:latest\n");
@@ -118,18 +118,18 @@ fn with_function(written: Option<&str>, name: &str, lang: &str) -> Result<String
             function.extend(["      ", variable, ": ", value, "\n"]);
         }
     }
-    let Some(written) = written else {
+    let Some(existing) = existing else {
         let gateway = gateway::LOCAL;
         return Ok(format!(
             "version: 1.0\nprovider:\n  name: openfaas\n  gateway: {gateway}\nfunctions:\n{function}"
         ));
     };
-    if functions(written)?.contains_key(name) {
+    if functions(existing)?.contains_key(name) {
         return Err(format!("function {name} already exists: choose another name"));
     }
-    let longer = format!("{}\n{function}", written.trim_end());
-    match functions(&longer) {
-        Ok(functions) if functions.contains_key(name) => Ok(longer),
+    let updated = format!("{}\n{function}", existing.trim_end());
+    match functions(&updated) {
+        Ok(functions) if functions.contains_key(name) => Ok(updated),
         _ => Err(format!(
             "the list of functions is not at the end of the file, so add these lines to it yourself:\n\
              {function}"
@@ -159,13 +159,13 @@ mod tests {
     #[test]
     fn failure_to_append_to_a_stack_file_explains_the_fix() {
         let stack = "provider:\n  name: openfaas\nfunctions:\n  a:\n    image: x\n";
-        let taken = with_function(Some(stack), "a", "node").unwrap_err();
-        assert!(taken.contains("function a already exists"), "{taken}");
-        let other_end = format!("{stack}configuration:\n  templates: []\n");
-        let told = with_function(Some(&other_end), "b", "node").unwrap_err();
+        let duplicate = with_function(Some(stack), "a", "node").unwrap_err();
+        assert!(duplicate.contains("function a already exists"), "{duplicate}");
+        let with_trailing_section = format!("{stack}configuration:\n  templates: []\n");
+        let error = with_function(Some(&with_trailing_section), "b", "node").unwrap_err();
         assert!(
-            told.contains("add these lines") && told.contains("handler: ./b"),
-            "{told}"
+            error.contains("add these lines") && error.contains("handler: ./b"),
+            "{error}"
         );
         assert!(with_function(Some("functions: ["), "b", "node").is_err());
     }

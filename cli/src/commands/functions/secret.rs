@@ -139,7 +139,7 @@ pub(crate) async fn run(command: SecretCommand, out: &Out) -> Result<(), Failure
 }
 
 async fn list(args: ListArgs, out: &Out) -> Result<(), Failure> {
-    let path = in_namespace(&args.namespace);
+    let path = list_path(&args.namespace);
     let Some(secrets) = args.listing.get::<Vec<Secret>>(&path, out).await? else {
         return Ok(());
     };
@@ -157,7 +157,7 @@ async fn list(args: ListArgs, out: &Out) -> Result<(), Failure> {
     out.table(&table)
 }
 
-fn in_namespace(namespace: &str) -> String {
+fn list_path(namespace: &str) -> String {
     let mut query = form_urlencoded::Serializer::new(String::new());
     query.append_pair("namespace", namespace);
     format!("{PATH}?{}", query.finish())
@@ -194,12 +194,12 @@ async fn remove(args: RemoveArgs, out: &Out) -> Result<(), Failure> {
         ..Secret::default()
     };
     match api.send_json(Method::DELETE, PATH, &secret).await {
-        Ok(answer) => {
+        Ok(response) => {
             out.line(format!("Removed: {}.", secret.name))?;
             // The response lists the functions that still use the secret.
-            let words = answer.error_text();
-            if !words.is_empty() {
-                out.note(words);
+            let message = response.error_text();
+            if !message.is_empty() {
+                out.note(message);
             }
             Ok(())
         }
@@ -215,11 +215,8 @@ async fn with_nearest(
     if failure.exit != Exit::NotFound {
         return failure;
     }
-    let there: Vec<Secret> = api
-        .get(&in_namespace(&secret.namespace))
-        .await
-        .unwrap_or_default();
-    let names: Vec<String> = there.into_iter().map(|secret| secret.name).collect();
+    let existing: Vec<Secret> = api.get(&list_path(&secret.namespace)).await.unwrap_or_default();
+    let names: Vec<String> = existing.into_iter().map(|secret| secret.name).collect();
     let base = format!("Secret {} was not found at {}.", secret.name, api.base());
     Failure::not_found(match suggest::nearest(&secret.name, &names) {
         Some(near) => format!("{base} Did you mean {near}?"),
@@ -229,36 +226,36 @@ async fn with_nearest(
 
 /// A secret's decoded value.
 #[cfg_attr(test, derive(Debug, PartialEq, Eq))]
-enum Kept {
+enum SecretValue {
     Text(String),
     Bytes(Vec<u8>),
 }
 
 /// Decodes a value. Some editors add a byte order mark or write UTF-16, which functions would treat as part
 /// of the value.
-fn kept(bytes: Vec<u8>, trim: bool) -> Result<Kept, SecretError> {
-    if text::is_unmarked_utf16(&bytes) {
+fn decode_value(bytes: Vec<u8>, trim: bool) -> Result<SecretValue, SecretError> {
+    if text::is_utf16_without_bom(&bytes) {
         return Err(SecretError::Utf16);
     }
-    let marked = text::marked(&bytes).filter(|_| trim);
+    let marked = text::decode_with_bom(&bytes).filter(|_| trim);
     let text = match marked.map_or_else(|| String::from_utf8(bytes), Ok) {
         Ok(text) if trim => text.trim().to_owned(),
         Ok(text) => text,
-        Err(error) => return Ok(Kept::Bytes(error.into_bytes())),
+        Err(error) => return Ok(SecretValue::Bytes(error.into_bytes())),
     };
     if text.is_empty() {
         Err(SecretError::Empty)
     } else {
-        Ok(Kept::Text(text))
+        Ok(SecretValue::Text(text))
     }
 }
 
 impl ChangeArgs {
     fn secret(&self, out: &Out) -> Result<Secret, Failure> {
-        let kept = kept(self.read(out)?, self.trim);
-        let (value, raw_value) = match kept.map_err(|error| Failure::usage(error.to_string()))? {
-            Kept::Text(text) => (Some(text), None),
-            Kept::Bytes(bytes) => {
+        let decoded = decode_value(self.read(out)?, self.trim);
+        let (value, raw_value) = match decoded.map_err(|error| Failure::usage(error.to_string()))? {
+            SecretValue::Text(text) => (Some(text), None),
+            SecretValue::Bytes(bytes) => {
                 out.note(
                     "The value is not UTF-8 text, so it is stored as raw bytes. If it is meant to be \
                      text, save it as UTF-8 and update the secret.",
@@ -321,15 +318,15 @@ mod tests {
 
     #[test]
     fn trimming_strips_white_space_and_byte_order_marks() {
-        let text = |text: &str| Kept::Text(text.to_owned());
+        let text = |text: &str| SecretValue::Text(text.to_owned());
         let notepad: Vec<u8> = "\u{feff}s3cret-k3y\r\n"
             .encode_utf16()
             .flat_map(u16::to_le_bytes)
             .collect();
         for saved in [b"s3cret-k3y\n".to_vec(), "\u{feff}s3cret-k3y".into(), notepad] {
-            assert_eq!(kept(saved, true), Ok(text("s3cret-k3y")));
+            assert_eq!(decode_value(saved, true), Ok(text("s3cret-k3y")));
         }
-        assert_eq!(kept(b" a \n".to_vec(), false), Ok(text(" a \n")));
+        assert_eq!(decode_value(b" a \n".to_vec(), false), Ok(text(" a \n")));
     }
 
     #[test]
@@ -339,16 +336,20 @@ mod tests {
             .flat_map(u16::to_be_bytes)
             .collect();
         for trim in [true, false] {
-            assert_eq!(kept(saved.clone(), trim), Err(SecretError::Utf16));
+            assert_eq!(decode_value(saved.clone(), trim), Err(SecretError::Utf16));
         }
     }
 
     #[test]
     fn binary_values_are_preserved_and_empty_values_rejected() {
         let key = vec![0x30, 0x82, 0xff, 0x0a];
-        assert_eq!(kept(key.clone(), true), Ok(Kept::Bytes(key)));
-        for nothing in ["", " \n", "\u{feff}"] {
-            assert_eq!(kept(nothing.into(), true), Err(SecretError::Empty), "{nothing:?}");
+        assert_eq!(decode_value(key.clone(), true), Ok(SecretValue::Bytes(key)));
+        for empty in ["", " \n", "\u{feff}"] {
+            assert_eq!(
+                decode_value(empty.into(), true),
+                Err(SecretError::Empty),
+                "{empty:?}"
+            );
         }
     }
 }

@@ -9,9 +9,9 @@ use api::{
 use clap::{Args, Subcommand};
 
 use super::{
-    deploy::{self, HowFlags},
+    deploy::{self, DeployFlags},
     deployment::{self, SpecFlags},
-    stack::{StackFunction, StackResources, Texts},
+    stack::{StackFunction, StackResources, StringMap},
 };
 use crate::commands::{
     connection::connect::{Api, Target, download},
@@ -105,7 +105,7 @@ pub(crate) struct DeployArgs {
     spec: SpecFlags,
 
     #[command(flatten)]
-    how: HowFlags,
+    how: DeployFlags,
 }
 
 /// Runs the subcommand.
@@ -119,7 +119,7 @@ pub(crate) async fn run(command: StoreCommand, out: &Out) -> Result<(), Failure>
 
 impl StoreFlags {
     /// Fetches the store's raw JSON.
-    async fn text(&self) -> Result<Vec<u8>, Failure> {
+    async fn fetch(&self) -> Result<Vec<u8>, Failure> {
         let environment = std::env::var("OPENFAAS_STORE").ok().filter(|url| !url.is_empty());
         match self.url.clone().or(environment) {
             Some(url) => Ok(download(&url).await?.to_vec()),
@@ -127,7 +127,7 @@ impl StoreFlags {
                 .target
                 .connect(None)
                 .await?
-                .get_answer("/store.json")
+                .get_response("/store.json")
                 .await?
                 .body
                 .to_vec()),
@@ -135,13 +135,13 @@ impl StoreFlags {
     }
 
     async fn read(&self) -> Result<Vec<StoreEntry>, Failure> {
-        parse(&self.text().await?)
+        parse(&self.fetch().await?)
     }
 }
 
 /// Parses a store. The older format is a plain list of functions.
 fn parse(bytes: &[u8]) -> Result<Vec<StoreEntry>, Failure> {
-    let (text, _) = api::text::letters(bytes);
+    let (text, _) = api::text::decode_verbatim(bytes);
     let list = || serde_json::from_str::<Vec<StoreEntry>>(&text).ok();
     match serde_json::from_str::<Store>(&text) {
         Ok(store) => Ok(store.functions),
@@ -153,7 +153,7 @@ fn parse(bytes: &[u8]) -> Result<Vec<StoreEntry>, Failure> {
 
 async fn list(args: ListArgs, out: &Out) -> Result<(), Failure> {
     if args.json {
-        return out.json(&args.store.text().await?);
+        return out.json(&args.store.fetch().await?);
     }
     let mut entries = args.store.read().await?;
     if let Some(platform) = &args.store.platform {
@@ -169,8 +169,8 @@ async fn list(args: ListArgs, out: &Out) -> Result<(), Failure> {
     }
     let mut table = Table::new([
         Column::new("NAME"),
-        Column::new("TITLE").spare(2),
-        Column::new("PLATFORMS").spare(1),
+        Column::new("TITLE").drop_priority(2),
+        Column::new("PLATFORMS").drop_priority(1),
         Column::new("DESCRIPTION").flexible(),
     ]);
     for entry in &entries {
@@ -186,15 +186,15 @@ async fn list(args: ListArgs, out: &Out) -> Result<(), Failure> {
 
 fn platforms(images: &BTreeMap<String, String>) -> String {
     // `amd64` is an alias of `x86_64`.
-    let twice = images.contains_key("x86_64");
-    let shown = images.keys().filter(|name| !(twice && *name == "amd64"));
+    let has_x86_64 = images.contains_key("x86_64");
+    let shown = images.keys().filter(|name| !(has_x86_64 && *name == "amd64"));
     shown.map(String::as_str).collect::<Vec<_>>().join(" ")
 }
 
 fn find<'a>(entries: &'a [StoreEntry], name: &str) -> Result<&'a StoreEntry, Failure> {
-    let is =
+    let is_match =
         |entry: &&StoreEntry| entry.name.eq_ignore_ascii_case(name) || entry.title.eq_ignore_ascii_case(name);
-    entries.iter().find(is).ok_or_else(|| {
+    entries.iter().find(is_match).ok_or_else(|| {
         let names: Vec<String> = entries.iter().map(|entry| entry.name.clone()).collect();
         Failure::not_found(match suggest::nearest(name, &names) {
             Some(near) => format!("Function {name} is not in the store. Did you mean {near}?"),
@@ -229,11 +229,11 @@ async fn inspect(args: InspectArgs, out: &Out) -> Result<(), Failure> {
     field("Category", &entry.category)?;
     let images: BTreeSet<&String> = entry.images.values().collect();
     for image in images {
-        let of_image = |(_, its): &(&String, &String)| *its == image;
+        let uses_image = |(_, its): &(&String, &String)| *its == image;
         let its: Vec<&str> = entry
             .images
             .iter()
-            .filter(of_image)
+            .filter(uses_image)
             .map(|(name, _)| name.as_str())
             .collect();
         field("Image", &format!("{image} ({})", its.join(", ")))?;
@@ -333,7 +333,7 @@ async fn deploy(args: DeployArgs, out: &Out) -> Result<(), Failure> {
     let entry = find(&entries, &args.function)?;
     let api = args.store.target.connect(None).await?;
     let image = image(entry, args.store.platform.as_deref(), &api).await?;
-    let some = |map: &BTreeMap<String, String>| -> Texts {
+    let to_texts = |map: &BTreeMap<String, String>| -> StringMap {
         map.iter()
             .map(|(key, value)| (key.clone(), Some(value.clone())))
             .collect()
@@ -341,9 +341,9 @@ async fn deploy(args: DeployArgs, out: &Out) -> Result<(), Failure> {
     let function = StackFunction {
         image: Some(image),
         fprocess: Some(entry.fprocess.clone()),
-        environment: Some(some(&entry.environment)),
-        labels: Some(some(&entry.labels)),
-        annotations: Some(some(&entry.annotations)),
+        environment: Some(to_texts(&entry.environment)),
+        labels: Some(to_texts(&entry.labels)),
+        annotations: Some(to_texts(&entry.annotations)),
         requests: Some(StackResources {
             memory: entry.memory.clone(),
             cpu: None,
@@ -352,35 +352,35 @@ async fn deploy(args: DeployArgs, out: &Out) -> Result<(), Failure> {
         ..StackFunction::default()
     };
     let name = args.name.as_deref().unwrap_or(&entry.name);
-    let deployment = deployment::build(name, function, Texts::new(), &args.spec)?;
+    let deployment = deployment::build(name, function, StringMap::new(), &args.spec)?;
     deploy::send(&api, &deployment, &args.how, out).await
 }
 
 /// Selects the image for `platform`, or by default for the most common platform among the nodes.
 async fn image(entry: &StoreEntry, platform: Option<&str>, api: &Api) -> Result<String, Failure> {
-    let there_are = || format!("{} is available for {}", entry.name, platforms(&entry.images));
+    let availability = || format!("{} is available for {}", entry.name, platforms(&entry.images));
     if let Some(platform) = platform {
         let image = entry.images.get(platform).cloned();
-        return image.ok_or_else(|| Failure::not_found(format!("{}, not for {platform}.", there_are())));
+        return image.ok_or_else(|| Failure::not_found(format!("{}, not for {platform}.", availability())));
     }
     let images: BTreeSet<&String> = entry.images.values().collect();
     if let (Some(only), 1) = (images.first(), images.len()) {
         return Ok((*only).clone());
     }
     let nodes: Vec<v1::Node> = api.get("/api/v1/nodes").await?;
-    let mut of_platform: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut node_counts: BTreeMap<&str, usize> = BTreeMap::new();
     for node in &nodes {
-        *of_platform.entry(store_platform(&node.platform)).or_default() += 1;
+        *node_counts.entry(store_platform(&node.platform)).or_default() += 1;
     }
-    let usual = of_platform
+    let most_common = node_counts
         .iter()
         .filter(|(platform, _)| entry.images.contains_key(**platform))
         .max_by_key(|(_, count)| **count);
-    match usual {
+    match most_common {
         Some((platform, _)) => Ok(entry.images[*platform].clone()),
         None => Err(Failure::failed(format!(
             "{}, but this bramble has no node with a matching platform.",
-            there_are()
+            availability()
         ))),
     }
 }
@@ -414,7 +414,7 @@ mod tests {
         assert!(
             parse(b"<html>")
                 .unwrap_err()
-                .words
+                .message
                 .contains("not a valid function store")
         );
     }
@@ -426,7 +426,7 @@ mod tests {
         assert!(
             find(&entries, "figlte")
                 .unwrap_err()
-                .words
+                .message
                 .contains("Did you mean figlet?")
         );
     }

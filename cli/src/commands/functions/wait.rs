@@ -12,14 +12,14 @@ use crate::commands::{
     output::out::Out,
 };
 
-const PERIOD: Duration = Duration::from_millis(300);
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
 /// How long a function may appear stuck before the wait fails. Nodes can return, and a replica that crashed
 /// once may start next time.
-const STUCK_FOR: Duration = Duration::from_secs(15);
+const STUCK_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// How long to retry an unresponsive bramble, which may be electing a leader.
-const SILENT_FOR: Duration = Duration::from_secs(20);
+const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The ids of the reasons that a node reports when it cannot provide a function's packages or data files.
 const PACKAGE_FAILURES: [&str; 6] = [
@@ -33,9 +33,12 @@ const PACKAGE_FAILURES: [&str; 6] = [
 
 /// Describes a replica that still serves the previous code because its node cannot install the packages.
 fn package_failure(function: &v1::Function) -> Option<String> {
-    let mut ready = function.placements.iter().filter(|one| one.phase == Phase::Ready);
-    let failed = ready.find(|one| {
-        let id = one.reason.id();
+    let mut ready = function
+        .placements
+        .iter()
+        .filter(|placement| placement.phase == Phase::Ready);
+    let failed = ready.find(|placement| {
+        let id = placement.reason.id();
         id.is_some_and(|id| PACKAGE_FAILURES.contains(&&*id.id))
     })?;
     Some(format!(
@@ -81,45 +84,45 @@ fn progress(function: &v1::Function) -> Progress {
 pub(crate) async fn until_ready(
     api: &Api,
     name: &FunctionName,
-    patience: Duration,
+    timeout: Duration,
     out: &Out,
 ) -> Result<(), Failure> {
-    let began = Instant::now();
+    let started = Instant::now();
     let mut stuck_since = None;
-    let mut silent_since = None;
+    let mut unreachable_since = None;
     loop {
         let now = Instant::now();
-        let late = now.duration_since(began) > patience;
+        let timed_out = now.duration_since(started) > timeout;
         let function = match describe::read(api, name).await {
             Ok(function) => function,
-            Err(failure) if failure.exit == Exit::Unreachable && !late => {
-                let since = *silent_since.get_or_insert(now);
-                if now.duration_since(since) > SILENT_FOR {
-                    out.progress_is_over();
+            Err(failure) if failure.exit == Exit::Unreachable && !timed_out => {
+                let since = *unreachable_since.get_or_insert(now);
+                if now.duration_since(since) > UNREACHABLE_TIMEOUT {
+                    out.clear_progress();
                     return Err(failure);
                 }
-                sleep(PERIOD).await;
+                sleep(POLL_INTERVAL).await;
                 continue;
             }
             Err(failure) => {
-                out.progress_is_over();
+                out.clear_progress();
                 return Err(failure);
             }
         };
-        silent_since = None;
+        unreachable_since = None;
         let sentences =
             package_failure(&function).unwrap_or_else(|| describe::sentences(&function).join(" "));
         let state = progress(&function);
         match state {
             Progress::Ready { ready } => {
-                out.progress_is_over();
-                let took = began.elapsed().as_secs_f64();
+                out.clear_progress();
+                let elapsed = started.elapsed().as_secs_f64();
                 return out.line(match ready {
-                    0 => format!("{} is scaled to zero.", connect::of(name)),
-                    1 => format!("{} is ready after {took:.1} s.", connect::of(name)),
+                    0 => format!("{} is scaled to zero.", connect::display_name(name)),
+                    1 => format!("{} is ready after {elapsed:.1} s.", connect::display_name(name)),
                     n => format!(
-                        "{} is ready with {n} replicas after {took:.1} s.",
-                        connect::of(name)
+                        "{} is ready with {n} replicas after {elapsed:.1} s.",
+                        connect::display_name(name)
                     ),
                 });
             }
@@ -127,24 +130,24 @@ pub(crate) async fn until_ready(
                 stuck_since = None;
                 out.progress(&format!(
                     "{}: {ready} of {wanted} ready. {sentences}",
-                    connect::of(name)
+                    connect::display_name(name)
                 ));
             }
             Progress::Stuck => {
                 stuck_since.get_or_insert(now);
-                out.progress(&format!("{}: {sentences}", connect::of(name)));
+                out.progress(&format!("{}: {sentences}", connect::display_name(name)));
             }
         }
-        let given_up = stuck_since.is_some_and(|since: Instant| now.duration_since(since) > STUCK_FOR);
-        if late || given_up {
-            out.progress_is_over();
+        let given_up = stuck_since.is_some_and(|since: Instant| now.duration_since(since) > STUCK_TIMEOUT);
+        if timed_out || given_up {
+            out.clear_progress();
             return Err(Failure::failed(format!(
                 "{} is not ready after {:.0} s. {sentences}",
-                connect::of(name),
-                began.elapsed().as_secs_f64()
+                connect::display_name(name),
+                started.elapsed().as_secs_f64()
             )));
         }
-        sleep(PERIOD).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -196,8 +199,8 @@ mod tests {
             }
         };
         for codes in [[Some(12), Some(9)], [Some(12), None]] {
-            let some = Progress::Working { ready: 1, wanted: 2 };
-            assert_eq!(progress(&with_code(codes)), some, "{codes:?}");
+            let expected = Progress::Working { ready: 1, wanted: 2 };
+            assert_eq!(progress(&with_code(codes)), expected, "{codes:?}");
         }
         // Another user may have saved a newer version in the meantime.
         let all = with_code([Some(12), Some(13)]);

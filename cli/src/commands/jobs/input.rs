@@ -25,11 +25,11 @@ pub(super) enum Format {
 }
 
 /// Set when the input ends: the number of items, or the error that cut it short.
-pub(super) type End = Arc<OnceLock<io::Result<u64>>>;
+pub(super) type InputResult = Arc<OnceLock<io::Result<u64>>>;
 
 /// Streams standard input as the request body. A read error ends the stream cleanly, so that earlier items still get
 /// their results.
-pub(super) fn read(format: Format, end: End) -> impl Stream<Item = Bytes> {
+pub(super) fn read(format: Format, end: InputResult) -> impl Stream<Item = Bytes> {
     let input = BufReader::with_capacity(64 << 10, tokio::io::stdin());
     stream::unfold(
         (input, ItemCounter::default(), end),

@@ -15,7 +15,7 @@ use serde::Deserialize;
 use tokio::time::timeout;
 
 use super::{
-    input::{self, End, Format},
+    input::{self, Format, InputResult},
     progress::Progress,
 };
 use crate::commands::{
@@ -25,7 +25,7 @@ use crate::commands::{
 };
 
 /// The longest time between two updates of the progress bar.
-const REDRAW: Duration = Duration::from_millis(250);
+const REDRAW_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Arguments of `map`.
 #[derive(Args, Debug)]
@@ -62,25 +62,25 @@ struct Line {
 
 /// Runs a job.
 pub(crate) async fn map(args: MapArgs, out: &Out) -> Result<(), Failure> {
-    let end = End::default();
-    let is_typed = std::io::stdin().is_terminal();
-    if is_typed {
+    let end = InputResult::default();
+    let is_interactive = std::io::stdin().is_terminal();
+    if is_interactive {
         out.note("Reading items from standard input, one per line. Press Ctrl-D to finish.");
     }
-    let began = Instant::now();
+    let started = Instant::now();
     let mut body = start(&args, end.clone()).await?.into_body();
     let mut progress = Progress::default();
     let mut pending = Vec::new();
     let is_complete = loop {
         // The bar would overwrite what the user is typing.
-        let shows_bar = !is_typed || end.get().is_some();
+        let shows_bar = !is_interactive || end.get().is_some();
         if shows_bar {
             let total = end.get().and_then(|end| end.as_ref().ok().copied());
-            out.progress(&progress.line(total, began.elapsed().as_secs()));
+            out.progress(&progress.line(total, started.elapsed().as_secs()));
         }
-        let frame = timeout(REDRAW, body.frame()).await;
+        let frame = timeout(REDRAW_INTERVAL, body.frame()).await;
         if shows_bar {
-            out.progress_is_over();
+            out.clear_progress();
         }
         match frame {
             Ok(Some(Ok(frame))) => pending.extend_from_slice(&frame.into_data().unwrap_or_default()),
@@ -105,14 +105,14 @@ pub(crate) async fn map(args: MapArgs, out: &Out) -> Result<(), Failure> {
     }
 }
 
-async fn start(args: &MapArgs, end: End) -> Result<Response<Incoming>, Failure> {
+async fn start(args: &MapArgs, end: InputResult) -> Result<Response<Incoming>, Failure> {
     let name = args.function.parse()?;
     let api = args.function.target.connect(None).await?;
     let order = if args.unordered { "completion" } else { "input" };
     let nodes = args.nodes.map(|nodes| format!("&nodes={nodes}"));
     let path = format!(
         "/map/{}?order={order}{}",
-        connect::of(&name),
+        connect::display_name(&name),
         nodes.unwrap_or_default()
     );
     let mut headers = HeaderMap::new();
@@ -125,7 +125,7 @@ async fn start(args: &MapArgs, end: End) -> Result<Response<Incoming>, Failure> 
         .await?;
     if !response.status().is_success() {
         return Err(with_hint(
-            api.with_nearest(api.refusal(response).await, &name).await,
+            api.with_suggestion(api.refusal(response).await, &name).await,
         ));
     }
     Ok(response)
@@ -133,9 +133,9 @@ async fn start(args: &MapArgs, end: End) -> Result<Response<Incoming>, Failure> 
 
 /// Suggests `--input text` if the gateway could not parse an item.
 fn with_hint(mut failure: Failure) -> Failure {
-    if failure.words.contains("is not valid JSON") {
+    if failure.message.contains("is not valid JSON") {
         failure
-            .words
+            .message
             .push_str("; to send each line as plain text, add `--input text`");
     }
     failure

@@ -93,11 +93,11 @@ async fn list(listing: Listing, out: &Out) -> Result<(), Failure> {
     let mut table = Table::new([
         Column::new("JOB"),
         Column::new("FUNCTION").flexible(),
-        Column::new("STARTED BY").spare(1),
+        Column::new("STARTED BY").drop_priority(1),
         Column::new("STATE"),
         Column::new("ITEMS").right(),
         Column::new("FAILED").right(),
-        Column::new("WORKERS").right().spare(2),
+        Column::new("WORKERS").right().drop_priority(2),
         Column::new("TIME").right(),
     ]);
     for job in jobs {
@@ -105,7 +105,7 @@ async fn list(listing: Listing, out: &Out) -> Result<(), Failure> {
         let total = progress.total.map(|total| format!("/{total}"));
         table.row([
             job.id.into(),
-            connect::shown(&job.function, &job.namespace).into(),
+            connect::format_name(&job.function, &job.namespace).into(),
             job.started_by.into(),
             match progress.state {
                 JobState::Running => Cell::toned("running", Tone::Good),

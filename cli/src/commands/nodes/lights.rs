@@ -19,7 +19,7 @@ use crate::commands::{
 };
 
 /// How often the signal is set again, because the player drops a signal that is not refreshed.
-const CONFIRM: Duration = Duration::from_millis(500);
+const REFRESH_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Arguments of `identify`.
 #[derive(Args, Debug)]
@@ -63,7 +63,7 @@ pub(crate) struct LightsArgs {
     brightness: Option<u8>,
 
     /// Daily quiet hours during which all status lights are off, such as 22:00-07:00, or `none`
-    #[arg(long, value_name = "HOURS", value_parser = quiet)]
+    #[arg(long, value_name = "HOURS", value_parser = parse_quiet_hours)]
     quiet: Option<Quiet>,
 
     /// Preview all light signals on this computer
@@ -75,14 +75,14 @@ pub(crate) struct LightsArgs {
     light: LightConfig,
 
     /// Duration of each signal in seconds
-    #[arg(long, value_name = "SECONDS", default_value = "4", value_parser = each, requires = "demo")]
+    #[arg(long, value_name = "SECONDS", default_value = "4", value_parser = parse_signal_duration, requires = "demo")]
     each: Duration,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Quiet(Option<QuietHours>);
 
-fn quiet(text: &str) -> Result<Quiet, String> {
+fn parse_quiet_hours(text: &str) -> Result<Quiet, String> {
     match text {
         "none" => Ok(Quiet(None)),
         hours => hours
@@ -93,7 +93,7 @@ fn quiet(text: &str) -> Result<Quiet, String> {
 }
 
 /// Parses the duration of each signal.
-fn each(text: &str) -> Result<Duration, String> {
+fn parse_signal_duration(text: &str) -> Result<Duration, String> {
     let seconds: Option<f64> = text.parse().ok();
     seconds
         .filter(|seconds| (0.1..=3600.0).contains(seconds))
@@ -112,15 +112,15 @@ pub(crate) async fn identify(args: IdentifyArgs, out: &Out) -> Result<(), Failur
     match api.send_json(Method::POST, &path, &body).await {
         Err(failure) if failure.exit == Exit::NotFound => {
             // The node may be waiting for admission. If not, return the original error.
-            let all: Vec<WaitingNode> = api.get("/api/v1/waiting").await?;
-            let called = |node: &WaitingNode| node.name == args.node || node.id.to_string() == args.node;
-            if !all.iter().any(called) {
+            let waiting: Vec<WaitingNode> = api.get("/api/v1/waiting").await?;
+            let is_match = |node: &WaitingNode| node.name == args.node || node.id.to_string() == args.node;
+            if !waiting.iter().any(is_match) {
                 return Err(failure);
             }
-            let path = format!("/api/v1/waiting/{}/identify", pick(all, &args.node)?.id);
+            let path = format!("/api/v1/waiting/{}/identify", pick(waiting, &args.node)?.id);
             api.send_json(Method::POST, &path, &body).await?;
         }
-        asked => _ = asked?,
+        result => _ = result?,
     }
     out.line(match seconds {
         0 => format!("The light on {} is showing its status again.", args.node),
@@ -140,7 +140,7 @@ pub(crate) async fn lights(args: LightsArgs, out: &Out) -> Result<(), Failure> {
         quiet: args.quiet.map_or(settings.quiet, |Quiet(hours)| hours),
     };
     if wanted != settings {
-        change(&api, &wanted).await?;
+        save_settings(&api, &wanted).await?;
     }
     out.line(match wanted.quiet {
         Some(hours) => format!(
@@ -151,13 +151,13 @@ pub(crate) async fn lights(args: LightsArgs, out: &Out) -> Result<(), Failure> {
     })
 }
 
-async fn change(api: &Api, settings: &LightSettings) -> Result<(), Failure> {
+async fn save_settings(api: &Api, settings: &LightSettings) -> Result<(), Failure> {
     api.send_json(Method::PUT, "/api/v1/lights", settings).await?;
     Ok(())
 }
 
 /// Plays every documented signal at the default brightness.
-async fn play(light: LightConfig, each: Duration, out: &Out) -> Result<(), Failure> {
+async fn play(light: LightConfig, signal_duration: Duration, out: &Out) -> Result<(), Failure> {
     let lamp = match lamp::open(&light, Path::new("/")) {
         Ok(Some(lamp)) => lamp,
         Ok(None) => {
@@ -167,21 +167,21 @@ async fn play(light: LightConfig, each: Duration, out: &Out) -> Result<(), Failu
         }
         Err(error) => return Err(Failure::failed(api::text::with_causes(&error))),
     };
-    let complain = |error: hardware::light::LightError| complain_of(&error);
-    let player = Player::on(lamp, complain)
+    let on_error = |error: hardware::light::LightError| report_error(&error);
+    let player = Player::with_lamp(lamp, on_error)
         .map_err(|error| Failure::failed(format!("failed to start the light: {error}")))?;
-    for says in LightSignal::ALL.iter().copied() {
-        let look = says.look();
+    for signal in LightSignal::ALL.iter().copied() {
+        let look = signal.look();
         out.line(format!("{} ({})", look.meaning, look.rhythm))?;
-        let until = Instant::now() + each;
-        while Instant::now() < until {
+        let deadline = Instant::now() + signal_duration;
+        while Instant::now() < deadline {
             player.set(Light {
                 brightness: LightSettings::BRIGHTNESS,
-                ..svg::example(says)
+                ..svg::example(signal)
             });
             tokio::select! {
-                () = sleep(CONFIRM) => {}
-                () = sleep_until(until) => {}
+                () = sleep(REFRESH_INTERVAL) => {}
+                () = sleep_until(deadline) => {}
             }
         }
         out.line("")?;
@@ -191,6 +191,6 @@ async fn play(light: LightConfig, each: Duration, out: &Out) -> Result<(), Failu
 
 /// Reports a failed light on standard error.
 #[expect(clippy::print_stderr, reason = "errors belong on standard error")]
-fn complain_of(error: &dyn std::error::Error) {
+fn report_error(error: &dyn std::error::Error) {
     eprintln!("bramble: {}", api::text::with_causes(error));
 }

@@ -73,7 +73,7 @@ pub(crate) struct CordonArgs {
   bramble nodes controllers auto       1 for up to two nodes, 3 for up to eight, otherwise 5")]
 pub(crate) struct ControllersArgs {
     /// Number of controllers: 1, 3, 5, or `auto` to choose by the number of nodes
-    #[arg(value_name = "COUNT", value_parser = count)]
+    #[arg(value_name = "COUNT", value_parser = parse_count)]
     count: Option<Count>,
 
     #[command(flatten)]
@@ -83,7 +83,7 @@ pub(crate) struct ControllersArgs {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Count(Option<u8>);
 
-fn count(text: &str) -> Result<Count, String> {
+fn parse_count(text: &str) -> Result<Count, String> {
     match text {
         "auto" => Ok(Count(None)),
         "1" => Ok(Count(Some(1))),
@@ -112,7 +112,7 @@ pub(crate) async fn controller(args: ControllerArgs, out: &Out) -> Result<(), Fa
     let api = args.target.connect(None).await?;
     let path = format!("/api/v1/nodes/{}/controller", args.node);
     let node = &args.node;
-    let (preference, words) = match args.when {
+    let (preference, message) = match args.when {
         When::Always => (
             "pinned",
             format!("{node} will become a controller as soon as possible."),
@@ -129,14 +129,14 @@ pub(crate) async fn controller(args: ControllerArgs, out: &Out) -> Result<(), Fa
     let preference = preference.to_owned();
     api.send_json(Method::PUT, &path, &NewControllerPreference { preference })
         .await?;
-    out.line(words)
+    out.line(message)
 }
 
 /// Cordons or uncordons a node.
 pub(crate) async fn cordon(args: CordonArgs, cordoned: bool, out: &Out) -> Result<(), Failure> {
     let api = args.target.connect(None).await?;
-    let what = if cordoned { "cordon" } else { "uncordon" };
-    let path = format!("/api/v1/nodes/{}/{what}", args.node);
+    let action = if cordoned { "cordon" } else { "uncordon" };
+    let path = format!("/api/v1/nodes/{}/{action}", args.node);
     api.send_json(Method::POST, &path, &serde_json::json!({})).await?;
     out.line(if cordoned {
         format!(
@@ -154,7 +154,7 @@ pub(crate) async fn controllers(args: ControllersArgs, out: &Out) -> Result<(), 
     if let Some(Count(count)) = args.count {
         api.send_json(Method::PUT, "/api/v1/controllers", &Controllers { count })
             .await?;
-        return out.line(wanted(count));
+        return out.line(describe_count(count));
     }
     let Controllers { count } = api.get("/api/v1/controllers").await?;
     let nodes: Vec<Node> = api.get("/api/v1/nodes").await?;
@@ -163,11 +163,11 @@ pub(crate) async fn controllers(args: ControllersArgs, out: &Out) -> Result<(), 
         .filter(|node| node.controller && node.votes != Some(false))
         .map(|node| node.name)
         .collect();
-    out.line(wanted(count))?;
+    out.line(describe_count(count))?;
     out.line(format!("Current controllers: {}.", names.join(", ")))
 }
 
-fn wanted(count: Option<u8>) -> String {
+fn describe_count(count: Option<u8>) -> String {
     match count {
         Some(1) => "The bramble is set to use 1 controller.".to_owned(),
         Some(count) => format!("The bramble is set to use {count} controllers."),

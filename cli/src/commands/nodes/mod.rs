@@ -36,18 +36,18 @@ pub(crate) enum NodesCommand {
     Admit(AdmitArgs),
     /// Permanently refuse a waiting node
     #[command(after_help = "Example:\n  bramble nodes refuse pi-4b-7f2a")]
-    Refuse(OneArgs),
+    Refuse(NodeArgs),
     /// Give a node with a newly flashed card its previous name and settings
     #[command(
         after_help = "Example:\n  bramble nodes replace pi-4b-1c3d              for a node that has already \
              joined with the join key"
     )]
-    Replace(OneArgs),
+    Replace(NodeArgs),
     /// Show or set which of a node's devices (pins, buses, cameras) functions can use
     Devices(DevicesArgs),
     /// Remove a node from the bramble until it is admitted again
     #[command(after_help = "Example:\n  bramble nodes remove pi-4b-7f2a")]
-    Remove(OneArgs),
+    Remove(NodeArgs),
     /// Rename a node
     Rename(RenameArgs),
     /// Set whether a node should be a controller
@@ -62,7 +62,7 @@ pub(crate) enum NodesCommand {
     #[command(
         after_help = "Example:\n  bramble nodes drain pi-4b-7f2a\n\nRun `bramble nodes uncordon` to undo this."
     )]
-    Drain(OneArgs),
+    Drain(NodeArgs),
 }
 
 /// Arguments of `nodes show`.
@@ -72,7 +72,7 @@ pub(crate) enum NodesCommand {
   bramble nodes show pi-4b-7f2a --json | jq .sensors.card")]
 pub(crate) struct ShowArgs {
     #[command(flatten)]
-    one: OneArgs,
+    one: NodeArgs,
 
     /// Print the API response as JSON
     #[arg(long)]
@@ -92,7 +92,7 @@ pub(crate) struct WaitingArgs {
 
 /// Selects a node.
 #[derive(Args, Debug)]
-pub(crate) struct OneArgs {
+pub(crate) struct NodeArgs {
     /// Name of the node, or ID of a waiting node
     node: String,
 
@@ -139,10 +139,10 @@ pub(crate) struct AdmitArgs {
 A function requests devices with an annotation: bramble deploy … --annotation bramble.devices=gpio")]
 pub(crate) struct DevicesArgs {
     #[command(flatten)]
-    one: OneArgs,
+    one: NodeArgs,
 
     /// Allow functions to use only these devices: gpio, i2c, spi, camera, serial
-    #[arg(long, value_name = "DEVICES", value_parser = some_devices)]
+    #[arg(long, value_name = "DEVICES", value_parser = parse_devices)]
     allow: Option<Devices>,
 
     /// Do not allow functions to use any devices
@@ -150,7 +150,7 @@ pub(crate) struct DevicesArgs {
     none: bool,
 }
 
-fn some_devices(text: &str) -> Result<Devices, String> {
+fn parse_devices(text: &str) -> Result<Devices, String> {
     match text.parse::<Devices>() {
         Ok(devices) if devices.is_empty() => Err("specify at least one device, or use --none".to_owned()),
         Ok(devices) => Ok(devices),
@@ -165,7 +165,7 @@ pub(crate) async fn run(command: NodesCommand, out: &Out) -> Result<(), Failure>
         NodesCommand::Waiting(args) => waiting(args, out).await,
         NodesCommand::Admit(args) => admit(args, out).await,
         NodesCommand::Refuse(args) => {
-            let (api, node) = args.waiting().await?;
+            let (api, node) = args.find_waiting().await?;
             post(&api, &format!("/api/v1/waiting/{}/refuse", node.id)).await?;
             out.line(format!("Refused: {}.", node.name))
         }
@@ -210,21 +210,21 @@ async fn post(api: &Api, path: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-impl OneArgs {
+impl NodeArgs {
     /// Connects to the bramble and finds the waiting node.
-    async fn waiting(&self) -> Result<(Api, WaitingNode), Failure> {
+    async fn find_waiting(&self) -> Result<(Api, WaitingNode), Failure> {
         let api = self.target.connect(None).await?;
-        let all: Vec<WaitingNode> = api.get("/api/v1/waiting").await?;
-        let node = pick(all, &self.node)?;
+        let nodes: Vec<WaitingNode> = api.get("/api/v1/waiting").await?;
+        let node = pick(nodes, &self.node)?;
         Ok((api, node))
     }
 }
 
 /// Picks the waiting node with this name or id.
-pub(super) fn pick(all: Vec<WaitingNode>, name: &str) -> Result<WaitingNode, Failure> {
-    let meant = |node: &WaitingNode| node.name == name || node.id.to_string() == name;
-    let mut meant: Vec<_> = all.into_iter().filter(meant).collect();
-    match (meant.pop(), meant.is_empty()) {
+pub(super) fn pick(nodes: Vec<WaitingNode>, name: &str) -> Result<WaitingNode, Failure> {
+    let matches = |node: &WaitingNode| node.name == name || node.id.to_string() == name;
+    let mut matches: Vec<_> = nodes.into_iter().filter(matches).collect();
+    match (matches.pop(), matches.is_empty()) {
         (Some(node), true) => Ok(node),
         (Some(_), false) => Err(Failure::usage(format!(
             "several waiting nodes are named {name}: specify the ID shown by `bramble nodes waiting --json`"
@@ -239,13 +239,13 @@ async fn show(args: ShowArgs, out: &Out) -> Result<(), Failure> {
     let api = args.one.target.connect(None).await?;
     let path = format!("/api/v1/nodes/{}", args.one.node);
     if args.json {
-        return out.json(&api.get_answer(&path).await?.body);
+        return out.json(&api.get_response(&path).await?.body);
     }
     let NodeInWords { node, about } = api.get(&path).await?;
-    let wide = about.iter().map(|fact| fact.title.len()).max().unwrap_or(0);
+    let width = about.iter().map(|fact| fact.title.len()).max().unwrap_or(0);
     out.line(out.paint(&super::output::table::plain(&node.name), Tone::Bold))?;
     for Fact { title, words, .. } in &about {
-        let label = out.paint(&format!("{title:<wide$}"), Tone::Bold);
+        let label = out.paint(&format!("{title:<width$}"), Tone::Bold);
         out.line(format!("{label}  {}", super::output::table::plain(words)))?;
     }
     for warning in &node.warnings {
@@ -257,26 +257,26 @@ async fn show(args: ShowArgs, out: &Out) -> Result<(), Failure> {
 async fn waiting(args: WaitingArgs, out: &Out) -> Result<(), Failure> {
     let api = args.target.connect(None).await?;
     if args.json {
-        return out.json(&api.get_answer("/api/v1/waiting").await?.body);
+        return out.json(&api.get_response("/api/v1/waiting").await?.body);
     }
-    let all: Vec<WaitingNode> = api.get("/api/v1/waiting").await?;
-    if all.is_empty() {
+    let nodes: Vec<WaitingNode> = api.get("/api/v1/waiting").await?;
+    if nodes.is_empty() {
         out.note("No nodes are waiting.");
         return Ok(());
     }
-    out.table(&table(&all))
+    out.table(&table(&nodes))
 }
 
-fn table(all: &[WaitingNode]) -> Table {
+fn table(nodes: &[WaitingNode]) -> Table {
     let mut table = Table::new([
         Column::new("NAME"),
         Column::new("FINGERPRINT"),
-        Column::new("ADDRESS").spare(2),
-        Column::new("MEMORY").right().spare(3),
-        Column::new("BOARD").spare(1),
+        Column::new("ADDRESS").drop_priority(2),
+        Column::new("MEMORY").right().drop_priority(3),
+        Column::new("BOARD").drop_priority(1),
         Column::new("NOTE").flexible(),
     ]);
-    for node in all {
+    for node in nodes {
         table.row([
             node.name.as_str().into(),
             node.fingerprint.as_str().into(),
@@ -304,8 +304,8 @@ async fn admit(args: AdmitArgs, out: &Out) -> Result<(), Failure> {
         return admit_all::run(&api, args.yes, out).await;
     };
     let node = pick(api.get("/api/v1/waiting").await?, name)?;
-    let how = if args.replace { "replace" } else { "admit" };
-    post(&api, &format!("/api/v1/waiting/{}/{how}", node.id)).await?;
+    let action = if args.replace { "replace" } else { "admit" };
+    post(&api, &format!("/api/v1/waiting/{}/{action}", node.id)).await?;
     out.line(match node.replaces.filter(|_| args.replace) {
         Some(old) => format!("Admitted: {} takes over as {old}.", node.name),
         None => format!("Admitted: {}.", node.name),
@@ -331,29 +331,29 @@ async fn devices(args: DevicesArgs, out: &Out) -> Result<(), Failure> {
     };
     // Prefer the new value, because the controller that responds may be lagging.
     let allowed = allow.unwrap_or(node.devices_allowed);
-    for line in told(name, &node.devices, &allowed) {
+    for line in device_lines(name, &node.devices, &allowed) {
         out.line(line)?;
     }
     Ok(())
 }
 
 /// Describes which devices a node has and which of them functions may use.
-fn told(name: &str, offered: &Devices, allowed: &Devices) -> Vec<String> {
-    let mut told = vec![if offered.is_empty() {
+fn device_lines(name: &str, offered: &Devices, allowed: &Devices) -> Vec<String> {
+    let mut lines = vec![if offered.is_empty() {
         format!("{name} has no devices available to functions.")
     } else {
         format!("Devices available on {name}: {offered}.")
     }];
-    told.push(if allowed.is_empty() {
+    lines.push(if allowed.is_empty() {
         format!("Functions cannot use any devices on {name}.")
     } else {
         format!("Functions can use {allowed} on {name} if they request access.")
     });
     let absent = allowed.without(offered);
     if !absent.is_empty() {
-        told.push(format!("Currently unavailable: {absent}."));
+        lines.push(format!("Currently unavailable: {absent}."));
     }
-    told
+    lines
 }
 
 #[cfg(test)]
@@ -362,7 +362,7 @@ mod tests {
 
     use super::*;
 
-    fn asks_to_join(number: u128, name: &str) -> WaitingNode {
+    fn waiting_node(number: u128, name: &str) -> WaitingNode {
         WaitingNode {
             id: NodeId::from_number(number),
             name: name.to_owned(),
@@ -381,21 +381,26 @@ mod tests {
     fn waiting_node_is_selected_by_unique_name_or_id() {
         let all = || {
             vec![
-                asks_to_join(1, "desk"),
-                asks_to_join(2, "desk"),
-                asks_to_join(3, "window"),
+                waiting_node(1, "desk"),
+                waiting_node(2, "desk"),
+                waiting_node(3, "window"),
             ]
         };
         assert_eq!(pick(all(), "window").unwrap().id, NodeId::from_number(3));
         let id = NodeId::from_number(2).to_string();
         assert_eq!(pick(all(), &id).unwrap().id, NodeId::from_number(2));
-        assert!(pick(all(), "desk").unwrap_err().words.contains("specify the ID"));
-        assert!(pick(all(), "door").unwrap_err().words.contains("nodes waiting"));
+        assert!(
+            pick(all(), "desk")
+                .unwrap_err()
+                .message
+                .contains("specify the ID")
+        );
+        assert!(pick(all(), "door").unwrap_err().message.contains("nodes waiting"));
     }
 
     #[test]
     fn note_flags_removed_and_reflashed_nodes() {
-        let mut node = asks_to_join(1, "desk");
+        let mut node = waiting_node(1, "desk");
         assert_eq!(note(&node), "");
         node.removed = true;
         assert_eq!(note(&node), "previously removed");
@@ -407,14 +412,14 @@ mod tests {
     fn output_lists_available_allowed_and_missing_devices() {
         let devices = |text: &str| text.parse::<Devices>().unwrap();
         assert_eq!(
-            told("desk", &devices("gpio,i2c"), &devices("")),
+            device_lines("desk", &devices("gpio,i2c"), &devices("")),
             [
                 "Devices available on desk: gpio, i2c.",
                 "Functions cannot use any devices on desk."
             ]
         );
         assert_eq!(
-            told("desk", &devices("gpio"), &devices("gpio,camera")),
+            device_lines("desk", &devices("gpio"), &devices("gpio,camera")),
             [
                 "Devices available on desk: gpio.",
                 "Functions can use gpio, camera on desk if they request access.",
@@ -422,15 +427,15 @@ mod tests {
             ]
         );
         assert_eq!(
-            told("desk", &devices(""), &devices(""))[0],
+            device_lines("desk", &devices(""), &devices(""))[0],
             "desk has no devices available to functions."
         );
     }
 
     #[test]
     fn empty_lists_and_unknown_devices_are_rejected() {
-        assert_eq!(some_devices("i2c,gpio").unwrap().typed(), "gpio,i2c");
-        assert!(some_devices("").unwrap_err().contains("--none"));
-        assert!(some_devices("gpu").unwrap_err().contains("unknown device `gpu`"));
+        assert_eq!(parse_devices("i2c,gpio").unwrap().to_argument(), "gpio,i2c");
+        assert!(parse_devices("").unwrap_err().contains("--none"));
+        assert!(parse_devices("gpu").unwrap_err().contains("unknown device `gpu`"));
     }
 }

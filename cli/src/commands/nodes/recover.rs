@@ -13,9 +13,9 @@ use tokio::time::{Instant, sleep};
 use crate::commands::{connection::connect::Target, failure::Failure, output::out::Out};
 
 /// How long to wait for a new leader.
-const PATIENCE: Duration = Duration::from_secs(30);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
 
-const LOOK: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Arguments of `recover`.
 #[derive(Args, Debug)]
@@ -40,13 +40,13 @@ pub(crate) async fn recover(args: RecoverArgs, out: &Out) -> Result<(), Failure>
     let api = args.target.connect(None).await?;
     let bramble = match args.yes {
         Some(name) => name,
-        None => ask(out, api.base())?,
+        None => prompt_for_name(out, api.base())?,
     };
     let body = Recover { bramble };
     api.send_json(Method::POST, "/api/v1/recover", &body).await?;
-    let until = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + LEADER_TIMEOUT;
     loop {
-        sleep(LOOK).await;
+        sleep(POLL_INTERVAL).await;
         match api.get::<Leader>("/api/v1/leader").await {
             Ok(leader) => {
                 return out.line(format!(
@@ -55,11 +55,11 @@ pub(crate) async fn recover(args: RecoverArgs, out: &Out) -> Result<(), Failure>
                     body.bramble, leader.name
                 ));
             }
-            Err(failure) if Instant::now() >= until => {
+            Err(failure) if Instant::now() >= deadline => {
                 return Err(Failure::failed(format!(
                     "the bramble still has no leader after {} s: {}. Check the node's log for the cause",
-                    PATIENCE.as_secs(),
-                    failure.words
+                    LEADER_TIMEOUT.as_secs(),
+                    failure.message
                 )));
             }
             Err(_) => {}
@@ -68,7 +68,7 @@ pub(crate) async fn recover(args: RecoverArgs, out: &Out) -> Result<(), Failure>
 }
 
 /// Asks the user to confirm by typing the bramble's name.
-fn ask(out: &Out, base: &str) -> Result<String, Failure> {
+fn prompt_for_name(out: &Out, base: &str) -> Result<String, Failure> {
     if !io::stdin().is_terminal() {
         return Err(Failure::usage(
             "cannot ask for confirmation without a terminal: use --yes with the name of the bramble",

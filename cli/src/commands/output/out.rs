@@ -13,12 +13,12 @@ pub(crate) struct Out {
     terminal: bool,
     colour: bool,
     /// Whether standard error is a terminal that can show progress.
-    watched: bool,
+    shows_progress: bool,
 }
 
 impl Out {
     /// Detects the capabilities of this process's standard output and standard error.
-    pub(crate) fn of_process() -> Self {
+    pub(crate) fn detect() -> Self {
         let terminal = io::stdout().is_terminal();
         let dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
         let no_colour = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
@@ -31,7 +31,7 @@ impl Out {
             width,
             terminal,
             colour: terminal && !dumb && !no_colour,
-            watched: io::stderr().is_terminal() && !dumb,
+            shows_progress: io::stderr().is_terminal() && !dumb,
         }
     }
 
@@ -90,7 +90,7 @@ impl Out {
 
     /// Replaces the progress line. Does nothing unless standard error is a terminal.
     pub(crate) fn progress(&self, text: &str) {
-        if self.watched {
+        if self.shows_progress {
             // A serial console reports no columns.
             let size = rustix::termios::tcgetwinsize(io::stderr()).ok();
             let columns = size
@@ -102,8 +102,8 @@ impl Out {
     }
 
     /// Clears the line written by [`Out::progress`].
-    pub(crate) fn progress_is_over(&self) {
-        if self.watched {
+    pub(crate) fn clear_progress(&self) {
+        if self.shows_progress {
             _ = write!(io::stderr().lock(), "\r\x1b[K");
         }
     }

@@ -9,7 +9,7 @@ use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 const GAP: usize = 2;
 
 /// Minimum width to which a column is shortened.
-const NARROWEST: usize = 8;
+const MIN_WIDTH: usize = 8;
 
 /// The colour of a cell, by meaning.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -50,7 +50,7 @@ pub(crate) struct Column {
     title: &'static str,
     right: bool,
     flexible: bool,
-    spare: u8,
+    drop_priority: u8,
 }
 
 impl Column {
@@ -60,7 +60,7 @@ impl Column {
             title,
             right: false,
             flexible: false,
-            spare: 0,
+            drop_priority: 0,
         }
     }
 
@@ -77,8 +77,8 @@ impl Column {
     }
 
     /// Allows the column to be dropped on a narrow terminal. Columns with a higher `drop_priority` are dropped first.
-    pub(crate) const fn spare(mut self, spare: u8) -> Self {
-        self.spare = spare;
+    pub(crate) const fn drop_priority(mut self, spare: u8) -> Self {
+        self.drop_priority = spare;
         self
     }
 }
@@ -133,12 +133,17 @@ impl Table {
         let mut widths = self.natural_widths();
         if let Some(width) = width {
             self.shrink(&shown, &mut widths, width);
-            while total(&shown, &widths) > width {
-                let spare = |i: &usize| self.columns[*i].spare;
-                let Some(least) = shown.iter().copied().filter(|i| spare(i) > 0).max_by_key(spare) else {
+            while total_width(&shown, &widths) > width {
+                let drop_priority = |i: &usize| self.columns[*i].drop_priority;
+                let Some(dropped) = shown
+                    .iter()
+                    .copied()
+                    .filter(|i| drop_priority(i) > 0)
+                    .max_by_key(drop_priority)
+                else {
                     break;
                 };
-                shown.retain(|i| *i != least);
+                shown.retain(|i| *i != dropped);
                 widths = self.natural_widths();
                 self.shrink(&shown, &mut widths, width);
             }
@@ -151,7 +156,7 @@ impl Table {
             .collect();
         for row in std::iter::once(&titles).chain(&self.rows) {
             let mut line = String::new();
-            for (place, &i) in shown.iter().enumerate() {
+            for (position, &i) in shown.iter().enumerate() {
                 let Some(cell) = row.get(i) else { continue };
                 let content = shorten(&cell.text, widths[i]);
                 let padding = " ".repeat(widths[i] - content.width());
@@ -160,7 +165,7 @@ impl Table {
                 } else {
                     content
                 };
-                let last = place + 1 == shown.len();
+                let last = position + 1 == shown.len();
                 match (self.columns[i].right, last) {
                     (true, _) => line.extend([padding.as_str(), &content]),
                     (false, true) => line.push_str(&content),
@@ -195,21 +200,21 @@ impl Table {
     /// Shortens flexible columns, the widest first, until the table fits or none can be shortened further.
     fn shrink(&self, shown: &[usize], widths: &mut [usize], width: usize) {
         loop {
-            let over = total(shown, widths).saturating_sub(width);
+            let excess = total_width(shown, widths).saturating_sub(width);
             let widest = shown
                 .iter()
                 .copied()
-                .filter(|i| self.columns[*i].flexible && widths[*i] > NARROWEST)
+                .filter(|i| self.columns[*i].flexible && widths[*i] > MIN_WIDTH)
                 .max_by_key(|i| widths[*i]);
             match widest {
-                Some(i) if over > 0 => widths[i] -= 1,
+                Some(i) if excess > 0 => widths[i] -= 1,
                 _ => return,
             }
         }
     }
 }
 
-fn total(shown: &[usize], widths: &[usize]) -> usize {
+fn total_width(shown: &[usize], widths: &[usize]) -> usize {
     let columns: usize = shown.iter().map(|i| widths[*i]).sum();
     columns + GAP * shown.len().saturating_sub(1)
 }
@@ -254,7 +259,7 @@ mod tests {
             Column::new("NAME"),
             Column::new("COUNT").right(),
             Column::new("IMAGE").flexible(),
-            Column::new("NODES").flexible().spare(1),
+            Column::new("NODES").flexible().drop_priority(1),
         ]);
         table.row([
             "env".into(),

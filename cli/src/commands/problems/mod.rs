@@ -103,7 +103,7 @@ pub(crate) async fn run(args: ProblemsArgs, out: &Out) -> Result<(), Failure> {
 
 async fn list(target: &Target, as_json: bool, out: &Out) -> Result<(), Failure> {
     let api = target.connect(None).await?;
-    let response = api.get_answer(PATH).await?;
+    let response = api.get_response(PATH).await?;
     let list: ProblemList = response.json(api.base()).map_err(|error| api.failure(error))?;
     if as_json {
         out.json(&response.body)?;

@@ -104,17 +104,17 @@ pub(crate) async fn run(args: NotificationsArgs, out: &Out) -> Result<(), Failur
         ),
         ("heartbeat", HEARTBEAT, status.heartbeat),
     ];
-    for (what, path, is_set) in tests {
+    for (kind, path, is_set) in tests {
         if args.test && is_set {
             let result = api.send_json(Method::POST, &format!("{path}/test"), &()).await;
             result.map_err(|error| {
-                Failure::new(error.exit, format!("the test {what} failed: {}", error.words))
+                Failure::new(error.exit, format!("the test {kind} failed: {}", error.message))
             })?;
-            out.note(format!("Sent a test {what}."));
+            out.note(format!("Sent a test {kind}."));
         }
     }
     if args.json {
-        return out.json(&api.get_answer(PATH).await?.body);
+        return out.json(&api.get_response(PATH).await?.body);
     }
     let receiver = match status.format {
         Some(NotificationFormat::Ntfy) => "ntfy",

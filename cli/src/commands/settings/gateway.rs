@@ -37,7 +37,7 @@ pub(crate) struct GatewayArgs {
 
     /// Comma-separated addresses and networks of reverse proxies whose X-Forwarded headers are trusted, or
     /// `none`
-    #[arg(long, value_name = "ADDRESSES", value_parser = networks)]
+    #[arg(long, value_name = "ADDRESSES", value_parser = parse_networks)]
     trusted_proxies: Option<Networks>,
 
     /// Port on every node that serves only public functions, or `none`
@@ -78,7 +78,7 @@ fn seconds(text: &str) -> Result<Setting<u32>, String> {
     }
 }
 
-fn networks(text: &str) -> Result<Networks, String> {
+fn parse_networks(text: &str) -> Result<Networks, String> {
     let proxies = match text {
         "none" => Ok(BTreeSet::new()),
         text => gateway::proxies(text.split(',')),
@@ -88,7 +88,7 @@ fn networks(text: &str) -> Result<Networks, String> {
 
 impl GatewayArgs {
     /// Returns the settings with the flags applied.
-    fn change(&self, settings: &GatewaySettings) -> GatewaySettings {
+    fn apply_to(&self, settings: &GatewaySettings) -> GatewaySettings {
         let mut settings = settings.clone();
         if let Some(Setting(timeout)) = &self.timeout {
             settings.upstream_timeout_s = *timeout;
@@ -110,14 +110,16 @@ impl GatewayArgs {
 pub(crate) async fn gateway(args: GatewayArgs, out: &Out) -> Result<(), Failure> {
     let api = args.target.connect(None).await?;
     let before: GatewaySettings = api.get("/api/v1/gateway").await?;
-    let settings = args.change(&before);
+    let settings = args.apply_to(&before);
     if settings != before {
         api.send_json(Method::PUT, "/api/v1/gateway", &settings).await?;
     }
-    told(&settings).into_iter().try_for_each(|line| out.line(line))
+    describe(&settings)
+        .into_iter()
+        .try_for_each(|line| out.line(line))
 }
 
-fn told(settings: &GatewaySettings) -> [String; 4] {
+fn describe(settings: &GatewaySettings) -> [String; 4] {
     let limit = settings.upstream_timeout().unwrap_or(Duration::from_secs(60));
     let proxies: Vec<_> = settings.trusted_proxies.iter().map(Network::to_string).collect();
     [
@@ -149,42 +151,42 @@ mod tests {
     use super::*;
 
     #[derive(Debug, clap::Parser)]
-    struct Line {
+    struct TestCli {
         #[command(flatten)]
         args: GatewayArgs,
     }
 
     fn changed(line: &str, settings: &GatewaySettings) -> GatewaySettings {
-        let line = Line::try_parse_from(["gateway"].into_iter().chain(line.split(' ')));
+        let line = TestCli::try_parse_from(["gateway"].into_iter().chain(line.split(' ')));
         line.unwrap_or_else(|error| panic!("{error}"))
             .args
-            .change(settings)
+            .apply_to(settings)
     }
 
     #[test]
     fn omitted_flags_keep_settings_and_none_resets_them() {
-        let usual = GatewaySettings::default();
+        let defaults = GatewaySettings::default();
         let all = changed(
             "--timeout 5m --trusted-proxies 10.0.0.1,fd00::/8 --public-port 8090 --base-path /pi",
-            &usual,
+            &defaults,
         );
         assert_eq!(
             (all.upstream_timeout_s, all.trusted_proxies.len()),
             (Some(300), 2)
         );
-        let less = changed("--timeout none --trusted-proxies none", &all);
+        let partial = changed("--timeout none --trusted-proxies none", &all);
         assert_eq!(
-            (less.public_port, less.base_path.as_deref()),
+            (partial.public_port, partial.base_path.as_deref()),
             (Some(8090), Some("/pi"))
         );
-        assert_eq!(changed("--public-port none --base-path none", &less), usual);
+        assert_eq!(changed("--public-port none --base-path none", &partial), defaults);
     }
 
     #[test]
     fn invalid_durations_and_addresses_are_rejected() {
         assert!(seconds("soon").unwrap_err().contains("5m") && seconds("0").is_err());
         assert!(
-            networks("10.0.0.1,proxy")
+            parse_networks("10.0.0.1,proxy")
                 .unwrap_err()
                 .starts_with("invalid proxy `proxy`")
         );

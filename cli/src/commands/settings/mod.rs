@@ -65,11 +65,11 @@ async fn name(args: NameArgs, out: &Out) -> Result<(), Failure> {
     const PATH: &str = "/api/v1/name";
     let api = args.target.connect(None).await?;
     if args.reset || args.name.is_some() {
-        let wanted = PortalName {
+        let setting = PortalName {
             name: args.name,
             ..PortalName::default()
         };
-        api.send_json(Method::PUT, PATH, &wanted).await?;
+        api.send_json(Method::PUT, PATH, &setting).await?;
     }
     let PortalName { name, usual } = api.get(PATH).await?;
     out.line(format!("The portal is called {}.", name.unwrap_or(usual)))
@@ -101,11 +101,11 @@ async fn local_name(args: LocalNameArgs, out: &Out) -> Result<(), Failure> {
     let api = args.target.connect(None).await?;
     let is_change = args.reset || args.name.is_some();
     if is_change {
-        let wanted = LocalNameSetting {
+        let setting = LocalNameSetting {
             name: args.name,
             ..LocalNameSetting::default()
         };
-        api.send_json(Method::PUT, PATH, &wanted).await?;
+        api.send_json(Method::PUT, PATH, &setting).await?;
     }
     let LocalNameSetting {
         name,
@@ -150,11 +150,11 @@ async fn time_zone(args: TimeZoneArgs, out: &Out) -> Result<(), Failure> {
     const PATH: &str = "/api/v1/time-zone";
     let api = args.target.connect(None).await?;
     if args.reset || args.zone.is_some() {
-        let wanted = TimeZone {
+        let setting = TimeZone {
             zone: args.zone,
             ..TimeZone::default()
         };
-        api.send_json(Method::PUT, PATH, &wanted).await?;
+        api.send_json(Method::PUT, PATH, &setting).await?;
     }
     let TimeZone { zone, usual, now } = api.get(PATH).await?;
     out.line(format!(
@@ -201,7 +201,7 @@ async fn https(args: HttpsArgs, out: &Out) -> Result<(), Failure> {
     const CERTIFICATE: &str = "/api/v1/https/certificate";
     let api = args.target.connect(None).await?;
     if args.authority {
-        return out.raw(&api.get_answer("/api/v1/https/authority").await?.body);
+        return out.raw(&api.get_response("/api/v1/https/authority").await?.body);
     }
     if let Some((chain, key)) = args.certificate.zip(args.key) {
         let (chain, key) = (read(&chain)?, read(&key)?);
@@ -230,10 +230,10 @@ async fn https(args: HttpsArgs, out: &Out) -> Result<(), Failure> {
         ))?;
     }
     match https.certificate {
-        Some(given) => out.line(format!(
+        Some(certificate) => out.line(format!(
             "The certificate for {} expires on {:.10}.",
-            given.names.join(", "),
-            given.expires
+            certificate.names.join(", "),
+            certificate.expires
         )),
         None => Ok(()),
     }
@@ -242,5 +242,5 @@ async fn https(args: HttpsArgs, out: &Out) -> Result<(), Failure> {
 fn read(file: &Path) -> Result<String, Failure> {
     let bytes = fs::read(file)
         .map_err(|error| Failure::usage(format!("failed to read {}: {error}", file.display())))?;
-    Ok(api::text::marked(&bytes).unwrap_or_else(|| String::from_utf8_lossy(&bytes).into_owned()))
+    Ok(api::text::decode_with_bom(&bytes).unwrap_or_else(|| String::from_utf8_lossy(&bytes).into_owned()))
 }

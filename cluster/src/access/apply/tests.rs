@@ -110,8 +110,8 @@ fn the_last_admin_cannot_be_removed_or_demoted() {
 fn a_user_without_a_password_gets_no_more_rights_than_a_pupil() {
     let mut world = world();
     for role in [Role::Admin, Role::Deployer] {
-        let needs = Refusal::NeedsPassword("ben".to_owned());
-        assert_eq!(refused(&mut world, save("ben", "", role)), needs);
+        let expected = Refusal::NeedsPassword("ben".to_owned());
+        assert_eq!(refused(&mut world, save("ben", "", role)), expected);
     }
     let world = world.does(save("ben", "", Role::Viewer));
     world.does(save("ben", "hash", Role::Admin));

@@ -21,12 +21,12 @@ use crate::{
 };
 
 /// The node and the egress of each replica. `None` means unrestricted.
-type Reached = BTreeMap<ReplicaId, (NodeId, Option<Egress>)>;
+type ReplicaEgress = BTreeMap<ReplicaId, (NodeId, Option<Egress>)>;
 
 impl Change<'_> {
     pub(crate) fn check_namespace(&self, name: &str) -> Result<(), Refusal> {
-        let there = name == DEFAULT_NAMESPACE || self.state.namespaces.contains_key(name);
-        there
+        let exists = name == DEFAULT_NAMESPACE || self.state.namespaces.contains_key(name);
+        exists
             .then_some(())
             .ok_or_else(|| Refusal::NoSuchNamespace(name.to_owned()))
     }
@@ -35,8 +35,8 @@ impl Change<'_> {
     pub(crate) fn check_egress(&self, spec: &FunctionSpec) -> Result<(), Refusal> {
         let name = spec.name.namespace();
         self.check_namespace(name)?;
-        let most = self.state.namespaces.get(name).map(|found| found.most_egress());
-        match spec.egress().zip(most) {
+        let max_egress = self.state.namespaces.get(name).map(|found| found.max_egress());
+        match spec.egress().zip(max_egress) {
             Some((asked, allowed)) if !allowed.allows(&asked) => Err(Refusal::Egress { asked, allowed }),
             _ => Ok(()),
         }
@@ -58,7 +58,7 @@ impl Change<'_> {
     /// Replicas whose egress would change become an older version that retains the previous egress. The planner then
     /// replaces them one at a time.
     pub(crate) fn change_namespace(&mut self, name: String, namespace: Namespace) -> Result<(), Refusal> {
-        for (replica, (_, reached)) in self.save_namespace(name, namespace, Expect::Present)? {
+        for (replica, (_, old_egress)) in self.save_namespace(name, namespace, Expect::Present)? {
             let Some(replica) = self.state.replica(replica) else {
                 continue;
             };
@@ -71,8 +71,8 @@ impl Change<'_> {
             } else {
                 function.clone()
             };
-            let reached = reached.unwrap_or(Egress::ALL);
-            function.older_egress.insert(version, reached);
+            let old_egress = old_egress.unwrap_or(Egress::ALL);
+            function.older_egress.insert(version, old_egress);
             self.state.functions.insert(name, Arc::new(function));
         }
         Ok(())
@@ -84,7 +84,7 @@ impl Change<'_> {
         name: String,
         namespace: Namespace,
         expect: Expect,
-    ) -> Result<Reached, Refusal> {
+    ) -> Result<ReplicaEgress, Refusal> {
         let before = self.state.namespace(&name);
         let text = match (&before, expect) {
             (Some(_), Expect::Absent) => return Err(Refusal::NamespaceExists(name)),
@@ -109,14 +109,14 @@ impl Change<'_> {
             pupil,
             ..namespace
         };
-        let before = self.reached(&name);
+        let before = self.replica_egress(&name);
         self.store_namespace(name.clone(), namespace)?;
-        let now = self.reached(&name);
+        let after = self.replica_egress(&name);
         self.record(None, None, text);
         if let Some(grant) = grant {
             self.record(None, None, grant);
         }
-        let changed = before.into_iter().filter(|(id, was)| now.get(id) != Some(was));
+        let changed = before.into_iter().filter(|(id, old)| after.get(id) != Some(old));
         Ok(changed.collect())
     }
 
@@ -148,11 +148,11 @@ impl Change<'_> {
 
     /// Returns the egress of a namespace's replicas. They count as unrestricted until the namespace is stored, because
     /// versions 0.6 and 0.7 started them that way, and their log entries must keep the same results.
-    fn reached(&self, namespace: &str) -> Reached {
+    fn replica_egress(&self, namespace: &str) -> ReplicaEgress {
         let is_stored = self.state.namespaces.contains_key(namespace);
         let replicas = self.state.replicas.iter();
-        let its = replicas.filter(|(_, r)| r.function.namespace() == namespace && !r.is_draining());
-        let reached = its.filter_map(|(id, replica)| {
+        let active = replicas.filter(|(_, r)| r.function.namespace() == namespace && !r.is_draining());
+        let reached = active.filter_map(|(id, replica)| {
             let function = self.state.function(&replica.function)?;
             let egress = self.state.egress_of(function, replica.version);
             Some((
@@ -185,11 +185,11 @@ impl Change<'_> {
     /// with the same name.
     pub(crate) fn delete_namespace(&mut self, name: &str) {
         let functions = self.state.functions.keys();
-        let its: Vec<FunctionName> = functions
+        let names: Vec<FunctionName> = functions
             .filter(|function| function.namespace() == name)
             .cloned()
             .collect();
-        for function in &its {
+        for function in &names {
             self.delete_function(function);
         }
         self.state.secrets.retain(|secret, _| secret.namespace() != name);

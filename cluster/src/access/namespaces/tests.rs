@@ -53,7 +53,7 @@ fn removing_a_namespace_removes_its_contents_and_permissions() {
     );
 }
 
-fn reaching(egress: &str, allowed: &str) -> Namespace {
+fn with_egress(egress: &str, allowed: &str) -> Namespace {
     Namespace {
         egress: egress.parse().unwrap(),
         egress_allowed: allowed.parse().unwrap(),
@@ -62,21 +62,25 @@ fn reaching(egress: &str, allowed: &str) -> Namespace {
 }
 
 /// Returns the egress ordered for the only replica on a node.
-fn ordered(world: &World, node: NodeId) -> Option<String> {
+fn ordered_egress(world: &World, node: NodeId) -> Option<String> {
     let desired = desired(&world.state, node);
     let (_, replica) = desired.first_key_value().unwrap();
     replica.egress.as_ref().map(Egress::to_string)
 }
 
-const ASKS: &str = r#"env.shop,"annotations":{"bramble.egress":"192.168.1.20"}"#;
+const REQUESTS_LAN_HOST: &str = r#"env.shop,"annotations":{"bramble.egress":"192.168.1.20"}"#;
 
 #[test]
 fn a_function_gets_the_egress_it_requests_within_the_namespace_limit() {
     let world = bramble().current_node(1).deployed("env").settled();
-    assert_eq!(ordered(&world, pi(1)), None, "egress is unrestricted by default");
+    assert_eq!(
+        ordered_egress(&world, pi(1)),
+        None,
+        "egress is unrestricted by default"
+    );
 
     let mut world = bramble().current_node(1).namespace("shop", Namespace::default());
-    let (spec, expect) = (spec(ASKS), Expect::Any);
+    let (spec, expect) = (spec(REQUESTS_LAN_HOST), Expect::Any);
     let refusal = refused(&mut world, FunctionAction::PutFunction { spec, expect });
     assert!(
         refusal
@@ -85,33 +89,33 @@ fn a_function_gets_the_egress_it_requests_within_the_namespace_limit() {
         "{refusal}"
     );
     let world = world
-        .namespace("shop", reaching("internet", "lan"))
-        .deployed(ASKS)
+        .namespace("shop", with_egress("internet", "lan"))
+        .deployed(REQUESTS_LAN_HOST)
         .settled();
-    assert_eq!(ordered(&world, pi(1)).unwrap(), "192.168.1.20");
+    assert_eq!(ordered_egress(&world, pi(1)).unwrap(), "192.168.1.20");
     let generation = world.state.generation(pi(1));
-    let world = world.namespace("shop", reaching("none", "lan"));
+    let world = world.namespace("shop", with_egress("none", "lan"));
     assert_eq!(
         world.state.generation(pi(1)),
         generation,
         "its egress is unchanged"
     );
-    let world = world.namespace("shop", reaching("internet", "none"));
+    let world = world.namespace("shop", with_egress("internet", "none"));
     assert!(world.state.generation(pi(1)) > generation);
     assert_eq!(
-        ordered(&world, pi(1)).unwrap(),
+        ordered_egress(&world, pi(1)).unwrap(),
         "none",
         "its egress is no longer allowed"
     );
 }
 
-const CLOSED: &str = r#"env,"annotations":{"bramble.egress":"none"}"#;
+const NO_EGRESS: &str = r#"env,"annotations":{"bramble.egress":"none"}"#;
 
 #[test]
 fn egress_applies_in_the_untouched_default_namespace() {
-    let world = bramble().current_node(1).deployed(CLOSED).planned();
+    let world = bramble().current_node(1).deployed(NO_EGRESS).planned();
     assert!(world.state.namespaces.is_empty());
-    assert_eq!(ordered(&world, pi(1)).unwrap(), "none");
+    assert_eq!(ordered_egress(&world, pi(1)).unwrap(), "none");
 }
 
 #[test]
@@ -119,19 +123,19 @@ fn storing_default_namespace_restarts_restricted_replicas_once() {
     let open = bramble().current_node(1).deployed("env").settled();
     assert_eq!(enforce_default_egress(&open.state), None);
 
-    let world = bramble().current_node(1).deployed(CLOSED).settled();
+    let world = bramble().current_node(1).deployed(NO_EGRESS).settled();
     let generation = world.state.generation(pi(1));
     let action = enforce_default_egress(&world.state).unwrap();
     let world = world.does(action);
     assert!(world.state.generation(pi(1)) > generation);
-    assert_eq!(ordered(&world, pi(1)).unwrap(), "none");
+    assert_eq!(ordered_egress(&world, pi(1)).unwrap(), "none");
     assert_eq!(world.state.namespace("openfaas-fn"), Some(default_namespace()));
     assert_eq!(enforce_default_egress(&world.state), None);
 }
 
 #[test]
 fn the_first_change_of_the_default_namespace_replays_as_in_0_7() {
-    let world = bramble().current_node(1).deployed(CLOSED).settled();
+    let world = bramble().current_node(1).deployed(NO_EGRESS).settled();
     let version = world.state.function(&name("env")).unwrap().version;
     let world = world.does(AccessAction::ChangeNamespace {
         name: "openfaas-fn".to_owned(),
@@ -146,7 +150,7 @@ fn the_first_change_of_the_default_namespace_replays_as_in_0_7() {
 fn change(egress: &str) -> Action {
     Action::Access(AccessAction::ChangeNamespace {
         name: "shop".to_owned(),
-        namespace: reaching(egress, egress),
+        namespace: with_egress(egress, egress),
     })
 }
 
@@ -154,7 +158,7 @@ fn change(egress: &str) -> Action {
 fn replicas_whose_egress_changes_are_replaced_one_at_a_time() {
     let mut world = (1..=3)
         .fold(bramble(), World::current_node)
-        .namespace("shop", reaching("internet,lan", "internet,lan"))
+        .namespace("shop", with_egress("internet,lan", "internet,lan"))
         .deployed("env.shop")
         .scaled("env.shop", 3)
         .settled()
@@ -186,7 +190,7 @@ fn replicas_with_forbidden_egress_are_drained_even_if_the_new_version_fails() {
     for (before, after, left) in [("internet,lan", "internet", 0), ("internet", "internet,lan", 1)] {
         let world = bramble()
             .current_node(1)
-            .namespace("shop", reaching(before, before))
+            .namespace("shop", with_egress(before, before))
             .deployed("env.shop")
             .settled()
             .does(change(after))

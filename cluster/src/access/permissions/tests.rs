@@ -80,10 +80,10 @@ fn each_action_is_allowed_only_for_the_right_users() {
     };
     let put_image = Action::Function(FunctionAction::PutImage {
         name: "team/hello:1".to_owned(),
-        facts: Arc::new(ImageFacts::nowhere(String::new(), Timestamp::default())),
+        facts: Arc::new(ImageFacts::not_found(String::new(), Timestamp::default())),
     });
     let code = "silver-otter".to_owned();
-    for (action, who) in [
+    for (action, expected) in [
         (deploy("env"), "ada dora"),
         (deploy("env.shop"), "ada dora vera"),
         (secret("openfaas-fn"), "ada dora"),
@@ -116,7 +116,7 @@ fn each_action_is_allowed_only_for_the_right_users() {
             "ada",
         ),
     ] {
-        assert_eq!(allowed(&world, &action), who, "{action}");
+        assert_eq!(allowed(&world, &action), expected, "{action}");
     }
 }
 
@@ -181,10 +181,10 @@ fn users_revoke_their_own_sessions_and_tokens_and_admins_revoke_any() {
             ids: ids.iter().copied().collect(),
         })
     };
-    let ends: [fn(&[SessionId]) -> Action; 2] = [close, remove];
-    for end in ends {
-        assert_eq!(allowed(&world, &end(&[id("a")])), "ada ines");
-        assert_eq!(allowed(&world, &end(&[id("a"), id("b")])), "ada");
+    let revocations: [fn(&[SessionId]) -> Action; 2] = [close, remove];
+    for revoke in revocations {
+        assert_eq!(allowed(&world, &revoke(&[id("a")])), "ada ines");
+        assert_eq!(allowed(&world, &revoke(&[id("a"), id("b")])), "ada");
     }
 }
 

@@ -119,7 +119,7 @@ fn a_memory_quota_sets_a_default_limit_and_requests_high_limits_in_full() {
         let (spec, expect) = (spec(function), Expect::Any);
         let Action::Function(FunctionAction::PutFunction { spec, .. }) = world
             .state
-            .counted(Action::Function(FunctionAction::PutFunction { spec, expect }))
+            .adjust_for_quota(Action::Function(FunctionAction::PutFunction { spec, expect }))
         else {
             panic!("the kind of action has changed");
         };
@@ -130,8 +130,8 @@ fn a_memory_quota_sets_a_default_limit_and_requests_high_limits_in_full() {
 
 #[test]
 fn usage_above_a_lowered_quota_can_stay_or_shrink_but_not_grow() {
-    let replicas = |most| Quota {
-        replicas: Some(most),
+    let replicas = |max| Quota {
+        replicas: Some(max),
         ..NONE
     };
     let world = limited(bramble(), replicas(4))

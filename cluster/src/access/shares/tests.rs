@@ -216,13 +216,13 @@ fn full_default_namespace_blocks_neither_pupils_nor_a_restore() {
     let mut world = bramble().class(&["ada"]);
     let fitting = (0..).take_while(|number| world.request(save(&format!("f{number}"), 0, 255 * KIB)).is_ok());
     assert_eq!(fitting.count(), 64);
-    let pupils = save("one.ada", 0, 200 * KIB);
+    let pupil_save = save("one.ada", 0, 200 * KIB);
     assert_eq!(
-        world.apply(pupils.clone()),
+        world.apply(pupil_save.clone()),
         Outcome::Refused(Refusal::NoRoomForSource),
         "as in 0.6"
     );
-    world.request(pupils).unwrap();
+    world.request(pupil_save).unwrap();
 
     let (revision, items) = (world.state.revision, items(&world.state));
     let mut restored = bramble();
@@ -246,29 +246,29 @@ fn one_pupils_keys_leave_room_for_the_others() {
         change,
     };
     let large = || Change::Put(Value::from(&[0; 60_000][..]));
-    let mut make = |writes: &[Write]| {
-        let kv::Plan { functions, answers } =
+    let mut write = |writes: &[Write]| {
+        let kv::Plan { functions, responses } =
             kv::plan(&world.state, &Allowances::default(), writes, moment(0));
         world.apply(KvAction::WriteKeys { functions });
-        answers
+        responses
     };
-    let answers = make(&[0, 1, 2, 3].map(|key| put("a.ada", key, large())));
-    assert!(answers.iter().all(Result::is_ok));
-    let answers = make(&[
+    let responses = write(&[0, 1, 2, 3].map(|key| put("a.ada", key, large())));
+    assert!(responses.iter().all(Result::is_ok));
+    let responses = write(&[
         put("b.ada", 0, large()),
         put("a.ben", 0, large()),
         put("a.ada", 0, Change::Delete),
         put("b.ada", 0, large()),
     ]);
-    let Err(Refused::Share(refusal)) = &answers[0] else {
-        panic!("{answers:?}")
+    let Err(Refused::Share(refusal)) = &responses[0] else {
+        panic!("{responses:?}")
     };
     assert!(
         refusal
             .to_string()
             .contains("key-value store is full: namespace ada has used up its share")
     );
-    assert!(answers[1..].iter().all(Result::is_ok), "{answers:?}");
+    assert!(responses[1..].iter().all(Result::is_ok), "{responses:?}");
 }
 
 #[test]

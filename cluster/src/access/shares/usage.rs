@@ -8,19 +8,19 @@ use super::{Exhausted, Resource, pool, share, shares_pool};
 use crate::{sealed::Sealed, state::State};
 
 /// A namespace can use this fraction of the pool even when the pool is full. With 512 namespaces, that adds half a pool.
-const RESERVE: u64 = 1024;
+const RESERVE_DIVISOR: u64 = 1024;
 
 /// The minimum charge for a secret or a function, which also limits their number.
-const SMALLEST: u64 = 1024;
+const MIN_CHARGE_BYTES: u64 = 1024;
 
 /// The bytes that sealing adds to a secret: a nonce and a tag.
-const SEAL: u64 = 28;
+const SEAL_OVERHEAD: u64 = 28;
 
 /// The approximate memory overhead of one variable, label or annotation.
-const PER_SETTING: usize = 64;
+const SETTING_OVERHEAD: usize = 64;
 
 /// The account of all calls that are queued for namespaces that do not exist. Anyone can queue such calls.
-const UNKNOWN: &str = "";
+const UNKNOWN_ACCOUNT: &str = "";
 
 /// How much of one resource each namespace uses.
 #[derive(Clone, Debug)]
@@ -104,7 +104,7 @@ impl<'a> Usage<'a> {
         let others = self.used.iter().filter(|(name, _)| counts(name));
         let taken = others.map(|(name, used)| share(self.state, name, self.resource).min(*used));
         let pool = pool(self.resource);
-        let reserve = (pool / RESERVE).saturating_sub(self.used(namespace));
+        let reserve = (pool / RESERVE_DIVISOR).saturating_sub(self.used(namespace));
         own.min(pool.saturating_sub(taken.sum()).max(reserve))
     }
 
@@ -133,14 +133,16 @@ impl State {
         match self.namespaces.get_key_value(namespace) {
             Some((name, _)) => name,
             None if namespace == DEFAULT_NAMESPACE => DEFAULT_NAMESPACE,
-            None => UNKNOWN,
+            None => UNKNOWN_ACCOUNT,
         }
     }
 }
 
 /// Returns the size of the value inside a sealed secret, which is stored as base64.
 pub(crate) fn secret_bytes(value: &Sealed) -> u64 {
-    (value.0.len() as u64 * 3 / 4).saturating_sub(SEAL).max(SMALLEST)
+    (value.0.len() as u64 * 3 / 4)
+        .saturating_sub(SEAL_OVERHEAD)
+        .max(MIN_CHARGE_BYTES)
 }
 
 /// Returns the size of everything in `spec` that a user can make long.
@@ -150,5 +152,5 @@ pub(crate) fn settings_bytes(spec: &FunctionSpec) -> u64 {
     let constraints = spec.constraints.iter().map(|constraint| constraint.text.len());
     let texts = spec.secrets.iter().chain(&spec.process).chain([&spec.image]);
     let all = pairs.chain(constraints).chain(texts.map(String::len));
-    (all.map(|bytes| bytes + PER_SETTING).sum::<usize>() as u64).max(SMALLEST)
+    (all.map(|bytes| bytes + SETTING_OVERHEAD).sum::<usize>() as u64).max(MIN_CHARGE_BYTES)
 }

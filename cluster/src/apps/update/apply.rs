@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// The result of copying the volumes: the copy, or the reason why there is none.
-type Copied = Result<Location, Option<Reason>>;
+type CopyResult = Result<Location, Option<Reason>>;
 
 impl Effects {
     pub(in crate::apps) fn cancel_update(&mut self, app: &mut App) {
@@ -173,7 +173,7 @@ impl Change<'_> {
         &self,
         name: &str,
         app: &mut App,
-        (edition, copied, retention): (Edition, Copied, Retention),
+        (edition, copied, retention): (Edition, CopyResult, Retention),
         effects: &mut Effects,
     ) -> Result<(), Refusal> {
         let old = self.switch_edition(name, app, edition)?;

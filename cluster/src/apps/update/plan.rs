@@ -24,7 +24,7 @@ use crate::{
 pub const TRIAL: Duration = Duration::from_secs(10);
 
 /// The period after an update in which health problems are attributed to that update.
-const SUSPICION: Duration = Duration::from_secs(86_400);
+const RECENT_UPDATE_WINDOW: Duration = Duration::from_secs(86_400);
 
 /// The maximum number of unused copies that updates leave per app, not counting the rollback copy.
 const MAX_SPARE_COPIES: usize = 3;
@@ -118,7 +118,7 @@ pub fn retention(nodes: Nodes<'_>, app: &App, now: Timestamp) -> Retention {
 
 fn is_recent(app: &App, now: Timestamp) -> bool {
     let earlier = app.updates.earlier.as_ref();
-    earlier.is_some_and(|earlier| !has_passed(earlier.updated_at, SUSPICION, now))
+    earlier.is_some_and(|earlier| !has_passed(earlier.updated_at, RECENT_UPDATE_WINDOW, now))
 }
 
 /// Whether the standby copy must not be renewed yet, because it holds the data from before an update that may have failed.

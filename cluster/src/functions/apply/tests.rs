@@ -27,8 +27,8 @@ fn create_requires_a_new_name_and_update_requires_an_existing_function() {
     world = world
         .does(put("env", Expect::Absent))
         .does(put("env", Expect::Present));
-    let there = Outcome::Refused(Refusal::AlreadyExists(name("env")));
-    assert_eq!(world.apply(put("env", Expect::Absent)), there);
+    let exists = Outcome::Refused(Refusal::AlreadyExists(name("env")));
+    assert_eq!(world.apply(put("env", Expect::Absent)), exists);
     assert_eq!(
         world.apply(PlacementAction::scale(name("sleep"), 1, "")),
         Outcome::Refused(Refusal::NoSuchFunction(name("sleep")))

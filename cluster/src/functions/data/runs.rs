@@ -15,7 +15,7 @@ use crate::{functions::source::SourceVersion, state::State};
 const MAX_GROWN_BYTES: usize = MAX_SOURCE_BYTES / 2;
 
 /// The number of files that a report names.
-const NAMED: usize = 3;
+const MAX_REPORTED_FILES: usize = 3;
 
 /// Returns the changes that save the files of `run`, and a report of any skipped files. `written` describes each file
 /// that the run wrote. Source files stay source files where possible, and all others become data files.
@@ -69,7 +69,7 @@ pub fn merge(
     }
     let count = problems.len();
     let report = (count > 0).then(|| {
-        let reasons = Message::join("; ", problems.into_iter().take(NAMED));
+        let reasons = Message::join("; ", problems.into_iter().take(MAX_REPORTED_FILES));
         message!(
             "files.some-not-kept",
             [

@@ -59,7 +59,7 @@ fn commit(world: &mut World, name: FunctionName, changes: FileChanges) -> Result
 }
 
 /// Saves the files of a run, and returns its report.
-fn keep(world: &mut World, base: u64, files: &[(&str, Option<&str>)]) -> String {
+fn save_run(world: &mut World, base: u64, files: &[(&str, Option<&str>)]) -> String {
     let changes = files
         .iter()
         .map(|(path, text)| ((*path).to_owned(), text.map(Vec::from)));
@@ -100,7 +100,7 @@ fn upload(world: &mut World, function: &str, path: &str, mib: u64) -> Result<(),
 fn edit_conflicts_only_if_it_overwrites_files_saved_by_a_run() {
     let mut world = game();
     let opened = current(&world).version;
-    keep(&mut world, opened, &[("log.txt", Some("1"))]);
+    save_run(&mut world, opened, &[("log.txt", Some("1"))]);
     let overwrites = edit(&[("handler.py", "two"), ("log.txt", "")], opened);
     assert!(matches!(
         refused(&mut world, overwrites),
@@ -110,7 +110,7 @@ fn edit_conflicts_only_if_it_overwrites_files_saved_by_a_run() {
     assert!(current(&world).data.contains_key("log.txt"));
 
     let opened = current(&world).version;
-    keep(&mut world, opened, &[("best.txt", Some("9"))]);
+    save_run(&mut world, opened, &[("best.txt", Some("9"))]);
     let undoes = edit(&[("handler.py", "three"), ("best.txt", "0")], opened);
     assert!(matches!(
         refused(&mut world, undoes),
@@ -131,19 +131,22 @@ fn a_run_never_overwrites_a_newer_file_and_keeps_the_rest() {
         ("../x", Some("")),
         ("log.txt", Some("1")),
     ];
-    let report = keep(&mut world, base, &files);
+    let report = save_run(&mut world, base, &files);
     assert!(
         report.starts_with("4 files were not kept") && report.contains("best.txt was changed"),
         "{report}"
     );
-    let kept = current(&world);
+    let stored = current(&world);
     assert_eq!(
-        kept.source,
+        stored.source,
         source(&[("handler.py", "two"), ("best.txt", "edited")])
     );
-    assert_eq!(Vec::from_iter(kept.data.keys()), ["cat.png", "log.txt"]);
+    assert_eq!(Vec::from_iter(stored.data.keys()), ["cat.png", "log.txt"]);
     // The same request again, as after a change of leader.
-    assert_eq!((keep(&mut world, base, &files), current(&world)), (report, kept));
+    assert_eq!(
+        (save_run(&mut world, base, &files), current(&world)),
+        (report, stored)
+    );
 }
 
 #[test]
@@ -156,7 +159,7 @@ fn frequent_runs_leave_the_history_intact() {
             (round + 1).to_string(),
         );
         world = world.does(edit(&[("handler.py", &next), ("best.txt", &best)], base));
-        assert_eq!(keep(&mut world, base, &[("best.txt", Some(&next))]), "");
+        assert_eq!(save_run(&mut world, base, &[("best.txt", Some(&next))]), "");
         upload(&mut world, "game", &next, 0).unwrap();
     }
     let function = world.state.function(&name("game")).unwrap();
@@ -174,13 +177,13 @@ fn frequent_runs_leave_the_history_intact() {
 fn a_text_file_becomes_a_data_file_when_it_outgrows_the_source_code() {
     let mut world = game();
     let base = current(&world).version;
-    keep(&mut world, base, &[("best.txt", Some(&"9".repeat(200_000)))]);
-    let kept = current(&world);
+    save_run(&mut world, base, &[("best.txt", Some(&"9".repeat(200_000)))]);
+    let stored = current(&world);
     assert_eq!(
-        (kept.source.files.len(), kept.data["best.txt"].file.bytes),
+        (stored.source.files.len(), stored.data["best.txt"].file.bytes),
         (1, 200_000)
     );
-    keep(&mut world, kept.version, &[("best.txt", None)]);
+    save_run(&mut world, stored.version, &[("best.txt", None)]);
     assert_eq!(world.state.data_in_use().count(), 0);
 }
 
@@ -237,7 +240,7 @@ fn renaming_to_an_invalid_name_keeps_the_original_file() {
     let mut world = game();
     let base = current(&world).version;
     for (renamed, remains) in [("old/.best", true), ("old/best", false)] {
-        keep(&mut world, base, &[("best.txt", None), (renamed, Some("0"))]);
+        save_run(&mut world, base, &[("best.txt", None), (renamed, Some("0"))]);
         assert_eq!(current(&world).source.files.contains_key("best.txt"), remains);
     }
 }

@@ -119,7 +119,7 @@ mod tests {
     };
 
     /// Returns the leader's memory after each Pi has reported its free memory, free disk space and images.
-    fn heard(world: &World, nodes: &[(u128, u32, u64, &[&str])]) -> LeaderMemory {
+    fn memory_after_reports(world: &World, nodes: &[(u128, u32, u64, &[&str])]) -> LeaderMemory {
         let mut memory = LeaderMemory::new(&world.state, moment(0));
         for (number, mib, disk, images) in nodes {
             let mut request = report(&world.state, *number);
@@ -131,7 +131,7 @@ mod tests {
         memory
     }
 
-    const ROOM: u64 = 8_000_000_000;
+    const FREE_DISK_BYTES: u64 = 8_000_000_000;
 
     fn names<T: std::str::FromStr<Err: std::fmt::Debug> + Ord>(names: &[&str]) -> BTreeSet<T> {
         names.iter().map(|name| name.parse().unwrap()).collect()
@@ -155,17 +155,21 @@ mod tests {
             .collect())
     }
 
-    fn two_kinds() -> World {
+    fn two_platforms() -> World {
         let older = |facts: &mut api::NodeFacts| facts.platforms = vec!["linux/arm/v7".parse().unwrap()];
         bramble().nodes(2).node_with(3, 900, older)
     }
 
     #[test]
     fn each_platform_is_built_on_a_native_node() {
-        let world = two_kinds();
-        let memory = heard(
+        let world = two_platforms();
+        let memory = memory_after_reports(
             &world,
-            &[(1, 100, ROOM, &[]), (2, 200, ROOM, &[]), (3, 50, ROOM, &[])],
+            &[
+                (1, 100, FREE_DISK_BYTES, &[]),
+                (2, 200, FREE_DISK_BYTES, &[]),
+                (3, 50, FREE_DISK_BYTES, &[]),
+            ],
         );
         let all = [
             ("linux/arm/v7".to_owned(), pi(3)),
@@ -187,9 +191,13 @@ mod tests {
     fn a_node_with_the_base_image_is_preferred_to_one_with_more_memory() {
         let world = bramble().nodes(3);
         let base: &[&str] = &["python:3"];
-        let memory = heard(
+        let memory = memory_after_reports(
             &world,
-            &[(1, 900, ROOM, &[]), (2, 100, ROOM, base), (3, 800, 0, base)],
+            &[
+                (1, 900, FREE_DISK_BYTES, &[]),
+                (2, 100, FREE_DISK_BYTES, base),
+                (3, 800, 0, base),
+            ],
         );
         let chosen = chosen(&world, &memory, &[], &["python:3", "hello:latest"]);
         assert_eq!(chosen.unwrap(), [("linux/arm64".to_owned(), pi(2))]);
@@ -199,28 +207,31 @@ mod tests {
     fn an_outdated_node_builds_only_as_a_last_resort() {
         let new = |facts: &mut api::NodeFacts| "0.6.0".clone_into(&mut facts.version);
         let world = bramble().nodes(1).node_with(2, 900, new);
-        let memory = heard(&world, &[(1, 900, ROOM, &[]), (2, 100, ROOM, &[])]);
+        let memory = memory_after_reports(
+            &world,
+            &[(1, 900, FREE_DISK_BYTES, &[]), (2, 100, FREE_DISK_BYTES, &[])],
+        );
         let chosen = chosen(&world, &memory, &[], &[]);
         assert_eq!(chosen.unwrap(), [("linux/arm64".to_owned(), pi(2))]);
     }
 
     #[test]
     fn the_error_suggests_a_fix_if_no_node_can_build() {
-        let world = two_kinds();
-        let full = heard(&world, &[(1, 100, ROOM, &[]), (3, 100, 0, &[])]);
+        let world = two_platforms();
+        let full = memory_after_reports(&world, &[(1, 100, FREE_DISK_BYTES, &[]), (3, 100, 0, &[])]);
         let error = chosen(&world, &full, &[], &[]).unwrap_err();
         assert!(
             error.contains("linux/arm/v7") && error.contains("bramble image remove"),
             "{error}"
         );
         let world = bramble().nodes(1).cordoned(1);
-        let error = chosen(&world, &heard(&world, &[]), &[], &[]).unwrap_err();
+        let error = chosen(&world, &memory_after_reports(&world, &[]), &[], &[]).unwrap_err();
         assert!(error.contains("uncordon"), "{error}");
     }
 
     #[test]
     fn a_build_replaces_the_previous_image_on_every_platform() {
-        let world = two_kinds();
+        let world = two_platforms();
         let facts = built(
             &world.state,
             &[(pi(1), held(1, 0, &[]))].into(),

@@ -12,7 +12,7 @@ use api::{
     v1,
 };
 
-use super::{Found, everywhere};
+use super::{NodeImage, node_images};
 use crate::{functions::Function, nodes::reports::Reports, state::State};
 
 /// The image that a name in the list refers to.
@@ -26,13 +26,13 @@ struct Entry<'a> {
 }
 
 impl<'a> Entry<'a> {
-    fn of(facts: &'a ImageFacts, everything: &[Found<'a>]) -> Self {
+    fn of(facts: &'a ImageFacts, images: &[NodeImage<'a>]) -> Self {
         let mut entry = Self {
             digest: &facts.digest,
             platforms: facts.variants.keys().cloned().collect(),
             ..Self::default()
         };
-        for found in everything.iter().filter(|found| facts.is(found.image)) {
+        for found in images.iter().filter(|found| facts.matches(found.image)) {
             entry.add(found);
         }
         let sizes = facts.variants.values().map(|variant| variant.size_bytes);
@@ -40,7 +40,7 @@ impl<'a> Entry<'a> {
         entry
     }
 
-    fn add(&mut self, found: &Found<'a>) {
+    fn add(&mut self, found: &NodeImage<'a>) {
         let image = found.image;
         self.platforms.insert(image.platform.clone());
         self.contents.insert((&image.platform, &image.content));
@@ -48,14 +48,14 @@ impl<'a> Entry<'a> {
     }
 
     /// Whether this is the image that `facts` describes.
-    fn matches(&self, facts: &ImageFacts, everything: &[Found<'_>]) -> bool {
+    fn matches(&self, facts: &ImageFacts, images: &[NodeImage<'_>]) -> bool {
         facts.digest == self.digest
-            || everything
+            || images
                 .iter()
-                .any(|found| facts.is(found.image) && self.is(found))
+                .any(|found| facts.matches(found.image) && self.has_copy(found))
     }
 
-    fn is(&self, found: &Found<'_>) -> bool {
+    fn has_copy(&self, found: &NodeImage<'_>) -> bool {
         let content = (&found.image.platform, found.image.content.as_str());
         self.contents.contains(&content)
     }
@@ -63,30 +63,30 @@ impl<'a> Entry<'a> {
 
 /// Lists by name all images that a node holds, that were pushed to the bramble, or that a function or app uses.
 pub fn list(state: &State, reports: &Reports) -> Vec<v1::Image> {
-    let everything: Vec<Found<'_>> = everywhere(state, reports).collect();
-    let entries = entries(state, &everything);
+    let images: Vec<NodeImage<'_>> = node_images(state, reports).collect();
+    let entries = entries(state, &images);
     entries
         .iter()
-        .map(|(name, entry)| view(state, &everything, name, entry))
+        .map(|(name, entry)| view(state, &images, name, entry))
         .collect()
 }
 
 /// Returns one image of the list, with its id on each node that holds it.
 pub fn copies(state: &State, reports: &Reports, name: &str) -> Option<(v1::Image, Vec<(NodeId, String)>)> {
-    let everything: Vec<Found<'_>> = everywhere(state, reports).collect();
-    let entries = entries(state, &everything);
+    let images: Vec<NodeImage<'_>> = node_images(state, reports).collect();
+    let entries = entries(state, &images);
     let (name, entry) = entries.get_key_value(name)?;
-    let copies = everything.iter().filter(|found| entry.is(found));
+    let copies = images.iter().filter(|found| entry.has_copy(found));
     let copies = copies.map(|found| (found.node, found.image.id.clone())).collect();
-    Some((view(state, &everything, name, entry), copies))
+    Some((view(state, &images, name, entry), copies))
 }
 
-fn entries<'a>(state: &'a State, everything: &[Found<'a>]) -> BTreeMap<String, Entry<'a>> {
+fn entries<'a>(state: &'a State, images: &[NodeImage<'a>]) -> BTreeMap<String, Entry<'a>> {
     let mut entries: BTreeMap<String, Entry<'_>> = BTreeMap::new();
     for (name, facts) in state.pushed_images() {
-        entries.insert(name.clone(), Entry::of(facts, everything));
+        entries.insert(name.clone(), Entry::of(facts, images));
     }
-    for found in everything {
+    for found in images {
         for name in &found.image.names {
             if state.pushed_images().contains_key(name) {
                 continue;
@@ -100,20 +100,20 @@ fn entries<'a>(state: &'a State, everything: &[Found<'a>]) -> BTreeMap<String, E
     }
     for function in state.functions().values() {
         if let Some(facts) = function.image.as_deref().filter(|facts| facts.problem.is_none()) {
-            let entry = || Entry::of(facts, everything);
+            let entry = || Entry::of(facts, images);
             entries
-                .entry(familiar(&function.spec.image))
+                .entry(familiar_name(&function.spec.image))
                 .or_insert_with(entry);
         }
     }
     for (name, facts) in state.apps().iter().flat_map(|(_, app)| &app.images) {
         entries
-            .entry(familiar(name))
-            .or_insert_with(|| Entry::of(facts, everything));
+            .entry(familiar_name(name))
+            .or_insert_with(|| Entry::of(facts, images));
     }
     // Images that lost their name to a newer one, and copies of them.
-    for found in everything.iter().filter(|found| found.image.brought.is_some()) {
-        if !entries.values().any(|entry| entry.is(found)) {
+    for found in images.iter().filter(|found| found.image.brought.is_some()) {
+        if !entries.values().any(|entry| entry.has_copy(found)) {
             let entry = entries.entry(found.image.id.clone()).or_default();
             entry.digest = &found.image.id;
             entry.add(found);
@@ -122,24 +122,24 @@ fn entries<'a>(state: &'a State, everything: &[Found<'a>]) -> BTreeMap<String, E
     entries
 }
 
-fn view(state: &State, everything: &[Found<'_>], name: &str, entry: &Entry<'_>) -> v1::Image {
-    let holders = everything.iter().filter(|found| entry.is(found));
+fn view(state: &State, images: &[NodeImage<'_>], name: &str, entry: &Entry<'_>) -> v1::Image {
+    let holders = images.iter().filter(|found| entry.has_copy(found));
     let nodes: BTreeSet<String> = holders.map(|found| state.node_name(found.node)).collect();
     let users = state
         .functions()
         .iter()
-        .filter(|(_, function)| uses(function, everything, name, entry));
+        .filter(|(_, function)| uses(function, images, name, entry));
     let apps = state
         .apps()
         .iter()
-        .filter(|(_, app)| app.all_images().any(|facts| entry.matches(facts, everything)));
+        .filter(|(_, app)| app.all_images().any(|facts| entry.matches(facts, images)));
     v1::Image {
         digest: entry.digest.to_owned(),
         platforms: entry.platforms.iter().map(ToString::to_string).collect(),
         size_bytes: entry.size_bytes,
         nodes: nodes.into_iter().collect(),
         used_by: users
-            .map(|(name, _)| short(name))
+            .map(|(name, _)| short_name(name))
             .chain(apps.map(|(name, _)| format!("app/{name}")))
             .collect(),
         built_in: built_in(name).is_some(),
@@ -148,19 +148,20 @@ fn view(state: &State, everything: &[Found<'_>], name: &str, entry: &Entry<'_>) 
 }
 
 /// Whether a function runs this image. The image pinned at deployment decides, or the name if none is pinned yet.
-fn uses(function: &Function, everything: &[Found<'_>], name: &str, entry: &Entry<'_>) -> bool {
+fn uses(function: &Function, images: &[NodeImage<'_>], name: &str, entry: &Entry<'_>) -> bool {
     let is_found = |facts: &&Arc<ImageFacts>| facts.problem.is_none();
-    let by_name = function.image.iter().find(is_found).is_none() && familiar(&function.spec.image) == name;
+    let by_name =
+        function.image.iter().find(is_found).is_none() && familiar_name(&function.spec.image) == name;
     let mut pinned = function
         .image
         .iter()
         .chain(function.older_images.values())
         .filter(is_found);
-    by_name || pinned.any(|facts| entry.matches(facts, everything))
+    by_name || pinned.any(|facts| entry.matches(facts, images))
 }
 
 /// Returns a function's name, omitting the default namespace.
-fn short(name: &FunctionName) -> String {
+fn short_name(name: &FunctionName) -> String {
     if name.namespace() == DEFAULT_NAMESPACE {
         name.name().to_owned()
     } else {
@@ -169,7 +170,7 @@ fn short(name: &FunctionName) -> String {
 }
 
 /// Returns an image's name as users write it. An invalid reference is returned unchanged.
-fn familiar(image: &str) -> String {
+fn familiar_name(image: &str) -> String {
     image
         .parse::<Reference>()
         .map_or_else(|_| image.to_owned(), |reference| reference.to_string())

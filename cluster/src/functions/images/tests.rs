@@ -11,7 +11,7 @@ fn at() -> Timestamp {
 }
 
 /// Returns the leader's memory after each listed Pi has reported its images.
-fn heard(world: &World, holdings: &[(u128, Vec<HeldImage>)]) -> LeaderMemory {
+fn memory_after_reports(world: &World, holdings: &[(u128, Vec<HeldImage>)]) -> LeaderMemory {
     let mut memory = LeaderMemory::new(&world.state, moment(0));
     for (number, images) in holdings {
         let mut request = report(&world.state, *number);
@@ -33,9 +33,9 @@ fn fetched(image: HeldImage, digest: &str) -> HeldImage {
     }
 }
 
-fn found(meaning: Meaning) -> ImageFacts {
-    match meaning {
-        Meaning::Found(facts) => facts,
+fn found(resolution: Resolution) -> ImageFacts {
+    match resolution {
+        Resolution::Found(facts) => facts,
         other => panic!("{other:?}"),
     }
 }
@@ -43,8 +43,8 @@ fn found(meaning: Meaning) -> ImageFacts {
 #[test]
 fn a_locally_built_image_is_used_without_querying_a_registry() {
     let world = bramble().nodes(2);
-    let memory = heard(&world, &[(1, vec![held(1, 0, &["hello:1"])]), (2, vec![])]);
-    let facts = found(meaning(
+    let memory = memory_after_reports(&world, &[(1, vec![held(1, 0, &["hello:1"])]), (2, vec![])]);
+    let facts = found(resolve_name(
         &world.state,
         &memory.reports,
         "docker.io/library/hello:1",
@@ -59,9 +59,9 @@ fn a_locally_built_image_is_used_without_querying_a_registry() {
 fn the_newer_of_two_builds_with_the_same_name_wins() {
     let world = bramble().nodes(2);
     let (old, new) = (held(9, 100, &["hello:1"]), held(1, 200, &["hello:1"]));
-    let memory = heard(&world, &[(1, vec![old]), (2, vec![new])]);
+    let memory = memory_after_reports(&world, &[(1, vec![old]), (2, vec![new])]);
     assert_eq!(
-        found(meaning(&world.state, &memory.reports, "hello:1", at())).digest,
+        found(resolve_name(&world.state, &memory.reports, "hello:1", at())).digest,
         "sha256:1"
     );
 }
@@ -70,29 +70,30 @@ fn the_newer_of_two_builds_with_the_same_name_wins() {
 fn a_registry_image_is_looked_up_again_with_the_fetched_copy_as_fallback() {
     let world = bramble().nodes(1);
     let image = fetched(held(1, 0, &["ghcr.io/x/y:latest"]), "ghcr.io/x/y@sha256:list");
-    let memory = heard(&world, &[(1, vec![image])]);
-    let Meaning::Ask {
+    let memory = memory_after_reports(&world, &[(1, vec![image])]);
+    let Resolution::QueryRegistry {
         reference,
-        otherwise: Some(otherwise),
+        fallback: Some(fallback),
         early: false,
-    } = meaning(&world.state, &memory.reports, "ghcr.io/x/y", at())
+    } = resolve_name(&world.state, &memory.reports, "ghcr.io/x/y", at())
     else {
         panic!()
     };
     assert_eq!(reference.registry(), "ghcr.io");
-    assert_eq!(otherwise.digest, "sha256:list");
+    assert_eq!(fallback.digest, "sha256:list");
 }
 
 #[test]
 fn a_lookup_is_marked_as_early_until_all_nodes_have_reported_their_images() {
     let world = bramble().nodes(2);
-    let memory = heard(&world, &[(1, vec![])]);
-    let early = |memory: &LeaderMemory| match meaning(&world.state, &memory.reports, "ghcr.io/x/y", at()) {
-        Meaning::Ask { early, .. } => early,
+    let memory = memory_after_reports(&world, &[(1, vec![])]);
+    let early = |memory: &LeaderMemory| match resolve_name(&world.state, &memory.reports, "ghcr.io/x/y", at())
+    {
+        Resolution::QueryRegistry { early, .. } => early,
         other => panic!("{other:?}"),
     };
     assert!(early(&memory));
-    let memory = heard(&world, &[(1, vec![]), (2, vec![])]);
+    let memory = memory_after_reports(&world, &[(1, vec![]), (2, vec![])]);
     assert!(!early(&memory));
 }
 
@@ -107,14 +108,15 @@ fn a_pushed_image_takes_precedence() {
     });
     // This image was built before the push.
     let own = held(6, -999, &["team/hello:1"]);
-    let memory = heard(&world, &[(1, vec![own.clone()]), (2, vec![sent])]);
+    let memory = memory_after_reports(&world, &[(1, vec![own.clone()]), (2, vec![sent])]);
     assert_eq!(
-        found(meaning(&world.state, &memory.reports, "team/hello:1", at())).digest,
+        found(resolve_name(&world.state, &memory.reports, "team/hello:1", at())).digest,
         "sha256:5"
     );
 
-    let memory = heard(&world, &[(1, vec![own]), (2, vec![])]);
-    let Meaning::Nothing(error) = meaning(&world.state, &memory.reports, "team/hello:1", at()) else {
+    let memory = memory_after_reports(&world, &[(1, vec![own]), (2, vec![])]);
+    let Resolution::NotFound(error) = resolve_name(&world.state, &memory.reports, "team/hello:1", at())
+    else {
         panic!()
     };
     assert!(
@@ -142,8 +144,8 @@ fn a_build_after_a_push_takes_over_the_name() {
         facts: Arc::new(facts),
     });
     let resolved = |first: Vec<HeldImage>, second: Vec<HeldImage>| {
-        let memory = heard(&world, &[(1, first), (2, second)]);
-        found(meaning(&world.state, &memory.reports, "hello:1", at())).digest
+        let memory = memory_after_reports(&world, &[(1, first), (2, second)]);
+        found(resolve_name(&world.state, &memory.reports, "hello:1", at())).digest
     };
     let built = |created| vec![held(6, created, &["hello:1"])];
     assert_eq!(resolved(vec![sent.clone()], built(49)), "sha256:5");
@@ -159,14 +161,14 @@ fn a_build_after_a_push_takes_over_the_name() {
 #[test]
 fn a_refreshed_image_list_replaces_the_previous_one() {
     let world = bramble().nodes(1);
-    let mut memory = heard(&world, &[(1, vec![held(1, 0, &["hello:1"])])]);
-    let news = api::functions::images::Holdings {
+    let mut memory = memory_after_reports(&world, &[(1, vec![held(1, 0, &["hello:1"])])]);
+    let holdings = api::functions::images::Holdings {
         version: 8,
         images: Some(vec![held(2, 1, &["hello:1"])]),
     };
-    memory.reports.record_images(pi(1), news);
+    memory.reports.record_images(pi(1), holdings);
     assert_eq!(
-        found(meaning(&world.state, &memory.reports, "hello:1", at())).digest,
+        found(resolve_name(&world.state, &memory.reports, "hello:1", at())).digest,
         "sha256:2"
     );
     assert_eq!(memory.reports.holdings_version(pi(1)), Some(8));
@@ -205,7 +207,7 @@ fn holders_are_matched_by_content_if_their_image_ids_differ() {
     let mut copy = held(1, 0, &[]);
     copy.id = "sha256:manifest".to_owned();
     copy.brought = Some(ImageOrigin::Copied);
-    let memory = heard(
+    let memory = memory_after_reports(
         &world,
         &[(1, vec![first]), (2, vec![copy]), (3, vec![held(8, 0, &[])])],
     );
@@ -224,9 +226,9 @@ fn holders_are_matched_by_content_if_their_image_ids_differ() {
     let world = world.down(1);
     assert!(
         holders(&world.state, &memory.reports, &facts, &arm64).is_empty(),
-        "nothing ties the copy to it"
+        "the copy cannot be matched while the original is offline"
     );
-    let learned = learned(&world.state, &memory.reports);
+    let learned = fact_updates(&world.state, &memory.reports);
     assert!(learned.is_empty());
 }
 
@@ -242,11 +244,14 @@ fn image_copies_are_found_after_the_first_holder_goes_down() {
         id: "sha256:manifest".to_owned(),
         ..held(1, 0, &[])
     };
-    let memory = heard(&world, &[(1, vec![first]), (2, vec![copy])]);
-    let actions = learned(&world.state, &memory.reports);
+    let memory = memory_after_reports(&world, &[(1, vec![first]), (2, vec![copy])]);
+    let actions = fact_updates(&world.state, &memory.reports);
     assert_eq!(actions.len(), 1);
     let world = world.does(actions[0].clone()).down(1);
-    assert!(learned(&world.state, &memory.reports).is_empty(), "written once");
+    assert!(
+        fact_updates(&world.state, &memory.reports).is_empty(),
+        "written once"
+    );
     let facts = world
         .state
         .function(&name("figlet"))
@@ -272,7 +277,7 @@ fn orders_list_holders_only_for_images_that_the_node_lacks() {
     let mut image = held(1, 0, &[]);
     image.id = "sha256:figlet-linux/arm64".to_owned();
     let holders_for_1 = |holdings: &[(u128, Vec<HeldImage>)]| {
-        let memory = heard(&world, holdings);
+        let memory = memory_after_reports(&world, holdings);
         let request = report(&world.state, 1);
         let mut orders = crate::leader::sync::orders_now(&world.state, pi(1), &request).unwrap();
         add_image_holders(&mut orders, &world.state, &memory.reports, pi(1));
@@ -287,7 +292,7 @@ fn orders_list_holders_only_for_images_that_the_node_lacks() {
 #[test]
 fn holdings_are_remembered_until_new_ones_are_reported() {
     let world = bramble().nodes(1);
-    let mut memory = heard(&world, &[(1, vec![held(1, 0, &[])])]);
+    let mut memory = memory_after_reports(&world, &[(1, vec![held(1, 0, &[])])]);
     let mut request = report(&world.state, 1);
     request.holdings.version = 7;
     send_report(&world, &mut memory, 1, &request);
@@ -365,7 +370,7 @@ fn the_list_shows_names_holders_and_users() {
         ..held(3, 0, &[])
     };
     let dangling = held(4, 0, &[]);
-    let memory = heard(
+    let memory = memory_after_reports(
         &world,
         &[
             (1, vec![figlet.clone(), built_in, nameless, dangling]),
@@ -430,7 +435,10 @@ fn a_function_uses_the_image_that_was_pinned_at_deployment() {
         brought: Some(ImageOrigin::Copied),
         ..old
     };
-    let images = list(&world.state, &heard(&world, &[(1, vec![nameless, new])]).reports);
+    let images = list(
+        &world.state,
+        &memory_after_reports(&world, &[(1, vec![nameless, new])]).reports,
+    );
     let used: Vec<_> = images
         .iter()
         .map(|image| (image.name.as_str(), image.used_by.join(" ")))
@@ -452,7 +460,7 @@ fn the_latest_push_wins_while_the_clock_is_behind() {
     let facts = Arc::new(pushed(&world.state, "hello:1", &old, pi(2), at()));
     let name = "hello:1".to_owned();
     let world = world.does(FunctionAction::PutImage { name, facts });
-    let memory = heard(&world, &[(1, vec![new]), (2, vec![old])]);
-    let resolved = found(meaning(&world.state, &memory.reports, "hello:1", at()));
+    let memory = memory_after_reports(&world, &[(1, vec![new]), (2, vec![old])]);
+    let resolved = found(resolve_name(&world.state, &memory.reports, "hello:1", at()));
     assert_eq!(resolved.digest, "sha256:5");
 }

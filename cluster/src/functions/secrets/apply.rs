@@ -18,8 +18,8 @@ impl Change<'_> {
         expect: Expect,
     ) -> Result<(), Refusal> {
         self.check_namespace(name.namespace())?;
-        let there = self.state.secrets.contains_key(&name);
-        match (there, expect) {
+        let exists = self.state.secrets.contains_key(&name);
+        match (exists, expect) {
             (true, Expect::Absent) => return Err(Refusal::SecretExists(name)),
             (false, Expect::Present) => return Err(Refusal::NoSuchSecret(name)),
             _ => {}
@@ -30,7 +30,7 @@ impl Change<'_> {
         };
         self.state.secrets.insert(name.clone(), Arc::new(secret));
         self.secret_changed(&name);
-        let text = if there {
+        let text = if exists {
             message!("secrets.changed", "Secret {name} was changed.", name)
         } else {
             message!("secrets.created", "Secret {name} was created.", name)

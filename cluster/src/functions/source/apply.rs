@@ -47,7 +47,7 @@ impl Change<'_> {
             return self.change_source(&name, source, None);
         }
         let earlier = self.make_room(&name, &source)?;
-        let data = self.data_beside(&name, &source)?;
+        let data = self.remaining_data_files(&name, &source)?;
         self.put_function(spec, expect)?;
         self.set_source(&name, source, data, earlier);
         Ok(())
@@ -73,7 +73,7 @@ impl Change<'_> {
             return Err(outdated_by(current));
         }
         let earlier = self.make_room(name, &source)?;
-        let data = self.data_beside(name, &source)?;
+        let data = self.remaining_data_files(name, &source)?;
         self.set_source(name, source, data, earlier);
         self.update_replicas(name);
         self.record_change(name);
@@ -127,7 +127,7 @@ impl Change<'_> {
     }
 
     /// Returns the data files that remain when `source` is saved. A text file replaces a data file of the same name.
-    fn data_beside(
+    fn remaining_data_files(
         &self,
         name: &FunctionName,
         source: &Source,
@@ -143,9 +143,10 @@ impl Change<'_> {
 
     fn update_replicas(&mut self, name: &FunctionName) {
         let version = self.state.function(name).map(|function| function.version);
-        let its = self.state.replicas_of(name);
-        let its = its.filter(|(_, replica)| Some(replica.version) == version && !replica.is_draining());
-        let nodes: Vec<NodeId> = its.map(|(_, replica)| replica.node).collect();
+        let replicas = self.state.replicas_of(name);
+        let replicas =
+            replicas.filter(|(_, replica)| Some(replica.version) == version && !replica.is_draining());
+        let nodes: Vec<NodeId> = replicas.map(|(_, replica)| replica.node).collect();
         for node in nodes {
             self.desired_changed(node);
         }
@@ -167,14 +168,14 @@ impl Change<'_> {
                 return Err(Refusal::Quota(Exhausted { resource, share }.message()));
             }
         }
-        let mut kept = function.map_or_else(Vec::new, |function| retained_versions(new, function));
+        let mut retained = function.map_or_else(Vec::new, |function| retained_versions(new, function));
         let others = total_bytes(self.state, name);
         let room = self.limits.total(MAX_BYTES).checked_sub(others + new.bytes());
         let room = room.ok_or(Refusal::NoRoomForSource)?;
-        while bytes(&kept) > room {
-            kept.remove(0);
+        while bytes(&retained) > room {
+            retained.remove(0);
         }
-        Ok(kept)
+        Ok(retained)
     }
 
     /// Does nothing if the function has this source code already.

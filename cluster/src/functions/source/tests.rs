@@ -64,7 +64,7 @@ fn replicas(world: &World) -> Vec<ReplicaId> {
 }
 
 /// Returns the code that a node receives for `hello`.
-fn given(state: &State) -> Option<&str> {
+fn delivered_code(state: &State) -> Option<&str> {
     let granted = |node| granted(state, pi(node), &name("hello"));
     let source = &granted(1).or_else(|| granted(2))?.source;
     Some(&source.files["handler.py"])
@@ -89,7 +89,7 @@ fn a_code_change_notifies_nodes_without_replacing_replicas() {
     }
     world = world.settled();
     assert_eq!((replicas(&world), function(&world).version), (before, version));
-    assert_eq!(given(&world.state), Some("three"));
+    assert_eq!(delivered_code(&world.state), Some("three"));
 
     let generation = world.state.generation(pi(1));
     world = world.does(deploy("", "three")).does(change("three", None));
@@ -102,42 +102,45 @@ fn after_a_spec_change_old_replicas_keep_their_code_until_they_are_replaced() {
     let mut world = running();
     let before = replicas(&world);
     world = world.does(deploy(r#","envVars":{"A":"1"}"#, "two"));
-    assert_eq!(given(&world.state), Some("one"));
+    assert_eq!(delivered_code(&world.state), Some("one"));
     world = world.settled();
-    assert_eq!(given(&world.state), Some("two"));
+    assert_eq!(delivered_code(&world.state), Some("two"));
     assert!(replicas(&world).iter().all(|replica| !before.contains(replica)));
     assert!(function(&world).older_sources.is_empty());
     // Changing the environment does not require sending the code again.
     world = world.deployed(r#"hello,"image":"bramble/python""#).settled();
-    assert_eq!(given(&world.state), Some("two"));
+    assert_eq!(delivered_code(&world.state), Some("two"));
 }
 
 #[test]
 fn switching_between_code_and_an_image_replaces_replicas_and_keeps_versions() {
     let mut world = running();
     world = world.deployed("hello");
-    assert_eq!(given(&world.state), Some("one"), "until the image runs");
+    assert_eq!(delivered_code(&world.state), Some("one"), "until the image runs");
     world = world.settled();
-    assert_eq!((given(&world.state), &function(&world).source), (None, &None));
+    assert_eq!(
+        (delivered_code(&world.state), &function(&world).source),
+        (None, &None)
+    );
     assert_eq!(views::source(&world.state, &name("hello")), None);
     let refused = world.apply(change("two", None));
     assert_eq!(refused, Outcome::Refused(Refusal::NoSource(name("hello"))));
     world = world.does(deploy("", "two")).settled();
-    assert_eq!(given(&world.state), Some("two"));
+    assert_eq!(delivered_code(&world.state), Some("two"));
     assert_eq!(function(&world).sources().count(), 2);
     world = world.does(FunctionAction::RemoveFunction { name: name("hello") });
-    assert_eq!(given(&world.state), None);
+    assert_eq!(delivered_code(&world.state), None);
 }
 
 #[test]
 fn the_second_of_two_concurrent_edits_is_refused_and_nothing_is_lost() {
     let mut world = running();
     let seen = Some(current(&world).version);
-    let mut save = |who: &str, text: &str, based_on| {
+    let mut save = |user: &str, text: &str, based_on| {
         let at = Timestamp::from_rfc3339("2026-11-21T10:20:30Z").unwrap();
         world
             .state
-            .apply(Command::by_user(who, at, change(text, based_on)))
+            .apply(Command::by_user(user, at, change(text, based_on)))
     };
     let revision = save("ada", "ada's", seen).into_result().unwrap().0;
     let refusal = save("bob", "bob's", seen).into_result().unwrap_err();
@@ -164,7 +167,7 @@ fn the_newest_versions_are_kept_up_to_the_limits() {
         world = world.does(change(&number.to_string(), None));
     }
     assert_eq!(function(&world).sources().count(), MAX_VERSIONS);
-    assert_eq!(given(&world.state), Some("29"));
+    assert_eq!(delivered_code(&world.state), Some("29"));
     let long = "x".repeat(200_000);
     for number in 0..9 {
         world = world.does(change(&format!("{number}{long}"), None));

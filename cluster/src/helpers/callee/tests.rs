@@ -54,7 +54,7 @@ fn school() -> State {
 #[test]
 fn callee_is_resolved_from_every_supported_name_format() {
     let state = school();
-    for (written, called) in [
+    for (input, expected) in [
         ("dice", "dice.ben"),
         (" Dice\n", "dice.ben"),
         ("figlet", "figlet.openfaas-fn"),
@@ -81,8 +81,8 @@ fn callee_is_resolved_from_every_supported_name_format() {
             "dice.ada-b/a?b=1",
         ),
     ] {
-        let found = find(&state, written, "ben").map(|callee| callee.path());
-        assert_eq!(found, Ok(format!("/function/{called}")), "{written}");
+        let found = find(&state, input, "ben").map(|callee| callee.path());
+        assert_eq!(found, Ok(format!("/function/{expected}")), "{input}");
     }
     let by_teacher = find(&state, "Ben/dice", DEFAULT_NAMESPACE).unwrap();
     assert_eq!(by_teacher.path(), "/function/dice.ben");
@@ -91,7 +91,7 @@ fn callee_is_resolved_from_every_supported_name_format() {
 #[test]
 fn an_unknown_or_ambiguous_name_is_refused() {
     let state = school();
-    for written in [
+    for input in [
         "",
         "/",
         ".",
@@ -103,8 +103,8 @@ fn an_unknown_or_ambiguous_name_is_refused() {
         "/function/joke",
         "../system/info",
     ] {
-        let error = find(&state, written, "ben").unwrap_err();
-        assert!(error.contains("does not exist"), "{written}: {error}");
+        let error = find(&state, input, "ben").unwrap_err();
+        assert!(error.contains("does not exist"), "{input}: {error}");
     }
     assert!(find(&state, "joke", DEFAULT_NAMESPACE).is_err());
     let error = find(&state, "quiz", "ben").unwrap_err();

@@ -8,12 +8,12 @@ use api::{FunctionName, Message, Timestamp, message, queue::events::EventKind};
 
 use crate::{
     functions::Function,
-    state::{State, activity::QUIET, apply::Change},
+    state::{State, activity::REPEAT_WINDOW, apply::Change},
     time::Moment,
 };
 
 /// The longest pause between a function's recovery and its next event.
-const LONGEST_PAUSE: Duration = Duration::from_secs(24 * 3600);
+const MAX_PAUSE: Duration = Duration::from_secs(24 * 3600);
 
 /// The number of failures that a [`Budget`] allows at once: one for each pupil in a class.
 const BURST: u32 = 32;
@@ -87,7 +87,7 @@ impl Announced {
     /// Returns whether to record now that the function is failing.
     pub(super) fn fail(&mut self, budget: &mut Budget, now: Moment) -> bool {
         let is_due = !self.is_failing && now >= self.quiet_until && budget.take(now);
-        if is_due && now.since(self.quiet_until) >= LONGEST_PAUSE {
+        if is_due && now.since(self.quiet_until) >= MAX_PAUSE {
             self.pause = Duration::ZERO;
         }
         self.is_failing |= is_due;
@@ -97,7 +97,7 @@ impl Announced {
     /// Returns whether to record now that the function has recovered.
     pub(super) fn recover(&mut self, now: Moment) -> bool {
         if self.is_failing {
-            self.pause = (self.pause * 2).clamp(QUIET, LONGEST_PAUSE);
+            self.pause = (self.pause * 2).clamp(REPEAT_WINDOW, MAX_PAUSE);
             self.quiet_until = now.after(self.pause);
         }
         std::mem::take(&mut self.is_failing)

@@ -8,17 +8,17 @@ use std::time::Duration;
 use crate::time::Moment;
 
 /// The number of equal outcomes in a row that change the verdict.
-const RUN: u64 = 3;
+const MIN_RUN_LENGTH: u64 = 3;
 
 /// How long the other outcome must be absent before a run counts. Every gateway reports within this time, so one
 /// gateway's run cannot outweigh the calls of the others.
-pub(super) const SETTLE: Duration = Duration::from_secs(3);
+pub(super) const SETTLE_TIME: Duration = Duration::from_secs(3);
 
 /// The time without a failure after which a single success ends the failing state.
-const CALM: Duration = Duration::from_secs(30);
+const RECOVERY_TIME: Duration = Duration::from_secs(30);
 
 /// The smallest number of calls whose share of failures is meaningful.
-const SAMPLE: u64 = 10;
+const MIN_SAMPLE_SIZE: u64 = 10;
 
 /// The recent outcomes of calls to one version of a function.
 #[derive(Clone, Debug, Default)]
@@ -36,7 +36,7 @@ pub(super) struct Health {
 /// The calls since the last verdict.
 #[derive(Clone, Copy, Debug)]
 struct Sample {
-    began: Moment,
+    started: Moment,
     calls: u64,
     failed: u64,
 }
@@ -85,7 +85,7 @@ impl Health {
 
     fn add_to_sample(&mut self, calls: u64, failed: u64, now: Moment) {
         let sample = self.sample.get_or_insert(Sample {
-            began: now,
+            started: now,
             calls: 0,
             failed: 0,
         });
@@ -94,8 +94,9 @@ impl Health {
     }
 
     /// Updates the verdict. Samples continue while nothing fails, because one that began with a failure would be biased.
-    pub(super) fn judge(&mut self, now: Moment) {
-        let is_complete = |sample: &mut Sample| sample.calls >= SAMPLE && now.since(sample.began) >= SETTLE;
+    pub(super) fn evaluate(&mut self, now: Moment) {
+        let is_complete =
+            |sample: &mut Sample| sample.calls >= MIN_SAMPLE_SIZE && now.since(sample.started) >= SETTLE_TIME;
         if self.failures > 0 && self.only_succeeds(now) {
             (self.is_failing, self.failures, self.sample) = (false, 0, None);
         } else if self.only_fails(now) {
@@ -110,15 +111,15 @@ impl Health {
     }
 
     fn only_succeeds(&self, now: Moment) -> bool {
-        let is_run = self.successes_in_a_row >= self.failures.min(RUN);
-        let needed = if is_run { SETTLE } else { CALM };
+        let is_run = self.successes_in_a_row >= self.failures.min(MIN_RUN_LENGTH);
+        let needed = if is_run { SETTLE_TIME } else { RECOVERY_TIME };
         self.last_call_succeeded() && self.last_failure.is_none_or(|at| now.since(at) >= needed)
     }
 
     fn only_fails(&self, now: Moment) -> bool {
         match self.last_success {
             None => self.last_call_failed(),
-            Some(at) => self.failures_in_a_row >= RUN && now.since(at) >= SETTLE,
+            Some(at) => self.failures_in_a_row >= MIN_RUN_LENGTH && now.since(at) >= SETTLE_TIME,
         }
     }
 }
@@ -142,10 +143,10 @@ mod tests {
         fn after(&mut self, ms: u64, succeeded: u64, failed: u64) -> bool {
             self.ms += ms;
             let now = moment(self.ms);
-            self.health.judge(now);
+            self.health.evaluate(now);
             self.health.succeeded(succeeded, now);
             self.health.failed(failed, now);
-            self.health.judge(now);
+            self.health.evaluate(now);
             self.health.is_failing()
         }
     }
@@ -194,14 +195,14 @@ mod tests {
         #[test]
         fn three_consecutive_failures_mark_a_function_as_failing(history in any_history(), pause in 0..100_000_u64) {
             let mut function = with_history(history);
-            (0..RUN).for_each(|_| _ = function.after(pause, 0, 1));
+            (0..MIN_RUN_LENGTH).for_each(|_| _ = function.after(pause, 0, 1));
             prop_assert!(function.after(3000, 0, 0));
         }
 
         #[test]
         fn three_consecutive_successes_mark_a_function_as_healthy(history in any_history(), pause in 0..100_000_u64) {
             let mut function = with_history(history);
-            (0..RUN).for_each(|_| _ = function.after(pause, 1, 0));
+            (0..MIN_RUN_LENGTH).for_each(|_| _ = function.after(pause, 1, 0));
             prop_assert!(!function.after(3000, 0, 0));
         }
 

@@ -18,15 +18,15 @@ use api::{
 
 use crate::{Action, NodeAction, access::shares::Tier, functions::Function, state::State, time::Moment};
 use events::{Announced, Budget};
-use health::{Health, SETTLE};
+use health::{Health, SETTLE_TIME};
 
 /// The leader's record of failed calls.
 #[derive(Clone, Debug)]
 pub struct Failures {
     /// When this leader was elected.
-    began: Moment,
+    elected_at: Moment,
     /// The process that each node runs, and the calls that it has reported.
-    counted: BTreeMap<NodeId, (u64, BTreeMap<FunctionName, Counted>)>,
+    counted: BTreeMap<NodeId, (u64, BTreeMap<FunctionName, CallCounts>)>,
     functions: BTreeMap<FunctionName, Record>,
     /// Pupils have their own budget, so that a class cannot hide the events of other functions.
     pupils_budget: Budget,
@@ -45,7 +45,7 @@ pub struct LastError {
 
 /// One gateway's finished calls to one function.
 #[derive(Clone, Debug, Default)]
-struct Counted {
+struct CallCounts {
     created: Timestamp,
     succeeded: u64,
     /// The number of failed calls, by HTTP status.
@@ -75,7 +75,7 @@ struct Record {
 impl Failures {
     pub(crate) fn new(now: Moment) -> Self {
         Self {
-            began: now,
+            elected_at: now,
             counted: BTreeMap::new(),
             functions: BTreeMap::new(),
             pupils_budget: Budget::default(),
@@ -95,15 +95,18 @@ impl Failures {
         }
         for counters in &request.counters {
             let name = &counters.function;
-            let Some(function) = state.function(name).filter(|it| counters.is_since(it.created)) else {
+            let Some(function) = state
+                .function(name)
+                .filter(|function| counters.is_since(function.created))
+            else {
                 continue;
             };
             let batch = match counted.get_mut(name) {
                 Some(known) if known.created == function.created => known.update(counters),
                 _ => {
-                    let mut new = Counted {
+                    let mut new = CallCounts {
                         created: function.created,
-                        ..Counted::default()
+                        ..CallCounts::default()
                     };
                     let batch = new.update(counters);
                     counted.insert(name.clone(), new);
@@ -115,7 +118,7 @@ impl Failures {
             }
             let record = self.functions.entry(name.clone());
             let record = record.or_insert_with(|| Record::new(state, name, function));
-            record.follow(state, name, function);
+            record.reset_if_changed(state, name, function);
             if is_first {
                 record.inherit(function, batch, counters.error.as_ref(), now)
             } else {
@@ -125,9 +128,9 @@ impl Failures {
     }
 
     /// Updates the health of all functions, and returns the events to record.
-    pub(crate) fn judge(&mut self, state: &State, now: Moment) -> Vec<Action> {
+    pub(crate) fn evaluate(&mut self, state: &State, now: Moment) -> Vec<Action> {
         // A new leader waits until every gateway has had time to report.
-        if now.since(self.began) < SETTLE {
+        if now.since(self.elected_at) < SETTLE_TIME {
             return Vec::new();
         }
         let mut actions = Vec::new();
@@ -135,8 +138,8 @@ impl Failures {
             let Some(function) = state.function(name) else {
                 continue;
             };
-            record.follow(state, name, function);
-            record.health.judge(now);
+            record.reset_if_changed(state, name, function);
+            record.health.evaluate(now);
             let budget = match Tier::of(state, name.namespace()) {
                 Tier::Pupil => &mut self.pupils_budget,
                 Tier::Default | Tier::Ordinary => &mut self.budget,
@@ -201,7 +204,7 @@ fn cannot_start(state: &State, name: &FunctionName, function: &Function) -> bool
     is_unplaced || state.start_blocker(function).is_some()
 }
 
-impl Counted {
+impl CallCounts {
     /// Stores newer counts, and returns the difference. A report that arrives out of order adds nothing.
     fn update(&mut self, counters: &FunctionCounters) -> Batch {
         let advance = |known: &mut u64, count: u64| {
@@ -235,7 +238,7 @@ impl Record {
     }
 
     /// Resets the record if the function has been changed or replaced.
-    fn follow(&mut self, state: &State, name: &FunctionName, function: &Function) {
+    fn reset_if_changed(&mut self, state: &State, name: &FunctionName, function: &Function) {
         let (version, _) = last_change(function);
         if self.created != function.created {
             *self = Self::new(state, name, function);
@@ -250,7 +253,11 @@ impl Record {
         self.health.failed(batch.failed - last, now);
         self.health.succeeded(batch.succeeded, now);
         self.health.failed(last, now);
-        let is_known = error.is_none() && self.error.as_ref().is_some_and(|it| it.status == batch.status);
+        let is_known = error.is_none()
+            && self
+                .error
+                .as_ref()
+                .is_some_and(|last_error| last_error.status == batch.status);
         if batch.failed > 0 && !is_known {
             self.error = Some(LastError {
                 message: error.map_or_else(|| CallError::status_message(batch.status), ToMessage::message),

@@ -8,24 +8,24 @@ use crate::{
 };
 
 /// A leader, and the gateways of two nodes that call the function `env`.
-struct Scene {
+struct Fixture {
     world: World,
     memory: LeaderMemory,
     gateways: [FunctionCounters; 2],
     ms: u64,
 }
 
-impl Scene {
+impl Fixture {
     fn new() -> Self {
         let world = bramble().nodes(2).deployed("env").settled();
-        let mut scene = Self {
+        let mut fixture = Self {
             memory: LeaderMemory::new(&world.state, moment(0)),
             world,
             gateways: [counters("env", 0, 0), counters("env", 0, 0)],
             ms: 0,
         };
-        scene.wait();
-        scene
+        fixture.wait();
+        fixture
     }
 
     /// Lets the gateways report for five seconds.
@@ -39,7 +39,7 @@ impl Scene {
                 request.counters = vec![counters.clone()];
                 self.memory.record_report(state, pi(node), &request, now);
             }
-            for action in self.memory.failures.judge(state, now) {
+            for action in self.memory.failures.evaluate(state, now) {
                 self.world.apply(action);
             }
         }
@@ -89,31 +89,31 @@ const RECOVERED: &str = "Calls to env.openfaas-fn are succeeding again.";
 
 #[test]
 fn a_function_fails_at_one_gateway_and_recovers_at_another() {
-    let mut scene = Scene::new();
-    scene.fail(0, 1);
-    let summary = scene.summary();
+    let mut fixture = Fixture::new();
+    fixture.fail(0, 1);
+    let summary = fixture.summary();
     assert_eq!((summary.status, summary.ready), (FunctionPhase::Failing, 1));
     assert_eq!(
         summary.sentence,
         "Calls are failing. Last error: handler.py, line 3: oops"
     );
-    scene.succeed(1, 1);
-    let summary = scene.summary();
+    fixture.succeed(1, 1);
+    let summary = fixture.summary();
     assert_eq!((summary.status, summary.error), (FunctionPhase::Ready, None));
-    assert_eq!(scene.events(), [FAILING, RECOVERED]);
+    assert_eq!(fixture.events(), [FAILING, RECOVERED]);
 
-    scene.elect();
-    assert_eq!(scene.summary().status, FunctionPhase::Ready);
+    fixture.elect();
+    assert_eq!(fixture.summary().status, FunctionPhase::Ready);
 }
 
 #[test]
 fn error_response_body_is_hidden_from_shared_views() {
-    let mut scene = Scene::new();
-    scene.fail(0, 1);
-    let (state, memory) = (&scene.world.state, &scene.memory);
+    let mut fixture = Fixture::new();
+    fixture.fail(0, 1);
+    let (state, memory) = (&fixture.world.state, &fixture.memory);
     let details = views::function(state, memory, &name("env")).unwrap();
     assert!(details.failing);
-    let shown = serde_json::to_string(&(scene.summary(), details, views::events(state))).unwrap();
+    let shown = serde_json::to_string(&(fixture.summary(), details, views::events(state))).unwrap();
     assert!(!shown.contains("private"), "{shown}");
     // Gateways pass these sentences on to anonymous callers.
     let sentences = views::sentences(state, memory, &name("env"));
@@ -122,54 +122,57 @@ fn error_response_body_is_hidden_from_shared_views() {
 
 #[test]
 fn new_leader_keeps_failing_status_without_repeating_the_event() {
-    let mut scene = Scene::new();
-    scene.fail(0, 1);
-    scene.world.wait_ms(3_600_000);
-    scene.elect();
-    assert_eq!(scene.summary().status, FunctionPhase::Failing);
-    scene.succeed(0, 1);
-    assert_eq!(scene.events(), [FAILING, RECOVERED]);
+    let mut fixture = Fixture::new();
+    fixture.fail(0, 1);
+    fixture.world.wait_ms(3_600_000);
+    fixture.elect();
+    assert_eq!(fixture.summary().status, FunctionPhase::Failing);
+    fixture.succeed(0, 1);
+    assert_eq!(fixture.events(), [FAILING, RECOVERED]);
 }
 
 #[test]
 fn failing_status_survives_sleep_but_not_a_redeployment() {
-    let mut scene = Scene::new();
-    scene.fail(0, 5);
-    scene.world = scene.world.scaled("env", 0).settled();
-    scene.wait();
-    assert_eq!(scene.summary().status, FunctionPhase::Failing);
+    let mut fixture = Fixture::new();
+    fixture.fail(0, 5);
+    fixture.world = fixture.world.scaled("env", 0).settled();
+    fixture.wait();
+    assert_eq!(fixture.summary().status, FunctionPhase::Failing);
 
-    scene.world = scene.world.deployed(r#"env,"envVars":{"fixed":"yes"}"#).settled();
-    assert_eq!(scene.summary().error, None);
-    scene.elect();
-    assert_ne!(scene.summary().status, FunctionPhase::Failing);
-    assert_eq!(scene.events(), [FAILING], "no call has succeeded yet");
+    fixture.world = fixture
+        .world
+        .deployed(r#"env,"envVars":{"fixed":"yes"}"#)
+        .settled();
+    assert_eq!(fixture.summary().error, None);
+    fixture.elect();
+    assert_ne!(fixture.summary().status, FunctionPhase::Failing);
+    assert_eq!(fixture.events(), [FAILING], "no call has succeeded yet");
 }
 
 #[test]
 fn only_5xx_statuses_from_older_gateways_count_as_failures() {
-    let mut scene = Scene::new();
+    let mut fixture = Fixture::new();
     for status in [404, 429, 499] {
-        scene.count(0, status, 50);
+        fixture.count(0, status, 50);
     }
-    scene.wait();
-    assert_eq!(scene.summary().status, FunctionPhase::Ready);
-    scene.count(1, 502, 1);
-    scene.wait();
-    let summary = scene.summary();
+    fixture.wait();
+    assert_eq!(fixture.summary().status, FunctionPhase::Ready);
+    fixture.count(1, 502, 1);
+    fixture.wait();
+    let summary = fixture.summary();
     assert_eq!(summary.status, FunctionPhase::Failing);
     assert_eq!(summary.error.unwrap(), "the function responded with status 502");
 }
 
 #[test]
 fn isolated_failure_is_shown_without_changing_the_status() {
-    let mut scene = Scene::new();
-    scene.succeed(0, 50);
-    scene.fail(1, 1);
+    let mut fixture = Fixture::new();
+    fixture.succeed(0, 50);
+    fixture.fail(1, 1);
     for _ in 0..2 {
-        let summary = scene.summary();
+        let summary = fixture.summary();
         assert_eq!(summary.status, FunctionPhase::Ready);
-        assert!(summary.error.is_some() && scene.events().is_empty());
-        scene.elect();
+        assert!(summary.error.is_some() && fixture.events().is_empty());
+        fixture.elect();
     }
 }

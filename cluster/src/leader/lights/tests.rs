@@ -20,7 +20,7 @@ const NOON: Now = Now {
 
 /// Returns the memory of a leader that received reports from every node after one and two seconds, with `calls` calls
 /// to `env` in between.
-fn heard(world: &World, calls: u64, problems: &[Warning]) -> LeaderMemory {
+fn memory_after_reports(world: &World, calls: u64, problems: &[Warning]) -> LeaderMemory {
     let mut memory = LeaderMemory::new(&world.state, moment(0));
     for (second, ended) in [(1, 5), (2, 5 + calls)] {
         for number in 1..=world.state.nodes().len() as u128 {
@@ -44,18 +44,24 @@ fn heard(world: &World, calls: u64, problems: &[Warning]) -> LeaderMemory {
     memory
 }
 
-fn problem(says: LightSignal) -> Warning {
+fn problem(signal: LightSignal) -> Warning {
     Warning {
         code: "x".to_owned(),
         severity: Severity::Serious,
         sentence: "".into(),
         cure: "".into(),
-        light: Some(says),
+        light: Some(signal),
     }
 }
 
 fn signal_of(world: &World, problems: &[Warning], number: u128) -> LightSignal {
-    light(&world.state, &heard(world, 0, problems), pi(number), NOON).says
+    light(
+        &world.state,
+        &memory_after_reports(world, 0, problems),
+        pi(number),
+        NOON,
+    )
+    .says
 }
 
 #[test]
@@ -74,7 +80,7 @@ fn a_starting_replica_is_shown_only_on_its_own_node() {
     assert_eq!(
         signals
             .iter()
-            .filter(|says| **says == LightSignal::Starting)
+            .filter(|signal| **signal == LightSignal::Starting)
             .count(),
         1,
         "{signals:?}"
@@ -107,7 +113,7 @@ fn nodes_that_serve_calls_show_as_working_and_split_the_rate() {
         .settled()
         .scaled("env", 2)
         .settled();
-    let memory = heard(&world, 10, &[]);
+    let memory = memory_after_reports(&world, 10, &[]);
     let lights = [1, 2].map(|number| light(&world.state, &memory, pi(number), NOON));
     assert_eq!(
         lights.each_ref().map(|light| light.says),
@@ -126,7 +132,7 @@ fn identify_lasts_until_its_deadline_and_overrides_other_signals() {
         id: pi(2),
         until: Some(until),
     });
-    let memory = heard(&world, 0, &[problem(LightSignal::WarningPower)]);
+    let memory = memory_after_reports(&world, 0, &[problem(LightSignal::WarningPower)]);
     let at = |wall| light(&world.state, &memory, pi(2), Now { wall, ..NOON }).says;
     assert_eq!(at(NOON.wall), LightSignal::Identify);
     assert_eq!(at(until), LightSignal::WarningPower);
@@ -143,7 +149,7 @@ fn identify_lasts_until_its_deadline_and_overrides_other_signals() {
 #[test]
 fn a_leader_without_followers_shows_all_nodes_as_cut_off() {
     let world = bramble().nodes(2).does(NodeAction::Lead { id: pi(1) });
-    let mut memory = heard(&world, 0, &[]);
+    let mut memory = memory_after_reports(&world, 0, &[]);
     memory.standstill = true;
     for number in [1, 2] {
         let light = light(&world.state, &memory, pi(number), NOON);
@@ -155,7 +161,7 @@ fn a_leader_without_followers_shows_all_nodes_as_cut_off() {
 fn identify_does_not_last_indefinitely_if_the_clock_is_far_behind() {
     let world = bramble().nodes(1).does(NodeAction::Identify {
         id: pi(1),
-        until: Some(NOON.wall.after(LONGEST_IDENTIFY * 2)),
+        until: Some(NOON.wall.after(MAX_IDENTIFY_DURATION * 2)),
     });
     assert_eq!(signal_of(&world, &[], 1), LightSignal::Joined);
 }
@@ -168,7 +174,7 @@ fn lights_use_the_configured_brightness_and_are_off_in_quiet_hours() {
             quiet: Some("22:00-07:00".parse().unwrap()),
         },
     });
-    let memory = heard(&world, 0, &[]);
+    let memory = memory_after_reports(&world, 0, &[]);
     let at = |minute_of_day| {
         light(
             &world.state,

@@ -16,7 +16,7 @@ fn actions_for(world: &World, number: u128, request: &SyncRequest) -> Result<Vec
     receive(&world.state, &mut memory, pi(number), request, moment(100))
 }
 
-fn one(actions: Result<Vec<Action>, NotAdmitted>) -> Action {
+fn single_action(actions: Result<Vec<Action>, NotAdmitted>) -> Action {
     let mut actions = actions.unwrap();
     assert_eq!(actions.len(), 1, "{actions:?}");
     actions.remove(0)
@@ -31,7 +31,7 @@ fn an_idle_node_causes_no_writes() {
 #[test]
 fn an_unknown_node_with_a_valid_certificate_is_admitted() {
     let world = bramble();
-    let action = one(actions_for(&world, 7, &report(&world.state, 7)));
+    let action = single_action(actions_for(&world, 7, &report(&world.state, 7)));
     assert_eq!(
         action,
         Action::Node(NodeAction::AdmitNode {
@@ -42,7 +42,7 @@ fn an_unknown_node_with_a_valid_certificate_is_admitted() {
         })
     );
     assert_eq!(
-        answer(&world.state, pi(7), &report(&world.state, 7)),
+        orders_if_changed(&world.state, pi(7), &report(&world.state, 7)),
         None,
         "the request is held until admission"
     );
@@ -57,7 +57,7 @@ fn report_from_a_removed_node_is_rejected() {
 #[test]
 fn a_node_that_reports_again_is_marked_as_up() {
     let world = bramble().nodes(2).down(2);
-    let action = one(actions_for(&world, 2, &report(&world.state, 2)));
+    let action = single_action(actions_for(&world, 2, &report(&world.state, 2)));
     assert_eq!(
         action,
         Action::Node(NodeAction::MarkNode {
@@ -72,8 +72,8 @@ fn changed_facts_are_written_once() {
     let world = bramble().nodes(1);
     let mut request = report(&world.state, 1);
     request.facts.version = "0.2.0".to_owned();
-    let news = one(actions_for(&world, 1, &request));
-    let world = world.does(news);
+    let action = single_action(actions_for(&world, 1, &request));
+    let world = world.does(action);
     assert_eq!(actions_for(&world, 1, &request), Ok(vec![]));
 }
 
@@ -86,8 +86,8 @@ fn a_new_phase_is_written_but_a_new_progress_message_is_not() {
     assert_eq!(actions_for(&world, 1, &request), Ok(vec![]));
     let replicas = request.replicas.as_mut().unwrap();
     replicas.get_mut(&ReplicaId(1)).unwrap().phase = Phase::Ready;
-    let news = one(actions_for(&world, 1, &request));
-    let world = world.does(news);
+    let action = single_action(actions_for(&world, 1, &request));
+    let world = world.does(action);
     assert_eq!(world.serving_versions("env").len(), 1);
 }
 
@@ -96,8 +96,8 @@ fn a_missing_replica_stops_serving() {
     let world = bramble().nodes(1).deployed("env").settled();
     let mut request = report(&world.state, 1);
     request.replicas = Some(BTreeMap::new());
-    let news = one(actions_for(&world, 1, &request));
-    let world = world.does(news);
+    let action = single_action(actions_for(&world, 1, &request));
+    let world = world.does(action);
     assert!(world.serving_versions("env").is_empty());
     assert_eq!(world.state.replicas().len(), 1, "it is still desired there");
 }
@@ -122,8 +122,12 @@ fn a_draining_replica_is_removed_only_when_an_up_to_date_agent_omits_it() {
         "the agent may not have the order yet"
     );
     late.generation = None;
-    assert_eq!(actions_for(&world, 1, &late), Ok(vec![]), "nor after a restart");
-    let action = one(actions_for(&world, 1, &report(&world.state, 1)));
+    assert_eq!(
+        actions_for(&world, 1, &late),
+        Ok(vec![]),
+        "a restarted agent has no orders yet"
+    );
+    let action = single_action(actions_for(&world, 1, &report(&world.state, 1)));
     assert_eq!(
         action,
         Action::Placement(PlacementAction::ReplicaPhases {
@@ -199,7 +203,7 @@ fn a_served_call_no_longer_wakes_a_function() {
 fn an_up_to_date_agent_is_held_and_then_gets_only_a_heartbeat() {
     let world = bramble().nodes(1).deployed("env").settled();
     let request = report(&world.state, 1);
-    assert_eq!(answer(&world.state, pi(1), &request), None);
+    assert_eq!(orders_if_changed(&world.state, pi(1), &request), None);
     let orders = orders_now(&world.state, pi(1), &request).unwrap();
     assert_eq!((orders.desired, orders.routes), (None, None));
 }
@@ -209,7 +213,7 @@ fn a_newly_started_agent_receives_everything() {
     let world = bramble().nodes(1).deployed("env").settled();
     let mut request = report(&world.state, 1);
     (request.generation, request.routes) = (None, None);
-    let orders = answer(&world.state, pi(1), &request).unwrap();
+    let orders = orders_if_changed(&world.state, pi(1), &request).unwrap();
     let desired = orders.desired.unwrap();
     assert_eq!(desired.keys().copied().collect::<BTreeSet<_>>(), ids([1]));
     assert_eq!(desired[&ReplicaId(1)].spec.name, name("env"));
@@ -222,7 +226,7 @@ fn agent_with_a_newer_generation_gets_no_orders() {
     let mut request = report(&world.state, 1);
     request.generation = Some(generation(2, 1));
     request.routes = Some(generation(2, 1));
-    assert_eq!(answer(&world.state, pi(1), &request), None);
+    assert_eq!(orders_if_changed(&world.state, pi(1), &request), None);
 }
 
 #[test]
@@ -276,7 +280,7 @@ fn a_new_leader_recovers_the_totals_from_any_node() {
     }
     assert_eq!(total(&memory), 111);
 
-    let sent = memory.totals.news(&world.state);
+    let sent = memory.totals.unsaved(&world.state);
     let mut next = LeaderMemory::new(&world.state, moment(0));
     for _ in 0..2 {
         let mut request = invoked(&world.state, 3, 31, 5);
@@ -295,7 +299,7 @@ fn recreated_function_starts_with_zero_totals() {
     let before = invoked(&world.state, 1, 1, 100);
     receive(&world.state, &mut memory, pi(1), &before, moment(1)).unwrap();
     let checkpoint = memory.totals.checkpoint(&world.state).unwrap();
-    let sent = memory.totals.news(&world.state);
+    let sent = memory.totals.unsaved(&world.state);
 
     let remove = FunctionAction::RemoveFunction { name: name("env") };
     let mut world = world.does(remove).deployed("env");
@@ -303,7 +307,7 @@ fn recreated_function_starts_with_zero_totals() {
     world.apply(checkpoint);
     let total = |memory: &LeaderMemory| memory.totals.total(&world.state, &name("env"));
     let codes = |memory: &LeaderMemory| {
-        memory.ended_by_code(&name("env"), world.state.function(&name("env")).unwrap())
+        memory.finished_by_status(&name("env"), world.state.function(&name("env")).unwrap())
     };
     assert_eq!((total(&memory), codes(&memory)), (0, BTreeMap::new()));
     let late = SyncRequest {
@@ -326,13 +330,13 @@ fn recreated_function_starts_with_zero_totals() {
 #[test]
 fn totals_continue_from_the_checkpoint_of_an_earlier_version() {
     let mut world = bramble().nodes(1).deployed("env");
-    let mut kept = FunctionTotals {
+    let mut stored = FunctionTotals {
         base: 1_000,
         ..FunctionTotals::default()
     };
-    (1..=3).for_each(|incarnation| kept.observe(pi(1), incarnation, 100));
+    (1..=3).for_each(|incarnation| stored.observe(pi(1), incarnation, 100));
     world.apply(LeaderAction::CheckpointTotals {
-        totals: [(name("env"), kept)].into(),
+        totals: [(name("env"), stored)].into(),
     });
     let mut memory = LeaderMemory::new(&world.state, moment(0));
     for (incarnation, ended, total) in [(3, 150, 1_350), (4, 7, 1_357), (5, 1, 1_358), (4, 8, 1_359)] {
@@ -375,7 +379,7 @@ fn totals_survive_restarts_of_processes_and_leaders() {
     send_report(&mut memory, &world.state, 2, 5);
     assert_eq!(memory.totals.total(&world.state, &name("env")), 135);
     assert_eq!(
-        memory.ended_by_code(&name("env"), world.state.function(&name("env")).unwrap()),
+        memory.finished_by_status(&name("env"), world.state.function(&name("env")).unwrap()),
         [(200, 5)].into()
     );
 }
@@ -415,30 +419,30 @@ fn a_node_gets_its_power_order_in_turn_and_its_next_start_clears_it() {
         "it is not marked as up"
     );
 
-    let again = SyncRequest {
+    let restarted = SyncRequest {
         incarnation: 2,
         ..request
     };
-    assert_eq!(power_order(&world, &again), None);
-    let back = one(actions_for(&world, 1, &again));
-    let world = world.does(back);
+    assert_eq!(power_order(&world, &restarted), None);
+    let mark_up = single_action(actions_for(&world, 1, &restarted));
+    let world = world.does(mark_up);
     let node = world.state.node(pi(1)).unwrap();
     assert_eq!(
         (node.phase, node.power, node.cordoned),
         (NodePhase::Up, None, false)
     );
-    assert_eq!(actions_for(&world, 1, &again), Ok(vec![]));
+    assert_eq!(actions_for(&world, 1, &restarted), Ok(vec![]));
 }
 
 #[test]
 fn a_power_order_applies_only_to_the_process_it_was_issued_for() {
     let world = bramble().nodes(1).ordered_off(&[1]);
-    let again = SyncRequest {
+    let restarted = SyncRequest {
         incarnation: 2,
         ..report(&world.state, 1)
     };
-    let back = one(actions_for(&world, 1, &again));
-    let world = world.does(back);
+    let mark_up = single_action(actions_for(&world, 1, &restarted));
+    let world = world.does(mark_up);
     assert_eq!(world.state.node(pi(1)).unwrap().power, None);
 }
 
@@ -450,13 +454,13 @@ fn only_agents_that_accept_route_changes_get_them() {
         ..report(&world.state, 1)
     };
     let world = world.deployed("cows");
-    let orders = answer(&world.state, pi(1), &request).unwrap();
+    let orders = orders_if_changed(&world.state, pi(1), &request).unwrap();
     assert_eq!(
         (orders.routes, orders.route_changes),
         (Some(routes(&world.state)), None)
     );
     request.accepts_route_changes = true;
-    let orders = answer(&world.state, pi(1), &request).unwrap();
+    let orders = orders_if_changed(&world.state, pi(1), &request).unwrap();
     assert_eq!(orders.routes, None);
     assert!(
         orders
@@ -487,7 +491,7 @@ fn a_brief_report_updates_waiting_calls_and_keeps_the_counts() {
         assert_eq!(memory.waiting(state).len(), waiting);
         let env = name("env");
         assert_eq!(
-            memory.ended_by_code(&env, state.function(&env).unwrap())[&200],
+            memory.finished_by_status(&env, state.function(&env).unwrap())[&200],
             100
         );
         assert_eq!(

@@ -21,7 +21,7 @@ const MAX_OUTPUT_BYTES: usize = 64 << 10;
 const EXCERPT_BYTES: usize = 1 << 10;
 
 /// The exit code of a Python program that has used up its processor time.
-const OUT_OF_TIME: u16 = 124;
+const TIMEOUT_EXIT_CODE: u16 = 124;
 
 /// The number of checks that may run out of time before the rest are skipped.
 pub const MAX_TIMEOUTS: usize = 2;
@@ -84,7 +84,7 @@ impl Observation {
 
     /// Whether the program ran out of time.
     pub fn has_timed_out(&self) -> bool {
-        self.is_overdue || self.code == OUT_OF_TIME
+        self.is_overdue || self.code == TIMEOUT_EXIT_CODE
     }
 
     /// Returns the program's error, or the assertion that failed.
@@ -106,7 +106,7 @@ impl Observation {
                 "the program ended before the check could test it; use Python, and let the program run to its last line"
             )
         } else {
-            return RunError::of_exit(self.code, self.failure.as_ref());
+            return RunError::from_exit(self.code, self.failure.as_ref());
         };
         Some(problem.into())
     }
@@ -131,7 +131,7 @@ fn result(check: &Check, actual: String, error: Option<RunError>) -> CheckResult
 }
 
 /// Returns the result of `check`, given its `run` and what the program did.
-pub fn judge(check: &Check, run: &CheckRun, observation: &Observation) -> CheckResult {
+pub fn evaluate(check: &Check, run: &CheckRun, observation: &Observation) -> CheckResult {
     let mut output = observation.output.as_slice();
     if observation.has_too_much_output() {
         output = &output[..EXCERPT_BYTES];

@@ -13,8 +13,8 @@ fn printing(output: &str) -> Observation {
     observation
 }
 
-fn judged(check: &Check, observation: &Observation) -> CheckResult {
-    judge(check, &prepare(check, None, "secret".to_owned()), observation)
+fn result_of(check: &Check, observation: &Observation) -> CheckResult {
+    evaluate(check, &prepare(check, None, "secret".to_owned()), observation)
 }
 
 #[test]
@@ -29,7 +29,7 @@ fn only_line_endings_and_trailing_white_space_are_ignored() {
         ("\nHello, Ada!\n\n  Bye", false),
         ("", false),
     ] {
-        let result = judged(&check, &printing(output));
+        let result = result_of(&check, &printing(output));
         assert_eq!((result.passed, result.error), (passes, None), "{output:?}");
     }
 }
@@ -46,7 +46,7 @@ fn the_replica_gets_whole_lines_of_input_but_not_the_expected_output() {
 
 #[test]
 fn crash_or_timeout_fails_the_check_despite_correct_output() {
-    for (code, is_overdue, words) in [
+    for (code, is_overdue, expected) in [
         (1, false, "status 1"),
         (137, false, "memory"),
         (0, true, "too long"),
@@ -56,8 +56,8 @@ fn crash_or_timeout_fails_the_check_despite_correct_output() {
             is_overdue,
             ..printing("42")
         };
-        let result = judged(&expecting("42"), &observation);
-        assert!(!result.passed && result.error.unwrap().error.contains(words));
+        let result = result_of(&expecting("42"), &observation);
+        assert!(!result.passed && result.error.unwrap().error.contains(expected));
     }
 }
 
@@ -75,7 +75,7 @@ fn assertions_pass_only_with_the_matching_proof_token() {
     ] {
         let mut observation = printing("secret");
         observation.add_event(event.as_bytes());
-        assert_eq!(judged(&check, &observation).passed, passes, "{event}");
+        assert_eq!(result_of(&check, &observation).passed, passes, "{event}");
     }
 }
 
@@ -86,5 +86,5 @@ fn oversized_output_is_truncated_and_fails_the_check() {
         observation.add_output(&vec![b'\n'; MAX_OUTPUT_BYTES]);
     }
     assert_eq!(observation.output.len(), MAX_OUTPUT_BYTES + 1);
-    assert!(!judged(&expecting("42"), &observation).passed);
+    assert!(!result_of(&expecting("42"), &observation).passed);
 }

@@ -22,10 +22,10 @@ pub(super) const MAX_PUPIL_BYTES: usize = 64 << 10;
 pub(super) const MAX_CLASS_BYTES: usize = 32 * MAX_PUPIL_BYTES;
 
 /// The batch size in bytes at which a new command is started.
-const BYTES_AT_ONCE: usize = 1 << 20;
+const BATCH_BYTES: usize = 1 << 20;
 
 /// The maximum length of an editor's id.
-const MAX_EDITOR: usize = 32;
+const MAX_EDITOR_ID_LENGTH: usize = 32;
 
 /// Why a draft was refused.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,7 +48,7 @@ impl ToMessage for DraftError {
             Self::Editor => message!(
                 "drafts.editor-invalid",
                 "invalid editor id: use 1 to {max} letters and digits",
-                max = MAX_EDITOR
+                max = MAX_EDITOR_ID_LENGTH
             ),
             Self::Source(error) => error.message(),
             Self::NoTarget => message!(
@@ -104,7 +104,7 @@ impl PendingDrafts {
         new: NewDraft,
         now: Timestamp,
     ) -> Result<DraftReceipt, DraftError> {
-        if !(1..=MAX_EDITOR).contains(&editor.len())
+        if !(1..=MAX_EDITOR_ID_LENGTH).contains(&editor.len())
             || !editor.bytes().all(|byte| byte.is_ascii_alphanumeric())
         {
             return Err(DraftError::Editor);
@@ -161,7 +161,7 @@ impl PendingDrafts {
         self.drop_written(state);
         let (mut batches, mut pupils, mut size) = (Vec::new(), BTreeMap::new(), 0);
         for (namespace, changes) in &self.writing {
-            if size >= BYTES_AT_ONCE {
+            if size >= BATCH_BYTES {
                 batches.push(DraftAction::WriteDrafts {
                     pupils: mem::take(&mut pupils),
                 });

@@ -43,7 +43,7 @@ fn apply(state: &mut State, action: impl Into<crate::Action>) {
 }
 
 fn crash() -> RunOutcome {
-    RunError::of_exit(1, None).into()
+    RunError::from_exit(1, None).into()
 }
 
 fn last_run(unsaved: &UnsavedProgress, state: &State) -> Option<(bool, bool)> {

@@ -154,10 +154,10 @@ fn renamed_pupil_is_called_by_the_new_name_and_frees_the_old_one() {
         .does(rename("ben", "Benedict"));
     assert!(!as_json(&world.state).contains("ben joined"));
     let mut world = world.does(join("ben-2", "Ben"));
-    let find = |world: &World, written| {
-        callee::find(&world.state, written, "zoe")
+    let find = |world: &World, input| {
+        callee::find(&world.state, input, "zoe")
             .ok()
-            .map(|it| it.function)
+            .map(|found| found.function)
     };
     assert_eq!(find(&world, "Benedict/dice"), Some(name("dice.ben")));
     assert_eq!(find(&world, "Ben/dice"), None);
@@ -198,7 +198,7 @@ fn requests_are_bounded_and_last_until_they_are_decided_or_expire() {
     let mut requests = Requests::default();
     for (ms, device) in (0..).zip(["a", "b", "c", "a", "d"]) {
         assert_eq!(
-            requests.ask(&world.state, request(device), moment(ms)),
+            requests.submit(&world.state, request(device), moment(ms)),
             Reply::Wait
         );
     }
@@ -207,8 +207,8 @@ fn requests_are_bounded_and_last_until_they_are_decided_or_expire() {
         Vec::from_iter(
             listed
                 .iter()
-                .find(|it| it.device == device)
-                .map(|it| it.id.clone()),
+                .find(|entry| entry.device == device)
+                .map(|entry| entry.id.clone()),
         )
     };
     assert_eq!((listed.len(), id("b").len()), (3, 0));
@@ -220,7 +220,7 @@ fn requests_are_bounded_and_last_until_they_are_decided_or_expire() {
     requests.refuse(CODE, &id("c"));
     assert_eq!(requests.devices(&world.state, CODE, &id("c"), moment(5)), []);
     assert_eq!(
-        requests.ask(&world.state, request("c"), moment(6)),
+        requests.submit(&world.state, request("c"), moment(6)),
         Reply::Refused
     );
     let world = world.does(approve("a"));

@@ -71,12 +71,12 @@ mod tests {
             events[0].text,
             "Functions can no longer use the devices on pi-3b-plus-0001."
         );
-        let stranger = NodeAction::AllowDevices {
+        let unknown_node = NodeAction::AllowDevices {
             id: pi(9),
             devices: "gpio".parse().unwrap(),
         };
         assert_eq!(
-            world.apply(stranger),
+            world.apply(unknown_node),
             Outcome::Refused(Refusal::NoSuchNode(pi(9)))
         );
     }
@@ -84,15 +84,15 @@ mod tests {
     #[test]
     fn only_a_real_device_change_advances_the_epoch_and_generation() {
         let world = bramble().node(1, 700).allowed(1, "gpio");
-        let of = |world: &crate::testing::World| {
+        let versions = |world: &crate::testing::World| {
             let node = world.state.node(pi(1)).unwrap();
             (node.epoch, node.generation)
         };
-        let before = of(&world);
+        let before = versions(&world);
         let world = world.allowed(1, "gpio");
-        assert_eq!(of(&world), before);
+        assert_eq!(versions(&world), before);
         let world = world.allowed(1, "i2c");
-        let after = of(&world);
+        let after = versions(&world);
         assert!(after.0 > before.0 && after.1 > before.1, "{before:?} {after:?}");
         // A newly plugged-in device changes the epoch as well.
         let mut changed = facts(1, 850);
@@ -101,7 +101,7 @@ mod tests {
             id: pi(1),
             facts: Box::new(changed),
         });
-        assert!(of(&world).0 > after.0);
+        assert!(versions(&world).0 > after.0);
     }
 
     #[test]

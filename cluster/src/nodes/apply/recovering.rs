@@ -9,7 +9,7 @@ use crate::state::{State, command::Actor};
 
 /// The number of revisions to skip, which is more than the copy can be behind. Replicas that the lost controllers
 /// placed may still be running, so their version numbers must not be reused.
-const SKIPPED: u64 = 1 << 32;
+const SKIPPED_REVISIONS: u64 = 1 << 32;
 
 /// A user's recovery request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,18 +23,18 @@ pub struct Recovery {
     /// The latest epoch that any node knows, if that is later than the copy's.
     pub after: u64,
     /// Breaks the tie between simultaneous recoveries. The larger number wins.
-    pub luck: u8,
+    pub tie_breaker: u8,
 }
 
 impl State {
     /// Starts a new epoch from this copy, which all members follow, and returns it. This bypasses the log, so it
     /// affects no other controller.
     pub fn recover(&mut self, recovery: &Recovery) -> u64 {
-        self.epoch = self.epoch.max(recovery.after) + 1 + u64::from(recovery.luck);
-        let revision = self.revision.0 + SKIPPED;
+        self.epoch = self.epoch.max(recovery.after) + 1 + u64::from(recovery.tie_breaker);
+        let revision = self.revision.0 + SKIPPED_REVISIONS;
         let actor = Actor::User(recovery.by.clone());
         let mut change = Change {
-            limits: crate::state::apply::Limits::Released,
+            limits: crate::state::apply::Limits::Legacy,
             state: self,
             at: recovery.at,
             actor: &actor,
@@ -81,13 +81,13 @@ mod tests {
         testing::{World, bramble, pi},
     };
 
-    fn recovered(mut world: World, on: u128, luck: u8) -> World {
+    fn recovered(mut world: World, on: u128, tie_breaker: u8) -> World {
         let recovery = Recovery {
             on: pi(on),
             by: "ada".to_owned(),
             at: Timestamp::from_millis(9_000_000),
             after: 0,
-            luck,
+            tie_breaker,
         };
         assert_eq!(world.state.recover(&recovery), world.state.epoch());
         world
@@ -140,7 +140,7 @@ mod tests {
 
     #[test]
     fn one_of_two_simultaneous_recoveries_wins() {
-        let epoch = |luck| recovered(bramble().nodes(2), 1, luck).state.epoch();
+        let epoch = |tie_breaker| recovered(bramble().nodes(2), 1, tie_breaker).state.epoch();
         assert!(epoch(7) > epoch(3) && epoch(0) > 1);
     }
 

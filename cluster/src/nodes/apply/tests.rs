@@ -51,7 +51,7 @@ fn a_removed_node_loses_its_replicas_and_is_remembered() {
         .does(NodeAction::RemoveNode { id: pi(1) });
     assert!(world.state.replicas().is_empty() && world.state.is_removed(pi(1)));
     let world = world.node(1, 700);
-    assert!(!world.state.is_removed(pi(1)), "until someone admits it again");
+    assert!(!world.state.is_removed(pi(1)), "readmission clears the removal");
 }
 
 #[test]
@@ -95,15 +95,15 @@ fn every_outage_of_a_node_is_recorded() {
 #[test]
 fn a_name_set_by_a_user_is_unique_and_overrides_the_reported_name() {
     let mut world = bramble().node_with(1, 1024, |_| {}).node_with(2, 1024, |_| {});
-    let name_it = |node: u128, name: &str| {
+    let rename = |node: u128, name: &str| {
         Action::Node(NodeAction::NameNode {
             id: pi(node),
             name: name.to_owned(),
         })
     };
-    assert!(world.apply(name_it(1, "window-left")).into_result().is_ok());
+    assert!(world.apply(rename(1, "window-left")).into_result().is_ok());
     let taken = Outcome::Refused(Refusal::NameTaken("window-left".to_owned()));
-    assert_eq!(world.apply(name_it(2, "window-left")), taken);
+    assert_eq!(world.apply(rename(2, "window-left")), taken);
     let update = NodeAction::UpdateFacts {
         id: pi(1),
         facts: Box::new(facts(1, 1024)),

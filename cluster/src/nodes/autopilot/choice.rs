@@ -4,16 +4,19 @@ use std::collections::BTreeSet;
 
 use api::NodeId;
 
-use super::{ControllerCandidate, ControllerPreference, Membership, fitting};
+use super::{ControllerCandidate, ControllerPreference, Membership, controller_count_for};
 
 /// Returns the right number of controllers for the current nodes. Nodes that have been silent only briefly can be
 /// counted or not, and the current number stays if either count allows it.
-pub(super) fn fitting_now(candidates: &[ControllerCandidate], membership: &Membership) -> usize {
-    let settled = candidates.iter().filter(|it| it.up && !it.returned).count();
-    let there = candidates.iter().filter(|candidate| !candidate.is_gone()).count();
+pub(super) fn target_count(candidates: &[ControllerCandidate], membership: &Membership) -> usize {
+    let settled = candidates
+        .iter()
+        .filter(|candidate| candidate.up && !candidate.returned)
+        .count();
+    let present = candidates.iter().filter(|candidate| !candidate.is_gone()).count();
     // An even number is a transition to the odd number below it.
-    let now = membership.voters.len().saturating_sub(1) | 1;
-    now.clamp(fitting(settled), fitting(there))
+    let current = membership.voters.len().saturating_sub(1) | 1;
+    current.clamp(controller_count_for(settled), controller_count_for(present))
 }
 
 /// Chooses the voters: the current ones as long as they work, then the best of the others.
@@ -48,10 +51,10 @@ pub(super) fn choose(
     others.sort_by_key(|candidate| candidate.rank());
     let (pinned, others): (Vec<_>, Vec<_>) = others
         .into_iter()
-        .partition(|it| it.preference == ControllerPreference::Pinned);
+        .partition(|candidate| candidate.preference == ControllerPreference::Pinned);
     let split = staying
         .iter()
-        .take_while(|it| it.preference == ControllerPreference::Pinned)
+        .take_while(|candidate| candidate.preference == ControllerPreference::Pinned)
         .count();
     let (first, rest) = staying.split_at(split);
     let in_order = first
@@ -61,7 +64,7 @@ pub(super) fn choose(
         .chain(rest.iter().copied())
         .chain(others);
     // A failing controller is replaced if there is a node to take its place.
-    let (failing, in_order): (Vec<_>, Vec<_>) = in_order.partition(|candidate| candidate.fails);
+    let (failing, in_order): (Vec<_>, Vec<_>) = in_order.partition(|candidate| candidate.is_failing);
     let in_order = in_order.into_iter().chain(failing);
     let mut target: BTreeSet<NodeId> = in_order.map(|candidate| candidate.id).take(wanted).collect();
     make_odd(&mut target, candidates, membership);
@@ -109,21 +112,21 @@ fn rank_last(
 
 /// Chooses the learner that holds a copy for a single voter, so that the bramble can be recovered if that voter's card
 /// fails. An absent learner keeps the role unless another node can take it.
-pub(super) fn copy_keeper(
+pub(super) fn standby_learner(
     candidates: &[ControllerCandidate],
     membership: &Membership,
     target: &BTreeSet<NodeId>,
 ) -> Option<NodeId> {
-    let is_able = |candidate: &&ControllerCandidate| {
+    let is_suitable = |candidate: &&ControllerCandidate| {
         let stays = membership.has(&candidate.id)
             && candidate.preference != ControllerPreference::Excluded
             && !candidate.set_aside;
         !target.contains(&candidate.id) && (stays || candidate.is_eligible())
     };
-    let keeper = candidates.iter().filter(is_able).min_by_key(|candidate| {
+    let keeper = candidates.iter().filter(is_suitable).min_by_key(|candidate| {
         (
             candidate.is_gone(),
-            candidate.fails,
+            candidate.is_failing,
             !membership.has(&candidate.id),
             candidate.rank(),
         )

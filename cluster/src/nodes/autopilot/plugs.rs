@@ -12,18 +12,18 @@ use super::{
 use crate::time::Moment;
 
 /// The time between two runs of the leader's autopilot, in milliseconds.
-const LOOK: u64 = 250;
+const TICK_MS: u64 = 250;
 
 /// A set of Pis that can be unplugged, and their leader. All times are in milliseconds.
-struct Table {
+struct Simulation {
     nodes: Vec<ControllerCandidate>,
     /// The nodes without power, and since when.
     off: BTreeMap<NodeId, u64>,
     membership: Membership,
-    patience: Patience,
+    timers: EligibilityTimers,
     now: u64,
     /// When the current leader was or will be elected. `None` while there is no quorum.
-    led: Option<u64>,
+    elected_at: Option<u64>,
     /// How long an election takes, and how long a learner needs to catch up.
     election: u64,
     learning: u64,
@@ -32,24 +32,24 @@ struct Table {
     steps: usize,
 }
 
-impl Table {
+impl Simulation {
     /// Creates `count` Pis, and runs them for a minute plus the time to catch up.
-    fn set(count: u8, election: u64, learning: u64) -> Self {
-        let mut table = Self {
+    fn new(count: u8, election: u64, learning: u64) -> Self {
+        let mut sim = Self {
             nodes: nodes(count),
             off: BTreeMap::new(),
             membership: alone(),
-            patience: Patience::default(),
+            timers: EligibilityTimers::default(),
             now: 0,
-            led: Some(0),
+            elected_at: Some(0),
             election,
             learning,
             learners: BTreeMap::new(),
             steps: 0,
         };
-        table.pass(60_000 + learning);
-        table.steps = 0;
-        table
+        sim.advance(60_000 + learning);
+        sim.steps = 0;
+        sim
     }
 
     fn has_majority(&self, voters: &BTreeSet<NodeId>) -> bool {
@@ -57,7 +57,7 @@ impl Table {
         (voters.len() - off) * 2 > voters.len()
     }
 
-    fn can_decide(&self) -> bool {
+    fn has_quorum(&self) -> bool {
         let Membership {
             voters,
             voters_before,
@@ -70,21 +70,21 @@ impl Table {
     }
 
     /// Whether changes are accepted.
-    fn is_led(&self) -> bool {
-        self.led.is_some_and(|led| led <= self.now)
+    fn has_leader(&self) -> bool {
+        self.elected_at.is_some_and(|elected_at| elected_at <= self.now)
     }
 
-    fn pull(&mut self, node: NodeId) {
+    fn unplug(&mut self, node: NodeId) {
         self.off.insert(node, self.now);
     }
 
-    fn pass(&mut self, time: u64) {
+    fn advance(&mut self, time: u64) {
         let until = self.now + time;
         while self.now < until {
-            self.now += LOOK;
+            self.now += TICK_MS;
             self.elect();
-            if let Some(led) = self.led.filter(|led| *led <= self.now) {
-                self.look(led);
+            if let Some(elected_at) = self.elected_at.filter(|elected_at| *elected_at <= self.now) {
+                self.tick(elected_at);
             }
         }
     }
@@ -92,21 +92,21 @@ impl Table {
     /// Drops the leader if it has no power or no majority, and elects the next one.
     fn elect(&mut self) {
         let on = |id: &&NodeId| !self.off.contains_key(id);
-        if !self.can_decide() {
-            self.led = None;
-        } else if self.led.is_none() || !on(&&self.membership.leader) {
+        if !self.has_quorum() {
+            self.elected_at = None;
+        } else if self.elected_at.is_none() || !on(&&self.membership.leader) {
             let successor = *self.membership.voters.iter().find(on).expect("a majority is on");
             self.membership.leader = successor;
-            self.led = Some(self.now + self.election);
-            self.patience = Patience::default();
+            self.elected_at = Some(self.now + self.election);
+            self.timers = EligibilityTimers::default();
         }
     }
 
     /// Runs one autopilot step for a leader that was elected at `elected_at`.
-    fn look(&mut self, led: u64) {
+    fn tick(&mut self, elected_at: u64) {
         let now = Moment::new(Duration::from_millis(self.now));
         for node in &mut self.nodes {
-            let silent = self.off.get(&node.id).map(|off| self.now - led.max(*off));
+            let silent = self.off.get(&node.id).map(|off| self.now - elected_at.max(*off));
             node.silent_for = Duration::from_millis(silent.unwrap_or(0));
             // Marking a node as down is committed, so the next leader knows it too.
             node.up = silent.is_none() || node.up && node.silent_for <= api::leader::sync::SILENCE;
@@ -117,10 +117,10 @@ impl Table {
         }
         let nodes = self.nodes.iter();
         let silence = nodes.map(|node| (node.id, (!node.up).then_some(node.silent_for)));
-        self.patience.look(&self.membership, &silence.collect(), now);
+        self.timers.update(&self.membership, &silence.collect(), now);
         for node in &mut self.nodes {
-            node.set_aside = self.patience.is_set_aside(node.id, now);
-            node.returned = self.patience.has_just_returned(node.id, now);
+            node.set_aside = self.timers.is_set_aside(node.id, now);
+            node.returned = self.timers.has_just_returned(node.id, now);
         }
         let next = step(&self.nodes, &self.membership, None);
         let before = self.membership.voters.clone();
@@ -162,35 +162,35 @@ proptest! {
         election in 500_u64..3_000,
         learning in 250_u64..6_000,
     ) {
-        let mut table = Table::set(count(&order), election, learning);
+        let mut sim = Simulation::new(count(&order), election, learning);
         let (first, last) = order.split_last_chunk::<2>().unwrap();
         for node in first {
-            table.pull(*node);
-            table.pass(5_000);
-            prop_assert!(table.is_led(), "unplugging {node} broke quorum: {:?}", table.membership);
-            table.pass(25_000);
+            sim.unplug(*node);
+            sim.advance(5_000);
+            prop_assert!(sim.has_leader(), "unplugging {node} broke quorum: {:?}", sim.membership);
+            sim.advance(25_000);
         }
         // With two Pis left, one is the only voter.
-        let decides = table.membership.leader;
-        prop_assert_eq!(&table.membership.voters, &BTreeSet::from([decides]));
-        let other = *last.iter().find(|node| **node != decides).unwrap();
-        table.pull(other);
-        table.pass(5_000);
-        prop_assert!(table.is_led());
+        let sole_voter = sim.membership.leader;
+        prop_assert_eq!(&sim.membership.voters, &BTreeSet::from([sole_voter]));
+        let other = *last.iter().find(|node| **node != sole_voter).unwrap();
+        sim.unplug(other);
+        sim.advance(5_000);
+        prop_assert!(sim.has_leader());
 
         // All Pis return, and the membership then stays stable.
-        table.off.clear();
-        table.pass(60_000);
-        prop_assert_eq!(table.membership.voters.len(), fitting(order.len()));
-        table.steps = 0;
-        table.pass(600_000);
-        prop_assert_eq!(table.steps, 0);
+        sim.off.clear();
+        sim.advance(60_000);
+        prop_assert_eq!(sim.membership.voters.len(), controller_count_for(order.len()));
+        sim.steps = 0;
+        sim.advance(600_000);
+        prop_assert_eq!(sim.steps, 0);
 
         // Without the only voter, there is no leader.
-        let mut table = Table::set(2, election, learning);
-        table.pull(table.membership.leader);
-        table.pass(60_000);
-        prop_assert!(!table.is_led());
+        let mut sim = Simulation::new(2, election, learning);
+        sim.unplug(sim.membership.leader);
+        sim.advance(60_000);
+        prop_assert!(!sim.has_leader());
     }
 
     #[test]
@@ -198,16 +198,16 @@ proptest! {
         order in order(),
         learning in 250_u64..90_000,
     ) {
-        let mut table = Table::set(count(&order), 3_000, learning);
+        let mut sim = Simulation::new(count(&order), 3_000, learning);
         for node in &order[..order.len() - 1] {
-            let decided_alone = table.membership.voters == BTreeSet::from([*node]);
-            table.pull(*node);
-            table.pass(5_000);
-            prop_assert_eq!(table.is_led(), !decided_alone, "{:?}", table.membership);
-            if decided_alone {
+            let is_sole_voter = sim.membership.voters == BTreeSet::from([*node]);
+            sim.unplug(*node);
+            sim.advance(5_000);
+            prop_assert_eq!(sim.has_leader(), !is_sole_voter, "{:?}", sim.membership);
+            if is_sole_voter {
                 break;
             }
-            table.pass(25_000);
+            sim.advance(25_000);
         }
     }
 }

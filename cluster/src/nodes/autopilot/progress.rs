@@ -22,7 +22,7 @@ pub struct Position {
     /// The index of the last entry that it is known to have.
     pub entry: Option<u64>,
     /// The number of new chunks of snapshots and large entries that the controller has received.
-    pub pieces: u64,
+    pub chunks: u64,
 }
 
 /// The leader's record of lagging controllers: each one's position, and when it last changed.
@@ -32,7 +32,7 @@ pub struct Progress(BTreeMap<NodeId, (Position, Moment)>);
 impl Progress {
     /// Records the positions of the lagging controllers that are up. Returns those that have made progress since the
     /// last call.
-    pub fn look(&mut self, lagging: &BTreeMap<NodeId, Position>, now: Moment) -> BTreeSet<NodeId> {
+    pub fn update(&mut self, lagging: &BTreeMap<NodeId, Position>, now: Moment) -> BTreeSet<NodeId> {
         self.0.retain(|id, _| lagging.contains_key(id));
         let mut advanced = BTreeSet::new();
         for (id, position) in lagging {
@@ -77,12 +77,12 @@ mod tests {
     fn lagging_controller_is_stuck_without_new_entries_or_chunks() {
         let mut progress = Progress::default();
         let mut is_stuck = |second: u64, at: Option<(u64, u64)>| {
-            let position = |(entry, pieces)| {
+            let position = |(entry, chunks)| {
                 let entry = Some(entry);
-                (pi(1), Position { entry, pieces })
+                (pi(1), Position { entry, chunks })
             };
             let now = moment(second * 1000);
-            progress.look(&at.map(position).into_iter().collect(), now);
+            progress.update(&at.map(position).into_iter().collect(), now);
             progress.is_stuck(pi(1), now)
         };
         assert!(!is_stuck(0, Some((5, 0))));

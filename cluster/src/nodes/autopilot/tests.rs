@@ -17,7 +17,7 @@ pub(super) fn node(number: u8) -> ControllerCandidate {
         id: id(number),
         memory: Memory::from_mib(1024),
         up: true,
-        up_for: STEADY,
+        up_for: STABLE_UPTIME,
         silent_for: Duration::ZERO,
         wired: None,
         throttled: false,
@@ -25,7 +25,7 @@ pub(super) fn node(number: u8) -> ControllerCandidate {
         fsync_p99: None,
         set_aside: false,
         returned: false,
-        fails: false,
+        is_failing: false,
         preference: ControllerPreference::None,
     }
 }
@@ -84,7 +84,7 @@ pub(super) fn carry_out(membership: &mut Membership, step: &MembershipStep) {
 }
 
 /// Like [`carry_out`], but interrupts a change of voters halfway.
-fn cut_off(membership: &mut Membership, step: &MembershipStep) {
+fn carry_out_partly(membership: &mut Membership, step: &MembershipStep) {
     let before = membership.voters.clone();
     carry_out(membership, step);
     if matches!(step, MembershipStep::SetVoters(_)) {
@@ -192,9 +192,9 @@ fn a_working_controller_is_not_replaced_by_a_better_node() {
 fn a_controller_is_replaced_after_a_long_absence_but_not_a_brief_one() {
     let mut candidates = nodes(5);
     candidates[1].up = false;
-    candidates[1].silent_for = GONE / 2;
+    candidates[1].silent_for = ABSENCE_TIMEOUT / 2;
     assert_eq!(step(&candidates, &three(), None), MembershipStep::Nothing);
-    candidates[1].silent_for = GONE;
+    candidates[1].silent_for = ABSENCE_TIMEOUT;
     let mut membership = three();
     settle(&candidates, &mut membership, None);
     assert_eq!(membership.voters.len(), 3);
@@ -204,7 +204,7 @@ fn a_controller_is_replaced_after_a_long_absence_but_not_a_brief_one() {
 #[test]
 fn a_failing_controller_is_replaced_if_another_node_is_available() {
     let mut candidates = nodes(4);
-    candidates[1].fails = true;
+    candidates[1].is_failing = true;
     let mut membership = three();
     settle(&candidates[..3], &mut membership, None);
     assert_eq!(membership.voters, ids(&[1, 2, 3]));
@@ -216,7 +216,7 @@ fn a_failing_controller_is_replaced_if_another_node_is_available() {
 fn voters_shrink_if_a_lost_controller_has_no_replacement() {
     let mut candidates = nodes(3);
     candidates[2].up = false;
-    candidates[2].silent_for = GONE;
+    candidates[2].silent_for = ABSENCE_TIMEOUT;
     let mut membership = three();
     settle(&candidates, &mut membership, None);
     assert_eq!(membership.voters, ids(&[1]), "two nodes have one voter");
@@ -231,7 +231,7 @@ fn a_single_voter_has_a_learner_that_holds_a_copy() {
         (&membership.voters, &membership.learners),
         (&ids(&[1]), &ids(&[2]))
     );
-    (candidates[1].up, candidates[1].silent_for) = (false, GONE * 10);
+    (candidates[1].up, candidates[1].silent_for) = (false, ABSENCE_TIMEOUT * 10);
     assert_eq!(
         step(&candidates, &membership, None),
         MembershipStep::Nothing,
@@ -243,7 +243,7 @@ fn a_single_voter_has_a_learner_that_holds_a_copy() {
     candidates.extend([node(3), node(4)]);
     settle(&candidates, &mut membership, Some(1));
     assert_eq!(membership.learners, ids(&[2]), "one copy is enough");
-    (candidates[1].up, candidates[1].silent_for) = (false, GONE);
+    (candidates[1].up, candidates[1].silent_for) = (false, ABSENCE_TIMEOUT);
     settle(&candidates, &mut membership, Some(1));
     assert_eq!(membership.learners, ids(&[3]));
     candidates[2].preference = ControllerPreference::Excluded;
@@ -256,14 +256,14 @@ fn a_single_voter_has_a_learner_that_holds_a_copy() {
 #[test]
 fn voters_shrink_while_a_replacement_is_slow_to_catch_up() {
     let mut candidates = nodes(4);
-    (candidates[2].up, candidates[2].silent_for) = (false, GONE);
+    (candidates[2].up, candidates[2].silent_for) = (false, ABSENCE_TIMEOUT);
     let mut membership = three();
     let next = step(&candidates, &membership, None);
     assert_eq!(next, MembershipStep::AddLearner(id(4)));
     carry_out(&mut membership, &next);
     membership.caught_up.remove(&id(4));
     assert_eq!(step(&candidates, &membership, None), MembershipStep::Nothing);
-    candidates[2].silent_for = OVERDUE;
+    candidates[2].silent_for = SHRINK_TIMEOUT;
     let next = step(&candidates, &membership, None);
     assert_eq!(next, MembershipStep::SetVoters(ids(&[1])));
     carry_out(&mut membership, &next);
@@ -281,14 +281,14 @@ fn voters_shrink_while_a_replacement_is_slow_to_catch_up() {
 
     // Five voters can tolerate one more loss.
     let mut candidates = nodes(10);
-    (candidates[4].up, candidates[4].silent_for) = (false, OVERDUE);
+    (candidates[4].up, candidates[4].silent_for) = (false, SHRINK_TIMEOUT);
     let five = Membership {
         voters: ids(&[1, 2, 3, 4, 5]),
         learners: ids(&[6]),
         ..alone()
     };
     assert_eq!(step(&candidates, &five, None), MembershipStep::Nothing);
-    (candidates[3].up, candidates[3].silent_for) = (false, GONE / 2);
+    (candidates[3].up, candidates[3].silent_for) = (false, ABSENCE_TIMEOUT / 2);
     assert_eq!(
         step(&candidates, &five, None),
         MembershipStep::SetVoters(ids(&[1, 2, 3]))
@@ -377,8 +377,8 @@ proptest! {
             let known = all.entry(number).or_insert_with(|| node(number));
             match change {
                 0 => *known = node(number),
-                1 if !leads => (known.up, known.silent_for) = (false, GONE / 2),
-                2 if !leads && !known.up => known.silent_for = GONE,
+                1 if !leads => (known.up, known.silent_for) = (false, ABSENCE_TIMEOUT / 2),
+                2 if !leads && !known.up => known.silent_for = ABSENCE_TIMEOUT,
                 3 => known.preference = ControllerPreference::Excluded,
                 4 => known.preference = ControllerPreference::Pinned,
                 5 => known.throttled = !known.throttled,
@@ -398,15 +398,13 @@ proptest! {
                 if next == MembershipStep::Nothing {
                     break;
                 }
-                if std::mem::take(&mut cut) {
-                    cut_off(&mut membership, &next)
-                } else {
-                    carry_out(&mut membership, &next)
+                if std::mem::take(&mut cut) { carry_out_partly(&mut membership, &next);
+                    } else { carry_out(&mut membership, &next);
                 }
                 prop_assert!(has_majority(&membership.voters), "{next:?} loses the majority");
             }
-            let gone = |it: &ControllerCandidate| it.is_gone();
-            if candidates.iter().all(|it| it.up || gone(it)) && candidates.iter().any(|it| it.is_eligible()) {
+            let gone = |candidate: &ControllerCandidate| candidate.is_gone();
+            if candidates.iter().all(|candidate| candidate.up || gone(candidate)) && candidates.iter().any(|candidate| candidate.is_eligible()) {
                 prop_assert_eq!(membership.voters.len() % 2, 1, "{:?}", membership);
             }
         }

@@ -54,7 +54,13 @@ impl SeenBramble {
 /// Returns the bramble that stays if only one of the two can.
 pub fn better(one: SeenBramble, other: SeenBramble) -> SeenBramble {
     let by_age = one.young.is_some() && other.young.is_some();
-    let rank = |it: &SeenBramble| (!it.modified_by_user, it.young.filter(|_| by_age), it.bramble);
+    let rank = |seen: &SeenBramble| {
+        (
+            !seen.modified_by_user,
+            seen.young.filter(|_| by_age),
+            seen.bramble,
+        )
+    };
     if rank(&one) <= rank(&other) { one } else { other }
 }
 

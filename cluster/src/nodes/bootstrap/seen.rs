@@ -18,16 +18,16 @@ pub(super) struct Seen {
     /// Earliest time of the next join request.
     pub(super) next_try: Moment,
     /// Whether a join request is in flight.
-    pub(super) asking: bool,
+    pub(super) request_in_flight: bool,
     /// The start of the current run of failed connection attempts.
     pub(super) failing_since: Option<Moment>,
     /// Whether it has ever proved its claims, in a response or a join request.
     pub(super) verified: bool,
     /// Whether the current or last join request to it carried a vote.
-    pub(super) asked_for: bool,
+    pub(super) vote_sent: bool,
     /// When it last voted for this node.
     pub(super) voted: Option<Moment>,
-    shunned_until: Option<Moment>,
+    ignored_until: Option<Moment>,
 }
 
 impl Seen {
@@ -37,12 +37,12 @@ impl Seen {
             addresses,
             first: now,
             next_try: now,
-            asking: false,
+            request_in_flight: false,
             failing_since: None,
             verified: false,
-            asked_for: false,
+            vote_sent: false,
             voted: None,
-            shunned_until: None,
+            ignored_until: None,
         }
     }
 
@@ -55,9 +55,9 @@ impl Seen {
         }
         let bramble = |standing| SeenBramble::of(standing).map(|seen| seen.bramble);
         if bramble(&self.standing) != bramble(&standing) {
-            let (asking, addresses) = (self.asking, std::mem::take(&mut self.addresses));
+            let (asking, addresses) = (self.request_in_flight, std::mem::take(&mut self.addresses));
             *self = Self {
-                asking,
+                request_in_flight: asking,
                 ..Self::new(standing, addresses, now)
             };
         }
@@ -68,22 +68,22 @@ impl Seen {
     pub(super) fn mark_verified(&mut self) {
         self.failing_since = None;
         self.verified = true;
-        self.shunned_until = None;
+        self.ignored_until = None;
     }
 
-    pub(super) fn shun_until(&mut self, until: Moment) {
-        self.shunned_until = Some(until);
+    pub(super) fn ignore_until(&mut self, until: Moment) {
+        self.ignored_until = Some(until);
         self.next_try = self.next_try.max(until);
     }
 
-    pub(super) fn is_shunned(&self) -> bool {
-        self.shunned_until.is_some()
+    pub(super) fn is_ignored(&self) -> bool {
+        self.ignored_until.is_some()
     }
 
     /// Stops ignoring the node once that period has ended, and restarts its timeout.
-    pub(super) fn forgive(&mut self, now: Moment) {
-        if self.shunned_until.is_some_and(|until| until <= now) {
-            self.shunned_until = None;
+    pub(super) fn expire_ignore(&mut self, now: Moment) {
+        if self.ignored_until.is_some_and(|until| until <= now) {
+            self.ignored_until = None;
             self.failing_since = None;
             self.verified = false;
         }

@@ -59,7 +59,7 @@ fn member(node: u128, of: u128, key: Option<KeyTag>, role: Role) -> Sighting {
 }
 
 /// Creates node 5, whose link is up from the start.
-fn five(key: Option<KeyTag>) -> Bootstrap {
+fn node_five(key: Option<KeyTag>) -> Bootstrap {
     let mut five = Bootstrap::new(id(5), key, BootstrapTimings::usual());
     five.link(true, at(0));
     five
@@ -95,12 +95,12 @@ fn node_that_expects_others_waits_a_minute_before_founding() {
     let signs: [fn(&mut Bootstrap); 4] = [
         Bootstrap::expect_others,
         |node| node.left_bramble(at(0)),
-        |node| node.sighted(&candidate(7, Some(KEY)), at(1)),
-        |node| node.sighted(&member(7, 1, Some(KEY), Role::Leader(1)), at(1)),
+        |node| node.record_sighting(&candidate(7, Some(KEY)), at(1)),
+        |node| node.record_sighting(&member(7, 1, Some(KEY), Role::Leader(1)), at(1)),
     ];
     for key in [Some(KEY), None] {
         for sign in signs {
-            let mut node = five(key);
+            let mut node = node_five(key);
             sign(&mut node);
             node.lost(id(7));
             assert_eq!(node.decide(at(59)).step, BootstrapStep::Sleep);
@@ -111,58 +111,58 @@ fn node_that_expects_others_waits_a_minute_before_founding() {
 
 #[test]
 fn after_leaving_a_node_waits_then_joins_the_best_bramble_with_a_leader() {
-    let mut node = five(Some(KEY));
+    let mut node = node_five(Some(KEY));
     node.left_bramble(at(0));
-    node.sighted(&member(7, 3, Some(KEY), Role::Leader(1)), at(0));
+    node.record_sighting(&member(7, 3, Some(KEY), Role::Leader(1)), at(0));
     assert_eq!(node.decide(at(0)).step, BootstrapStep::Sleep);
-    node.sighted(&member(8, 2, Some(KEY), Role::Leader(1)), at(1));
-    node.sighted(&member(9, 1, Some(KEY), Role::Controller), at(1));
+    node.record_sighting(&member(8, 2, Some(KEY), Role::Leader(1)), at(1));
+    node.record_sighting(&member(9, 1, Some(KEY), Role::Controller), at(1));
     assert!(joins(&node.decide(at(2)).step, 8));
 }
 
 #[test]
 fn join_is_retried_sooner_after_busy_than_after_a_rejection() {
-    for (answer, again) in [(Answer::Busy, 3), (Answer::Refused, 21)] {
-        let mut node = five(Some(KEY));
-        node.sighted(&member(7, 1, Some(KEY), Role::Node), at(1));
+    for (response, retry_at) in [(JoinResult::Busy, 3), (JoinResult::Refused, 21)] {
+        let mut node = node_five(Some(KEY));
+        node.record_sighting(&member(7, 1, Some(KEY), Role::Node), at(1));
         assert!(joins(&node.decide(at(1)).step, 7));
-        node.answered(id(7), &answer, at(1));
-        assert_eq!(node.decide(at(again - 1)).step, BootstrapStep::Sleep);
-        assert!(joins(&node.decide(at(again)).step, 7));
+        node.record_result(id(7), &response, at(1));
+        assert_eq!(node.decide(at(retry_at - 1)).step, BootstrapStep::Sleep);
+        assert!(joins(&node.decide(at(retry_at)).step, 7));
     }
 }
 
 #[test]
 fn a_bramble_with_the_same_key_is_joined_immediately() {
-    let mut node = five(Some(KEY));
-    node.sighted(&member(9, 1, Some(KEY), Role::Node), at(1));
-    node.sighted(&member(7, 1, Some(KEY), Role::Leader(3)), at(1));
+    let mut node = node_five(Some(KEY));
+    node.record_sighting(&member(9, 1, Some(KEY), Role::Node), at(1));
+    node.record_sighting(&member(7, 1, Some(KEY), Role::Leader(3)), at(1));
     assert!(joins(&node.decide(at(1)).step, 7), "the leader first");
     assert_eq!(
         node.decide(at(1)).step,
         BootstrapStep::Sleep,
         "one join request at a time"
     );
-    node.answered(id(7), &Answer::Unreachable, at(2));
+    node.record_result(id(7), &JoinResult::Unreachable, at(2));
     assert!(joins(&node.decide(at(2)).step, 9));
 }
 
 #[test]
 fn a_node_with_a_key_ignores_brambles_with_another_key_or_none() {
-    let mut node = five(Some(KEY));
-    node.sighted(&member(1, 1, Some(OTHER_KEY), Role::Leader(1)), at(1));
-    node.sighted(&member(2, 2, None, Role::Leader(1)), at(1));
-    node.sighted(&candidate(3, Some(OTHER_KEY)), at(1));
-    node.sighted(&candidate(4, None), at(1));
+    let mut node = node_five(Some(KEY));
+    node.record_sighting(&member(1, 1, Some(OTHER_KEY), Role::Leader(1)), at(1));
+    node.record_sighting(&member(2, 2, None, Role::Leader(1)), at(1));
+    node.record_sighting(&candidate(3, Some(OTHER_KEY)), at(1));
+    node.record_sighting(&candidate(4, None), at(1));
     assert_eq!(node.decide(at(4)).step, BootstrapStep::Sleep);
     assert_eq!(node.decide(at(5)).step, BootstrapStep::Found);
 }
 
 #[test]
 fn the_lowest_id_founds_once_the_others_have_voted() {
-    let mut node = five(Some(KEY));
+    let mut node = node_five(Some(KEY));
     node.join_requested(&candidate(6, Some(KEY)), true, at(4));
-    node.sighted(&candidate(7, Some(KEY)), at(5));
+    node.record_sighting(&candidate(7, Some(KEY)), at(5));
     assert_eq!(node.decide(at(9)).step, BootstrapStep::Sleep);
     node.join_requested(&candidate(6, Some(KEY)), true, at(9));
     node.join_requested(&candidate(7, Some(KEY)), true, at(9));
@@ -171,8 +171,8 @@ fn the_lowest_id_founds_once_the_others_have_voted() {
 
 #[test]
 fn a_founder_with_a_majority_waits_a_while_for_the_remaining_votes() {
-    let mut node = five(Some(KEY));
-    node.sighted(&candidate(8, Some(KEY)), at(2));
+    let mut node = node_five(Some(KEY));
+    node.record_sighting(&candidate(8, Some(KEY)), at(2));
     for second in 2..=30 {
         assert_eq!(node.decide(at(second - 1)).step, BootstrapStep::Sleep);
         node.join_requested(&candidate(6, Some(KEY)), true, at(second));
@@ -183,35 +183,35 @@ fn a_founder_with_a_majority_waits_a_while_for_the_remaining_votes() {
 
 #[test]
 fn other_candidates_repeatedly_send_join_requests_to_the_lowest_id() {
-    let mut node = five(Some(KEY));
-    node.sighted(&candidate(3, Some(KEY)), at(1));
-    node.sighted(&candidate(2, Some(KEY)), at(1));
+    let mut node = node_five(Some(KEY));
+    node.record_sighting(&candidate(3, Some(KEY)), at(1));
+    node.record_sighting(&candidate(2, Some(KEY)), at(1));
     for second in [1, 3, 5, 7, 30, 60] {
         assert!(joins(&node.decide(at(second)).step, 2), "second {second}");
-        node.answered(id(2), &Answer::NotYet, at(second));
+        node.record_result(id(2), &JoinResult::NotYet, at(second));
         assert_eq!(node.decide(at(second + 1)).step, BootstrapStep::Sleep);
     }
 }
 
 #[test]
 fn a_vote_is_withdrawn_before_it_goes_to_another_candidate() {
-    let mut node = five(Some(KEY));
+    let mut node = node_five(Some(KEY));
     let votes = |step| match step {
         BootstrapStep::Join { node, vote, .. } => (node, vote),
         other => panic!("{other:?}"),
     };
-    node.sighted(&candidate(3, Some(KEY)), at(1));
+    node.record_sighting(&candidate(3, Some(KEY)), at(1));
     assert_eq!(votes(node.decide(at(1)).step), (id(3), true));
-    node.answered(id(3), &Answer::NotYet, at(1));
-    node.sighted(&candidate(2, Some(KEY)), at(2));
+    node.record_result(id(3), &JoinResult::NotYet, at(1));
+    node.record_sighting(&candidate(2, Some(KEY)), at(2));
     assert_eq!(votes(node.decide(at(3)).step), (id(3), false));
-    node.answered(id(3), &Answer::NotYet, at(3));
+    node.record_result(id(3), &JoinResult::NotYet, at(3));
     assert_eq!(votes(node.decide(at(3)).step), (id(2), true));
 }
 
 #[test]
 fn a_withdrawn_vote_is_not_counted() {
-    let mut node = five(Some(KEY));
+    let mut node = node_five(Some(KEY));
     node.join_requested(&candidate(6, Some(KEY)), true, at(8));
     node.join_requested(&candidate(6, Some(KEY)), false, at(9));
     assert_eq!(node.decide(at(12)).step, BootstrapStep::Sleep);
@@ -219,11 +219,11 @@ fn a_withdrawn_vote_is_not_counted() {
 
 #[test]
 fn an_unreachable_candidate_is_eventually_ignored() {
-    let mut node = five(Some(KEY));
-    node.sighted(&candidate(2, Some(KEY)), at(0));
+    let mut node = node_five(Some(KEY));
+    node.record_sighting(&candidate(2, Some(KEY)), at(0));
     for second in (0..=10).step_by(2) {
         assert!(joins(&node.decide(at(second)).step, 2));
-        node.answered(id(2), &Answer::Unreachable, at(second));
+        node.record_result(id(2), &JoinResult::Unreachable, at(second));
     }
     node.join_requested(&candidate(6, Some(KEY)), true, at(11));
     assert_eq!(node.decide(at(14)).step, BootstrapStep::Found);
@@ -231,31 +231,31 @@ fn an_unreachable_candidate_is_eventually_ignored() {
 
 #[test]
 fn voted_for_candidate_gets_a_longer_timeout() {
-    let mut node = five(Some(KEY));
-    node.sighted(&candidate(2, Some(KEY)), at(0));
+    let mut node = node_five(Some(KEY));
+    node.record_sighting(&candidate(2, Some(KEY)), at(0));
     assert!(joins(&node.decide(at(0)).step, 2));
-    node.answered(id(2), &Answer::NotYet, at(0));
-    let mut passed_over = None;
+    node.record_result(id(2), &JoinResult::NotYet, at(0));
+    let mut founded_at = None;
     for second in 2..120 {
         node.join_requested(&candidate(6, Some(KEY)), true, at(second));
         match node.decide(at(second)).step {
             BootstrapStep::Join { node: target, .. } => {
-                node.answered(target, &Answer::Unreachable, at(second))
+                node.record_result(target, &JoinResult::Unreachable, at(second))
             }
             BootstrapStep::Found => {
-                passed_over = Some(second);
+                founded_at = Some(second);
                 break;
             }
             _ => {}
         }
     }
     // The candidate is unreachable from second 2. Join requests, sent every other second, detect this.
-    assert_eq!(passed_over, Some(33));
+    assert_eq!(founded_at, Some(33));
 }
 
 #[test]
 fn a_founder_that_loses_its_voters_waits_in_case_it_was_cut_off() {
-    let mut node = five(Some(KEY));
+    let mut node = node_five(Some(KEY));
     node.join_requested(&candidate(6, Some(KEY)), true, at(2));
     node.join_requested(&candidate(7, Some(KEY)), true, at(3));
     assert_eq!(
@@ -273,31 +273,31 @@ fn a_founder_that_loses_its_voters_waits_in_case_it_was_cut_off() {
 
 #[test]
 fn a_candidate_that_fails_to_prove_the_key_causes_no_delay() {
-    let mut node = five(Some(KEY));
-    node.sighted(&candidate(1, Some(KEY)), at(1));
+    let mut node = node_five(Some(KEY));
+    node.record_sighting(&candidate(1, Some(KEY)), at(1));
     assert!(joins(&node.decide(at(1)).step, 1));
-    node.answered(id(1), &Answer::Distrusted, at(1));
+    node.record_result(id(1), &JoinResult::Distrusted, at(1));
     node.join_requested(&candidate(6, Some(KEY)), true, at(8));
     assert_eq!(node.decide(at(11)).step, BootstrapStep::Found);
 }
 
 #[test]
 fn forged_candidates_delay_the_founding_only_for_a_limited_time() {
-    let mut node = five(Some(KEY));
+    let mut node = node_five(Some(KEY));
     let mut founded = None;
     for second in 0..600 {
-        for invented in 0..20 {
+        for forged in 0..20 {
             let mut sighting = candidate(1, Some(KEY));
-            sighting.announcement.node = id(1_000_000_000 * u128::from(second) + invented + 6);
-            node.sighted(&sighting, at(second));
+            sighting.announcement.node = id(1_000_000_000 * u128::from(second) + forged + 6);
+            node.record_sighting(&sighting, at(second));
         }
         let mut lower = candidate(1, Some(KEY));
         lower.announcement.node = id(4 - u128::from(second % 4));
         node.lost(lower.announcement.node);
-        node.sighted(&lower, at(second));
+        node.record_sighting(&lower, at(second));
         match node.decide(at(second)).step {
             BootstrapStep::Join { node: target, .. } => {
-                node.answered(target, &Answer::Unreachable, at(second))
+                node.record_result(target, &JoinResult::Unreachable, at(second))
             }
             BootstrapStep::Found => {
                 founded = Some(second);
@@ -312,13 +312,13 @@ fn forged_candidates_delay_the_founding_only_for_a_limited_time() {
 
 #[test]
 fn an_unresponsive_bramble_is_eventually_ignored() {
-    let mut node = five(Some(KEY));
-    node.sighted(&member(9, 1, Some(KEY), Role::Leader(1)), at(0));
+    let mut node = node_five(Some(KEY));
+    node.record_sighting(&member(9, 1, Some(KEY), Role::Leader(1)), at(0));
     let mut second = 0;
     loop {
         match node.decide(at(second)).step {
             BootstrapStep::Join { node: target, .. } => {
-                node.answered(target, &Answer::Unreachable, at(second))
+                node.record_result(target, &JoinResult::Unreachable, at(second))
             }
             BootstrapStep::Found => break,
             _ => {}
@@ -331,11 +331,11 @@ fn an_unresponsive_bramble_is_eventually_ignored() {
 
 #[test]
 fn a_member_without_a_controller_redirects_to_one() {
-    let mut node = five(Some(KEY));
-    node.sighted(&member(9, 1, Some(KEY), Role::Node), at(1));
+    let mut node = node_five(Some(KEY));
+    node.record_sighting(&member(9, 1, Some(KEY), Role::Node), at(1));
     assert!(joins(&node.decide(at(1)).step, 9));
     let address = SocketAddr::from(([192, 168, 1, 8], 7443));
-    node.answered(id(9), &Answer::Elsewhere(vec![(id(8), address)]), at(1));
+    node.record_result(id(9), &JoinResult::Elsewhere(vec![(id(8), address)]), at(1));
     let BootstrapStep::Join {
         node: target,
         addresses,
@@ -349,18 +349,18 @@ fn a_member_without_a_controller_redirects_to_one() {
 
 #[test]
 fn a_node_without_a_key_waits_at_every_visible_bramble() {
-    let mut node = five(None);
-    node.sighted(&member(1, 1, Some(KEY), Role::Leader(1)), at(1));
-    node.sighted(&member(2, 2, None, Role::Leader(1)), at(1));
+    let mut node = node_five(None);
+    node.record_sighting(&member(1, 1, Some(KEY), Role::Leader(1)), at(1));
+    node.record_sighting(&member(2, 2, None, Role::Leader(1)), at(1));
     assert!(joins(&node.decide(at(1)).step, 1));
     assert!(joins(&node.decide(at(1)).step, 2));
-    node.answered(id(1), &Answer::Waiting { bramble: bramble(1) }, at(2));
-    node.answered(id(2), &Answer::Waiting { bramble: bramble(2) }, at(2));
+    node.record_result(id(1), &JoinResult::Waiting { bramble: bramble(1) }, at(2));
+    node.record_result(id(2), &JoinResult::Waiting { bramble: bramble(2) }, at(2));
     let at_both = BootstrapStep::Wait {
         at: [bramble(1), bramble(2)].into(),
     };
     assert_eq!(node.decide(at(500)).step, at_both, "it does not found a bramble");
-    node.answered(id(1), &Answer::Unreachable, at(501));
+    node.record_result(id(1), &JoinResult::Unreachable, at(501));
     assert_eq!(
         node.decide(at(501)).step,
         BootstrapStep::Wait {
@@ -375,7 +375,7 @@ fn a_node_without_a_key_waits_at_every_visible_bramble() {
 
 #[test]
 fn keyless_node_founds_a_bramble_if_no_candidate_has_a_key() {
-    let mut node = five(None);
+    let mut node = node_five(None);
     node.join_requested(&candidate(6, None), true, at(3));
     assert_eq!(
         node.decide(at(4)).step,
@@ -387,25 +387,25 @@ fn keyless_node_founds_a_bramble_if_no_candidate_has_a_key() {
 
 #[test]
 fn a_keyless_node_leaves_founding_to_those_with_a_key() {
-    let mut node = five(None);
+    let mut node = node_five(None);
     node.join_requested(&candidate(6, None), true, at(8));
-    node.sighted(&candidate(7, Some(KEY)), at(9));
+    node.record_sighting(&candidate(7, Some(KEY)), at(9));
     assert_eq!(node.decide(at(11)).step, BootstrapStep::Sleep);
     assert_eq!(node.decide(at(100)).step, BootstrapStep::Sleep);
-    node.sighted(&member(7, 1, Some(KEY), Role::Leader(1)), at(101));
+    node.record_sighting(&member(7, 1, Some(KEY), Role::Leader(1)), at(101));
     assert!(joins(&node.decide(at(101)).step, 7));
 }
 
 #[test]
 fn the_number_of_remembered_forged_candidates_is_limited() {
-    let mut node = five(Some(KEY));
+    let mut node = node_five(Some(KEY));
     node.join_requested(&candidate(6, Some(KEY)), true, at(1));
-    for invented in 0..10_000 {
+    for forged in 0..10_000 {
         let mut sighting = candidate(9, Some(KEY));
-        sighting.announcement.node = id(1_000 + invented);
-        node.sighted(&sighting, at(2));
+        sighting.announcement.node = id(1_000 + forged);
+        node.record_sighting(&sighting, at(2));
     }
-    assert!(node.seen.len() <= MAX_IN_SIGHT);
+    assert!(node.seen.len() <= MAX_SEEN_NODES);
     assert!(
         node.seen.contains_key(&id(6)),
         "verified candidates are not evicted"

@@ -19,13 +19,13 @@ pub struct BootstrapTimings {
     pub candidate_timeout: Duration,
     /// The timeout for a candidate that had our vote, and may have founded a bramble just before it became
     /// unreachable.
-    pub promised: Duration,
+    pub voted_candidate_timeout: Duration,
     /// How long an unreachable node is ignored.
     pub ignore_unreachable: Duration,
     /// How long a bramble may be unreachable before it is ignored.
     pub bramble_timeout: Duration,
     /// Time before the next join request after a rejection.
-    pub again_after_refusal: Duration,
+    pub rejection_backoff: Duration,
     /// How long a node that did not prove its claims is ignored.
     pub ignore_unverified: Duration,
     /// How long a member may be out of contact with its bramble before it moves to another one with the same key. Much
@@ -55,10 +55,10 @@ impl BootstrapTimings {
             solo_founding_delay: Duration::from_secs(60),
             join_interval: Duration::from_secs(2),
             candidate_timeout: Duration::from_secs(10),
-            promised: Duration::from_secs(30),
+            voted_candidate_timeout: Duration::from_secs(30),
             ignore_unreachable: Duration::from_secs(60),
             bramble_timeout: Duration::from_secs(45),
-            again_after_refusal: Duration::from_secs(20),
+            rejection_backoff: Duration::from_secs(20),
             ignore_unverified: Duration::from_secs(600),
             orphan_timeout: Duration::from_secs(180),
             young_orphan_timeout: Duration::from_secs(15),
@@ -70,7 +70,7 @@ impl BootstrapTimings {
     }
 
     /// Returns short timings for nodes that are given each other's addresses and start together on one machine.
-    pub const fn brisk() -> Self {
+    pub const fn fast() -> Self {
         Self {
             discovery: Duration::from_millis(1_000),
             settle: Duration::from_millis(300),
@@ -78,10 +78,10 @@ impl BootstrapTimings {
             solo_founding_delay: Duration::from_millis(3_000),
             join_interval: Duration::from_millis(200),
             candidate_timeout: Duration::from_millis(2_000),
-            promised: Duration::from_millis(5_000),
+            voted_candidate_timeout: Duration::from_millis(5_000),
             ignore_unreachable: Duration::from_secs(10),
             bramble_timeout: Duration::from_secs(10),
-            again_after_refusal: Duration::from_secs(2),
+            rejection_backoff: Duration::from_secs(2),
             ignore_unverified: Duration::from_secs(60),
             orphan_timeout: Duration::from_secs(6),
             young_orphan_timeout: Duration::from_secs(6),
@@ -97,7 +97,7 @@ impl BootstrapTimings {
     }
 
     /// Returns how long a join request is valid as a vote, allowing for lost requests.
-    pub(super) fn fresh_among(&self, others: usize) -> Duration {
+    pub(super) fn vote_lifetime_among(&self, others: usize) -> Duration {
         self.join_interval_among(others) * 3
     }
 }

@@ -2,7 +2,7 @@ use super::*;
 use crate::{
     LeaderMemory,
     leader::{candidates::candidates, sync::receive},
-    nodes::autopilot::{Membership, Patience},
+    nodes::autopilot::{EligibilityTimers, Membership},
     testing::{World, bramble, moment, pi, report},
 };
 
@@ -27,7 +27,7 @@ fn a_node_that_is_powering_off_gives_up_its_controller_if_another_stays_on() {
             caught_up: [].into(),
             leader: pi(1),
         };
-        let mut patience = Patience::default();
+        let mut patience = EligibilityTimers::default();
         let all = candidates(&world.state, &memory, &membership, &mut patience, moment(0));
         all.into_iter().map(|candidate| candidate.preference).collect()
     };
@@ -61,11 +61,11 @@ fn power_orders_go_only_to_nodes_that_are_reporting_and_up_to_date() {
     };
     send_report(&mut memory, 1);
     assert_eq!(reboot(&memory, Some(pi(1))), order_for(&[1]));
-    let silent = CannotOrder::Silent("pi-3b-plus-0002".to_owned());
+    let silent = PowerOrderError::Silent("pi-3b-plus-0002".to_owned());
     assert_eq!(reboot(&memory, None), Err(silent));
     send_report(&mut memory, 2);
     assert_eq!(reboot(&memory, None), order_for(&[1, 2]), "all that are up");
-    let outdated = CannotOrder::Outdated("pi-3b-plus-0003".to_owned());
+    let outdated = PowerOrderError::Outdated("pi-3b-plus-0003".to_owned());
     assert_eq!(reboot(&memory, Some(pi(3))), Err(outdated));
 }
 
@@ -77,5 +77,5 @@ fn uncordoning_cancels_a_power_order() {
     };
     let world = bramble().nodes(2).drained(2).ordered_off(&[2]).does(uncordon);
     let node = world.state.node(pi(2)).unwrap();
-    assert!(!node.cordoned && !node.is_emptied());
+    assert!(!node.cordoned && !node.is_evacuating());
 }

@@ -1,18 +1,20 @@
 //! Scales on alerts from Prometheus Alertmanager, for compatibility with OpenFaaS Community Edition.
 
-use super::policy::most_replicas;
+use super::policy::autoscale_max;
 use crate::functions::Function;
 
 /// The default percentage of the maximum that each alert adds.
-const FACTOR: u32 = 10;
+const DEFAULT_FACTOR: u32 = 10;
 
 /// Returns the number of replicas of `function` after an alert fires or is resolved.
 pub fn after_alert(function: &Function, fires: bool) -> u32 {
     let spec = &function.spec;
     let min = spec.scale_min().unwrap_or(1).max(1);
-    let max = most_replicas(spec).unwrap_or(function.wanted);
+    let max = autoscale_max(spec).unwrap_or(function.wanted);
     let factor = spec.labels.get("com.openfaas.scale.factor");
-    let factor = factor.and_then(|text| text.trim().parse().ok()).unwrap_or(FACTOR);
+    let factor = factor
+        .and_then(|text| text.trim().parse().ok())
+        .unwrap_or(DEFAULT_FACTOR);
     let step = max.saturating_mul(factor.min(100)).div_ceil(100);
     if fires && step > 0 {
         function.wanted.saturating_add(step).min(max)

@@ -8,14 +8,14 @@ use super::Load;
 use crate::functions::Mobility;
 
 /// The default maximum number of replicas.
-const MAX: u32 = 20;
+const DEFAULT_MAX_REPLICAS: u32 = 20;
 
 /// The default time for which fewer replicas must have been enough before any are removed.
-const WINDOW: Duration = Duration::from_secs(30);
+const DEFAULT_WINDOW: Duration = Duration::from_secs(30);
 
 /// The minimum and maximum window. The leader must know the load for the whole window.
-const SHORTEST_WINDOW: Duration = Duration::from_secs(6);
-const LONGEST_WINDOW: Duration = Duration::from_secs(300);
+const MIN_WINDOW: Duration = Duration::from_secs(6);
+const MAX_WINDOW: Duration = Duration::from_secs(300);
 
 /// A way to measure load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,7 +41,7 @@ pub struct Target {
 
 /// The default targets. The first detects many concurrent clients, and the second detects a client that waits for each
 /// response before it sends the next request.
-const USUAL: [Target; 2] = [
+const DEFAULT_TARGETS: [Target; 2] = [
     Target {
         measure: Measure::InFlight,
         per_replica: 3.0,
@@ -66,9 +66,9 @@ pub struct Policy {
 }
 
 /// Returns the maximum for automatic scaling, or `None` if only users may add replicas.
-pub(super) fn most_replicas(spec: &FunctionSpec) -> Option<u32> {
+pub(super) fn autoscale_max(spec: &FunctionSpec) -> Option<u32> {
     match Mobility::of(spec) {
-        Mobility::Free => spec.scale_max().or(Some(MAX)),
+        Mobility::Free => spec.scale_max().or(Some(DEFAULT_MAX_REPLICAS)),
         // A second replica may find the device busy, so scaling needs an explicit maximum.
         Mobility::DeviceBound => spec.scale_max(),
     }
@@ -79,9 +79,10 @@ impl Policy {
     pub fn of(spec: &FunctionSpec) -> Option<Self> {
         let label = |key: &str| spec.labels.get(&format!("com.openfaas.scale.{key}"));
         let number = |key: &str| label(key).and_then(|text| text.trim().parse::<f64>().ok());
-        let positive = |key: &str, usual: f64| number(key).filter(|number| *number > 0.0).unwrap_or(usual);
+        let positive =
+            |key: &str, default: f64| number(key).filter(|number| *number > 0.0).unwrap_or(default);
         let min = spec.scale_min().unwrap_or(1).max(1);
-        let max = most_replicas(spec)?;
+        let max = autoscale_max(spec)?;
         if max <= min || number("factor") == Some(0.0) {
             return None;
         }
@@ -97,25 +98,25 @@ impl Policy {
             per_replica: positive("target", 50.0) * positive("target-proportion", 0.9),
         };
         let window = label("down.window").and_then(|text| duration::parse(text));
-        let mut targets = measure.map_or_else(|| USUAL.to_vec(), |measure| vec![target(measure)]);
+        let mut targets = measure.map_or_else(|| DEFAULT_TARGETS.to_vec(), |measure| vec![target(measure)]);
         // Requests beyond a replica's concurrency limit just wait.
-        if let Some(most) = spec.max_inflight() {
+        if let Some(limit) = spec.max_inflight() {
             let in_flight = targets
                 .iter_mut()
                 .filter(|target| target.measure == Measure::InFlight);
-            in_flight.for_each(|target| target.per_replica = target.per_replica.min(f64::from(most)));
+            in_flight.for_each(|target| target.per_replica = target.per_replica.min(f64::from(limit)));
         }
         Some(Self {
             targets,
             min,
             max,
-            window: window.unwrap_or(WINDOW).clamp(SHORTEST_WINDOW, LONGEST_WINDOW),
+            window: window.unwrap_or(DEFAULT_WINDOW).clamp(MIN_WINDOW, MAX_WINDOW),
         })
     }
 
     /// Returns the number of replicas for `load`, and the reason.
     pub fn recommend(&self, load: Load) -> (u32, Message) {
-        let needs = self.targets.iter().map(|target| target.need(load));
+        let needs = self.targets.iter().map(|target| target.replicas_for(load));
         let (needed, reason) = needs
             .max_by_key(|(needed, _)| *needed)
             .unwrap_or((self.min, Message::default()));
@@ -124,7 +125,7 @@ impl Policy {
 }
 
 impl Target {
-    fn need(&self, load: Load) -> (u32, Message) {
+    fn replicas_for(&self, load: Load) -> (u32, Message) {
         let amount = match self.measure {
             Measure::InFlight => f64::from(load.in_flight),
             Measure::PerSecond => load.per_second,

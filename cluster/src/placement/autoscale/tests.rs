@@ -8,26 +8,26 @@ use crate::{
 };
 
 /// A function under a load that the test chooses, sampled once a second.
-struct Scaled {
+struct Fixture {
     world: World,
     autoscaler: Autoscaler,
     seconds: u64,
 }
 
-impl Scaled {
+impl Fixture {
     fn deployed(function: &str) -> Self {
-        let mut scaled = Self {
+        let mut fixture = Self {
             world: bramble().nodes(4).deployed(function),
             autoscaler: Autoscaler::default(),
             seconds: 0,
         };
-        scaled.run(Phase::Ready);
-        scaled
+        fixture.run(Phase::Ready);
+        fixture
     }
 
-    fn under(&mut self, in_flight: u32, per_second: f64, seconds: u64) -> &mut Self {
+    fn apply_load(&mut self, in_flight: u32, per_second: f64, seconds: u64) -> &mut Self {
         for _ in 0..seconds {
-            self.second(Load {
+            self.tick(Load {
                 in_flight,
                 per_second,
                 ..Load::default()
@@ -36,7 +36,7 @@ impl Scaled {
         self
     }
 
-    fn second(&mut self, load: Load) {
+    fn tick(&mut self, load: Load) {
         self.seconds += 1;
         let loads = [(name("env"), load)].into();
         let now = moment(self.seconds * 1000);
@@ -48,7 +48,12 @@ impl Scaled {
 
     /// Spreads `millis` millicores of work over the replicas. Each is measured as on a real node: every three seconds,
     /// at its own offset, averaged over nine seconds.
-    fn working(&mut self, millis: u32, seconds: u64, measured: &mut BTreeMap<ReplicaId, (Vec<u32>, u32)>) {
+    fn apply_cpu_load(
+        &mut self,
+        millis: u32,
+        seconds: u64,
+        measured: &mut BTreeMap<ReplicaId, (Vec<u32>, u32)>,
+    ) {
         for _ in 0..seconds {
             let env = name("env");
             let serving: Vec<_> = self.world.state.replicas_of(&env).map(|(id, _)| id).collect();
@@ -60,7 +65,7 @@ impl Scaled {
                     *average = used.iter().rev().take(9).sum::<u32>() / 9;
                 }
             }
-            self.second(Load {
+            self.tick(Load {
                 cpu: Cpu::from_millis(measured.values().map(|(_, average)| average).sum()),
                 ..Load::default()
             });
@@ -85,50 +90,50 @@ impl Scaled {
 #[test]
 fn scaling_decisions_are_classified() {
     let mut world = bramble().nodes(1).deployed("env");
-    for (replicas, word) in [(3, "up"), (2, "down"), (0, "sleep"), (1, "wake")] {
+    for (replicas, kind) in [(3, "up"), (2, "down"), (0, "sleep"), (1, "wake")] {
         let action = Action::Placement(PlacementAction::scale(name("env"), replicas, ""));
-        assert_eq!(decision(&world.state, &action), Some((name("env"), word)));
+        assert_eq!(decision(&world.state, &action), Some((name("env"), kind)));
         world = world.does(action);
     }
 }
 
 #[test]
 fn replicas_scale_up_immediately_and_down_after_a_quiet_period() {
-    let mut env = Scaled::deployed("env");
-    assert_eq!(env.under(1, 2.0, 60).replicas(), 1);
-    assert_eq!(env.under(10, 2.0, 2).replicas(), 4);
+    let mut env = Fixture::deployed("env");
+    assert_eq!(env.apply_load(1, 2.0, 60).replicas(), 1);
+    assert_eq!(env.apply_load(10, 2.0, 2).replicas(), 4);
     assert!(
         env.last_event()
             .ends_with("was scaled from 1 to 4: 10 requests in flight, with a target of 3 per replica."),
         "{}",
         env.last_event()
     );
-    assert_eq!(env.under(1, 22.0, 1).replicas(), 5, "by requests per second");
-    assert_eq!(env.under(0, 0.0, 29).replicas(), 5);
-    assert_eq!(env.under(0, 0.0, 2).replicas(), 1);
+    assert_eq!(env.apply_load(1, 22.0, 1).replicas(), 5, "by requests per second");
+    assert_eq!(env.apply_load(0, 0.0, 29).replicas(), 5);
+    assert_eq!(env.apply_load(0, 0.0, 2).replicas(), 1);
     assert!(!env.world.state.function(&name("env")).unwrap().scaled_by_load);
 }
 
 #[test]
 fn a_single_spike_does_not_trigger_scaling() {
-    let mut env = Scaled::deployed("env");
-    assert_eq!(env.under(100, 0.0, 1).under(0, 0.0, 1).replicas(), 1);
+    let mut env = Fixture::deployed("env");
+    assert_eq!(env.apply_load(100, 0.0, 1).apply_load(0, 0.0, 1).replicas(), 1);
 }
 
 #[test]
 fn manual_replica_count_stays_until_the_load_needs_more() {
-    let mut env = Scaled::deployed("env");
+    let mut env = Fixture::deployed("env");
     env.world = std::mem::replace(&mut env.world, bramble()).scaled("env", 3);
-    assert_eq!(env.under(0, 0.0, 300).replicas(), 3);
-    assert_eq!(env.under(12, 0.0, 2).replicas(), 4);
-    assert_eq!(env.under(0, 0.0, 60).replicas(), 1);
+    assert_eq!(env.apply_load(0, 0.0, 300).replicas(), 3);
+    assert_eq!(env.apply_load(12, 0.0, 2).replicas(), 4);
+    assert_eq!(env.apply_load(0, 0.0, 60).replicas(), 1);
 }
 
 #[test]
 fn scaling_is_limited_by_capacity_and_the_event_says_so() {
-    let mut env = Scaled::deployed(r#"env,"limits":{"memory":"300Mi"},"requests":{"memory":"300Mi"}"#);
+    let mut env = Fixture::deployed(r#"env,"limits":{"memory":"300Mi"},"requests":{"memory":"300Mi"}"#);
     assert_eq!(
-        env.under(1000, 0.0, 10).replicas(),
+        env.apply_load(1000, 0.0, 10).replicas(),
         7,
         "room for one replica is left"
     );
@@ -138,7 +143,7 @@ fn scaling_is_limited_by_capacity_and_the_event_says_so() {
 
 #[test]
 fn scaling_is_limited_by_the_quota_and_the_event_says_so() {
-    let mut env = Scaled::deployed("env");
+    let mut env = Fixture::deployed("env");
     let world = std::mem::replace(&mut env.world, bramble());
     let before = world.state.namespace("openfaas-fn").unwrap();
     let namespace = Namespace {
@@ -149,7 +154,7 @@ fn scaling_is_limited_by_the_quota_and_the_event_says_so() {
         ..(*before).clone()
     };
     env.world = world.namespace("openfaas-fn", namespace);
-    assert_eq!(env.under(100, 0.0, 10).replicas(), 3, "each requests 64 MiB");
+    assert_eq!(env.apply_load(100, 0.0, 10).replicas(), 3, "each requests 64 MiB");
     let event = env.last_event();
     assert!(
         event.ends_with("; the namespace's quota only allows 3."),
@@ -159,8 +164,8 @@ fn scaling_is_limited_by_the_quota_and_the_event_says_so() {
 
 #[test]
 fn an_update_keeps_the_needed_replicas_but_does_not_scale_up_until_it_is_ready() {
-    let mut env = Scaled::deployed("env");
-    assert_eq!(env.under(24, 0.0, 2).replicas(), 8);
+    let mut env = Fixture::deployed("env");
+    assert_eq!(env.apply_load(24, 0.0, 2).replicas(), 8);
     let world = std::mem::replace(&mut env.world, bramble());
     env.world = world.deployed(r#"env,"labels":{"com.openfaas.scale.min":"1"}"#);
     assert_eq!(env.replicas(), 1, "the label sets the number");
@@ -205,8 +210,8 @@ fn labels_choose_measure_target_limits_and_window() {
         cpu: Cpu::from_millis(700),
         ..load
     };
-    let why = "700 millicores in use, with a target of 450 per replica".into();
-    assert_eq!(cpu.recommend(load), (2, why));
+    let reason = "700 millicores in use, with a target of 450 per replica".into();
+    assert_eq!(cpu.recommend(load), (2, reason));
     let queue = labelled(r#""com.openfaas.scale.type":"queue""#).unwrap();
     let load = Load { queued: 91, ..load };
     assert_eq!(queue.recommend(load).0, 3);
@@ -254,13 +259,13 @@ proptest! {
         load in 0_u32..40,
         noise in proptest::collection::vec(0_u32..3, 100),
     ) {
-        let mut env = Scaled::deployed("env");
+        let mut env = Fixture::deployed("env");
         for noise in &noise[..40] {
-            env.under(load + noise, 0.0, 1);
+            env.apply_load(load + noise, 0.0, 1);
         }
         let replicas = env.replicas();
         for noise in &noise[40..] {
-            env.under(load + noise, 0.0, 1);
+            env.apply_load(load + noise, 0.0, 1);
             // The noise may not have peaked yet, which can add one replica.
             prop_assert!(env.replicas() >= replicas && env.replicas() <= replicas + 1);
         }
@@ -269,24 +274,24 @@ proptest! {
     #[test]
     fn scaling_stabilises_under_a_constant_cpu_load(work in 0_u32..8_000) {
         let labels = r#"env,"labels":{"com.openfaas.scale.type":"cpu","com.openfaas.scale.target":"500"}"#;
-        let (mut env, mut measured) = (Scaled::deployed(labels), BTreeMap::new());
-        env.working(work, 60, &mut measured);
+        let (mut env, mut measured) = (Fixture::deployed(labels), BTreeMap::new());
+        env.apply_cpu_load(work, 60, &mut measured);
         let (replicas, needed) = (env.replicas(), work.div_ceil(450).max(1));
         // A surplus of up to 25% is not removed.
-        let most = (work + work / 4).div_ceil(450).max(needed + 1);
-        prop_assert!((needed - 1..=most).contains(&replicas), "{replicas} for {work}");
+        let max = (work + work / 4).div_ceil(450).max(needed + 1);
+        prop_assert!((needed - 1..=max).contains(&replicas), "{replicas} for {work}");
         for _ in 0..40 {
-            env.working(work, 1, &mut measured);
+            env.apply_cpu_load(work, 1, &mut measured);
             prop_assert_eq!(env.replicas(), replicas);
         }
     }
 }
 
 /// Deploys `env` with these `com.openfaas.scale.*` labels.
-fn with_scale_labels(labels: &[(&str, &str)]) -> Scaled {
+fn with_scale_labels(labels: &[(&str, &str)]) -> Fixture {
     let label = |(key, value): &(&str, &str)| format!(r#""com.openfaas.scale.{key}":"{value}""#);
     let labels: Vec<_> = labels.iter().map(label).collect();
-    Scaled::deployed(&format!(r#"env,"labels":{{{}}}"#, labels.join(",")))
+    Fixture::deployed(&format!(r#"env,"labels":{{{}}}"#, labels.join(",")))
 }
 
 #[test]
@@ -308,8 +313,8 @@ fn scaling_labels_change_the_number_of_replicas() {
         (&[("factor", "0")], (1, 1)),
     ] {
         let mut env = with_scale_labels(labels);
-        let busy = env.under(12, 30.0, 3).replicas();
-        let idle = env.under(0, 0.0, 40).replicas();
+        let busy = env.apply_load(12, 30.0, 3).replicas();
+        let idle = env.apply_load(0, 0.0, 40).replicas();
         assert_eq!((busy, idle), expected, "{labels:?}");
     }
 }

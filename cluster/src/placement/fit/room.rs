@@ -13,7 +13,7 @@ use crate::placement::{
 };
 
 /// Returns the largest number of replicas that `fits`. All smaller numbers must fit too.
-pub(super) fn most(fits: impl Fn(u32) -> bool) -> u32 {
+pub(super) fn max_fitting(fits: impl Fn(u32) -> bool) -> u32 {
     let (mut good, mut bad) = (0, MAX_REPLICAS + 1);
     while bad - good > 1 {
         let middle = good.midpoint(bad);
@@ -40,11 +40,11 @@ pub(super) struct Nodes<'a> {
 }
 
 /// One node's capacity for a function.
-struct Place {
+struct NodeCapacity {
     id: NodeId,
     /// The total requests of other functions on the node.
     others: Amounts,
-    most: u32,
+    max_replicas: u32,
     /// The reason why the node accepts no replicas, or no additional ones.
     reason: Option<Reason>,
 }
@@ -58,13 +58,13 @@ impl<'a> Nodes<'a> {
 
     /// Returns the room for `request` on each node, sorted by name. `is_unchanged` is whether the function's current
     /// replicas already match the request.
-    pub(super) fn room(&self, request: PlacementRequest<'_>, stays: bool) -> Vec<NodeRoom> {
-        let room = |place: Place| {
-            let reason = place.reason.filter(|_| place.most == 0);
+    pub(super) fn room(&self, request: PlacementRequest<'_>, is_unchanged: bool) -> Vec<NodeRoom> {
+        let room = |node: NodeCapacity| {
+            let reason = node.reason.filter(|_| node.max_replicas == 0);
             let message = reason.as_ref().map(Reason::message);
             NodeRoom {
-                name: self.draft.state.node_name(place.id),
-                most: place.most,
+                name: self.draft.state.node_name(node.id),
+                most: node.max_replicas,
                 free_bytes: match reason {
                     Some(Reason::Memory { free, .. }) => Some(free.bytes()),
                     _ => None,
@@ -72,21 +72,25 @@ impl<'a> Nodes<'a> {
                 reason: message,
             }
         };
-        let mut all: Vec<_> = self.places(request, stays).into_iter().map(room).collect();
+        let mut all: Vec<_> = self
+            .capacities(request, is_unchanged)
+            .into_iter()
+            .map(room)
+            .collect();
         all.sort_by(|one, other| one.name.cmp(&other.name));
         all
     }
 
     /// Replaces the function's replicas with `replicas` new ones, spread evenly as the scheduler would.
     pub(super) fn take(&mut self, request: PlacementRequest<'_>, mut replicas: u32) {
-        let mut places = self.places(request, false);
+        let mut nodes = self.capacities(request, false);
         // Larger nodes take the remainder and whatever small nodes cannot hold.
-        places.sort_by_key(|place| (place.most, Reverse(place.id)));
-        let mut left = u32::try_from(places.len()).unwrap_or(u32::MAX);
-        for place in places {
-            let share = place.most.min(replicas / left);
+        nodes.sort_by_key(|node| (node.max_replicas, Reverse(node.id)));
+        let mut left = u32::try_from(nodes.len()).unwrap_or(u32::MAX);
+        for node in nodes {
+            let share = node.max_replicas.min(replicas / left);
             let taken = times(capacity::request(request.spec), share);
-            self.requested.insert(place.id, place.others.plus(taken));
+            self.requested.insert(node.id, node.others.plus(taken));
             replicas -= share;
             left -= 1;
         }
@@ -94,7 +98,7 @@ impl<'a> Nodes<'a> {
 
     /// Returns the number of a function's replicas on each node, and their total requests, which include draining
     /// replicas.
-    fn own(&self, name: &FunctionName) -> BTreeMap<NodeId, (u32, Amounts)> {
+    fn usage(&self, name: &FunctionName) -> BTreeMap<NodeId, (u32, Amounts)> {
         let mut own: BTreeMap<NodeId, (u32, Amounts)> = BTreeMap::new();
         for (_, replica) in self.draft.state.replicas_of(name) {
             let (count, amounts) = own.entry(replica.node).or_default();
@@ -104,14 +108,14 @@ impl<'a> Nodes<'a> {
         own
     }
 
-    fn places(&self, request: PlacementRequest<'_>, stays: bool) -> Vec<Place> {
-        let (own, each) = (self.own(&request.spec.name), capacity::request(request.spec));
+    fn capacities(&self, request: PlacementRequest<'_>, is_unchanged: bool) -> Vec<NodeCapacity> {
+        let (own, each) = (self.usage(&request.spec.name), capacity::request(request.spec));
         let mut refusals = self.draft.refusals(request);
         // The function's own replicas release their capacity.
         refusals.retain(|_, reason| !matches!(reason, Reason::Memory { .. } | Reason::Cpu { .. }));
         let nodes = self.draft.state.nodes().iter();
         let places = nodes.map(|(&id, node)| {
-            let (has, amounts) = own.get(&id).copied().unwrap_or_default();
+            let (existing, amounts) = own.get(&id).copied().unwrap_or_default();
             let others = self
                 .requested
                 .get(&id)
@@ -123,17 +127,17 @@ impl<'a> Nodes<'a> {
                 .remove(&id)
                 .or_else(|| no_room(node, others, each))
                 .or(is_short.then_some(Reason::ShortOfMemory));
-            let room = || most(|replicas| no_room(node, others, times(each, replicas)).is_none());
-            let most = match reason {
+            let room = || max_fitting(|replicas| no_room(node, others, times(each, replicas)).is_none());
+            let max_replicas = match reason {
                 None => room(),
-                Some(Reason::ShortOfMemory) => room().min(has),
-                Some(Reason::Cordoned) if stays && !node.is_emptied() => has,
+                Some(Reason::ShortOfMemory) => room().min(existing),
+                Some(Reason::Cordoned) if is_unchanged && !node.is_evacuating() => existing,
                 Some(_) => 0,
             };
-            Place {
+            NodeCapacity {
                 id,
                 others,
-                most,
+                max_replicas,
                 reason,
             }
         });

@@ -12,7 +12,7 @@ fn admin() -> World {
     bramble().user("admin", Role::Admin, None)
 }
 
-fn answers(world: &World, user: &str, question: Value) -> Vec<Fit> {
+fn predict_all(world: &World, user: &str, question: Value) -> Vec<Fit> {
     let memory = LeaderMemory::new(&world.state, moment(0));
     fit(
         &world.state,
@@ -22,13 +22,13 @@ fn answers(world: &World, user: &str, question: Value) -> Vec<Fit> {
     )
 }
 
-fn answer(world: &World, function: Value) -> Fit {
-    answers(world, "admin", json!({"functions": [function]})).remove(0)
+fn predict(world: &World, function: Value) -> Fit {
+    predict_all(world, "admin", json!({"functions": [function]})).remove(0)
 }
 
 fn scaled(world: &World, service: &str, replicas: u64) -> Room {
     let question = json!({"functions": [{"service": service}], "replicas": replicas});
-    answers(world, "admin", question).remove(0).room.unwrap()
+    predict_all(world, "admin", question).remove(0).room.unwrap()
 }
 
 fn sized(service: &str, mib: u32) -> Value {
@@ -38,7 +38,7 @@ fn sized(service: &str, mib: u32) -> Value {
 /// Returns the number of replicas that fit on each node that has room for any.
 fn spread(room: &Room) -> Vec<usize> {
     let all = room.nodes.iter().map(|node| usize::try_from(node.most).unwrap());
-    all.filter(|most| *most > 0).collect()
+    all.filter(|count| *count > 0).collect()
 }
 
 #[test]
@@ -76,7 +76,7 @@ fn the_predicted_capacity_matches_what_the_planner_places() {
 #[test]
 fn each_node_without_room_has_a_reason() {
     let world = admin().node(1, 724).node(2, 279).node(3, 724).cordoned(3);
-    let room = answer(&world, sized("big", 400)).room.unwrap();
+    let room = predict(&world, sized("big", 400)).room.unwrap();
     let reasons: Vec<_> = room.nodes.iter().map(|node| node.reason.as_deref()).collect();
     let small = "not enough memory (400 MiB requested, 279 MiB of 279 MiB free)";
     assert_eq!(reasons, [None, Some(small), Some("cordoned")]);
@@ -90,8 +90,8 @@ fn a_redeployment_frees_its_capacity_but_a_new_function_with_that_name_does_not(
         .nodes(1)
         .deployed(r#"env,"requests":{"memory":"500Mi"}"#)
         .settled();
-    assert_eq!(answer(&world, sized("env", 700)).room.unwrap().most, 1);
-    let new = answers(
+    assert_eq!(predict(&world, sized("env", 700)).room.unwrap().most, 1);
+    let new = predict_all(
         &world,
         "admin",
         json!({"functions": [sized("env", 700)], "new": true}),
@@ -105,7 +105,7 @@ fn a_redeployment_frees_its_capacity_but_a_new_function_with_that_name_does_not(
 fn each_function_in_a_request_reduces_the_room_for_the_next() {
     let world = admin().nodes(2);
     let question = json!({"functions": [sized("a", 500), sized("b", 500), sized("c", 500)]});
-    let all = answers(&world, "admin", question).into_iter();
+    let all = predict_all(&world, "admin", question).into_iter();
     assert_eq!(
         all.map(|fit| fit.room.unwrap().most).collect::<Vec<_>>(),
         [2, 1, 0]
@@ -139,7 +139,7 @@ fn quotas_labels_and_permissions_apply() {
         with("d", "", "1"),
         with("e", "No where", "1"),
     ];
-    let all = answers(&world, "vera", json!({"functions": functions}));
+    let all = predict_all(&world, "vera", json!({"functions": functions}));
     let room = all[0].room.as_ref().unwrap();
     assert_eq!((room.replicas, room.most, room.limit), (5, 3, RoomLimit::Quota));
     let expected = [
@@ -162,7 +162,7 @@ fn quotas_labels_and_permissions_apply() {
 fn unknown_image_is_assumed_to_run_on_every_node() {
     let hello = json!({"service": "new", "image": "ghcr.io/me/hello:1", "secrets": ["key"]});
     let world = admin().nodes(1);
-    let unknown = answer(&world, hello.clone());
+    let unknown = predict(&world, hello.clone());
     assert_eq!(
         (unknown.problem, unknown.missing_secrets),
         (None, vec!["key".to_owned()])
@@ -173,7 +173,7 @@ fn unknown_image_is_assumed_to_run_on_every_node() {
     let world = world
         .deployed(r#"old,"image":"ghcr.io/me/hello:1""#)
         .image_found("old", &["linux/amd64"]);
-    let room = answer(&world, hello).room.unwrap();
+    let room = predict(&world, hello).room.unwrap();
     assert_eq!((room.image_known, room.most), (true, 0));
     assert!(
         room.nodes[0]
@@ -192,7 +192,7 @@ fn a_similar_available_name_is_suggested() {
         .deployed("cows")
         .deployed("cows-2")
         .deployed(&long);
-    for (typed, is, free) in [
+    for (typed, status, free) in [
         ("pigs", NameIs::Free, "pigs"),
         ("cows", NameIs::Taken, "cows-3"),
         ("cows-2", NameIs::Taken, "cows-3"),
@@ -201,11 +201,11 @@ fn a_similar_available_name_is_suggested() {
         ("🦊", NameIs::Invalid, "function"),
         (&long, NameIs::Taken, &long[..55]),
     ] {
-        let fit = answer(&world, sized(typed, 64));
-        assert_eq!((fit.name, fit.free_name.as_str()), (is, free), "{typed}");
+        let fit = predict(&world, sized(typed, 64));
+        assert_eq!((fit.name, fit.free_name.as_str()), (status, free), "{typed}");
         assert!(fit.problem.is_none() && fit.room.is_some(), "{fit:?}");
     }
-    let both = answers(
+    let both = predict_all(
         &world,
         "admin",
         json!({"functions": [sized("Pigs", 64), sized("pigs", 64)]}),

@@ -11,7 +11,7 @@ use std::{
 
 use api::{FunctionName, Generation, Memory, NodeId, ReplicaId, leader::sync::Phase};
 
-use super::rollout::{Replicas, assign, choose, placement};
+use super::rollout::{Replicas, assign, choose_to_drain, placement};
 use crate::{
     functions::{Function, Mobility},
     placement::{
@@ -23,14 +23,14 @@ use crate::{
 };
 
 /// How long the routes must be stable before the first move, because a node with a loose cable comes and goes.
-const QUIET: Duration = Duration::from_secs(60);
+const FIRST_MOVE_DELAY: Duration = Duration::from_secs(60);
 
 /// The quiet time before each further move.
-const PAUSE: Duration = Duration::from_secs(10);
+const NEXT_MOVE_DELAY: Duration = Duration::from_secs(10);
 
 /// A node takes a replica from another only if it has more free memory, by at least its capacity divided by this
 /// number.
-const MUCH: u64 = 8;
+const MARGIN_DIVISOR: u64 = 8;
 
 /// The leader's record of moves. A new leader drains a replica that a move has just started, and decides again.
 #[derive(Clone, Debug, Default)]
@@ -43,7 +43,7 @@ pub struct Rebalancer {
     moving: Option<Move>,
     /// Moves that are not known to have succeeded, so that a replica that cannot start on a node is not sent there
     /// repeatedly.
-    made: BTreeSet<Move>,
+    attempted: BTreeSet<Move>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -65,16 +65,18 @@ impl Move {
     }
 
     /// Whether the new replica is still starting.
-    fn is_under_way(&self, state: &State) -> bool {
-        let mut its = state.replicas_of(&self.function);
+    fn is_in_progress(&self, state: &State) -> bool {
+        let mut replicas = state.replicas_of(&self.function);
         let is_new = |replica: &Replica| replica.node == self.to && replica.phase == Phase::Starting;
-        self.is_valid(state) && its.any(|(_, replica)| is_new(replica))
+        self.is_valid(state) && replicas.any(|(_, replica)| is_new(replica))
     }
 
     fn has_succeeded(&self, state: &State) -> bool {
-        let there = state.replicas_of(&self.function);
-        let mut there = there.filter(|(_, replica)| replica.node == self.to).peekable();
-        there.peek().is_some() && there.all(|(_, replica)| replica.phase == Phase::Ready)
+        let on_target = state.replicas_of(&self.function);
+        let mut on_target = on_target
+            .filter(|(_, replica)| replica.node == self.to)
+            .peekable();
+        on_target.peek().is_some() && on_target.all(|(_, replica)| replica.phase == Phase::Ready)
     }
 }
 
@@ -86,34 +88,38 @@ impl Rebalancer {
 
     /// Returns the next move, if one is due. The `unavailable` nodes accept no new replicas.
     pub fn decide(&mut self, state: &State, unavailable: BTreeSet<NodeId>, now: Moment) -> Option<Action> {
-        if let Some(last) = self.moving.take_if(|last| !last.is_under_way(state))
+        if let Some(last) = self.moving.take_if(|last| !last.is_in_progress(state))
             && last.has_succeeded(state)
         {
-            self.made.remove(&last);
+            self.attempted.remove(&last);
         }
         let mut all = state.replicas().values();
         let is_busy = self.moving.is_some() || all.any(|replica| replica.is_draining());
         if is_busy || self.routes != state.routes_revision() {
             (self.routes, self.since) = (state.routes_revision(), now);
         }
-        let pause = if self.found_move { PAUSE } else { QUIET };
+        let pause = if self.found_move {
+            NEXT_MOVE_DELAY
+        } else {
+            FIRST_MOVE_DELAY
+        };
         if now.since(self.since) < pause {
             return None;
         }
         self.since = now;
-        self.made.retain(|made| made.is_valid(state));
+        self.attempted.retain(|attempt| attempt.is_valid(state));
         let draft = Draft::new(state).with_short_of_memory(unavailable);
-        let next = next(&draft, &self.made);
+        let next = next(&draft, &self.attempted);
         self.found_move = next.is_some();
         let (next, action) = next?;
-        self.made.insert(next.clone());
+        self.attempted.insert(next.clone());
         self.moving = Some(next);
         Some(action)
     }
 }
 
 /// Returns a worthwhile move that is not in `attempted`.
-fn next(draft: &Draft<'_>, made: &BTreeSet<Move>) -> Option<(Move, Action)> {
+fn next(draft: &Draft<'_>, attempted: &BTreeSet<Move>) -> Option<(Move, Action)> {
     let state = draft.state;
     state.functions().iter().find_map(|(name, function)| {
         let to = better_node(draft, name, function)?;
@@ -123,7 +129,7 @@ fn next(draft: &Draft<'_>, made: &BTreeSet<Move>) -> Option<(Move, Action)> {
             to,
             epoch: state.node(to)?.epoch,
         };
-        if made.contains(&next) {
+        if attempted.contains(&next) {
             return None;
         }
         let place = vec![placement(name, function, to)];
@@ -150,7 +156,7 @@ fn better_node(draft: &Draft<'_>, name: &FunctionName, function: &Function) -> O
     for (_, replica) in &replicas {
         *counts.entry(replica.node).or_default() += 1;
     }
-    let leaving = choose(&replicas, 1, draft);
+    let leaving = choose_to_drain(&replicas, 1, draft);
     let from = state.replica(*leaving.first()?)?.node;
     let to = draft.schedule(PlacementRequest::of(function), &counts).ok()?;
     // A cordoned node keeps its replicas, and one that is being emptied loses them anyway.
@@ -160,12 +166,12 @@ fn better_node(draft: &Draft<'_>, name: &FunctionName, function: &Function) -> O
 
     let count = |node: NodeId| counts.get(&node).copied().unwrap_or(0);
     let memory = function.spec.memory_request();
-    let free_there = draft.free_memory(to).saturating_sub(memory);
-    let free_here = draft.free_memory(from).saturating_add(memory);
-    let of = capacity::for_replicas(&state.node(to)?.facts).memory;
-    let much = Memory::from_bytes(of.bytes() / MUCH);
+    let target_free = draft.free_memory(to).saturating_sub(memory);
+    let source_free = draft.free_memory(from).saturating_add(memory);
+    let total = capacity::for_replicas(&state.node(to)?.facts).memory;
+    let margin = Memory::from_bytes(total.bytes() / MARGIN_DIVISOR);
     let spreads = count(from) > count(to) + 1;
-    let relieves = count(from) > count(to) && free_there >= free_here.saturating_add(much);
+    let relieves = count(from) > count(to) && target_free >= source_free.saturating_add(margin);
     (spreads || relieves && !guests::belongs_on(state, function, from, to)).then_some(to)
 }
 
@@ -213,14 +219,14 @@ mod tests {
     }
 
     /// Takes Pi `number` offline, and brings it back.
-    fn back(world: World, number: u128) -> World {
+    fn after_outage(world: World, number: u128) -> World {
         world.down(number).settled().up(number).settled()
     }
 
     #[test]
     fn a_function_spreads_again_over_a_node_that_came_back() {
         let world = bramble().nodes(2).deployed("env").scaled("env", 4).settled();
-        let world = back(world, 2);
+        let world = after_outage(world, 2);
         assert_eq!(world.spread("env"), [(1, 4)]);
         let (world, moves) = balanced(world);
         assert_eq!((world.spread("env"), moves), (vec![(1, 2), (2, 2)], 2));
@@ -232,7 +238,7 @@ mod tests {
             let world = (0..count).fold(bramble().nodes(3), |world, number| {
                 world.deployed(&format!("f{number}")).settled()
             });
-            balanced(back(world, 3))
+            balanced(after_outage(world, 3))
         };
         let on_third = |world: &World| world.state.replicas_on(pi(3)).count();
         let (world, _) = many(12);
@@ -244,7 +250,7 @@ mod tests {
     #[test]
     fn a_move_waits_for_a_quiet_minute_and_is_not_repeated_if_it_fails() {
         let world = bramble().nodes(2).deployed("env").scaled("env", 2).settled();
-        let world = back(world, 2);
+        let world = after_outage(world, 2);
         let mut rebalancer = Rebalancer::default();
         assert_eq!(rebalancer.decide(&world.state, BTreeSet::new(), moment(0)), None);
         assert_eq!(
@@ -303,7 +309,7 @@ mod tests {
                     .settled()
             });
             let lost = lost.index(nodes.len()) as u128 + 1;
-            let (world, _) = balanced(back(world, lost));
+            let (world, _) = balanced(after_outage(world, lost));
             prop_assert!(next(&Draft::new(&world.state), &BTreeSet::new()).is_none());
         }
     }

@@ -20,7 +20,7 @@ use crate::{
         guests::Hosts,
         packages,
         schedule::{self, Draft, PlacementRequest, Reason},
-        workers::{Workers, most_workers},
+        workers::{Workers, max_workers},
     },
     state::action::Action,
 };
@@ -39,14 +39,14 @@ pub(super) struct Rollout<'a, 'd> {
     /// Replicas on nodes that are down.
     lost: Replicas<'a>,
     /// The number of draining replicas on nodes that are up. Their capacity will be free soon.
-    leaving: usize,
+    draining: usize,
     place: Vec<Placement>,
     drain: BTreeSet<ReplicaId>,
     refusals: BTreeMap<NodeId, Reason>,
 }
 
 /// The result of a rollout step.
-pub(super) struct Done {
+pub(super) struct RolloutStep {
     /// The step to propose, if any.
     pub(super) assign: Option<Action>,
     /// Each node's reason for rejecting a replica. Empty if all replicas were placed.
@@ -72,7 +72,7 @@ impl<'a, 'd> Rollout<'a, 'd> {
             fresh: Vec::new(),
             old: Vec::new(),
             lost: Vec::new(),
-            leaving: 0,
+            draining: 0,
             place: Vec::new(),
             drain: BTreeSet::new(),
             refusals: BTreeMap::new(),
@@ -98,17 +98,17 @@ impl<'a, 'd> Rollout<'a, 'd> {
                     || (replica.phase == Phase::Failing && unfit)
             };
             // On a failed card, even a ready replica may fail every call, because the card may be unreadable too.
-            let is_to_move = node.is_emptied() || rollout.draft.has_failed_card(replica.node);
+            let must_move = node.is_evacuating() || rollout.draft.has_failed_card(replica.node);
             if rollout.draft.is_expected(node) && replica.version == function.version {
                 rollout.fresh.push((id, replica));
             } else if node.phase == NodePhase::Down {
                 rollout.lost.push((id, replica));
             } else if replica.is_draining() {
-                rollout.leaving += 1;
+                rollout.draining += 1;
             } else if evicted.contains(&id) || misplaced() {
-                rollout.leaving += 1;
+                rollout.draining += 1;
                 rollout.drain.insert(id);
-            } else if replica.version == function.version && !is_to_move {
+            } else if replica.version == function.version && !must_move {
                 rollout.fresh.push((id, replica));
             } else {
                 rollout.old.push((id, replica));
@@ -123,19 +123,19 @@ impl<'a, 'd> Rollout<'a, 'd> {
         is_moving: bool,
         workers: Option<&Workers>,
         hosts: &mut Hosts<'a>,
-    ) -> Done {
+    ) -> RolloutStep {
         if let Some(workers) = workers {
             self.place_workers(workers);
         }
         self.place_missing(hosts);
         if !self.refusals.is_empty() && self.place.is_empty() {
-            self.take_place();
+            self.replace_in_place();
         }
         self.drain_forbidden();
         self.drain_surplus(is_moving, workers);
         self.drop_lost();
         let refusals = std::mem::take(&mut self.refusals);
-        Done {
+        RolloutStep {
             assign: self.into_assign(),
             refusals,
         }
@@ -148,15 +148,15 @@ impl<'a, 'd> Rollout<'a, 'd> {
     /// Places the workers that fit. A job can run with fewer, so the rest are not reported as refusals.
     fn place_workers(&mut self, workers: &Workers) {
         let request = PlacementRequest::of(self.function);
-        let most = most_workers(self.function) as usize;
+        let limit = max_workers(self.function) as usize;
         for (node, count) in &workers.counts {
-            let there = self
+            let existing = self
                 .fresh
                 .iter()
                 .filter(|(_, replica)| replica.node == *node)
                 .count();
-            for _ in there..*count as usize {
-                if self.fresh.len() + self.old.len() + self.place.len() < most
+            for _ in existing..*count as usize {
+                if self.fresh.len() + self.old.len() + self.place.len() < limit
                     && self.draft.worker_refusal(*node, request).is_none()
                 {
                     self.draft.add(*node, capacity::request(request.spec));
@@ -208,32 +208,32 @@ impl<'a, 'd> Rollout<'a, 'd> {
     ///
     /// Most replicas use less than they request, so old and new briefly run together where memory allows. Elsewhere,
     /// the old ones are drained first, and below the wanted number only once the new version has proved to work.
-    fn take_place(&mut self) {
+    fn replace_in_place(&mut self) {
         let proven = self
             .fresh
             .iter()
             .all(|(_, replica)| replica.phase == Phase::Ready);
         let complete = self.fresh.len() + self.old.len() >= self.wanted();
-        if self.old.is_empty() || self.leaving > 0 || !proven {
+        if self.old.is_empty() || self.draining > 0 || !proven {
             return;
         }
         let nodes: BTreeSet<NodeId> = self.old.iter().map(|(_, replica)| replica.node).collect();
-        let places = nodes
+        let options = nodes
             .into_iter()
             .filter_map(|node| Some((node, self.room_on(node)?)));
-        let places: Vec<_> = places.collect();
+        let options: Vec<_> = options.collect();
         let request = capacity::request(&self.function.spec);
         let is_free = |(node, _): &&(NodeId, _)| {
             self.draft
                 .has_available(*node, request.memory.saturating_add(self.draft.unmeasured(*node)))
         };
-        if let Some((node, _)) = places.iter().find(is_free) {
+        if let Some((node, _)) = options.iter().find(is_free) {
             self.draft.add(*node, request);
             self.place.push(placement(self.name, self.function, *node));
             self.refusals.clear();
             return;
         }
-        if places
+        if options
             .iter()
             .any(|(node, _)| self.draft.has_available(*node, request.memory))
         {
@@ -241,7 +241,7 @@ impl<'a, 'd> Rollout<'a, 'd> {
             self.refusals.clear();
             return;
         }
-        let leaving = places.into_iter().map(|(_, leaving)| leaving);
+        let leaving = options.into_iter().map(|(_, leaving)| leaving);
         if (complete || !self.fresh.is_empty())
             && let Some(leaving) = leaving.min_by_key(Vec::len)
         {
@@ -270,15 +270,15 @@ impl<'a, 'd> Rollout<'a, 'd> {
             return None;
         }
         let mut requested = self.draft.requested(node_id);
-        let mut its: Replicas<'a> = self
+        let mut old_replicas: Replicas<'a> = self
             .old
             .iter()
             .filter(|(_, r)| r.node == node_id)
             .copied()
             .collect();
-        its.sort_by_key(|(id, replica)| (replica.phase == Phase::Ready, Reverse(*id)));
+        old_replicas.sort_by_key(|(id, replica)| (replica.phase == Phase::Ready, Reverse(*id)));
         let mut leaving = Vec::new();
-        for (id, replica) in its {
+        for (id, replica) in old_replicas {
             requested = requested.minus(capacity::request_of(replica));
             leaving.push(id);
             if schedule::no_room(node, requested, capacity::request(spec)).is_none() {
@@ -291,8 +291,8 @@ impl<'a, 'd> Rollout<'a, 'd> {
     /// Drains replicas whose egress is no longer allowed, if the version that would replace them is failing or no node
     /// will accept it.
     fn drain_forbidden(&mut self) {
-        let before = &self.function.older_egress;
-        if before.is_empty() {
+        let older_egress = &self.function.older_egress;
+        if older_egress.is_empty() {
             return;
         }
         let fails = |(_, replica): &(ReplicaId, &Replica)| replica.phase == Phase::Failing;
@@ -304,11 +304,12 @@ impl<'a, 'd> Rollout<'a, 'd> {
         }
         let allowed = self.draft.state.egress(&self.function.spec);
         let allowed = allowed.unwrap_or(Egress::ALL);
-        let (kept, forbidden): (Replicas<'a>, Replicas<'a>) = self.old.iter().partition(|(_, replica)| {
-            let reached = before.get(&replica.version);
-            reached.is_none_or(|reached| allowed.allows(reached))
-        });
-        self.old = kept;
+        let (permitted, forbidden): (Replicas<'a>, Replicas<'a>) =
+            self.old.iter().partition(|(_, replica)| {
+                let egress = older_egress.get(&replica.version);
+                egress.is_none_or(|egress| allowed.allows(egress))
+            });
+        self.old = permitted;
         self.drain.extend(forbidden.into_iter().map(|(id, _)| id));
     }
 
@@ -323,7 +324,7 @@ impl<'a, 'd> Rollout<'a, 'd> {
         let too_many = self.fresh.len().saturating_sub(wanted + arriving);
         let mut victims = match workers {
             Some(workers) => workers.surplus(&self.fresh, wanted),
-            None => choose(&self.fresh, too_many, self.draft),
+            None => choose_to_drain(&self.fresh, too_many, self.draft),
         };
 
         let (old_ready, old_rest): (Replicas<'a>, Replicas<'a>) = self
@@ -331,9 +332,13 @@ impl<'a, 'd> Rollout<'a, 'd> {
             .iter()
             .partition(|(_, replica)| replica.phase == Phase::Ready);
         let all = self.fresh.len() + self.place.len() + self.old.len();
-        victims.extend(choose(&old_rest, all.saturating_sub(wanted), self.draft));
+        victims.extend(choose_to_drain(&old_rest, all.saturating_sub(wanted), self.draft));
         let serving = ready(&self.fresh) + old_ready.len();
-        victims.extend(choose(&old_ready, serving.saturating_sub(wanted), self.draft));
+        victims.extend(choose_to_drain(
+            &old_ready,
+            serving.saturating_sub(wanted),
+            self.draft,
+        ));
         self.fresh.retain(|(id, _)| !victims.contains(id));
         self.old.retain(|(id, _)| !victims.contains(id));
         self.drain.extend(victims);
@@ -389,12 +394,12 @@ pub(super) fn assign(
         let room = capacity::for_replicas(&node.facts);
         // This exceeds the capacity if a replica starts alongside the one that it replaces.
         let requested = draft.requested(placement.node);
-        let relied = NodePrecondition {
+        let precondition = NodePrecondition {
             epoch: node.epoch,
             memory: room.memory.max(requested.memory),
             cpu: room.cpu.max(requested.cpu),
         };
-        Some((placement.node, relied))
+        Some((placement.node, precondition))
     });
     Action::Placement(PlacementAction::Assign {
         relies_on: Preconditions {
@@ -408,7 +413,7 @@ pub(super) fn assign(
 
 /// Chooses `number` replicas to drain. It prefers replicas that are not serving, then the node with the most replicas,
 /// then the node with the least free memory, then the newest replica.
-pub(super) fn choose(replicas: &Replicas<'_>, number: usize, draft: &Draft<'_>) -> Vec<ReplicaId> {
+pub(super) fn choose_to_drain(replicas: &Replicas<'_>, number: usize, draft: &Draft<'_>) -> Vec<ReplicaId> {
     if number == 0 {
         return Vec::new();
     }
@@ -420,14 +425,14 @@ pub(super) fn choose(replicas: &Replicas<'_>, number: usize, draft: &Draft<'_>) 
     }
     let mut chosen = Vec::new();
     for _ in 0..number.min(left.len()) {
-        let least = left.iter().enumerate().min_by_key(|(_, (id, replica))| {
-            let (of_node, free) = nodes.get(&replica.node).copied().unwrap_or_default();
-            (serving_rank(replica.phase), Reverse(of_node), free, Reverse(*id))
+        let best = left.iter().enumerate().min_by_key(|(_, (id, replica))| {
+            let (count, free) = nodes.get(&replica.node).copied().unwrap_or_default();
+            (serving_rank(replica.phase), Reverse(count), free, Reverse(*id))
         });
-        let Some((at, _)) = least else { break };
-        let (id, replica) = left.swap_remove(at);
-        if let Some((of_node, free)) = nodes.get_mut(&replica.node) {
-            *of_node -= 1;
+        let Some((index, _)) = best else { break };
+        let (id, replica) = left.swap_remove(index);
+        if let Some((count, free)) = nodes.get_mut(&replica.node) {
+            *count -= 1;
             *free = free.saturating_add(replica.memory);
         }
         chosen.push(id);

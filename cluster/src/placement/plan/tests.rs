@@ -513,10 +513,10 @@ fn a_replica_that_fits_nowhere_else_stays_on_a_drained_node() {
 fn replicas_stay_on_shut_down_nodes_during_the_boot_grace_period() {
     let world = bramble().nodes(2).deployed("env").scaled("env", 2).settled();
     let world = world.ordered_off(&[1, 2]).down(1).down(2).up(1);
-    let steps = |all_start| {
+    let steps = |nodes_booting| {
         let observed = Observed {
             leader: pi(1),
-            all_start,
+            nodes_booting,
             ..Observed::default()
         };
         plan(&world.state, &observed).actions.len()

@@ -11,7 +11,7 @@ use api::{
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reason {
     /// The node is not reporting to the leader.
-    OutOfReach,
+    Unreachable,
     /// The node was admitted, but has not reported yet.
     Joining,
     /// The node is cordoned.
@@ -75,7 +75,7 @@ pub enum Reason {
         /// The node's unrequested memory.
         free: Memory,
         /// The node's memory for replicas.
-        of: Memory,
+        total: Memory,
     },
     /// Not enough CPU is left.
     Cpu {
@@ -84,7 +84,7 @@ pub enum Reason {
         /// The node's unrequested CPU.
         free: Cpu,
         /// The node's CPU for replicas.
-        of: Cpu,
+        total: Cpu,
     },
     /// The node reports a lasting memory shortage.
     ShortOfMemory,
@@ -96,8 +96,8 @@ impl Reason {
     /// Whether the node would have room if other replicas left.
     pub fn is_temporary(&self) -> bool {
         match self {
-            Self::Memory { wanted, of, .. } => wanted <= of,
-            Self::Cpu { wanted, of, .. } => wanted <= of,
+            Self::Memory { wanted, total, .. } => wanted <= total,
+            Self::Cpu { wanted, total, .. } => wanted <= total,
             _ => false,
         }
     }
@@ -106,7 +106,7 @@ impl Reason {
 impl ToMessage for Reason {
     fn message(&self) -> Message {
         match self {
-            Self::OutOfReach => message!("placement.node-offline", "unplugged or unreachable"),
+            Self::Unreachable => message!("placement.node-offline", "unplugged or unreachable"),
             Self::Joining => message!("placement.node-joining", "admitted, but not online yet"),
             Self::Cordoned => message!("placement.node-cordoned", "cordoned"),
             Self::SwitchedOff => message!(
@@ -169,21 +169,21 @@ impl ToMessage for Reason {
                 "functions are not allowed to use {devices} on it; an admin can allow this with `bramble nodes devices {node} --allow {wanted}`",
                 devices = refused,
                 node,
-                wanted = wanted.typed()
+                wanted = wanted.to_argument()
             ),
-            Self::Memory { wanted, free, of } => message!(
+            Self::Memory { wanted, free, total } => message!(
                 "placement.not-enough-memory",
                 "not enough memory ({wanted} requested, {free} of {total} free)",
                 wanted,
                 free,
-                total = of
+                total
             ),
-            Self::Cpu { wanted, free, of } => message!(
+            Self::Cpu { wanted, free, total } => message!(
                 "placement.not-enough-cpu",
                 "not enough CPU ({wanted} requested, {free} of {total} free)",
                 wanted,
                 free,
-                total = of
+                total
             ),
             Self::ShortOfMemory => message!(
                 "placement.low-on-memory",

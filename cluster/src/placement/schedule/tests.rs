@@ -151,9 +151,9 @@ fn built_in_images_run_on_every_node() {
 fn a_node_without_docker_runs_only_built_in_functions_and_suggests_a_fix() {
     let world = bramble().node_with(1, 924, |facts| facts.engine = EngineKind::Process);
     assert_eq!(schedule(&world, "env"), Ok(pi(1)));
-    let why = refusal(&world, r#"figlet,"image":"figlet:latest""#);
+    let reason = refusal(&world, r#"figlet,"image":"figlet:latest""#);
     assert_eq!(
-        why,
+        reason,
         "its engine (process) runs only built-in functions, not figlet:latest; install Docker on it, or use a built-in \
          image (bramble/…)"
     );

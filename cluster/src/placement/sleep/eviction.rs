@@ -6,7 +6,7 @@ use api::{
     Cpu, FunctionName, FunctionSpec, Memory, NodeId, functions::images::built_in, leader::sync::Phase,
 };
 
-use super::{Idle, evict};
+use super::{IdleTracker, evict};
 use crate::{
     PlacementAction,
     nodes::NodePhase,
@@ -20,13 +20,13 @@ use crate::{
 };
 
 /// How long a function must be idle before it is evicted for a waiting call. Nodes report their calls once a second.
-const FOR_A_CALL: Duration = Duration::from_secs(2);
+const MIN_IDLE_FOR_CALL: Duration = Duration::from_secs(2);
 
 /// How long a function must be idle before it is evicted for a function that has no replica and no caller.
-const FOR_A_DEPLOYMENT: Duration = Duration::from_secs(10);
+const MIN_IDLE_FOR_DEPLOYMENT: Duration = Duration::from_secs(10);
 
 /// How long a pupil's function must be idle before it is evicted to restore a node's headroom.
-const FOR_HEADROOM: Duration = Duration::from_secs(30);
+const MIN_IDLE_FOR_HEADROOM: Duration = Duration::from_secs(30);
 
 /// The capacity to keep free during a lesson, so that sandboxes fit and a call need not wait for an eviction.
 const HEADROOM: Amounts = Amounts {
@@ -55,7 +55,7 @@ pub(crate) fn free(state: &State, node: NodeId, stays: impl Fn(&Replica) -> bool
     })
 }
 
-impl Idle {
+impl IdleTracker {
     /// Returns the evictions that give each function in `plan` room for its first replica, and each node its headroom.
     /// [`Self::decide`] must have seen the latest calls.
     pub fn make_room(
@@ -83,17 +83,21 @@ impl Idle {
             });
             if let Some(function) = state.function(name).filter(|_| !is_placed) {
                 let nodes = reasons.iter().filter(|(_, reason)| reason.is_temporary());
-                let least = if is_called { FOR_A_CALL } else { FOR_A_DEPLOYMENT };
+                let min_idle = if is_called {
+                    MIN_IDLE_FOR_CALL
+                } else {
+                    MIN_IDLE_FOR_DEPLOYMENT
+                };
                 eviction.reserve(
                     capacity::request(&function.spec),
                     nodes.map(|(node, _)| *node),
-                    |_, idle| idle >= least,
+                    |_, idle| idle >= min_idle,
                 );
             }
         }
         for node in state.nodes().keys() {
             eviction.reserve(HEADROOM, [*node].into_iter(), |name, idle| {
-                idle >= FOR_HEADROOM && state.is_in_lesson(name.namespace())
+                idle >= MIN_IDLE_FOR_HEADROOM && state.is_in_lesson(name.namespace())
             });
         }
         eviction
@@ -118,7 +122,7 @@ struct Eviction<'a> {
 
 impl<'a> Eviction<'a> {
     fn new(
-        idle: &Idle,
+        idle: &IdleTracker,
         state: &'a State,
         plan: &Plan,
         waiting: &BTreeMap<FunctionName, Moment>,
@@ -155,15 +159,15 @@ impl<'a> Eviction<'a> {
                     .all(|(_, replica)| replica.phase == Phase::Starting || replica.is_draining())
         };
         for replica in state.replicas().values().rev() {
-            if let Some(quiet) = idle.0.get(&replica.function)
+            if let Some(record) = idle.0.get(&replica.function)
                 && !replica.is_draining()
                 && !replica.is_guest()
                 && is_wanted(replica)
             {
                 let idle = if starts_uncalled(&replica.function) {
-                    FOR_A_CALL
+                    MIN_IDLE_FOR_CALL
                 } else {
-                    now.since(quiet.since)
+                    now.since(record.since)
                 };
                 candidates.entry(replica.node).or_default().push((idle, replica));
             }
@@ -235,26 +239,26 @@ mod tests {
     }
 
     /// Creates a full node. Only `a` and `b` may sleep. `b` was last called at 0 s, and `a` at 1 s.
-    fn full() -> (World, Idle) {
+    fn full() -> (World, IdleTracker) {
         let world = bramble().current_node(1).lesson(&["zoe"]);
         let functions = ["a.zoe", "b.zoe", "awake"].into_iter();
         let world = functions
             .fold(world, |world, function| world.deployed(&sized(function, 230)))
             .settled();
-        let mut idle = Idle::default();
+        let mut idle = IdleTracker::default();
         idle.decide(&world.state, &BTreeMap::new(), false, moment(0));
         let calls = [(
             name("a.zoe"),
             Calls {
                 started: 1,
-                under_way: 0,
+                in_flight: 0,
             },
         )];
         idle.decide(&world.state, &calls.into(), false, moment(1000));
         (world, idle)
     }
 
-    fn evicted(world: &World, idle: &Idle, called: Option<&str>, seconds: u64) -> String {
+    fn evicted(world: &World, idle: &IdleTracker, called: Option<&str>, seconds: u64) -> String {
         let waiting = called
             .iter()
             .map(|function| (name(function), moment(0)))
@@ -295,7 +299,7 @@ mod tests {
         let world = functions.fold(world, |world, function| {
             world.deployed(&sized(function, 300)).planned()
         });
-        let mut idle = Idle::default();
+        let mut idle = IdleTracker::default();
         idle.decide(&world.state, &BTreeMap::new(), false, moment(0));
         assert_eq!(evicted(&world, &idle, None, 0), "");
         assert_eq!(evicted(&world, &idle, Some("new"), 0), "b");
@@ -337,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lesson_keeps_headroom() {
+    fn idle_pupil_functions_are_evicted_to_keep_headroom() {
         let (world, idle) = full();
         assert_eq!(evicted(&world, &idle, None, 29), "");
         assert_eq!(evicted(&world, &idle, None, 40), "b");

@@ -61,7 +61,7 @@ impl Batch {
         let specs = calls
             .iter()
             .filter_map(|call| Some(&state.function(&call.function)?.spec));
-        let unscheduled = specs.filter(|spec| spec.written_schedule().is_none());
+        let unscheduled = specs.filter(|spec| spec.schedule_annotation().is_none());
         QueueAction::QueueEvents {
             fired: unscheduled.map(|spec| (spec.name.clone(), now)).collect(),
             handled: self.handled.clone(),

@@ -223,7 +223,7 @@ fn loops_end_and_delivery_resumes_after_a_pause() {
     let a_third: Reaction = |_| vec!["env".to_owned()];
     let new_names: Reaction =
         |call| Vec::from_iter((call.function.name() == "a").then(|| format!("f{}", call.event.number)));
-    for (deploys, most_rounds) in [(each_other, 11), (a_third, 7), (new_names, 100)] {
+    for (deploys, max_rounds) in [(each_other, 11), (a_third, 7), (new_names, 100)] {
         let mut world = bramble()
             .deployed(&on("a", "function.deployed"))
             .deployed(&on("b", "function.deployed"));
@@ -231,7 +231,7 @@ fn loops_end_and_delivery_resumes_after_a_pause() {
         world = world.deployed("env");
         let mut guard = LoopGuard::default();
         for round in 0.. {
-            assert!(round <= most_rounds);
+            assert!(round <= max_rounds);
             let batch = pass(&mut world, &mut guard, round * 20);
             if batch.calls.is_empty() {
                 assert!(batch.dropped[0].1.contains("repeated too often"));

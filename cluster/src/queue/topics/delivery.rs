@@ -47,15 +47,19 @@ pub(super) struct Delivery {
 impl Delivery {
     /// Returns the functions that receive this copy.
     pub(super) fn recipients(&mut self, record: &Record, message: &Message) -> Vec<FunctionName> {
-        let wants_it = |name: &FunctionName| {
-            let mut filters = record.functions.get(name).into_iter().flat_map(|it| &it.filters);
+        let is_subscribed = |name: &FunctionName| {
+            let mut filters = record
+                .functions
+                .get(name)
+                .into_iter()
+                .flat_map(|subscriber| &subscriber.filters);
             filters.any(|filter| topic::matches(filter, message.topic))
         };
         let all = || {
             record
                 .functions
                 .keys()
-                .filter(|name| wants_it(name))
+                .filter(|name| is_subscribed(name))
                 .cloned()
                 .collect()
         };
@@ -64,36 +68,38 @@ impl Delivery {
         }
         let listed = record.subscriptions.iter();
         let mut matching: Vec<_> = listed
-            .filter(|one| topic::matches(&one.filter, message.topic))
+            .filter(|subscription| topic::matches(&subscription.filter, message.topic))
             .collect();
-        if matching.iter().any(|one| one.granted) {
-            matching.retain(|one| one.granted);
+        if matching.iter().any(|subscription| subscription.granted) {
+            matching.retain(|subscription| subscription.granted);
         } else {
             // A message may arrive before its subscription is known to be granted. Only its own identifiers are certain then.
-            matching.sort_by_key(|one| !message.subscriptions.contains(&one.id));
+            matching.sort_by_key(|subscription| !message.subscriptions.contains(&subscription.id));
         }
-        let ids = matching.iter().map(|one| one.id);
+        let ids = matching.iter().map(|subscription| subscription.id);
         let carried: Vec<u32> = ids.filter(|id| message.subscriptions.contains(id)).collect();
         if carried.is_empty() {
             // The backlog of an inherited session has no identifiers, and ends where a subscription's identifier first
             // appears. Later copies without an identifier come from stale subscriptions.
-            let is_taken = if record.inherited {
-                !matching.iter().any(|one| self.seen.contains(&one.id))
+            let is_accepted = if record.inherited {
+                !matching
+                    .iter()
+                    .any(|subscription| self.seen.contains(&subscription.id))
             } else {
                 message.subscriptions.is_empty()
             };
-            return if is_taken { all() } else { Vec::new() };
+            return if is_accepted { all() } else { Vec::new() };
         }
         if record.inherited {
             self.seen.extend(&carried);
         }
         let (digest, expected) = &mut self.expected;
-        let this = message.digest();
-        if *digest != this || !carried.iter().all(|id| expected.contains_key(id)) {
-            (*digest, *expected) = (this, routes(record, &matching, message.topic));
+        let current_digest = message.digest();
+        if *digest != current_digest || !carried.iter().all(|id| expected.contains_key(id)) {
+            (*digest, *expected) = (current_digest, routes(record, &matching, message.topic));
         }
         let functions = carried.iter().filter_map(|id| expected.remove(id));
-        functions.flatten().filter(wants_it).collect()
+        functions.flatten().filter(is_subscribed).collect()
     }
 
     /// Stops expecting copies of the latest message, because the copy for a shared subscription may have gone to
@@ -108,12 +114,19 @@ impl Delivery {
 /// Plain filters all use the oldest plain subscription, because a backlog at the broker has no copies for newer ones. A
 /// shared filter uses its own subscription, which gets only some of the messages.
 fn routes(record: &Record, matching: &[&Subscription], topic: &str) -> BTreeMap<u32, Vec<FunctionName>> {
-    let mut routes: BTreeMap<_, _> = matching.iter().map(|one| (one.id, Vec::new())).collect();
-    let plain = matching.iter().find(|one| !topic::is_shared(&one.filter));
+    let mut routes: BTreeMap<_, _> = matching
+        .iter()
+        .map(|subscription| (subscription.id, Vec::new()))
+        .collect();
+    let plain = matching
+        .iter()
+        .find(|subscription| !topic::is_shared(&subscription.filter));
     for (name, function) in &record.functions {
         let filters = function.filters.iter();
         let filters: Vec<_> = filters.filter(|filter| topic::matches(filter, topic)).collect();
-        let own = matching.iter().find(|one| filters.contains(&&one.filter));
+        let own = matching
+            .iter()
+            .find(|subscription| filters.contains(&&subscription.filter));
         let route = if filters.iter().any(|filter| !topic::is_shared(filter)) {
             // Until its plain subscription exists, a function that had a shared one keeps using that.
             plain.or(own).or(matching.first())

@@ -67,19 +67,29 @@ impl Record {
 
     /// Returns the subscriptions that are known to exist, oldest first.
     pub(super) fn granted(&self) -> impl Iterator<Item = &Subscription> {
-        self.subscriptions.iter().filter(|one| one.granted)
+        self.subscriptions
+            .iter()
+            .filter(|subscription| subscription.granted)
     }
 
     /// Lists `filter` if it is new, and returns its identifier. The identifier derives from the filter, so that
     /// leaders agree on it during an update, when no record can be written. `salt` distinguishes it from an earlier
     /// subscription whose messages may still be waiting.
     pub(super) fn add(&mut self, filter: &str, salt: u32) -> u32 {
-        if let Some(known) = self.subscriptions.iter().find(|one| one.filter == filter) {
+        if let Some(known) = self
+            .subscriptions
+            .iter()
+            .find(|subscription| subscription.filter == filter)
+        {
             return known.id;
         }
         let fnv = |hash: u32, byte: u8| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
         let mut id = filter.bytes().fold(0x811C_9DC5 ^ salt, fnv) % MAX_ID + 1;
-        while self.subscriptions.iter().any(|one| one.id == id) {
+        while self
+            .subscriptions
+            .iter()
+            .any(|subscription| subscription.id == id)
+        {
             id = id % MAX_ID + 1;
         }
         self.subscriptions.push(Subscription {
@@ -92,7 +102,7 @@ impl Record {
 
     /// Records whether `filter` is known to exist. A newly granted subscription becomes the newest.
     pub(super) fn set_granted(&mut self, filter: &str, granted: bool) {
-        let changes = |one: &Subscription| one.filter == filter && one.granted != granted;
+        let changes = |entry: &Subscription| entry.filter == filter && entry.granted != granted;
         if let Some(index) = self.subscriptions.iter().position(changes) {
             let subscription = self.subscriptions.remove(index);
             self.subscriptions.push(Subscription {

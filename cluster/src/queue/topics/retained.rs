@@ -32,7 +32,7 @@ struct Newcomer {
 
 impl Retained {
     /// Records that the functions with topics have changed.
-    pub(super) fn follow(
+    pub(super) fn update(
         &mut self,
         before: &BTreeMap<FunctionName, Subscriber>,
         after: &BTreeMap<FunctionName, Subscriber>,

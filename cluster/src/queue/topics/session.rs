@@ -27,7 +27,7 @@ const RETRY_DENIED_S: u32 = 60;
 const RETRY_FATAL_S: u32 = 900;
 
 /// Seconds that the broker has to respond to a request.
-const ANSWER_S: u32 = 20;
+const RESPONSE_TIMEOUT_S: u32 = 20;
 
 /// Seconds after a change by which any backlog is assumed to have arrived, even if messages never pause.
 const BACKLOG_S: u32 = 45;
@@ -81,7 +81,7 @@ pub struct Session {
     /// Whether the record has to be saved before the next request.
     is_unsaved: bool,
     /// The number of functions and their latest version, when their topics were last read.
-    followed: Option<(usize, u64)>,
+    synced: Option<(usize, u64)>,
     /// The subscriptions that should exist.
     desired: BTreeSet<String>,
     /// Granted subscriptions that a resumed session may lack, because a broker that loses power returns to its last save.
@@ -126,7 +126,7 @@ impl Session {
 
     /// Whether there is a reason to be connected: topics to receive, or subscriptions to remove.
     pub fn is_needed(&self, state: &State) -> bool {
-        !self.record.subscriptions.is_empty() || super::are_wanted(state)
+        !self.record.subscriptions.is_empty() || super::has_subscribers(state)
     }
 
     /// Whether the broker should discard what it has stored for this client when it connects.
@@ -154,11 +154,13 @@ impl Session {
         }
         // With MQTT 3.1.1, subscribing again would also deliver the retained messages again.
         let repeatable = record.granted().filter(|_| identifiers);
-        self.unconfirmed = repeatable.map(|one| one.filter.clone()).collect();
+        self.unconfirmed = repeatable
+            .map(|subscription| subscription.filter.clone())
+            .collect();
         broker.clone_into(&mut record.broker);
         record.identifiers = identifiers;
         self.needs_clean_start = false;
-        self.followed = None;
+        self.synced = None;
         self.delivery = Delivery::default();
         self.leaving.clear();
         self.changed();
@@ -185,7 +187,7 @@ impl Session {
 
     /// Returns the next step, or `None` if there is nothing to do for now.
     pub fn step(&mut self, state: &State) -> Option<Step> {
-        self.follow(state);
+        self.sync_topics(state);
         if self.request.is_some() {
             return None;
         }
@@ -218,7 +220,7 @@ impl Session {
     }
 
     /// Records the broker's response to the latest request.
-    pub fn answered(&mut self, is_granted: bool) {
+    pub fn record_response(&mut self, is_granted: bool) {
         let Some(request) = self.request.take() else {
             return;
         };
@@ -226,7 +228,9 @@ impl Session {
         self.suspect.take_if(|suspect| *suspect == filter);
         self.changed();
         if !request.is_subscribe {
-            self.record.subscriptions.retain(|one| one.filter != filter);
+            self.record
+                .subscriptions
+                .retain(|subscription| subscription.filter != filter);
             self.leaving.remove(&filter);
             self.removals = self.removals.wrapping_add(1);
         } else if is_granted {
@@ -243,7 +247,7 @@ impl Session {
 
     /// Returns the functions that `message` triggers.
     pub fn receive(&mut self, state: &State, message: &Message) -> Vec<FunctionName> {
-        self.follow(state);
+        self.sync_topics(state);
         (self.is_active, self.quiet_s) = (true, 0);
         let mut functions = self.delivery.recipients(&self.record, message);
         functions.retain(|name| self.retained.admits(name, message) && !state.is_suspended(name));
@@ -267,7 +271,7 @@ impl Session {
         if self.is_idle() && (self.quiet_s >= RETAINED_S || self.unchanged_s >= BACKLOG_S) {
             self.retained.expire();
         }
-        self.is_idle() || self.unchanged_s < ANSWER_S
+        self.is_idle() || self.unchanged_s < RESPONSE_TIMEOUT_S
     }
 
     /// Returns the reason why messages for a function's `filter` are not arriving, if there is one.
@@ -279,7 +283,12 @@ impl Session {
             let is_wider = !topic::is_shared(other) && topic::matches(other, topic::unshared(filter));
             other == filter || (may_stand_in && is_wider && self.desired.contains(other))
         };
-        if !is_settling && self.record.granted().any(|one| covers(&one.filter)) {
+        if !is_settling
+            && self
+                .record
+                .granted()
+                .any(|subscription| covers(&subscription.filter))
+        {
             return None;
         }
         Some(match self.refused.get(filter) {
@@ -327,20 +336,20 @@ impl Session {
     }
 
     /// Reads the functions' topics if they may have changed.
-    fn follow(&mut self, state: &State) {
+    fn sync_topics(&mut self, state: &State) {
         let versions = state.functions().values().map(|function| function.version);
         let functions = Some((state.functions().len(), versions.max().unwrap_or(0)));
-        if self.followed == functions {
+        if self.synced == functions {
             return;
         }
         let subscribers = subscribers(state);
-        if subscribers != self.record.functions || self.followed.is_none() {
-            self.retained.follow(&self.record.functions, &subscribers);
+        if subscribers != self.record.functions || self.synced.is_none() {
+            self.retained.update(&self.record.functions, &subscribers);
             self.is_unsaved |= subscribers != self.record.functions;
             self.record.functions = subscribers;
             self.plan();
         }
-        self.followed = functions;
+        self.synced = functions;
     }
 
     /// Chooses the desired subscriptions, and lists those that are new.
@@ -350,7 +359,7 @@ impl Session {
         let wanted = self.record.wanted();
         self.record
             .subscriptions
-            .retain(|one| one.granted || !is_refused(&one.filter) || wanted.contains(&one.filter));
+            .retain(|entry| entry.granted || !is_refused(&entry.filter) || wanted.contains(&entry.filter));
         let allowed = wanted.into_iter().filter(|filter| !is_refused(filter)).collect();
         self.desired = if self.record.identifiers {
             // A covered filter is needed only for its retained messages.
@@ -375,7 +384,7 @@ impl Session {
     /// Returns the next filter to subscribe to. A filter qualifies if it is new or unconfirmed, needs its retained
     /// messages, or is due for a retry.
     fn next_addition(&self) -> Option<String> {
-        let granted: BTreeSet<_> = self.record.granted().map(|one| &one.filter).collect();
+        let granted: BTreeSet<_> = self.record.granted().map(|entry| &entry.filter).collect();
         let is_needed = |filter: &&String| {
             let fetches = || !self.record.identifiers && self.fetches(filter).next().is_some();
             let is_certain = granted.contains(filter) && !self.unconfirmed.contains(*filter);
@@ -385,7 +394,7 @@ impl Session {
             self.record
                 .functions
                 .values()
-                .any(|one| one.filters.contains(filter))
+                .any(|entry| entry.filters.contains(filter))
         };
         let mut refused = self.refused.iter();
         let retry = refused.find(|(filter, refusal)| refusal.retry_in_s == 0 && is_wanted(*filter));
@@ -425,15 +434,15 @@ impl Session {
         // The backlog may have copies only for the old subscription. A shared subscription cannot wait, because it
         // takes messages from other clients.
         let has_backlog = self.quiet_s == 0 && self.unchanged_s < BACKLOG_S;
-        for one in &mut self.record.subscriptions {
-            let stays = if one.granted {
-                has_backlog && !topic::is_shared(&one.filter)
+        for subscription in &mut self.record.subscriptions {
+            let stays = if subscription.granted {
+                has_backlog && !topic::is_shared(&subscription.filter)
             } else {
-                self.refused.contains_key(&one.filter)
+                self.refused.contains_key(&subscription.filter)
             };
-            if !stays && !self.desired.contains(&one.filter) {
-                self.is_unsaved |= take(&mut one.granted);
-                self.leaving.insert(one.filter.clone());
+            if !stays && !self.desired.contains(&subscription.filter) {
+                self.is_unsaved |= take(&mut subscription.granted);
+                self.leaving.insert(subscription.filter.clone());
             }
         }
     }

@@ -28,11 +28,11 @@ struct Style {
     combines: bool,
 }
 
-const FIVE: Style = Style {
+const MQTT_5: Style = Style {
     identifiers: true,
     combines: false,
 };
-const THREE: Style = Style {
+const MQTT_3: Style = Style {
     identifiers: false,
     combines: false,
 };
@@ -160,7 +160,7 @@ impl Link {
                 self.connect();
             }
             Some(Step::Subscribe { filter, .. }) if self.denied.contains(&&*filter) => {
-                self.session.answered(false)
+                self.session.record_response(false)
             }
             Some(Step::Subscribe { filter, id, retained }) => {
                 assert_eq!(topic::check(&filter), Ok(()));
@@ -171,11 +171,11 @@ impl Link {
                     self.backlog.extend(packets);
                 }
                 self.subscriptions.insert(filter, id);
-                self.session.answered(true);
+                self.session.record_response(true);
             }
             Some(Step::Unsubscribe(filter)) => {
                 self.subscriptions.remove(&filter);
-                self.session.answered(true);
+                self.session.record_response(true);
             }
         }
         true
@@ -213,7 +213,7 @@ impl Link {
 
 #[test]
 fn rejected_wildcard_filter_does_not_block_narrower_filters() {
-    for style in [FIVE, THREE] {
+    for style in [MQTT_5, MQTT_3] {
         let mut link = Link::new(style);
         (link.denied, link.fatal) = (vec!["#"], "door/#");
         link.deploy("all", "#");
@@ -237,7 +237,7 @@ fn rejected_wildcard_filter_does_not_block_narrower_filters() {
 
 #[test]
 fn overlapping_filters_get_a_notice_without_subscription_ids() {
-    let mut link = Link::new(THREE);
+    let mut link = Link::new(MQTT_3);
     link.denied = vec!["home/+/+"];
     link.deploy("kind", "home/+/power");
     link.deploy("device", "home/plug/+");
@@ -254,7 +254,7 @@ fn overlapping_filters_get_a_notice_without_subscription_ids() {
 
 #[test]
 fn a_shared_filter_runs_only_for_its_share() {
-    let mut link = Link::new(FIVE);
+    let mut link = Link::new(MQTT_5);
     link.deploy("audit", "jobs/#");
     link.deploy("worker", "$share/g/jobs/a");
     link.settle();
@@ -268,7 +268,7 @@ fn a_shared_filter_runs_only_for_its_share() {
 
 #[test]
 fn covered_filters_do_not_multiply_the_copies_at_the_broker() {
-    let mut link = Link::new(FIVE);
+    let mut link = Link::new(MQTT_5);
     link.publish("home/plug/power", true);
     link.deploy("plug", "home/plug/power");
     link.deploy("all", "#, home/#, home/+/power, +/plug/+");
@@ -288,7 +288,7 @@ fn covered_filters_do_not_multiply_the_copies_at_the_broker() {
 
 #[test]
 fn a_function_with_many_topics_does_not_delay_anothers_subscription() {
-    let mut link = Link::new(FIVE);
+    let mut link = Link::new(MQTT_5);
     let many: Vec<_> = (0..200).map(|number| format!("a/{number}")).collect();
     link.deploy("many", &many.join(","));
     link.deploy("one", "z");
@@ -300,7 +300,7 @@ fn a_function_with_many_topics_does_not_delay_anothers_subscription() {
 
 #[test]
 fn switching_from_a_shared_to_a_plain_filter_loses_no_message() {
-    let mut link = Link::new(FIVE);
+    let mut link = Link::new(MQTT_5);
     link.deploy("worker", "$share/g/jobs/a");
     link.settle();
     link.deploy("worker", "jobs/a");
@@ -311,7 +311,7 @@ fn switching_from_a_shared_to_a_plain_filter_loses_no_message() {
 
 #[test]
 fn identical_messages_each_run_the_function() {
-    let mut link = Link::new(FIVE);
+    let mut link = Link::new(MQTT_5);
     link.deploy("bell", "door/+, +/front");
     link.settle();
     for _ in 0..3 {
@@ -323,7 +323,7 @@ fn identical_messages_each_run_the_function() {
 
 #[test]
 fn a_session_without_a_record_delivers_its_backlog_and_is_then_replaced() {
-    for style in [FIVE, THREE] {
+    for style in [MQTT_5, MQTT_3] {
         let mut link = Link::new(style);
         link.deploy("log", "garden/#");
         link.subscriptions = ["garden/#", "+/stale"]
@@ -339,7 +339,7 @@ fn a_session_without_a_record_delivers_its_backlog_and_is_then_replaced() {
 
 #[test]
 fn stale_copies_are_ignored_under_continuous_traffic() {
-    let mut link = Link::new(FIVE);
+    let mut link = Link::new(MQTT_5);
     link.deploy("log", "garden/#");
     link.subscriptions.insert("garden/x".to_owned(), None);
     link.change_leader();
@@ -351,7 +351,7 @@ fn stale_copies_are_ignored_under_continuous_traffic() {
 
 #[test]
 fn retained_messages_run_for_a_new_broker_but_not_an_expired_session() {
-    let mut link = Link::new(FIVE);
+    let mut link = Link::new(MQTT_5);
     link.publish("door", true);
     link.deploy("bell", "door");
     assert_eq!(link.ran(), ["bell"]);
@@ -365,7 +365,7 @@ fn retained_messages_run_for_a_new_broker_but_not_an_expired_session() {
 
 #[test]
 fn subscriptions_are_restored_when_the_broker_resumes_an_older_session() {
-    let mut link = Link::new(FIVE);
+    let mut link = Link::new(MQTT_5);
     link.publish("door", true);
     link.deploy("bell", "door");
     assert_eq!(link.ran(), ["bell"]);
@@ -422,7 +422,7 @@ fn check_history(style: Style, events: Vec<Event>) {
     let mut link = Link::new(style);
     let mut functions = BTreeMap::<FunctionName, Vec<&str>>::new();
     let mut topics = BTreeMap::new();
-    let mut owed = BTreeSet::new();
+    let mut expected_runs = BTreeSet::new();
     let matches = |filters: &[&str], topic| filters.iter().any(|filter| topic::matches(filter, topic));
     let is_plain = |filters: &[&str]| !filters.iter().any(|filter| topic::is_shared(filter));
     for event in events {
@@ -435,20 +435,20 @@ fn check_history(style: Style, events: Vec<Event>) {
                 // A shared subscription has a backlog of its own, which does not carry over.
                 let carries_over = before == filters || (is_plain(&before) && is_plain(&filters));
                 let wants = |number: &u32| matches(&filters, topics[number]);
-                owed.retain(|(name, number)| *name != function || (carries_over && wants(number)));
+                expected_runs.retain(|(name, number)| *name != function || (carries_over && wants(number)));
                 link.runs
                     .retain(|(name, number)| *name != function || wants(number));
             }
             Event::Remove(function) => {
                 link.remove(function);
                 functions.remove(&name(function));
-                owed.retain(|(other, _)| *other != name(function));
+                expected_runs.retain(|(other, _)| *other != name(function));
                 link.runs.retain(|(other, _)| *other != name(function));
             }
             Event::Publish(topic, retain) => {
                 // An MQTT 3 broker duplicates messages that are published while both an old subscription and its
                 // replacement exist.
-                while style == THREE && link.step() {}
+                while style == MQTT_3 && link.step() {}
                 let number = link.publish(topic, retain);
                 topics.insert(number, topic);
                 for (function, filters) in &functions {
@@ -456,7 +456,7 @@ fn check_history(style: Style, events: Vec<Event>) {
                         .iter()
                         .all(|filter| link.session.problem(filter).is_none());
                     if is_ready && matches(filters, topic) {
-                        owed.insert((function.clone(), number));
+                        expected_runs.insert((function.clone(), number));
                     }
                 }
             }
@@ -476,7 +476,11 @@ fn check_history(style: Style, events: Vec<Event>) {
     link.settle();
     let runs: BTreeSet<_> = link.runs.iter().cloned().collect();
     assert_eq!(runs.len(), link.runs.len(), "{:?}", link.runs);
-    assert!(owed.is_subset(&runs), "lost: {:?}", owed.difference(&runs));
+    assert!(
+        expected_runs.is_subset(&runs),
+        "lost: {:?}",
+        expected_runs.difference(&runs)
+    );
 
     link.runs.clear();
     link.deploy("late", "a/+, +/x");

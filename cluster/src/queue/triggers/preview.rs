@@ -7,7 +7,7 @@ use api::{
     queue::schedule::{self, TriggerPreview, local_time},
 };
 
-use super::{Clock, Memory, since, status::clock_problem};
+use super::{Clock, Memory, reference_times, status::clock_problem};
 use crate::{functions::Function, queue::topics, state::State};
 
 /// The number of runs in a preview.
@@ -35,7 +35,7 @@ pub fn preview(
     if let Err(error) = function.spec.check_schedule() {
         preview.error = Some(error.message());
     } else if let Some(schedule) = function.spec.schedule() {
-        let (last, after) = since(state, memory, name, function, clock.now);
+        let (last, after) = reference_times(state, memory, name, function, clock.now);
         // An interval that is overdue runs immediately.
         let first = schedule.next_after(last, after.map(|after| after.max(clock.now)), clock.zone);
         let first = first.map(|first| first.max(clock.now));

@@ -8,7 +8,7 @@ use api::{
     v1::{DroppedRuns, Trigger},
 };
 
-use super::since;
+use super::reference_times;
 use crate::{
     queue::topics::{self, Session},
     state::{
@@ -124,7 +124,7 @@ pub fn trigger(state: &State, memory: &Memory, name: &FunctionName, clock: Clock
     let (spec, runs) = (&function.spec, memory.runs(state, name));
     let mut found = Findings::default();
     let mut next = None;
-    if let Some(schedule) = spec.written_schedule() {
+    if let Some(schedule) = spec.schedule_annotation() {
         found.by.push(message!(
             "triggers.by-schedule",
             "the schedule {schedule}",
@@ -141,7 +141,7 @@ pub fn trigger(state: &State, memory: &Memory, name: &FunctionName, clock: Clock
         found.problems.push(problem);
     }
     if let Some(schedule) = spec.schedule() {
-        let (last, after) = since(state, memory, name, function, clock.now);
+        let (last, after) = reference_times(state, memory, name, function, clock.now);
         next = schedule.next_after(last, after.map(|after| after.max(clock.now)), clock.zone);
         if found.problems.is_empty() {
             found.problems.extend(clock_problem(&schedule, next, clock));

@@ -285,7 +285,7 @@ fn preview_matches_the_actual_run_times() {
 #[test]
 fn a_preview_uses_the_time_zone_and_reports_problems() {
     let state = stored(r#""schedule":"0 8 * * *""#);
-    let of = |draft, now| {
+    let preview_at = |draft, now| {
         let clock = Clock {
             zone: "Europe/Berlin",
             ..clock(now)
@@ -293,16 +293,21 @@ fn a_preview_uses_the_time_zone_and_reports_problems() {
         preview(&state, &Memory::default(), &name("bell"), draft, clock).unwrap()
     };
     assert_eq!(
-        of(Some("0 8 * * *"), "2027-03-26T12:00:00Z").runs,
+        preview_at(Some("0 8 * * *"), "2027-03-26T12:00:00Z").runs,
         [
             "2027-03-27T08:00:00+01:00",
             "2027-03-28T08:00:00+02:00",
             "2027-03-29T08:00:00+02:00"
         ]
     );
-    let dormant = of(None, NOON);
+    let dormant = preview_at(None, NOON);
     assert!(dormant.is_dormant && dormant.runs.is_empty());
-    assert!(of(Some("0 0 31 2 *"), NOON).error.unwrap().contains("never runs"));
-    let unset = of(Some("@daily"), "1970-01-02T00:00:00Z");
+    assert!(
+        preview_at(Some("0 0 31 2 *"), NOON)
+            .error
+            .unwrap()
+            .contains("never runs")
+    );
+    let unset = preview_at(Some("@daily"), "1970-01-02T00:00:00Z");
     assert!(unset.runs.is_empty() && unset.warning.unwrap().contains("not set"));
 }

@@ -2,7 +2,7 @@
 
 use api::Timestamp;
 
-use super::{Event, QUIET};
+use super::{Event, REPEAT_WINDOW};
 use crate::{
     state::{
         State,
@@ -27,7 +27,7 @@ impl Change<'_> {
     /// Whether `event` was recorded within [`REPEAT_WINDOW`] of this command.
     pub(crate) fn is_recent(&self, event: &Event) -> bool {
         // Before 0.8, every event with a future time was recent, and all controllers must reach the same result.
-        !has_passed(event.time, QUIET, self.at)
+        !has_passed(event.time, REPEAT_WINDOW, self.at)
             || (event.time > self.at && !controllers_before(self.state, Release::V0_8).is_empty())
     }
 }

@@ -94,7 +94,7 @@ fn a_pi_is_rebooted_once_and_only_if_a_majority_stays_up() {
     let (world, members) = at_first_turn();
     let world = world.down(3);
     assert!(
-        matches!(when_staged(&world, &members), UpdateStep::Wait(words) if words.contains("more than half"))
+        matches!(when_staged(&world, &members), UpdateStep::Wait(message) if message.contains("more than half"))
     );
 
     let world = world.up(3);
@@ -132,7 +132,7 @@ fn a_system_is_refused_unless_it_is_newer_and_a_pi_supports_it() {
 fn system_update_needs_version_0_7_on_all_controllers() {
     let (world, _) = mixed();
     assert!(world.state.version() < 6);
-    let world = runs_now(world, 3, "0.6.0");
+    let world = with_version(world, 3, "0.6.0");
     assert_eq!(
         controllers_without(&world.state, &start_system().into()),
         ["pi-3b-plus-0003"]
@@ -148,7 +148,7 @@ fn system_update_needs_version_0_7_on_all_controllers() {
 #[test]
 fn a_stick_with_a_whole_release_offers_the_system_and_then_the_program() {
     let (mut world, _) = mixed();
-    world = runs_now(with_system(world, 4, None), 5, "0.7.0");
+    world = with_version(with_system(world, 4, None), 5, "0.7.0");
     let offered = |world: &World| {
         let mut memory = LeaderMemory::new(&world.state, moment(0));
         let mut request = report(&world.state, 2);

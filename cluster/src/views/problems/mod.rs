@@ -17,7 +17,7 @@ pub(super) use nodes::node_warnings;
 
 use crate::{
     access::permissions::{Permission, allows},
-    leader::memory::{JUST_ON_S, LeaderMemory},
+    leader::memory::{LeaderMemory, RECENT_BOOT_S},
     problems::{Onset, Problem, Survey, Tracker},
     state::State,
     time::{CLOCK_IS_SET_FROM, Moment},
@@ -58,9 +58,9 @@ impl Evidence<'_> {
 
     /// Whether the leader was elected just after it booted, which suggests that all Pis were switched on together.
     fn follows_power_on(&self) -> bool {
-        let term_s = self.now.since(self.memory.reports.began).as_secs();
+        let term_s = self.now.since(self.memory.reports.term_started).as_secs();
         self.leader_vitals()
-            .is_some_and(|vitals| (1..term_s + JUST_ON_S).contains(&vitals.uptime_s))
+            .is_some_and(|vitals| (1..term_s + RECENT_BOOT_S).contains(&vitals.uptime_s))
     }
 
     /// Whether the clock is known to be set. Otherwise it may be behind, so it cannot prove that a problem has ended.

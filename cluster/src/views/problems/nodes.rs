@@ -131,8 +131,8 @@ fn lost(evidence: &Evidence<'_>, id: NodeId, node: &Node) -> Problem {
 
 /// Converts a node's warning to a problem. All severities of a fault share a kind, so a worsening fault does not send
 /// an all-clear.
-fn from_warning(id: NodeId, its: &Node, warning: Warning) -> Problem {
-    let node = &its.facts.name;
+fn from_warning(id: NodeId, affected: &Node, warning: Warning) -> Problem {
+    let node = &affected.facts.name;
     let (kind, title) = match warning.code.as_str() {
         "power-low" | "power-dipped" => (
             "power",
@@ -158,7 +158,7 @@ fn from_warning(id: NodeId, its: &Node, warning: Warning) -> Problem {
         ),
     };
     let texts = [title, warning.sentence, warning.cure];
-    about_node(kind, id, its, warning.severity, texts)
+    about_node(kind, id, affected, warning.severity, texts)
 }
 
 fn check_controllers(&Evidence { state, memory, .. }: &Evidence<'_>, survey: &mut Survey) {

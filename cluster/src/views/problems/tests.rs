@@ -22,7 +22,7 @@ fn day(number: u64) -> Timestamp {
 }
 
 /// A bramble that Pi 1 leads.
-struct Watched {
+struct Fixture {
     world: World,
     memory: LeaderMemory,
     tracker: Tracker,
@@ -31,7 +31,7 @@ struct Watched {
     certificate_expires: Option<Timestamp>,
 }
 
-impl Watched {
+impl Fixture {
     fn new(mut world: World) -> Self {
         world.state.leader = Some(pi(1));
         let memory = LeaderMemory::new(&world.state, moment(0));
@@ -45,7 +45,7 @@ impl Watched {
         }
     }
 
-    fn hears(&mut self, node: u128, change: impl FnOnce(&mut SyncRequest)) -> &mut Self {
+    fn receive_report(&mut self, node: u128, change: impl FnOnce(&mut SyncRequest)) -> &mut Self {
         let mut request = report(&self.world.state, node);
         request.vitals.uptime_s = 1_000_000;
         change(&mut request);
@@ -71,7 +71,7 @@ impl Watched {
     fn after(&mut self, seconds: u64) -> String {
         for _ in 0..seconds / 2 {
             self.ms += 2000;
-            self.memory.failures.judge(&self.world.state, moment(self.ms));
+            self.memory.failures.evaluate(&self.world.state, moment(self.ms));
             let survey = self.survey();
             if let Some(action) = self
                 .tracker
@@ -89,20 +89,20 @@ impl Watched {
 
 #[test]
 fn a_hardware_problem_lasts_until_its_node_reports_otherwise() {
-    let mut watched = Watched::new(bramble().nodes(2));
+    let mut fixture = Fixture::new(bramble().nodes(2));
     for code in ["hot", "too-hot"] {
         let warnings = [(code, Severity::Warning), ("card-slow", Severity::Notice)];
         let warnings = warnings.map(|(code, severity)| Warning::new(code, severity, "".into(), "".into()));
         assert_eq!(
-            watched
-                .hears(2, |report| report.vitals.problems = warnings.into())
+            fixture
+                .receive_report(2, |report| report.vitals.problems = warnings.into())
                 .after(70),
             "heat"
         );
     }
-    let mut successor = Watched::new(watched.world);
+    let mut successor = Fixture::new(fixture.world);
     assert_eq!(successor.after(600), "heat");
-    assert_eq!(successor.hears(2, |_| ()).after(20), "");
+    assert_eq!(successor.receive_report(2, |_| ()).after(20), "");
 }
 
 #[test]
@@ -121,10 +121,10 @@ fn a_planned_absence_is_a_problem_only_if_the_pi_fails_to_return() {
                 nodes: [(pi(3), 1)].into(),
             });
         }
-        let mut watched = Watched::new(world.down(3));
-        watched.hears(1, |report| report.vitals.uptime_s = leaders_uptime_s);
+        let mut fixture = Fixture::new(world.down(3));
+        fixture.receive_report(1, |report| report.vitals.uptime_s = leaders_uptime_s);
         assert_eq!(
-            [watched.after(quiet_s), watched.after(20)],
+            [fixture.after(quiet_s), fixture.after(20)],
             ["", expected],
             "{order:?}"
         );
@@ -137,19 +137,19 @@ fn failing_schedule_is_a_problem_until_a_call_succeeds() {
         .nodes(1)
         .deployed(r#"env,"annotations": {"schedule": "@every 1h"}"#)
         .settled();
-    let mut watched = Watched::new(world);
+    let mut fixture = Fixture::new(world);
     let mut failed = counters("env", 1, 0);
     failed.finished = [(500, 1)].into();
-    watched
-        .hears(1, |_| ())
-        .hears(1, |report| report.counters = vec![failed]);
-    assert_eq!(watched.after(60), "schedule-failing");
+    fixture
+        .receive_report(1, |_| ())
+        .receive_report(1, |report| report.counters = vec![failed]);
+    assert_eq!(fixture.after(60), "schedule-failing");
 
-    let mut successor = Watched::new(watched.world);
-    assert_eq!(successor.hears(1, |_| ()).after(600), "schedule-failing");
+    let mut successor = Fixture::new(fixture.world);
+    assert_eq!(successor.receive_report(1, |_| ()).after(600), "schedule-failing");
     assert_eq!(
         successor
-            .hears(1, |report| report.counters = vec![counters("env", 1, 0)])
+            .receive_report(1, |report| report.counters = vec![counters("env", 1, 0)])
             .after(20),
         ""
     );
@@ -167,12 +167,12 @@ fn a_backup_dated_months_ahead_is_overdue() {
         key: Sealed::default(),
         last,
     });
-    let mut watched = Watched::new(
+    let mut fixture = Fixture::new(
         bramble()
             .nodes(1)
             .does(SettingsAction::SetStickBackups { sticks }),
     );
-    assert_eq!(watched.hears(1, |_| ()).after(4300), "backup-overdue");
+    assert_eq!(fixture.receive_report(1, |_| ()).after(4300), "backup-overdue");
 }
 
 #[test]
@@ -187,42 +187,42 @@ fn an_old_backup_is_overdue_unless_a_stick_is_plugged_in() {
         key: Sealed::default(),
         last,
     });
-    let mut watched = Watched::new(
+    let mut fixture = Fixture::new(
         bramble()
             .nodes(1)
             .does(SettingsAction::SetStickBackups { sticks }),
     );
-    assert_eq!(watched.hears(1, |_| ()).after(4300), "");
-    watched.wall = day(9);
-    assert_eq!(watched.after(4300), "backup-overdue");
-    watched.memory.sticks_seen.insert(pi(1), moment(watched.ms));
-    assert_eq!(watched.after(20), "");
+    assert_eq!(fixture.receive_report(1, |_| ()).after(4300), "");
+    fixture.wall = day(9);
+    assert_eq!(fixture.after(4300), "backup-overdue");
+    fixture.memory.sticks_seen.insert(pi(1), moment(fixture.ms));
+    assert_eq!(fixture.after(20), "");
 
     for (node, failure) in [(pi(1), Some(Message::from("It is full.").into())), (pi(2), None)] {
-        watched.world.state.apply(Command::by_bramble(
+        fixture.world.state.apply(Command::by_bramble(
             day(9),
             ProblemAction::RecordBackupResult { node, failure },
         ));
-        assert_eq!(watched.after(20), "backup-failed");
+        assert_eq!(fixture.after(20), "backup-failed");
     }
     // The full stick is removed, and the other one was up to date.
-    watched.ms += 26 * 3_600_000;
-    assert_eq!(watched.after(4300), "");
-    assert!(watched.world.state.problems.backup_failures.is_empty());
+    fixture.ms += 26 * 3_600_000;
+    assert_eq!(fixture.after(4300), "");
+    assert!(fixture.world.state.problems.backup_failures.is_empty());
 }
 
 #[test]
 fn an_unset_clock_does_not_clear_an_expiring_certificate() {
-    let mut watched = Watched::new(bramble().nodes(1));
-    watched.hears(1, |_| ());
+    let mut fixture = Fixture::new(bramble().nodes(1));
+    fixture.receive_report(1, |_| ());
     for (wall, expires, expected) in [
         (day(59), 90, ""),
         (day(61), 90, "certificate-expiring"),
         (Timestamp::default(), 90, "certificate-expiring"),
         (Timestamp::default(), 180, ""),
     ] {
-        (watched.wall, watched.certificate_expires) = (wall, Some(day(expires)));
-        assert_eq!(watched.after(20), expected);
+        (fixture.wall, fixture.certificate_expires) = (wall, Some(day(expires)));
+        assert_eq!(fixture.after(20), expected);
     }
 }
 
@@ -233,12 +233,12 @@ fn only_admins_see_problems_with_settings() {
         .down(2)
         .user("ada", Role::Admin, None)
         .user("vic", Role::Viewer, None);
-    let watched = Watched {
+    let fixture = Fixture {
         certificate_expires: Some(day(1)),
-        ..Watched::new(world)
+        ..Fixture::new(world)
     };
-    let state = &watched.world.state;
-    let current = current(state, watched.survey(), &watched.tracker);
+    let state = &fixture.world.state;
+    let current = current(state, fixture.survey(), &fixture.tracker);
     assert_eq!(
         ["ada", "vic"].map(|user| list(state, &current, user).problems.len()),
         [2, 1]

@@ -71,7 +71,10 @@ fn may_have_stick(evidence: &Evidence<'_>, node: NodeId) -> bool {
     } else {
         FAILED_STICK_INTERVAL
     };
-    evidence.now.since(seen.unwrap_or(evidence.memory.reports.began)) < limit
+    evidence
+        .now
+        .since(seen.unwrap_or(evidence.memory.reports.term_started))
+        < limit
 }
 
 fn check_backups(evidence: &Evidence<'_>, survey: &mut Survey) {

@@ -72,7 +72,7 @@ fn check_schedules(evidence: &Evidence<'_>, survey: &mut Survey) {
     let Evidence { state, memory, .. } = *evidence;
     // Pupils' mistakes are part of a lesson, and may be private.
     let scheduled = state.functions().iter().filter(|(name, function)| {
-        function.spec.written_schedule().is_some()
+        function.spec.schedule_annotation().is_some()
             && state.pupil(name.namespace()).is_none()
             && !is_private_function(state, name)
             && state.suspension(name).is_none()

@@ -26,7 +26,7 @@ use cluster::{
     updates::UpdateChange,
 };
 
-use super::{Leader, card, facts, harness::assert_says, outline, pi};
+use super::{Leader, card, facts, harness::assert_contains, outline, pi};
 
 /// An image of 100 MiB for 64-bit Pis.
 fn images() -> Images {
@@ -92,7 +92,7 @@ fn unsuitable_node_is_rejected_for_an_app_with_a_reason() {
     ] {
         let mut leader = Leader::new();
         leader.admit(1, facts_of_1, free_mib);
-        assert_says(leader.nodes().choose(needs, None).unwrap_err(), reason);
+        assert_contains(leader.nodes().choose(needs, None).unwrap_err(), reason);
         leader.admit(2, facts(2), 1356);
         assert_eq!(leader.nodes().choose(needs, None), Ok(card(2)), "{reason}");
     }
@@ -132,7 +132,7 @@ fn apps_need_updated_controllers_and_warn_about_outdated_nodes() {
         });
     }
     assert_eq!(controllers_without(&leader.state, &action), ["pi-1"]);
-    assert_says(leader.warnings(), "Update pi-1, pi-3.");
+    assert_contains(leader.warnings(), "Update pi-1, pi-3.");
 }
 
 fn publishing(published: u16, protocol: Protocol) -> Outline {
@@ -165,10 +165,10 @@ fn a_port_conflict_names_the_owner() {
         (5353, Protocol::Udp, "Bramble itself"),
     ] {
         let refusal = leader.refusal(leader.put("other", publishing(port, protocol), card(1)));
-        assert_says(&refusal, &format!("port {port}/{protocol} "));
-        assert_says(&refusal, owner);
+        assert_contains(&refusal, &format!("port {port}/{protocol} "));
+        assert_contains(&refusal, owner);
     }
-    assert_says(leader.refusal(public(3306)), "the app shop");
+    assert_contains(leader.refusal(public(3306)), "the app shop");
     leader.does(leader.put("other", publishing(3306, Protocol::Udp), card(1)));
     leader.does(leader.put("shop", publishing(3306, Protocol::Tcp), card(2)));
 }
@@ -197,7 +197,7 @@ fn retained_volumes_are_reused_by_an_app_with_the_same_name() {
     let delete = || AppAction::DeleteVolumes {
         generation: home.generation,
     };
-    assert_says(leader.refusal(delete()), "in use");
+    assert_contains(leader.refusal(delete()), "in use");
     leader.change(AppChange::Remove { volumes: false });
     leader.settle();
     assert_eq!(leader.tasks(2), [Task::Keep]);
@@ -260,7 +260,7 @@ fn a_drain_moves_an_app_unless_it_uses_a_usb_disk() {
     leader.does(NodeAction::DrainNode { id: pi(3) });
     leader.settle();
     assert_eq!(leader.shop().home.place(), disk);
-    assert_says(leader.warnings(), "you must choose its new Pi");
+    assert_contains(leader.warnings(), "you must choose its new Pi");
 }
 
 #[test]
@@ -291,7 +291,7 @@ fn replacing_a_card_keeps_usb_volumes_and_reports_the_rest_lost() {
         [[Task::Run { leased: true }], [Task::Keep]]
     );
     let cache = view::list(leader.nodes(), leader.wall()).apps.remove(0);
-    assert_says(cache.sentence.text, "restore a backup");
+    assert_contains(cache.sentence.text, "restore a backup");
 }
 
 #[test]
@@ -339,7 +339,7 @@ fn dropped_volumes_cause_a_warning_without_a_node_report() {
         ));
         leader.warnings()
     });
-    assert_says(&warnings[1], "these volumes: data.");
+    assert_contains(&warnings[1], "these volumes: data.");
     assert_eq!([&warnings[0], &warnings[2]], [""; 2]);
 }
 
@@ -363,7 +363,7 @@ fn a_drain_pauses_after_a_failed_move_but_not_after_a_failed_standby_copy() {
     assert_eq!(leader.shop().home.node, pi(2));
     let shown =
         |leader: &Leader| view::app(leader.nodes(), "shop", leader.shop(), leader.wall()).transfer_error;
-    assert_says(shown(&leader).unwrap().text, "no space");
+    assert_contains(shown(&leader).unwrap().text, "no space");
     leader.second += 600;
     assert_eq!(shown(&leader), None);
     leader.settle();
@@ -389,7 +389,7 @@ fn a_pi_powers_off_only_after_its_apps_have_stopped() {
         // The latest report is from a time when the app had no containers.
         leader.change(AppChange::Stop);
         leader.change(AppChange::Allow(["openfaas-fn".to_owned()].into()));
-        leader.obey();
+        leader.complete_orders();
         leader.change(AppChange::Allow([].into()));
         leader.change(AppChange::Start);
         leader.does(NodeAction::Power {
@@ -435,15 +435,15 @@ fn a_move_is_not_completed_if_its_target_has_been_lost_since_it_reported() {
     leader.change(AppChange::Move(card(3)));
     (0..2).for_each(|_| assert!(leader.step()));
     assert_eq!(leader.shop().moving().unwrap().step, Step::Copying);
-    leader.obey();
+    leader.complete_orders();
     let last_step = leader.planned().remove(0);
-    assert_says(
+    assert_contains(
         leader.refusal(NodeAction::RemoveNode { id: pi(3) }),
         "pi-3 still has apps",
     );
     leader.mark(3, NodePhase::Down);
     leader.does(NodeAction::RemoveNode { id: pi(3) });
-    assert_says(leader.refusal(last_step), "changed in the meantime");
+    assert_contains(leader.refusal(last_step), "changed in the meantime");
     leader.settle();
     assert_eq!(leader.tasks(2), [Task::Run { leased: false }]);
 }
@@ -452,7 +452,7 @@ fn a_move_is_not_completed_if_its_target_has_been_lost_since_it_reported() {
 fn a_pi_with_volumes_can_be_removed_only_while_it_is_offline() {
     let mut leader = Leader::with_standby();
     for number in [2, 3] {
-        assert_says(
+        assert_contains(
             leader.refusal(NodeAction::RemoveNode { id: pi(number) }),
             "(shop)",
         );
@@ -461,28 +461,28 @@ fn a_pi_with_volumes_can_be_removed_only_while_it_is_offline() {
     leader.does(NodeAction::RemoveNode { id: pi(3) });
     assert_eq!(leader.shop().standby, None);
     leader.change(AppChange::Remove { volumes: false });
-    assert_says(leader.refusal(NodeAction::RemoveNode { id: pi(2) }), "(shop)");
+    assert_contains(leader.refusal(NodeAction::RemoveNode { id: pi(2) }), "(shop)");
 }
 
 #[test]
 fn an_app_continues_from_its_standby_copy_only_after_its_lease_has_ended() {
     let mut leader = Leader::with_standby();
     assert_eq!(leader.tasks(2), [Task::Run { leased: true }]);
-    assert_says(leader.recover().unwrap_err(), "pi-2 is online");
+    assert_contains(leader.recover().unwrap_err(), "pi-2 is online");
     leader.mark(2, NodePhase::Down);
-    leader.second += plan::FENCE.as_secs() - 1;
-    assert_says(leader.recover().unwrap_err(), "may still be running on pi-2");
+    leader.second += plan::FENCE_DELAY.as_secs() - 1;
+    assert_contains(leader.recover().unwrap_err(), "may still be running on pi-2");
     leader.second += 1;
     let outdated = AppAction::change("shop", leader.recover().unwrap());
 
     leader.mark(2, NodePhase::Up);
     let now = leader.now();
-    leader.memory.apps.note_lease(pi(2), now);
+    leader.memory.apps.renew_lease(pi(2), now);
     leader.mark(2, NodePhase::Down);
-    assert_says(leader.refusal(outdated), "changed in the meantime");
-    assert_says(leader.recover().unwrap_err(), "may still be running on pi-2");
+    assert_contains(leader.refusal(outdated), "changed in the meantime");
+    assert_contains(leader.recover().unwrap_err(), "may still be running on pi-2");
 
-    leader.second += plan::FENCE.as_secs();
+    leader.second += plan::FENCE_DELAY.as_secs();
     leader.change(leader.recover().unwrap());
     assert_eq!(
         [leader.tasks(2), leader.tasks(3)],
@@ -541,7 +541,7 @@ fn a_new_namespace_does_not_inherit_a_deleted_ones_access_to_an_app() {
             .get(HOSTS_LABEL)
             .cloned()
     };
-    assert_says(leader.refusal(allow()), "team");
+    assert_contains(leader.refusal(allow()), "team");
     leader.does(create());
     leader.does(allow());
     assert_eq!(hosts(&mut leader).unwrap(), "db.shop=198.18.1.1,shop=198.18.1.1");

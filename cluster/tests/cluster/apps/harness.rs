@@ -35,7 +35,7 @@ impl Leader {
             controller: number == 1,
             awaited: false,
         });
-        self.hear(pi(number), &request).unwrap();
+        self.receive_report(pi(number), &request).unwrap();
     }
 
     /// Creates three Pis, with the app `shop` running on the second.
@@ -92,7 +92,7 @@ impl Leader {
     }
 
     /// Lets every Pi that is up report that it has carried out its orders.
-    pub(super) fn obey(&mut self) {
+    pub(super) fn complete_orders(&mut self) {
         for (id, _) in self
             .state
             .nodes()
@@ -128,14 +128,14 @@ impl Leader {
 
     /// Takes the next steps, and returns whether there were any.
     pub(super) fn step(&mut self) -> bool {
-        self.obey();
+        self.complete_orders();
         let actions = self.planned();
         actions.iter().for_each(|action| self.does(action.clone()));
         !actions.is_empty()
     }
 
     pub(super) fn settle(&mut self) {
-        assert!((0..20).any(|_| !self.step()), "the plan never ends");
+        assert!((0..20).any(|_| !self.step()), "planning does not terminate");
     }
 
     pub(super) fn warnings(&self) -> String {
@@ -152,7 +152,7 @@ impl Leader {
 }
 
 #[track_caller]
-pub(super) fn assert_says(text: impl ToString, part: &str) {
+pub(super) fn assert_contains(text: impl ToString, part: &str) {
     let text = text.to_string();
     assert!(text.contains(part), "{text}");
 }

@@ -100,7 +100,7 @@ impl Leader {
     }
 
     /// Processes an agent's regular report, and returns the resulting actions, or `None` for a removed node.
-    fn hear(&mut self, from: NodeId, request: &SyncRequest) -> Option<Vec<Action>> {
+    fn receive_report(&mut self, from: NodeId, request: &SyncRequest) -> Option<Vec<Action>> {
         let now = self.now();
         receive(&self.state, &mut self.memory, from, request, now).ok()
     }

@@ -90,7 +90,7 @@ fn app_hostname_follows_the_bramble_name_unless_a_node_has_it() {
         taken: None,
         http_port: Some(80),
     });
-    leader.hear(pi(1), &request).unwrap();
+    leader.receive_report(pi(1), &request).unwrap();
     assert_eq!(url(&leader).unwrap(), "http://shop-home.local");
     assert_eq!(names::owner(leader.nodes(), "shop-home"), Some("shop"));
 

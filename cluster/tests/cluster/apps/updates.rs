@@ -26,7 +26,7 @@ use cluster::{
     state::versions::controllers_without,
 };
 
-use super::{Leader, card, facts, harness::assert_says, outline, pi};
+use super::{Leader, card, facts, harness::assert_contains, outline, pi};
 
 /// Returns a version of the app `shop`. Versions whose names start with `bad` never become healthy.
 fn edition(version: &str) -> Edition {
@@ -84,9 +84,12 @@ impl Pis {
             Task::Run { .. } => {
                 assert!(
                     self.running.replace(copy).is_none_or(|other| other == copy),
-                    "it runs twice"
+                    "the app is running on two copies"
                 );
-                let data = self.disks.get_mut(&copy).expect("it runs on a complete copy");
+                let data = self
+                    .disks
+                    .get_mut(&copy)
+                    .expect("the app should run on a complete copy");
                 let version = &order.images["db"].digest;
                 data.versions.push(version.clone());
                 data.versions.dedup();
@@ -218,7 +221,7 @@ impl World {
         }
     }
 
-    fn beginning(&self, version: &str, copying: Copying) -> AppAction {
+    fn begin_action(&self, version: &str, copying: Copying) -> AppAction {
         let (leader, app) = (&self.leader, self.leader.shop());
         let begin = Update::Begin {
             replaces: app.version,
@@ -232,7 +235,7 @@ impl World {
     }
 
     fn begin(&mut self, version: &str, copying: Copying) {
-        self.leader.does(self.beginning(version, copying));
+        self.leader.does(self.begin_action(version, copying));
     }
 
     fn update(&mut self, version: &str) {
@@ -341,12 +344,12 @@ fn only_an_update_of_a_healthy_app_replaces_the_earlier_version() {
     world.update("2");
     world.update("bad3");
     assert_eq!(world.copies(), ["1 2 bad3", "1 2"]);
-    assert_says(world.leader.warnings(), "has not been healthy since its update");
+    assert_contains(world.leader.warnings(), "has not been healthy since its update");
     for version in ["bad4", "bad5", "bad6"] {
         world.room().unwrap();
         world.update(version);
     }
-    assert_says(world.room().unwrap_err(), "already has 3 unused copies");
+    assert_contains(world.room().unwrap_err(), "already has 3 unused copies");
     world.begin("bad7", Copying::Skipped(None));
     world.settle();
     assert_eq!(Vec::from_iter(used(&world.leader.state).ids), ["2", "bad7"]);
@@ -357,7 +360,7 @@ fn only_an_update_of_a_healthy_app_replaces_the_earlier_version() {
     );
     assert_eq!(Vec::from_iter(used(&world.leader.state).ids), ["2"]);
     let again = plan::roll_back(world.leader.nodes(), "shop", world.leader.shop());
-    assert_says(again.unwrap_err(), "has no earlier version");
+    assert_contains(again.unwrap_err(), "has no earlier version");
 }
 
 #[test]
@@ -432,7 +435,7 @@ fn a_failed_update_reaches_the_standby_copy_only_after_a_day() {
 
 #[test]
 fn a_failed_copy_ends_an_update_but_not_a_deployment() {
-    assert_says(
+    assert_contains(
         World::new(1200).room().unwrap_err(),
         "needs 1256 MiB of disk space",
     );
@@ -441,12 +444,12 @@ fn a_failed_copy_ends_an_update_but_not_a_deployment() {
     world.pis.is_full = true;
     world.update("3");
     assert_eq!(world.copies(), ["1 2", "1"]);
-    assert_says(world.leader.warnings(), "was not updated: the card is full");
+    assert_contains(world.leader.warnings(), "was not updated: the card is full");
 
     world.begin("3", Copying::Preferred);
     world.settle();
     assert_eq!(world.copies(), ["1 2 3", "1"]);
-    assert_says(
+    assert_contains(
         world.leader.warnings(),
         "not copied before the update (the card is full)",
     );
@@ -465,7 +468,7 @@ fn pending_update_can_be_cancelled_or_replaced_but_blocks_a_move() {
         AppAction::change("shop", AppChange::Move(card(3))),
         leader.put("shop", outline(64), card(2)),
     ] {
-        assert_says(leader.refusal(action), "is being updated");
+        assert_contains(leader.refusal(action), "is being updated");
     }
     let id = leader.shop().updates.pending.as_ref().unwrap().id;
     leader.change(AppChange::Update(Update::Cancel { id, failure: None }));
@@ -491,7 +494,7 @@ fn a_rollback_after_a_move_returns_to_the_copy_and_renews_the_standby_copy() {
     world.settle();
     world.leader.mark(2, NodePhase::Down);
     let refused = plan::roll_back(world.leader.nodes(), "shop", world.leader.shop());
-    assert_says(refused.unwrap_err(), "volumes on pi-2 are not available");
+    assert_contains(refused.unwrap_err(), "volumes on pi-2 are not available");
     world.leader.mark(2, NodePhase::Up);
     world.roll_back();
     assert_eq!(world.copies(), ["1", "1 2", "1"]);
@@ -541,7 +544,7 @@ fn an_image_changes_only_if_the_variant_for_the_apps_pi_does() {
 #[test]
 fn app_updates_need_version_0_8_on_controllers_and_nodes() {
     let mut world = World::new(4000);
-    let begin = Action::from(world.beginning("2", Copying::Required));
+    let begin = Action::from(world.begin_action("2", Copying::Required));
     assert_eq!(world.leader.state.version(), 6);
     world.update("2");
     assert_eq!(world.leader.state.version(), 7);
@@ -557,7 +560,7 @@ fn app_updates_need_version_0_8_on_controllers_and_nodes() {
     );
     old.does(old.put("shop", outline(64), card(1)));
     assert_eq!(controllers_without(&old.state, &begin), ["pi-1"]);
-    assert_says(
+    assert_contains(
         plan::check_version(&old.state, old.shop()).unwrap_err(),
         "pi-1 needs Bramble 0.8",
     );

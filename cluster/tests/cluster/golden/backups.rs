@@ -6,7 +6,7 @@ use api::{Revision, Timestamp, nodes::light::LightSettings};
 use cluster::{
     Action, BackupAction, Command, FunctionAction, Outcome, SettingsAction, State,
     access::{namespaces::Namespace, permissions::Role, users::User},
-    backup::{Item, KeptFunction},
+    backup::{Item, SavedFunction},
     functions::{secrets::SecretName, source::SourceVersion},
     kv::Value,
     lessons::Lesson,
@@ -58,7 +58,7 @@ fn items() -> Vec<Item> {
         role: Role::Deployer,
         namespaces: Some(["shop".to_owned()].into()),
     };
-    let function = KeptFunction {
+    let function = SavedFunction {
         auth_required: false,
         spec,
         wanted: 2,

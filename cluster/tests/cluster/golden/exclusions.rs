@@ -58,13 +58,13 @@ fn exclusions_are_stored_and_an_app_restored_empty_needs_a_start() {
     assert_eq!(state.version(), 7);
     assert_eq!(orders(&state, id).copies[&home].task, Task::Keep);
 
-    let mut again = put("shop", 3306, false);
-    if let AppAction::PutApp { replaces, .. } = &mut again {
+    let mut redeploy = put("shop", 3306, false);
+    if let AppAction::PutApp { replaces, .. } = &mut redeploy {
         *replaces = Some(home.number);
     }
-    let refusal = state.apply(command(again.clone())).into_result().unwrap_err();
+    let refusal = state.apply(command(redeploy.clone())).into_result().unwrap_err();
     assert!(refusal.to_string().contains("restored empty: data"), "{refusal}");
-    for command in [shop(AppChange::Start), command(again)] {
+    for command in [shop(AppChange::Start), command(redeploy)] {
         state.apply(command).into_result().unwrap();
     }
     assert_eq!(orders(&state, id).copies[&home].task, Task::Run { leased: false });

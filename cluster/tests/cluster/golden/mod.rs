@@ -162,7 +162,7 @@ fn found_image() -> Arc<ImageFacts> {
 fn pin_image(version: u64, problem: Option<&str>) -> Action {
     let facts = match problem {
         None => found_image(),
-        Some(problem) => Arc::new(ImageFacts::nowhere(
+        Some(problem) => Arc::new(ImageFacts::not_found(
             problem.to_owned(),
             Timestamp::from_millis(1_795_228_830_000),
         )),
@@ -283,12 +283,12 @@ fn actions() -> Vec<(&'static str, Action)> {
     ]
 }
 
-fn sealed(what: &str) -> Sealed {
-    Sealed(format!("c2VhbGVk{what}"))
+fn sealed(suffix: &str) -> Sealed {
+    Sealed(format!("c2VhbGVk{suffix}"))
 }
 
 /// Returns actions for secrets and membership.
-fn later_actions() -> Vec<(&'static str, Action)> {
+fn secret_and_membership_actions() -> Vec<(&'static str, Action)> {
     vec![
         (
             "put-key",
@@ -367,7 +367,7 @@ fn later_actions() -> Vec<(&'static str, Action)> {
 }
 
 /// Returns actions that admit a node before it reports, and let it replace a reflashed node.
-fn newest_actions() -> Vec<(&'static str, Action)> {
+fn replacement_actions() -> Vec<(&'static str, Action)> {
     let newcomer = NodeId::from_number(3);
     let admit = Action::Node(NodeAction::AdmitNode {
         id: newcomer,
@@ -391,7 +391,7 @@ fn newest_actions() -> Vec<(&'static str, Action)> {
 }
 
 /// Returns actions that add a node with devices, and allow functions to use one of them.
-fn with_devices() -> [Action; 3] {
+fn device_actions() -> [Action; 3] {
     let found = Action::Node(NodeAction::Found {
         name: "bramble".to_owned(),
         may_rename: false,
@@ -412,7 +412,7 @@ fn with_devices() -> [Action; 3] {
 }
 
 /// Returns a bramble that a user has dissolved, and the action that dissolved it.
-fn ended() -> (State, Action) {
+fn dissolved() -> (State, Action) {
     let into = BrambleId::from_number(0x1122_3344);
     let dissolve = Action::Node(NodeAction::Dissolve { into, give_up: true });
     let mut state = State::default();
@@ -426,7 +426,7 @@ fn ended() -> (State, Action) {
     (state, dissolve)
 }
 
-fn queueing() -> Vec<(&'static str, Action)> {
+fn queue_actions() -> Vec<(&'static str, Action)> {
     let call = |id: &str| QueuedCall::new(id.to_owned(), name());
     let queue = Action::Queue(QueueAction::QueueCalls {
         file: "000102030405060708090a0b0c0d0e0f".to_owned(),
@@ -520,7 +520,7 @@ fn change_source() -> Action {
 }
 
 /// Returns actions that create a user, and open and close sessions.
-fn signing_in() -> Vec<(&'static str, Action)> {
+fn session_actions() -> Vec<(&'static str, Action)> {
     let open = |token| {
         Action::Access(AccessAction::OpenSession {
             id: SessionId::from_token(token),
@@ -549,7 +549,7 @@ fn take_card_password() -> Action {
 }
 
 /// Returns actions that drain a node and shut it down.
-fn emptying() -> [(&'static str, Action); 2] {
+fn shutdown_actions() -> [(&'static str, Action); 2] {
     let power = Action::Node(NodeAction::Power {
         action: PowerAction::Shutdown,
         nodes: BTreeMap::from([(id(), 7)]),
@@ -562,17 +562,17 @@ fn emptying() -> [(&'static str, Action); 2] {
 
 #[test]
 fn every_command_matches_its_golden_file() {
-    let (_, dissolve) = ended();
+    let (_, dissolve) = dissolved();
     let all = actions()
         .into_iter()
-        .chain(later_actions())
-        .chain(newest_actions())
-        .chain(signing_in())
-        .chain(queueing())
+        .chain(secret_and_membership_actions())
+        .chain(replacement_actions())
+        .chain(session_actions())
+        .chain(queue_actions())
         .chain(kv_actions())
-        .chain(emptying())
+        .chain(shutdown_actions())
         .chain([("set-sleep", set_sleep()), ("set-gateway", set_gateway())]);
-    let [_, admit, allow] = with_devices();
+    let [_, admit, allow] = device_actions();
     let devices = [("admit-node-with-devices", admit), ("allow-devices", allow)];
     let rescale = Action::Placement(PlacementAction::Rescale {
         name: name(),

@@ -14,7 +14,7 @@ use super::{facts, id, matches_golden};
 
 const AT: Timestamp = Timestamp::from_millis(1_795_228_830_000);
 
-fn after(actions: impl IntoIterator<Item = Action>) -> State {
+fn state_after(actions: impl IntoIterator<Item = Action>) -> State {
     let admin = AccessAction::PutUser {
         name: "ada".to_owned(),
         password_hash: "hash".to_owned(),
@@ -72,7 +72,7 @@ fn actions() -> Vec<(&'static str, Action)> {
             .into(),
         ),
     ];
-    let state = after(actions.iter().map(|(_, action)| action.clone()));
+    let state = state_after(actions.iter().map(|(_, action)| action.clone()));
     actions.push((
         "restore",
         BackupAction::Restore {
@@ -88,7 +88,7 @@ fn actions() -> Vec<(&'static str, Action)> {
 fn protection_matches_its_golden_files() {
     matches_golden(
         "state-protection",
-        &after(actions().into_iter().map(|(_, action)| action)),
+        &state_after(actions().into_iter().map(|(_, action)| action)),
     );
     for (name, action) in actions() {
         matches_golden(
@@ -102,7 +102,7 @@ fn protection_matches_its_golden_files() {
 fn an_older_controller_cannot_read_protection_and_blocks_its_use() {
     let mut facts = facts();
     "0.7.0".clone_into(&mut facts.version);
-    let outdated = after([NodeAction::AdmitNode {
+    let outdated = state_after([NodeAction::AdmitNode {
         id: id(),
         facts,
         controller: true,
@@ -116,7 +116,7 @@ fn an_older_controller_cannot_read_protection_and_blocks_its_use() {
         };
         for action in [action, admitted.into()] {
             assert_eq!(controllers_without(&outdated, &action).len(), 1, "{name}");
-            assert_eq!(after([action.clone()]).version(), 7, "{name}");
+            assert_eq!(state_after([action.clone()]).version(), 7, "{name}");
             assert_eq!(Command::by_bramble(AT, action).version(), 3, "{name}");
         }
     }

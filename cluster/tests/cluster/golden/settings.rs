@@ -46,7 +46,7 @@ fn actions() -> [(&'static str, Action); 6] {
     ]
 }
 
-fn after(actions: impl IntoIterator<Item = Action>) -> State {
+fn state_after(actions: impl IntoIterator<Item = Action>) -> State {
     let mut state = State::default();
     for action in actions {
         let outcome = state.apply(Command::by_user("ada", AT, action));
@@ -56,7 +56,7 @@ fn after(actions: impl IntoIterator<Item = Action>) -> State {
 }
 
 fn with_all() -> State {
-    after(actions().map(|(_, action)| action))
+    state_after(actions().map(|(_, action)| action))
 }
 
 fn restore(state: &State) -> Action {
@@ -81,13 +81,13 @@ fn settings_match_their_golden_files() {
 #[test]
 fn earlier_versions_refuse_a_state_with_any_of_these_settings() {
     for (kind, action) in actions() {
-        assert_eq!(after([action]).version(), 5, "{kind}");
+        assert_eq!(state_after([action]).version(), 5, "{kind}");
     }
 }
 
 #[test]
 fn a_backup_restores_name_zone_and_certificate_but_no_access_settings() {
-    let state = after([restore(&with_all())]);
+    let state = state_after([restore(&with_all())]);
     assert_eq!(state.shown_name(), "Class 4b");
     assert_eq!(state.time_zone(), Some("Europe/Berlin"));
     assert_eq!(state.https().given, Some(chain("dHdv")));
@@ -97,10 +97,10 @@ fn a_backup_restores_name_zone_and_certificate_but_no_access_settings() {
 #[test]
 fn the_first_https_authority_is_kept_and_nodes_are_notified_of_every_change() {
     let [one, two] = ["b25l", "dHdv"].map(|key| https(HttpsChange::Authority(chain(key))));
-    let state = after([one.clone(), two]);
+    let state = state_after([one.clone(), two]);
     assert_eq!(state.https().authority, Some(chain("b25l")));
     assert_eq!(routes(&state).https, Some(1));
-    let routes = routes(&after([one, https(HttpsChange::Only(true))]));
+    let routes = routes(&state_after([one, https(HttpsChange::Only(true))]));
     assert_eq!((routes.https, routes.revision.number), (Some(2), 2));
 }
 
@@ -117,7 +117,7 @@ fn the_projector_code_appears_in_no_event_or_log() {
 #[test]
 fn the_portal_uses_the_name_on_the_cards_until_one_is_set() {
     let founded = |name: &str| {
-        after([Action::Node(NodeAction::Found {
+        state_after([Action::Node(NodeAction::Found {
             name: name.to_owned(),
             may_rename: false,
         })])
@@ -134,22 +134,22 @@ fn the_limits_for_jobs_are_stored_and_restored() {
         borrowed_workers: 4,
     };
     let action = Action::Settings(SettingsAction::SetJobLimits { limits });
-    let state = after([action.clone()]);
+    let state = state_after([action.clone()]);
     matches_golden("command-set-job-limits", &Command::by_user("ada", AT, action));
     matches_golden("state-job-limits", &state);
     assert_eq!(state.version(), 6);
-    assert_eq!(after([restore(&state)]).job_limits(), limits);
+    assert_eq!(state_after([restore(&state)]).job_limits(), limits);
 }
 
 #[test]
 fn the_limits_for_console_runs_are_stored_and_restored() {
     let limits = api::runs::RunLimits { time_limit_s: 90 };
     let action = Action::Settings(SettingsAction::SetRunLimits { limits });
-    let state = after([action.clone()]);
+    let state = state_after([action.clone()]);
     matches_golden("command-set-run-limits", &Command::by_user("ada", AT, action));
     matches_golden("state-run-limits", &state);
     assert_eq!(state.version(), 7);
-    assert_eq!(after([restore(&state)]).run_limits(), limits);
+    assert_eq!(state_after([restore(&state)]).run_limits(), limits);
 }
 
 #[test]
@@ -175,5 +175,5 @@ fn the_local_name_is_stored_and_sent_to_nodes_but_not_backed_up() {
     }
     matches_golden("state-local-name", &state);
     assert_eq!(routes(&state).local_name, name);
-    assert_eq!(after([restore(&state)]).local_name(), None);
+    assert_eq!(state_after([restore(&state)]).local_name(), None);
 }

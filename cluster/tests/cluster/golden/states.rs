@@ -4,9 +4,9 @@ use api::{NodeId, Revision, Timestamp, encoding::versioned::decode};
 use cluster::{Action, Command, NodeAction, Outcome, State};
 
 use super::{
-    actions, assign, change_source, deploy_source, emptying, ended, facts, id, image_facts, kv_actions,
-    later_actions, matches_golden, newest_actions, pin_image, put, queueing, set_sleep, signing_in,
-    take_card_password, with_devices,
+    actions, assign, change_source, deploy_source, device_actions, dissolved, facts, id, image_facts,
+    kv_actions, matches_golden, pin_image, put, queue_actions, replacement_actions,
+    secret_and_membership_actions, session_actions, set_sleep, shutdown_actions, take_card_password,
 };
 use crate::message_ids::without_wording;
 
@@ -24,7 +24,7 @@ fn a_state_with_an_awaited_node_matches_its_golden_file() {
         awaited: false,
     });
     let all = [found, first].into_iter();
-    let all = all.chain(newest_actions().into_iter().map(|(_, action)| action));
+    let all = all.chain(replacement_actions().into_iter().map(|(_, action)| action));
     for (number, action) in all.enumerate() {
         let at = Timestamp::from_millis(1_795_228_830_000 + 1000 * number as u64);
         let outcome = state.apply(Command::by_bramble(at, action));
@@ -36,7 +36,7 @@ fn a_state_with_an_awaited_node_matches_its_golden_file() {
 #[test]
 fn a_state_with_secrets_and_controllers_matches_its_golden_file() {
     let mut state = State::default();
-    let begin = [
+    let setup = [
         Action::Node(NodeAction::Found {
             name: "bramble".to_owned(),
             may_rename: false,
@@ -48,9 +48,11 @@ fn a_state_with_secrets_and_controllers_matches_its_golden_file() {
             awaited: false,
         }),
     ];
-    let all = begin
-        .into_iter()
-        .chain(later_actions().into_iter().map(|(_, action)| action));
+    let all = setup.into_iter().chain(
+        secret_and_membership_actions()
+            .into_iter()
+            .map(|(_, action)| action),
+    );
     for (number, action) in all.enumerate() {
         let at = Timestamp::from_millis(1_795_228_830_000 + 1000 * number as u64);
         state.apply(Command::by_bramble(at, action));
@@ -61,7 +63,7 @@ fn a_state_with_secrets_and_controllers_matches_its_golden_file() {
 #[test]
 fn a_state_with_devices_matches_its_golden_file() {
     let mut state = State::default();
-    for action in with_devices() {
+    for action in device_actions() {
         let at = Timestamp::from_millis(1_795_228_830_000);
         let outcome = state.apply(Command::by_user("ada", at, action));
         assert!(matches!(outcome, Outcome::Applied(_)), "{outcome}");
@@ -72,8 +74,8 @@ fn a_state_with_devices_matches_its_golden_file() {
 #[test]
 fn a_state_with_a_drained_node_matches_its_golden_file() {
     let mut state = State::default();
-    let begin = actions().into_iter().take(2);
-    for (_, action) in begin.chain(emptying()) {
+    let setup = actions().into_iter().take(2);
+    for (_, action) in setup.chain(shutdown_actions()) {
         let at = Timestamp::from_millis(1_795_228_830_000);
         let outcome = state.apply(Command::by_user("ada", at, action));
         assert!(matches!(outcome, Outcome::Applied(_)), "{outcome}");
@@ -83,19 +85,19 @@ fn a_state_with_a_drained_node_matches_its_golden_file() {
 
 #[test]
 fn a_dissolved_bramble_matches_its_golden_file() {
-    let (state, _) = ended();
+    let (state, _) = dissolved();
     matches_golden("state-ended", &state);
 }
 
 #[test]
 fn a_state_with_queued_calls_matches_its_golden_file() {
     let mut state = State::default();
-    for (_, action) in queueing() {
+    for (_, action) in queue_actions() {
         let at = Timestamp::from_millis(1_795_228_830_000);
         state.apply(Command::by_bramble(at, action));
     }
     matches_golden("state-queue-2", &state);
-    was_version_1(include_str!("../../golden/state-queue.json"), &state);
+    assert_reads_version_1(include_str!("../../golden/state-queue.json"), &state);
 }
 
 #[test]
@@ -115,11 +117,11 @@ fn a_state_with_the_sleep_setting_matches_its_golden_file() {
     let at = Timestamp::from_millis(1_795_228_830_000);
     state.apply(Command::by_bramble(at, set_sleep()));
     matches_golden("state-sleep-2", &state);
-    was_version_1(include_str!("../../golden/state-sleep.json"), &state);
+    assert_reads_version_1(include_str!("../../golden/state-sleep.json"), &state);
 }
 
 /// Asserts that `written`, which 0.2 and 0.3 stored as format version 1, decodes to `state`.
-fn was_version_1(written: &str, state: &State) {
+fn assert_reads_version_1(written: &str, state: &State) {
     assert!(written.ends_with("\"v\": 1\n}\n"), "{written}");
     let read = decode::<State>(written.as_bytes()).unwrap();
     let [read, state] = [&read, state].map(|state| without_wording(&serde_json::json!({"body": state})));
@@ -129,7 +131,7 @@ fn was_version_1(written: &str, state: &State) {
 #[test]
 fn a_state_with_source_code_matches_its_golden_file() {
     let mut state = State::default();
-    let begin = actions().into_iter().map(|(_, action)| action).take(2);
+    let setup = actions().into_iter().map(|(_, action)| action).take(2);
     // An update in progress, so that an older version is still in use.
     let code = [
         deploy_source("1", "one"),
@@ -137,7 +139,7 @@ fn a_state_with_source_code_matches_its_golden_file() {
         assign(3, 1, &[]),
         deploy_source("2", "three"),
     ];
-    for (number, action) in begin.chain(code).enumerate() {
+    for (number, action) in setup.chain(code).enumerate() {
         let at = Timestamp::from_millis(1_795_228_830_000 + 1000 * number as u64);
         let outcome = state.apply(Command::by_user("ada", at, action));
         assert!(matches!(outcome, Outcome::Applied(_)), "{outcome}");
@@ -148,7 +150,7 @@ fn a_state_with_source_code_matches_its_golden_file() {
 #[test]
 fn a_state_with_a_session_matches_its_golden_file() {
     let mut state = State::default();
-    for (_, action) in signing_in() {
+    for (_, action) in session_actions() {
         let at = Timestamp::from_millis(1_795_228_830_000);
         state.apply(Command::by_bramble(at, action));
     }

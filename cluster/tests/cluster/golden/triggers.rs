@@ -13,7 +13,7 @@ use super::{facts, id, matches_golden};
 
 const AT: Timestamp = Timestamp::from_millis(1_795_228_830_000);
 
-fn after(actions: &[&Action]) -> State {
+fn state_after(actions: &[&Action]) -> State {
     let mut state = State::default();
     for action in actions {
         let outcome = state.apply(Command::by_bramble(AT, (*action).clone()));
@@ -28,11 +28,11 @@ fn actions() -> [Action; 2] {
         spec: Arc::new(FunctionSpec::check(&serde_json::from_str(bell).unwrap(), "").unwrap()),
         expect: Expect::Any,
     });
-    let state = after(&[&deploy]);
+    let state = state_after(&[&deploy]);
     let mut session = Session::new(&state);
     session.connected("mqtt://broker:1883", true, false);
     while session.step(&state).is_some() {}
-    session.answered(true);
+    session.record_response(true);
     let record = Arc::new(session.record().clone());
     [deploy, Action::Queue(QueueAction::RecordMqtt { record })]
 }
@@ -40,7 +40,7 @@ fn actions() -> [Action; 2] {
 #[test]
 fn triggers_match_their_golden_files() {
     let [deploy, record] = actions();
-    matches_golden("state-triggers", &after(&[&deploy, &record]));
+    matches_golden("state-triggers", &state_after(&[&deploy, &record]));
     matches_golden(
         "command-put-function-schedule",
         &Command::by_user("ada", AT, deploy),
@@ -52,7 +52,7 @@ fn triggers_match_their_golden_files() {
 fn new_trigger_data_is_not_written_while_a_controller_would_lose_it() {
     let mut facts = facts();
     "0.6.0".clone_into(&mut facts.version);
-    let with_old_controller = after(&[&Action::Node(NodeAction::AdmitNode {
+    let with_old_controller = state_after(&[&Action::Node(NodeAction::AdmitNode {
         id: id(),
         facts,
         controller: true,
@@ -60,6 +60,6 @@ fn new_trigger_data_is_not_written_while_a_controller_would_lose_it() {
     })]);
     for action in actions() {
         assert_eq!(controllers_without(&with_old_controller, &action).len(), 1);
-        assert_eq!(after(&[&action]).version(), 6);
+        assert_eq!(state_after(&[&action]).version(), 6);
     }
 }

@@ -27,7 +27,7 @@ impl History {
                 .node(id)
                 .expect("replicas are placed only on existing nodes");
             assert!(
-                node.phase == NodePhase::Up && !node.cordoned && !node.is_emptied(),
+                node.phase == NodePhase::Up && !node.cordoned && !node.is_evacuating(),
                 "placed on a node that accepts no replicas"
             );
             self.check_capacity(id);
@@ -36,13 +36,13 @@ impl History {
 
     fn check_capacity(&self, id: NodeId) {
         let room = capacity::for_replicas(&self.state.node(id).unwrap().facts);
-        let asked = capacity::requested(&self.state)
+        let requested = capacity::requested(&self.state)
             .get(&id)
             .copied()
             .unwrap_or_default();
         assert!(
-            asked.fits(room),
-            "{id} has {room:?}, but its replicas request {asked:?}"
+            requested.fits(room),
+            "{id} has {room:?}, but its replicas request {requested:?}"
         );
     }
 
@@ -50,33 +50,33 @@ impl History {
     /// when the routes change.
     pub(super) fn check_versions(&self, before: &State) {
         for id in self.state.nodes().keys() {
-            let (was, is) = (before.generation(*id), self.state.generation(*id));
-            if was.is_some() && desired(before, *id) == desired(&self.state, *id) {
-                assert_eq!(was, is, "the same set has the same generation");
+            let (old, new) = (before.generation(*id), self.state.generation(*id));
+            if old.is_some() && desired(before, *id) == desired(&self.state, *id) {
+                assert_eq!(old, new, "the same set has the same generation");
             } else {
-                assert!(is > was, "a changed set has a later generation");
+                assert!(new > old, "a changed set has a later generation");
             }
         }
-        let (mut was, is) = (routes(before), routes(&self.state));
-        assert!(was.revision <= is.revision);
-        if was.revision != is.revision {
-            was.revision = is.revision;
+        let (mut old, new) = (routes(before), routes(&self.state));
+        assert!(old.revision <= new.revision);
+        if old.revision != new.revision {
+            old.revision = new.revision;
         } else {
-            assert_eq!(was, is, "changed routes have a later revision");
+            assert_eq!(old, new, "changed routes have a later revision");
         }
     }
 
     /// Checks that functions exceed their quota only if it was lowered, and then use no more than before.
     pub(super) fn check_quotas(&self, before: &State) {
         for (name, namespace) in self.state.namespaces() {
-            let (quota, was, is) = (namespace.quota, before.used(&name), self.state.used(&name));
+            let (quota, old, new) = (namespace.quota, before.used(&name), self.state.used(&name));
             assert!(
-                quota.replicas.is_none() || is.replicas <= quota.replicas.max(was.replicas),
-                "{name} has the quota {quota:?}, but went from {was:?} to {is:?}"
+                quota.replicas.is_none() || new.replicas <= quota.replicas.max(old.replicas),
+                "{name} has the quota {quota:?}, but went from {old:?} to {new:?}"
             );
             assert!(
-                quota.memory.is_none() || is.memory <= quota.memory.max(was.memory),
-                "{name} has the quota {quota:?}, but went from {was:?} to {is:?}"
+                quota.memory.is_none() || new.memory <= quota.memory.max(old.memory),
+                "{name} has the quota {quota:?}, but went from {old:?} to {new:?}"
             );
         }
     }

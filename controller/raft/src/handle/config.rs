@@ -16,10 +16,10 @@ const KEEP_BEHIND_SNAPSHOT: u64 = 256;
 
 /// How many entries a member may be missing before it receives the whole state instead; more than the log keeps between
 /// two snapshots.
-const TOO_FAR_BEHIND: u64 = 2 * SNAPSHOT_AFTER;
+const MAX_REPLICATION_LAG: u64 = 2 * SNAPSHOT_AFTER;
 
 /// Maximum number of entries in one append call; the log also limits their size.
-const APPEND_AT_ONCE: u64 = 256;
+const MAX_APPEND_ENTRIES: u64 = 256;
 
 /// Configuration of a member.
 #[derive(Clone, Debug)]
@@ -66,7 +66,7 @@ impl Timings {
     }
 
     /// Returns the time after which a heartbeat is considered missed.
-    pub(crate) fn missed(self) -> Duration {
+    pub(crate) fn heartbeat_timeout(self) -> Duration {
         self.heartbeat * 3 / 2
     }
 
@@ -86,8 +86,8 @@ impl Timings {
             // A follower may lose the end of its log in a power cut. This setting makes the leader resend those entries, which it
             // otherwise never would.
             allow_log_reversion: Some(true),
-            max_payload_entries: APPEND_AT_ONCE,
-            replication_lag_threshold: TOO_FAR_BEHIND,
+            max_payload_entries: MAX_APPEND_ENTRIES,
+            replication_lag_threshold: MAX_REPLICATION_LAG,
             snapshot_policy: SnapshotPolicy::LogsSinceLast(SNAPSHOT_AFTER),
             max_in_snapshot_log_to_keep: KEEP_BEHIND_SNAPSHOT,
             ..Config::default()

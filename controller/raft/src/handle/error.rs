@@ -2,7 +2,7 @@
 
 use api::{Message, NodeId, ToMessage, encoding::versioned::DecodeError, message};
 
-use crate::{log::StoreError, network::AskError};
+use crate::{log::StoreError, network::RequestError};
 
 /// Why a controller cannot start.
 #[derive(Debug, thiserror::Error)]
@@ -42,7 +42,7 @@ pub enum ProposeError {
         leader: NodeId,
         /// Why there was no response.
         #[source]
-        source: AskError,
+        source: RequestError,
     },
     /// The command was accepted, but no majority confirmed it in time, or the leadership changed meanwhile. Whether
     /// it was or will be applied is unknown.
@@ -114,7 +114,7 @@ pub enum CallError {
     },
     /// A chunk extends beyond the declared size of its content, or that size exceeds the limit.
     #[error("the piece does not match the size of its content")]
-    BadPiece,
+    BadChunk,
     /// The chunk was sent by a former leader.
     #[error("another leader has been elected")]
     Deposed,
@@ -123,7 +123,7 @@ pub enum CallError {
     Store(#[from] StoreError),
     /// This controller cannot vote until it has caught up. See [`RaftHandle::is_behind`](super::RaftHandle::is_behind).
     #[error("this controller has a new log and does not vote until it has caught up")]
-    Learns,
+    CatchingUp,
     /// Either the caller or this controller was left out of a recovery and has not noticed.
     #[error(
         "the bramble was recovered without one of these two controllers, which must discard its state and rejoin"
@@ -131,7 +131,7 @@ pub enum CallError {
     Recovered,
     /// The caller is not a controller, or is acting on behalf of another one.
     #[error("node {from} is not allowed to make the call `{rpc}`")]
-    NotYours {
+    Forbidden {
         /// The caller.
         from: NodeId,
         /// The call.

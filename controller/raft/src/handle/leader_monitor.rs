@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// Watches the leader on behalf of one member.
-pub(super) struct Lookout<M: Machine> {
+pub(super) struct LeaderMonitor<M: Machine> {
     pub(super) id: NodeId,
     pub(super) raft: Raft<Types<M>, MachineStore<M>>,
     pub(super) elections: Arc<Elections<M>>,
@@ -33,14 +33,14 @@ pub(super) struct Lookout<M: Machine> {
     pub(super) timings: Timings,
 }
 
-impl<M: Machine> Lookout<M> {
+impl<M: Machine> LeaderMonitor<M> {
     /// Runs until Raft has stopped.
     pub(super) async fn run(self) {
-        while self.look().await.is_ok() {}
+        while self.check().await.is_ok() {}
     }
 
     /// Checks the leader once, and returns when the next check is due.
-    async fn look(&self) -> Result<(), Fatal<Types<M>>> {
+    async fn check(&self) -> Result<(), Fatal<Types<M>>> {
         let Timings {
             heartbeat,
             election_max,
@@ -52,38 +52,38 @@ impl<M: Machine> Lookout<M> {
             tick::next(self.timings.heartbeat_period()).await;
             return Ok(());
         }
-        let missed = self.timings.missed();
+        let heartbeat_timeout = self.timings.heartbeat_timeout();
         let state = self
             .raft
             .with_raft_state(|state| (*state.vote_ref(), state.vote_last_modified()));
-        let (vote, heard) = state.await?;
+        let (vote, last_contact) = state.await?;
         let leader = vote.leader_id.node_id;
         // After the lease and the longest election timeout, Raft's own timer has taken over.
-        let silence = heard
-            .map(|heard| heard.elapsed())
+        let silence = last_contact
+            .map(|last_contact| last_contact.elapsed())
             .filter(|silence| *silence < election_max * 2);
-        let follows = vote.committed && leader != self.id;
-        let is_led = follows && silence.is_some_and(|silence| silence < missed);
-        self.raft.runtime_config().tick(!is_led);
+        let is_follower = vote.committed && leader != self.id;
+        let has_live_leader = is_follower && silence.is_some_and(|silence| silence < heartbeat_timeout);
+        self.raft.runtime_config().tick(!has_live_leader);
         let pause = match silence {
-            Some(silence) if silence < missed => missed - silence,
-            Some(_) if follows => {
-                if let Some(place) = self.place(leader)
+            Some(silence) if silence < heartbeat_timeout => heartbeat_timeout - silence,
+            Some(_) if is_follower => {
+                if let Some(rank) = self.rank(leader)
                     && Peer::new(Arc::clone(&self.peers), leader)
-                        .refuses(election_max)
+                        .refuses_connection(election_max)
                         .await
                 {
-                    self.replace(vote, place).await?;
+                    self.replace_leader(vote, rank).await?;
                 }
                 heartbeat / 2
             }
-            _ => missed,
+            _ => heartbeat_timeout,
         };
         let due = Instant::now() + pause;
         sleep(pause).await;
         // This member was stalled, so heartbeats may be waiting to be read, or the leader may share its computer. Raft's
         // timer is still off, and stays off for one more lease.
-        if is_led && due.elapsed() > self.timings.election_min {
+        if has_live_leader && due.elapsed() > self.timings.election_min {
             sleep(election_max).await;
         }
         Ok(())
@@ -91,32 +91,32 @@ impl<M: Machine> Lookout<M> {
 
     /// Returns this member's rank, starting at 1, among the voters that may succeed `leader`, or `None` if it is not a
     /// voter. The highest id comes first, because it beats the others in the same term.
-    fn place(&self, leader: NodeId) -> Option<u32> {
+    fn rank(&self, leader: NodeId) -> Option<u32> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
-        let mut heirs: Vec<_> = metrics
+        let mut successors: Vec<_> = metrics
             .membership_config
             .voter_ids()
             .filter(|id| *id != leader)
             .collect();
-        heirs.sort_unstable();
+        successors.sort_unstable();
         (1..)
-            .zip(heirs.into_iter().rev())
+            .zip(successors.into_iter().rev())
             .find_map(|(place, id)| (id == self.id).then_some(place))
     }
 
     /// Drops the lease of the leader with `vote`, and stands for election when it is this member's turn.
-    async fn replace(&self, vote: VoteOf<Types<M>>, place: u32) -> Result<(), Fatal<Types<M>>> {
+    async fn replace_leader(&self, vote: VoteOf<Types<M>>, rank: u32) -> Result<(), Fatal<Types<M>>> {
         // A transfer to another member only ends the lease, and does nothing if the vote has changed in the meantime.
         let release = TransferLeaderRequest::new(vote, vote.leader_id.node_id, None);
         _ = self.raft.handle_transfer_leader(release).await?;
         // Even the highest-ranked member waits, so that the others have time to drop the lease.
-        sleep(self.timings.heartbeat / 5 * place).await;
+        sleep(self.timings.heartbeat / 5 * rank).await;
         let is_vacant = self
             .raft
             .with_raft_state(move |state| *state.vote_ref() == vote)
             .await?;
-        if is_vacant && self.elections.stands() {
+        if is_vacant && self.elections.is_enabled() {
             self.raft.trigger().elect(true).await?;
         }
         Ok(())

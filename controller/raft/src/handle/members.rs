@@ -21,7 +21,7 @@ use super::RaftHandle;
 use crate::types::{Machine, Member};
 
 /// Time limit for a membership change, which a majority of both the old and the new voters must store.
-const CHANGE_PATIENCE: Duration = Duration::from_secs(10);
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A member has caught up if it is missing at most this many entries and they are small. About this many new entries
 /// arrive while it receives the last ones.
@@ -29,7 +29,7 @@ const CAUGHT_UP_WITHIN: u64 = 16;
 
 /// A leader assumes that it has lost its majority after this long without responses. This is three times as long as the others
 /// need to notice its absence and elect another leader.
-const MAJORITY_WITHIN: Duration = Duration::from_secs(3);
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Why a membership change failed, or is unconfirmed.
 #[derive(Debug, thiserror::Error)]
@@ -38,7 +38,7 @@ pub enum MembersError {
     /// Only the leader changes the membership.
     NotLeader,
     /// Another change is in progress, or this leader is new and has not committed anything yet.
-    Underway,
+    InProgress,
     /// The change would leave no voters, or a new voter was not a learner first.
     Refused {
         /// Raft's reason.
@@ -57,7 +57,7 @@ impl ToMessage for MembersError {
     fn message(&self) -> Message {
         match self {
             Self::NotLeader => message!("leader.not-this-controller", "this controller is not the leader"),
-            Self::Underway => message!(
+            Self::InProgress => message!(
                 "leader.membership-changing",
                 "another change to the controllers is in progress"
             ),
@@ -86,8 +86,8 @@ impl<M: Machine> RaftHandle<M> {
         let metrics = metrics.borrow_watched();
         let membership = metrics.membership_config.membership();
         let last = metrics.last_log_index.unwrap_or_default();
-        let has_all =
-            |matched: u64| matched + CAUGHT_UP_WITHIN >= last && self.inner.log.has_little_after(matched);
+        let is_caught_up =
+            |matched: u64| matched + CAUGHT_UP_WITHIN >= last && self.inner.log.tail_fits_one_append(matched);
         let caught_up = metrics.replication.iter().flatten();
         let (voters, before) = match &membership.get_joint_config()[..] {
             [] => (BTreeSet::new(), None),
@@ -99,7 +99,11 @@ impl<M: Machine> RaftHandle<M> {
             voters_before: before,
             learners: membership.learner_ids().collect(),
             caught_up: caught_up
-                .filter(|(_, matched)| matched.as_ref().is_some_and(|matched| has_all(matched.index)))
+                .filter(|(_, matched)| {
+                    matched
+                        .as_ref()
+                        .is_some_and(|matched| is_caught_up(matched.index))
+                })
                 .map(|(id, _)| *id)
                 .collect(),
             leader: metrics.current_leader.unwrap_or(self.inner.id),
@@ -116,8 +120,8 @@ impl<M: Machine> RaftHandle<M> {
             .map(|(id, matched)| (*id, matched.as_ref().map(|matched| matched.index)))
             .filter(|(id, entry)| *id != self.inner.id && *entry < metrics.last_log_index)
             .map(|(id, entry)| {
-                let pieces = self.inner.transfers.pieces(id);
-                (id, Position { entry, pieces })
+                let chunks = self.inner.transfers.chunks(id);
+                (id, Position { entry, chunks })
             })
             .collect()
     }
@@ -128,23 +132,23 @@ impl<M: Machine> RaftHandle<M> {
         let metrics = self.inner.raft.metrics();
         let metrics = metrics.borrow_watched();
         let alone = metrics.membership_config.membership().voter_ids().count() == 1;
-        let answered = metrics.last_quorum_acked.as_ref();
-        alone || answered.is_some_and(|at| at.into_inner().elapsed() < MAJORITY_WITHIN)
+        let last_ack = metrics.last_quorum_acked.as_ref();
+        alone || last_ack.is_some_and(|at| at.into_inner().elapsed() < QUORUM_TIMEOUT)
     }
 
     /// Carries out a step that `cluster::nodes::autopilot` decided.
     ///
     /// # Errors
     /// [`MembersError`]. Some variants mean that the change may still have been made.
-    pub async fn take(&self, step: &MembershipStep) -> Result<(), MembersError> {
+    pub async fn apply_step(&self, step: &MembershipStep) -> Result<(), MembersError> {
         match step {
             MembershipStep::Nothing => Ok(()),
             MembershipStep::AddLearner(id) => self.add_learner(*id).await,
             MembershipStep::SetVoters(voters) => self.set_voters(voters.clone()).await,
             MembershipStep::Remove(id) => self.remove_learner(*id).await,
             MembershipStep::TransferLeadership(id) => {
-                let asked = self.transfer_leadership(*id).await;
-                asked.map_err(|error| MembersError::Fatal {
+                let result = self.transfer_leadership(*id).await;
+                result.map_err(|error| MembersError::Fatal {
                     reason: error.to_string(),
                 })
             }
@@ -183,7 +187,7 @@ impl<M: Machine> RaftHandle<M> {
     async fn change(&self, change: ChangeMembers<NodeId, Member>) -> Result<(), MembersError> {
         // Passing `false` removes former voters instead of keeping them as learners.
         let changed = self.inner.raft.change_membership(change, false);
-        let Ok(changed) = timeout(CHANGE_PATIENCE, changed).await else {
+        let Ok(changed) = timeout(CHANGE_TIMEOUT, changed).await else {
             return Err(MembersError::Unconfirmed);
         };
         match changed {
@@ -191,7 +195,7 @@ impl<M: Machine> RaftHandle<M> {
             Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => Err(MembersError::NotLeader),
             Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(
                 ChangeMembershipError::InProgress(_) | ChangeMembershipError::UncommittedLeaderLog(_),
-            ))) => Err(MembersError::Underway),
+            ))) => Err(MembersError::InProgress),
             Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(refused))) => {
                 Err(MembersError::Refused {
                     reason: refused.to_string(),

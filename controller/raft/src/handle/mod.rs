@@ -39,17 +39,17 @@ pub use survey::Survey;
 
 use super::{
     election::{Elections, VotingLog},
-    log::{Disk, LogNews, LogStore, RealDisk, StoreError},
+    log::{Disk, LogEvent, LogStore, RealDisk, StoreError},
     machine::{MachineStore, Snapshots},
     network::{Network, Peers, Transfers},
     types::{Machine, Member, Types},
 };
-use leader_monitor::Lookout;
+use leader_monitor::LeaderMonitor;
 use receiving::Incoming;
-use supervisor::AttendantStatus;
+use supervisor::SupervisorStatus;
 
 /// How long a write may take on a healthy card that is reclaiming space internally.
-const STALL: Duration = Duration::from_secs(5);
+const STALL_THRESHOLD: Duration = Duration::from_secs(5);
 
 /// One controller's Raft member.
 pub struct RaftHandle<M: Machine> {
@@ -66,7 +66,7 @@ struct Inner<M: Machine> {
     /// The chunked transfers that this member is sending.
     transfers: Arc<Transfers>,
     state: watch::Receiver<Arc<M>>,
-    news: AttendantStatus,
+    status: SupervisorStatus,
     /// A description of the message that this version could not understand, if there was one.
     outdated: watch::Sender<Option<String>>,
     /// Whether a call has arrived from a member of a later era (see `recovery`).
@@ -74,8 +74,8 @@ struct Inner<M: Machine> {
     peers: Arc<dyn Peers>,
     timings: Timings,
     elections: Arc<Elections<M>>,
-    attendant: tokio::task::JoinHandle<()>,
-    lookout: tokio::task::JoinHandle<()>,
+    supervisor: tokio::task::JoinHandle<()>,
+    leader_monitor: tokio::task::JoinHandle<()>,
     eraser: tokio::task::JoinHandle<()>,
     /// Locks the directory against other processes until shutdown.
     lock: Mutex<Option<File>>,
@@ -83,8 +83,8 @@ struct Inner<M: Machine> {
 
 impl<M: Machine> Drop for Inner<M> {
     fn drop(&mut self) {
-        self.attendant.abort();
-        self.lookout.abort();
+        self.supervisor.abort();
+        self.leader_monitor.abort();
         self.eraser.abort();
     }
 }
@@ -106,17 +106,17 @@ impl<M: Machine> fmt::Debug for RaftHandle<M> {
 }
 
 /// Sends events from the log's thread to the supervisor.
-type LogNewsSender = mpsc::UnboundedSender<LogNews>;
+type LogEventSender = mpsc::UnboundedSender<LogEvent>;
 
 /// The log and state machine of an open store.
 type Store<M> = (LogStore<Types<M>>, MachineStore<M>);
 
-fn open_store<M: Machine>(disk: Arc<dyn Disk>, bell: LogNewsSender) -> Result<Store<M>, StoreError> {
-    let (log, opened) = LogStore::open(Arc::clone(&disk), move |news| _ = bell.send(news))?;
-    if let Some(cut) = &opened.cut {
+fn open_store<M: Machine>(disk: Arc<dyn Disk>, sender: LogEventSender) -> Result<Store<M>, StoreError> {
+    let (log, opened) = LogStore::open(Arc::clone(&disk), move |event| _ = sender.send(event))?;
+    if let Some(torn_write) = &opened.torn_write {
         tracing::info!(
-            file = cut.file,
-            offset = cut.offset,
+            file = torn_write.file,
+            offset = torn_write.offset,
             "discarded an incomplete write from before the last shutdown"
         );
     }
@@ -125,14 +125,14 @@ fn open_store<M: Machine>(disk: Arc<dyn Disk>, bell: LogNewsSender) -> Result<St
 }
 
 /// Opens the store in `dir`, which no other process may have open.
-fn open_directory<M: Machine>(dir: &Path, bell: LogNewsSender) -> Result<(File, Store<M>), StoreError> {
+fn open_directory<M: Machine>(dir: &Path, sender: LogEventSender) -> Result<(File, Store<M>), StoreError> {
     let name = dir.display().to_string();
     let disk = RealDisk::new(dir).map_err(StoreError::disk("create", &name))?;
     let lock = disk.lock().map_err(|source| match source.kind() {
         io::ErrorKind::WouldBlock => StoreError::InUse { dir: name },
         _ => StoreError::disk("lock", "lock")(source),
     })?;
-    Ok((lock, open_store(Arc::new(disk), bell)?))
+    Ok((lock, open_store(Arc::new(disk), sender)?))
 }
 
 impl<M: Machine> RaftHandle<M> {
@@ -144,8 +144,8 @@ impl<M: Machine> RaftHandle<M> {
     /// # Panics
     /// If called outside a tokio runtime.
     pub async fn open(config: RaftConfig, peers: Arc<dyn Peers>) -> Result<Self, OpenError> {
-        let raft = Self::open_waiting(config, peers).await?;
-        raft.stand().await;
+        let raft = Self::open_passive(config, peers).await?;
+        raft.enable_elections().await;
         Ok(raft)
     }
 
@@ -157,15 +157,15 @@ impl<M: Machine> RaftHandle<M> {
     ///
     /// # Panics
     /// See [`RaftHandle::open`].
-    pub async fn open_waiting(config: RaftConfig, peers: Arc<dyn Peers>) -> Result<Self, OpenError> {
-        let (bell, news) = mpsc::unbounded_channel();
+    pub async fn open_passive(config: RaftConfig, peers: Arc<dyn Peers>) -> Result<Self, OpenError> {
+        let (sender, receiver) = mpsc::unbounded_channel();
         let dir = config.dir.display().to_string();
-        let opening = tokio::task::spawn_blocking(move || open_directory(&config.dir, bell));
+        let opening = tokio::task::spawn_blocking(move || open_directory(&config.dir, sender));
         let opened = opening.await.map_err(|error| OpenError::Start {
             reason: error.to_string(),
         })?;
         let (lock, store) = opened.map_err(|source| OpenError::Store { dir, source })?;
-        Self::start(config.id, config.timings, store, Some(lock), news, peers).await
+        Self::start(config.id, config.timings, store, Some(lock), receiver, peers).await
     }
 
     /// Like [`RaftHandle::open`], but accepts any disk, for use in simulations.
@@ -178,14 +178,14 @@ impl<M: Machine> RaftHandle<M> {
         timings: Timings,
         peers: Arc<dyn Peers>,
     ) -> Result<Self, OpenError> {
-        let (bell, news) = mpsc::unbounded_channel();
-        let store = open_store(disk, bell);
+        let (sender, receiver) = mpsc::unbounded_channel();
+        let store = open_store(disk, sender);
         let store = store.map_err(|source| OpenError::Store {
             dir: "a disk".to_owned(),
             source,
         })?;
-        let raft = Self::start(id, timings, store, None, news, peers).await?;
-        raft.stand().await;
+        let raft = Self::start(id, timings, store, None, receiver, peers).await?;
+        raft.enable_elections().await;
         Ok(raft)
     }
 
@@ -194,7 +194,7 @@ impl<M: Machine> RaftHandle<M> {
         timings: Timings,
         (log, machine): Store<M>,
         lock: Option<File>,
-        log_news: mpsc::UnboundedReceiver<LogNews>,
+        log_events: mpsc::UnboundedReceiver<LogEvent>,
         peers: Arc<dyn Peers>,
     ) -> Result<Self, OpenError> {
         let config = timings.to_openraft().map_err(OpenError::Timings)?;
@@ -214,10 +214,10 @@ impl<M: Machine> RaftHandle<M> {
         let raft = raft.map_err(|fatal| OpenError::Start {
             reason: fatal.to_string(),
         })?;
-        elections.follow(&raft);
-        let (news, supervisor) =
-            supervisor::start(raft.clone(), log.clone(), Arc::clone(&elections), log_news);
-        let leader_monitor = Lookout {
+        elections.attach(&raft);
+        let (status, supervisor) =
+            supervisor::start(raft.clone(), log.clone(), Arc::clone(&elections), log_events);
+        let leader_monitor = LeaderMonitor {
             id,
             raft: raft.clone(),
             elections: Arc::clone(&elections),
@@ -234,14 +234,14 @@ impl<M: Machine> RaftHandle<M> {
             incoming: Mutex::new(None),
             transfers,
             state,
-            news,
+            status,
             outdated: watch::Sender::default(),
             left_behind: AtomicBool::new(false),
             peers,
             timings,
             elections,
-            attendant: supervisor,
-            lookout: tokio::spawn(leader_monitor.run()),
+            supervisor,
+            leader_monitor: tokio::spawn(leader_monitor.run()),
             eraser,
             lock,
         };
@@ -251,12 +251,12 @@ impl<M: Machine> RaftHandle<M> {
     }
 
     /// Lets this member stand for election from now on. A member that is behind waits until it has caught up.
-    pub async fn stand(&self) {
+    pub async fn enable_elections(&self) {
         if self.is_behind() {
             return;
         }
         let raft = &self.inner.raft;
-        self.inner.elections.stand(raft);
+        self.inner.elections.enable(raft);
         let alone_and_idle = {
             let metrics = raft.metrics();
             let metrics = metrics.borrow_watched();
@@ -311,7 +311,7 @@ impl<M: Machine> RaftHandle<M> {
 
     /// Subscribes to leadership changes.
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
-        self.inner.news.leadership.clone()
+        self.inner.status.leadership.clone()
     }
 
     /// Confirms with a majority that this controller is currently the leader. If so, it has applied every command that
@@ -332,8 +332,8 @@ impl<M: Machine> RaftHandle<M> {
 
     /// Returns whether a write has been running for so long that the card may be failing. Other controllers confirm
     /// changes in the meantime.
-    pub fn card_stalls(&self) -> bool {
-        self.inner.log.busy_for() >= STALL
+    pub fn is_card_stalled(&self) -> bool {
+        self.inner.log.busy_for() >= STALL_THRESHOLD
     }
 
     /// Returns the id of the node that this controller runs on.
@@ -347,8 +347,8 @@ impl<M: Machine> RaftHandle<M> {
     /// # Errors
     /// [`ProposeError::Fatal`] if this controller has stopped.
     pub async fn transfer_leadership(&self, to: NodeId) -> Result<(), ProposeError> {
-        let wish = self.inner.raft.trigger().transfer_leader(to).await;
-        wish.map_err(|fatal| ProposeError::Fatal {
+        let result = self.inner.raft.trigger().transfer_leader(to).await;
+        result.map_err(|fatal| ProposeError::Fatal {
             reason: fatal.to_string(),
         })
     }
@@ -358,8 +358,8 @@ impl<M: Machine> RaftHandle<M> {
     /// # Errors
     /// [`ProposeError::Fatal`] if this controller has stopped.
     pub async fn snapshot(&self) -> Result<(), ProposeError> {
-        let wish = self.inner.raft.trigger().snapshot().await;
-        wish.map_err(|fatal| ProposeError::Fatal {
+        let result = self.inner.raft.trigger().snapshot().await;
+        result.map_err(|fatal| ProposeError::Fatal {
             reason: fatal.to_string(),
         })
     }
@@ -367,7 +367,7 @@ impl<M: Machine> RaftHandle<M> {
     /// Waits until this controller stops, after a disk failure or a shutdown, and returns the reason. The process must
     /// then exit. A restart reads what is actually on the disk.
     pub async fn stopped(&self) -> String {
-        let mut stopped = self.inner.news.stopped.clone();
+        let mut stopped = self.inner.status.stopped.clone();
         match stopped.wait_for(Option::is_some).await {
             Ok(reason) => reason.clone().unwrap_or_default(),
             Err(_) => "it was shut down".to_owned(),

@@ -8,18 +8,18 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::{Leadership, ProposeError, RaftHandle};
 use crate::{
-    network::{AskError, Peer, ProposeAnswer, ProposeRequest, call},
+    network::{Peer, ProposeRequest, ProposeResponse, RequestError, call},
     types::{Enveloped, Machine},
 };
 
 /// How long a proposer waits for a leader. This allows for several elections, but is short enough for interactive use.
-const LEADER_PATIENCE: Duration = Duration::from_secs(2);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long a proposer waits until a majority has the command. A card may stall for seconds.
-const CONFIRM_PATIENCE: Duration = Duration::from_secs(10);
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long the leader's response may take, allowing for its own time limit and the network.
-const FORWARD_PATIENCE: Duration = Duration::from_secs(11);
+const FORWARD_TIMEOUT: Duration = Duration::from_secs(11);
 
 /// How long to wait for a response from a leader that has been replaced. A leader that was cut off never responds, and
 /// a proposer should not wait [`FORWARD_TIMEOUT`] for it.
@@ -30,7 +30,7 @@ pub(super) enum Attempt<M: Machine> {
     /// Applied by the leader, as entry `index`.
     Applied { index: u64, outcome: M::Outcome },
     /// Definitely not accepted, because another controller is the leader or there is none.
-    NotTaken { leader: Option<NodeId> },
+    NotAccepted { leader: Option<NodeId> },
 }
 
 impl<M: Machine> RaftHandle<M> {
@@ -43,7 +43,7 @@ impl<M: Machine> RaftHandle<M> {
         if M::takes_space(&command) && !self.inner.log.has_room() {
             return Err(ProposeError::Full);
         }
-        let deadline = Instant::now() + LEADER_PATIENCE;
+        let deadline = Instant::now() + LEADER_TIMEOUT;
         loop {
             let mut leadership = self.leadership();
             let seen = timeout_at(deadline, leadership.wait_for(|now| now.leader.is_some())).await;
@@ -52,21 +52,23 @@ impl<M: Machine> RaftHandle<M> {
             let Some(leader) = leader else {
                 return Err(self.fatal().unwrap_or(ProposeError::NoLeader));
             };
-            let here = leader == self.inner.id;
-            let attempt = if here {
+            let is_local = leader == self.inner.id;
+            let attempt = if is_local {
                 self.write(command.clone()).await
             } else {
                 self.forward(leader, &command).await
             };
             match attempt? {
-                Attempt::Applied { outcome, .. } if here => return Ok(outcome),
+                Attempt::Applied { outcome, .. } if is_local => return Ok(outcome),
                 Attempt::Applied { index, outcome } => {
                     self.wait_until_applied(index).await?;
                     return Ok(outcome);
                 }
-                Attempt::NotTaken { .. } if Instant::now() >= deadline => return Err(ProposeError::NoLeader),
+                Attempt::NotAccepted { .. } if Instant::now() >= deadline => {
+                    return Err(ProposeError::NoLeader);
+                }
                 // The leadership is changing. The next heartbeat will identify the new leader.
-                Attempt::NotTaken { .. } => sleep(self.inner.timings.heartbeat / 2).await,
+                Attempt::NotAccepted { .. } => sleep(self.inner.timings.heartbeat / 2).await,
             }
         }
     }
@@ -74,7 +76,7 @@ impl<M: Machine> RaftHandle<M> {
     /// Appends `command` as the leader.
     pub(super) async fn write(&self, command: M::Command) -> Result<Attempt<M>, ProposeError> {
         let write = self.inner.raft.client_write(Enveloped(command));
-        let Ok(written) = timeout(CONFIRM_PATIENCE, write).await else {
+        let Ok(written) = timeout(CONFIRM_TIMEOUT, write).await else {
             return Err(ProposeError::Unconfirmed);
         };
         match written {
@@ -86,7 +88,7 @@ impl<M: Machine> RaftHandle<M> {
                 })
             }
             Err(RaftError::APIError(ClientWriteError::ForwardToLeader(to))) => {
-                Ok(Attempt::NotTaken { leader: to.leader_id })
+                Ok(Attempt::NotAccepted { leader: to.leader_id })
             }
             // The other errors concern membership changes and conditions, neither of which applies to commands.
             Err(RaftError::APIError(_)) => Err(ProposeError::Unconfirmed),
@@ -100,35 +102,35 @@ impl<M: Machine> RaftHandle<M> {
     async fn forward(&self, leader: NodeId, command: &M::Command) -> Result<Attempt<M>, ProposeError> {
         let peer = Peer::new(Arc::clone(&self.inner.peers), leader);
         let request = ProposeRequest::<M>(Enveloped(command.clone()));
-        let asked = Instant::now();
-        let answer: Result<ProposeAnswer<M>, AskError> = tokio::select! {
-            answer = peer.ask(call::PROPOSE, &request, FORWARD_PATIENCE) => answer,
-            () = self.replaced(leader) => Err(AskError::Silent { peer: leader, patience: asked.elapsed() }),
+        let started = Instant::now();
+        let response: Result<ProposeResponse<M>, RequestError> = tokio::select! {
+            response = peer.request(call::PROPOSE, &request, FORWARD_TIMEOUT) => response,
+            () = self.wait_until_replaced(leader) => Err(RequestError::TimedOut { peer: leader, patience: started.elapsed() }),
         };
-        let answer = match answer {
+        let response = match response {
             // The leader has just died, so another one will be elected.
-            Err(error) if error.was_not_delivered() => return Ok(Attempt::NotTaken { leader: None }),
-            answer => answer.map_err(|source| ProposeError::Unreachable { leader, source })?,
+            Err(error) if error.was_not_delivered() => return Ok(Attempt::NotAccepted { leader: None }),
+            response => response.map_err(|source| ProposeError::Unreachable { leader, source })?,
         };
-        match answer {
-            ProposeAnswer::Applied { index, outcome } => Ok(Attempt::Applied { index, outcome }),
-            ProposeAnswer::NotLeader { leader } => Ok(Attempt::NotTaken { leader }),
-            ProposeAnswer::Unconfirmed => Err(ProposeError::Unconfirmed),
+        match response {
+            ProposeResponse::Applied { index, outcome } => Ok(Attempt::Applied { index, outcome }),
+            ProposeResponse::NotLeader { leader } => Ok(Attempt::NotAccepted { leader }),
+            ProposeResponse::Unconfirmed => Err(ProposeError::Unconfirmed),
         }
     }
 
     /// Returns shortly after a member other than `leader` has taken over.
-    async fn replaced(&self, leader: NodeId) {
+    async fn wait_until_replaced(&self, leader: NodeId) {
         let mut leadership = self.leadership();
-        let other = |now: &Leadership| now.leader.is_some_and(|now| now != leader);
+        let has_new_leader = |now: &Leadership| now.leader.is_some_and(|now| now != leader);
         // An error means that this controller is shutting down, so no new leader will be reported.
-        _ = leadership.wait_for(other).await;
+        _ = leadership.wait_for(has_new_leader).await;
         sleep(REPLACED_LEADER_GRACE).await;
     }
 
     /// Waits until entry `index` is applied here.
     async fn wait_until_applied(&self, index: u64) -> Result<(), ProposeError> {
-        let wait = self.inner.raft.wait(Some(CONFIRM_PATIENCE));
+        let wait = self.inner.raft.wait(Some(CONFIRM_TIMEOUT));
         let applied = wait
             .applied_index_at_least(Some(index), "a forwarded command")
             .await;
@@ -138,7 +140,7 @@ impl<M: Machine> RaftHandle<M> {
 
     /// Returns the error if this controller has stopped, or `None` while it is running.
     fn fatal(&self) -> Option<ProposeError> {
-        let reason = self.inner.news.stopped.borrow().clone()?;
+        let reason = self.inner.status.stopped.borrow().clone()?;
         Some(ProposeError::Fatal { reason })
     }
 }

@@ -13,15 +13,15 @@ use super::{
 };
 use crate::{
     log::StoreError,
-    machine::{IncomingFile, SnapshotData, Source, Stored},
-    network::{Content, MAX_CALL_BYTES, PieceAnswer, PieceHeader, call},
+    machine::{IncomingFile, SnapshotData, Source, StoredSnapshot},
+    network::{ChunkHeader, ChunkResponse, Content, MAX_CALL_BYTES, call},
     types::{Machine, Types},
 };
 
 /// The transfer in progress. There is only one, because a leader sends one thing at a time.
 pub(super) struct Incoming<M: Machine> {
     /// The expected header of the next chunk.
-    expected: PieceHeader<M>,
+    expected: ChunkHeader<M>,
     received: Received<M>,
 }
 
@@ -34,40 +34,46 @@ enum Received<M: Machine> {
 
 impl<M: Machine> RaftHandle<M> {
     /// Handles [`call::CHUNK`].
-    pub(super) async fn receive(&self, from: NodeId, mut body: Bytes) -> Result<PieceAnswer<M>, CallError> {
+    pub(super) async fn receive(&self, from: NodeId, mut body: Bytes) -> Result<ChunkResponse<M>, CallError> {
         let line = body.iter().position(|byte| *byte == b'\n');
         let line = body.split_to(line.map_or(body.len(), |end| end + 1));
-        let header: PieceHeader<M> = read(call::PIECE, &line)?;
-        self.check_vote(from, call::PIECE, &header.vote)?;
+        let header: ChunkHeader<M> = read(call::CHUNK, &line)?;
+        self.check_vote(from, call::CHUNK, &header.vote)?;
         let limit = match header.content {
             Content::Append { .. } => MAX_CALL_BYTES as u64,
             Content::Snapshot { .. } => u32::MAX.into(),
         };
         if header.total > limit || header.offset.saturating_add(body.len() as u64) > header.total {
-            return Err(CallError::BadPiece);
+            return Err(CallError::BadChunk);
         }
         // A former leader must not interrupt its successor's transfer. It learns of the election through its heartbeats.
-        if self.inner.log.memory().vote.is_some_and(|own| own > header.vote) {
+        if self
+            .inner
+            .log
+            .metadata()
+            .vote
+            .is_some_and(|own| own > header.vote)
+        {
             return Err(CallError::Deposed);
         }
         // Use a separate task, so that a slow card's work is not lost when the leader stops waiting.
         let handle = self.clone();
-        let work = tokio::spawn(async move { handle.add_piece(from, header, body).await });
+        let work = tokio::spawn(async move { handle.add_chunk(from, header, body).await });
         work.await.map_err(stopped)?
     }
 
-    async fn add_piece(
+    async fn add_chunk(
         &self,
         from: NodeId,
-        header: PieceHeader<M>,
-        piece: Bytes,
-    ) -> Result<PieceAnswer<M>, CallError> {
+        header: ChunkHeader<M>,
+        chunk: Bytes,
+    ) -> Result<ChunkResponse<M>, CallError> {
         let mut slot = self.inner.incoming.lock().await;
-        if let Some(reason) = self.inner.news.stopped.borrow().clone() {
+        if let Some(reason) = self.inner.status.stopped.borrow().clone() {
             return Err(CallError::Fatal { reason });
         }
-        let is_same = |it: &Incoming<M>| {
-            let known = &it.expected;
+        let is_same = |transfer: &Incoming<M>| {
+            let known = &transfer.expected;
             (known.vote, known.content, known.total) == (header.vote, header.content, header.total)
         };
         let offset = header.offset;
@@ -79,54 +85,54 @@ impl<M: Machine> RaftHandle<M> {
             None => self.begin_transfer(header).await?,
         };
         if offset == expected.offset {
-            expected.offset += piece.len() as u64;
-            received = self.store_piece(received, offset, piece).await?;
+            expected.offset += chunk.len() as u64;
+            received = self.store_chunk(received, offset, chunk).await?;
         }
-        let answer = match received {
-            Received::Installed(vote) => PieceAnswer::Installed { vote },
+        let response = match received {
+            Received::Installed(vote) => ChunkResponse::Installed { vote },
             Received::Append(body) if expected.offset == expected.total => {
                 drop(slot);
-                return self.append(from, &body).await.map(PieceAnswer::Appended);
+                return self.append(from, &body).await.map(ChunkResponse::Appended);
             }
             Received::Snapshot(file) if expected.offset == expected.total => {
                 let Some(vote) = self.install(from, expected.vote, file).await? else {
-                    return Ok(PieceAnswer::Damaged);
+                    return Ok(ChunkResponse::Damaged);
                 };
                 received = Received::Installed(vote);
-                PieceAnswer::Installed { vote }
+                ChunkResponse::Installed { vote }
             }
-            _ => PieceAnswer::Continue {
+            _ => ChunkResponse::Continue {
                 offset: expected.offset,
             },
         };
         *slot = Some(Incoming { expected, received });
-        Ok(answer)
+        Ok(response)
     }
 
-    async fn begin_transfer(&self, header: PieceHeader<M>) -> Result<Incoming<M>, CallError> {
+    async fn begin_transfer(&self, header: ChunkHeader<M>) -> Result<Incoming<M>, CallError> {
         let (content, total) = (header.content, header.total);
         let received = self.inner.snapshots.on_disk(move |snapshots| match content {
             Content::Append { .. } => snapshots.remove_incoming().map(|()| Received::Append(Vec::new())),
             Content::Snapshot { .. } => snapshots.create_incoming(total).map(Received::Snapshot),
         });
         Ok(Incoming {
-            expected: PieceHeader { offset: 0, ..header },
+            expected: ChunkHeader { offset: 0, ..header },
             received: received.await?,
         })
     }
 
-    async fn store_piece(
+    async fn store_chunk(
         &self,
         mut received: Received<M>,
         offset: u64,
-        piece: Bytes,
+        chunk: Bytes,
     ) -> Result<Received<M>, StoreError> {
         match received {
-            Received::Append(ref mut body) => body.extend_from_slice(&piece),
+            Received::Append(ref mut body) => body.extend_from_slice(&chunk),
             Received::Snapshot(mut file) => {
                 let written = self.inner.snapshots.on_disk(move |snapshots| {
                     // The card may be full, and the log needs the space.
-                    let written = file.write_at(offset, &piece);
+                    let written = file.write_at(offset, &chunk);
                     written.inspect_err(|_| _ = snapshots.remove_incoming())?;
                     Ok(file)
                 });
@@ -146,14 +152,14 @@ impl<M: Machine> RaftHandle<M> {
     ) -> Result<Option<VoteOf<Types<M>>>, CallError> {
         let snapshots = &self.inner.snapshots;
         let installed = match snapshots.on_disk(|snapshots| snapshots.load_incoming(file)).await {
-            Ok(Stored { meta, state }) => {
+            Ok(StoredSnapshot { meta, state }) => {
                 let snapshot = SnapshotData(Source::Incoming(Arc::new(state)));
                 let snapshot = SnapshotOf::<Types<M>, _> { meta, snapshot };
-                let answer = self.inner.raft.install_full_snapshot(vote, snapshot).await;
-                Ok(Some(answer.map_err(stopped)?.vote))
+                let response = self.inner.raft.install_full_snapshot(vote, snapshot).await;
+                Ok(Some(response.map_err(stopped)?.vote))
             }
             Err(StoreError::Damaged { .. }) => Ok(None),
-            Err(StoreError::Unreadable { source, .. }) => Err(self.not_understood(from, call::PIECE, source)),
+            Err(StoreError::Unreadable { source, .. }) => Err(self.decode_error(from, call::CHUNK, source)),
             Err(error) => Err(error.into()),
         };
         // The file still exists unless Raft installed it.

@@ -21,8 +21,8 @@ use super::{CallError, ProposeError, RaftHandle, proposing::Attempt};
 use crate::{
     machine::{SnapshotData, Source},
     network::{
-        AppendAnswer, AppendRequest, ProposeAnswer, ProposeRequest, SnapshotAnswer, SnapshotRequest,
-        TransferAnswer, TransferRequest, VoteAnswer, VoteRequest, call,
+        AppendOutcome, AppendRequest, ProposeRequest, ProposeResponse, SnapshotOutcome, SnapshotRequest,
+        TransferOutcome, TransferRequest, VoteOutcome, VoteRequest, call,
     },
     recovery::era,
     types::{Machine, Types},
@@ -32,7 +32,7 @@ pub(super) fn read<T: Versioned>(rpc: &'static str, body: &[u8]) -> Result<T, Ca
     versioned::decode(body).map_err(|source| CallError::Unreadable { rpc, source })
 }
 
-fn answer<T: Versioned>(value: &T) -> Bytes {
+fn encode_response<T: Versioned>(value: &T) -> Bytes {
     Bytes::from(versioned::encode(value))
 }
 
@@ -51,33 +51,35 @@ impl<M: Machine> RaftHandle<M> {
     pub async fn handle(&self, from: NodeId, rpc: &str, body: Bytes) -> Result<Bytes, CallError> {
         let (raft, elections) = (&self.inner.raft, &self.inner.elections);
         if self.is_behind() && matches!(rpc, call::VOTE | call::PRE_VOTE | call::TRANSFER) {
-            return Err(CallError::Learns);
+            return Err(CallError::CatchingUp);
         }
         match rpc {
-            call::APPEND => Ok(answer(&AppendAnswer::<M>(self.append(from, &body).await?))),
-            call::PIECE => Ok(answer(&self.receive(from, body).await?)),
+            call::APPEND => Ok(encode_response(&AppendOutcome::<M>(
+                self.append(from, &body).await?,
+            ))),
+            call::CHUNK => Ok(encode_response(&self.receive(from, body).await?)),
             call::VOTE => {
                 let VoteRequest::<M>(request) = read(call::VOTE, &body)?;
                 self.check_vote(from, call::VOTE, &request.vote)?;
-                elections.called_with(&request.vote);
-                Ok(answer(&VoteAnswer::<M>(
+                elections.observe_vote(&request.vote);
+                Ok(encode_response(&VoteOutcome::<M>(
                     raft.vote(request).await.map_err(stopped)?,
                 )))
             }
             call::PRE_VOTE => {
                 let VoteRequest::<M>(request) = read(call::PRE_VOTE, &body)?;
                 self.check_vote(from, call::PRE_VOTE, &request.vote)?;
-                let mut answered = raft.pre_vote(request.clone()).await.map_err(stopped)?;
+                let mut response = raft.pre_vote(request.clone()).await.map_err(stopped)?;
                 // Check this late, because Raft may have been writing a vote while the request waited.
-                if answered.vote_granted && elections.let_finish().await {
-                    answered = raft.pre_vote(request).await.map_err(stopped)?;
+                if response.vote_granted && elections.wait_for_current().await {
+                    response = raft.pre_vote(request).await.map_err(stopped)?;
                 }
-                answered.vote_granted &= !self.hears_leader(from).await?;
-                Ok(answer(&VoteAnswer::<M>(answered)))
+                response.vote_granted &= !self.has_live_leader(from).await?;
+                Ok(encode_response(&VoteOutcome::<M>(response)))
             }
             call::SNAPSHOT => {
                 let SnapshotRequest::<M> { vote, meta, state } =
-                    self.understand(from, call::SNAPSHOT, &body)?;
+                    self.decode_replicated(from, call::SNAPSHOT, &body)?;
                 drop(body);
                 self.check_vote(from, call::SNAPSHOT, &vote)?;
                 let snapshot = SnapshotOf::<Types<M>, _> {
@@ -88,30 +90,32 @@ impl<M: Machine> RaftHandle<M> {
                     .install_full_snapshot(vote, snapshot)
                     .await
                     .map_err(stopped)?;
-                Ok(answer(&SnapshotAnswer::<M>(installed)))
+                Ok(encode_response(&SnapshotOutcome::<M>(installed)))
             }
             call::TRANSFER => {
                 let TransferRequest::<M>(request) = read(call::TRANSFER, &body)?;
                 self.check_vote(from, call::TRANSFER, request.from_leader())?;
-                Ok(answer(&TransferAnswer::<M>(
+                Ok(encode_response(&TransferOutcome::<M>(
                     raft.handle_transfer_leader(request).await.map_err(stopped)?,
                 )))
             }
             call::PROPOSE => {
                 let ProposeRequest::<M>(command) = read(call::PROPOSE, &body)?;
                 if !self.is_member(from) {
-                    return Err(CallError::NotYours {
+                    return Err(CallError::Forbidden {
                         from,
                         rpc: call::PROPOSE,
                     });
                 }
-                let answered = match self.write(command.0).await {
-                    Ok(Attempt::Applied { index, outcome }) => ProposeAnswer::<M>::Applied { index, outcome },
-                    Ok(Attempt::NotTaken { leader }) => ProposeAnswer::NotLeader { leader },
+                let response = match self.write(command.0).await {
+                    Ok(Attempt::Applied { index, outcome }) => {
+                        ProposeResponse::<M>::Applied { index, outcome }
+                    }
+                    Ok(Attempt::NotAccepted { leader }) => ProposeResponse::NotLeader { leader },
                     Err(ProposeError::Fatal { reason }) => return Err(CallError::Fatal { reason }),
-                    Err(_) => ProposeAnswer::Unconfirmed,
+                    Err(_) => ProposeResponse::Unconfirmed,
                 };
-                Ok(answer(&answered))
+                Ok(encode_response(&response))
             }
             call::PING => Ok(Bytes::new()),
             other => Err(CallError::Unknown(other.to_owned())),
@@ -124,20 +128,23 @@ impl<M: Machine> RaftHandle<M> {
         from: NodeId,
         body: &[u8],
     ) -> Result<AppendEntriesResponse<Types<M>>, CallError> {
-        let AppendRequest::<M>(request) = self.understand(from, call::APPEND, body)?;
+        let AppendRequest::<M>(request) = self.decode_replicated(from, call::APPEND, body)?;
         self.check_vote(from, call::APPEND, &request.vote)?;
-        self.inner.elections.called_with(&request.vote);
+        self.inner.elections.observe_vote(&request.vote);
         self.inner.raft.append_entries(request).await.map_err(stopped)
     }
 
     /// Returns whether a leader other than `candidate` has been in contact recently. Raft's own check uses the lease,
     /// which stays disabled for the rest of the term if the leader monitor drops it by mistake.
-    async fn hears_leader(&self, candidate: NodeId) -> Result<bool, CallError> {
+    async fn has_live_leader(&self, candidate: NodeId) -> Result<bool, CallError> {
         let raft = &self.inner.raft;
         let state = raft.with_raft_state(|state| (*state.vote_ref(), state.vote_last_modified()));
-        let (vote, heard) = state.await.map_err(stopped)?;
-        let is_led = vote.committed && ![candidate, self.inner.id].contains(&vote.leader_id.node_id);
-        Ok(is_led && heard.is_some_and(|heard| heard.elapsed() < self.inner.timings.missed()))
+        let (vote, last_contact) = state.await.map_err(stopped)?;
+        let has_other_leader =
+            vote.committed && ![candidate, self.inner.id].contains(&vote.leader_id.node_id);
+        Ok(has_other_leader
+            && last_contact
+                .is_some_and(|last_contact| last_contact.elapsed() < self.inner.timings.heartbeat_timeout()))
     }
 
     /// Refuses a call whose vote does not belong to the caller, or belongs to another era. A member with an empty log
@@ -149,41 +156,46 @@ impl<M: Machine> RaftHandle<M> {
         vote: &VoteOf<Types<M>>,
     ) -> Result<(), CallError> {
         if vote.leader_id.node_id != from {
-            return Err(CallError::NotYours { from, rpc });
+            return Err(CallError::Forbidden { from, rpc });
         }
-        let log = self.inner.log.memory();
-        let own = log.vote.map_or(0, |vote| era(vote.leader_id.term));
-        let theirs = era(vote.leader_id.term);
-        if theirs == own || log.last.is_none() && theirs > own {
+        let log = self.inner.log.metadata();
+        let own_era = log.vote.map_or(0, |vote| era(vote.leader_id.term));
+        let caller_era = era(vote.leader_id.term);
+        if caller_era == own_era || log.last.is_none() && caller_era > own_era {
             return Ok(());
         }
-        if theirs > own {
+        if caller_era > own_era {
             self.inner.left_behind.store(true, Ordering::Relaxed);
         }
         Err(CallError::Recovered)
     }
 
     /// Decodes data that this controller must store.
-    fn understand<T: Versioned>(&self, from: NodeId, rpc: &'static str, body: &[u8]) -> Result<T, CallError> {
-        versioned::decode(body).map_err(|source| self.not_understood(from, rpc, source))
+    fn decode_replicated<T: Versioned>(
+        &self,
+        from: NodeId,
+        rpc: &'static str,
+        body: &[u8],
+    ) -> Result<T, CallError> {
+        versioned::decode(body).map_err(|source| self.decode_error(from, rpc, source))
     }
 
     /// Returns the error for data that this controller must store but cannot read. If the data needs a newer version,
     /// this controller is outdated. Its log then ends before the unknown data, so that it neither votes for a shorter
     /// log than the others have nor applies anything differently.
-    pub(super) fn not_understood(&self, from: NodeId, rpc: &'static str, source: DecodeError) -> CallError {
-        if source.is_newer() && self.may_be_followed(from) {
+    pub(super) fn decode_error(&self, from: NodeId, rpc: &'static str, source: DecodeError) -> CallError {
+        if source.is_newer() && self.is_possible_leader(from) {
             self.inner.outdated.send_if_modified(|outdated| {
-                let is_news = outdated.is_none();
+                let is_first = outdated.is_none();
                 outdated.get_or_insert_with(|| source.to_string());
-                is_news
+                is_first
             });
         }
         CallError::Unreadable { rpc, source }
     }
 
     /// Returns whether `id` is a member, or this controller is too new to know any members.
-    fn may_be_followed(&self, id: NodeId) -> bool {
+    fn is_possible_leader(&self, id: NodeId) -> bool {
         let is_new = {
             let metrics = self.inner.raft.metrics();
             let metrics = metrics.borrow_watched();

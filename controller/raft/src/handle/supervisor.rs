@@ -10,7 +10,7 @@ use tokio::sync::{mpsc, watch};
 
 use crate::{
     election::Elections,
-    log::{LogNews, LogStore},
+    log::{LogEvent, LogStore},
     machine::MachineStore,
     types::{Machine, Types},
 };
@@ -28,7 +28,7 @@ pub struct Leadership {
 }
 
 /// The status that the supervisor publishes.
-pub(crate) struct AttendantStatus {
+pub(crate) struct SupervisorStatus {
     pub(crate) leadership: watch::Receiver<Leadership>,
     /// Why Raft stopped, once it has.
     pub(crate) stopped: watch::Receiver<Option<String>>,
@@ -39,35 +39,35 @@ pub(crate) fn start<M: Machine>(
     raft: Raft<Types<M>, MachineStore<M>>,
     log: LogStore<Types<M>>,
     elections: Arc<Elections<M>>,
-    mut log_news: mpsc::UnboundedReceiver<LogNews>,
-) -> (AttendantStatus, tokio::task::JoinHandle<()>) {
-    let (tell_leadership, leadership) = watch::channel(Leadership::default());
-    let (tell_stopped, stopped) = watch::channel(None);
+    mut log_events: mpsc::UnboundedReceiver<LogEvent>,
+) -> (SupervisorStatus, tokio::task::JoinHandle<()>) {
+    let (leadership_sender, leadership) = watch::channel(Leadership::default());
+    let (stopped_sender, stopped) = watch::channel(None);
     let task = tokio::spawn(async move {
-        let reason = attend(&raft, &log, &elections, &mut log_news, &tell_leadership).await;
-        tell_leadership.send_modify(|last| {
+        let reason = supervise(&raft, &log, &elections, &mut log_events, &leadership_sender).await;
+        leadership_sender.send_modify(|last| {
             *last = Leadership {
                 term: last.term,
                 ..Leadership::default()
             }
         });
-        tell_stopped.send_replace(Some(reason));
+        stopped_sender.send_replace(Some(reason));
     });
-    (AttendantStatus { leadership, stopped }, task)
+    (SupervisorStatus { leadership, stopped }, task)
 }
 
 /// Supervises Raft until it stops, and returns the reason.
-async fn attend<M: Machine>(
+async fn supervise<M: Machine>(
     raft: &Raft<Types<M>, MachineStore<M>>,
     log: &LogStore<Types<M>>,
     elections: &Elections<M>,
-    log_news: &mut mpsc::UnboundedReceiver<LogNews>,
+    log_events: &mut mpsc::UnboundedReceiver<LogEvent>,
     leadership: &watch::Sender<Leadership>,
 ) -> String {
     let mut metrics = raft.metrics();
-    let mut learns = log.is_behind();
+    let mut is_catching_up = log.is_behind();
     // The last entry of the previous snapshot. It is set while a snapshot is due because the log has grown.
-    let mut outgrown: Option<Option<u64>> = None;
+    let mut previous_snapshot: Option<Option<u64>> = None;
     loop {
         let snapshot = {
             let metrics = metrics.borrow_watched();
@@ -86,29 +86,29 @@ async fn attend<M: Machine>(
             leadership.send_if_modified(|last| std::mem::replace(last, now) != now);
             metrics.snapshot.as_ref().map(|id| id.index)
         };
-        if learns && !log.is_behind() {
-            learns = false;
-            elections.stand(raft);
+        if is_catching_up && !log.is_behind() {
+            is_catching_up = false;
+            elections.enable(raft);
         }
-        if let Some(before) = outgrown
+        if let Some(before) = previous_snapshot
             && let Some(last) = snapshot
             && snapshot > before
         {
             // These entries are large, so purge them all instead of keeping the usual few hundred.
             _ = raft.trigger().purge_log(last).await;
-            outgrown = None;
+            previous_snapshot = None;
         }
         tokio::select! {
             changed = metrics.changed() => if changed.is_err() {
                 return "it was shut down".to_owned();
             },
-            Some(news) = log_news.recv() => match news {
-                LogNews::Grown => {
-                    outgrown = Some(snapshot);
+            Some(event) = log_events.recv() => match event {
+                LogEvent::Grown => {
+                    previous_snapshot = Some(snapshot);
                     // If Raft has stopped, the metrics report it next.
                     _ = raft.trigger().snapshot().await;
                 }
-                LogNews::Failed { reason } => {
+                LogEvent::Failed { reason } => {
                     // Raft sees only failed writes of entries and votes, so it must be stopped explicitly after any
                     // other failed write.
                     _ = raft.shutdown().await;

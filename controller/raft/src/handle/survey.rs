@@ -13,22 +13,22 @@ use openraft::{
 
 use super::RaftHandle;
 use crate::{
-    log::Memory,
-    network::{AskError, Peer, VoteAnswer, VoteRequest, call},
+    log::LogMetadata,
+    network::{Peer, RequestError, VoteOutcome, VoteRequest, call},
     types::{Machine, Types},
 };
 
 /// Time limit for a response. A running member responds within milliseconds, without accessing its card.
-const PATIENCE: Duration = Duration::from_secs(2);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The last entry of a member's log.
-type Last<M> = Option<LogIdOf<Types<M>>>;
+type LastLogId<M> = Option<LogIdOf<Types<M>>>;
 
 /// The other members' responses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Survey {
     /// This member, and the members that responded and can vote.
-    pub able: BTreeSet<NodeId>,
+    pub available: BTreeSet<NodeId>,
     /// A member that has entries which this one is missing.
     pub ahead: Option<NodeId>,
 }
@@ -37,7 +37,7 @@ impl<M: Machine> RaftHandle<M> {
     /// Sends a pre-vote request to all other members. This changes nothing.
     pub async fn survey(&self) -> Survey {
         let me = self.inner.id;
-        let Memory { vote, last, .. } = self.inner.log.memory();
+        let LogMetadata { vote, last, .. } = self.inner.log.metadata();
         let term = vote.map_or(0, |vote| vote.leader_id.term);
         let vote = Vote {
             leader_id: LeaderIdOf::<Types<M>>::new(term + 1, me),
@@ -49,18 +49,23 @@ impl<M: Machine> RaftHandle<M> {
         let mut others: BTreeSet<NodeId> = members.voters;
         others.extend(before.into_iter().chain(members.learners));
         others.remove(&me);
-        let asked = others.iter().map(|id| self.ask_for_last(*id, &request));
-        let answers: Vec<(NodeId, Last<M>)> = join_all(asked).await.into_iter().flatten().collect();
-        let ahead = answers.iter().filter(|(_, theirs)| *theirs > last);
+        let requests = others.iter().map(|id| self.request_last_log_id(*id, &request));
+        let responses: Vec<(NodeId, LastLogId<M>)> = join_all(requests).await.into_iter().flatten().collect();
+        let ahead = responses.iter().filter(|(_, peer_last)| *peer_last > last);
         Survey {
-            ahead: ahead.max_by_key(|(_, theirs)| *theirs).map(|(id, _)| *id),
-            able: answers.iter().map(|(id, _)| *id).chain([me]).collect(),
+            ahead: ahead.max_by_key(|(_, peer_last)| *peer_last).map(|(id, _)| *id),
+            available: responses.iter().map(|(id, _)| *id).chain([me]).collect(),
         }
     }
 
-    async fn ask_for_last(&self, id: NodeId, request: &VoteRequest<M>) -> Option<(NodeId, Last<M>)> {
+    async fn request_last_log_id(
+        &self,
+        id: NodeId,
+        request: &VoteRequest<M>,
+    ) -> Option<(NodeId, LastLogId<M>)> {
         let peer = Peer::new(Arc::clone(&self.inner.peers), id);
-        let answer: Result<VoteAnswer<M>, AskError> = peer.ask(call::PRE_VOTE, request, PATIENCE).await;
-        Some((id, answer.ok()?.0.last_log_id))
+        let response: Result<VoteOutcome<M>, RequestError> =
+            peer.request(call::PRE_VOTE, request, RESPONSE_TIMEOUT).await;
+        Some((id, response.ok()?.0.last_log_id))
     }
 }

@@ -41,7 +41,7 @@ pub trait Disk: fmt::Debug + Send + Sync + 'static {
     /// Removes a file.
     fn remove(&self, name: &str) -> io::Result<()>;
     /// Makes all directory changes so far durable.
-    fn sync_names(&self) -> io::Result<()>;
+    fn sync_dir(&self) -> io::Result<()>;
     /// Returns whether there is space for new files, including one of size `bytes`. On a full disk, files are only
     /// overwritten or removed.
     fn has_room(&self, _bytes: u64) -> bool {
@@ -49,7 +49,7 @@ pub trait Disk: fmt::Debug + Send + Sync + 'static {
     }
     /// Returns whether calls may block, and so need a separate thread. It is `false` in simulations, where another thread would
     /// make timing and order nondeterministic.
-    fn stalls(&self) -> bool {
+    fn may_block(&self) -> bool {
         true
     }
     /// Returns how long the next batch takes on tokio's clock, or `None` unless this is a simulated slow disk.
@@ -101,7 +101,7 @@ impl RealDisk {
 }
 
 /// The free space required for new log segments and other small files.
-const ROOM_BYTES: u64 = 8 << 20;
+const MIN_FREE_BYTES: u64 = 8 << 20;
 
 impl Disk for RealDisk {
     fn list(&self) -> io::Result<Vec<String>> {
@@ -151,14 +151,14 @@ impl Disk for RealDisk {
         std::fs::remove_file(self.dir.join(name))
     }
 
-    fn sync_names(&self) -> io::Result<()> {
+    fn sync_dir(&self) -> io::Result<()> {
         File::open(&self.dir)?.sync_all()
     }
 
     /// A disk that does not report its free space is assumed to have room.
     fn has_room(&self, bytes: u64) -> bool {
         rustix::fs::statvfs(&self.dir).map_or(true, |space| {
-            space.f_bavail.saturating_mul(space.f_frsize) >= ROOM_BYTES + bytes
+            space.f_bavail.saturating_mul(space.f_frsize) >= MIN_FREE_BYTES + bytes
         })
     }
 }

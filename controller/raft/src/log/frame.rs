@@ -21,7 +21,7 @@ pub(crate) const HEADER_BYTES: usize = 8;
 
 /// Every payload starts with these bytes (the envelope of `api::encoding::versioned`), so a scan can skip most offsets
 /// without computing a checksum.
-const PAYLOAD_BEGINS: &[u8] = b"{\"v\":";
+const PAYLOAD_PREFIX: &[u8] = b"{\"v\":";
 
 /// Size of the buffer for a frame that is written straight to a file.
 const WRITE_BYTES: usize = 128 << 10;
@@ -92,7 +92,7 @@ fn checksum(length: [u8; 4], payload: &[u8]) -> u32 {
 
 /// The content at some offset of a file.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Found<'a> {
+pub(crate) enum ReadResult<'a> {
     /// A complete frame. The next one would start at `next`.
     Frame {
         /// The framed bytes.
@@ -109,32 +109,35 @@ pub(crate) enum Found<'a> {
 }
 
 /// Reads the frame at `offset`, or determines why there is none.
-pub(crate) fn look(file: &[u8], offset: usize) -> Found<'_> {
-    if let Some((payload, next)) = whole(file, offset) {
-        return Found::Frame { payload, next };
+pub(crate) fn read_at(file: &[u8], offset: usize) -> ReadResult<'_> {
+    if let Some((payload, next)) = intact_frame(file, offset) {
+        return ReadResult::Frame { payload, next };
     }
     if file[offset..].iter().all(|&byte| byte == 0) {
-        return Found::LogEnd;
+        return ReadResult::LogEnd;
     }
-    let behind = offset + 1..file.len();
-    if behind.into_iter().any(|offset| whole(file, offset).is_some()) {
-        Found::Damaged
+    let later_offsets = offset + 1..file.len();
+    if later_offsets
+        .into_iter()
+        .any(|offset| intact_frame(file, offset).is_some())
+    {
+        ReadResult::Damaged
     } else {
-        Found::Torn
+        ReadResult::Torn
     }
 }
 
 /// Returns the payloads of all intact frames, skipping any damage between them.
-pub(crate) fn survivors(file: &[u8]) -> impl Iterator<Item = &[u8]> {
-    let mut at = 0;
+pub(crate) fn intact_payloads(file: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let mut offset = 0;
     iter::from_fn(move || {
-        while at < file.len() {
-            match whole(file, at) {
+        while offset < file.len() {
+            match intact_frame(file, offset) {
                 Some((payload, next)) => {
-                    at = next;
+                    offset = next;
                     return Some(payload);
                 }
-                None => at += 1,
+                None => offset += 1,
             }
         }
         None
@@ -142,9 +145,9 @@ pub(crate) fn survivors(file: &[u8]) -> impl Iterator<Item = &[u8]> {
 }
 
 /// Returns the payload and end offset of the frame at `offset`, if it is intact.
-fn whole(file: &[u8], offset: usize) -> Option<(&[u8], usize)> {
+fn intact_frame(file: &[u8], offset: usize) -> Option<(&[u8], usize)> {
     let (header, rest) = file.get(offset..)?.split_at_checked(HEADER_BYTES)?;
-    if !rest.starts_with(PAYLOAD_BEGINS) {
+    if !rest.starts_with(PAYLOAD_PREFIX) {
         return None;
     }
     let length: [u8; 4] = header[..4].try_into().expect("four bytes");
@@ -175,17 +178,17 @@ mod tests {
         let mut file = frame("hello");
         let next = file.len();
         file.extend([0; 100]);
-        let Found::Frame {
+        let ReadResult::Frame {
             payload,
-            next: behind,
-        } = look(&file, 0)
+            next: frame_end,
+        } = read_at(&file, 0)
         else {
             panic!("no frame")
         };
         assert_eq!(payload, br#"{"v":1,"body":"hello"}"#);
-        assert_eq!(behind, next);
-        assert_eq!(look(&file, next), Found::LogEnd);
-        assert_eq!(look(&file[..next], next), Found::LogEnd);
+        assert_eq!(frame_end, next);
+        assert_eq!(read_at(&file, next), ReadResult::LogEnd);
+        assert_eq!(read_at(&file[..next], next), ReadResult::LogEnd);
     }
 
     #[test]
@@ -194,11 +197,11 @@ mod tests {
         for at in 0..first.len() {
             let mut file = [first.clone(), second.clone(), vec![0; 64]].concat();
             file[at] ^= 0x5a;
-            assert_eq!(look(&file, 0), Found::Damaged, "byte {at}");
+            assert_eq!(read_at(&file, 0), ReadResult::Damaged, "byte {at}");
 
             let mut file = [first.clone(), vec![0; 64]].concat();
             file[at] ^= 0x5a;
-            assert_eq!(look(&file, 0), Found::Torn, "byte {at}");
+            assert_eq!(read_at(&file, 0), ReadResult::Torn, "byte {at}");
         }
     }
 
@@ -206,8 +209,12 @@ mod tests {
     fn a_frame_truncated_anywhere_is_torn_or_absent() {
         let whole = frame("hello");
         for cut in 0..whole.len() {
-            let expected = if cut == 0 { Found::LogEnd } else { Found::Torn };
-            assert_eq!(look(&whole[..cut], 0), expected, "cut at {cut}");
+            let expected = if cut == 0 {
+                ReadResult::LogEnd
+            } else {
+                ReadResult::Torn
+            };
+            assert_eq!(read_at(&whole[..cut], 0), expected, "cut at {cut}");
         }
     }
 
@@ -226,6 +233,6 @@ mod tests {
     #[test]
     fn zeros_before_an_intact_frame_are_reported_as_damage() {
         let file = [vec![0; 20], frame("hello")].concat();
-        assert_eq!(look(&file, 0), Found::Damaged);
+        assert_eq!(read_at(&file, 0), ReadResult::Damaged);
     }
 }

@@ -11,7 +11,7 @@ use super::record::{Begin, Record};
 
 /// The log's state, apart from its entries.
 #[derive(Clone, Debug)]
-pub struct Memory<C: RaftTypeConfig> {
+pub struct LogMetadata<C: RaftTypeConfig> {
     /// This node's last vote.
     pub vote: Option<VoteOf<C>>,
     /// The last purged entry.
@@ -24,7 +24,7 @@ pub struct Memory<C: RaftTypeConfig> {
     pub acknowledged: Option<LogIdOf<C>>,
 }
 
-impl<C: RaftTypeConfig> Default for Memory<C> {
+impl<C: RaftTypeConfig> Default for LogMetadata<C> {
     fn default() -> Self {
         Self {
             vote: None,
@@ -36,9 +36,9 @@ impl<C: RaftTypeConfig> Default for Memory<C> {
     }
 }
 
-impl<C: RaftTypeConfig> Memory<C> {
+impl<C: RaftTypeConfig> LogMetadata<C> {
     /// Updates the metadata with a record.
-    pub(crate) fn take(&mut self, record: &Record<C>) {
+    pub(crate) fn apply(&mut self, record: &Record<C>) {
         match record {
             Record::Begin(begin) => {
                 self.vote.clone_from(&begin.vote);
@@ -53,17 +53,17 @@ impl<C: RaftTypeConfig> Memory<C> {
                 if index(after) < index(&self.last) {
                     self.last.clone_from(after);
                 }
-                self.last_is_not_before_purged();
+                self.clamp_last_to_purged();
             }
             Record::Purge(upto) => {
                 self.purged = Some(upto.clone());
-                self.last_is_not_before_purged();
+                self.clamp_last_to_purged();
             }
             Record::Committed(upto) => self.committed = Some(upto.clone()),
         }
     }
 
-    fn last_is_not_before_purged(&mut self) {
+    fn clamp_last_to_purged(&mut self) {
         if index(&self.last) < index(&self.purged) {
             self.last.clone_from(&self.purged);
         }
@@ -75,7 +75,7 @@ impl<C: RaftTypeConfig> Memory<C> {
     }
 
     /// Returns the first record for a new segment.
-    pub(crate) fn begin(&self) -> Record<C> {
+    pub(crate) fn begin_record(&self) -> Record<C> {
         Record::Begin(Box::new(Begin {
             vote: self.vote.clone(),
             purged: self.purged.clone(),

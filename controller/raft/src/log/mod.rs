@@ -23,11 +23,11 @@ mod writer;
 
 pub use disk::{Disk, DiskFile, RealDisk};
 pub use error::StoreError;
-pub use metadata::Memory;
+pub use metadata::LogMetadata;
 pub use record::{Batch, Begin, Record};
-pub(crate) use recover::memory_of;
+pub(crate) use recover::read_metadata;
 pub use recover::{Recovered, TornWrite};
 pub use store::{LogStore, Opened};
 pub use wal::Wal;
 pub(crate) use wal::segment_number;
-pub use writer::LogNews;
+pub use writer::LogEvent;

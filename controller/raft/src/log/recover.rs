@@ -12,8 +12,8 @@ use openraft::{RaftTypeConfig, entry::RaftEntry};
 use super::{
     disk::Disk,
     error::StoreError,
-    frame::{self, Found},
-    metadata::Memory,
+    frame::{self, ReadResult},
+    metadata::LogMetadata,
     record::{Batch, Begin, Record},
     wal::{Segment, segment_name, segment_number, write_zeros},
 };
@@ -21,21 +21,21 @@ use super::{
 /// The content of the log when it was opened.
 pub struct Recovered<C: RaftTypeConfig> {
     /// The log's metadata, in which `committed` never exceeds `last`.
-    pub memory: Memory<C>,
+    pub metadata: LogMetadata<C>,
     /// The entries that were not purged, by index, without gaps.
     pub entries: BTreeMap<u64, C::Entry>,
     /// The torn write that was discarded.
-    pub cut: Option<TornWrite>,
+    pub torn_write: Option<TornWrite>,
     /// Whether there was no log, so that a new one was created.
     pub fresh: bool,
 }
 
 impl<C: RaftTypeConfig> Recovered<C> {
-    pub(crate) fn nothing() -> Self {
+    pub(crate) fn empty() -> Self {
         Self {
-            memory: Memory::default(),
+            metadata: LogMetadata::default(),
             entries: BTreeMap::new(),
-            cut: None,
+            torn_write: None,
             fresh: true,
         }
     }
@@ -44,9 +44,9 @@ impl<C: RaftTypeConfig> Recovered<C> {
 impl<C: RaftTypeConfig> std::fmt::Debug for Recovered<C> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Recovered")
-            .field("memory", &self.memory)
+            .field("memory", &self.metadata)
             .field("entries", &self.entries.len())
-            .field("cut", &self.cut)
+            .field("cut", &self.torn_write)
             .field("fresh", &self.fresh)
             .finish()
     }
@@ -71,29 +71,29 @@ pub(crate) struct LogEnd {
 }
 
 /// Returns the state of the log on `disk`, apart from its entries.
-pub(crate) fn memory_of<C: RaftTypeConfig>(disk: &dyn Disk) -> Result<Memory<C>, StoreError> {
-    Ok(read(disk)?.map_or_else(Memory::default, |(_, recovered)| recovered.memory))
+pub(crate) fn read_metadata<C: RaftTypeConfig>(disk: &dyn Disk) -> Result<LogMetadata<C>, StoreError> {
+    Ok(read(disk)?.map_or_else(LogMetadata::default, |(_, recovered)| recovered.metadata))
 }
 
 /// Reads all segments. Returns `None` if there are none.
 pub(crate) fn read<C: RaftTypeConfig>(disk: &dyn Disk) -> Result<Option<(LogEnd, Recovered<C>)>, StoreError> {
-    let (numbers, remains) = numbers(disk)?;
+    let (numbers, leftovers) = segment_numbers(disk)?;
     let mut replay = Replay::<C>::default();
     let mut end = LogEnd::default();
-    let mut cut = None;
+    let mut torn_write = None;
     for number in &numbers {
         let name = segment_name(*number);
         let content = disk.read(&name).map_err(StoreError::disk("read", &name))?;
-        let Stop { at, torn } = replay.segment(&name, &content, &end)?;
+        let SegmentEnd { at, torn } = replay.apply_segment(&name, &content, &end)?;
         if torn {
             // Only the newest segment can have been in use when the power failed. If it is entirely corrupt, nothing
             // may depend on it yet, so it must be the very first segment or its predecessor must still exist.
-            let new = at > 0 || *number == 1 || !end.segments.is_empty();
-            if Some(number) != numbers.last() || !new {
+            let is_discardable = at > 0 || *number == 1 || !end.segments.is_empty();
+            if Some(number) != numbers.last() || !is_discardable {
                 return Err(StoreError::damaged(&name, at));
             }
-            cut_off(disk, &name, at, &content)?;
-            cut = Some(TornWrite {
+            discard_tail(disk, &name, at, &content)?;
+            torn_write = Some(TornWrite {
                 file: name,
                 offset: at,
             });
@@ -105,7 +105,7 @@ pub(crate) fn read<C: RaftTypeConfig>(disk: &dyn Disk) -> Result<Option<(LogEnd,
         end.length = content.len() as u64;
         end.segments.push_back(Segment {
             number: *number,
-            greatest: replay.greatest,
+            max_index: replay.max_index,
         });
     }
     let Some(first) = end.segments.front() else {
@@ -116,34 +116,34 @@ pub(crate) fn read<C: RaftTypeConfig>(disk: &dyn Disk) -> Result<Option<(LogEnd,
             file: segment_name(first.number - 1),
         });
     }
-    for number in remains {
+    for number in leftovers {
         let name = segment_name(number);
         disk.remove(&name).map_err(StoreError::disk("remove", &name))?;
     }
     end.bytes_since_purge = replay.bytes_since_purge;
-    Ok(Some((end, replay.recovered(cut))))
+    Ok(Some((end, replay.finish(torn_write))))
 }
 
 /// Returns the numbers of the log's segments in order, and the numbers of any leftover older segments.
 ///
 /// A purge removes segments from the front, and a power cut may undo some of these removals and not others. Segments
 /// below a gap are useless. The segments above it show whether they were meant to be removed.
-fn numbers(disk: &dyn Disk) -> Result<(Vec<u64>, Vec<u64>), StoreError> {
+fn segment_numbers(disk: &dyn Disk) -> Result<(Vec<u64>, Vec<u64>), StoreError> {
     let names = disk.list().map_err(StoreError::disk("list", "log"))?;
-    let mut remains: Vec<u64> = names.iter().filter_map(|name| segment_number(name)).collect();
-    remains.sort_unstable();
-    let gap = remains.windows(2).rposition(|pair| pair[0] + 1 != pair[1]);
-    let numbers = remains.split_off(gap.map_or(0, |gap| gap + 1));
-    Ok((numbers, remains))
+    let mut leftovers: Vec<u64> = names.iter().filter_map(|name| segment_number(name)).collect();
+    leftovers.sort_unstable();
+    let gap = leftovers.windows(2).rposition(|pair| pair[0] + 1 != pair[1]);
+    let numbers = leftovers.split_off(gap.map_or(0, |gap| gap + 1));
+    Ok((numbers, leftovers))
 }
 
 /// Discards everything after `at` in a segment with this `content`, and removes the file if nothing is left. Otherwise
 /// the file keeps its length, because the next vote needs the space and a full card could not allocate it again.
-fn cut_off(disk: &dyn Disk, name: &str, at: usize, content: &[u8]) -> Result<(), StoreError> {
+fn discard_tail(disk: &dyn Disk, name: &str, at: usize, content: &[u8]) -> Result<(), StoreError> {
     if at == 0 {
         disk.remove(name).map_err(StoreError::disk("remove", name))?;
         return disk
-            .sync_names()
+            .sync_dir()
             .map_err(StoreError::disk("sync the directory of", name));
     }
     let end = content
@@ -156,23 +156,23 @@ fn cut_off(disk: &dyn Disk, name: &str, at: usize, content: &[u8]) -> Result<(),
 }
 
 /// Where the valid frames of a segment end.
-struct Stop {
+struct SegmentEnd {
     at: usize,
     /// Whether an unfinished write follows.
     torn: bool,
 }
 
 /// The error for a record that is inconsistent with earlier records.
-struct Broken;
+struct Inconsistent;
 
 /// The state that results from the records so far.
 struct Replay<C: RaftTypeConfig> {
-    memory: Memory<C>,
+    metadata: LogMetadata<C>,
     entries: BTreeMap<u64, C::Entry>,
     /// The greatest index in the current segment.
-    greatest: Option<u64>,
+    max_index: Option<u64>,
     /// The last entry in the removed segments. They may only be removed once it has been purged.
-    owed: Option<u64>,
+    last_removed: Option<u64>,
     bytes_since_purge: u64,
     begun: bool,
 }
@@ -180,10 +180,10 @@ struct Replay<C: RaftTypeConfig> {
 impl<C: RaftTypeConfig> Default for Replay<C> {
     fn default() -> Self {
         Self {
-            memory: Memory::default(),
+            metadata: LogMetadata::default(),
             entries: BTreeMap::new(),
-            greatest: None,
-            owed: None,
+            max_index: None,
+            last_removed: None,
             bytes_since_purge: 0,
             begun: false,
         }
@@ -192,19 +192,19 @@ impl<C: RaftTypeConfig> Default for Replay<C> {
 
 impl<C: RaftTypeConfig> Replay<C> {
     /// Applies the batches of the segment `name`, which follows those in `end`.
-    fn segment(&mut self, name: &str, content: &[u8], end: &LogEnd) -> Result<Stop, StoreError> {
-        self.greatest = None;
+    fn apply_segment(&mut self, name: &str, content: &[u8], end: &LogEnd) -> Result<SegmentEnd, StoreError> {
+        self.max_index = None;
         let mut at = 0;
         loop {
-            match frame::look(content, at) {
-                Found::Frame { payload, next } => {
+            match frame::read_at(content, at) {
+                ReadResult::Frame { payload, next } => {
                     let batch = versioned::decode(payload).map_err(|source| StoreError::Unreadable {
                         file: name.to_owned(),
                         offset: at,
                         source,
                     })?;
                     self.batch(batch, at == 0)
-                        .map_err(|Broken| match end.segments.back() {
+                        .map_err(|Inconsistent| match end.segments.back() {
                             // A segment starts with the final state of the previous one, so the previous one must have
                             // lost its end.
                             Some(before) if at == 0 => {
@@ -217,67 +217,67 @@ impl<C: RaftTypeConfig> Replay<C> {
                     at = next;
                 }
                 // Every segment has at least its first frame, once it is durable.
-                Found::LogEnd => return Ok(Stop { at, torn: at == 0 }),
-                Found::Torn => return Ok(Stop { at, torn: true }),
-                Found::Damaged => return Err(StoreError::damaged(name, at)),
+                ReadResult::LogEnd => return Ok(SegmentEnd { at, torn: at == 0 }),
+                ReadResult::Torn => return Ok(SegmentEnd { at, torn: true }),
+                ReadResult::Damaged => return Err(StoreError::damaged(name, at)),
             }
         }
     }
 
-    fn recovered(self, cut: Option<TornWrite>) -> Recovered<C> {
-        let mut memory = self.memory;
-        memory.committed = memory
+    fn finish(self, torn_write: Option<TornWrite>) -> Recovered<C> {
+        let mut metadata = self.metadata;
+        metadata.committed = metadata
             .committed
-            .filter(|committed| Some(committed) <= memory.last.as_ref());
+            .filter(|committed| Some(committed) <= metadata.last.as_ref());
         Recovered {
-            memory,
+            metadata,
             entries: self.entries,
-            cut,
+            torn_write,
             fresh: false,
         }
     }
 
     /// Applies one batch. `first` is true for the first batch of a segment.
-    fn batch(&mut self, batch: Batch<C>, first: bool) -> Result<(), Broken> {
-        for (place, record) in batch.0.into_iter().enumerate() {
-            let begins = matches!(record, Record::Begin(_));
-            if begins != (first && place == 0) {
-                return Err(Broken);
+    fn batch(&mut self, batch: Batch<C>, first: bool) -> Result<(), Inconsistent> {
+        for (position, record) in batch.0.into_iter().enumerate() {
+            let is_begin = matches!(record, Record::Begin(_));
+            if is_begin != (first && position == 0) {
+                return Err(Inconsistent);
             }
             self.record(record)?;
         }
         Ok(())
     }
 
-    fn record(&mut self, record: Record<C>) -> Result<(), Broken> {
+    fn record(&mut self, record: Record<C>) -> Result<(), Inconsistent> {
         match &record {
             Record::Begin(begin) if self.begun => {
                 // `Begin` holds the previous segment's final state, so a mismatch means that the previous segment was
                 // truncated.
-                if !self.agrees(begin) {
-                    return Err(Broken);
+                if !self.matches_begin(begin) {
+                    return Err(Inconsistent);
                 }
             }
             Record::Begin(begin) => {
                 self.begun = true;
-                self.owed = begin.last.as_ref().map(|id| id.index);
+                self.last_removed = begin.last.as_ref().map(|id| id.index);
             }
             Record::Entry(entry) => {
                 let index = entry.index();
                 if self
-                    .memory
+                    .metadata
                     .last
                     .as_ref()
                     .is_some_and(|last| last.index + 1 != index)
                 {
-                    return Err(Broken);
+                    return Err(Inconsistent);
                 }
-                self.greatest = self.greatest.max(Some(index));
+                self.max_index = self.max_index.max(Some(index));
             }
             Record::Truncate { after } => {
                 let after = after.as_ref().map(|id| id.index);
                 self.entries.retain(|index, _| Some(*index) <= after);
-                self.owed = self.owed.min(after);
+                self.last_removed = self.last_removed.min(after);
             }
             Record::Purge(upto) => {
                 self.entries = self.entries.split_off(&(upto.index + 1));
@@ -285,20 +285,20 @@ impl<C: RaftTypeConfig> Replay<C> {
             }
             Record::Vote(_) | Record::Committed(_) => {}
         }
-        self.memory.take(&record);
+        self.metadata.apply(&record);
         if let Record::Entry(entry) = record {
             self.entries.insert(entry.index(), entry);
         }
         Ok(())
     }
 
-    fn agrees(&self, begin: &Begin<C>) -> bool {
-        let memory = &self.memory;
-        memory.vote == begin.vote && memory.purged == begin.purged && memory.last == begin.last
+    fn matches_begin(&self, begin: &Begin<C>) -> bool {
+        let metadata = &self.metadata;
+        metadata.vote == begin.vote && metadata.purged == begin.purged && metadata.last == begin.last
     }
 
     /// Whether entries that were never purged were in a removed segment.
     fn lacks_entries(&self) -> bool {
-        self.owed > self.memory.purged.as_ref().map(|id| id.index)
+        self.last_removed > self.metadata.purged.as_ref().map(|id| id.index)
     }
 }

@@ -31,7 +31,7 @@ pub struct Counts {
 
 /// The simulated latency of a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Pace {
+pub struct Latency {
     /// The usual duration of a batch, which varies by up to 20%.
     pub usual: Duration,
     /// Duration of a batch while the card is busy with its own housekeeping.
@@ -45,21 +45,21 @@ struct State {
     files: Vec<SimFile>,
     /// The file that each name refers to, now and after a power cut.
     names: BTreeMap<String, usize>,
-    safe_names: BTreeMap<String, usize>,
+    durable_names: BTreeMap<String, usize>,
     /// Directory changes since the last `sync_dir`.
-    renamings: Vec<Renaming>,
+    dir_changes: Vec<DirChange>,
     counts: Counts,
     power_off: bool,
     skip_syncs: bool,
     fail_from_sync: Option<u64>,
     full: bool,
-    pace: Option<(Pace, Rng)>,
+    latency: Option<(Latency, Rng)>,
 }
 
 #[derive(Clone, Debug, Default)]
 struct SimFile {
-    now: Vec<u8>,
-    safe: Vec<u8>,
+    current: Vec<u8>,
+    durable: Vec<u8>,
     /// Writes since the last sync.
     changes: Vec<Write>,
 }
@@ -71,7 +71,7 @@ struct Write {
 }
 
 #[derive(Clone, Debug)]
-enum Renaming {
+enum DirChange {
     Link(String, usize),
     Unlink(String),
 }
@@ -84,7 +84,7 @@ impl Write {
     }
 }
 
-impl Renaming {
+impl DirChange {
     fn apply(&self, names: &mut BTreeMap<String, usize>) {
         match self {
             Self::Link(name, file) => _ = names.insert(name.clone(), *file),
@@ -123,28 +123,28 @@ impl SimDisk {
         let mut rng = Rng(seed);
         let mut state = self.state.lock();
         state.power_off = true;
-        let mut names = state.safe_names.clone();
-        let kept = rng.below(state.renamings.len() + 1);
-        state.renamings[..kept]
+        let mut names = state.durable_names.clone();
+        let surviving = rng.below(state.dir_changes.len() + 1);
+        state.dir_changes[..surviving]
             .iter()
-            .for_each(|renaming| renaming.apply(&mut names));
+            .for_each(|change| change.apply(&mut names));
         let files = state.files.iter().map(|file| {
-            let mut content = file.safe.clone();
+            let mut content = file.durable.clone();
             for write in &file.changes {
-                keep_part(write, &mut content, &mut rng);
+                apply_torn_write(write, &mut content, &mut rng);
             }
             SimFile {
-                now: content.clone(),
-                safe: content,
+                current: content.clone(),
+                durable: content,
                 changes: Vec::new(),
             }
         });
         let next = State {
             files: files.collect(),
-            safe_names: names.clone(),
+            durable_names: names.clone(),
             names,
             full: state.full,
-            pace: state.pace.take(),
+            latency: state.latency.take(),
             ..State::default()
         };
         Self {
@@ -170,8 +170,8 @@ impl SimDisk {
 
     /// Delays writes on tokio's clock. `seed` determines which batches stall. The first call must be made before a log
     /// is opened on the disk, but the latency can be changed later.
-    pub fn slow(&self, pace: Pace, seed: u64) {
-        self.state.lock().pace = Some((pace, Rng(seed)));
+    pub fn set_latency(&self, latency: Latency, seed: u64) {
+        self.state.lock().latency = Some((latency, Rng(seed)));
     }
 
     /// Returns the operation counts so far.
@@ -185,7 +185,7 @@ impl SimDisk {
         state
             .names
             .values()
-            .map(|&file| state.files[file].now.len())
+            .map(|&file| state.files[file].current.len())
             .sum()
     }
 
@@ -197,13 +197,13 @@ impl SimDisk {
         let mut state = self.state.lock();
         let file = state.names[name];
         let file = &mut state.files[file];
-        damage(&mut file.now);
-        file.safe.clone_from(&file.now);
+        damage(&mut file.current);
+        file.durable.clone_from(&file.current);
         file.changes.clear();
     }
 
     /// Locks the state, or fails if the power is off.
-    fn running(&self) -> io::Result<MutexGuard<'_, State>> {
+    fn powered_state(&self) -> io::Result<MutexGuard<'_, State>> {
         let state = self.state.lock();
         if state.power_off {
             Err(io::Error::other("the power is off"))
@@ -214,20 +214,20 @@ impl SimDisk {
 }
 
 /// Simulates a torn write, in which each sector is written completely, partly or not at all.
-fn keep_part(Write { offset, bytes }: &Write, content: &mut Vec<u8>, rng: &mut Rng) {
+fn apply_torn_write(Write { offset, bytes }: &Write, content: &mut Vec<u8>, rng: &mut Rng) {
     let mut from = 0;
     while from < bytes.len() {
         let in_sector = SECTOR_BYTES - (offset + from) % SECTOR_BYTES;
         let to = (from + in_sector).min(bytes.len());
-        let kept = match rng.below(4) {
+        let written_to = match rng.below(4) {
             0 => from,
             1 => from + rng.below(to - from + 1),
             _ => to,
         };
-        if kept > from {
+        if written_to > from {
             Write {
                 offset: offset + from,
-                bytes: bytes[from..kept].to_vec(),
+                bytes: bytes[from..written_to].to_vec(),
             }
             .apply(content);
         }
@@ -252,7 +252,7 @@ impl State {
     }
 
     /// Frees the files that no name refers to any more, now or after a power cut.
-    fn forget_nameless(&mut self) {
+    fn free_unlinked(&mut self) {
         let named: Vec<usize> = self.names.values().copied().collect();
         for (number, file) in self.files.iter_mut().enumerate() {
             if !named.contains(&number) {
@@ -261,33 +261,33 @@ impl State {
         }
     }
 
-    fn change_names(&mut self, renamings: impl IntoIterator<Item = Renaming>) {
+    fn change_names(&mut self, changes: impl IntoIterator<Item = DirChange>) {
         self.counts.changes += 1;
-        for renaming in renamings {
-            renaming.apply(&mut self.names);
-            self.renamings.push(renaming);
+        for change in changes {
+            change.apply(&mut self.names);
+            self.dir_changes.push(change);
         }
     }
 }
 
 impl Disk for SimDisk {
     fn list(&self) -> io::Result<Vec<String>> {
-        Ok(self.running()?.names.keys().cloned().collect())
+        Ok(self.powered_state()?.names.keys().cloned().collect())
     }
 
     fn read(&self, name: &str) -> io::Result<Vec<u8>> {
-        let state = self.running()?;
-        Ok(state.files[state.file(name)?].now.clone())
+        let state = self.powered_state()?;
+        Ok(state.files[state.file(name)?].current.clone())
     }
 
     fn create(&self, name: &str) -> io::Result<Box<dyn DiskFile>> {
-        let mut state = self.running()?;
+        let mut state = self.powered_state()?;
         if state.names.contains_key(name) {
             return Err(io::ErrorKind::AlreadyExists.into());
         }
         let file = state.files.len();
         state.files.push(SimFile::default());
-        state.change_names([Renaming::Link(name.to_owned(), file)]);
+        state.change_names([DirChange::Link(name.to_owned(), file)]);
         drop(state);
         Ok(Box::new(Handle {
             disk: self.clone(),
@@ -296,7 +296,7 @@ impl Disk for SimDisk {
     }
 
     fn open(&self, name: &str) -> io::Result<Box<dyn DiskFile>> {
-        let file = self.running()?.file(name)?;
+        let file = self.powered_state()?.file(name)?;
         Ok(Box::new(Handle {
             disk: self.clone(),
             file,
@@ -304,28 +304,28 @@ impl Disk for SimDisk {
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        let mut state = self.running()?;
+        let mut state = self.powered_state()?;
         let file = state.file(from)?;
         state.change_names([
-            Renaming::Link(to.to_owned(), file),
-            Renaming::Unlink(from.to_owned()),
+            DirChange::Link(to.to_owned(), file),
+            DirChange::Unlink(from.to_owned()),
         ]);
         Ok(())
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        let mut state = self.running()?;
+        let mut state = self.powered_state()?;
         state.file(name)?;
-        state.change_names([Renaming::Unlink(name.to_owned())]);
+        state.change_names([DirChange::Unlink(name.to_owned())]);
         Ok(())
     }
 
-    fn sync_names(&self) -> io::Result<()> {
-        let mut state = self.running()?;
+    fn sync_dir(&self) -> io::Result<()> {
+        let mut state = self.powered_state()?;
         if state.sync()? {
-            state.safe_names = state.names.clone();
-            state.renamings.clear();
-            state.forget_nameless();
+            state.durable_names = state.names.clone();
+            state.dir_changes.clear();
+            state.free_unlinked();
         }
         Ok(())
     }
@@ -334,19 +334,19 @@ impl Disk for SimDisk {
         !self.state.lock().full
     }
 
-    fn stalls(&self) -> bool {
+    fn may_block(&self) -> bool {
         false
     }
 
     fn simulated_delay(&self) -> Option<Duration> {
         let mut state = self.state.lock();
-        let (pace, rng) = state.pace.as_mut()?;
-        let stalls = pace.stall_one_in > 0 && rng.next().is_multiple_of(pace.stall_one_in.into());
+        let (latency, rng) = state.latency.as_mut()?;
+        let stalls = latency.stall_one_in > 0 && rng.next().is_multiple_of(latency.stall_one_in.into());
         let percent = 80 + u32::try_from(rng.below(41)).expect("at most 40");
         Some(if stalls {
-            pace.stall
+            latency.stall
         } else {
-            pace.usual * percent / 100
+            latency.usual * percent / 100
         })
     }
 }
@@ -362,22 +362,26 @@ impl DiskFile for Handle {
             offset: usize::try_from(offset).map_err(io::Error::other)?,
             bytes: bytes.to_vec(),
         };
-        let mut state = self.disk.running()?;
-        if state.full && write.offset + bytes.len() > state.files[self.file].now.len() {
+        let mut state = self.disk.powered_state()?;
+        if state.full && write.offset + bytes.len() > state.files[self.file].current.len() {
             return Err(io::ErrorKind::StorageFull.into());
         }
         state.counts.changes += 1;
         state.counts.bytes += bytes.len() as u64;
         let file = &mut state.files[self.file];
-        write.apply(&mut file.now);
+        write.apply(&mut file.current);
         file.changes.push(write);
         Ok(())
     }
 
     fn sync(&mut self) -> io::Result<()> {
-        let mut state = self.disk.running()?;
+        let mut state = self.disk.powered_state()?;
         if state.sync()? {
-            let SimFile { safe, changes, .. } = &mut state.files[self.file];
+            let SimFile {
+                durable: safe,
+                changes,
+                ..
+            } = &mut state.files[self.file];
             changes.drain(..).for_each(|change| change.apply(safe));
         }
         Ok(())

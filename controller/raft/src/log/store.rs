@@ -23,24 +23,24 @@ use parking_lot::{Mutex, MutexGuard};
 use super::{
     disk::Disk,
     error::StoreError,
-    metadata::Memory,
+    metadata::LogMetadata,
     record::Record,
     recover::{Recovered, TornWrite},
     wal::Wal,
-    writer::{Done, LogNews, Writer},
+    writer::{Completion, LogEvent, Writer},
 };
 
 /// Maximum size of the entries in one append call, in bytes. A larger entry is sent on its own.
-const APPEND_BYTES: u64 = 512 << 10;
+const MAX_APPEND_BYTES: u64 = 512 << 10;
 
 /// An in-memory entry and its size.
-struct Measured<C: RaftTypeConfig> {
+struct SizedEntry<C: RaftTypeConfig> {
     entry: C::Entry,
     /// The size of its encoded form.
     bytes: u64,
 }
 
-impl<C: RaftTypeConfig> Measured<C> {
+impl<C: RaftTypeConfig> SizedEntry<C> {
     fn new(entry: C::Entry) -> Self {
         let mut count = ByteCount(0);
         serde_json::to_writer(&mut count, &entry).expect("entries can always be encoded");
@@ -64,12 +64,12 @@ impl io::Write for ByteCount {
 
 /// The content of the log, including writes that are not durable yet.
 struct Contents<C: RaftTypeConfig> {
-    memory: Memory<C>,
-    entries: BTreeMap<u64, Measured<C>>,
+    metadata: LogMetadata<C>,
+    entries: BTreeMap<u64, SizedEntry<C>>,
     /// The vote that is known to be durable. The fact that it won the election may not be durable yet.
-    safe_vote: Option<VoteOf<C>>,
+    durable_vote: Option<VoteOf<C>>,
     /// The record of an election win, which is deferred until it can be written with another record.
-    won: Option<Record<C>>,
+    pending_win: Option<Record<C>>,
     /// The latest committed entry. `metadata` holds the latest value that has been written or queued.
     committed: Option<LogIdOf<C>>,
 }
@@ -107,7 +107,7 @@ pub struct Opened {
     /// The index of the last purged entry.
     pub purged: Option<u64>,
     /// The torn write that was discarded.
-    pub cut: Option<TornWrite>,
+    pub torn_write: Option<TornWrite>,
 }
 
 impl<C: RaftTypeConfig<Entry: Clone>> LogStore<C> {
@@ -117,22 +117,24 @@ impl<C: RaftTypeConfig<Entry: Clone>> LogStore<C> {
     /// See [`Wal::open`].
     pub fn open(
         disk: Arc<dyn Disk>,
-        notify: impl Fn(LogNews) + Send + Sync + 'static,
+        notify: impl Fn(LogEvent) + Send + Sync + 'static,
     ) -> Result<(Self, Opened), StoreError> {
         let (wal, recovered) = Wal::open(Arc::clone(&disk))?;
         let opened = Opened {
             fresh: recovered.fresh,
-            purged: recovered.memory.purged.as_ref().map(|id| id.index),
-            cut: recovered.cut,
+            purged: recovered.metadata.purged.as_ref().map(|id| id.index),
+            torn_write: recovered.torn_write,
         };
-        let Recovered { memory, entries, .. } = recovered;
-        let (safe_vote, committed) = (memory.vote.clone(), memory.committed.clone());
-        let measure = |(index, entry)| (index, Measured::new(entry));
+        let Recovered {
+            metadata, entries, ..
+        } = recovered;
+        let (durable_vote, committed) = (metadata.vote.clone(), metadata.committed.clone());
+        let measure = |(index, entry)| (index, SizedEntry::new(entry));
         let contents = Contents {
-            memory,
+            metadata,
             entries: entries.into_iter().map(measure).collect(),
-            safe_vote,
-            won: None,
+            durable_vote,
+            pending_win: None,
             committed,
         };
         let writer = Writer::new(wal, Arc::clone(&disk), Box::new(notify));
@@ -151,13 +153,13 @@ impl<C: RaftTypeConfig<Entry: Clone>> LogStore<C> {
     /// Waits until everything written so far is durable or has failed, and closes the files; later writes fail.
     pub async fn close(&self) {
         // Flush any deferred record of an election win. An error means that the log is already closed.
-        _ = self.write(Done::Nobody, |_| Vec::new());
+        _ = self.write(Completion::Ignore, |_| Vec::new());
         self.shared.writer.close().await;
     }
 
     /// Whether the log lacks entries that this node acknowledged in a previous log.
     pub fn is_behind(&self) -> bool {
-        self.contents().memory.is_behind()
+        self.contents().metadata.is_behind()
     }
 
     /// Returns how long the current write has been running.
@@ -166,32 +168,35 @@ impl<C: RaftTypeConfig<Entry: Clone>> LogStore<C> {
     }
 
     /// Returns the log's state, apart from its entries.
-    pub(crate) fn memory(&self) -> Memory<C> {
-        self.contents().memory.clone()
+    pub(crate) fn metadata(&self) -> LogMetadata<C> {
+        self.contents().metadata.clone()
     }
 
     /// Whether the log has all entries after `index`, and they are small enough for one append call.
-    pub(crate) fn has_little_after(&self, index: u64) -> bool {
+    pub(crate) fn tail_fits_one_append(&self, index: u64) -> bool {
         let contents = self.contents();
-        let purged = contents.memory.purged.as_ref();
+        let purged = contents.metadata.purged.as_ref();
         let later = contents.entries.range(index + 1..);
         purged.is_none_or(|purged| purged.index <= index)
-            && later.map(|(_, it)| it.bytes).sum::<u64>() <= APPEND_BYTES
+            && later.map(|(_, sized)| sized.bytes).sum::<u64>() <= MAX_APPEND_BYTES
     }
 
     /// Whether the log has an entry that `matches`.
     pub(crate) fn has_entry(&self, matches: impl Fn(&C::Entry) -> bool) -> bool {
-        self.contents().entries.values().any(|it| matches(&it.entry))
+        self.contents()
+            .entries
+            .values()
+            .any(|sized| matches(&sized.entry))
     }
 
     /// Continues in a new segment, so that a purge can remove all that was written before. Returns the index of the last
     /// entry that the older segments may hold.
     pub(crate) async fn start_segment(&self) -> io::Result<u64> {
         // Records that are still queued would otherwise share the new segment's first batch.
-        self.write_safely(|_| Vec::new()).await?;
-        self.write_safely(|contents| vec![contents.memory.begin()])
+        self.write_durably(|_| Vec::new()).await?;
+        self.write_durably(|contents| vec![contents.metadata.begin_record()])
             .await?;
-        Ok(self.contents().memory.last.as_ref().map_or(0, |id| id.index))
+        Ok(self.contents().metadata.last.as_ref().map_or(0, |id| id.index))
     }
 
     /// Returns whether the disk has space for commands that enlarge the state.
@@ -206,21 +211,23 @@ impl<C: RaftTypeConfig<Entry: Clone>> LogStore<C> {
     /// Queues the records returned by `change` for the disk, in the order in which it changed the entries.
     fn write(
         &self,
-        done: Done<C>,
+        done: Completion<C>,
         change: impl FnOnce(&mut Contents<C>) -> Vec<Record<C>>,
     ) -> io::Result<()> {
         let mut contents = self.contents();
-        let mut records = Vec::from_iter(contents.won.take());
+        let mut records = Vec::from_iter(contents.pending_win.take());
         records.extend(change(&mut contents));
-        records.iter().for_each(|record| contents.memory.take(record));
+        records.iter().for_each(|record| contents.metadata.apply(record));
         self.shared.writer.submit(records, done)
     }
 
     /// Writes the records and waits until they are durable.
-    async fn write_safely(&self, change: impl FnOnce(&mut Contents<C>) -> Vec<Record<C>>) -> io::Result<()> {
-        let (done, safe) = tokio::sync::oneshot::channel();
-        self.write(Done::Notify(done), change)?;
-        safe.await.unwrap_or_else(|_| Err(StoreError::Stopped.into_io()))
+    async fn write_durably(&self, change: impl FnOnce(&mut Contents<C>) -> Vec<Record<C>>) -> io::Result<()> {
+        let (sender, receiver) = tokio::sync::oneshot::channel();
+        self.write(Completion::Notify(sender), change)?;
+        receiver
+            .await
+            .unwrap_or_else(|_| Err(StoreError::Stopped.into_io()))
     }
 }
 
@@ -242,7 +249,7 @@ impl<C: RaftTypeConfig<Entry: Clone>> RaftLogReader<C> for LogStore<C> {
             .contents()
             .entries
             .range(range)
-            .map(|(_, it)| it.entry.clone())
+            .map(|(_, sized)| sized.entry.clone())
             .collect())
     }
 
@@ -250,7 +257,7 @@ impl<C: RaftTypeConfig<Entry: Clone>> RaftLogReader<C> for LogStore<C> {
         let (mut entries, mut bytes) = (Vec::new(), 0);
         for (_, next) in self.contents().entries.range(start..end.max(start)) {
             bytes += next.bytes;
-            if bytes > APPEND_BYTES && !entries.is_empty() {
+            if bytes > MAX_APPEND_BYTES && !entries.is_empty() {
                 break;
             }
             entries.push(next.entry.clone());
@@ -259,7 +266,7 @@ impl<C: RaftTypeConfig<Entry: Clone>> RaftLogReader<C> for LogStore<C> {
     }
 
     async fn read_vote(&mut self) -> Result<Option<VoteOf<C>>, io::Error> {
-        Ok(self.contents().memory.vote.clone())
+        Ok(self.contents().metadata.vote.clone())
     }
 }
 
@@ -267,7 +274,7 @@ impl<C: RaftTypeConfig<Entry: Clone>> RaftLogStorage<C> for LogStore<C> {
     type LogReader = Self;
 
     async fn get_log_state(&mut self) -> Result<LogState<C>, io::Error> {
-        let Memory { purged, last, .. } = self.contents().memory.clone();
+        let LogMetadata { purged, last, .. } = self.contents().metadata.clone();
         Ok(LogState {
             last_purged_log_id: purged,
             last_log_id: last,
@@ -279,23 +286,23 @@ impl<C: RaftTypeConfig<Entry: Clone>> RaftLogStorage<C> for LogStore<C> {
     }
 
     async fn save_vote(&mut self, vote: &VoteOf<C>) -> Result<(), io::Error> {
-        let safe = self.contents().safe_vote.clone();
-        if safe.as_ref() == Some(vote) {
+        let durable = self.contents().durable_vote.clone();
+        if durable.as_ref() == Some(vote) {
             return Ok(());
         }
-        if safe.is_some_and(|safe| safe.leader_id() == vote.leader_id() && vote.is_committed()) {
+        if durable.is_some_and(|durable| durable.leader_id() == vote.leader_id() && vote.is_committed()) {
             // The vote is already durable, and this only records that it won. It is written with the leader's first
             // entry, which would otherwise wait for an extra sync. If a power cut undoes this, the log shows a
             // candidate instead of a leader. Anything that this leader sent comes later in the same log.
             let won = Record::Vote(vote.clone());
             let mut contents = self.contents();
-            contents.memory.take(&won);
-            contents.won = Some(won);
-            contents.safe_vote = Some(vote.clone());
+            contents.metadata.apply(&won);
+            contents.pending_win = Some(won);
+            contents.durable_vote = Some(vote.clone());
             return Ok(());
         }
-        self.write_safely(|_| vec![Record::Vote(vote.clone())]).await?;
-        self.contents().safe_vote = Some(vote.clone());
+        self.write_durably(|_| vec![Record::Vote(vote.clone())]).await?;
+        self.contents().durable_vote = Some(vote.clone());
         Ok(())
     }
 
@@ -317,15 +324,15 @@ impl<C: RaftTypeConfig<Entry: Clone>> RaftLogStorage<C> for LogStore<C> {
     {
         // openraft reads the entries as soon as this returns, long before they are durable; a release build of it
         // would silently skip any that it cannot read.
-        self.write(Done::Flushed(callback), |contents| {
+        self.write(Completion::Flushed(callback), |contents| {
             let mut records = Vec::new();
-            if contents.committed != contents.memory.committed {
+            if contents.committed != contents.metadata.committed {
                 records.extend(contents.committed.clone().map(Record::Committed));
             }
             for entry in entries {
                 contents
                     .entries
-                    .insert(entry.index(), Measured::new(entry.clone()));
+                    .insert(entry.index(), SizedEntry::new(entry.clone()));
                 records.push(Record::Entry(entry));
             }
             records
@@ -335,7 +342,7 @@ impl<C: RaftTypeConfig<Entry: Clone>> RaftLogStorage<C> for LogStore<C> {
     async fn truncate_after(&mut self, last_log_id: Option<LogIdOf<C>>) -> Result<(), io::Error> {
         // Wait, because the leader's snapshot may follow. It is a separate file, and the store cannot be reopened if discarded
         // entries remain after it.
-        self.write_safely(|contents| {
+        self.write_durably(|contents| {
             let keep = last_log_id.as_ref().map_or(0, |id| id.index + 1);
             drop(contents.entries.split_off(&keep));
             vec![Record::Truncate { after: last_log_id }]
@@ -345,15 +352,15 @@ impl<C: RaftTypeConfig<Entry: Clone>> RaftLogStorage<C> for LogStore<C> {
 
     async fn purge(&mut self, upto: LogIdOf<C>) -> Result<(), io::Error> {
         // There is no need to wait, because any entries that a power cut restores are also in the snapshot.
-        self.write(Done::Nobody, |contents| {
+        self.write(Completion::Ignore, |contents| {
             contents.entries = contents.entries.split_off(&(upto.index + 1));
             // The leader's snapshot replaces the whole log, and may follow a command that erased data.
             let replaces_all = contents
-                .memory
+                .metadata
                 .last
                 .as_ref()
                 .is_some_and(|last| last.index < upto.index);
-            let begin = replaces_all.then(|| contents.memory.begin());
+            let begin = replaces_all.then(|| contents.metadata.begin_record());
             begin.into_iter().chain([Record::Purge(upto)]).collect()
         })
     }

@@ -24,7 +24,7 @@ use super::{
     disk::{Disk, DiskFile},
     error::StoreError,
     frame,
-    metadata::Memory,
+    metadata::LogMetadata,
     record::{Batch, Record},
     recover::{self, Recovered},
 };
@@ -50,9 +50,9 @@ const PAGE: [u8; 4096] = [0; 4096];
 /// count all of it as written.
 pub(crate) fn write_zeros(file: &mut dyn DiskFile, at: &mut u64, end: u64) -> io::Result<()> {
     while *at < end {
-        let piece = (end - *at).min(PAGE.len() as u64 - *at % PAGE.len() as u64);
-        file.write_at(*at, &PAGE[..usize::try_from(piece).expect("at most a page")])?;
-        *at += piece;
+        let length = (end - *at).min(PAGE.len() as u64 - *at % PAGE.len() as u64);
+        file.write_at(*at, &PAGE[..usize::try_from(length).expect("at most a page")])?;
+        *at += length;
     }
     Ok(())
 }
@@ -73,7 +73,7 @@ pub(crate) fn segment_number(name: &str) -> Option<u64> {
 pub(crate) struct Segment {
     pub(crate) number: u64,
     /// The highest entry index in the segment.
-    pub(crate) greatest: Option<u64>,
+    pub(crate) max_index: Option<u64>,
 }
 
 /// The log on a disk, open for writing. It has one owner.
@@ -86,7 +86,7 @@ pub struct Wal<C: RaftTypeConfig> {
     offset: u64,
     /// The file's length. Everything from `offset` onwards is zeros.
     length: u64,
-    memory: Memory<C>,
+    metadata: LogMetadata<C>,
     bytes_since_purge: u64,
     /// Whether a write or sync failed, so that the content of the disk is unknown.
     failed: bool,
@@ -109,7 +109,7 @@ impl<C: RaftTypeConfig> Wal<C> {
     /// [`StoreError`] if the disk reports an error, or durable data is damaged or missing.
     pub fn open(disk: Arc<dyn Disk>) -> Result<(Self, Recovered<C>), StoreError> {
         let Some((end, recovered)) = recover::read(&*disk)? else {
-            return Ok((Self::begin(disk, Memory::default())?, Recovered::nothing()));
+            return Ok((Self::create(disk, LogMetadata::default())?, Recovered::empty()));
         };
         let number = end.segments.back().expect("recovery found a segment").number;
         let name = segment_name(number);
@@ -120,7 +120,7 @@ impl<C: RaftTypeConfig> Wal<C> {
             file,
             offset: end.offset,
             length: end.length,
-            memory: recovered.memory.clone(),
+            metadata: recovered.metadata.clone(),
             bytes_since_purge: end.bytes_since_purge,
             failed: false,
         };
@@ -128,10 +128,10 @@ impl<C: RaftTypeConfig> Wal<C> {
     }
 
     /// Creates the first segment of a new log with this `metadata`.
-    pub(crate) fn begin(disk: Arc<dyn Disk>, memory: Memory<C>) -> Result<Self, StoreError> {
+    pub(crate) fn create(disk: Arc<dyn Disk>, metadata: LogMetadata<C>) -> Result<Self, StoreError> {
         let first = Segment {
             number: 1,
-            greatest: None,
+            max_index: None,
         };
         let name = segment_name(first.number);
         let file = disk.create(&name).map_err(StoreError::disk("create", &name))?;
@@ -141,13 +141,13 @@ impl<C: RaftTypeConfig> Wal<C> {
             file,
             offset: 0,
             length: 0,
-            memory,
+            metadata,
             bytes_since_purge: 0,
             failed: false,
         };
-        wal.write_frame(&Batch(vec![wal.memory.begin()]))?;
+        wal.write_frame(&Batch(vec![wal.metadata.begin_record()]))?;
         wal.disk
-            .sync_names()
+            .sync_dir()
             .map_err(StoreError::disk("sync the directory of", &name))?;
         Ok(wal)
     }
@@ -167,15 +167,15 @@ impl<C: RaftTypeConfig> Wal<C> {
     }
 
     fn try_write(&mut self, mut records: Vec<Record<C>>) -> Result<(), StoreError> {
-        let asked = records
+        let wants_new_segment = records
             .extract_if(.., |record| matches!(record, Record::Begin(_)))
             .count()
             > 0;
         // On a full card, stay in this segment. It holds the reserve, and there may be no space for another.
-        let rolled = (asked || self.offset >= SEGMENT_BYTES) && self.disk.has_room(0);
+        let rolled = (wants_new_segment || self.offset >= SEGMENT_BYTES) && self.disk.has_room(0);
         if rolled {
             self.next_segment()?;
-            records.insert(0, self.memory.begin());
+            records.insert(0, self.metadata.begin_record());
         }
         let batch = Batch(records);
         self.write_frame(&batch)?;
@@ -183,7 +183,7 @@ impl<C: RaftTypeConfig> Wal<C> {
             // Nothing may rely on a file whose name a power cut could remove.
             let name = segment_name(self.current().number);
             self.disk
-                .sync_names()
+                .sync_dir()
                 .map_err(StoreError::disk("sync the directory of", &name))?;
         }
         let mut purged = false;
@@ -193,15 +193,15 @@ impl<C: RaftTypeConfig> Wal<C> {
                     .segments
                     .back_mut()
                     .expect("there is always a current segment");
-                segment.greatest = segment.greatest.max(Some(entry.index()));
+                segment.max_index = segment.max_index.max(Some(entry.index()));
             }
             purged |= matches!(record, Record::Purge(_));
-            self.memory.take(record);
+            self.metadata.apply(record);
         }
         if purged {
             self.bytes_since_purge = 0;
         }
-        if purged || asked {
+        if purged || wants_new_segment {
             self.drop_purged()
         } else {
             Ok(())
@@ -218,7 +218,7 @@ impl<C: RaftTypeConfig> Wal<C> {
             .map_err(StoreError::disk("create", &name))?;
         self.segments.push_back(Segment {
             number,
-            greatest: None,
+            max_index: None,
         });
         (self.offset, self.length) = (0, 0);
         Ok(())
@@ -255,9 +255,9 @@ impl<C: RaftTypeConfig> Wal<C> {
     /// Removes the segments at the front whose entries are all purged. A later segment's `Begin` repeats everything
     /// else in them.
     fn drop_purged(&mut self) -> Result<(), StoreError> {
-        let purged = self.memory.purged.as_ref().map(|id| id.index);
+        let purged = self.metadata.purged.as_ref().map(|id| id.index);
         let mut removed = false;
-        while self.segments.len() > 1 && self.segments[0].greatest <= purged {
+        while self.segments.len() > 1 && self.segments[0].max_index <= purged {
             let name = segment_name(self.segments[0].number);
             self.disk
                 .remove(&name)
@@ -267,7 +267,7 @@ impl<C: RaftTypeConfig> Wal<C> {
         }
         if removed {
             self.disk
-                .sync_names()
+                .sync_dir()
                 .map_err(StoreError::disk("sync the directory of", "log"))?;
         }
         Ok(())

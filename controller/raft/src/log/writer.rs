@@ -27,7 +27,7 @@ const GROWTH_BYTES: u64 = 1024 * 1024;
 
 /// Log events other than the completion of individual writes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum LogNews {
+pub enum LogEvent {
     /// The log is long enough for a snapshot. This is reported again for every further MiB, because a full card delays
     /// the snapshot.
     Grown,
@@ -39,35 +39,35 @@ pub enum LogNews {
 }
 
 /// The receiver to notify when records are durable.
-pub(crate) enum Done<C: RaftTypeConfig> {
+pub(crate) enum Completion<C: RaftTypeConfig> {
     /// No notification.
-    Nobody,
+    Ignore,
     /// openraft's callback for entries.
     Flushed(IOFlushed<C>),
     /// A waiting task.
     Notify(oneshot::Sender<io::Result<()>>),
 }
 
-impl<C: RaftTypeConfig> Done<C> {
-    fn call(self, result: io::Result<()>) {
+impl<C: RaftTypeConfig> Completion<C> {
+    fn complete(self, result: io::Result<()>) {
         match self {
-            Self::Nobody => {}
+            Self::Ignore => {}
             Self::Flushed(callback) => callback.io_completed(result),
             // An error means that the task is no longer waiting.
-            Self::Notify(waiting) => _ = waiting.send(result),
+            Self::Notify(sender) => _ = sender.send(result),
         }
     }
 }
 
 enum Job<C: RaftTypeConfig> {
-    Write(Vec<Record<C>>, Done<C>),
+    Write(Vec<Record<C>>, Completion<C>),
     Close(oneshot::Sender<()>),
 }
 
 /// The write-ahead log, and the callback for its events.
 struct LogFiles<C: RaftTypeConfig> {
     wal: Wal<C>,
-    notify: Box<dyn Fn(LogNews) + Send + Sync>,
+    notify: Box<dyn Fn(LogEvent) + Send + Sync>,
     /// The log size that was last reported, in multiples of [`GROWTH_BYTES`].
     growth_reported: u64,
 }
@@ -80,14 +80,14 @@ impl<C: RaftTypeConfig> LogFiles<C> {
             .write(records)
             .map_err(|error| error.into_io().to_string())
         {
-            (self.notify)(LogNews::Failed {
+            (self.notify)(LogEvent::Failed {
                 reason: reason.clone(),
             });
             return Err(reason);
         }
         let grown = self.wal.bytes_since_purge() / GROWTH_BYTES;
         if grown > self.growth_reported {
-            (self.notify)(LogNews::Grown);
+            (self.notify)(LogEvent::Grown);
         }
         self.growth_reported = grown;
         Ok(())
@@ -97,7 +97,7 @@ impl<C: RaftTypeConfig> LogFiles<C> {
 /// A batch of the jobs that were queued when the previous sync finished.
 struct WriteBatch<C: RaftTypeConfig> {
     records: Vec<Record<C>>,
-    waiting: Vec<Done<C>>,
+    waiting: Vec<Completion<C>>,
     close: Option<oneshot::Sender<()>>,
 }
 
@@ -133,26 +133,26 @@ impl<C: RaftTypeConfig> WriteBatch<C> {
             log_files.write(self.records)
         };
         for done in self.waiting {
-            done.call(result.clone().map_err(io::Error::other));
+            done.complete(result.clone().map_err(io::Error::other));
         }
         self.close
     }
 }
 
 /// When the current batch started, by the system clock, or `None` if the disk is idle.
-type Since = Arc<Mutex<Option<Instant>>>;
+type BusySince = Arc<Mutex<Option<Instant>>>;
 
 /// Takes records in order and makes them durable in that order.
 pub(crate) struct Writer<C: RaftTypeConfig> {
     backend: Backend<C>,
-    since: Since,
+    since: BusySince,
 }
 
 enum Backend<C: RaftTypeConfig> {
     /// The queue of the task that writes the batches.
     Queue(UnboundedSender<Job<C>>),
     /// The caller writes immediately, on disks that never stall. It is `None` once closed.
-    Here(Mutex<Option<LogFiles<C>>>),
+    Inline(Mutex<Option<LogFiles<C>>>),
 }
 
 impl<C: RaftTypeConfig> fmt::Debug for Writer<C> {
@@ -162,19 +162,19 @@ impl<C: RaftTypeConfig> fmt::Debug for Writer<C> {
 }
 
 impl<C: RaftTypeConfig> Writer<C> {
-    pub(crate) fn new(wal: Wal<C>, disk: Arc<dyn Disk>, notify: Box<dyn Fn(LogNews) + Send + Sync>) -> Self {
+    pub(crate) fn new(wal: Wal<C>, disk: Arc<dyn Disk>, notify: Box<dyn Fn(LogEvent) + Send + Sync>) -> Self {
         let log_files = LogFiles {
             wal,
             notify,
             growth_reported: 0,
         };
-        let since = Since::default();
-        let backend = if disk.simulated_delay().is_some() || disk.stalls() {
+        let since = BusySince::default();
+        let backend = if disk.simulated_delay().is_some() || disk.may_block() {
             let (jobs, queue) = mpsc::unbounded_channel();
             tokio::spawn(run(log_files, queue, disk, Arc::clone(&since)));
             Backend::Queue(jobs)
         } else {
-            Backend::Here(Mutex::new(Some(log_files)))
+            Backend::Inline(Mutex::new(Some(log_files)))
         };
         Self { backend, since }
     }
@@ -186,14 +186,14 @@ impl<C: RaftTypeConfig> Writer<C> {
     }
 
     /// Queues `records`. An error means that the log is closed. Later errors are reported to `done`.
-    pub(crate) fn submit(&self, records: Vec<Record<C>>, done: Done<C>) -> io::Result<()> {
+    pub(crate) fn submit(&self, records: Vec<Record<C>>, done: Completion<C>) -> io::Result<()> {
         let stopped = || StoreError::Stopped.into_io();
         match &self.backend {
             Backend::Queue(jobs) => jobs.send(Job::Write(records, done)).map_err(|_| stopped()),
-            Backend::Here(log_files) => {
+            Backend::Inline(log_files) => {
                 let mut log_files = log_files.lock();
                 let result = log_files.as_mut().ok_or_else(stopped)?.write(records);
-                done.call(result.map_err(io::Error::other));
+                done.complete(result.map_err(io::Error::other));
                 Ok(())
             }
         }
@@ -202,14 +202,14 @@ impl<C: RaftTypeConfig> Writer<C> {
     /// Waits for the queued records, then closes the log.
     pub(crate) async fn close(&self) {
         let (closed, wait) = oneshot::channel();
-        let asked = match &self.backend {
+        let is_closing = match &self.backend {
             Backend::Queue(jobs) => jobs.send(Job::Close(closed)).is_ok(),
-            Backend::Here(log_files) => {
+            Backend::Inline(log_files) => {
                 *log_files.lock() = None;
                 false
             }
         };
-        if asked {
+        if is_closing {
             // If the task has already ended, the log is closed too.
             _ = wait.await;
         }
@@ -221,24 +221,24 @@ async fn run<C: RaftTypeConfig>(
     mut log_files: LogFiles<C>,
     mut queue: UnboundedReceiver<Job<C>>,
     disk: Arc<dyn Disk>,
-    since: Since,
+    since: BusySince,
 ) {
-    let note = |now| *since.lock() = now;
+    let set_busy_since = |now| *since.lock() = now;
     while let Some(first) = queue.recv().await {
         let batch = WriteBatch::gather(first, &mut queue);
-        note(Some(Instant::now()));
+        set_busy_since(Some(Instant::now()));
         if !batch.records.is_empty()
             && let Some(delay) = disk.simulated_delay()
         {
             sleep(delay).await;
         }
         let write = move || (batch.write(&mut log_files), log_files);
-        let written = if disk.stalls() {
+        let written = if disk.may_block() {
             spawn_blocking(write).await
         } else {
             Ok(write())
         };
-        note(None);
+        set_busy_since(None);
         match written {
             Ok((None, files)) => log_files = files,
             Ok((Some(closed), files)) => {

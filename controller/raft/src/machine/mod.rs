@@ -6,6 +6,6 @@ mod snapshots;
 mod store;
 
 pub use snapshots::SnapshotHeader;
-pub(crate) use snapshots::{IncomingFile, Snapshots, Stored};
+pub(crate) use snapshots::{IncomingFile, Snapshots, StoredSnapshot};
 pub(crate) use store::Source;
 pub use store::{MachineStore, SnapshotData, SnapshotWriter};

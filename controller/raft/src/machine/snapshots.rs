@@ -26,7 +26,7 @@ use tokio::{sync::Notify, time::Instant};
 use crate::{
     log::{
         Disk, DiskFile, StoreError,
-        frame::{self, Found},
+        frame::{self, ReadResult},
         segment_number,
     },
     types::{Machine, MemberId, Types},
@@ -34,7 +34,7 @@ use crate::{
 
 /// A snapshot is written only once the log reaches the last snapshot's size divided by this. Otherwise small changes would cause
 /// a large state, with all its source code and keys, to be written to the card every few minutes.
-const PART_OF_SNAPSHOT: u64 = 2;
+const SNAPSHOT_TO_LOG_RATIO: u64 = 2;
 
 /// The name of an unfinished snapshot.
 const UNFINISHED: &str = "snapshot.unfinished";
@@ -43,11 +43,11 @@ const UNFINISHED: &str = "snapshot.unfinished";
 const INCOMING: &str = "snapshot.incoming";
 
 /// A snapshot is considered to be in transfer for this long after one of its chunks was read.
-const SENDING: Duration = Duration::from_secs(60);
+const TRANSFER_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// While a snapshot is being sent, the log may grow to the snapshot's size, or to this many bytes if that is more. A new
 /// snapshot would purge the entries that the receiver needs next, and the transfer would start over.
-const LOG_WHILE_SENDING: u64 = 32 << 20;
+const MAX_LOG_BYTES_WHILE_SENDING: u64 = 32 << 20;
 
 /// The header of a snapshot file.
 #[derive(Debug, Serialize, Deserialize)]
@@ -64,7 +64,7 @@ impl<C: RaftTypeConfig> Versioned for SnapshotHeader<C> {
 }
 
 /// A snapshot that was read back.
-pub(crate) struct Stored<M: Machine, N: MemberId> {
+pub(crate) struct StoredSnapshot<M: Machine, N: MemberId> {
     pub(crate) meta: SnapshotMetaOf<Types<M, N>>,
     pub(crate) state: M,
 }
@@ -78,7 +78,7 @@ fn file_name(next_index: u64) -> String {
     format!("snapshot-{next_index:016x}")
 }
 
-fn next_index_in(name: &str) -> Option<u64> {
+fn parse_file_name(name: &str) -> Option<u64> {
     let digits = name
         .strip_prefix("snapshot-")
         .filter(|digits| digits.len() == 16)?;
@@ -87,7 +87,7 @@ fn next_index_in(name: &str) -> Option<u64> {
 
 /// The newest snapshot on the disk.
 #[derive(Clone)]
-pub(crate) struct Newest<M: Machine, N: MemberId> {
+pub(crate) struct SnapshotInfo<M: Machine, N: MemberId> {
     pub(crate) meta: SnapshotMetaOf<Types<M, N>>,
     /// The size of its file.
     pub(crate) bytes: u64,
@@ -95,7 +95,7 @@ pub(crate) struct Newest<M: Machine, N: MemberId> {
     sent: Option<Instant>,
 }
 
-impl<M: Machine, N: MemberId> Newest<M, N> {
+impl<M: Machine, N: MemberId> SnapshotInfo<M, N> {
     /// Returns the index of the first entry that is not in the snapshot.
     pub(crate) fn next_index(&self) -> u64 {
         next_index::<Types<M, N>>(&self.meta)
@@ -109,7 +109,7 @@ pub(crate) struct Snapshots<M: Machine, N: MemberId = api::NodeId> {
     /// another.
     saving: Mutex<()>,
     /// Updated before the file that it refers to is removed. The lock is never held during disk operations.
-    newest: Mutex<Option<Newest<M, N>>>,
+    newest: Mutex<Option<SnapshotInfo<M, N>>>,
     /// Notified when a command has erased data that the newest snapshot may still hold.
     pub(crate) erased: Notify,
     /// The number of entries that a snapshot must cover as soon as possible.
@@ -122,7 +122,10 @@ impl<M: Machine, N: MemberId> Snapshots<M, N> {
     ///
     /// # Errors
     /// [`StoreError`] if the disk reports an error, or a snapshot is needed and there is no intact one.
-    pub(crate) fn open(disk: Arc<dyn Disk>, needed: u64) -> Result<(Self, Option<Stored<M, N>>), StoreError> {
+    pub(crate) fn open(
+        disk: Arc<dyn Disk>,
+        needed: u64,
+    ) -> Result<(Self, Option<StoredSnapshot<M, N>>), StoreError> {
         let snapshots = Self {
             disk,
             saving: Mutex::new(()),
@@ -131,10 +134,10 @@ impl<M: Machine, N: MemberId> Snapshots<M, N> {
             required: AtomicU64::new(0),
         };
         let found = snapshots.load_newest(needed)?;
-        let kept = snapshots.newest().map_or(0, |newest| newest.next_index());
+        let newest_index = snapshots.newest().map_or(0, |newest| newest.next_index());
         snapshots.remove_if_present(UNFINISHED)?;
         snapshots.remove_incoming()?;
-        for damaged in snapshots.list()?.into_iter().filter(|next| *next > kept) {
+        for damaged in snapshots.list()?.into_iter().filter(|next| *next > newest_index) {
             tracing::warn!(
                 file = file_name(damaged),
                 "removed a damaged snapshot; using an older snapshot and the log instead"
@@ -149,7 +152,7 @@ impl<M: Machine, N: MemberId> Snapshots<M, N> {
         self: &Arc<Self>,
         work: impl FnOnce(&Self) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, StoreError> {
-        if !self.disk.stalls() {
+        if !self.disk.may_block() {
             return work(self);
         }
         let snapshots = Arc::clone(self);
@@ -158,17 +161,17 @@ impl<M: Machine, N: MemberId> Snapshots<M, N> {
     }
 
     /// Returns the newest snapshot without accessing the disk.
-    pub(crate) fn newest(&self) -> Option<Newest<M, N>> {
+    pub(crate) fn newest(&self) -> Option<SnapshotInfo<M, N>> {
         self.newest.lock().clone()
     }
 
     fn set_newest(&self, meta: &SnapshotMetaOf<Types<M, N>>, bytes: u64) {
         let (meta, sent) = (meta.clone(), None);
-        *self.newest.lock() = Some(Newest { meta, bytes, sent });
+        *self.newest.lock() = Some(SnapshotInfo { meta, bytes, sent });
     }
 
     /// Records that another member has received a chunk of the newest snapshot and needs more.
-    pub(crate) fn note_sending(&self) {
+    pub(crate) fn mark_sending(&self) {
         if let Some(newest) = &mut *self.newest.lock() {
             newest.sent = Some(Instant::now());
         }
@@ -181,21 +184,23 @@ impl<M: Machine, N: MemberId> Snapshots<M, N> {
 
     /// Returns whether to write a new snapshot now. It must be required or replace enough of the log, and the disk must
     /// have space for both snapshots.
-    pub(crate) fn are_due(&self) -> bool {
-        let (last, sent) = self.newest().map_or((0, None), |it| (it.bytes, it.sent));
+    pub(crate) fn is_due(&self) -> bool {
+        let (snapshot_bytes, sent) = self
+            .newest()
+            .map_or((0, None), |newest| (newest.bytes, newest.sent));
         let names = self.disk.list().unwrap_or_default();
         let segments = names.iter().filter(|name| segment_number(name).is_some());
         // A segment may be purged at any time.
-        let log: u64 = segments.filter_map(|name| self.disk.size_of(name).ok()).sum();
-        let enough = if sent.is_some_and(|sent| sent.elapsed() < SENDING) {
-            last.max(LOG_WHILE_SENDING)
+        let log_bytes: u64 = segments.filter_map(|name| self.disk.size_of(name).ok()).sum();
+        let threshold = if sent.is_some_and(|sent| sent.elapsed() < TRANSFER_IDLE_TIMEOUT) {
+            snapshot_bytes.max(MAX_LOG_BYTES_WHILE_SENDING)
         } else {
-            last / PART_OF_SNAPSHOT
+            snapshot_bytes / SNAPSHOT_TO_LOG_RATIO
         };
         let is_required =
-            self.newest().map_or(0, |it| it.next_index()) < self.required.load(Ordering::Relaxed);
+            self.newest().map_or(0, |newest| newest.next_index()) < self.required.load(Ordering::Relaxed);
         // The next snapshot can grow by at most the size of the log.
-        (is_required || log >= enough) && self.disk.has_room(last + log)
+        (is_required || log_bytes >= threshold) && self.disk.has_room(snapshot_bytes + log_bytes)
     }
 
     /// Stores `state` durably as the only snapshot, unless there is a newer one.
@@ -232,7 +237,7 @@ impl<M: Machine, N: MemberId> Snapshots<M, N> {
             .rename(from, &name)
             .map_err(StoreError::disk("rename", &name))?;
         self.disk
-            .sync_names()
+            .sync_dir()
             .map_err(StoreError::disk("sync the directory of", &name))?;
         self.set_newest(meta, bytes);
         let older = self.list()?.into_iter().filter(|other| *other < next);
@@ -240,14 +245,14 @@ impl<M: Machine, N: MemberId> Snapshots<M, N> {
     }
 
     /// Reads `length` bytes of the snapshot before entry `next`; `None` if a newer one has replaced it.
-    pub(crate) fn piece(&self, next: u64, offset: u64, length: usize) -> Result<Option<Vec<u8>>, StoreError> {
+    pub(crate) fn chunk(&self, next: u64, offset: u64, length: usize) -> Result<Option<Vec<u8>>, StoreError> {
         let name = file_name(next);
-        let piece = self.disk.read_at(&name, offset, length);
-        self.unless_replaced(next, piece.map_err(StoreError::disk("read", &name)))
+        let chunk = self.disk.read_at(&name, offset, length);
+        self.unless_replaced(next, chunk.map_err(StoreError::disk("read", &name)))
     }
 
     /// Reads the snapshot before entry `next`; `None` if a newer one has replaced it.
-    pub(crate) fn load(&self, next: u64) -> Result<Option<Stored<M, N>>, StoreError> {
+    pub(crate) fn load(&self, next: u64) -> Result<Option<StoredSnapshot<M, N>>, StoreError> {
         self.unless_replaced(next, self.load_file(&file_name(next)))
     }
 
@@ -256,7 +261,7 @@ impl<M: Machine, N: MemberId> Snapshots<M, N> {
         let name = file_name(next);
         let content = self.disk.read(&name).map_err(StoreError::disk("read", &name));
         let checked = content.and_then(|content| {
-            let mut frames = Frames::of(&name, &content);
+            let mut frames = Frames::new(&name, &content);
             frames.payload().and_then(|_| frames.payload()).map(drop)
         });
         self.unless_replaced(next, checked).map(drop)
@@ -283,7 +288,10 @@ impl<M: Machine, N: MemberId> Snapshots<M, N> {
     }
 
     /// Syncs the snapshot that has arrived, and reads it back.
-    pub(crate) fn load_incoming(&self, mut incoming: IncomingFile) -> Result<Stored<M, N>, StoreError> {
+    pub(crate) fn load_incoming(
+        &self,
+        mut incoming: IncomingFile,
+    ) -> Result<StoredSnapshot<M, N>, StoreError> {
         incoming.sync()?;
         self.load_file(INCOMING)
     }
@@ -298,15 +306,15 @@ impl<M: Machine, N: MemberId> Snapshots<M, N> {
         self.remove_if_present(INCOMING)
     }
 
-    fn load_file(&self, name: &str) -> Result<Stored<M, N>, StoreError> {
+    fn load_file(&self, name: &str) -> Result<StoredSnapshot<M, N>, StoreError> {
         read(
             name,
             &self.disk.read(name).map_err(StoreError::disk("read", name))?,
         )
     }
 
-    fn load_newest(&self, needed: u64) -> Result<Option<Stored<M, N>>, StoreError> {
-        let mut refused = None;
+    fn load_newest(&self, needed: u64) -> Result<Option<StoredSnapshot<M, N>>, StoreError> {
+        let mut first_error = None;
         for next in self.list()?.into_iter().filter(|next| *next >= needed) {
             let name = file_name(next);
             let content = self.disk.read(&name).map_err(StoreError::disk("read", &name))?;
@@ -315,10 +323,10 @@ impl<M: Machine, N: MemberId> Snapshots<M, N> {
                     self.set_newest(&stored.meta, content.len() as u64);
                     return Ok(Some(stored));
                 }
-                Err(error) => refused = refused.or(Some(error)),
+                Err(error) => first_error = first_error.or(Some(error)),
             }
         }
-        match refused {
+        match first_error {
             Some(error) => Err(error),
             None if needed > 0 => Err(StoreError::Missing {
                 file: file_name(needed),
@@ -330,7 +338,7 @@ impl<M: Machine, N: MemberId> Snapshots<M, N> {
     /// Returns the next entry index of each snapshot, newest first.
     fn list(&self) -> Result<Vec<u64>, StoreError> {
         let names = self.disk.list().map_err(StoreError::disk("list", "snapshots"))?;
-        let mut found: Vec<u64> = names.iter().filter_map(|name| next_index_in(name)).collect();
+        let mut found: Vec<u64> = names.iter().filter_map(|name| parse_file_name(name)).collect();
         found.sort_unstable_by(|a, b| b.cmp(a));
         Ok(found)
     }
@@ -377,11 +385,11 @@ impl IncomingFile {
     }
 }
 
-fn read<M: Machine, N: MemberId>(name: &str, content: &[u8]) -> Result<Stored<M, N>, StoreError> {
-    let mut frames = Frames::of(name, content);
+fn read<M: Machine, N: MemberId>(name: &str, content: &[u8]) -> Result<StoredSnapshot<M, N>, StoreError> {
+    let mut frames = Frames::new(name, content);
     let SnapshotHeader { meta } = frames.next::<SnapshotHeader<Types<M, N>>>()?;
     let state = frames.next::<M>()?;
-    Ok(Stored { meta, state })
+    Ok(StoredSnapshot { meta, state })
 }
 
 struct Frames<'a> {
@@ -391,12 +399,12 @@ struct Frames<'a> {
 }
 
 impl<'a> Frames<'a> {
-    fn of(name: &'a str, content: &'a [u8]) -> Self {
+    fn new(name: &'a str, content: &'a [u8]) -> Self {
         Self { name, content, at: 0 }
     }
 
     fn payload(&mut self) -> Result<&'a [u8], StoreError> {
-        let Found::Frame { payload, next } = frame::look(self.content, self.at) else {
+        let ReadResult::Frame { payload, next } = frame::read_at(self.content, self.at) else {
             return Err(StoreError::damaged(self.name, self.at));
         };
         self.at = next;
@@ -440,14 +448,14 @@ mod tests {
         let disk = SimDisk::new();
         let snapshots = open(&disk);
         add_segment(&disk, 1, 512);
-        assert!(snapshots.are_due(), "there was none, or a small one");
+        assert!(snapshots.is_due(), "the first snapshot is always due");
         snapshots.set_newest(&up_to(1), 4 << 20);
         add_segment(&disk, 2, 512);
-        assert!(!snapshots.are_due(), "1 MiB of log for 4 MiB of state");
+        assert!(!snapshots.is_due(), "1 MiB of log for 4 MiB of state");
         add_segment(&disk, 3, 1400);
-        assert!(snapshots.are_due(), "a segment counts with its real size");
+        assert!(snapshots.is_due(), "a segment counts with its real size");
         disk.set_full(true);
-        assert!(!snapshots.are_due());
+        assert!(!snapshots.is_due());
     }
 
     #[tokio::test(start_paused = true)]
@@ -456,10 +464,10 @@ mod tests {
         let snapshots = open(&disk);
         snapshots.set_newest(&up_to(1), 1 << 20);
         add_segment(&disk, 1, 1024);
-        snapshots.note_sending();
-        assert!(!snapshots.are_due());
-        tokio::time::advance(SENDING).await;
-        assert!(snapshots.are_due(), "the receiver has gone away");
+        snapshots.mark_sending();
+        assert!(!snapshots.is_due());
+        tokio::time::advance(TRANSFER_IDLE_TIMEOUT).await;
+        assert!(snapshots.is_due(), "the receiver has gone away");
     }
 
     #[test]
@@ -469,13 +477,13 @@ mod tests {
         snapshots.save(&up_to(1), &State::default()).unwrap();
         let first = snapshots.newest().unwrap().next_index();
         snapshots.save(&up_to(5), &State::default()).unwrap();
-        assert!(snapshots.piece(first, 0, 10).unwrap().is_none());
+        assert!(snapshots.chunk(first, 0, 10).unwrap().is_none());
         assert!(snapshots.load(first).unwrap().is_none());
         snapshots.verify(first).unwrap();
 
         let second = snapshots.newest().unwrap().next_index();
         assert!(snapshots.load(second).unwrap().is_some());
         disk.remove(&file_name(second)).unwrap();
-        assert!(snapshots.piece(second, 0, 10).unwrap_err().is_damage());
+        assert!(snapshots.chunk(second, 0, 10).unwrap_err().is_damage());
     }
 }

@@ -16,14 +16,14 @@ use openraft::{
 use tokio::sync::watch;
 use tracing::trace;
 
-use super::snapshots::{Snapshots, Stored};
+use super::snapshots::{Snapshots, StoredSnapshot};
 use crate::{
     log::{Disk, Opened, StoreError},
     types::{ApplyResult, Machine, MemberId, Types},
 };
 
 /// Maximum number of entries applied between two publications, so that readers are not blocked for long.
-const APPLY_AT_ONCE: usize = 256;
+const MAX_BATCH_ENTRIES: usize = 256;
 
 /// The applied state, and its snapshots.
 pub struct MachineStore<M: Machine, N: MemberId = api::NodeId> {
@@ -55,7 +55,8 @@ impl<M: Machine, N: MemberId> MachineStore<M, N> {
                 file: "log-*".to_owned(),
             });
         }
-        let (state, meta) = stored.map_or_else(Default::default, |Stored { meta, state }| (state, meta));
+        let (state, meta) =
+            stored.map_or_else(Default::default, |StoredSnapshot { meta, state }| (state, meta));
         let SnapshotMetaOf::<Types<M, N>> {
             last_log_id,
             last_membership,
@@ -92,7 +93,7 @@ impl<M: Machine, N: MemberId> MachineStore<M, N> {
             members,
             snapshots,
         } = self;
-        let mut answers = Vec::with_capacity(batch.len());
+        let mut responses = Vec::with_capacity(batch.len());
         state.send_if_modified(|state| {
             let mut changed = false;
             for (entry, proposer) in batch {
@@ -111,7 +112,7 @@ impl<M: Machine, N: MemberId> MachineStore<M, N> {
                         None
                     }
                 };
-                answers.extend(proposer.map(|proposer| (proposer, ApplyResult(outcome))));
+                responses.extend(proposer.map(|proposer| (proposer, ApplyResult(outcome))));
             }
             changed
         });
@@ -124,8 +125,8 @@ impl<M: Machine, N: MemberId> MachineStore<M, N> {
                 "applied entries"
             );
         }
-        for (proposer, answer) in answers {
-            proposer.send(answer);
+        for (proposer, response) in responses {
+            proposer.send(response);
         }
     }
 }
@@ -163,7 +164,7 @@ impl<M: Machine, N: MemberId> RaftStateMachine<Types<M, N>> for MachineStore<M, 
     where
         Strm: Stream<Item = Result<EntryResponder<Types<M, N>>, io::Error>> + Unpin + OptionalSend,
     {
-        let mut batches = entries.ready_chunks(APPLY_AT_ONCE);
+        let mut batches = entries.ready_chunks(MAX_BATCH_ENTRIES);
         while let Some(batch) = batches.next().await {
             self.apply_batch(batch.into_iter().collect::<Result<_, _>>()?);
         }
@@ -173,7 +174,7 @@ impl<M: Machine, N: MemberId> RaftStateMachine<Types<M, N>> for MachineStore<M, 
     /// Declines on a full disk, where a failed snapshot would stop this controller, and if a large state has had only a
     /// few changes.
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<Self::SnapshotBuilder> {
-        if force || self.snapshots.are_due() {
+        if force || self.snapshots.is_due() {
             Some(self.get_snapshot_builder().await)
         } else {
             None

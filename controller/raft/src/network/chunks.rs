@@ -14,43 +14,43 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::{
-    client::{AskError, Peer, patience_for},
-    messages::{PieceAnswer, PieceHeader, call},
+    client::{Peer, RequestError, timeout_for},
+    messages::{ChunkHeader, ChunkResponse, call},
 };
 use crate::types::Machine;
 
 /// The minimum and maximum size of a chunk, in bytes.
-const PIECE_BYTES: (usize, usize) = (16 << 10, 1 << 20);
+const CHUNK_BYTES: (usize, usize) = (16 << 10, 1 << 20);
 
 /// The target range for a chunk's transfer time, excluding the minimum round trip. Chunks grow below this range and
 /// shrink above it. Both limits are well below an election timeout.
-const PIECE_TIME: (Duration, Duration) = (Duration::from_millis(75), Duration::from_millis(200));
+const CHUNK_TIME: (Duration, Duration) = (Duration::from_millis(75), Duration::from_millis(200));
 
 /// The adaptive chunk size for one peer.
 #[derive(Clone, Copy, Debug)]
-struct Pace {
+struct ChunkSize {
     bytes: usize,
-    quickest: Duration,
+    min_round_trip: Duration,
 }
 
-impl Default for Pace {
+impl Default for ChunkSize {
     fn default() -> Self {
         Self {
-            bytes: PIECE_BYTES.0,
-            quickest: Duration::MAX,
+            bytes: CHUNK_BYTES.0,
+            min_round_trip: Duration::MAX,
         }
     }
 }
 
-impl Pace {
-    fn adapt(&mut self, took: Duration) {
-        self.quickest = self.quickest.min(took);
-        let bytes = match took - self.quickest {
-            extra if extra < PIECE_TIME.0 => self.bytes * 2,
-            extra if extra > PIECE_TIME.1 => self.bytes / 2,
+impl ChunkSize {
+    fn adapt(&mut self, elapsed: Duration) {
+        self.min_round_trip = self.min_round_trip.min(elapsed);
+        let bytes = match elapsed - self.min_round_trip {
+            extra if extra < CHUNK_TIME.0 => self.bytes * 2,
+            extra if extra > CHUNK_TIME.1 => self.bytes / 2,
             _ => self.bytes,
         };
-        self.bytes = bytes.clamp(PIECE_BYTES.0, PIECE_BYTES.1);
+        self.bytes = bytes.clamp(CHUNK_BYTES.0, CHUNK_BYTES.1);
     }
 }
 
@@ -65,21 +65,21 @@ struct Progress {
     total: u64,
     furthest: u64,
     /// The number of chunks that made progress.
-    pieces: u64,
+    chunks: u64,
 }
 
 impl Transfers {
     /// Returns a counter that increases whenever a transfer to `peer` makes progress.
-    pub(crate) fn pieces(&self, peer: NodeId) -> u64 {
-        self.0.lock().get(&peer).map_or(0, |progress| progress.pieces)
+    pub(crate) fn chunks(&self, peer: NodeId) -> u64 {
+        self.0.lock().get(&peer).map_or(0, |progress| progress.chunks)
     }
 
-    fn note(&self, peer: NodeId, total: u64, offset: u64) {
+    fn record(&self, peer: NodeId, total: u64, offset: u64) {
         let mut all = self.0.lock();
         let progress = all.entry(peer).or_default();
         if total != progress.total || offset > progress.furthest {
             (progress.total, progress.furthest) = (total, offset);
-            progress.pieces += 1;
+            progress.chunks += 1;
         }
     }
 
@@ -90,56 +90,56 @@ impl Transfers {
 }
 
 /// Sends chunks to one peer.
-pub(super) struct PieceSender {
-    pace: Pace,
+pub(super) struct ChunkSender {
+    size: ChunkSize,
     transfers: Arc<Transfers>,
 }
 
-impl PieceSender {
+impl ChunkSender {
     pub(super) fn new(transfers: Arc<Transfers>) -> Self {
-        let pace = Pace::default();
-        Self { pace, transfers }
+        let size = ChunkSize::default();
+        Self { size, transfers }
     }
 
     /// Returns the current size limit for one call, in bytes.
-    pub(super) fn piece_bytes(&self) -> usize {
-        self.pace.bytes
+    pub(super) fn chunk_bytes(&self) -> usize {
+        self.size.bytes
     }
 
     /// Returns the length of the chunk that follows `header`.
-    pub(super) fn length<M: Machine>(&self, header: &PieceHeader<M>) -> usize {
+    pub(super) fn length<M: Machine>(&self, header: &ChunkHeader<M>) -> usize {
         let rest = usize::try_from(header.total - header.offset);
-        rest.unwrap_or(usize::MAX).min(self.pace.bytes)
+        rest.unwrap_or(usize::MAX).min(self.size.bytes)
     }
 
     /// Resets the chunk size to the minimum after a failed call.
     pub(super) fn slow_down(&mut self) {
-        self.pace = Pace::default();
+        self.size = ChunkSize::default();
     }
 
     /// Sends one chunk. Returns the peer's final response, or advances `header` to the next chunk.
     pub(super) async fn send<M: Machine>(
         &mut self,
         peer: &Peer,
-        header: &mut PieceHeader<M>,
-        piece: &[u8],
-    ) -> Result<Option<PieceAnswer<M>>, AskError> {
-        let body = Bytes::from([&versioned::encode(header), &b"\n"[..], piece].concat());
+        header: &mut ChunkHeader<M>,
+        chunk: &[u8],
+    ) -> Result<Option<ChunkResponse<M>>, RequestError> {
+        let body = Bytes::from([&versioned::encode(header), &b"\n"[..], chunk].concat());
         // The peer responds to the last chunk only once everything is stored.
-        let is_last = header.offset + piece.len() as u64 == header.total;
-        let patience = patience_for(if is_last { header.total } else { piece.len() as u64 });
-        let began = Instant::now();
-        match peer.send(call::PIECE, body, patience).await {
-            Ok(PieceAnswer::Continue { offset }) => {
-                self.pace.adapt(began.elapsed());
+        let is_last = header.offset + chunk.len() as u64 == header.total;
+        let time_limit = timeout_for(if is_last { header.total } else { chunk.len() as u64 });
+        let started = Instant::now();
+        match peer.send(call::CHUNK, body, time_limit).await {
+            Ok(ChunkResponse::Continue { offset }) => {
+                self.size.adapt(started.elapsed());
                 header.offset = offset.min(header.total);
-                self.transfers.note(peer.id(), header.total, header.offset);
+                self.transfers.record(peer.id(), header.total, header.offset);
                 Ok(None)
             }
-            Ok(PieceAnswer::Damaged) => Ok(Some(PieceAnswer::Damaged)),
-            Ok(answer) => {
+            Ok(ChunkResponse::Damaged) => Ok(Some(ChunkResponse::Damaged)),
+            Ok(response) => {
                 self.transfers.reset(peer.id());
-                Ok(Some(answer))
+                Ok(Some(response))
             }
             Err(error) => {
                 self.slow_down();
@@ -159,27 +159,27 @@ mod tests {
 
     /// Returns the steady-state chunk size for a link with this round trip time and speed.
     fn settled(round_trip_ms: u64, bytes_per_ms: u64) -> usize {
-        let mut pace = Pace::default();
+        let mut size = ChunkSize::default();
         for _ in 0..20 {
-            let took = round_trip_ms + pace.bytes as u64 / bytes_per_ms;
-            pace.adapt(Duration::from_millis(took));
+            let took = round_trip_ms + size.bytes as u64 / bytes_per_ms;
+            size.adapt(Duration::from_millis(took));
         }
-        pace.bytes
+        size.bytes
     }
 
     #[test]
     fn chunk_size_adapts_to_bandwidth_regardless_of_latency() {
         assert_eq!(settled(1, 125), 32 << 10);
-        assert_eq!(settled(1, 100_000), PIECE_BYTES.1);
-        assert_eq!(settled(300, 100_000), PIECE_BYTES.1);
+        assert_eq!(settled(1, 100_000), CHUNK_BYTES.1);
+        assert_eq!(settled(300, 100_000), CHUNK_BYTES.1);
     }
 
     #[test]
     fn resending_the_same_bytes_does_not_count_as_progress() {
         let (transfers, peer) = (Transfers::default(), NodeId::from_number(1));
         for offset in [10, 20, 10, 20] {
-            transfers.note(peer, 100, offset);
+            transfers.record(peer, 100, offset);
         }
-        assert_eq!(transfers.pieces(peer), 2);
+        assert_eq!(transfers.chunks(peer), 2);
     }
 }

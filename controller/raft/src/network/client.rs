@@ -21,32 +21,32 @@ use openraft::{
 use tokio::time::timeout;
 
 use super::{
-    chunks::{PieceSender, Transfers},
+    chunks::{ChunkSender, Transfers},
     messages::{
-        AppendAnswer, AppendRequest, Content, PieceAnswer, PieceHeader, SnapshotAnswer, SnapshotRequest,
-        TransferAnswer, TransferRequest, VoteAnswer, VoteRequest, call,
+        AppendOutcome, AppendRequest, ChunkHeader, ChunkResponse, Content, SnapshotOutcome, SnapshotRequest,
+        TransferOutcome, TransferRequest, VoteOutcome, VoteRequest, call,
     },
 };
 use crate::{
     election::Elections,
     log::StoreError,
-    machine::{SnapshotData, Snapshots, Source, Stored},
+    machine::{SnapshotData, Snapshots, Source, StoredSnapshot},
     types::{Enveloped, Machine, Member, Types},
 };
 
 /// Time limit for storing a few entries on a peer. A card can stall for seconds, and a repeated call would write the
 /// same entries again. Heartbeats already show whether the peer is alive.
-const APPEND_PATIENCE: Duration = Duration::from_secs(5);
+const APPEND_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The slowest link or card that time limits allow for.
-const SLOWEST_BYTES_PER_SECOND: u64 = 64 << 10;
+const MIN_BYTES_PER_SECOND: u64 = 64 << 10;
 
 /// Largest call that versions before 0.7 accept, in bytes.
 const OLD_MAX_CALL_BYTES: u64 = 64 << 20;
 
 /// Returns the time limit for sending `bytes` to a peer and storing them there.
-pub(super) fn patience_for(bytes: u64) -> Duration {
-    APPEND_PATIENCE + Duration::from_secs(bytes / SLOWEST_BYTES_PER_SECOND)
+pub(super) fn timeout_for(bytes: u64) -> Duration {
+    APPEND_TIMEOUT + Duration::from_secs(bytes / MIN_BYTES_PER_SECOND)
 }
 
 /// A future that trait objects can return.
@@ -77,19 +77,20 @@ impl Peer {
     }
 
     /// Returns whether the peer's machine refuses the connection within `time_limit`.
-    pub(crate) async fn refuses(&self, patience: Duration) -> bool {
-        let answer = timeout(patience, self.peers.call(self.to, call::PING, Bytes::new())).await;
-        matches!(answer, Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused)
+    pub(crate) async fn refuses_connection(&self, time_limit: Duration) -> bool {
+        let response = timeout(time_limit, self.peers.call(self.to, call::PING, Bytes::new())).await;
+        matches!(response, Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused)
     }
 
     /// Makes a call, waits up to `time_limit`, and decodes the response.
-    pub(crate) async fn ask<Q: Versioned, A: Versioned>(
+    pub(crate) async fn request<Q: Versioned, A: Versioned>(
         &self,
         rpc: &'static str,
-        question: &Q,
-        patience: Duration,
-    ) -> Result<A, AskError> {
-        self.send(rpc, versioned::encode(question).into(), patience).await
+        request: &Q,
+        time_limit: Duration,
+    ) -> Result<A, RequestError> {
+        self.send(rpc, versioned::encode(request).into(), time_limit)
+            .await
     }
 
     /// Like [`Self::request`], but with a body that is already encoded.
@@ -97,18 +98,18 @@ impl Peer {
         &self,
         rpc: &'static str,
         body: Bytes,
-        patience: Duration,
-    ) -> Result<A, AskError> {
-        let answer = timeout(patience, self.peers.call(self.to, rpc, body)).await;
-        let answer = answer.map_err(|_| AskError::Silent {
+        time_limit: Duration,
+    ) -> Result<A, RequestError> {
+        let response = timeout(time_limit, self.peers.call(self.to, rpc, body)).await;
+        let response = response.map_err(|_| RequestError::TimedOut {
             peer: self.to,
-            patience,
+            patience: time_limit,
         })?;
-        let answer = answer.map_err(|source| AskError::Unreachable {
+        let response = response.map_err(|source| RequestError::Unreachable {
             peer: self.to,
             source,
         })?;
-        versioned::decode(&answer).map_err(|source| AskError::Unreadable {
+        versioned::decode(&response).map_err(|source| RequestError::Unreadable {
             peer: self.to,
             source,
         })
@@ -117,7 +118,7 @@ impl Peer {
 
 /// Why a peer gave no usable response.
 #[derive(Debug, thiserror::Error)]
-pub enum AskError {
+pub enum RequestError {
     /// The peer was unreachable or refused the call.
     #[error("controller {peer} cannot be reached")]
     Unreachable {
@@ -129,7 +130,7 @@ pub enum AskError {
     },
     /// The peer did not respond in time.
     #[error("controller {peer} did not respond within {patience:?}")]
-    Silent {
+    TimedOut {
         /// The peer.
         peer: NodeId,
         /// The time limit.
@@ -146,17 +147,19 @@ pub enum AskError {
     },
 }
 
-impl<M: Machine> From<AskError> for RPCError<Types<M>> {
-    fn from(error: AskError) -> Self {
+impl<M: Machine> From<RequestError> for RPCError<Types<M>> {
+    fn from(error: RequestError) -> Self {
         match error {
             // openraft backs off before it retries an unreachable peer.
-            AskError::Unreachable { .. } => Self::Unreachable(Unreachable::new(&error)),
-            AskError::Silent { .. } | AskError::Unreadable { .. } => Self::Network(NetworkError::new(&error)),
+            RequestError::Unreachable { .. } => Self::Unreachable(Unreachable::new(&error)),
+            RequestError::TimedOut { .. } | RequestError::Unreadable { .. } => {
+                Self::Network(NetworkError::new(&error))
+            }
         }
     }
 }
 
-impl AskError {
+impl RequestError {
     /// Returns whether the peer's version does not support the call. Released versions report this only in the text of their
     /// response.
     fn is_unknown_call(&self) -> bool {
@@ -183,7 +186,7 @@ impl<M: Machine> RaftNetworkFactory<Types<M>> for Network<M> {
     async fn new_client(&mut self, target: NodeId, _: &Member) -> Self::Network {
         PeerNetwork {
             peer: Peer::new(Arc::clone(&self.peers), target),
-            pieces: PieceSender::new(Arc::clone(&self.transfers)),
+            chunks: ChunkSender::new(Arc::clone(&self.transfers)),
             elections: Arc::clone(&self.elections),
         }
     }
@@ -192,30 +195,30 @@ impl<M: Machine> RaftNetworkFactory<Types<M>> for Network<M> {
 /// openraft's calls to one peer.
 pub(crate) struct PeerNetwork<M: Machine> {
     peer: Peer,
-    pieces: PieceSender,
+    chunks: ChunkSender,
     elections: Arc<Elections<M>>,
 }
 
 impl<M: Machine> PeerNetwork<M> {
-    async fn ask_for_vote(
+    async fn request_vote(
         &self,
         call: &'static str,
         rpc: raft::VoteRequest<Types<M>>,
         option: &RPCOption,
     ) -> Result<raft::VoteResponse<Types<M>>, RPCError<Types<M>>> {
         let request = VoteRequest::<M>(rpc);
-        let answer: VoteAnswer<M> = self.peer.ask(call, &request, option.hard_ttl()).await?;
-        Ok(answer.0)
+        let response: VoteOutcome<M> = self.peer.request(call, &request, option.hard_ttl()).await?;
+        Ok(response.0)
     }
 
     /// Sends an encoded append request in chunks. Returns `None` if the peer's version does not support chunks.
-    async fn append_in_pieces(
+    async fn append_in_chunks(
         &mut self,
         vote: VoteOf<Types<M>>,
         body: &[u8],
     ) -> Result<Option<raft::AppendEntriesResponse<Types<M>>>, RPCError<Types<M>>> {
         let checksum = crc32fast::hash(body);
-        let mut header = PieceHeader::<M> {
+        let mut header = ChunkHeader::<M> {
             vote,
             content: Content::Append { checksum },
             total: body.len() as u64,
@@ -223,10 +226,10 @@ impl<M: Machine> PeerNetwork<M> {
         };
         loop {
             let offset = usize::try_from(header.offset).expect("within the body");
-            let piece = &body[offset..][..self.pieces.length(&header)];
-            match self.pieces.send(&self.peer, &mut header, piece).await {
+            let chunk = &body[offset..][..self.chunks.length(&header)];
+            match self.chunks.send(&self.peer, &mut header, chunk).await {
                 Ok(None) => {}
-                Ok(Some(PieceAnswer::Appended(answer))) => return Ok(Some(answer)),
+                Ok(Some(ChunkResponse::Appended(response))) => return Ok(Some(response)),
                 Ok(Some(_)) => return Err(retry("the peer did not take the entries").into()),
                 Err(error) if error.is_unknown_call() => return Ok(None),
                 Err(error) => return Err(error.into()),
@@ -242,19 +245,19 @@ impl<M: Machine> PeerNetwork<M> {
         next_index: u64,
         total: u64,
     ) -> Result<VoteOf<Types<M>>, StreamingError<Types<M>>> {
-        let mut header = PieceHeader::<M> {
+        let mut header = ChunkHeader::<M> {
             vote,
             content: Content::Snapshot { next_index },
             total,
             offset: 0,
         };
         loop {
-            let (offset, length) = (header.offset, self.pieces.length(&header));
-            let piece = store.on_disk(move |store| store.piece(next_index, offset, length));
-            let piece = piece.await.map_err(unreadable)?.ok_or_else(|| retry(REPLACED))?;
-            match self.pieces.send(&self.peer, &mut header, &piece).await {
-                Ok(None) => store.note_sending(),
-                Ok(Some(PieceAnswer::Installed { vote })) => return Ok(vote),
+            let (offset, length) = (header.offset, self.chunks.length(&header));
+            let chunk = store.on_disk(move |store| store.chunk(next_index, offset, length));
+            let chunk = chunk.await.map_err(unreadable)?.ok_or_else(|| retry(REPLACED))?;
+            match self.chunks.send(&self.peer, &mut header, &chunk).await {
+                Ok(None) => store.mark_sending(),
+                Ok(Some(ChunkResponse::Installed { vote })) => return Ok(vote),
                 Ok(Some(_)) => {
                     // If this copy is the damaged one, this controller has to stop and get a new one.
                     let verified = store.on_disk(move |store| store.verify(next_index));
@@ -269,15 +272,15 @@ impl<M: Machine> PeerNetwork<M> {
             return Err(retry("the state is too large for the peer's version").into());
         }
         let stored = store.on_disk(move |store| store.load(next_index)).await;
-        let Stored { meta, state } = stored.map_err(unreadable)?.ok_or_else(|| retry(REPLACED))?;
+        let StoredSnapshot { meta, state } = stored.map_err(unreadable)?.ok_or_else(|| retry(REPLACED))?;
         let state = Enveloped(state);
         let body = versioned::encode(&SnapshotRequest { vote, meta, state });
         // Allow an extra minute, because such a peer writes the snapshot only after receiving all of it.
-        let patience = patience_for(total) + Duration::from_secs(60);
-        let answer = self
+        let time_limit = timeout_for(total) + Duration::from_secs(60);
+        let response = self
             .peer
-            .send::<SnapshotAnswer<M>>(call::SNAPSHOT, body.into(), patience);
-        Ok(answer.await.map_err(RPCError::from)?.0.vote)
+            .send::<SnapshotOutcome<M>>(call::SNAPSHOT, body.into(), time_limit);
+        Ok(response.await.map_err(RPCError::from)?.0.vote)
     }
 }
 
@@ -303,17 +306,17 @@ impl<M: Machine> RaftNetworkV2<Types<M>> for PeerNetwork<M> {
     ) -> Result<raft::AppendEntriesResponse<Types<M>>, RPCError<Types<M>>> {
         let vote = rpc.vote;
         let body = Bytes::from(versioned::encode(&AppendRequest::<M>(rpc)));
-        if body.len() > self.pieces.piece_bytes()
-            && let Some(answer) = self.append_in_pieces(vote, &body).await?
+        if body.len() > self.chunks.chunk_bytes()
+            && let Some(response) = self.append_in_chunks(vote, &body).await?
         {
-            return Ok(answer);
+            return Ok(response);
         }
-        let patience = patience_for(body.len() as u64);
-        let answer = self
+        let time_limit = timeout_for(body.len() as u64);
+        let response = self
             .peer
-            .send::<AppendAnswer<M>>(call::APPEND, body, patience)
+            .send::<AppendOutcome<M>>(call::APPEND, body, time_limit)
             .await;
-        Ok(answer.inspect_err(|_| self.pieces.slow_down())?.0)
+        Ok(response.inspect_err(|_| self.chunks.slow_down())?.0)
     }
 
     async fn vote(
@@ -321,7 +324,7 @@ impl<M: Machine> RaftNetworkV2<Types<M>> for PeerNetwork<M> {
         rpc: raft::VoteRequest<Types<M>>,
         option: RPCOption,
     ) -> Result<raft::VoteResponse<Types<M>>, RPCError<Types<M>>> {
-        self.ask_for_vote(call::VOTE, rpc, &option).await
+        self.request_vote(call::VOTE, rpc, &option).await
     }
 
     async fn pre_vote(
@@ -329,8 +332,8 @@ impl<M: Machine> RaftNetworkV2<Types<M>> for PeerNetwork<M> {
         rpc: raft::VoteRequest<Types<M>>,
         option: RPCOption,
     ) -> Result<raft::VoteResponse<Types<M>>, RPCError<Types<M>>> {
-        self.elections.let_finish().await;
-        self.ask_for_vote(call::PRE_VOTE, rpc, &option).await
+        self.elections.wait_for_current().await;
+        self.request_vote(call::PRE_VOTE, rpc, &option).await
     }
 
     async fn full_snapshot(
@@ -356,7 +359,10 @@ impl<M: Machine> RaftNetworkV2<Types<M>> for PeerNetwork<M> {
         option: RPCOption,
     ) -> Result<raft::TransferLeaderResponse<Types<M>>, RPCError<Types<M>>> {
         let request = TransferRequest::<M>(rpc);
-        let answer: TransferAnswer<M> = self.peer.ask(call::TRANSFER, &request, option.hard_ttl()).await?;
-        Ok(answer.0)
+        let response: TransferOutcome<M> = self
+            .peer
+            .request(call::TRANSFER, &request, option.hard_ttl())
+            .await?;
+        Ok(response.0)
     }
 }

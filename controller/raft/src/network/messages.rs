@@ -25,7 +25,7 @@ pub mod call {
     /// Ask whether a vote would be given.
     pub const PRE_VOTE: &str = "pre_vote";
     /// Send one chunk of a snapshot or a large append request. Versions before 0.7 do not support this call.
-    pub const PIECE: &str = "piece";
+    pub const CHUNK: &str = "piece";
     /// Send the whole state at once; used only by and for versions before 0.7.
     pub const SNAPSHOT: &str = "snapshot";
     /// Transfer leadership.
@@ -59,7 +59,7 @@ message!(
 );
 message!(
     /// The response to [`call::APPEND`].
-    AppendAnswer(raft::AppendEntriesResponse<Types<M>>), "append answer"
+    AppendOutcome(raft::AppendEntriesResponse<Types<M>>), "append answer"
 );
 message!(
     /// Body of [`call::VOTE`] and [`call::PRE_VOTE`].
@@ -67,11 +67,11 @@ message!(
 );
 message!(
     /// The response to [`call::VOTE`] and [`call::PRE_VOTE`].
-    VoteAnswer(raft::VoteResponse<Types<M>>), "vote answer"
+    VoteOutcome(raft::VoteResponse<Types<M>>), "vote answer"
 );
 message!(
     /// The response to [`call::SNAPSHOT`].
-    SnapshotAnswer(raft::SnapshotResponse<Types<M>>), "snapshot answer"
+    SnapshotOutcome(raft::SnapshotResponse<Types<M>>), "snapshot answer"
 );
 message!(
     /// Body of [`call::TRANSFER`].
@@ -79,7 +79,7 @@ message!(
 );
 message!(
     /// The response to [`call::TRANSFER`].
-    TransferAnswer(raft::TransferLeaderResponse<Types<M>>), "transfer answer"
+    TransferOutcome(raft::TransferLeaderResponse<Types<M>>), "transfer answer"
 );
 
 /// Body of [`call::SNAPSHOT`].
@@ -119,7 +119,7 @@ pub enum Content {
 /// The first line of a [`call::CHUNK`] body. The chunk's bytes follow it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(bound = "")]
-pub struct PieceHeader<M: Machine> {
+pub struct ChunkHeader<M: Machine> {
     /// The leader's vote.
     pub vote: VoteOf<Types<M>>,
     /// The content that the chunk belongs to.
@@ -130,7 +130,7 @@ pub struct PieceHeader<M: Machine> {
     pub offset: u64,
 }
 
-impl<M: Machine> Versioned for PieceHeader<M> {
+impl<M: Machine> Versioned for ChunkHeader<M> {
     const NAME: &'static str = "piece header";
     const VERSION: u32 = 1;
     const EXACT: bool = true;
@@ -139,7 +139,7 @@ impl<M: Machine> Versioned for PieceHeader<M> {
 /// The response to [`call::CHUNK`].
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", bound = "")]
-pub enum PieceAnswer<M: Machine> {
+pub enum ChunkResponse<M: Machine> {
     /// The receiver expects more chunks.
     Continue {
         /// The number of bytes received so far, including earlier attempts.
@@ -156,7 +156,7 @@ pub enum PieceAnswer<M: Machine> {
     Damaged,
 }
 
-impl<M: Machine> Versioned for PieceAnswer<M> {
+impl<M: Machine> Versioned for ChunkResponse<M> {
     const NAME: &'static str = "piece answer";
     const VERSION: u32 = 1;
     const EXACT: bool = true;
@@ -176,7 +176,7 @@ impl<M: Machine> Versioned for ProposeRequest<M> {
 /// The response to [`call::PROPOSE`].
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", bound = "")]
-pub enum ProposeAnswer<M: Machine> {
+pub enum ProposeResponse<M: Machine> {
     /// The leader has applied the command.
     Applied {
         /// The index of the command's entry, so that the proposer can wait until it is applied locally.
@@ -194,7 +194,7 @@ pub enum ProposeAnswer<M: Machine> {
     Unconfirmed,
 }
 
-impl<M: Machine> Versioned for ProposeAnswer<M> {
+impl<M: Machine> Versioned for ProposeResponse<M> {
     const NAME: &'static str = "propose answer";
     const VERSION: u32 = 1;
 }

@@ -9,10 +9,10 @@ mod client;
 mod messages;
 
 pub(crate) use chunks::Transfers;
-pub use client::{AskError, BoxFuture, Peers};
+pub use client::{BoxFuture, Peers, RequestError};
 pub(crate) use client::{Network, Peer};
 pub use messages::MAX_CALL_BYTES;
 pub use messages::{
-    AppendAnswer, AppendRequest, Content, PieceAnswer, PieceHeader, ProposeAnswer, ProposeRequest,
-    SnapshotAnswer, SnapshotRequest, TransferAnswer, TransferRequest, VoteAnswer, VoteRequest, call,
+    AppendOutcome, AppendRequest, ChunkHeader, ChunkResponse, Content, ProposeRequest, ProposeResponse,
+    SnapshotOutcome, SnapshotRequest, TransferOutcome, TransferRequest, VoteOutcome, VoteRequest, call,
 };

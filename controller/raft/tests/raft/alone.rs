@@ -13,17 +13,19 @@ use raft::{
     log::{Disk as _, StoreError, sim::SimDisk},
 };
 
-use crate::raft_support::{Counting, ME, Nobody, Numbers, Tell, alone, alone_on, size_of, tell};
+use crate::raft_support::{
+    CountingDisk, Increment, ME, NoPeers, Numbers, dir_size, increment, start_single, start_single_on,
+};
 
 #[tokio::test(start_paused = true)]
 async fn a_single_controller_leads_immediately_even_after_a_restart() {
     let dir = tempfile::tempdir().unwrap();
     for start in ["first start", "restart"] {
         let before = tokio::time::Instant::now();
-        let raft = alone(dir.path()).await;
+        let raft = start_single(dir.path()).await;
         let took = before.elapsed();
         assert!(took < Duration::from_secs(2), "{start}: {took:?}");
-        raft.propose(tell(1)).await.unwrap();
+        raft.propose(increment(1)).await.unwrap();
         raft.shutdown().await;
     }
 }
@@ -31,20 +33,20 @@ async fn a_single_controller_leads_immediately_even_after_a_restart() {
 #[tokio::test]
 async fn proposed_commands_are_applied_immediately_and_survive_a_restart() {
     let dir = tempfile::tempdir().unwrap();
-    let raft = alone(dir.path()).await;
+    let raft = start_single(dir.path()).await;
     for number in 0..20 {
-        assert_eq!(raft.propose(tell(number)).await.unwrap().times, 1);
+        assert_eq!(raft.propose(increment(number)).await.unwrap().times, 1);
         assert_eq!(
             raft.watch().borrow().applied,
             number + 1,
             "it is applied locally when `propose` returns"
         );
     }
-    assert_eq!(raft.propose(tell(3)).await.unwrap().times, 2);
+    assert_eq!(raft.propose(increment(3)).await.unwrap().times, 2);
     raft.shutdown().await;
 
-    let raft = alone(dir.path()).await;
-    assert_eq!(raft.propose(tell(3)).await.unwrap().times, 3);
+    let raft = start_single(dir.path()).await;
+    assert_eq!(raft.propose(increment(3)).await.unwrap().times, 3);
     let state = raft.watch().borrow().clone();
     assert_eq!((state.told.len(), state.applied), (20, 22));
 }
@@ -52,13 +54,13 @@ async fn proposed_commands_are_applied_immediately_and_survive_a_restart() {
 #[tokio::test]
 async fn the_state_is_restored_after_a_restart_without_a_new_command() {
     let dir = tempfile::tempdir().unwrap();
-    let raft = alone(dir.path()).await;
+    let raft = start_single(dir.path()).await;
     for number in 0..20 {
-        raft.propose(tell(number)).await.unwrap();
+        raft.propose(increment(number)).await.unwrap();
     }
     raft.shutdown().await;
 
-    let raft = alone(dir.path()).await;
+    let raft = start_single(dir.path()).await;
     let mut watch = raft.watch();
     let all = tokio::time::timeout(wait::LIMIT, watch.wait_for(|state| state.applied == 20)).await;
     all.expect("everything is applied").unwrap();
@@ -66,8 +68,8 @@ async fn the_state_is_restored_after_a_restart_without_a_new_command() {
 
 #[tokio::test]
 async fn initializing_twice_changes_nothing() {
-    let raft = alone_on(SimDisk::new()).await;
-    raft.propose(tell(1)).await.unwrap();
+    let raft = start_single_on(SimDisk::new()).await;
+    raft.propose(increment(1)).await.unwrap();
     raft.initialize([ME]).await.unwrap();
     assert_eq!(raft.watch().borrow().applied, 1);
 }
@@ -75,10 +77,10 @@ async fn initializing_twice_changes_nothing() {
 #[tokio::test]
 async fn proposal_without_members_fails_with_no_leader() {
     let disk = Arc::new(SimDisk::new());
-    let raft = RaftHandle::<Numbers>::open_on(disk, ME, Timings::default(), Arc::new(Nobody))
+    let raft = RaftHandle::<Numbers>::open_on(disk, ME, Timings::default(), Arc::new(NoPeers))
         .await
         .unwrap();
-    let error = raft.propose(tell(1)).await.unwrap_err();
+    let error = raft.propose(increment(1)).await.unwrap_err();
     assert!(matches!(error, ProposeError::NoLeader));
     assert!(error.to_string().starts_with("there is no leader"));
 }
@@ -86,13 +88,13 @@ async fn proposal_without_members_fails_with_no_leader() {
 #[tokio::test]
 async fn only_one_process_can_open_a_directory() {
     let dir = tempfile::tempdir().unwrap();
-    let raft = alone(dir.path()).await;
+    let raft = start_single(dir.path()).await;
     let config = RaftConfig {
         id: ME,
         dir: dir.path().to_owned(),
         timings: Timings::default(),
     };
-    let error = RaftHandle::<Numbers>::open(config, Arc::new(Nobody))
+    let error = RaftHandle::<Numbers>::open(config, Arc::new(NoPeers))
         .await
         .unwrap_err();
     assert!(
@@ -106,26 +108,26 @@ async fn only_one_process_can_open_a_directory() {
         "{error}"
     );
     raft.shutdown().await;
-    alone(dir.path()).await;
+    start_single(dir.path()).await;
 }
 
 #[tokio::test]
 async fn a_disk_error_stops_the_controller_without_false_acknowledgements() {
     let disk = SimDisk::new();
-    let raft = alone_on(disk.clone()).await;
-    raft.propose(tell(1)).await.unwrap();
+    let raft = start_single_on(disk.clone()).await;
+    raft.propose(increment(1)).await.unwrap();
     disk.fail_after(0);
-    let error = raft.propose(tell(2)).await.unwrap_err();
+    let error = raft.propose(increment(2)).await.unwrap_err();
     assert!(matches!(error, ProposeError::Fatal { .. }), "{error}");
     let reason = tokio::time::timeout(wait::LIMIT, raft.stopped()).await.unwrap();
     assert!(reason.contains("the card refuses"), "{reason}");
     assert_eq!(raft.leadership().borrow().leader, None);
     assert!(matches!(
-        raft.propose(tell(3)).await.unwrap_err(),
+        raft.propose(increment(3)).await.unwrap_err(),
         ProposeError::Fatal { .. }
     ));
 
-    let raft = alone_on(disk.crash(5)).await;
+    let raft = start_single_on(disk.crash(5)).await;
     let state = raft.watch().borrow().clone();
     assert!(
         state.told.contains_key(&1) && !state.told.contains_key(&3),
@@ -136,11 +138,11 @@ async fn a_disk_error_stops_the_controller_without_false_acknowledgements() {
 #[tokio::test]
 async fn a_full_card_delays_the_snapshot_and_the_controller_keeps_running() {
     let disk = SimDisk::new();
-    let raft = alone_on(disk.clone()).await;
-    raft.propose(tell(1)).await.unwrap();
+    let raft = start_single_on(disk.clone()).await;
+    raft.propose(increment(1)).await.unwrap();
     disk.set_full(true);
     raft.snapshot().await.unwrap();
-    raft.propose(tell(2)).await.unwrap();
+    raft.propose(increment(2)).await.unwrap();
     let has_snapshot = || {
         disk.list()
             .unwrap()
@@ -160,28 +162,28 @@ async fn a_full_card_delays_the_snapshot_and_the_controller_keeps_running() {
 #[tokio::test(start_paused = true)]
 async fn an_idle_controller_writes_nothing() {
     let dir = tempfile::tempdir().unwrap();
-    let disk = Counting::new(dir.path());
-    let raft = alone_on(disk.clone()).await;
-    raft.propose(tell(1)).await.unwrap();
+    let disk = CountingDisk::new(dir.path());
+    let raft = start_single_on(disk.clone()).await;
+    raft.propose(increment(1)).await.unwrap();
     let before = disk.counts();
     tokio::time::sleep(Duration::from_secs(4)).await;
     assert_eq!(disk.counts(), before);
-    raft.propose(tell(2)).await.unwrap();
+    raft.propose(increment(2)).await.unwrap();
     let after = disk.counts();
-    assert_eq!(after[2] - before[2], 1, "and a command costs one sync");
+    assert_eq!(after[2] - before[2], 1, "a command should cost one sync");
 }
 
 #[tokio::test]
 async fn repeated_restarts_write_little() {
     let dir = tempfile::tempdir().unwrap();
-    let disk = Counting::new(dir.path());
-    let raft = alone_on(disk.clone()).await;
-    raft.propose(tell(1)).await.unwrap();
+    let disk = CountingDisk::new(dir.path());
+    let raft = start_single_on(disk.clone()).await;
+    raft.propose(increment(1)).await.unwrap();
     raft.shutdown().await;
     let before = disk.counts();
     for _ in 0..10 {
-        let raft = alone_on(disk.clone()).await;
-        raft.propose(tell(1)).await.unwrap();
+        let raft = start_single_on(disk.clone()).await;
+        raft.propose(increment(1)).await.unwrap();
         raft.shutdown().await;
     }
     let [changes, bytes, syncs] = disk.counts();
@@ -198,9 +200,9 @@ async fn acknowledged_commands_survive_power_cuts() {
     let mut disk = SimDisk::new();
     let mut acknowledged = 0;
     for seed in 0..30 {
-        let raft = alone_on(disk.clone()).await;
+        let raft = start_single_on(disk.clone()).await;
         let state = raft
-            .propose(tell(0))
+            .propose(increment(0))
             .await
             .map(|_| raft.watch().borrow().clone())
             .unwrap();
@@ -208,14 +210,14 @@ async fn acknowledged_commands_survive_power_cuts() {
             assert!(state.told.contains_key(&number), "seed {seed}: {number} is lost");
         }
         for _ in 0..20 {
-            raft.propose(tell(acknowledged + 1)).await.unwrap();
+            raft.propose(increment(acknowledged + 1)).await.unwrap();
             acknowledged += 1;
         }
         if seed % 3 == 0 {
             raft.snapshot().await.unwrap();
         }
         disk.fail_after(0);
-        raft.propose(tell(1_000)).await.unwrap_err();
+        raft.propose(increment(1_000)).await.unwrap_err();
         disk = disk.crash(seed);
     }
 }
@@ -223,14 +225,16 @@ async fn acknowledged_commands_survive_power_cuts() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn store_stays_small_after_100_000_commands() {
     let dir = tempfile::tempdir().unwrap();
-    let raft = alone(dir.path()).await;
+    let raft = start_single(dir.path()).await;
     let before = Instant::now();
     let proposers = (0..200).map(|proposer| {
         let raft = raft.clone();
         tokio::spawn(async move {
             for number in 0..500 {
                 // A state as large as that of a busy bramble: a few hundred items.
-                raft.propose(tell((proposer * 500 + number) % 500)).await.unwrap();
+                raft.propose(increment((proposer * 500 + number) % 500))
+                    .await
+                    .unwrap();
             }
         })
     });
@@ -238,34 +242,34 @@ async fn store_stays_small_after_100_000_commands() {
         proposer.await.unwrap();
     }
     let took = before.elapsed();
-    let size = size_of(dir.path());
+    let size = dir_size(dir.path());
     raft.shutdown().await;
     drop(raft);
 
     let before = Instant::now();
-    let raft = alone(dir.path()).await;
+    let raft = start_single(dir.path()).await;
     println!(
         "100000 commands in {took:?}, {size} bytes on the disk, opened and leading in {:?}",
         before.elapsed()
     );
     assert!(size < 4 << 20, "{size} bytes");
-    assert_eq!(raft.propose(tell(0)).await.unwrap().times, 201);
+    assert_eq!(raft.propose(increment(0)).await.unwrap().times, 201);
     assert_eq!(raft.watch().borrow().applied, 100_001);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn store_stays_small_with_large_commands() {
     let dir = tempfile::tempdir().unwrap();
-    let raft = alone(dir.path()).await;
+    let raft = start_single(dir.path()).await;
     let mut largest = 0;
     for number in 0..150 {
-        raft.propose(Tell {
+        raft.propose(Increment {
             number,
             ballast: "x".repeat(100_000),
         })
         .await
         .unwrap();
-        largest = largest.max(size_of(dir.path()));
+        largest = largest.max(dir_size(dir.path()));
     }
     println!("15 MB of commands: at most {largest} bytes on the disk");
     assert!(largest < 40 * 100_000 + (4 << 20), "{largest} bytes");
@@ -278,7 +282,7 @@ const VICTIM: &str = "RAFT_TEST_VICTIM_DIR";
 const VICTIM_FROM: &str = "RAFT_TEST_VICTIM_FROM";
 
 /// Larger than any number that the killed controller proposes.
-const OWN: u64 = 99_999;
+const SENTINEL: u64 = 99_999;
 
 /// Not a real test, but the controller process that the next test starts and kills.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -287,13 +291,13 @@ async fn victim_of_the_next_test() {
         return;
     };
     let from: u64 = std::env::var(VICTIM_FROM).unwrap().parse().unwrap();
-    let raft = alone(Path::new(&dir)).await;
+    let raft = start_single(Path::new(&dir)).await;
     println!("\nleading");
     let proposers = (0..8).map(|proposer| {
         let raft = raft.clone();
         tokio::spawn(async move {
             for number in (from + proposer..).step_by(8) {
-                raft.propose(tell(number)).await.unwrap();
+                raft.propose(increment(number)).await.unwrap();
                 println!("\nacknowledged {number}");
                 if number % 256 == 0 {
                     raft.snapshot().await.unwrap();
@@ -343,9 +347,9 @@ fn acknowledged_commands_survive_a_kill_at_any_moment() {
             acknowledged.extend(number);
         }
         let state = runtime.block_on(async {
-            let raft = alone(dir.path()).await;
+            let raft = start_single(dir.path()).await;
             // Propose a new command, so that everything before it is applied.
-            raft.propose(tell(OWN)).await.unwrap();
+            raft.propose(increment(SENTINEL)).await.unwrap();
             let state = raft.watch().borrow().clone();
             raft.shutdown().await;
             state
@@ -353,7 +357,7 @@ fn acknowledged_commands_survive_a_kill_at_any_moment() {
         // Commands that were applied without being acknowledged are not proposed again.
         from = state
             .told
-            .range(..OWN)
+            .range(..SENTINEL)
             .next_back()
             .map_or(0, |(last, _)| last + 1);
         for number in &acknowledged {

@@ -8,41 +8,41 @@ use openraft::{Vote, impls::leader_id_adv::LeaderId, vote::RaftLeaderId as _};
 use raft::{
     CallError, Timings, call,
     log::Disk as _,
-    network::{Content, PieceHeader},
+    network::{ChunkHeader, Content},
 };
 use tokio::time::{sleep, timeout};
 
-use crate::raft_support::{KEEP, Numbers, Tell, lan::Bramble, tell};
+use crate::raft_support::{Increment, KEEP, Numbers, increment, lan::Bramble};
 
 const KIB: usize = 1024;
 
 /// The size of the state that a member has missed.
-const STATE: usize = 3000 * KIB;
+const STATE_BYTES: usize = 3000 * KIB;
 
 struct Case {
     bramble: Bramble,
     leader: NodeId,
-    late: NodeId,
+    lagging: NodeId,
 }
 
 impl Case {
     async fn new() -> Self {
-        let bramble = Bramble::of(3, Timings::default(), None, 1).await;
+        let bramble = Bramble::new(3, Timings::default(), None, 1).await;
         let leader = bramble.settled().await;
         let late = *bramble.ids().iter().find(|id| **id != leader).unwrap();
         Self {
             bramble,
             leader,
-            late,
+            lagging: late,
         }
     }
 
     /// Creates a case in which one member is stopped, and has missed a snapshot followed by a large entry.
     async fn far_behind() -> Self {
         let mut case = Self::new().await;
-        case.bramble.kill(case.late);
+        case.bramble.kill(case.lagging);
         // Each command makes a snapshot due as soon as it is in the log, before it is applied.
-        for bytes in [STATE - 1100 * KIB, 1100 * KIB] {
+        for bytes in [STATE_BYTES - 1100 * KIB, 1100 * KIB] {
             case.add(bytes).await;
             sleep(Duration::from_secs(5)).await;
         }
@@ -50,20 +50,20 @@ impl Case {
     }
 
     async fn add(&self, bytes: usize) {
-        let command = Tell {
+        let command = Increment {
             number: KEEP,
             ballast: "x".repeat(bytes),
         };
-        self.bramble.at(self.leader).propose(command).await.unwrap();
+        self.bramble.member(self.leader).propose(command).await.unwrap();
     }
 
     fn limit_link(&self, kib_per_second: u64) {
-        let speed = &self.bramble.link(self.late).bytes_per_second;
+        let speed = &self.bramble.link(self.lagging).bytes_per_second;
         speed.store(kib_per_second * 1024, SeqCst);
     }
 
     fn received(&self, rpc: &str) -> usize {
-        self.bramble.link(self.late).bytes_of(rpc)
+        self.bramble.link(self.lagging).bytes_of(rpc)
     }
 
     async fn until(&self, what: &str, condition: impl Fn(&Self) -> bool) {
@@ -73,13 +73,13 @@ impl Case {
             .await;
     }
 
-    async fn catches_up(&self) {
-        let state = |id| self.bramble.at(id).watch().borrow().clone();
-        self.until("it catches up", |case| {
-            state(case.late).applied == state(case.leader).applied
+    async fn wait_until_caught_up(&self) {
+        let state = |id| self.bramble.member(id).watch().borrow().clone();
+        self.until("the member to catch up", |case| {
+            state(case.lagging).applied == state(case.leader).applied
         })
         .await;
-        assert!(state(self.late) == state(self.leader));
+        assert!(state(self.lagging) == state(self.leader));
     }
 }
 
@@ -88,92 +88,110 @@ async fn large_state_is_sent_in_chunks_over_a_slow_link_and_persisted() {
     let mut case = Case::far_behind().await;
     // At this speed, the snapshot takes over a minute and the entry over five seconds.
     case.limit_link(25);
-    case.bramble.start(case.late).await;
-    case.until("it begins", |case| case.received(call::PIECE) > 0)
+    case.bramble.start(case.lagging).await;
+    case.until("the transfer to start", |case| case.received(call::CHUNK) > 0)
         .await;
-    let leader = case.bramble.at(case.leader);
-    let (position, leadership) = (leader.lagging()[&case.late], *leader.leadership().borrow());
+    let leader = case.bramble.member(case.leader);
+    let (position, leadership) = (leader.lagging()[&case.lagging], *leader.leadership().borrow());
     sleep(Duration::from_secs(5)).await;
-    assert_ne!(leader.lagging()[&case.late], position, "its progress is visible");
-    assert!(
-        !leader.members().caught_up.contains(&case.late),
-        "few entries, but large"
+    assert_ne!(
+        leader.lagging()[&case.lagging],
+        position,
+        "its progress is visible"
     );
-    case.until("half", |case| case.received(call::PIECE) > STATE / 2)
-        .await;
+    assert!(
+        !leader.members().caught_up.contains(&case.lagging),
+        "a member that lacks large entries has not caught up"
+    );
+    case.until("half of the state to arrive", |case| {
+        case.received(call::CHUNK) > STATE_BYTES / 2
+    })
+    .await;
     // This would normally trigger a new snapshot, which would restart the transfer.
-    case.add(STATE * 2 / 3).await;
+    case.add(STATE_BYTES * 2 / 3).await;
 
-    case.catches_up().await;
+    case.wait_until_caught_up().await;
     assert_eq!(*leader.leadership().borrow(), leadership);
-    let calls = case.bramble.link(case.late).calls.lock().clone();
+    let calls = case.bramble.link(case.lagging).calls.lock().clone();
     assert!(calls.iter().all(|(_, bytes)| *bytes < 65 * KIB));
-    assert!(case.received(call::PIECE) < 2 * STATE);
-    case.bramble.kill(case.late);
-    case.bramble.start(case.late).await;
-    assert!(!case.bramble.at(case.late).watch().borrow().ballast.is_empty());
-    case.catches_up().await;
+    assert!(case.received(call::CHUNK) < 2 * STATE_BYTES);
+    case.bramble.kill(case.lagging);
+    case.bramble.start(case.lagging).await;
+    assert!(
+        !case
+            .bramble
+            .member(case.lagging)
+            .watch()
+            .borrow()
+            .ballast
+            .is_empty()
+    );
+    case.wait_until_caught_up().await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn transfer_resumes_after_a_disconnect_and_restarts_after_a_power_cut() {
     let mut case = Case::far_behind().await;
     case.limit_link(500);
-    case.bramble.start(case.late).await;
-    case.until("a third", |case| case.received(call::PIECE) > STATE / 3)
-        .await;
-    case.bramble.kill(case.late);
-    let lost = case.received(call::PIECE);
-    case.bramble.start(case.late).await;
-    case.until("half", |case| case.received(call::PIECE) > lost + STATE / 2)
-        .await;
-    case.bramble.cut(case.late);
+    case.bramble.start(case.lagging).await;
+    case.until("a third of the state to arrive", |case| {
+        case.received(call::CHUNK) > STATE_BYTES / 3
+    })
+    .await;
+    case.bramble.kill(case.lagging);
+    let lost = case.received(call::CHUNK);
+    case.bramble.start(case.lagging).await;
+    case.until("half of the state to arrive", |case| {
+        case.received(call::CHUNK) > lost + STATE_BYTES / 2
+    })
+    .await;
+    case.bramble.disconnect(case.lagging);
     sleep(Duration::from_secs(20)).await;
-    case.bramble.mend(case.late);
-    case.catches_up().await;
-    assert!(case.received(call::PIECE) < lost + STATE * 5 / 4);
+    case.bramble.reconnect(case.lagging);
+    case.wait_until_caught_up().await;
+    assert!(case.received(call::CHUNK) < lost + STATE_BYTES * 5 / 4);
 }
 
 #[tokio::test(start_paused = true)]
 async fn version_0_6_catches_up_without_chunked_transfers() {
     let mut case = Case::far_behind().await;
-    case.bramble.link(case.late).is_old.store(true, SeqCst);
+    case.bramble.link(case.lagging).is_old.store(true, SeqCst);
     case.limit_link(100);
-    case.bramble.start(case.late).await;
+    case.bramble.start(case.lagging).await;
     // The receiver actually runs this version, so this also shows that it accepts these calls from 0.6.
-    case.catches_up().await;
-    assert!(case.received(call::SNAPSHOT) > STATE / 2);
+    case.wait_until_caught_up().await;
+    assert!(case.received(call::SNAPSHOT) > STATE_BYTES / 2);
     assert!(case.received(call::APPEND) > 1100 * KIB);
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_append_carries_a_limited_number_of_bytes() {
     let mut case = Case::new().await;
-    case.bramble.link(case.late).is_old.store(true, SeqCst);
-    case.bramble.kill(case.late);
+    case.bramble.link(case.lagging).is_old.store(true, SeqCst);
+    case.bramble.kill(case.lagging);
     // This is too little data to trigger a snapshot.
     for _ in 0..9 {
         case.add(100 * KIB).await;
     }
-    case.bramble.start(case.late).await;
-    case.catches_up().await;
-    let calls = case.bramble.link(case.late).calls.lock().clone();
+    case.bramble.start(case.lagging).await;
+    case.wait_until_caught_up().await;
+    let calls = case.bramble.link(case.lagging).calls.lock().clone();
     assert!(calls.iter().all(|(_, bytes)| *bytes < 520 * KIB));
 }
 
 #[tokio::test(start_paused = true)]
 async fn snapshot_transfer_waits_until_the_receiver_has_disk_space() {
     let mut case = Case::far_behind().await;
-    case.bramble.disks[&case.late].set_full(true);
-    case.bramble.start(case.late).await;
-    let position = || case.bramble.at(case.leader).lagging()[&case.late];
-    case.until("an attempt", |case| case.received(call::PIECE) > 0)
+    case.bramble.disks[&case.lagging].set_full(true);
+    case.bramble.start(case.lagging).await;
+    let position = || case.bramble.member(case.leader).lagging()[&case.lagging];
+    case.until("an attempt", |case| case.received(call::CHUNK) > 0)
         .await;
     let before = position();
     sleep(Duration::from_secs(10)).await;
     assert_eq!(position(), before);
-    case.bramble.disks[&case.late].set_full(false);
-    case.catches_up().await;
+    case.bramble.disks[&case.lagging].set_full(false);
+    case.wait_until_caught_up().await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -182,24 +200,24 @@ async fn leader_with_a_damaged_snapshot_stops_and_its_successor_sends_one() {
     let disk = &case.bramble.disks[&case.leader];
     let names = disk.list().unwrap();
     let name = names.iter().find(|name| name.starts_with("snapshot-")).unwrap();
-    disk.damage(name, |content| content[STATE / 2] ^= 1);
-    case.bramble.start(case.late).await;
-    let leader = case.bramble.at(case.leader);
+    disk.damage(name, |content| content[STATE_BYTES / 2] ^= 1);
+    case.bramble.start(case.lagging).await;
+    let leader = case.bramble.member(case.leader);
     let reason = timeout(Duration::from_secs(60), leader.stopped()).await.unwrap();
     assert!(reason.contains("is damaged"), "{reason}");
-    let is_other = |id: &&NodeId| ![case.leader, case.late].contains(id);
+    let is_other = |id: &&NodeId| ![case.leader, case.lagging].contains(id);
     case.leader = *case.bramble.ids().iter().find(is_other).unwrap();
-    case.catches_up().await;
+    case.wait_until_caught_up().await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn chunks_out_of_range_or_from_a_former_leader_are_rejected() {
     let case = Case::new().await;
-    let member = case.bramble.at(case.late);
-    member.propose(tell(1)).await.unwrap();
+    let member = case.bramble.member(case.lagging);
+    member.propose(increment(1)).await.unwrap();
     let term = member.leadership().borrow().term;
     let send = async |term, total, offset| {
-        let header = PieceHeader::<Numbers> {
+        let header = ChunkHeader::<Numbers> {
             vote: Vote {
                 leader_id: LeaderId::new(term, case.leader),
                 committed: true,
@@ -209,12 +227,12 @@ async fn chunks_out_of_range_or_from_a_former_leader_are_rejected() {
             offset,
         };
         let body = [&versioned::encode(&header), &b"\nfour"[..]].concat();
-        member.handle(case.leader, call::PIECE, body.into()).await
+        member.handle(case.leader, call::CHUNK, body.into()).await
     };
     for (total, offset) in [(3, 0), (10, 7), (10, u64::MAX), (u64::MAX, 0)] {
         assert!(matches!(
             send(term, total, offset).await,
-            Err(CallError::BadPiece)
+            Err(CallError::BadChunk)
         ));
     }
     assert!(matches!(send(term - 1, 10, 0).await, Err(CallError::Deposed)));
@@ -222,5 +240,5 @@ async fn chunks_out_of_range_or_from_a_former_leader_are_rejected() {
         send(term, 4, 0).await,
         Err(CallError::Unreadable { .. })
     ));
-    member.propose(tell(2)).await.unwrap();
+    member.propose(increment(2)).await.unwrap();
 }

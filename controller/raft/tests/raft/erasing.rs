@@ -7,7 +7,7 @@ use raft::{
     log::{Disk as _, sim::SimDisk},
 };
 
-use crate::raft_support::{ERASE, KEEP, Numbers, Tell, alone_on, tell};
+use crate::raft_support::{ERASE, Increment, KEEP, Numbers, increment, start_single_on};
 
 const NAME: &str = "Wilhelmina";
 
@@ -28,10 +28,10 @@ async fn until(what: &str, condition: impl Fn() -> bool) {
 }
 
 /// Stores the name in the log and in a snapshot, and then erases it from the state.
-async fn erased_on(disk: &SimDisk) -> RaftHandle<Numbers> {
-    let raft = alone_on(disk.clone()).await;
+async fn store_and_erase(disk: &SimDisk) -> RaftHandle<Numbers> {
+    let raft = start_single_on(disk.clone()).await;
     let ballast = NAME.to_owned();
-    raft.propose(Tell {
+    raft.propose(Increment {
         number: KEEP,
         ballast,
     })
@@ -45,7 +45,7 @@ async fn erased_on(disk: &SimDisk) -> RaftHandle<Numbers> {
             .any(|name| name.starts_with("snapshot-"))
     })
     .await;
-    raft.propose(tell(ERASE)).await.unwrap();
+    raft.propose(increment(ERASE)).await.unwrap();
     assert!(has_name(disk));
     raft
 }
@@ -53,16 +53,16 @@ async fn erased_on(disk: &SimDisk) -> RaftHandle<Numbers> {
 #[tokio::test(start_paused = true)]
 async fn erased_data_is_removed_from_disk_under_load() {
     let disk = SimDisk::new();
-    let raft = erased_on(&disk).await;
+    let raft = store_and_erase(&disk).await;
     let mut applied = 2;
     while has_name(&disk) {
-        raft.propose(tell(1)).await.unwrap();
+        raft.propose(increment(1)).await.unwrap();
         applied += 1;
         assert!(applied < 200, "the name is still on the disk");
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
     raft.shutdown().await;
-    let raft = alone_on(disk).await;
+    let raft = start_single_on(disk).await;
     assert_eq!(raft.watch().borrow().applied, applied);
 }
 
@@ -70,11 +70,11 @@ async fn erased_data_is_removed_from_disk_under_load() {
 async fn erasing_continues_after_a_power_cut_at_any_moment() {
     for half_seconds in 0..16 {
         let disk = SimDisk::new();
-        let before = erased_on(&disk).await;
+        let before = store_and_erase(&disk).await;
         tokio::time::sleep(Duration::from_millis(500 * half_seconds)).await;
         let disk = disk.crash(half_seconds);
         drop(before);
-        let raft = alone_on(disk.clone()).await;
+        let raft = start_single_on(disk.clone()).await;
         until("the name to leave the disk", || !has_name(&disk)).await;
         assert_eq!(raft.watch().borrow().applied, 2);
     }

@@ -21,16 +21,16 @@ use parking_lot::{Condvar, Mutex};
 use raft::{
     Enveloped,
     log::{
-        Disk, DiskFile, LogNews, LogStore, RealDisk, StoreError,
-        sim::{Pace, SimDisk},
+        Disk, DiskFile, LogEvent, LogStore, RealDisk, StoreError,
+        sim::{Latency, SimDisk},
     },
     machine::MachineStore,
 };
 use tokio::time::Instant;
 
-use crate::raft_support::{Counted, Numbers, tell};
+use crate::raft_support::{Numbers, TestTypes, increment};
 
-type Log = LogStore<Counted>;
+type Log = LogStore<TestTypes>;
 type Machine = MachineStore<Numbers, u64>;
 type Leader = openraft::impls::leader_id_adv::LeaderId<u64, u64>;
 
@@ -38,10 +38,10 @@ fn id(index: u64) -> LogId<Leader> {
     LogId::new(Leader::new(1, 7), index)
 }
 
-fn entry(index: u64) -> EntryOf<Counted> {
+fn entry(index: u64) -> EntryOf<TestTypes> {
     Entry {
         log_id: id(index),
-        payload: EntryPayload::Normal(Enveloped(tell(index))),
+        payload: EntryPayload::Normal(Enveloped(increment(index))),
     }
 }
 
@@ -52,8 +52,8 @@ fn open(disk: impl Disk + Clone) -> Result<(Log, Machine), StoreError> {
 
 struct OnRealDisk;
 
-impl StoreBuilder<Counted, Log, Machine, tempfile::TempDir> for OnRealDisk {
-    async fn build(&self) -> Result<(tempfile::TempDir, Log, Machine), StorageError<Counted>> {
+impl StoreBuilder<TestTypes, Log, Machine, tempfile::TempDir> for OnRealDisk {
+    async fn build(&self) -> Result<(tempfile::TempDir, Log, Machine), StorageError<TestTypes>> {
         let dir = tempfile::tempdir().unwrap();
         let (log, machine) = open(RealDisk::new(dir.path()).unwrap()).unwrap();
         Ok((dir, log, machine))
@@ -62,8 +62,8 @@ impl StoreBuilder<Counted, Log, Machine, tempfile::TempDir> for OnRealDisk {
 
 struct OnSimDisk;
 
-impl StoreBuilder<Counted, Log, Machine> for OnSimDisk {
-    async fn build(&self) -> Result<((), Log, Machine), StorageError<Counted>> {
+impl StoreBuilder<TestTypes, Log, Machine> for OnSimDisk {
+    async fn build(&self) -> Result<((), Log, Machine), StorageError<TestTypes>> {
         let (log, machine) = open(SimDisk::new()).unwrap();
         Ok(((), log, machine))
     }
@@ -81,13 +81,13 @@ async fn openrafts_own_suite_passes_on_a_simulated_disk() {
 
 /// A disk whose syncs block until they are released, and are counted.
 #[derive(Clone, Debug)]
-struct Gated {
+struct GatedDisk {
     disk: RealDisk,
     gate: Arc<(Mutex<bool>, Condvar)>,
     syncs: Arc<AtomicU64>,
 }
 
-impl Gated {
+impl GatedDisk {
     fn new(dir: &tempfile::TempDir) -> Self {
         let disk = RealDisk::new(dir.path()).unwrap();
         Self {
@@ -105,7 +105,7 @@ impl Gated {
 
 struct GatedFile {
     file: Box<dyn DiskFile>,
-    disk: Gated,
+    disk: GatedDisk,
 }
 
 impl DiskFile for GatedFile {
@@ -122,7 +122,7 @@ impl DiskFile for GatedFile {
     }
 }
 
-impl Disk for Gated {
+impl Disk for GatedDisk {
     fn list(&self) -> io::Result<Vec<String>> {
         self.disk.list()
     }
@@ -147,8 +147,8 @@ impl Disk for Gated {
     fn remove(&self, name: &str) -> io::Result<()> {
         self.disk.remove(name)
     }
-    fn sync_names(&self) -> io::Result<()> {
-        self.disk.sync_names()
+    fn sync_dir(&self) -> io::Result<()> {
+        self.disk.sync_dir()
     }
 }
 
@@ -157,53 +157,55 @@ impl Disk for Gated {
 #[tokio::test]
 async fn entries_are_readable_immediately_but_acknowledged_once_durable() {
     let dir = tempfile::tempdir().unwrap();
-    let disk = Gated::new(&dir);
+    let disk = GatedDisk::new(&dir);
     let (mut log, _) = open(disk.clone()).unwrap();
     disk.set_open(false);
-    let (safe, mut told) = Counted::oneshot();
-    log.append([entry(0), entry(1)], IOFlushed::signal(safe))
+    let (sender, mut receiver) = TestTypes::oneshot();
+    log.append([entry(0), entry(1)], IOFlushed::signal(sender))
         .await
         .unwrap();
 
     let mut reader = log.get_log_reader().await;
     assert_eq!(reader.try_get_log_entries(0..2).await.unwrap().len(), 2);
     assert_eq!(log.get_log_state().await.unwrap().last_log_id, Some(id(1)));
-    let early = tokio::time::timeout(Duration::from_millis(50), &mut told).await;
+    let early = tokio::time::timeout(Duration::from_millis(50), &mut receiver).await;
     assert!(early.is_err(), "nothing is durable yet");
 
     disk.set_open(true);
-    told.await.unwrap().unwrap();
+    receiver.await.unwrap().unwrap();
 }
 
 #[tokio::test]
 async fn a_stalled_card_is_reported_until_it_responds() {
     let dir = tempfile::tempdir().unwrap();
-    let disk = Gated::new(&dir);
+    let disk = GatedDisk::new(&dir);
     let (mut log, _) = open(disk.clone()).unwrap();
     disk.set_open(false);
-    let (safe, told) = Counted::oneshot();
-    log.append([entry(0)], IOFlushed::signal(safe)).await.unwrap();
+    let (sender, receiver) = TestTypes::oneshot();
+    log.append([entry(0)], IOFlushed::signal(sender)).await.unwrap();
     wait::until_async("the stall to be reported", async || {
         log.busy_for() >= Duration::from_millis(20)
     })
     .await;
     disk.set_open(true);
-    told.await.unwrap().unwrap();
+    receiver.await.unwrap().unwrap();
     wait::until_async("the stall to end", async || log.busy_for().is_zero()).await;
 }
 
 #[tokio::test]
 async fn writes_that_arrive_during_a_sync_share_the_next_one() {
     let dir = tempfile::tempdir().unwrap();
-    let disk = Gated::new(&dir);
+    let disk = GatedDisk::new(&dir);
     let (mut log, _) = open(disk.clone()).unwrap();
     disk.set_open(false);
     let before = disk.syncs.load(Ordering::SeqCst);
-    let mut safe = Vec::new();
+    let mut receivers = Vec::new();
     for index in 0..50 {
-        let (tell, told) = Counted::oneshot();
-        log.append([entry(index)], IOFlushed::signal(tell)).await.unwrap();
-        safe.push(told);
+        let (sender, receiver) = TestTypes::oneshot();
+        log.append([entry(index)], IOFlushed::signal(sender))
+            .await
+            .unwrap();
+        receivers.push(receiver);
         if index == 0 {
             wait::until_async("the first sync", async || {
                 disk.syncs.load(Ordering::SeqCst) > before
@@ -212,8 +214,8 @@ async fn writes_that_arrive_during_a_sync_share_the_next_one() {
         }
     }
     disk.set_open(true);
-    for told in safe {
-        told.await.unwrap().unwrap();
+    for receiver in receivers {
+        receiver.await.unwrap().unwrap();
     }
     assert_eq!(
         disk.syncs.load(Ordering::SeqCst) - before,
@@ -237,12 +239,12 @@ const SECOND: Duration = Duration::from_secs(1);
 
 fn slow_disk() -> SimDisk {
     let disk = SimDisk::new();
-    let slow = Pace {
+    let slow = Latency {
         usual: SECOND,
         stall: SECOND,
         stall_one_in: 1,
     };
-    disk.slow(slow, 1);
+    disk.set_latency(slow, 1);
     disk
 }
 
@@ -250,17 +252,17 @@ fn slow_disk() -> SimDisk {
 async fn saving_a_vote_waits_for_a_sync_but_recording_a_win_does_not() {
     let disk = slow_disk();
     let (mut log, _) = open(disk.clone()).unwrap();
-    let asked = Instant::now();
+    let started = Instant::now();
     log.save_vote(&Vote::new(4, 7)).await.unwrap();
-    let took = asked.elapsed();
-    assert!(took >= SECOND, "a promise is kept through a power cut: {took:?}");
+    let took = started.elapsed();
+    assert!(took >= SECOND, "the vote must be synced: {took:?}");
     log.save_vote(&Vote::new_committed(4, 7)).await.unwrap();
-    assert_eq!(asked.elapsed(), took);
+    assert_eq!(started.elapsed(), took);
     assert_eq!(log.read_vote().await.unwrap(), Some(Vote::new_committed(4, 7)));
 
     // The log does wait for a different vote, or for another candidate's victory.
     log.save_vote(&Vote::new_committed(5, 8)).await.unwrap();
-    assert!(asked.elapsed() >= SECOND * 2, "{:?}", asked.elapsed());
+    assert!(started.elapsed() >= SECOND * 2, "{:?}", started.elapsed());
     let (mut log, _) = open(disk.crash(1)).unwrap();
     assert_eq!(log.read_vote().await.unwrap(), Some(Vote::new_committed(5, 8)));
 }
@@ -282,9 +284,9 @@ async fn an_election_win_is_written_with_the_next_entry() {
     log.save_vote(&Vote::new(4, 7)).await.unwrap();
     log.save_vote(&Vote::new_committed(4, 7)).await.unwrap();
     tokio::time::sleep(SECOND / 10).await;
-    let asked = Instant::now();
+    let started = Instant::now();
     log.blocking_append([entry(0)]).await.unwrap();
-    assert!(asked.elapsed() < SECOND * 3 / 2, "{:?}", asked.elapsed());
+    assert!(started.elapsed() < SECOND * 3 / 2, "{:?}", started.elapsed());
     let (mut log, _) = open(disk.crash(1)).unwrap();
     assert_eq!(log.read_vote().await.unwrap(), Some(Vote::new_committed(4, 7)));
 }
@@ -329,13 +331,15 @@ async fn a_failed_sync_is_reported_and_permanent() {
 #[tokio::test]
 async fn a_disk_failure_is_reported_without_waiting_for_the_next_entry() {
     let disk = SimDisk::new();
-    let (tell, mut news) = tokio::sync::mpsc::unbounded_channel();
-    let tell = move |said| tell.send(said).unwrap();
-    let (mut log, _) = LogStore::<Counted>::open(Arc::new(disk.clone()), tell).unwrap();
+    let (notify, mut events) = tokio::sync::mpsc::unbounded_channel();
+    let notify = move |event| notify.send(event).unwrap();
+    let (mut log, _) = LogStore::<TestTypes>::open(Arc::new(disk.clone()), notify).unwrap();
     log.blocking_append([entry(0)]).await.unwrap();
     disk.fail_after(0);
     log.purge(id(0)).await.unwrap();
-    assert!(matches!(news.try_recv(), Ok(LogNews::Failed { reason }) if reason.contains("the card refuses")));
+    assert!(
+        matches!(events.try_recv(), Ok(LogEvent::Failed { reason }) if reason.contains("the card refuses"))
+    );
 }
 
 /// Applies the entries `from..to` and takes a snapshot.
@@ -449,14 +453,14 @@ async fn an_older_snapshot_never_replaces_a_newer_one() {
 async fn the_state_is_copied_only_while_a_reader_holds_it() {
     let (_, mut machine) = open(SimDisk::new()).unwrap();
     let mut watch = machine.watch();
-    let place = Arc::as_ptr(&watch.borrow_and_update());
+    let address = Arc::as_ptr(&watch.borrow_and_update());
     machine
         .apply(futures_util::stream::iter([Ok((entry(0), None))]))
         .await
         .unwrap();
     assert_eq!(
         Arc::as_ptr(&watch.borrow_and_update()),
-        place,
+        address,
         "no reader held it, so it changed in place"
     );
 

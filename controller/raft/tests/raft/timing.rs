@@ -4,16 +4,16 @@
 use std::time::Duration;
 
 use api::NodeId;
-use raft::{ProposeError, Timings, log::sim::Pace};
+use raft::{ProposeError, Timings, log::sim::Latency};
 use tokio::time::{Instant, sleep};
 
 use crate::raft_support::{
+    increment,
     lan::{Bramble, Loss},
-    tell,
 };
 
 /// The slowest card to expect: 100 ms per sync, and one sync in twenty takes 800 ms.
-const SLOW: Pace = Pace {
+const SLOW: Latency = Latency {
     usual: Duration::from_millis(100),
     stall: Duration::from_millis(800),
     stall_one_in: 20,
@@ -23,54 +23,54 @@ const SLOW: Pace = Pace {
 const QUICK: Duration = Duration::from_millis(5);
 
 /// How long to write to slow cards, on the paused clock. The benchmark covers a whole hour.
-const WHILE: Duration = Duration::from_secs(5 * 60);
+const WRITE_DURATION: Duration = Duration::from_secs(5 * 60);
 
 #[tokio::test(start_paused = true)]
 async fn slow_cards_do_not_trigger_an_election() {
-    let bramble = Bramble::of(3, Timings::default(), Some(SLOW), 1).await;
+    let bramble = Bramble::new(3, Timings::default(), Some(SLOW), 1).await;
     let leader = bramble.settled().await;
-    let (before, calls) = (bramble.leaderships(), bramble.elections());
-    let commands = bramble.write_for(leader, WHILE).await;
+    let (before, calls) = (bramble.leaderships(), bramble.vote_requests());
+    let commands = bramble.write_for(leader, WRITE_DURATION).await;
     assert!(commands > 200, "{commands} commands");
-    assert_eq!(bramble.elections(), calls);
+    assert_eq!(bramble.vote_requests(), calls);
     assert_eq!(bramble.leaderships(), before);
 }
 
 #[tokio::test(start_paused = true)]
 async fn cards_that_take_five_seconds_delay_commands_but_not_heartbeats() {
     for seed in 0..10 {
-        let bramble = Bramble::of(3, Timings::default(), Some(SLOW), seed).await;
+        let bramble = Bramble::new(3, Timings::default(), Some(SLOW), seed).await;
         let leader = bramble.settled().await;
-        let (before, calls) = (bramble.leaderships(), bramble.elections());
-        let stuck = Pace {
+        let (before, calls) = (bramble.leaderships(), bramble.vote_requests());
+        let stuck = Latency {
             usual: Duration::from_secs(5),
             stall_one_in: 0,
             ..SLOW
         };
         for disk in bramble.disks.values() {
-            disk.slow(stuck, seed);
+            disk.set_latency(stuck, seed);
         }
-        let asked = Instant::now();
-        bramble.at(leader).propose(tell(1)).await.unwrap();
-        assert!(asked.elapsed() > Duration::from_secs(4), "the cards were slow");
-        assert_eq!(bramble.elections(), calls, "seed {seed}");
+        let started = Instant::now();
+        bramble.member(leader).propose(increment(1)).await.unwrap();
+        assert!(started.elapsed() > Duration::from_secs(4), "the cards were slow");
+        assert_eq!(bramble.vote_requests(), calls, "seed {seed}");
         assert_eq!(bramble.leaderships(), before, "seed {seed}");
     }
 }
 
 /// Runs `times` failovers, and returns the median and maximum time to replace the leader.
 async fn median_and_worst(bramble: &mut Bramble, loss: Loss, times: usize) -> [Duration; 2] {
-    let mut took = Vec::new();
+    let mut durations = Vec::new();
     for _ in 0..times {
-        took.push(bramble.failover(loss).await);
+        durations.push(bramble.failover(loss).await);
     }
-    took.sort();
-    [took[times / 2], took[times - 1]]
+    durations.sort();
+    [durations[times / 2], durations[times - 1]]
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_leader_that_is_cut_off_is_replaced_within_a_second() {
-    let mut bramble = Bramble::of(3, Timings::default(), None, 7).await;
+    let mut bramble = Bramble::new(3, Timings::default(), None, 7).await;
     let [median, worst] = median_and_worst(&mut bramble, Loss::Silent, 30).await;
     assert!(median <= Duration::from_secs(1), "{median:?}");
     assert!(worst <= Duration::from_secs(3), "{worst:?}");
@@ -79,7 +79,7 @@ async fn a_leader_that_is_cut_off_is_replaced_within_a_second() {
 #[tokio::test(start_paused = true)]
 async fn a_leader_that_is_killed_is_replaced_before_its_lease_has_ended() {
     for members in [3, 5] {
-        let mut bramble = Bramble::of(members, Timings::default(), None, 7).await;
+        let mut bramble = Bramble::new(members, Timings::default(), None, 7).await;
         let [_, worst] = median_and_worst(&mut bramble, Loss::Killed, 15).await;
         assert!(worst < Timings::default().election_max, "{members}: {worst:?}");
     }
@@ -87,14 +87,14 @@ async fn a_leader_that_is_killed_is_replaced_before_its_lease_has_ended() {
 
 #[tokio::test(start_paused = true)]
 async fn failover_takes_a_few_syncs_longer_on_slow_cards() {
-    let mut bramble = Bramble::of(3, Timings::default(), Some(SLOW), 7).await;
+    let mut bramble = Bramble::new(3, Timings::default(), Some(SLOW), 7).await;
     let [median, _] = median_and_worst(&mut bramble, Loss::Killed, 30).await;
     assert!(median <= Duration::from_secs(1), "{median:?}");
 }
 
 /// Returns a latency at which every sync takes `time`.
-fn steady(time: Duration) -> Pace {
-    Pace {
+fn steady(time: Duration) -> Latency {
+    Latency {
         usual: time,
         stall: time,
         stall_one_in: 1,
@@ -103,14 +103,14 @@ fn steady(time: Duration) -> Pace {
 
 /// Starts three idle members, and then sets the followers' sync times to `syncs`. Returns the leader, and the followers
 /// sorted by id.
-async fn with_followers_cards(syncs: [Duration; 2], seed: u64) -> (Bramble, NodeId, Vec<NodeId>) {
-    let bramble = Bramble::of(3, Timings::default(), Some(steady(QUICK)), seed).await;
+async fn with_follower_sync_times(syncs: [Duration; 2], seed: u64) -> (Bramble, NodeId, Vec<NodeId>) {
+    let bramble = Bramble::new(3, Timings::default(), Some(steady(QUICK)), seed).await;
     let leader = bramble.settled().await;
-    bramble.at(leader).propose(tell(0)).await.unwrap();
+    bramble.member(leader).propose(increment(0)).await.unwrap();
     sleep(SLOW.stall).await;
     let followers: Vec<_> = bramble.ids().iter().copied().filter(|id| *id != leader).collect();
     for (id, sync) in followers.iter().zip(syncs) {
-        bramble.disks[id].slow(steady(sync), seed);
+        bramble.disks[id].set_latency(steady(sync), seed);
     }
     (bramble, leader, followers)
 }
@@ -120,7 +120,7 @@ async fn an_election_takes_one_round_and_two_syncs_whichever_card_stalls() {
     let stall = SLOW.stall;
     for seed in 0..5 {
         for syncs in [[stall, QUICK], [QUICK, stall], [stall, stall]] {
-            let (mut bramble, leader, followers) = with_followers_cards(syncs, seed).await;
+            let (mut bramble, leader, followers) = with_follower_sync_times(syncs, seed).await;
             let term = bramble.leaderships()[0].term;
             bramble.kill(leader);
             let killed = Instant::now();
@@ -130,7 +130,7 @@ async fn an_election_takes_one_round_and_two_syncs_whichever_card_stalls() {
                 assert!(killed.elapsed() < limit, "seed {seed}, {syncs:?}");
                 sleep(QUICK).await;
             }
-            let now = *bramble.at(followers[0]).leadership().borrow();
+            let now = *bramble.member(followers[0]).leadership().borrow();
             assert_eq!(now.term, term + 1, "seed {seed}, {syncs:?}");
         }
     }
@@ -138,36 +138,39 @@ async fn an_election_takes_one_round_and_two_syncs_whichever_card_stalls() {
 
 #[tokio::test(start_paused = true)]
 async fn candidate_does_not_lead_before_its_own_vote_is_durable() {
-    let (mut bramble, leader, followers) = with_followers_cards([QUICK, SLOW.stall], 7).await;
+    let (mut bramble, leader, followers) = with_follower_sync_times([QUICK, SLOW.stall], 7).await;
     let (voter, candidate) = (followers[0], followers[1]);
     let term = bramble.leaderships()[0].term;
     bramble.kill(leader);
     sleep(SLOW.stall * 3 / 4).await;
-    let now = *bramble.at(voter).leadership().borrow();
+    let now = *bramble.member(voter).leadership().borrow();
     assert_eq!((now.term, now.leader), (term + 1, None), "it has voted already");
 
     bramble.kill(candidate);
     bramble.start(candidate).await;
     bramble.start(leader).await;
-    let next = bramble.at(bramble.settled().await);
-    assert_eq!(next.propose(tell(0)).await.unwrap().times, 2);
+    let next = bramble.member(bramble.settled().await);
+    assert_eq!(next.propose(increment(0)).await.unwrap().times, 2);
 }
 
 #[tokio::test(start_paused = true)]
 async fn follower_blocked_from_the_leader_cannot_depose_it() {
     for follower in 0..2 {
-        let (bramble, leader, followers) = with_followers_cards([QUICK; 2], 7).await;
-        let (before, calls) = (bramble.leaderships(), bramble.elections());
-        bramble.bar(leader, followers[follower]);
+        let (bramble, leader, followers) = with_follower_sync_times([QUICK; 2], 7).await;
+        let (before, calls) = (bramble.leaderships(), bramble.vote_requests());
+        bramble.block(leader, followers[follower]);
         bramble.write_for(leader, Duration::from_secs(10)).await;
-        assert!(bramble.elections() > calls, "it has tried");
+        assert!(
+            bramble.vote_requests() > calls,
+            "the follower should have requested votes"
+        );
         assert_eq!(bramble.leaderships(), before);
 
         // Nor does the first follower later vote for the second, when the second is blocked and has an equally long
         // log.
-        bramble.bar(leader, leader);
+        bramble.block(leader, leader);
         sleep(Duration::from_secs(5)).await;
-        bramble.bar(leader, followers[1 - follower]);
+        bramble.block(leader, followers[1 - follower]);
         sleep(Duration::from_secs(10)).await;
         assert_eq!(bramble.leaderships(), before);
     }
@@ -175,27 +178,27 @@ async fn follower_blocked_from_the_leader_cannot_depose_it() {
 
 #[tokio::test(start_paused = true)]
 async fn a_few_missed_heartbeats_do_not_trigger_an_election() {
-    let (bramble, leader, _) = with_followers_cards([QUICK; 2], 7).await;
-    let calls = bramble.elections();
+    let (bramble, leader, _) = with_follower_sync_times([QUICK; 2], 7).await;
+    let calls = bramble.vote_requests();
     for _ in 0..10 {
-        bramble.cut(leader);
+        bramble.disconnect(leader);
         sleep(Duration::from_millis(450)).await;
-        bramble.mend(leader);
+        bramble.reconnect(leader);
         sleep(Duration::from_secs(1)).await;
     }
-    assert_eq!(bramble.elections(), calls);
+    assert_eq!(bramble.vote_requests(), calls);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_stall_of_all_members_does_not_trigger_an_election() {
-    let (bramble, leader, _) = with_followers_cards([QUICK; 2], 7).await;
+    let (bramble, leader, _) = with_follower_sync_times([QUICK; 2], 7).await;
     let before = bramble.leaderships();
     for seconds in 1..6 {
-        bramble.cut(leader);
+        bramble.disconnect(leader);
         tokio::time::advance(Duration::from_secs(seconds)).await;
         // The leader is the last member to resume after the stall.
         sleep(Duration::from_millis(200)).await;
-        bramble.mend(leader);
+        bramble.reconnect(leader);
         sleep(Duration::from_secs(2)).await;
         assert_eq!(bramble.leaderships(), before, "after {seconds} s");
     }
@@ -203,52 +206,60 @@ async fn a_stall_of_all_members_does_not_trigger_an_election() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failover_also_works_with_the_real_clock() {
-    let mut bramble = Bramble::of(3, Timings::default(), None, 7).await;
+    let mut bramble = Bramble::new(3, Timings::default(), None, 7).await;
     // Each round waits for the next commit. The tests on the paused clock check how long that takes.
     median_and_worst(&mut bramble, Loss::Killed, 5).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_leadership_transfer_is_faster_than_an_election_timeout() {
-    let bramble = Bramble::of(3, Timings::default(), None, 7).await;
+    let bramble = Bramble::new(3, Timings::default(), None, 7).await;
     let leader = bramble.settled().await;
-    let heir = *bramble.ids().iter().find(|id| **id != leader).unwrap();
-    let asked = Instant::now();
-    bramble.at(leader).transfer_leadership(heir).await.unwrap();
-    let mut leadership = bramble.at(heir).leadership();
+    let successor = *bramble.ids().iter().find(|id| **id != leader).unwrap();
+    let started = Instant::now();
+    bramble
+        .member(leader)
+        .transfer_leadership(successor)
+        .await
+        .unwrap();
+    let mut leadership = bramble.member(successor).leadership();
     leadership.wait_for(|now| now.is_me).await.unwrap();
     assert!(
-        asked.elapsed() < Timings::default().election_max,
+        started.elapsed() < Timings::default().election_max,
         "{:?}",
-        asked.elapsed()
+        started.elapsed()
     );
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_proposal_made_just_after_the_leader_dies_waits_for_the_next_leader() {
-    let mut bramble = Bramble::of(3, Timings::default(), None, 7).await;
+    let mut bramble = Bramble::new(3, Timings::default(), None, 7).await;
     for change in 0..5 {
         let leader = bramble.settled().await;
         let other = *bramble.ids().iter().find(|id| **id != leader).unwrap();
         bramble.kill(leader);
-        let told = bramble.at(other).propose(tell(change)).await;
-        assert!(told.is_ok(), "{told:?}");
+        let result = bramble.member(other).propose(increment(change)).await;
+        assert!(result.is_ok(), "{result:?}");
         bramble.start(leader).await;
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_proposal_to_a_silent_leader_soon_fails_with_an_unknown_outcome() {
-    let bramble = Bramble::of(3, Timings::default(), None, 7).await;
+    let bramble = Bramble::new(3, Timings::default(), None, 7).await;
     let leader = bramble.settled().await;
     let other = bramble.ids().iter().find(|id| **id != leader).unwrap();
-    bramble.cut(leader);
-    let asked = Instant::now();
-    let answer = bramble.at(*other).propose(tell(1)).await;
+    bramble.disconnect(leader);
+    let started = Instant::now();
+    let result = bramble.member(*other).propose(increment(1)).await;
     assert!(
-        matches!(answer, Err(ProposeError::Unreachable { .. })),
-        "{answer:?}"
+        matches!(result, Err(ProposeError::Unreachable { .. })),
+        "{result:?}"
     );
-    assert!(asked.elapsed() < Duration::from_secs(3), "{:?}", asked.elapsed());
-    bramble.at(*other).propose(tell(2)).await.unwrap();
+    assert!(
+        started.elapsed() < Duration::from_secs(3),
+        "{:?}",
+        started.elapsed()
+    );
+    bramble.member(*other).propose(increment(2)).await.unwrap();
 }

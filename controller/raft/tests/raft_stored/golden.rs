@@ -10,8 +10,8 @@ use ::raft::{
     log::{Batch, Begin, Record},
     machine::SnapshotHeader,
     network::{
-        AppendAnswer, AppendRequest, Content, PieceAnswer, PieceHeader, ProposeAnswer, ProposeRequest,
-        SnapshotAnswer, SnapshotRequest, TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
+        AppendOutcome, AppendRequest, ChunkHeader, ChunkResponse, Content, ProposeRequest, ProposeResponse,
+        SnapshotOutcome, SnapshotRequest, TransferOutcome, TransferRequest, VoteOutcome, VoteRequest,
     },
 };
 use api::{NodeId, encoding::versioned::Versioned};
@@ -24,7 +24,7 @@ use openraft::{
 };
 
 use crate::{
-    raft_support::{Numbers, Tell, Told},
+    raft_support::{Increment, Numbers, Tally},
     released,
 };
 
@@ -49,8 +49,8 @@ fn id(index: u64) -> LogId<Leader> {
     LogId::new(Leader::new(3, ONE), index)
 }
 
-fn command() -> Enveloped<Tell> {
-    Enveloped(Tell {
+fn command() -> Enveloped<Increment> {
+    Enveloped(Increment {
         number: 42,
         ballast: "x".to_owned(),
     })
@@ -97,7 +97,7 @@ fn state() -> Numbers {
 }
 
 #[test]
-fn the_log() {
+fn log_records_match_golden_files() {
     let mut records = vec![Record::Begin(Box::new(Begin {
         vote: Some(vote(true)),
         purged: Some(id(6)),
@@ -112,24 +112,24 @@ fn the_log() {
     records.push(Record::Truncate { after: None });
     records.push(Record::Purge(id(9)));
     matches_golden("log-batch", &Batch::<C>(records));
-    let after_another = Record::Begin(Box::new(Begin {
+    let successor_begin = Record::Begin(Box::new(Begin {
         vote: Some(vote(false)),
         purged: None,
         last: None,
         committed: None,
         acknowledged: Some(id(7)),
     }));
-    matches_golden("log-after-another", &Batch::<C>(vec![after_another]));
+    matches_golden("log-after-another", &Batch::<C>(vec![successor_begin]));
 }
 
 #[test]
-fn pieces() {
+fn chunk_messages_match_golden_files() {
     let vote = vote(true);
     for (name, content) in [
         ("append", Content::Append { checksum: 7 }),
         ("snapshot", Content::Snapshot { next_index: 11 }),
     ] {
-        let header = PieceHeader::<Numbers> {
+        let header = ChunkHeader::<Numbers> {
             vote,
             content,
             total: 50_000,
@@ -137,21 +137,21 @@ fn pieces() {
         };
         matches_golden(&format!("piece-header-{name}"), &header);
     }
-    for (name, answer) in [
-        ("continue", PieceAnswer::<Numbers>::Continue { offset: 16_384 }),
+    for (name, response) in [
+        ("continue", ChunkResponse::<Numbers>::Continue { offset: 16_384 }),
         (
             "appended",
-            PieceAnswer::Appended(raft::AppendEntriesResponse::Success),
+            ChunkResponse::Appended(raft::AppendEntriesResponse::Success),
         ),
-        ("installed", PieceAnswer::Installed { vote }),
-        ("damaged", PieceAnswer::Damaged),
+        ("installed", ChunkResponse::Installed { vote }),
+        ("damaged", ChunkResponse::Damaged),
     ] {
-        matches_golden(&format!("piece-answer-{name}"), &answer);
+        matches_golden(&format!("piece-answer-{name}"), &response);
     }
 }
 
 #[test]
-fn snapshots() {
+fn snapshot_messages_match_golden_files() {
     matches_golden("snapshot-header", &SnapshotHeader::<C> { meta: meta() });
     let request = SnapshotRequest::<Numbers> {
         vote: vote(true),
@@ -161,12 +161,12 @@ fn snapshots() {
     matches_golden("snapshot-request", &request);
     matches_golden(
         "snapshot-answer",
-        &SnapshotAnswer::<Numbers>(raft::SnapshotResponse::new(vote(true))),
+        &SnapshotOutcome::<Numbers>(raft::SnapshotResponse::new(vote(true))),
     );
 }
 
 #[test]
-fn appending() {
+fn append_messages_match_golden_files() {
     let request = raft::AppendEntriesRequest {
         vote: vote(true),
         prev_log_id: Some(id(7)),
@@ -174,7 +174,7 @@ fn appending() {
         leader_commit: Some(id(8)),
     };
     matches_golden("append-request", &AppendRequest::<Numbers>(request));
-    let answers = [
+    let responses = [
         ("success", raft::AppendEntriesResponse::Success),
         (
             "partial",
@@ -186,49 +186,52 @@ fn appending() {
             raft::AppendEntriesResponse::HigherVote(vote(false)),
         ),
     ];
-    for (name, answer) in answers {
-        matches_golden(&format!("append-answer-{name}"), &AppendAnswer::<Numbers>(answer));
+    for (name, response) in responses {
+        matches_golden(
+            &format!("append-answer-{name}"),
+            &AppendOutcome::<Numbers>(response),
+        );
     }
 }
 
 #[test]
-fn voting() {
+fn vote_messages_match_golden_files() {
     let request = raft::VoteRequest::new(vote(false), Some(id(10)));
     matches_golden("vote-request", &VoteRequest::<Numbers>(request));
-    let answer = raft::VoteResponse::new(vote(false), Some(id(10)), true);
-    matches_golden("vote-answer", &VoteAnswer::<Numbers>(answer));
+    let response = raft::VoteResponse::new(vote(false), Some(id(10)), true);
+    matches_golden("vote-answer", &VoteOutcome::<Numbers>(response));
 }
 
 #[test]
-fn handing_over() {
+fn leadership_transfer_messages_match_golden_files() {
     let request = raft::TransferLeaderRequest::new(vote(true), TWO, Some(id(10)));
     matches_golden("transfer-request", &TransferRequest::<Numbers>(request));
-    matches_golden("transfer-answer", &TransferAnswer::<Numbers>(Ok(())));
+    matches_golden("transfer-answer", &TransferOutcome::<Numbers>(Ok(())));
     let refused = TransferLeaderError::LogNotFlushed {
         expected: Some(id(10)),
         actual: Some(id(9)),
     };
     matches_golden(
         "transfer-answer-refused",
-        &TransferAnswer::<Numbers>(Err(refused)),
+        &TransferOutcome::<Numbers>(Err(refused)),
     );
 }
 
 #[test]
-fn proposing() {
+fn propose_messages_match_golden_files() {
     matches_golden("propose-request", &ProposeRequest::<Numbers>(command()));
-    let applied = ProposeAnswer::<Numbers>::Applied {
+    let applied = ProposeResponse::<Numbers>::Applied {
         index: 10,
-        outcome: Told { times: 1 },
+        outcome: Tally { times: 1 },
     };
     matches_golden("propose-answer-applied", &applied);
     matches_golden(
         "propose-answer-not-leader",
-        &ProposeAnswer::<Numbers>::NotLeader { leader: Some(TWO) },
+        &ProposeResponse::<Numbers>::NotLeader { leader: Some(TWO) },
     );
     matches_golden(
         "propose-answer-unconfirmed",
-        &ProposeAnswer::<Numbers>::Unconfirmed,
+        &ProposeResponse::<Numbers>::Unconfirmed,
     );
 }
 
@@ -239,15 +242,15 @@ fn released_data_round_trips_and_unknown_fields_are_ignored() {
             "append-request" => released::read_back::<AppendRequest<Numbers>>,
             "log-batch" => released::read_back::<Batch<C>>,
             "propose-request" => released::read_back::<ProposeRequest<Numbers>>,
-            "snapshot-answer" => released::read_back::<SnapshotAnswer<Numbers>>,
+            "snapshot-answer" => released::read_back::<SnapshotOutcome<Numbers>>,
             "snapshot-header" => released::read_back::<SnapshotHeader<C>>,
             "snapshot-request" => released::read_back::<SnapshotRequest<Numbers>>,
             "transfer-request" => released::read_back::<TransferRequest<Numbers>>,
-            "vote-answer" => released::read_back::<VoteAnswer<Numbers>>,
+            "vote-answer" => released::read_back::<VoteOutcome<Numbers>>,
             "vote-request" => released::read_back::<VoteRequest<Numbers>>,
-            name if name.starts_with("append-answer") => released::read_back::<AppendAnswer<Numbers>>,
-            name if name.starts_with("propose-answer") => released::read_back::<ProposeAnswer<Numbers>>,
-            name if name.starts_with("transfer-answer") => released::read_back::<TransferAnswer<Numbers>>,
+            name if name.starts_with("append-answer") => released::read_back::<AppendOutcome<Numbers>>,
+            name if name.starts_with("propose-answer") => released::read_back::<ProposeResponse<Numbers>>,
+            name if name.starts_with("transfer-answer") => released::read_back::<TransferOutcome<Numbers>>,
             _ => panic!("unknown type for {name}"),
         };
         assert_eq!(read(&message).unwrap(), message, "{name}");

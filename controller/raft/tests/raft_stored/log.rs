@@ -8,7 +8,7 @@ use raft::{
     log::{Disk, Record, Recovered, StoreError, Wal, sim::SimDisk},
 };
 
-use crate::raft_support::{self, Counted, tell};
+use crate::raft_support::{self, TestTypes, increment};
 
 type Leader = openraft::impls::leader_id_adv::LeaderId<u64, u64>;
 
@@ -16,22 +16,22 @@ fn id(index: u64) -> LogId<Leader> {
     LogId::new(Leader::new(1, 7), index)
 }
 
-fn entry(index: u64) -> Record<Counted> {
+fn entry(index: u64) -> Record<TestTypes> {
     Record::Entry(Entry {
         log_id: id(index),
-        payload: EntryPayload::Normal(Enveloped(tell(index))),
+        payload: EntryPayload::Normal(Enveloped(increment(index))),
     })
 }
 
-fn vote(term: u64) -> Record<Counted> {
+fn vote(term: u64) -> Record<TestTypes> {
     Record::Vote(Vote::new(term, 7))
 }
 
-fn open(disk: &SimDisk) -> Result<(Wal<Counted>, Recovered<Counted>), StoreError> {
+fn open(disk: &SimDisk) -> Result<(Wal<TestTypes>, Recovered<TestTypes>), StoreError> {
     Wal::open(Arc::new(disk.clone()))
 }
 
-fn indexes(recovered: &Recovered<Counted>) -> Vec<u64> {
+fn indexes(recovered: &Recovered<TestTypes>) -> Vec<u64> {
     recovered.entries.keys().copied().collect()
 }
 
@@ -39,7 +39,7 @@ fn indexes(recovered: &Recovered<Counted>) -> Vec<u64> {
 const FIRST: &str = "log-0000000000000001";
 
 /// Returns the length of the first log file without its trailing zeros.
-fn used(disk: &SimDisk) -> usize {
+fn used_bytes(disk: &SimDisk) -> usize {
     disk.read(FIRST)
         .unwrap()
         .iter()
@@ -52,10 +52,10 @@ fn used(disk: &SimDisk) -> usize {
 fn five_batches() -> (SimDisk, Vec<usize>) {
     let disk = SimDisk::new();
     let (mut wal, _) = open(&disk).unwrap();
-    let mut ends = vec![used(&disk)];
+    let mut ends = vec![used_bytes(&disk)];
     for index in 0..5 {
         wal.write(vec![entry(index)]).unwrap();
-        ends.push(used(&disk));
+        ends.push(used_bytes(&disk));
     }
     (disk, ends)
 }
@@ -71,10 +71,10 @@ fn written_records_survive_a_restart() {
 
     let (_, recovered) = open(&disk).unwrap();
     assert_eq!(indexes(&recovered), [0, 1, 2]);
-    assert_eq!(recovered.memory.vote, Some(Vote::new(3, 7)));
-    assert_eq!(recovered.memory.committed, Some(id(1)));
-    assert_eq!(recovered.memory.last, Some(id(2)));
-    assert_eq!((recovered.fresh, recovered.cut), (false, None));
+    assert_eq!(recovered.metadata.vote, Some(Vote::new(3, 7)));
+    assert_eq!(recovered.metadata.committed, Some(id(1)));
+    assert_eq!(recovered.metadata.last, Some(id(2)));
+    assert_eq!((recovered.fresh, recovered.torn_write), (false, None));
 }
 
 #[test]
@@ -88,7 +88,7 @@ fn truncated_entries_stay_removed_and_are_replaced() {
 
     wal.write(vec![Record::Truncate { after: None }]).unwrap();
     let (_, recovered) = open(&disk).unwrap();
-    assert_eq!((indexes(&recovered), recovered.memory.last), (vec![], None));
+    assert_eq!((indexes(&recovered), recovered.metadata.last), (vec![], None));
 }
 
 #[test]
@@ -101,7 +101,7 @@ fn log_continues_after_a_purge_beyond_its_end() {
 
     let (_, recovered) = open(&disk).unwrap();
     assert_eq!(
-        (indexes(&recovered), recovered.memory.purged),
+        (indexes(&recovered), recovered.metadata.purged),
         (vec![501], Some(id(500)))
     );
 }
@@ -149,7 +149,7 @@ fn purging_removes_whole_segments_and_keeps_the_log_small() {
     let (_, recovered) = open(&disk).unwrap();
     assert_eq!(indexes(&recovered), (19_900..20_000).collect::<Vec<_>>());
     assert_eq!(
-        recovered.memory.vote,
+        recovered.metadata.vote,
         Some(Vote::new(9, 7)),
         "the vote outlives the segment it was cast in"
     );
@@ -164,7 +164,7 @@ fn a_last_batch_truncated_at_any_byte_is_dropped_and_earlier_ones_survive() {
         let (mut wal, recovered) = open(&disk).unwrap();
         assert_eq!(indexes(&recovered), [0, 1, 2, 3], "cut at {length}");
         assert_eq!(
-            recovered.cut.map(|cut| cut.offset),
+            recovered.torn_write.map(|cut| cut.offset),
             (length > ends[4]).then_some(ends[4])
         );
         // The log continues as if the entry had never been written.
@@ -212,7 +212,7 @@ fn garbage_after_the_last_batch_is_discarded() {
     disk.damage(FIRST, |file| file[ends[5] + 700] = 1);
     let (_, recovered) = open(&disk).unwrap();
     assert_eq!(indexes(&recovered), [0, 1, 2, 3, 4]);
-    assert_eq!(recovered.cut.unwrap().offset, ends[5]);
+    assert_eq!(recovered.torn_write.unwrap().offset, ends[5]);
 }
 
 /// Creates an unpurged log with two closed segments and one open segment. Also returns the number of entries.
@@ -299,12 +299,12 @@ fn a_disk_is_not_written_again_after_an_error() {
         wal.write(vec![entry(1)]).unwrap_err(),
         StoreError::Disk { action: "sync", .. }
     ));
-    let asked = disk.counts();
+    let before = disk.counts();
     assert!(matches!(
         wal.write(vec![entry(2)]).unwrap_err(),
         StoreError::Stopped
     ));
-    assert_eq!(disk.counts(), asked);
+    assert_eq!(disk.counts(), before);
 }
 
 #[test]
@@ -346,7 +346,7 @@ fn a_full_card_has_room_for_votes_even_after_power_cuts() {
             let recovered;
             (wal, recovered) = open(&disk).unwrap();
             assert_eq!(recovered.entries.len() as u64, entries);
-            let found = recovered.memory.vote.unwrap().leader_id.term;
+            let found = recovered.metadata.vote.unwrap().leader_id.term;
             assert!(found == term || found == term - 1, "{found} instead of {term}");
             wal.write(vec![vote(term + 1)])
                 .unwrap_or_else(|error| panic!("{entries} entries, term {term}: {error}"));
@@ -359,7 +359,7 @@ fn no_segment_is_started_until_a_full_card_has_room_again() {
     let disk = SimDisk::new();
     let (mut wal, _) = open(&disk).unwrap();
     let mut next = 0;
-    while used(&disk) < 512 * 1024 {
+    while used_bytes(&disk) < 512 * 1024 {
         wal.write((next..next + 10).map(large_entry).collect()).unwrap();
         next += 10;
     }
@@ -383,19 +383,19 @@ fn run_power_cuts(seed: u64, skip_syncs: bool) -> Result<u64, String> {
     // Acknowledged so far: the entries from `first` up to `next`, and a vote in `term`.
     let (mut first, mut next, mut term) = (0, 0, 0);
     let mut acknowledged = 0;
-    for life in 0..4 {
-        let (mut wal, recovered) = open(&disk).map_err(|error| format!("life {life}: {error}"))?;
+    for cycle in 0..4 {
+        let (mut wal, recovered) = open(&disk).map_err(|error| format!("life {cycle}: {error}"))?;
         let found = indexes(&recovered);
         let end = found.last().map_or(first, |last| last + 1);
         if found != (first..end).collect::<Vec<_>>() || end < next {
             return Err(format!(
-                "life {life}: entries {first} to {next} expected, found {found:?}"
+                "life {cycle}: entries {first} to {next} expected, found {found:?}"
             ));
         }
-        let found_term = recovered.memory.vote.map_or(0, |vote| vote.leader_id.term);
+        let found_term = recovered.metadata.vote.map_or(0, |vote| vote.leader_id.term);
         if found_term != term {
             return Err(format!(
-                "life {life}: a vote in term {term} expected, found {found_term}"
+                "life {cycle}: a vote in term {term} expected, found {found_term}"
             ));
         }
         next = end;
@@ -432,8 +432,8 @@ fn run_power_cuts(seed: u64, skip_syncs: bool) -> Result<u64, String> {
 }
 
 /// Returns an entry that is large enough for one cycle to span several segments.
-fn large_entry(index: u64) -> Record<Counted> {
-    let command = raft_support::Tell {
+fn large_entry(index: u64) -> Record<TestTypes> {
+    let command = raft_support::Increment {
         number: index,
         ballast: "x".repeat(2000),
     };

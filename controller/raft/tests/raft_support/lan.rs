@@ -17,28 +17,28 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use raft::{
     BoxFuture, Leadership, Peers, RaftHandle, Timings, call,
-    log::sim::{Pace, SimDisk},
+    log::sim::{Latency, SimDisk},
 };
 use tokio::{
     task::JoinSet,
     time::{Instant, sleep, timeout},
 };
 
-use super::{Numbers, tell};
+use super::{Numbers, increment};
 
 /// The maximum latency of a message. The minimum is a tenth of this.
-const LATENCY: Duration = Duration::from_millis(2);
+const MAX_LATENCY: Duration = Duration::from_millis(2);
 
 /// The interval at which clients poll for a new leader.
-const ASK: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The running members, the cut cables, and the number of requests for votes.
 struct Lan {
     running: Mutex<BTreeMap<NodeId, RaftHandle<Numbers>>>,
     cut: Mutex<BTreeSet<NodeId>>,
     /// The (caller, callee) pairs whose connections are refused.
-    barred: Mutex<BTreeSet<(NodeId, NodeId)>>,
-    elections: AtomicU64,
+    blocked: Mutex<BTreeSet<(NodeId, NodeId)>>,
+    vote_requests: AtomicU64,
     rng: Mutex<fastrand::Rng>,
     links: BTreeMap<NodeId, Link>,
 }
@@ -53,14 +53,14 @@ pub(crate) struct Link {
     /// The name and size of each call that has arrived.
     pub(crate) calls: Mutex<Vec<(&'static str, usize)>>,
     /// Serialises the calls on this link.
-    turn: tokio::sync::Mutex<()>,
+    busy: tokio::sync::Mutex<()>,
 }
 
 impl Link {
-    async fn carry(&self, bytes: usize) {
+    async fn transmit(&self, bytes: usize) {
         let speed = self.bytes_per_second.load(Ordering::SeqCst);
         if let Some(micros) = (bytes as u64 * 1_000_000).checked_div(speed) {
-            let _turn = self.turn.lock().await;
+            let _guard = self.busy.lock().await;
             sleep(Duration::from_micros(micros)).await;
         }
     }
@@ -80,9 +80,9 @@ struct Port {
 }
 
 impl Lan {
-    async fn travel(&self) {
-        let share = self.rng.lock().u32(10..=100);
-        sleep(LATENCY * share / 100).await;
+    async fn delay(&self) {
+        let percent = self.rng.lock().u32(10..=100);
+        sleep(MAX_LATENCY * percent / 100).await;
     }
 
     fn is_cut(&self, one: NodeId, other: NodeId) -> bool {
@@ -93,8 +93,8 @@ impl Lan {
 
 impl Port {
     /// Carries a message in one direction. It is silently lost if the cable is cut.
-    async fn way(&self, to: NodeId) {
-        self.lan.travel().await;
+    async fn deliver(&self, to: NodeId) {
+        self.lan.delay().await;
         if self.lan.is_cut(self.me, to) || !self.powered.load(Ordering::SeqCst) {
             pending::<()>().await;
         }
@@ -105,26 +105,26 @@ impl Peers for Port {
     fn call<'a>(&'a self, to: NodeId, rpc: &'static str, body: Bytes) -> BoxFuture<'a, io::Result<Bytes>> {
         Box::pin(async move {
             if matches!(rpc, call::PRE_VOTE | call::VOTE) {
-                self.lan.elections.fetch_add(1, Ordering::SeqCst);
+                self.lan.vote_requests.fetch_add(1, Ordering::SeqCst);
             }
             let link = &self.lan.links[&to];
-            link.carry(body.len()).await;
-            self.way(to).await;
+            link.transmit(body.len()).await;
+            self.deliver(to).await;
             let peer = self.lan.running.lock().get(&to).cloned();
-            let peer = peer.filter(|_| !self.lan.barred.lock().contains(&(self.me, to)));
+            let peer = peer.filter(|_| !self.lan.blocked.lock().contains(&(self.me, to)));
             let peer = peer.ok_or(io::ErrorKind::ConnectionRefused)?;
             link.calls.lock().push((rpc, body.len()));
-            if rpc == call::PIECE && link.is_old.load(Ordering::SeqCst) {
+            if rpc == call::CHUNK && link.is_old.load(Ordering::SeqCst) {
                 return Err(io::Error::other(
                     "this controller knows no call `piece`: update it",
                 ));
             }
-            let answer = peer.handle(self.me, rpc, body).await.map_err(io::Error::other);
-            self.way(to).await;
+            let response = peer.handle(self.me, rpc, body).await.map_err(io::Error::other);
+            self.deliver(to).await;
             if !self.lan.running.lock().contains_key(&to) {
                 return Err(io::ErrorKind::ConnectionReset.into());
             }
-            answer
+            response
         })
     }
 }
@@ -150,13 +150,13 @@ pub(crate) struct Bramble {
 
 impl Bramble {
     /// Starts `count` controllers and waits for a leader. Without a `latency`, disk operations take no time.
-    pub(crate) async fn of(count: u8, timings: Timings, pace: Option<Pace>, seed: u64) -> Self {
+    pub(crate) async fn new(count: u8, timings: Timings, latency: Option<Latency>, seed: u64) -> Self {
         let mut rng = fastrand::Rng::with_seed(seed);
         let ids: Vec<_> = (1..=count).map(|id| NodeId::from_number(id.into())).collect();
         let disk = |id: &NodeId| {
             let disk = SimDisk::new();
-            if let Some(pace) = pace {
-                disk.slow(pace, rng.u64(..));
+            if let Some(latency) = latency {
+                disk.set_latency(latency, rng.u64(..));
             }
             (*id, disk)
         };
@@ -164,8 +164,8 @@ impl Bramble {
         let lan = Lan {
             running: Mutex::default(),
             cut: Mutex::default(),
-            barred: Mutex::default(),
-            elections: AtomicU64::new(0),
+            blocked: Mutex::default(),
+            vote_requests: AtomicU64::new(0),
             rng: Mutex::new(rng.fork()),
             links: ids.iter().map(|id| (*id, Link::default())).collect(),
         };
@@ -180,7 +180,7 @@ impl Bramble {
         for id in bramble.ids.clone() {
             bramble.start(id).await;
         }
-        let first = bramble.at(bramble.ids[0]);
+        let first = bramble.member(bramble.ids[0]);
         first.initialize(bramble.ids.iter().copied()).await.unwrap();
         bramble.settled().await;
         bramble
@@ -190,7 +190,7 @@ impl Bramble {
         &self.ids
     }
 
-    pub(crate) fn at(&self, id: NodeId) -> RaftHandle<Numbers> {
+    pub(crate) fn member(&self, id: NodeId) -> RaftHandle<Numbers> {
         self.lan.running.lock()[&id].clone()
     }
 
@@ -199,8 +199,8 @@ impl Bramble {
     }
 
     /// Returns the number of vote and pre-vote requests so far.
-    pub(crate) fn elections(&self) -> u64 {
-        self.lan.elections.load(Ordering::SeqCst)
+    pub(crate) fn vote_requests(&self) -> u64 {
+        self.lan.vote_requests.load(Ordering::SeqCst)
     }
 
     /// Proposes commands periodically for `duration`, and returns how many were accepted.
@@ -210,7 +210,7 @@ impl Bramble {
         let until = Instant::now() + duration;
         let mut number = 0;
         while Instant::now() < until {
-            self.at(leader).propose(tell(number)).await.unwrap();
+            self.member(leader).propose(increment(number)).await.unwrap();
             number += 1;
             sleep(Duration::from_millis(700)).await;
         }
@@ -247,16 +247,16 @@ impl Bramble {
         tokio::spawn(async move { raft.shutdown().await });
     }
 
-    pub(crate) fn cut(&self, id: NodeId) {
+    pub(crate) fn disconnect(&self, id: NodeId) {
         self.lan.cut.lock().insert(id);
     }
 
     /// Makes only these two members refuse each other's connections, as a firewall might.
-    pub(crate) fn bar(&self, one: NodeId, other: NodeId) {
-        *self.lan.barred.lock() = [(one, other), (other, one)].into();
+    pub(crate) fn block(&self, one: NodeId, other: NodeId) {
+        *self.lan.blocked.lock() = [(one, other), (other, one)].into();
     }
 
-    pub(crate) fn mend(&self, id: NodeId) {
+    pub(crate) fn reconnect(&self, id: NodeId) {
         self.lan.cut.lock().remove(&id);
     }
 
@@ -272,7 +272,7 @@ impl Bramble {
                     .leader
                     .filter(|_| agreed && views.len() == self.ids.len())
                 {
-                    let raft = self.at(leader);
+                    let raft = self.member(leader);
                     let is_me = raft.leadership().borrow().is_me;
                     // The leader's own progress is not part of its replication metrics.
                     if is_me
@@ -284,47 +284,48 @@ impl Bramble {
                         return leader;
                     }
                 }
-                sleep(ASK).await;
+                sleep(POLL_INTERVAL).await;
             }
         };
         timeout(Duration::from_secs(60), settled)
             .await
-            .expect("they agree on a leader")
+            .expect("the members should agree on a leader")
     }
 
     /// Takes the leader down while it is handling writes, and returns the time until the others commit a command. A
     /// command is proposed to a random survivor every few milliseconds. The old leader is then restored.
     pub(crate) async fn failover(&mut self, loss: Loss) -> Duration {
         let leader = self.settled().await;
-        let writer = self.at(leader);
+        let writer = self.member(leader);
         let writing = tokio::spawn(async move {
             for number in 0.. {
-                if writer.propose(tell(number)).await.is_err() {
+                if writer.propose(increment(number)).await.is_err() {
                     return;
                 }
-                sleep(ASK).await;
+                sleep(POLL_INTERVAL).await;
             }
         });
         sleep(Duration::from_millis(self.rng.u64(300..1300))).await;
         match loss {
             Loss::Killed => self.kill(leader),
-            Loss::Silent => self.cut(leader),
+            Loss::Silent => self.disconnect(leader),
         }
         let lost = Instant::now();
         let others: Vec<_> = self.ids.iter().copied().filter(|id| *id != leader).collect();
-        let mut asked = JoinSet::new();
+        let mut proposals = JoinSet::new();
         let took = loop {
-            let one = others[self.rng.usize(..others.len())];
-            let asks = self.at(one);
-            asked.spawn(async move {
-                asks.propose(tell(lost.elapsed().as_millis().try_into().unwrap()))
+            let survivor = others[self.rng.usize(..others.len())];
+            let proposer = self.member(survivor);
+            proposals.spawn(async move {
+                proposer
+                    .propose(increment(lost.elapsed().as_millis().try_into().unwrap()))
                     .await
             });
-            let next = sleep(ASK);
+            let next = sleep(POLL_INTERVAL);
             tokio::pin!(next);
             let committed = loop {
                 tokio::select! {
-                    Some(answer) = asked.join_next() => if answer.unwrap().is_ok() { break true },
+                    Some(response) = proposals.join_next() => if response.unwrap().is_ok() { break true },
                     () = &mut next => break false,
                 }
             };
@@ -338,10 +339,10 @@ impl Bramble {
             );
         };
         writing.abort();
-        asked.shutdown().await;
+        proposals.shutdown().await;
         match loss {
             Loss::Killed => self.start(leader).await,
-            Loss::Silent => self.mend(leader),
+            Loss::Silent => self.reconnect(leader),
         }
         took
     }

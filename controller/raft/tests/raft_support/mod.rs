@@ -35,7 +35,7 @@ pub(crate) struct Numbers {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Tell {
+pub(crate) struct Increment {
     pub(crate) number: u64,
     /// Pads the command to the size that a test needs.
     #[serde(default)]
@@ -43,7 +43,7 @@ pub(crate) struct Tell {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Told {
+pub(crate) struct Tally {
     pub(crate) times: u64,
 }
 
@@ -53,25 +53,25 @@ impl Versioned for Numbers {
     const EXACT: bool = true;
 }
 
-impl Versioned for Tell {
+impl Versioned for Increment {
     const NAME: &'static str = "tell";
     const VERSION: u32 = 1;
     const EXACT: bool = true;
 }
 
 impl Machine for Numbers {
-    type Command = Tell;
-    type Outcome = Told;
+    type Command = Increment;
+    type Outcome = Tally;
 
-    fn takes_space(command: &Tell) -> bool {
+    fn takes_space(command: &Increment) -> bool {
         !command.ballast.is_empty()
     }
 
-    fn erases(command: &Tell) -> bool {
+    fn erases(command: &Increment) -> bool {
         command.number == ERASE
     }
 
-    fn apply(&mut self, command: Tell) -> Told {
+    fn apply(&mut self, command: Increment) -> Tally {
         self.applied += 1;
         if command.number == KEEP {
             self.ballast.push(command.ballast);
@@ -79,14 +79,14 @@ impl Machine for Numbers {
         if command.number == ERASE {
             self.ballast.clear();
         }
-        let times = self.told.entry(command.number % KEPT).or_default();
+        let times = self.told.entry(command.number % MAX_NUMBERS).or_default();
         *times += 1;
-        Told { times: *times }
+        Tally { times: *times }
     }
 }
 
 /// Numbers are stored modulo this, so that the state stays as small as a bramble's.
-pub(crate) const KEPT: u64 = 100_000;
+pub(crate) const MAX_NUMBERS: u64 = 100_000;
 
 /// The number that marks commands whose padding is stored in the state.
 pub(crate) const KEEP: u64 = u64::MAX;
@@ -95,19 +95,19 @@ pub(crate) const KEEP: u64 = u64::MAX;
 pub(crate) const ERASE: u64 = u64::MAX - 1;
 
 /// Raft types with integer member ids, which openraft's own test suite requires.
-pub(crate) type Counted = Types<Numbers, u64>;
+pub(crate) type TestTypes = Types<Numbers, u64>;
 
-pub(crate) fn tell(number: u64) -> Tell {
-    Tell {
+pub(crate) fn increment(number: u64) -> Increment {
+    Increment {
         number,
         ballast: String::new(),
     }
 }
 
 /// The network of a member without peers.
-pub(crate) struct Nobody;
+pub(crate) struct NoPeers;
 
-impl Peers for Nobody {
+impl Peers for NoPeers {
     fn call<'a>(&'a self, _: NodeId, _: &'static str, _: Bytes) -> BoxFuture<'a, io::Result<Bytes>> {
         Box::pin(async { Err(io::ErrorKind::HostUnreachable.into()) })
     }
@@ -116,26 +116,26 @@ impl Peers for Nobody {
 pub(crate) const ME: NodeId = NodeId::from_number(7);
 
 /// Starts a single controller in `dir`, and waits until it is the leader.
-pub(crate) async fn alone(dir: &Path) -> RaftHandle<Numbers> {
+pub(crate) async fn start_single(dir: &Path) -> RaftHandle<Numbers> {
     let config = RaftConfig {
         id: ME,
         dir: dir.to_owned(),
         timings: Timings::default(),
     };
-    leading(RaftHandle::open(config, Arc::new(Nobody)).await.unwrap()).await
+    become_leader(RaftHandle::open(config, Arc::new(NoPeers)).await.unwrap()).await
 }
 
 /// Starts a single controller on `disk`, and waits until it is the leader.
-pub(crate) async fn alone_on(disk: impl Disk) -> RaftHandle<Numbers> {
-    leading(
-        RaftHandle::open_on(Arc::new(disk), ME, Timings::default(), Arc::new(Nobody))
+pub(crate) async fn start_single_on(disk: impl Disk) -> RaftHandle<Numbers> {
+    become_leader(
+        RaftHandle::open_on(Arc::new(disk), ME, Timings::default(), Arc::new(NoPeers))
             .await
             .unwrap(),
     )
     .await
 }
 
-async fn leading(handle: RaftHandle<Numbers>) -> RaftHandle<Numbers> {
+async fn become_leader(handle: RaftHandle<Numbers>) -> RaftHandle<Numbers> {
     handle.initialize([ME]).await.unwrap();
     handle.leadership().wait_for(|now| now.is_me).await.unwrap();
     handle
@@ -143,14 +143,14 @@ async fn leading(handle: RaftHandle<Numbers>) -> RaftHandle<Numbers> {
 
 /// A real directory that counts its operations.
 #[derive(Clone, Debug)]
-pub(crate) struct Counting {
+pub(crate) struct CountingDisk {
     disk: RealDisk,
     pub(crate) changes: Arc<AtomicU64>,
     pub(crate) bytes: Arc<AtomicU64>,
     pub(crate) syncs: Arc<AtomicU64>,
 }
 
-impl Counting {
+impl CountingDisk {
     pub(crate) fn new(dir: &Path) -> Self {
         let disk = RealDisk::new(dir).unwrap();
         Self {
@@ -166,12 +166,12 @@ impl Counting {
         [&self.changes, &self.bytes, &self.syncs].map(|count| count.load(Ordering::SeqCst))
     }
 
-    fn changed(&self) {
+    fn count_change(&self) {
         self.changes.fetch_add(1, Ordering::SeqCst);
     }
 }
 
-impl Disk for Counting {
+impl Disk for CountingDisk {
     fn list(&self) -> io::Result<Vec<String>> {
         self.disk.list()
     }
@@ -179,7 +179,7 @@ impl Disk for Counting {
         self.disk.read(name)
     }
     fn create(&self, name: &str) -> io::Result<Box<dyn DiskFile>> {
-        self.changed();
+        self.count_change();
         Ok(Box::new(CountingFile {
             file: self.disk.create(name)?,
             disk: self.clone(),
@@ -192,27 +192,27 @@ impl Disk for Counting {
         }))
     }
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        self.changed();
+        self.count_change();
         self.disk.rename(from, to)
     }
     fn remove(&self, name: &str) -> io::Result<()> {
-        self.changed();
+        self.count_change();
         self.disk.remove(name)
     }
-    fn sync_names(&self) -> io::Result<()> {
+    fn sync_dir(&self) -> io::Result<()> {
         self.syncs.fetch_add(1, Ordering::SeqCst);
-        self.disk.sync_names()
+        self.disk.sync_dir()
     }
 }
 
 struct CountingFile {
     file: Box<dyn DiskFile>,
-    disk: Counting,
+    disk: CountingDisk,
 }
 
 impl DiskFile for CountingFile {
     fn write_at(&mut self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        self.disk.changed();
+        self.disk.count_change();
         self.disk.bytes.fetch_add(bytes.len() as u64, Ordering::SeqCst);
         self.file.write_at(offset, bytes)
     }
@@ -224,7 +224,7 @@ impl DiskFile for CountingFile {
 
 /// Returns the total size of all files in `dir`. A file that disappears counts as empty, because the store may remove
 /// files at any time.
-pub(crate) fn size_of(dir: &Path) -> u64 {
+pub(crate) fn dir_size(dir: &Path) -> u64 {
     std::fs::read_dir(dir)
         .unwrap()
         .map(|entry| match entry.unwrap().metadata() {

@@ -38,7 +38,7 @@ pub(crate) fn name(headers: &HeaderMap) -> String {
     let find = |known: &[(&str, &'static str)]| {
         let mut known = known.iter();
         known
-            .find(|(sign, _)| agent.contains(sign))
+            .find(|(marker, _)| agent.contains(marker))
             .map(|(_, name)| *name)
     };
     match (find(&BROWSERS), find(&SYSTEMS)) {

@@ -18,14 +18,14 @@ use cluster::{
     AccessAction, Action, Refusal,
     access::{
         permissions::{Role, may_use_tokens},
-        tokens::{self, Token, Unusable},
+        tokens::{self, InvalidToken, Token},
         visibility::may_view_function,
     },
 };
 use http::{HeaderMap, Method, StatusCode};
 use raft::ProposeError;
 use tokio::sync::Mutex;
-use transport::join::as_it_looks;
+use transport::join::normalise_join_key;
 use zeroize::Zeroizing;
 
 use crate::{
@@ -43,7 +43,7 @@ pub use passwords::PasswordError;
 pub use sessions::SessionToken;
 
 /// How often a streaming response rechecks its credentials.
-const ASK_AGAIN: Duration = Duration::from_secs(5);
+const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Authenticates requests. Clones share everything.
 #[derive(Clone, Debug)]
@@ -53,7 +53,7 @@ pub struct Auth {
     sessions: Sessions,
     /// Held while a user is changed, because each change writes the whole user and must not undo another. It is also
     /// held while a session or token is created, because a new password must revoke those created with the old one.
-    pub(crate) changing: Arc<Mutex<()>>,
+    pub(crate) user_lock: Arc<Mutex<()>>,
 }
 
 /// Why a request is not authenticated.
@@ -63,7 +63,7 @@ pub enum AuthError {
     /// No credentials, or wrong ones.
     Invalid,
     /// The token exists, but is not currently valid.
-    Token(#[from] Unusable),
+    Token(#[from] InvalidToken),
     /// The token belongs to a pupil whose class is closed or private.
     PupilsToken,
     /// The token can only call functions.
@@ -157,7 +157,7 @@ impl Auth {
                 bramble: bramble.clone(),
                 provisional: Arc::default(),
             },
-            changing: Arc::default(),
+            user_lock: Arc::default(),
         }
     }
 
@@ -217,12 +217,12 @@ impl Auth {
     /// Returns once a request with these headers is no longer authenticated, or its user's role changes. Streaming
     /// responses must then end.
     pub async fn until_signed_out(&self, headers: &HeaderMap) {
-        let mut at_first = None;
+        let mut initial_role = None;
         loop {
             match self.identify(&Method::GET, headers).await {
                 Ok(SignedIn { user }) => {
                     let role = self.role(&user);
-                    if *at_first.get_or_insert(role) != role {
+                    if *initial_role.get_or_insert(role) != role {
                         return;
                     }
                 }
@@ -230,15 +230,15 @@ impl Auth {
                 Err(AuthError::Busy | AuthError::NoLeader) => {}
                 Err(_) => return,
             }
-            tokio::time::sleep(ASK_AGAIN).await;
+            tokio::time::sleep(RECHECK_INTERVAL).await;
         }
     }
 
     /// Returns the error for credentials that this controller does not recognise. Without a leader, it may have missed a new
     /// user, password or token.
-    fn unknown(&self) -> AuthError {
+    fn unknown_credentials(&self) -> AuthError {
         match self.bramble.raft.leadership().borrow().leader {
-            None if !self.bramble.standstill.is_on() => AuthError::NoLeader,
+            None if !self.bramble.standstill.is_active() => AuthError::NoLeader,
             _ => AuthError::Invalid,
         }
     }
@@ -252,7 +252,7 @@ impl Auth {
     fn check_token(&self, text: &str, user: Option<&str>) -> Result<SignedIn, AuthError> {
         let token = self.token(text);
         let token = token.filter(|token| user.is_none_or(|user| user == token.user));
-        let token = token.ok_or_else(|| self.unknown())?;
+        let token = token.ok_or_else(|| self.unknown_credentials())?;
         tokens::check(&token, self.bramble.clock.wall())?;
         if !may_use_tokens(&self.bramble.state(), &token.user) {
             return Err(AuthError::PupilsToken);
@@ -302,7 +302,7 @@ impl Auth {
         passphrase: &str,
         derive: impl FnOnce(&str) -> Result<[u8; 32], password::HashError> + Send + 'static,
     ) -> Result<Zeroizing<[u8; 32]>, AuthError> {
-        let passphrase = Zeroizing::new(as_it_looks(passphrase.trim()));
+        let passphrase = Zeroizing::new(normalise_join_key(passphrase.trim()));
         let key = self.passwords.hash(move || derive(&passphrase));
         key.await.map(Zeroizing::new).map_err(|_| AuthError::Busy)
     }
@@ -311,7 +311,7 @@ impl Auth {
         let hash = self.password_hash(&user);
         match self.passwords.check(&user, password, hash).await {
             Ok(true) => Ok(SignedIn { user }),
-            Ok(false) => Err(self.unknown()),
+            Ok(false) => Err(self.unknown_credentials()),
             Err(PasswordError::Busy | PasswordError::Hash(_)) => Err(AuthError::Busy),
         }
     }
@@ -329,7 +329,7 @@ impl Auth {
         headers: &HeaderMap,
     ) -> Result<SessionToken, AuthError> {
         let SignedIn { user } = self.check_password(user, password.clone()).await?;
-        let _no_change = self.changing.lock().await;
+        let _guard = self.user_lock.lock().await;
         // The password may have changed in the meantime.
         let SignedIn { user } = self.check_password(user, password).await?;
         match self.open_session(&user, headers).await {
@@ -349,7 +349,7 @@ impl Auth {
     ) -> Result<SessionToken, AuthError> {
         let user = user.to_owned();
         let open = |id, client| Action::Access(AccessAction::OpenSession { id, user, client });
-        let opened = self.open_session_by(headers, open).await;
+        let opened = self.open_session_with(headers, open).await;
         // A refusal means that the user has just been removed.
         opened
             .map_err(|_| AuthError::NoLeader)?
@@ -358,12 +358,12 @@ impl Auth {
 
     /// Opens a session with an action that is built from the session's id and the name of the program that sent
     /// `headers`.
-    pub(crate) async fn open_session_by(
+    pub(crate) async fn open_session_with(
         &self,
         headers: &HeaderMap,
-        make: impl FnOnce(SessionId, Option<String>) -> Action,
+        build_action: impl FnOnce(SessionId, Option<String>) -> Action,
     ) -> Result<Result<SessionToken, Refusal>, ProposeError> {
-        self.sessions.open(headers, make).await
+        self.sessions.open(headers, build_action).await
     }
 
     /// Ends the session in these headers, if any.

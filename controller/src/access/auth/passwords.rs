@@ -32,8 +32,8 @@ pub enum PasswordError {
 pub(super) struct PasswordCheck {
     key: [u8; 32],
     /// The MAC of the last valid credentials, by user.
-    known: Mutex<HashMap<String, [u8; 32]>>,
-    one_at_a_time: Arc<Semaphore>,
+    cache: Mutex<HashMap<String, [u8; 32]>>,
+    running: Arc<Semaphore>,
     waiting: Arc<Semaphore>,
 }
 
@@ -50,8 +50,8 @@ impl Default for PasswordCheck {
         getrandom::fill(&mut key).expect("the kernel has random numbers");
         Self {
             key,
-            known: Mutex::default(),
-            one_at_a_time: Arc::new(Semaphore::new(1)),
+            cache: Mutex::default(),
+            running: Arc::new(Semaphore::new(1)),
             waiting: Arc::new(Semaphore::new(MAX_CHECKS)),
         }
     }
@@ -68,27 +68,27 @@ impl PasswordCheck {
     }
 
     /// Returns whether credentials with this MAC have already been verified.
-    fn knows(&self, user: &str, mac: Option<&[u8; 32]>) -> bool {
-        let known = self.known.lock();
-        mac.zip(known.get(user))
-            .is_some_and(|(mac, kept)| bool::from(mac.ct_eq(kept)))
+    fn is_cached(&self, user: &str, mac: Option<&[u8; 32]>) -> bool {
+        let cache = self.cache.lock();
+        mac.zip(cache.get(user))
+            .is_some_and(|(mac, cached)| bool::from(mac.ct_eq(cached)))
     }
 
     /// Caches verified credentials. The cache is cleared once removed users have made it too large.
-    fn remember(&self, user: String, mac: [u8; 32]) {
-        let mut known = self.known.lock();
-        if known.len() > MAX_USERS {
-            known.clear();
+    fn add_to_cache(&self, user: String, mac: [u8; 32]) {
+        let mut cache = self.cache.lock();
+        if cache.len() > MAX_USERS {
+            cache.clear();
         }
-        known.insert(user, mac);
+        cache.insert(user, mac);
     }
 
     /// Waits until no other password is being checked or hashed.
-    async fn turn(&self) -> Result<[OwnedSemaphorePermit; 2], PasswordError> {
+    async fn acquire(&self) -> Result<[OwnedSemaphorePermit; 2], PasswordError> {
         let busy = |_| PasswordError::Busy;
-        let place = self.waiting.clone().try_acquire_owned().map_err(busy)?;
-        let turn = self.one_at_a_time.clone().acquire_owned().await;
-        Ok([place, turn.map_err(|_| PasswordError::Busy)?])
+        let queue_slot = self.waiting.clone().try_acquire_owned().map_err(busy)?;
+        let turn = self.running.clone().acquire_owned().await;
+        Ok([queue_slot, turn.map_err(|_| PasswordError::Busy)?])
     }
 
     /// Runs `compute`, which hashes a password or derives a key, in the same queue as the checks.
@@ -97,12 +97,12 @@ impl PasswordCheck {
     /// [`PasswordError::Busy`] if too many checks are in progress.
     pub(super) async fn hash<T: Send + 'static>(
         &self,
-        make: impl FnOnce() -> Result<T, password::HashError> + Send + 'static,
+        compute: impl FnOnce() -> Result<T, password::HashError> + Send + 'static,
     ) -> Result<T, PasswordError> {
-        let turn = self.turn().await?;
+        let permits = self.acquire().await?;
         let hash = tokio::task::spawn_blocking(move || {
-            let _until_done = turn;
-            make()
+            let _permits = permits;
+            compute()
         });
         Ok(hash.await.map_err(|_| password::HashError)??)
     }
@@ -119,29 +119,29 @@ impl PasswordCheck {
         hash: Option<String>,
     ) -> Result<bool, PasswordError> {
         let mac = hash.as_ref().map(|hash| self.mac(user, &password, hash));
-        if self.knows(user, mac.as_ref()) {
+        if self.is_cached(user, mac.as_ref()) {
             return Ok(true);
         }
-        let turn = self.turn().await?;
+        let permits = self.acquire().await?;
         // Another request with the same credentials may have been checked in the meantime.
-        if self.knows(user, mac.as_ref()) {
+        if self.is_cached(user, mac.as_ref()) {
             return Ok(true);
         }
         let (check, user) = (Arc::clone(self), user.to_owned());
         // Keeps running if the client disconnects. Otherwise a client with a short timeout could never sign in on a busy Pi.
-        let right = tokio::task::spawn_blocking(move || {
-            let _until_done = turn;
+        let is_valid = tokio::task::spawn_blocking(move || {
+            let _permits = permits;
             let Some(hash) = hash else {
                 _ = password::hash(&password);
                 return false;
             };
-            let right = password::is(&password, &hash);
-            if let (true, Some(mac)) = (right, mac) {
-                check.remember(user, mac);
+            let is_valid = password::verify(&password, &hash);
+            if let (true, Some(mac)) = (is_valid, mac) {
+                check.add_to_cache(user, mac);
             }
-            right
+            is_valid
         });
-        Ok(right.await.map_err(|_| password::HashError)?)
+        Ok(is_valid.await.map_err(|_| password::HashError)?)
     }
 }
 
@@ -185,10 +185,10 @@ mod tests {
     fn password_cache_size_is_bounded() {
         let check = PasswordCheck::default();
         for user in 0..3 * MAX_USERS {
-            check.remember(user.to_string(), [1; 32]);
-            assert!(check.knows(&user.to_string(), Some(&[1; 32])));
+            check.add_to_cache(user.to_string(), [1; 32]);
+            assert!(check.is_cached(&user.to_string(), Some(&[1; 32])));
         }
-        assert!(check.known.lock().len() <= MAX_USERS + 1);
+        assert!(check.cache.lock().len() <= MAX_USERS + 1);
     }
 
     #[tokio::test]
@@ -206,8 +206,14 @@ mod tests {
         let check = Arc::<PasswordCheck>::default();
         let hash = password::hash("correct horse").unwrap();
         let attempt = check.check("admin", "correct horse".to_owned(), Some(hash.clone()));
-        assert!(timeout(Duration::ZERO, attempt).await.is_err(), "it takes longer");
+        assert!(
+            timeout(Duration::ZERO, attempt).await.is_err(),
+            "the check should still be running"
+        );
         let mac = check.mac("admin", "correct horse", &hash);
-        wait::until_async("the check to finish", async || check.knows("admin", Some(&mac))).await;
+        wait::until_async("the check to finish", async || {
+            check.is_cached("admin", Some(&mac))
+        })
+        .await;
     }
 }

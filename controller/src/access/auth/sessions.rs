@@ -62,7 +62,7 @@ impl Sessions {
     pub(super) async fn open(
         &self,
         headers: &HeaderMap,
-        make: impl FnOnce(SessionId, Option<String>) -> Action,
+        build_action: impl FnOnce(SessionId, Option<String>) -> Action,
     ) -> Result<Result<SessionToken, Refusal>, ProposeError> {
         let state = self.bramble.state();
         let unused = self
@@ -80,7 +80,7 @@ impl Sessions {
         }
         let token = SessionToken(key::bind(random(), headers));
         let id = SessionId::from_token(&token.0);
-        let outcome = self.propose(make(id, client)).await?;
+        let outcome = self.propose(build_action(id, client)).await?;
         self.bramble
             .memory()
             .sessions
@@ -90,14 +90,14 @@ impl Sessions {
 
     /// Opens a session that lasts until the current standstill ends. Returns `None` if there is no standstill.
     pub(super) fn open_provisional(&self, user: String, headers: &HeaderMap) -> Option<SessionToken> {
-        let began = self.bramble.standstill.noticed()?.since;
+        let started = self.bramble.standstill.current()?.since;
         let token = SessionToken(key::bind(random(), headers));
         let mut provisional = self.provisional.lock();
-        provisional.retain(|_, (its, _)| *its == began);
+        provisional.retain(|_, (since, _)| *since == started);
         if provisional.len() >= MAX_PROVISIONAL {
             provisional.pop_first();
         }
-        provisional.insert(SessionId::from_token(&token.0), (began, user));
+        provisional.insert(SessionId::from_token(&token.0), (started, user));
         Some(token)
     }
 
@@ -108,8 +108,8 @@ impl Sessions {
         // both.
         let state = self.bramble.state();
         let id = SessionId::from_token(token);
-        let leads = self.bramble.is_leader();
-        let user = if leads {
+        let is_leader = self.bramble.is_leader();
+        let user = if is_leader {
             let mut memory = self.bramble.memory();
             let user = memory.sessions.user(&state, id, self.bramble.clock.now());
             user.map(str::to_owned)
@@ -119,13 +119,15 @@ impl Sessions {
         if let Some(user) = user {
             return Ok(user);
         }
-        match self.bramble.standstill.noticed() {
+        match self.bramble.standstill.current() {
             Some(noticed) => {
                 let provisional = self.provisional.lock();
-                let found = provisional.get(&id).filter(|(began, _)| *began == noticed.since);
+                let found = provisional
+                    .get(&id)
+                    .filter(|(started, _)| *started == noticed.since);
                 found.map(|(_, user)| user.clone()).ok_or(AuthError::Invalid)
             }
-            None if leads => Err(AuthError::Invalid),
+            None if is_leader => Err(AuthError::Invalid),
             None => Err(AuthError::NoLeader),
         }
     }
@@ -150,7 +152,7 @@ impl Sessions {
         tokio::select! {
             biased;
             // Fail immediately instead of keeping the user waiting for a commit that cannot happen.
-            () = self.bramble.standstill.begun() => Err(ProposeError::NoLeader),
+            () = self.bramble.standstill.wait_until_active() => Err(ProposeError::NoLeader),
             outcome = self.bramble.propose(action) => outcome,
         }
     }

@@ -66,20 +66,20 @@ pub(crate) fn routes() -> Vec<Route<Access>> {
 }
 
 /// Lists the default namespace first, because clients preselect the first entry.
-async fn list(State(bramble): State<Bramble>, Extension(who): Extension<SignedIn>) -> Json<Vec<String>> {
+async fn list(State(bramble): State<Bramble>, Extension(caller): Extension<SignedIn>) -> Json<Vec<String>> {
     let state = bramble.state();
     let mut names: Vec<_> = state.namespaces().into_keys().collect();
-    names.retain(|name| may_view_namespace(&state, &who.user, name));
+    names.retain(|name| may_view_namespace(&state, &caller.user, name));
     names.sort_by_key(|name| name != DEFAULT_NAMESPACE);
     Json(names)
 }
 
 async fn show(
     State(bramble): State<Bramble>,
-    Extension(who): Extension<SignedIn>,
+    Extension(caller): Extension<SignedIn>,
     Path(name): Path<String>,
 ) -> Result<Json<FunctionNamespace>, ApiError> {
-    let found = visible(&bramble.state(), &who.user, &name)?;
+    let found = visible(&bramble.state(), &caller.user, &name)?;
     let namespace = FunctionNamespace {
         name,
         annotations: found.annotations,
@@ -89,39 +89,39 @@ async fn show(
 }
 
 /// Parses the namespace in a request. Its name may be in the path, the body or both.
-fn read(in_path: &str, body: &[u8]) -> Result<FunctionNamespace, ApiError> {
-    let mut sent: FunctionNamespace = if body.is_empty() {
+fn parse_request(in_path: &str, body: &[u8]) -> Result<FunctionNamespace, ApiError> {
+    let mut request: FunctionNamespace = if body.is_empty() {
         FunctionNamespace::default()
     } else {
         read_openfaas_json(body)?
     };
-    if sent.name.is_empty() {
-        in_path.clone_into(&mut sent.name);
+    if request.name.is_empty() {
+        in_path.clone_into(&mut request.name);
     }
-    if sent.name.is_empty() {
+    if request.name.is_empty() {
         return Err(ApiError::bad_request(message!(
             "access.namespace-name-missing",
             "the namespace name is missing"
         )));
     }
-    if !in_path.is_empty() && sent.name != in_path {
+    if !in_path.is_empty() && request.name != in_path {
         return Err(ApiError::bad_request(message!(
             "access.namespace-mismatch",
             "the namespace in the body ({in_body}) does not match the one in the path ({in_path})",
-            in_body = sent.name,
+            in_body = request.name,
             in_path
         )));
     }
-    Ok(sent)
+    Ok(request)
 }
 
 /// Creates the namespace named in the body. Responds with 409 if it exists.
 async fn create(
     bramble: State<Bramble>,
-    who: Extension<SignedIn>,
+    caller: Extension<SignedIn>,
     body: Bytes,
 ) -> Result<StatusCode, ApiError> {
-    create_named(bramble, who, Path(String::new()), body).await
+    create_named(bramble, caller, Path(String::new()), body).await
 }
 
 async fn create_named(
@@ -130,13 +130,13 @@ async fn create_named(
     Path(name): Path<String>,
     body: Bytes,
 ) -> Result<StatusCode, ApiError> {
-    let sent = read(&name, &body)?;
+    let request = parse_request(&name, &body)?;
     let namespace = Namespace {
-        labels: sent.labels,
-        annotations: sent.annotations,
+        labels: request.labels,
+        annotations: request.annotations,
         ..Namespace::default()
     };
-    save(&bramble, &user, sent.name, namespace, Expect::Absent).await?;
+    save(&bramble, &user, request.name, namespace, Expect::Absent).await?;
     Ok(StatusCode::CREATED)
 }
 
@@ -146,10 +146,10 @@ async fn update(
     Path(name): Path<String>,
     body: Bytes,
 ) -> Result<StatusCode, ApiError> {
-    let sent = read(&name, &body)?;
+    let request = parse_request(&name, &body)?;
     let namespace = Namespace {
-        labels: sent.labels,
-        annotations: sent.annotations,
+        labels: request.labels,
+        annotations: request.annotations,
         ..existing(&bramble.state(), &name)?
     };
     save(&bramble, &user, name, namespace, Expect::Present).await?;
@@ -162,7 +162,7 @@ async fn remove(
     Path(name): Path<String>,
     body: Bytes,
 ) -> Result<StatusCode, ApiError> {
-    let FunctionNamespace { name, .. } = read(&name, &body)?;
+    let FunctionNamespace { name, .. } = parse_request(&name, &body)?;
     bramble
         .change(&user, AccessAction::RemoveNamespace { name })
         .await?;
@@ -175,7 +175,7 @@ mod tests {
 
     #[test]
     fn the_name_can_be_in_the_path_or_the_body_but_they_must_not_conflict() {
-        let name = |path: &str, body: &str| read(path, body.as_bytes()).map(|sent| sent.name);
+        let name = |path: &str, body: &str| parse_request(path, body.as_bytes()).map(|request| request.name);
         for (path, body) in [
             ("lab", ""),
             ("lab", r#"{"labels":{"openfaas":"1"}}"#),
@@ -189,8 +189,8 @@ mod tests {
             ("lab", r#"{"name":"other"}"#, "does not match"),
             ("lab", "{", "unmarshal"),
         ] {
-            let (_, refused) = name(path, body).unwrap_err().into_parts();
-            assert!(refused.contains(expected), "{refused}");
+            let (_, message) = name(path, body).unwrap_err().into_parts();
+            assert!(message.contains(expected), "{message}");
         }
     }
 }

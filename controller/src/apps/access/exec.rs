@@ -17,7 +17,7 @@ use http::{HeaderMap, Request};
 use hyper::upgrade::OnUpgrade;
 use transport::frames;
 
-use super::{choose_service, shown};
+use super::{abbreviate, choose_service};
 use crate::{
     apps::{Apps, find},
     http::{ApiError, Route, SignedIn, StreamClient, Tag, V1Error, post, read_json},
@@ -59,7 +59,7 @@ async fn exec(
     let event = message!(
         "apps.command-sent",
         "The command {program} was sent to service {service} of app {name}.",
-        program = shown(program.split_whitespace().next().unwrap_or_default()),
+        program = abbreviate(program.split_whitespace().next().unwrap_or_default()),
         service,
         name
     );

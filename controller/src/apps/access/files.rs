@@ -22,7 +22,7 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use super::{choose_service, shown};
+use super::{abbreviate, choose_service};
 use crate::{
     apps::{Apps, find},
     http::{ApiError, Route, SignedIn, Tag, V1Error, delete, get, put},
@@ -163,7 +163,7 @@ impl Job {
 
     /// Returns the path for an event, with the service or the id of the kept volumes.
     fn path(&self) -> String {
-        let path = shown(&self.request.path);
+        let path = abbreviate(&self.request.path);
         match &self.request.service {
             _ if self.is_kept => format!("{}:{path}", self.copy.generation),
             Some(service) if path.starts_with('/') => format!("{service}:{path}"),
@@ -181,7 +181,7 @@ impl Job {
             FileAction::Read => (BYTES, Some("")),
             _ => (TAR, Some(".tar")),
         };
-        let mut sent = HeaderMap::from_iter([
+        let mut response_headers = HeaderMap::from_iter([
             (header::CONTENT_TYPE, HeaderValue::from_static(kind)),
             (header::CACHE_CONTROL, HeaderValue::from_static("no-store")),
         ]);
@@ -197,26 +197,29 @@ impl Job {
             let name = name.and_then(|name| name.to_str()).unwrap_or(&self.app);
             let name = utf8_percent_encode(name, NON_ALPHANUMERIC);
             let attachment = HeaderValue::try_from(format!("attachment; filename*=UTF-8''{name}{extension}"));
-            sent.insert(
+            response_headers.insert(
                 header::CONTENT_DISPOSITION,
                 attachment.expect("it is percent-encoded"),
             );
             for name in [header::ETAG, HeaderName::from_static(TOTAL_BYTES)] {
                 if let Some(value) = parts.headers.get(&name) {
-                    sent.insert(name, value.clone());
+                    response_headers.insert(name, value.clone());
                 }
             }
         }
         // A download that is cut off must not look complete.
-        let cut = Box::pin(apps.until_cut_off(headers, permit));
-        let pieces = stream::unfold(Some((Body::new(body).into_data_stream(), cut)), |state| async {
-            let (mut body, mut cut) = state?;
-            tokio::select! {
-                piece = body.next() => Some((piece?.map_err(io::Error::other), Some((body, cut)))),
-                () = &mut cut => Some((Err(io::ErrorKind::ConnectionAborted.into()), None)),
-            }
-        });
-        Ok((sent, Body::from_stream(pieces)).into_response())
+        let cut_off = Box::pin(apps.until_cut_off(headers, permit));
+        let chunks = stream::unfold(
+            Some((Body::new(body).into_data_stream(), cut_off)),
+            |state| async {
+                let (mut body, mut cut_off) = state?;
+                tokio::select! {
+                    chunk = body.next() => Some((chunk?.map_err(io::Error::other), Some((body, cut_off)))),
+                    () = &mut cut_off => Some((Err(io::ErrorKind::ConnectionAborted.into()), None)),
+                }
+            },
+        );
+        Ok((response_headers, Body::from_stream(chunks)).into_response())
     }
 
     /// Records a change as an event, and only then forwards it to the node.
@@ -318,7 +321,7 @@ async fn write(
     body: Body,
 ) -> Result<StatusCode, V1Error> {
     let tag = headers.get(header::IF_MATCH);
-    let if_match = tag.map(|tag| shown(&String::from_utf8_lossy(tag.as_bytes())));
+    let if_match = tag.map(|tag| abbreviate(&String::from_utf8_lossy(tag.as_bytes())));
     let job = Job::new(&apps, user, &name, place, FileAction::Write { if_match })?;
     job.write(apps, headers, body).await
 }

@@ -10,7 +10,7 @@ use axum::body::{Body, to_bytes};
 use cluster::{BackupAction, apps::App, state::versions::Release};
 use http::{HeaderMap, Request, Response, StatusCode};
 use tokio::time::sleep;
-use transport::{Answer, Peer, frames};
+use transport::{Peer, ResponseBody, frames};
 
 use super::{Apps, MAX_ERROR_BYTES};
 use crate::{
@@ -23,7 +23,7 @@ pub(super) const MAX_SESSIONS: usize = 64;
 const SESSIONS_PER_USER: usize = 32;
 
 /// The maximum number of characters of a path or program name in an event.
-const MAX_SHOWN: usize = 120;
+const MAX_EVENT_CHARS: usize = 120;
 
 pub(super) fn routes() -> Vec<Route<Apps>> {
     exec::routes().into_iter().chain(files::routes()).collect()
@@ -51,9 +51,9 @@ fn choose_service(name: &str, app: &App, service: Option<String>) -> Result<Stri
 }
 
 /// Removes control characters from `text`, and truncates it for use in an event.
-fn shown(text: &str) -> String {
+fn abbreviate(text: &str) -> String {
     let mut characters = text.chars().filter(|c| !c.is_control());
-    let start: String = characters.by_ref().take(MAX_SHOWN).collect();
+    let start: String = characters.by_ref().take(MAX_EVENT_CHARS).collect();
     start + characters.next().map_or("", |_| "…")
 }
 
@@ -70,7 +70,7 @@ impl Apps {
                 name = node.facts.name
             )));
         }
-        self.sessions.take(user, 1, SESSIONS_PER_USER).ok_or_else(|| {
+        self.sessions.try_acquire(user, 1, SESSIONS_PER_USER).ok_or_else(|| {
             let message = message!(
                 "apps.too-many-sessions",
                 "too many commands and copies are in progress ({per_user} per user, {total} in total); try again when one has finished",
@@ -115,7 +115,7 @@ impl Apps {
         id: NodeId,
         request: http::request::Builder,
         body: Body,
-    ) -> Result<Response<Answer>, ApiError> {
+    ) -> Result<Response<ResponseBody>, ApiError> {
         let name = self.bramble.state().node_name(id);
         let offline = || {
             ApiError::unavailable(message!(

@@ -22,20 +22,20 @@ fn archive(volumes: &[u8]) -> Vec<u8> {
     let long = format!("apps/shop/files/{}", "long/".repeat(30) + "name");
     let mut archive = file(&long, b"text", 0o600, AT).to_vec();
     let mut parts = Parts::new(STREAM.to_owned(), AT);
-    for piece in volumes.chunks(100_003) {
-        archive.extend_from_slice(&parts.add(piece));
+    for chunk in volumes.chunks(100_003) {
+        archive.extend_from_slice(&parts.add(chunk));
     }
     [&archive[..], &parts.flush(), &END].concat()
 }
 
 fn encrypted(key: &PassphraseKey, content: &[u8]) -> Vec<u8> {
     let (mut sealer, head) = age::Sealer::begin(key).unwrap();
-    [head, sealer.add(content), sealer.end()].concat()
+    [head, sealer.add(content), sealer.finish()].concat()
 }
 
 fn upload(file: &[u8]) -> Upload {
-    let pieces = file.chunks(9001).map(|piece| Ok::<_, BadBackup>(piece.to_vec()));
-    Upload::new(Body::from_stream(stream::iter(pieces.collect::<Vec<_>>())))
+    let chunks = file.chunks(9001).map(|chunk| Ok::<_, BadBackup>(chunk.to_vec()));
+    Upload::new(Body::from_stream(stream::iter(chunks.collect::<Vec<_>>())))
 }
 
 async fn read_stream(reader: &mut Reader<'_>, stream: &str) -> Result<Vec<u8>, BadBackup> {
@@ -48,12 +48,12 @@ async fn read_stream(reader: &mut Reader<'_>, stream: &str) -> Result<Vec<u8>, B
 }
 
 async fn read_volumes(key: &PassphraseKey, mut file: &[u8]) -> Result<Vec<u8>, BadBackup> {
-    let opener = if file.starts_with(b"bramble") {
-        Opener::Own(Head::read(&mut file)?.open(key, VecDeque::new())?)
+    let decryptor = if file.starts_with(b"bramble") {
+        Decryptor::Native(Head::read(&mut file)?.open(key, VecDeque::new())?)
     } else {
-        Opener::Age(age::Head::read(&mut file)?.open(key)?)
+        Decryptor::Age(age::Head::read(&mut file)?.open(key)?)
     };
-    read_stream(&mut Reader::new(&mut upload(file), opener), STREAM).await
+    read_stream(&mut Reader::new(&mut upload(file), decryptor), STREAM).await
 }
 
 #[tokio::test]
@@ -70,15 +70,15 @@ async fn a_stream_with_a_missing_part_is_damaged() {
 #[tokio::test]
 async fn abandoned_stream_fails_without_affecting_the_next_stream() {
     let key = key([7; 16], 1);
-    for length in [0, PART] {
+    for length in [0, PART_BYTES] {
         let mut parts = Parts::new("apps/wiki/volumes.tar".to_owned(), AT);
         let written = parts.add(&volumes(length));
         let content = [&written[..], &parts.abandon("offline"), &archive(b"x")].concat();
         let file = encrypted(&key, &content);
         let mut rest = &file[..];
-        let opener = Opener::Age(age::Head::read(&mut rest).unwrap().open(&key).unwrap());
+        let decryptor = Decryptor::Age(age::Head::read(&mut rest).unwrap().open(&key).unwrap());
         let mut upload = upload(rest);
-        let mut reader = Reader::new(&mut upload, opener);
+        let mut reader = Reader::new(&mut upload, decryptor);
         let abandoned = read_stream(&mut reader, "apps/wiki/volumes.tar").await;
         assert!(matches!(abandoned, Err(BadBackup::Abandoned)));
         assert_eq!(read_stream(&mut reader, STREAM).await.unwrap(), b"x");
@@ -97,13 +97,13 @@ async fn an_archive_may_fill_its_last_chunk_exactly() {
 #[tokio::test]
 async fn reading_volumes_fails_if_the_backup_is_truncated_or_modified() {
     let key = key([7; 16], 1);
-    let volumes = volumes(PART + 200_000);
+    let volumes = volumes(PART_BYTES + 200_000);
     let content = archive(&volumes);
     let (mut sealer, head) = Sealer::begin(&key, String::new(), String::new()).unwrap();
-    let own = [head, sealer.add(&content), sealer.end()].concat();
+    let native = [head, sealer.add(&content), sealer.finish()].concat();
     let age = encrypted(&key, &content);
     let first_chunk = encrypted(&key, &[]).len() - 16;
-    for file in [own, age] {
+    for file in [native, age] {
         assert!(read_volumes(&key, &file).await.unwrap() == volumes);
         let chunk_ends = (first_chunk..file.len()).step_by((64 << 10) + 16);
         for at in (0..first_chunk).chain(chunk_ends).chain([file.len() - 1]) {
@@ -116,7 +116,7 @@ async fn reading_volumes_fails_if_the_backup_is_truncated_or_modified() {
     let without_end = encrypted(&key, &content[..content.len() - END.len()]);
     assert!(matches!(
         read_volumes(&key, &without_end).await,
-        Err(BadBackup::CutOff)
+        Err(BadBackup::Truncated)
     ));
 }
 
@@ -124,10 +124,13 @@ async fn reading_volumes_fails_if_the_backup_is_truncated_or_modified() {
 async fn a_wrong_passphrase_and_an_excessive_cost_are_reported() {
     let mut file = encrypted(&key([7; 16], 1), &archive(b"x"));
     let wrong = read_volumes(&key([7; 16], 2), &file).await;
-    assert!(matches!(wrong, Err(BadBackup::Passphrase)));
+    assert!(matches!(wrong, Err(BadBackup::WrongPassphrase)));
     let cost = file.windows(4).position(|bytes| bytes == b" 16\n").unwrap();
     file[cost + 2] = b'9';
-    assert!(matches!(age::Head::read(&mut &file[..]), Err(BadBackup::Costly)));
+    assert!(matches!(
+        age::Head::read(&mut &file[..]),
+        Err(BadBackup::CostTooHigh)
+    ));
 }
 
 #[test]
@@ -135,6 +138,6 @@ fn backups_with_the_same_key_share_a_salt_but_differ_in_ciphertext() {
     let key = key([7; 16], 1);
     let [one, two] = [(); 2].map(|()| encrypted(&key, &[0; 2 * MAX_HEAD_BYTES]));
     assert_ne!(one[MAX_HEAD_BYTES..], two[MAX_HEAD_BYTES..]);
-    let [one, two] = [one, two].map(|file| Summary::of_age("name", &file[..MAX_HEAD_BYTES]).unwrap());
+    let [one, two] = [one, two].map(|file| Summary::from_age("name", &file[..MAX_HEAD_BYTES]).unwrap());
     assert!(one.salt == "07".repeat(16) && one.salt == two.salt && one.content != two.content);
 }

@@ -20,7 +20,7 @@ fn file(bytes: &[u8]) -> File {
 fn sealed(key: &PassphraseKey, lines: &str) -> File {
     let (mut sealer, mut bytes) = Sealer::begin(key, "a".to_owned(), "b".to_owned()).unwrap();
     bytes.extend(sealer.add(lines.as_bytes()));
-    bytes.extend(sealer.end());
+    bytes.extend(sealer.finish());
     file(&bytes)
 }
 
@@ -36,7 +36,7 @@ fn backup_from_version_0_5_is_read_unchanged() {
         let written: Value = serde_json::from_slice(&encode(record)).unwrap();
         assert_eq!(written, serde_json::from_str::<Value>(line).unwrap());
     }
-    let backup = read_whole(&file, &key).unwrap();
+    let backup = read_backup(&file, &key).unwrap();
     assert!(backup.calls.len() == 1 && backup.records.len() + 2 == read.len());
     assert_eq!(backup.about.bramble, "class-4b");
 }
@@ -59,11 +59,11 @@ fn records_from_a_later_version_require_an_update() {
     let key = key("otter paper violet engine");
     let about = LINES.lines().next().unwrap();
     for line in [r#"{"v":1,"body":{"song":"la"}}"#, r#"{"v":2,"body":{}}"#] {
-        let read = read_whole(&sealed(&key, &format!("{about}\n{line}\n")), &key);
-        assert!(matches!(read, Err(BadBackup::Newer)), "{line}");
+        let read = read_backup(&sealed(&key, &format!("{about}\n{line}\n")), &key);
+        assert!(matches!(read, Err(BadBackup::NewerVersion)), "{line}");
     }
     for damaged in ["", "{}\n", "{\n", &format!("{about}\n{{\n")] {
-        let read = read_whole(&sealed(&key, damaged), &key);
+        let read = read_backup(&sealed(&key, damaged), &key);
         assert!(matches!(read, Err(BadBackup::Damaged)), "{damaged}");
     }
 }
@@ -71,12 +71,15 @@ fn records_from_a_later_version_require_an_update() {
 #[test]
 fn a_backup_that_does_not_fit_on_the_card_is_refused_with_a_message() {
     let mb = |mb: u64| mb << 20;
-    assert!(check_room(Some(mb(10)), mb(20)).is_ok());
-    let refused = check_room(Some(mb(10)), mb(19)).unwrap_err().to_string();
-    assert!(refused.contains("20 MB needed, 19 MB free"), "{refused}");
-    assert!(check_room(None, mb(1023)).is_err(), "it may be a large file");
+    assert!(check_free_space(Some(mb(10)), mb(20)).is_ok());
+    let error = check_free_space(Some(mb(10)), mb(19)).unwrap_err().to_string();
+    assert!(error.contains("20 MB needed, 19 MB free"), "{error}");
     assert!(
-        check_room(Some(u64::MAX), 2 * MAX_BYTES).is_ok(),
+        check_free_space(None, mb(1023)).is_err(),
+        "it may be a large file"
+    );
+    assert!(
+        check_free_space(Some(u64::MAX), 2 * MAX_BYTES).is_ok(),
         "an oversized file is refused because of its size"
     );
 }
@@ -84,11 +87,17 @@ fn a_backup_that_does_not_fit_on_the_card_is_refused_with_a_message() {
 #[test]
 fn a_large_backup_is_split_into_ordered_commands() {
     let item = |seconds| Item::Setting(SavedSetting::Sleep(seconds));
-    let sizes = [PART / 2, PART / 2, 1, 3 * PART, 1];
+    let sizes = [
+        MAX_BATCH_BYTES / 2,
+        MAX_BATCH_BYTES / 2,
+        1,
+        3 * MAX_BATCH_BYTES,
+        1,
+    ];
     let items = (0..).zip(sizes).map(|(number, length)| (length, item(number)));
-    let parts = parts(items.collect());
+    let batches = batches(items.collect());
     assert_eq!(
-        parts,
+        batches,
         [
             vec![item(0), item(1)],
             vec![item(2)],
@@ -107,12 +116,12 @@ fn restoring_to_a_bramble_in_use_explains_the_consequences_first() {
         [&Item::Setting(SavedSetting::Sleep(9)), &lights].into_iter(),
     );
     assert_eq!(
-        question(&changes),
+        confirmation_prompt(&changes),
         "This bramble is in use. Restoring will add 2 settings. Nothing will be changed or removed."
     );
     changes.kept = (0..14)
         .map(|number| format!("the user {number}").into())
         .collect();
-    let asked = question(&changes);
-    assert!(asked.ends_with("the user 11 and 2 more."), "{asked}");
+    let prompt = confirmation_prompt(&changes);
+    assert!(prompt.ends_with("the user 11 and 2 more."), "{prompt}");
 }

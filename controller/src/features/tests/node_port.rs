@@ -8,16 +8,16 @@ use super::open;
 use crate::http::dispatch;
 
 #[tokio::test]
-async fn no_route_hides_another() {
+async fn no_route_shadows_another() {
     let folder = tempfile::tempdir().unwrap();
     let routes = open(folder.path()).await.node_routes();
     let paths: Vec<_> = routes.iter().map(|route| format!("{route:?}")).collect();
     for path in &paths {
-        let hides = |other: &&String| {
+        let shadows = |other: &&String| {
             path.strip_suffix('*')
                 .map_or(*other == path, |prefix| other.starts_with(prefix))
         };
-        assert_eq!(paths.iter().filter(hides).count(), 1, "{path}");
+        assert_eq!(paths.iter().filter(shadows).count(), 1, "{path}");
     }
 }
 

@@ -75,6 +75,9 @@ async fn documented_enum_values_form_one_list() {
     let document = document().await;
     let phase = &document["components"]["schemas"]["NodePhase"];
     assert_eq!(phase["enum"], json!(["up", "down", "joining", "cordoned"]));
-    let meaning = phase["description"].as_str().unwrap();
-    assert!(meaning.contains("`up`: The node is reporting"), "{meaning}");
+    let description = phase["description"].as_str().unwrap();
+    assert!(
+        description.contains("`up`: The node is reporting"),
+        "{description}"
+    );
 }

@@ -16,13 +16,13 @@ use api::{
     encoding::any_case,
     functions::images::{Reference, built_in},
     message,
-    text::{self, ignored::Ignored},
+    text::{self, ignored::IgnoreRules},
 };
 use bytes::Bytes;
 use serde::Deserialize;
 use tar::{Archive, Builder, EntryType, Header};
 
-use super::{dockerfile::Dockerfile, no_secrets};
+use super::{dockerfile::Dockerfile, secrets_unsupported};
 
 /// The tar block size. Each file's content is padded to whole blocks.
 const BLOCK: [u8; 512] = [0; 512];
@@ -100,13 +100,13 @@ impl BuildRequest {
             )
         })?;
         let dockerfile = Dockerfile::read(&dockerfile)?;
-        let ignored = Ignored::read(&content(".dockerignore").unwrap_or_default());
-        files.retain(|file| file.path == "Dockerfile" || !ignored.has(&file.path));
+        let ignored = IgnoreRules::parse(&content(".dockerignore").unwrap_or_default());
+        files.retain(|file| file.path == "Dockerfile" || !ignored.is_ignored(&file.path));
         let platforms = config.platforms.unwrap_or_default();
         Ok(Self {
             image,
             args: config.build_args.unwrap_or_default(),
-            platforms: wanted(&platforms)?,
+            platforms: parse_platforms(&platforms)?,
             context: pack(files, &dockerfile).map_err(|error| {
                 message!(
                     "builds.packing-failed",
@@ -120,7 +120,7 @@ impl BuildRequest {
 }
 
 /// Returns the platforms that the user chose. `linux/amd64` alone means none, because it is the default of `faas-cli`.
-fn wanted(platforms: &[String]) -> Result<BTreeSet<Platform>, Message> {
+fn parse_platforms(platforms: &[String]) -> Result<BTreeSet<Platform>, Message> {
     let platforms = platforms.iter().map(|text| text.trim());
     let platforms: Vec<&str> = platforms.filter(|text| !text.is_empty()).collect();
     match platforms.as_slice() {
@@ -146,13 +146,13 @@ fn unpack(archive: &Bytes) -> Result<(Bytes, Vec<File>), Message> {
         let entry = entry.map_err(damaged)?;
         let content = content(archive, entry.raw_file_position(), entry.size())
             .ok_or_else(|| damaged(io::ErrorKind::UnexpectedEof.into()))?;
-        let path = clean(&entry.path_bytes())?;
+        let path = normalise_path(&entry.path_bytes())?;
         match path.as_str() {
             "com.openfaas.docker.config" => {
                 config = Some(content);
                 continue;
             }
-            "com.openfaas.secrets" => return Err(no_secrets()),
+            "com.openfaas.secrets" => return Err(secrets_unsupported()),
             _ => {}
         }
         let Some(path) = path.strip_prefix("context/") else {
@@ -165,7 +165,7 @@ fn unpack(archive: &Bytes) -> Result<(Bytes, Vec<File>), Message> {
             EntryType::Regular | EntryType::Continuous | EntryType::Directory => None,
             EntryType::Symlink => target.map(|target| String::from_utf8_lossy(&target).into_owned()),
             EntryType::Link => {
-                let target = clean(&target.unwrap_or_default())?;
+                let target = normalise_path(&target.unwrap_or_default())?;
                 Some(target.trim_start_matches("context/").to_owned())
             }
             // Devices and other special files.
@@ -189,14 +189,14 @@ fn unpack(archive: &Bytes) -> Result<(Bytes, Vec<File>), Message> {
     Ok((config, files))
 }
 
-fn content(archive: &Bytes, at: u64, size: u64) -> Option<Bytes> {
-    let at = usize::try_from(at).ok()?;
-    let end = at.checked_add(usize::try_from(size).ok()?)?;
-    (end <= archive.len()).then(|| archive.slice(at..end))
+fn content(archive: &Bytes, offset: u64, size: u64) -> Option<Bytes> {
+    let offset = usize::try_from(offset).ok()?;
+    let end = offset.checked_add(usize::try_from(size).ok()?)?;
+    (end <= archive.len()).then(|| archive.slice(offset..end))
 }
 
 /// Normalises a path. On Windows, `faas-cli` writes paths with backslashes.
-fn clean(path: &[u8]) -> Result<String, Message> {
+fn normalise_path(path: &[u8]) -> Result<String, Message> {
     let path = String::from_utf8_lossy(path).replace('\\', "/");
     let parts: Vec<&str> = path
         .split('/')
@@ -215,7 +215,7 @@ fn clean(path: &[u8]) -> Result<String, Message> {
 
 /// Packs the files into a tar archive, with `dockerfile` in place of the original.
 fn pack(files: Vec<File>, dockerfile: &Dockerfile) -> io::Result<Vec<Bytes>> {
-    let mut pieces = Vec::new();
+    let mut chunks = Vec::new();
     for file in files {
         let content = match file.path.as_str() {
             "Dockerfile" => Bytes::from(dockerfile.text.clone()),
@@ -235,14 +235,14 @@ fn pack(files: Vec<File>, dockerfile: &Dockerfile) -> io::Result<Vec<Bytes>> {
             Some(target) => head.append_link(&mut header, &file.path, target)?,
             None => head.append_data(&mut header, &file.path, io::empty())?,
         }
-        pieces.push(Bytes::from(std::mem::take(head.get_mut())));
-        let filling = content.len().next_multiple_of(BLOCK.len()) - content.len();
-        pieces.push(content);
-        pieces.push(Bytes::from_static(&BLOCK[..filling]));
+        chunks.push(Bytes::from(std::mem::take(head.get_mut())));
+        let padding = content.len().next_multiple_of(BLOCK.len()) - content.len();
+        chunks.push(content);
+        chunks.push(Bytes::from_static(&BLOCK[..padding]));
     }
-    pieces.extend([Bytes::from_static(&BLOCK), Bytes::from_static(&BLOCK)]);
-    pieces.retain(|piece| !piece.is_empty());
-    Ok(pieces)
+    chunks.extend([Bytes::from_static(&BLOCK), Bytes::from_static(&BLOCK)]);
+    chunks.retain(|chunk| !chunk.is_empty());
+    Ok(chunks)
 }
 
 #[cfg(test)]
@@ -271,7 +271,7 @@ mod tests {
         archive.into_inner().unwrap().into()
     }
 
-    fn refused(files: &[(&str, &str)]) -> Message {
+    fn read_error(files: &[(&str, &str)]) -> Message {
         BuildRequest::read(&archive(files)).unwrap_err()
     }
 
@@ -312,7 +312,10 @@ mod tests {
         let request = BuildRequest::read(&archive.into_inner().unwrap().into()).unwrap();
         assert_eq!(request.image, "hello:latest");
         assert_eq!(request.args, [("A".to_owned(), "b".to_owned())].into());
-        assert!(request.platforms.is_empty(), "it is the client's default");
+        assert!(
+            request.platforms.is_empty(),
+            "linux/amd64 is the client's default"
+        );
         let expected = [
             ("Dockerfile".to_owned(), "FROM node\n".to_owned()),
             (".dockerignore".to_owned(), "*/node_modules".to_owned()),
@@ -340,7 +343,7 @@ mod tests {
     fn explicitly_chosen_platforms_are_used() {
         let chosen = |texts: &[&str]| {
             let texts: Vec<_> = texts.iter().map(|text| (*text).to_owned()).collect();
-            wanted(&texts).map(|platforms| platforms.len())
+            parse_platforms(&texts).map(|platforms| platforms.len())
         };
         assert_eq!(chosen(&["linux/arm64", " linux/amd64"]), Ok(2));
         assert_eq!(chosen(&[""]), Ok(0));
@@ -351,16 +354,16 @@ mod tests {
     fn invalid_build_requests_are_refused_with_the_reason() {
         let config = ("com.openfaas.docker.config", CONFIG);
         let dockerfile = ("context/Dockerfile", "FROM x");
-        assert!(refused(&[dockerfile]).contains("com.openfaas.docker.config"));
-        assert!(refused(&[config]).contains("Dockerfile"));
-        assert!(refused(&[config, dockerfile, ("com.openfaas.secrets", "x")]).contains("secrets"));
-        assert!(refused(&[config, dockerfile, ("context/../x", "x")]).contains("is outside"));
-        let named = |name: &str| {
+        assert!(read_error(&[dockerfile]).contains("com.openfaas.docker.config"));
+        assert!(read_error(&[config]).contains("Dockerfile"));
+        assert!(read_error(&[config, dockerfile, ("com.openfaas.secrets", "x")]).contains("secrets"));
+        assert!(read_error(&[config, dockerfile, ("context/../x", "x")]).contains("is outside"));
+        let error_for_name = |name: &str| {
             let config = format!(r#"{{"image":"{name}"}}"#);
-            refused(&[("com.openfaas.docker.config", &config), dockerfile])
+            read_error(&[("com.openfaas.docker.config", &config), dockerfile])
         };
-        assert!(named("bramble/env").contains("built-in"));
-        assert!(named("Hello World").contains("lower case"));
+        assert!(error_for_name("bramble/env").contains("built-in"));
+        assert!(error_for_name("Hello World").contains("lower case"));
         let whole = archive(&[config, dockerfile]);
         for cut in [1, 600, 1100] {
             let message = BuildRequest::read(&whole.slice(..cut)).unwrap_err();

@@ -81,7 +81,7 @@ impl Dockerfile {
         // Arguments before the first stage apply to all stages.
         let mut stage = None;
         let mut first_stage = None;
-        let mut in_from = String::new();
+        let mut from_arguments = String::new();
         let mut users = vec![User::Unknown; stages.len()];
         let mut directories = Directories::default();
         let mut needs_empty_stage = false;
@@ -98,16 +98,17 @@ impl Dockerfile {
                 dockerfile.text += &"\n".repeat(*lines);
                 continue;
             }
-            let (keyword, flags, rest) = parts(text).map_err(|why| at(*line, &why))?;
+            let (keyword, flags, rest) =
+                split_instruction(text).map_err(|reason| error_at_line(*line, &reason))?;
             let number = stage.unwrap_or_default();
             let is_stage = |name: &str| stages.find(name, number).is_some();
             let mut rewritten = None;
             match keyword.to_ascii_uppercase().as_str() {
                 "FROM" => {
-                    in_from += rest;
-                    in_from.push(' ');
+                    from_arguments += rest;
+                    from_arguments.push(' ');
                     let base = rest.split_whitespace().next();
-                    dockerfile.name_image(base.filter(|name| !is_stage(name)));
+                    dockerfile.add_image(base.filter(|name| !is_stage(name)));
                     if let Some(base) = base.and_then(|name| stages.find(name, number)) {
                         users[number] = users[base].clone();
                     }
@@ -129,7 +130,7 @@ impl Dockerfile {
                 "COPY" | "ADD" => {
                     rewritten = directories.with_slash(rest);
                     let from = flags.iter().find_map(|flag| flag.strip_prefix("--from="));
-                    dockerfile.name_image(from.filter(|name| !is_stage(name)));
+                    dockerfile.add_image(from.filter(|name| !is_stage(name)));
                 }
                 "ARG" => {
                     let names = rest.split_whitespace().filter_map(|arg| arg.split('=').next());
@@ -153,12 +154,13 @@ impl Dockerfile {
             dockerfile.text += EMPTY_STAGE;
             dockerfile
                 .text
-                .extend(stages.split_inclusive('\n').map(renumbered));
+                .extend(stages.split_inclusive('\n').map(renumber_stage));
         }
         // BuildKit provides the platform arguments in every FROM. The classic builder needs them declared before the
         // first FROM.
         for name in PLATFORM_ARGS {
-            if in_from.contains(&format!("${name}")) || in_from.contains(&format!("${{{name}")) {
+            if from_arguments.contains(&format!("${name}")) || from_arguments.contains(&format!("${{{name}"))
+            {
                 let declared = format!("ARG {name}\n");
                 dockerfile
                     .text
@@ -170,7 +172,7 @@ impl Dockerfile {
     }
 
     /// Records `image`, unless only the builder can resolve its name.
-    fn name_image(&mut self, image: Option<&str>) {
+    fn add_image(&mut self, image: Option<&str>) {
         let image = image.filter(|image| *image != "scratch");
         let reference = image.and_then(|image| image.parse::<Reference>().ok());
         self.images
@@ -202,7 +204,7 @@ fn is_copy(instruction: &str) -> bool {
 }
 
 /// Adjusts `instruction` for a stage inserted at the start, so that `COPY --from=0` becomes `COPY --from=1`.
-fn renumbered(instruction: &str) -> String {
+fn renumber_stage(instruction: &str) -> String {
     let words = instruction.split_whitespace().skip(1);
     let mut flags = words.take_while(|word| is_copy(instruction) && word.starts_with("--"));
     let from = flags.find_map(|flag| Some((flag, flag.strip_prefix("--from=")?.parse::<u16>().ok()?)));
@@ -226,24 +228,24 @@ fn instructions(text: &str) -> Result<Vec<Instruction>, Message> {
     let (mut instructions, mut line) = (Vec::new(), 1);
     let mut rest = text.lines();
     while let Some(first) = rest.next() {
-        let (text, more_lines) = if is_empty(first) {
+        let (text, more_lines) = if is_blank_or_comment(first) {
             (String::new(), 0)
         } else {
-            whole(first, &mut rest)
+            join_continuation_lines(first, &mut rest)
         };
         let (keyword, words) = first_word(&text);
-        let takes_text = ["RUN", "COPY", "ADD"]
+        let allows_heredoc = ["RUN", "COPY", "ADD"]
             .iter()
             .any(|word| keyword.eq_ignore_ascii_case(word));
-        let mut words = words.split_whitespace().filter(|_| takes_text);
+        let mut words = words.split_whitespace().filter(|_| allows_heredoc);
         if let Some(word) = words.find(|word| starts_heredoc(word)) {
-            let why = message!(
+            let reason = message!(
                 "builds.heredoc-unsupported",
                 "{keyword} {word} needs BuildKit: join the commands into one instruction with && and \\ at the end of each line, or copy a file",
                 keyword,
                 word
             );
-            return Err(at(line, &why));
+            return Err(error_at_line(line, &reason));
         }
         let lines = 1 + more_lines;
         instructions.push(Instruction { text, line, lines });
@@ -252,7 +254,7 @@ fn instructions(text: &str) -> Result<Vec<Instruction>, Message> {
     Ok(instructions)
 }
 
-fn at(line: usize, reason: &Message) -> Message {
+fn error_at_line(line: usize, reason: &Message) -> Message {
     message!(
         "builds.dockerfile-line",
         "Dockerfile, line {line}: {reason}",
@@ -262,20 +264,20 @@ fn at(line: usize, reason: &Message) -> Message {
 }
 
 /// Returns whether a line is not part of any instruction. Comments between an instruction's lines are skipped.
-fn is_empty(line: &str) -> bool {
+fn is_blank_or_comment(line: &str) -> bool {
     let line = line.trim_start();
     line.is_empty() || line.starts_with('#')
 }
 
 /// Returns the instruction that starts with `first` as one line, and its number of continuation lines.
-fn whole<'a>(first: &str, rest: &mut impl Iterator<Item = &'a str>) -> (String, usize) {
+fn join_continuation_lines<'a>(first: &str, rest: &mut impl Iterator<Item = &'a str>) -> (String, usize) {
     let (mut instruction, mut more) = (String::new(), 0);
     let mut line = first;
     while let Some(part) = line.trim_end().strip_suffix('\\') {
         instruction += part;
         let next = rest.find(|next| {
             more += 1;
-            !is_empty(next)
+            !is_blank_or_comment(next)
         });
         match next {
             Some(next) => line = next,
@@ -287,7 +289,7 @@ fn whole<'a>(first: &str, rest: &mut impl Iterator<Item = &'a str>) -> (String, 
 
 /// Splits an instruction into its keyword, flags and remainder. Flags that the classic builder does not need are
 /// dropped.
-fn parts(instruction: &str) -> Result<(&str, Vec<&str>, &str), Message> {
+fn split_instruction(instruction: &str) -> Result<(&str, Vec<&str>, &str), Message> {
     let (keyword, mut rest) = first_word(instruction);
     let mut flags = Vec::new();
     while rest.starts_with("--") {
@@ -337,7 +339,7 @@ fn is_needed(keyword: &str, flag: &str) -> Result<bool, Message> {
                     "builds.flag-refused",
                     "{flag}: {reason}",
                     flag,
-                    reason = super::no_secrets()
+                    reason = super::secrets_unsupported()
                 )),
                 _ => Err(message!(
                     "builds.mount-unsupported",

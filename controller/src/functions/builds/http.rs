@@ -28,7 +28,7 @@ use tokio::{
 use transport::Client;
 use zeroize::Zeroizing;
 
-use super::{BuildLimits, build, no_secrets};
+use super::{BuildLimits, build, secrets_unsupported};
 use crate::{
     functions::{Functions, images::http::may_change_images},
     http::{Allow, ApiError, Route, SignedIn, Tag, get, post},
@@ -39,7 +39,7 @@ use crate::{
 const SIGNATURE: &str = "x-build-signature";
 
 /// The number of log lines buffered for the client.
-const LINES: usize = 64;
+const BUFFERED_LINES: usize = 64;
 
 /// How much of the log is kept for a client that does not stream it. The end is kept, because it contains the reason
 /// for a failure.
@@ -97,27 +97,29 @@ async fn build_image(
     State(vault): State<Vault>,
     State(bulk): State<Client>,
     State(limits): State<BuildLimits>,
-    who: Option<Extension<SignedIn>>,
+    signed_in: Option<Extension<SignedIn>>,
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, ApiError> {
     // Check before the body is read and the nodes start work.
-    let secret = match &who {
-        Some(Extension(who)) => {
-            may_change_images(&bramble, &who.user)?;
+    let secret = match &signed_in {
+        Some(Extension(signed_in)) => {
+            may_change_images(&bramble, &signed_in.user)?;
             None
         }
         None => Some(payload_secret(&bramble, &vault)?),
     };
     // All signed requests share one owner. No user can have an empty name.
-    let owner = who.as_ref().map_or("", |Extension(who)| &who.user);
-    let archive = limits.room.receive(owner, &headers, body).await?;
+    let owner = signed_in
+        .as_ref()
+        .map_or("", |Extension(signed_in)| &signed_in.user);
+    let archive = limits.budget.receive(owner, &headers, body).await?;
     if let Some(secret) = secret {
         let (headers, archive) = (headers.clone(), archive.clone());
         // Hashing tens of megabytes takes about a second on a Pi.
         let is_signed = spawn_blocking(move || is_signed(&headers, &secret, &archive)).await;
         if !is_signed.unwrap_or(false) {
-            return Err(unsigned(message!(
+            return Err(unauthorized(message!(
                 "builds.signature-invalid",
                 "invalid signature: the client uses a different payload secret"
             )));
@@ -125,21 +127,21 @@ async fn build_image(
     }
     // Join the queue only now, so that a slow or refused request does not delay others.
     let turn = limits.turns.next(owner).await?;
-    let user = who.map(|Extension(who)| who.user);
-    let (log, mut lines) = mpsc::channel(LINES);
-    let (end, ended) = oneshot::channel();
+    let user = signed_in.map(|Extension(signed_in)| signed_in.user);
+    let (log, mut lines) = mpsc::channel(BUFFERED_LINES);
+    let (result_sender, finished) = oneshot::channel();
     tokio::spawn(async move {
         let _turn = turn;
         tokio::select! {
             built = build(&bramble, &bulk, user.as_deref(), archive, &log) => {
-                _ = end.send(BuildResult::from(built));
+                _ = result_sender.send(BuildResult::from(built));
             }
             // The client has disconnected. Returning stops the build on the nodes.
             () = log.closed() => {}
         }
     });
-    let ended = async {
-        ended.await.unwrap_or_else(|_| {
+    let finished = async {
+        finished.await.unwrap_or_else(|_| {
             BuildResult::from(Err(message!("builds.interrupted", "the build was interrupted")))
         })
     };
@@ -156,17 +158,17 @@ async fn build_image(
             };
             Some((result, lines))
         });
-        let results = log.chain(stream::once(ended));
+        let results = log.chain(stream::once(finished));
         let text = results.map(|result| {
             let mut line = serde_json::to_vec(&result).expect("strings always serialise");
             line.push(b'\n');
             Ok::<_, Infallible>(Bytes::from(line))
         });
-        let kind = [(header::CONTENT_TYPE, "application/x-ndjson")];
-        return Ok((kind, Body::from_stream(text)).into_response());
+        let content_type = [(header::CONTENT_TYPE, "application/x-ndjson")];
+        return Ok((content_type, Body::from_stream(text)).into_response());
     }
-    let log = end_of(&mut lines).await;
-    let result = ended.await;
+    let log = log_tail(&mut lines).await;
+    let result = finished.await;
     // Clients that do not stream the log check the status first.
     let status = if result.error.is_empty() {
         StatusCode::OK
@@ -177,7 +179,7 @@ async fn build_image(
 }
 
 /// Waits for the log to end, and returns its last lines.
-async fn end_of(lines: &mut mpsc::Receiver<String>) -> Vec<String> {
+async fn log_tail(lines: &mut mpsc::Receiver<String>) -> Vec<String> {
     let (mut log, mut bytes) = (VecDeque::new(), 0);
     while let Some(line) = lines.recv().await {
         bytes += line.len();
@@ -191,10 +193,10 @@ async fn end_of(lines: &mut mpsc::Receiver<String>) -> Vec<String> {
 
 /// `faas-cli` requests this key if a function has build secrets, and displays the error.
 async fn public_key() -> ApiError {
-    ApiError::with_status(StatusCode::NOT_IMPLEMENTED, no_secrets())
+    ApiError::with_status(StatusCode::NOT_IMPLEMENTED, secrets_unsupported())
 }
 
-fn unsigned(message: Message) -> ApiError {
+fn unauthorized(message: Message) -> ApiError {
     ApiError::with_status(StatusCode::UNAUTHORIZED, message)
 }
 
@@ -204,7 +206,7 @@ fn payload_secret(bramble: &Bramble, vault: &Vault) -> Result<Zeroizing<Vec<u8>>
     secret
         ?
         .ok_or_else(|| {
-            unsigned(
+            unauthorized(
                 message!("builds.payload-secret-missing", "this bramble has no payload secret: create it with `bramble secret create payload-secret --from-file FILE`, and give the same file to the client"),
             )
         })
@@ -249,15 +251,15 @@ mod tests {
     #[tokio::test]
     async fn only_the_last_lines_of_a_very_long_log_are_kept() {
         let (log, mut lines) = mpsc::channel(1);
-        let said = tokio::spawn(async move {
+        let writer = tokio::spawn(async move {
             for number in 0..300 {
                 log.send(format!("{number:08192}")).await.unwrap();
             }
         });
-        let kept = end_of(&mut lines).await;
-        said.await.unwrap();
-        assert_eq!(kept.len(), MAX_LOG_BYTES / 8192);
-        assert!(kept.last().unwrap().ends_with("0299"));
+        let tail = log_tail(&mut lines).await;
+        writer.await.unwrap();
+        assert_eq!(tail.len(), MAX_LOG_BYTES / 8192);
+        assert!(tail.last().unwrap().ends_with("0299"));
     }
 
     #[test]

@@ -28,7 +28,7 @@ use api::{
     Message, NodeId, Platform, ToMessage,
     encoding::versioned::encode,
     functions::{
-        builds::{BUILD_PATH, BuildNews, BuildOrder, MAX_LINE_BYTES},
+        builds::{BUILD_PATH, BuildEvent, BuildOrder, MAX_LINE_BYTES},
         images::built_in,
     },
     message,
@@ -56,7 +56,7 @@ use crate::leader::Bramble;
 use archive::BuildRequest;
 use dockerfile::platform_arg;
 use turns::BuildTurns;
-use upload::UploadRoom;
+use upload::UploadBudget;
 
 /// Added to the log of a build that may have failed because root owns its working directory.
 const WORKDIR_HINT: &str = "Hint: if this step could not write to its WORKDIR, root may own that directory. Before the WORKDIR, \
@@ -69,7 +69,7 @@ const MAX_JSON_BYTES: usize = 8 * MAX_LINE_BYTES;
 #[derive(Clone, Debug, Default)]
 pub(super) struct BuildLimits {
     turns: BuildTurns,
-    room: UploadRoom,
+    budget: UploadBudget,
 }
 
 /// Builds the image in `archive` on suitable nodes, and sends their log lines to `log`. `user` is `None` for a signed request.
@@ -96,14 +96,18 @@ async fn build(
         let build = images::PlannedBuild {
             platforms: &request.platforms,
             names: &names,
-            context_bytes: request.context.iter().map(|piece| piece.len() as u64).sum(),
+            context_bytes: request.context.iter().map(|chunk| chunk.len() as u64).sum(),
         };
         images::builders(&bramble.state(), &bramble.memory().reports, build)?
     };
-    for missing in request.platforms.iter().filter(|it| !builders.contains_key(*it)) {
+    for missing in request
+        .platforms
+        .iter()
+        .filter(|platform| !builders.contains_key(*platform))
+    {
         write_log(log, format!("skipping {missing}: no node has this platform")).await;
     }
-    let mut news = stream::SelectAll::new();
+    let mut events = stream::SelectAll::new();
     for (platform, node) in &builders {
         let node = *node;
         let name = bramble.state().node_name(node);
@@ -114,16 +118,16 @@ async fn build(
             _ => format!("{platform}: "),
         };
         let order = order(&request, platform);
-        let reports = on_node(
+        let reports = build_on_node(
             bulk.clone(),
             node,
             bramble.address(node),
             &order,
             request.context.clone(),
         );
-        news.push(
+        events.push(
             reports
-                .map(move |news| (node, name.clone(), prefix.clone(), news))
+                .map(move |events| (node, name.clone(), prefix.clone(), events))
                 .boxed(),
         );
     }
@@ -132,19 +136,19 @@ async fn build(
     // Frees the upload's memory as soon as the nodes have received it.
     drop(request);
     let mut built = BTreeMap::new();
-    while let Some((node, name, prefix, news)) = news.next().await {
+    while let Some((node, name, prefix, events)) = events.next().await {
         let failed = |reason: Message| message!("builds.failed-on-node", "{name}: {reason}", name, reason);
-        match news.map_err(failed)? {
-            BuildNews::Log(line) => {
-                was_denied = !line.starts_with("Step ") && (was_denied || is_denial(&line));
+        match events.map_err(failed)? {
+            BuildEvent::Log(line) => {
+                was_denied = !line.starts_with("Step ") && (was_denied || is_permission_error(&line));
                 write_log(log, format!("{prefix}{line}")).await;
             }
-            BuildNews::Built(held) => _ = built.insert(node, held),
-            BuildNews::Failed(why) => {
+            BuildEvent::Built(built_image) => _ = built.insert(node, built_image),
+            BuildEvent::Failed(reason) => {
                 if was_denied && may_lack_workdir_owner {
                     write_log(log, WORKDIR_HINT.to_owned()).await;
                 }
-                return Err(failed(why));
+                return Err(failed(reason));
             }
         }
     }
@@ -159,17 +163,17 @@ async fn build(
         name: image.clone(),
         facts: Arc::new(facts),
     });
-    let known = match user {
+    let registered = match user {
         Some(user) => bramble.change(user, action).await,
         None => bramble.change_as(PAYLOAD, action).await,
     };
-    known.map_err(|error| error.into_parts().1)?;
+    registered.map_err(|error| error.into_parts().1)?;
     info!(image, user, "built an image");
     Ok(image)
 }
 
 /// Returns the error for a build that uses secrets.
-fn no_secrets() -> Message {
+fn secrets_unsupported() -> Message {
     message!(
         "builds.secrets-unsupported",
         "build secrets need BuildKit, which Bramble does not use: remove them, and put private packages in the function's folder"
@@ -177,7 +181,7 @@ fn no_secrets() -> Message {
 }
 
 /// Whether a line of the log reports missing file permissions.
-fn is_denial(line: &str) -> bool {
+fn is_permission_error(line: &str) -> bool {
     line.contains("EACCES") || line.to_lowercase().contains("permission denied")
 }
 
@@ -189,36 +193,36 @@ async fn write_log(log: &mpsc::Sender<String>, line: String) {
 /// Returns the build order for a node with this platform.
 fn order(request: &BuildRequest, platform: &Platform) -> BuildOrder {
     let dockerfile = &request.dockerfile;
-    let own = dockerfile.platform_args.iter();
-    let own = own.map(|name| ((*name).to_owned(), platform_arg(name, platform)));
+    let platform_args = dockerfile.platform_args.iter();
+    let platform_args = platform_args.map(|name| ((*name).to_owned(), platform_arg(name, platform)));
     let built_in = dockerfile.images.iter().filter(|image| built_in(image).is_some());
     BuildOrder {
         name: request.image.clone(),
         // The user's arguments take precedence.
-        args: own.chain(request.args.clone()).collect(),
+        args: platform_args.chain(request.args.clone()).collect(),
         built_in: built_in.cloned().collect(),
     }
 }
 
 /// Starts a build on `node`. Dropping the returned stream cancels it.
-fn on_node(
+fn build_on_node(
     bulk: Client,
     node: NodeId,
     address: Option<SocketAddr>,
     order: &BuildOrder,
     context: Vec<Bytes>,
-) -> BoxStream<'static, Result<BuildNews, Message>> {
+) -> BoxStream<'static, Result<BuildEvent, Message>> {
     let line = Bytes::from([encode(order), b"\n".to_vec()].concat());
-    let pieces = stream::iter([line].into_iter().chain(context));
-    let body = StreamBody::new(pieces.map(|piece| Ok::<_, BoxError>(Frame::data(piece))));
-    let answer = async move {
+    let chunks = stream::iter([line].into_iter().chain(context));
+    let body = StreamBody::new(chunks.map(|chunk| Ok::<_, BoxError>(Frame::data(chunk))));
+    let response = async move {
         let address = address.ok_or_else(|| message!("builds.node-removed", "the node was removed"))?;
         let request = Request::post(BUILD_PATH)
             .body(transport::Body::other(body))
             .expect("a constant path");
-        let answer = bulk.request(Peer { id: node, address }, request).await;
-        let answer = answer.map_err(|error| error.message())?;
-        match answer.status() {
+        let response = bulk.request(Peer { id: node, address }, request).await;
+        let response = response.map_err(|error| error.message())?;
+        match response.status() {
             StatusCode::OK => {}
             StatusCode::NOT_FOUND => {
                 return Err(message!(
@@ -234,13 +238,13 @@ fn on_node(
                 ));
             }
         }
-        let bytes = answer.into_body().into_data_stream().map_err(io::Error::other);
+        let bytes = response.into_body().into_data_stream().map_err(io::Error::other);
         let lines = LinesCodec::new_with_max_length(MAX_JSON_BYTES);
         let lines = FramedRead::new(StreamReader::new(bytes), lines)
             .map_err(|error| Message::from(error.to_string()));
         Ok(lines.and_then(|line| async move {
-            BuildNews::from_line(line.as_bytes()).map_err(|error| error.to_string().into())
+            BuildEvent::from_line(line.as_bytes()).map_err(|error| error.to_string().into())
         }))
     };
-    stream::once(answer).try_flatten().boxed()
+    stream::once(response).try_flatten().boxed()
 }

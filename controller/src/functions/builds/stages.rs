@@ -49,7 +49,7 @@ impl Stages {
 
     /// Returns the stage before stage `number` that `source` refers to, by name or by number.
     pub(super) fn find(&self, source: &str, number: usize) -> Option<usize> {
-        (0..number).find(|earlier| self.is(*earlier, source))
+        (0..number).find(|earlier| self.matches_source(*earlier, source))
     }
 
     /// Whether stage `number` starts without any files.
@@ -58,7 +58,7 @@ impl Stages {
         base.is_some_and(|base| base == "scratch")
     }
 
-    fn is(&self, number: usize, source: &str) -> bool {
+    fn matches_source(&self, number: usize, source: &str) -> bool {
         let name = self.0[number].name.as_ref();
         name == Some(&source.to_lowercase()) || source == number.to_string()
     }
@@ -72,7 +72,7 @@ impl Stages {
                 // A variable could refer to any earlier stage.
                 let is_source = |earlier: &usize| {
                     let mut sources = stage.sources.iter();
-                    sources.any(|source| source.contains('$') || self.is(*earlier, source))
+                    sources.any(|source| source.contains('$') || self.matches_source(*earlier, source))
                 };
                 needed.extend((0..number).filter(is_source));
             }
@@ -101,7 +101,7 @@ mod tests {
         assert_eq!(
             needed("FROM a AS small\nFROM b AS large\nFROM $SIZE\n"),
             [0, 1, 2],
-            "it may be either"
+            "the variable could refer to either stage"
         );
         assert!(needed("RUN x\n").is_empty());
     }

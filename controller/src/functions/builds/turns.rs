@@ -23,35 +23,35 @@ use crate::{
 };
 
 /// How long a request waits for earlier builds. This exceeds the time limit of one build.
-const PATIENCE: Duration = Duration::from_secs(3 * 3600);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(3 * 3600);
 
 /// The maximum number of running and waiting builds, per user and in total.
-const PER_USER: usize = 16;
-const TOTAL: usize = 64;
+const MAX_PER_USER: usize = 16;
+const MAX_TOTAL: usize = 64;
 
 /// The builds that are running or waiting. Clones share them.
 #[derive(Clone, Debug)]
 pub(crate) struct BuildTurns {
-    places: Permits,
+    slots: Permits,
     /// Each user's own queue. Only the build at its head waits in the shared queue.
     users: Arc<Mutex<BTreeMap<String, Weak<Line<()>>>>>,
-    common: Arc<Line<()>>,
+    shared: Arc<Line<()>>,
 }
 
 /// Permission to run a build, released on drop.
 #[derive(Debug)]
 pub(super) struct Turn {
-    _common: OwnedMutexGuard<()>,
-    _own: OwnedMutexGuard<()>,
-    _place: Permit,
+    _shared: OwnedMutexGuard<()>,
+    _user: OwnedMutexGuard<()>,
+    _slot: Permit,
 }
 
 impl Default for BuildTurns {
     fn default() -> Self {
         Self {
-            places: Permits::new(TOTAL),
+            slots: Permits::new(MAX_TOTAL),
             users: Arc::default(),
-            common: Arc::default(),
+            shared: Arc::default(),
         }
     }
 }
@@ -60,32 +60,32 @@ impl BuildTurns {
     /// Waits for the next turn of `user`.
     pub(super) async fn next(&self, user: &str) -> Result<Turn, ApiError> {
         let refuse = |message| ApiError::with_status(StatusCode::TOO_MANY_REQUESTS, message);
-        let place = self.places.take(user, 1, PER_USER).ok_or_else(|| {
-            refuse(message!("builds.too-many-waiting", "too many builds are waiting ({per_user} per user, {total} in total): try again when some have finished", per_user = PER_USER, total = TOTAL))
+        let slot = self.slots.try_acquire(user, 1, MAX_PER_USER).ok_or_else(|| {
+            refuse(message!("builds.too-many-waiting", "too many builds are waiting ({per_user} per user, {total} in total): try again when some have finished", per_user = MAX_PER_USER, total = MAX_TOTAL))
         })?;
         let turn = async {
-            let own = self.line_of(user).lock_owned().await;
+            let user_guard = self.user_queue(user).lock_owned().await;
             Turn {
-                _common: Arc::clone(&self.common).lock_owned().await,
-                _own: own,
-                _place: place,
+                _shared: Arc::clone(&self.shared).lock_owned().await,
+                _user: user_guard,
+                _slot: slot,
             }
         };
-        let late = |_| {
+        let timed_out = |_| {
             refuse(message!(
                 "builds.busy",
                 "other builds are still running: try again later"
             ))
         };
-        timeout(PATIENCE, turn).await.map_err(late)
+        timeout(WAIT_TIMEOUT, turn).await.map_err(timed_out)
     }
 
-    fn line_of(&self, user: &str) -> Arc<Line<()>> {
+    fn user_queue(&self, user: &str) -> Arc<Line<()>> {
         let mut users = self.users.lock();
-        users.retain(|_, line| line.strong_count() > 0);
-        let line = users.get(user).and_then(Weak::upgrade).unwrap_or_default();
-        users.insert(user.to_owned(), Arc::downgrade(&line));
-        line
+        users.retain(|_, queue| queue.strong_count() > 0);
+        let queue = users.get(user).and_then(Weak::upgrade).unwrap_or_default();
+        users.insert(user.to_owned(), Arc::downgrade(&queue));
+        queue
     }
 }
 
@@ -101,7 +101,7 @@ mod tests {
         let first = turns.next("ada").await.unwrap();
         turns.next("ben").await.unwrap_err();
         let mut second = std::pin::pin!(turns.next("ada"));
-        timeout(PATIENCE / 2, &mut second).await.unwrap_err();
+        timeout(WAIT_TIMEOUT / 2, &mut second).await.unwrap_err();
         drop(first);
         assert!(second.await.is_ok());
     }
@@ -110,7 +110,7 @@ mod tests {
     async fn users_take_turns_and_each_has_a_limited_number_of_waiting_builds() {
         let turns = BuildTurns::default();
         let running = turns.next("ada").await.unwrap();
-        let mut waiting: Vec<_> = (1..PER_USER).map(|_| Box::pin(turns.next("ada"))).collect();
+        let mut waiting: Vec<_> = (1..MAX_PER_USER).map(|_| Box::pin(turns.next("ada"))).collect();
         assert!(waiting.iter_mut().all(|turn| turn.now_or_never().is_none()));
         let (status, message) = turns.next("ada").await.unwrap_err().into_parts();
         assert_eq!(status, StatusCode::TOO_MANY_REQUESTS);

@@ -22,25 +22,25 @@ const MAX_BYTES: usize = 64 << 20;
 const USER_BYTES: usize = MAX_BYTES + (32 << 20);
 
 /// The memory for all users' requests. It leaves room for ordinary requests even if one user takes their full share.
-const ROOM_BYTES: usize = USER_BYTES + (32 << 20);
+const TOTAL_BYTES: usize = USER_BYTES + (32 << 20);
 
 /// The time limit for an upload, which allows for a slow wireless network.
-const UPLOAD_LIMIT: Duration = Duration::from_secs(300);
+const UPLOAD_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The memory budget for build requests, with one permit per byte.
 #[derive(Clone, Debug)]
-pub(crate) struct UploadRoom(Permits);
+pub(crate) struct UploadBudget(Permits);
 
-impl Default for UploadRoom {
+impl Default for UploadBudget {
     fn default() -> Self {
-        Self(Permits::new(ROOM_BYTES))
+        Self(Permits::new(TOTAL_BYTES))
     }
 }
 
 /// A request body and its memory reservation, which lasts until the last slice of the body is dropped.
 struct Upload {
     bytes: BytesMut,
-    _room: Permit,
+    _permit: Permit,
 }
 
 impl AsRef<[u8]> for Upload {
@@ -49,7 +49,7 @@ impl AsRef<[u8]> for Upload {
     }
 }
 
-impl UploadRoom {
+impl UploadBudget {
     /// Receives a request body. Fails immediately if the body does not fit in the remaining budget.
     pub(super) async fn receive(
         &self,
@@ -57,7 +57,7 @@ impl UploadRoom {
         headers: &HeaderMap,
         mut body: Body,
     ) -> Result<Bytes, ApiError> {
-        let too_long = || {
+        let too_large = || {
             let message = message!(
                 "builds.folder-too-large",
                 "the function's folder is larger than {size} MB: leave out anything that the build can download, such as node_modules",
@@ -67,11 +67,11 @@ impl UploadRoom {
         };
         let length = headers.get(header::CONTENT_LENGTH);
         let length = length.and_then(|length| length.to_str().ok()?.parse::<usize>().ok());
-        let most = length.unwrap_or(MAX_BYTES);
-        if most > MAX_BYTES {
-            return Err(too_long());
+        let max_length = length.unwrap_or(MAX_BYTES);
+        if max_length > MAX_BYTES {
+            return Err(too_large());
         }
-        let mut room = self.0.take(user, most, USER_BYTES).ok_or_else(|| {
+        let mut permit = self.0.try_acquire(user, max_length, USER_BYTES).ok_or_else(|| {
             ApiError::with_status(
                 StatusCode::TOO_MANY_REQUESTS,
                 message!(
@@ -81,7 +81,7 @@ impl UploadRoom {
             )
         })?;
         let mut bytes = BytesMut::with_capacity(length.unwrap_or_default());
-        let all = async {
+        let read_body = async {
             while let Some(frame) = body.frame().await {
                 let frame = frame.map_err(|_| {
                     ApiError::bad_request(message!(
@@ -89,24 +89,29 @@ impl UploadRoom {
                         "the upload was interrupted"
                     ))
                 })?;
-                let piece = frame.into_data().unwrap_or_default();
-                if bytes.len() + piece.len() > most {
-                    return Err(too_long());
+                let chunk = frame.into_data().unwrap_or_default();
+                if bytes.len() + chunk.len() > max_length {
+                    return Err(too_large());
                 }
-                bytes.extend_from_slice(&piece);
+                bytes.extend_from_slice(&chunk);
             }
             Ok(())
         };
-        let slow = || {
+        let timed_out = || {
             ApiError::with_status(
                 StatusCode::REQUEST_TIMEOUT,
                 message!("builds.upload-timed-out", "the upload took too long"),
             )
         };
-        timeout(UPLOAD_LIMIT, all).await.map_err(|_| slow())??;
+        timeout(UPLOAD_TIMEOUT, read_body)
+            .await
+            .map_err(|_| timed_out())??;
         // A request of unknown length reserved memory for the maximum size.
-        room.shrink_to(bytes.len());
-        Ok(Bytes::from_owner(Upload { bytes, _room: room }))
+        permit.shrink_to(bytes.len());
+        Ok(Bytes::from_owner(Upload {
+            bytes,
+            _permit: permit,
+        }))
     }
 }
 
@@ -118,7 +123,7 @@ mod tests {
 
     use super::*;
 
-    fn of_length(bytes: usize) -> HeaderMap {
+    fn content_length(bytes: usize) -> HeaderMap {
         HeaderMap::from_iter([(header::CONTENT_LENGTH, bytes.into())])
     }
 
@@ -128,43 +133,48 @@ mod tests {
 
     #[tokio::test]
     async fn large_upload_blocks_other_large_uploads_but_not_small_ones() {
-        let room = UploadRoom::default();
-        let long = of_length(MAX_BYTES);
+        let budget = UploadBudget::default();
+        let large = content_length(MAX_BYTES);
         let endless = Body::from_stream(stream::pending::<Result<Bytes, Infallible>>());
-        let mut arriving = Box::pin(room.receive("ada", &long, endless));
-        assert!(arriving.as_mut().now_or_never().is_none());
+        let mut in_progress = Box::pin(budget.receive("ada", &large, endless));
+        assert!(in_progress.as_mut().now_or_never().is_none());
 
-        let ordinary = room
-            .receive("ada", &of_length(5), Body::from("hello"))
+        let ordinary = budget
+            .receive("ada", &content_length(5), Body::from("hello"))
             .await
             .unwrap();
         assert_eq!(ordinary, "hello");
-        let refused = room.receive("ada", &long, Body::from("hello")).await;
+        let refused = budget.receive("ada", &large, Body::from("hello")).await;
         assert_eq!(status(refused), StatusCode::TOO_MANY_REQUESTS);
 
-        drop(arriving);
-        assert!(room.receive("ada", &long, Body::from("hello")).await.is_ok());
+        drop(in_progress);
+        assert!(budget.receive("ada", &large, Body::from("hello")).await.is_ok());
     }
 
     #[tokio::test]
     async fn upload_reserves_its_size_until_the_last_slice_is_dropped() {
-        let room = UploadRoom::default();
-        let of_unknown_length = room.receive("ada", &HeaderMap::new(), Body::from("hello")).await;
-        let piece = of_unknown_length.unwrap().slice(1..2);
-        let has_room = |bytes| room.0.take("ada", bytes, USER_BYTES).is_some();
+        let budget = UploadBudget::default();
+        let received = budget
+            .receive("ada", &HeaderMap::new(), Body::from("hello"))
+            .await;
+        let chunk = received.unwrap().slice(1..2);
+        let has_room = |bytes| budget.0.try_acquire("ada", bytes, USER_BYTES).is_some();
         assert!(has_room(USER_BYTES - 5) && !has_room(USER_BYTES - 4));
-        drop(piece);
+        drop(chunk);
         assert!(has_room(USER_BYTES));
     }
 
     #[tokio::test]
     async fn one_users_uploads_leave_room_for_another_user() {
-        let room = UploadRoom::default();
-        let _all = room.0.take("ada", USER_BYTES, USER_BYTES).unwrap();
-        let refused = room.receive("ada", &of_length(5), Body::from("hello")).await;
+        let budget = UploadBudget::default();
+        let _all = budget.0.try_acquire("ada", USER_BYTES, USER_BYTES).unwrap();
+        let refused = budget
+            .receive("ada", &content_length(5), Body::from("hello"))
+            .await;
         assert_eq!(status(refused), StatusCode::TOO_MANY_REQUESTS);
         assert!(
-            room.receive("ben", &of_length(5), Body::from("hello"))
+            budget
+                .receive("ben", &content_length(5), Body::from("hello"))
                 .await
                 .is_ok()
         );
@@ -173,8 +183,8 @@ mod tests {
     #[tokio::test]
     async fn oversized_upload_is_rejected_before_the_body_is_read() {
         let endless = Body::from_stream(stream::pending::<Result<Bytes, Infallible>>());
-        let refused = UploadRoom::default()
-            .receive("ada", &of_length(MAX_BYTES + 1), endless)
+        let refused = UploadBudget::default()
+            .receive("ada", &content_length(MAX_BYTES + 1), endless)
             .await;
         assert_eq!(status(refused), StatusCode::PAYLOAD_TOO_LARGE);
     }

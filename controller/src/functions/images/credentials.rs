@@ -26,17 +26,21 @@ pub(crate) trait OpenSecret: std::fmt::Debug + Send + Sync {
 }
 
 /// Returns the credentials for pulling the image of `function`, if there are any.
-pub(crate) fn of(
+pub(crate) fn for_function(
     secrets: &dyn OpenSecret,
     state: &State,
     function: &FunctionName,
     image: &Reference,
 ) -> Option<RegistryCredentials> {
-    let named = state.function(function).map(|function| &function.spec.secrets);
-    let names = named.into_iter().flatten().map(String::as_str).chain([SECRET]);
+    let own_secrets = state.function(function).map(|function| &function.spec.secrets);
+    let names = own_secrets
+        .into_iter()
+        .flatten()
+        .map(String::as_str)
+        .chain([SECRET]);
     names
         .filter_map(|name| secrets.open(state, function.namespace(), name))
-        .find_map(|found| find(&found, image.registry()))
+        .find_map(|config| find(&config, image.registry()))
 }
 
 /// Returns the credentials for pulling an app's image. Apps have no namespace, so they use the default namespace's
@@ -75,8 +79,8 @@ fn read(config: &[u8]) -> Option<Value> {
 fn find(config: &[u8], registry: &str) -> Option<RegistryCredentials> {
     let config = read(config)?;
     let auths = config.get("auths")?.as_object()?;
-    let of_registry = auths.iter().find(|(name, _)| host_of(name) == host_of(registry));
-    credentials(of_registry?.1)
+    let entry = auths.iter().find(|(name, _)| host_of(name) == host_of(registry));
+    credentials(entry?.1)
 }
 
 /// Returns an entry's user name and password, if it has both.
@@ -118,7 +122,7 @@ impl OpenSecret for Vault {
 mod tests {
     use super::*;
 
-    fn found(config: &str, registry: &str) -> Option<(String, String)> {
+    fn login(config: &str, registry: &str) -> Option<(String, String)> {
         find(config.as_bytes(), registry).map(|found| (found.username, found.password))
     }
 
@@ -128,26 +132,26 @@ mod tests {
             "https://index.docker.io/v1/":{"username":"bob","password":"s"},
             "localhost:5000":{}},"credsStore":"x"}"#;
         let pair = |user: &str, password: &str| Some((user.to_owned(), password.to_owned()));
-        assert_eq!(found(config, "ghcr.io"), pair("ada", "love:lace"));
-        assert_eq!(found(config, "docker.io"), pair("bob", "s"));
-        assert_eq!(found(config, "localhost:5000"), None);
-        assert_eq!(found(config, "quay.io"), None);
+        assert_eq!(login(config, "ghcr.io"), pair("ada", "love:lace"));
+        assert_eq!(login(config, "docker.io"), pair("bob", "s"));
+        assert_eq!(login(config, "localhost:5000"), None);
+        assert_eq!(login(config, "quay.io"), None);
     }
 
     #[test]
     fn a_file_with_a_byte_order_mark_is_read() {
         let config = "\u{feff}{\"auths\":{\"ghcr.io\":{\"auth\":\"YWRhOmxvdmU6bGFjZQ==\"}}}";
-        assert!(found(config, "ghcr.io").is_some());
+        assert!(login(config, "ghcr.io").is_some());
     }
 
     #[test]
     fn a_config_without_passwords_is_recognised() {
-        for lacks in [
+        for config in [
             r#"{"auths":{"https://index.docker.io/v1/":{}},"credsStore":"desktop"}"#,
             r#"{"credHelpers":{"ghcr.io":"osxkeychain"}}"#,
             r#"{"auths":{"ghcr.io":{"auth":"YWRhOg=="}}}"#,
         ] {
-            assert!(lacks_passwords(lacks.as_bytes()), "{lacks}");
+            assert!(lacks_passwords(config.as_bytes()), "{config}");
         }
         for other in [
             r#"{"auths":{"quay.io":{},"ghcr.io":{"auth":"YWRhOmxvdmU6bGFjZQ=="}},"credsStore":"desktop"}"#,
@@ -169,7 +173,7 @@ mod tests {
             r#"{"auths":{"ghcr.io":{"auth":"!"}}}"#,
             r#"{"auths":{"ghcr.io":{"auth":"YWRh"}}}"#,
         ] {
-            assert_eq!(found(config, "ghcr.io"), None, "{config}");
+            assert_eq!(login(config, "ghcr.io"), None, "{config}");
         }
     }
 }

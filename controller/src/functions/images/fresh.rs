@@ -21,46 +21,46 @@ use crate::leader::Bramble;
 
 /// How long a deployment waits for the nodes. A busy Pi needs a few tenths of a second. If a node does not respond, its last
 /// report is used.
-const PATIENCE: Duration = Duration::from_secs(2);
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Ensures that the leader knows which image the name `image` currently refers to on each node.
 pub(crate) async fn refresh_images(bramble: &Bramble, bulk: &Client, image: &str) {
     if built_in(image).is_some() {
         return;
     }
-    let asked: FuturesUnordered<_> = {
+    let requests: FuturesUnordered<_> = {
         let state = bramble.state();
         let nodes = state.nodes().iter();
         // The process engine runs only built-in images.
-        let able =
+        let eligible =
             nodes.filter(|(_, node)| node.phase == NodePhase::Up && node.facts.engine != EngineKind::Process);
-        let peers = able.map(|(id, node)| Peer {
+        let peers = eligible.map(|(id, node)| Peer {
             id: *id,
             address: node.facts.address,
         });
         peers.map(|peer| images_on(bulk, peer)).collect()
     };
-    let record = asked.for_each(|(node, images)| {
+    let record = requests.for_each(|(node, images)| {
         if let Some(images) = images {
             bramble.memory().reports.record_images(node, images);
         }
         std::future::ready(())
     });
-    _ = timeout(PATIENCE, record).await;
+    _ = timeout(REFRESH_TIMEOUT, record).await;
 }
 
 async fn images_on(bulk: &Client, peer: Peer) -> (NodeId, Option<Holdings>) {
-    let ask = async {
+    let fetch = async {
         let request = Request::get(HELD_PATH).body(transport::Body::empty()).ok()?;
-        let answer = bulk.request(peer, request).await.ok()?;
+        let response = bulk.request(peer, request).await.ok()?;
         // Nodes with earlier versions do not support this request.
-        if answer.status() != StatusCode::OK {
+        if response.status() != StatusCode::OK {
             return None;
         }
-        let body = Limited::new(answer.into_body(), MAX_REQUEST_BYTES)
+        let body = Limited::new(response.into_body(), MAX_REQUEST_BYTES)
             .collect()
             .await;
         decode(&body.ok()?.to_bytes()).ok()
     };
-    (peer.id, ask.await)
+    (peer.id, fetch.await)
 }

@@ -32,7 +32,7 @@ use transport::Client;
 use crate::{
     functions::Functions,
     http::{ApiError, Route, SignedIn, Tag, V1Error, delete, get, post},
-    leader::{Bramble, ask_node, upload},
+    leader::{Bramble, send_to_node, upload},
 };
 
 pub(crate) fn routes() -> Vec<Route<Functions>> {
@@ -51,13 +51,16 @@ pub(crate) fn may_change_images(bramble: &Bramble, user: &str) -> Result<(), Api
     Ok(())
 }
 
-async fn list(State(bramble): State<Bramble>, Extension(who): Extension<SignedIn>) -> Json<Vec<v1::Image>> {
+async fn list(
+    State(bramble): State<Bramble>,
+    Extension(signed_in): Extension<SignedIn>,
+) -> Json<Vec<v1::Image>> {
     let state = bramble.state();
     let mut images = images::list(&state, &bramble.memory().reports);
     for image in &mut images {
         image
             .used_by
-            .retain(|name| may_view_listed(&state, &who.user, name));
+            .retain(|name| may_view_listed(&state, &signed_in.user, name));
     }
     Json(images)
 }
@@ -66,11 +69,11 @@ async fn list(State(bramble): State<Bramble>, Extension(who): Extension<SignedIn
 async fn push(
     State(bramble): State<Bramble>,
     State(bulk): State<Client>,
-    Extension(who): Extension<SignedIn>,
+    Extension(signed_in): Extension<SignedIn>,
     headers: HeaderMap,
     body: Body,
 ) -> Result<Json<v1::PushedImages>, V1Error> {
-    may_change_images(&bramble, &who.user)?;
+    may_change_images(&bramble, &signed_in.user)?;
     let length = headers
         .get(header::CONTENT_LENGTH)
         .and_then(|value| value.to_str().ok()?.parse().ok());
@@ -87,7 +90,7 @@ async fn push(
             name: name.clone(),
             facts: Arc::new(facts),
         };
-        bramble.change(&who.user, action).await?;
+        bramble.change(&signed_in.user, action).await?;
     }
     Ok(Json(v1::PushedImages {
         images: loaded.images.into_keys().collect(),
@@ -107,10 +110,10 @@ struct Named {
 async fn remove(
     State(bramble): State<Bramble>,
     State(bulk): State<Client>,
-    Extension(who): Extension<SignedIn>,
+    Extension(signed_in): Extension<SignedIn>,
     Query(Named { name }): Query<Named>,
 ) -> Result<StatusCode, V1Error> {
-    may_change_images(&bramble, &who.user)?;
+    may_change_images(&bramble, &signed_in.user)?;
     // Images that lost their name are listed, and removed, by id.
     let name = match name.parse::<Reference>() {
         _ if name.starts_with("sha256:") => name,
@@ -155,7 +158,7 @@ async fn remove(
     }
     if state.pushed_images().contains_key(&name) {
         bramble
-            .change(&who.user, FunctionAction::RemoveImage { name })
+            .change(&signed_in.user, FunctionAction::RemoveImage { name })
             .await?;
     }
     Ok(StatusCode::NO_CONTENT)
@@ -170,8 +173,8 @@ async fn load_images(
     body: Body,
 ) -> Result<Loaded, ApiError> {
     let archive = body.into_data_stream().map_err(Into::into);
-    let answer = ask_node(bramble, bulk, node, upload(LOAD_PATH, length, archive)).await?;
-    decode(&answer).map_err(|error| ApiError::with_status(StatusCode::BAD_GATEWAY, error.to_string()))
+    let response = send_to_node(bramble, bulk, node, upload(LOAD_PATH, length, archive)).await?;
+    decode(&response).map_err(|error| ApiError::with_status(StatusCode::BAD_GATEWAY, error.to_string()))
 }
 
 /// Removes the image `id` from `node`, if Bramble installed it there.
@@ -179,5 +182,5 @@ async fn remove_image_on(bramble: &Bramble, bulk: &Client, node: NodeId, id: &st
     let request = Request::post(format!("{REMOVE_PATH}?id={id}"))
         .body(transport::Body::empty())
         .map_err(|_| ApiError::bad_request(message!("images.id-invalid", "invalid image id `{id}`", id)))?;
-    ask_node(bramble, bulk, node, request).await.map(drop)
+    send_to_node(bramble, bulk, node, request).await.map(drop)
 }

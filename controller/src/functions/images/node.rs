@@ -3,7 +3,7 @@
 use api::{
     FunctionName,
     encoding::versioned::{decode, encode},
-    functions::images::{CLEANED_PATH, CREDENTIALS_PATH, Cleaned, CredentialsAnswer, Reference, USED_PATH},
+    functions::images::{CLEANED_PATH, CREDENTIALS_PATH, Cleaned, CredentialsResponse, Reference, USED_PATH},
 };
 use axum::response::{IntoResponse, Response};
 use cluster::{Action, FunctionAction, apps::orders::orders, functions::images};
@@ -37,21 +37,21 @@ async fn credentials((bramble, vault): (Bramble, Vault), request: NodeRequest) -
     let value = |name: &str| {
         let pairs = query.split('&').filter_map(|pair| pair.split_once('='));
         pairs
-            .filter(|(its, _)| *its == name)
+            .filter(|(key, _)| *key == name)
             .map(|(_, value)| value)
             .next()
     };
     if let Some(name) = value("app-image") {
         let state = bramble.state();
-        let needs_it = orders(&state, from)
+        let needs_image = orders(&state, from)
             .copies
             .values()
             .any(|order| order.images.contains_key(name));
-        let Some(image) = name.parse().ok().filter(|_| needs_it) else {
+        let Some(image) = name.parse().ok().filter(|_| needs_image) else {
             return StatusCode::FORBIDDEN.into_response();
         };
         let credentials = credentials::for_apps(&vault, &state, &image);
-        return encode(&CredentialsAnswer { credentials }).into_response();
+        return encode(&CredentialsResponse { credentials }).into_response();
     }
     let name = FunctionName::new(
         value("name").unwrap_or_default(),
@@ -61,18 +61,18 @@ async fn credentials((bramble, vault): (Bramble, Vault), request: NodeRequest) -
         return StatusCode::BAD_REQUEST.into_response();
     };
     let state = bramble.state();
-    let runs_it = state
+    let runs_function = state
         .replicas_of(&name)
         .any(|(_, replica)| replica.node == from && !replica.is_draining());
     let image = state
         .function(&name)
-        .filter(|_| runs_it)
+        .filter(|_| runs_function)
         .and_then(|function| function.spec.image.parse::<Reference>().ok());
     let Some(image) = image else {
         return StatusCode::FORBIDDEN.into_response();
     };
-    encode(&CredentialsAnswer {
-        credentials: credentials::of(&vault, &state, &name, &image),
+    encode(&CredentialsResponse {
+        credentials: credentials::for_function(&vault, &state, &name, &image),
     })
     .into_response()
 }

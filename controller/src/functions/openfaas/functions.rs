@@ -36,11 +36,11 @@ use crate::{
     leader::Bramble,
 };
 
-type Asked = Query<NamespaceQuery>;
+type NamespaceParam = Query<NamespaceQuery>;
 
 /// The label by which OpenFaaS recognises functions on Kubernetes. Every status has it, with the function's name as its
 /// value.
-const FUNCTION: &str = "faas_function";
+const FUNCTION_LABEL: &str = "faas_function";
 
 pub(crate) fn routes() -> Vec<Route<Functions>> {
     vec![
@@ -64,20 +64,23 @@ pub(crate) fn routes() -> Vec<Route<Functions>> {
 }
 
 fn labelled(mut status: FunctionStatus) -> FunctionStatus {
-    status.labels.insert(FUNCTION.to_owned(), status.name.clone());
+    status
+        .labels
+        .insert(FUNCTION_LABEL.to_owned(), status.name.clone());
     status
 }
 
 async fn list(
     State(bramble): State<Bramble>,
-    Extension(who): Extension<SignedIn>,
-    Query(query): Asked,
+    Extension(signed_in): Extension<SignedIn>,
+    Query(query): NamespaceParam,
 ) -> Result<Json<Vec<FunctionStatus>>, ApiError> {
-    let namespace = namespace(&bramble, &who.user, "", &query.namespace)?;
-    let state = bramble.seen_state();
+    let namespace = namespace(&bramble, &signed_in.user, "", &query.namespace)?;
+    let state = bramble.displayed_state();
     let memory = bramble.memory();
     let mut statuses = views::function_statuses(&state, &memory, namespace);
-    statuses.retain(|status| may_view_listed(&state, &who.user, &format!("{}.{namespace}", status.name)));
+    statuses
+        .retain(|status| may_view_listed(&state, &signed_in.user, &format!("{}.{namespace}", status.name)));
     Ok(Json(statuses.into_iter().map(labelled).collect()))
 }
 
@@ -91,47 +94,47 @@ struct UsageQuery {
 
 async fn status(
     State(bramble): State<Bramble>,
-    Extension(who): Extension<SignedIn>,
+    Extension(signed_in): Extension<SignedIn>,
     Path(name): Path<String>,
-    Query(query): Asked,
+    Query(query): NamespaceParam,
     Query(UsageQuery { usage }): Query<UsageQuery>,
 ) -> Result<Json<FunctionStatus>, ApiError> {
-    let namespace = namespace(&bramble, &who.user, "", &query.namespace)?;
-    let full = existing_name(&name, namespace)?;
-    let state = bramble.seen_state();
-    if !may_view_function(&state, &who.user, &full) {
+    let namespace = namespace(&bramble, &signed_in.user, "", &query.namespace)?;
+    let full_name = existing_name(&name, namespace)?;
+    let state = bramble.displayed_state();
+    if !may_view_function(&state, &signed_in.user, &full_name) {
         return Err(Private.into());
     }
     let memory = bramble.memory();
-    let mut status =
-        views::function_status(&state, &memory, &full).ok_or_else(|| no_such_function(&name, namespace))?;
+    let mut status = views::function_status(&state, &memory, &full_name)
+        .ok_or_else(|| no_such_function(&name, namespace))?;
     if matches!(usage.as_str(), "1" | "true") {
-        status.usage = views::function_usage(&state, &memory, &full);
+        status.usage = views::function_usage(&state, &memory, &full_name);
     }
     Ok(Json(labelled(status)))
 }
 
 async fn create(
     State(functions): State<Functions>,
-    Extension(who): Extension<SignedIn>,
-    Query(query): Asked,
+    Extension(signed_in): Extension<SignedIn>,
+    Query(query): NamespaceParam,
     body: Bytes,
 ) -> Result<StatusCode, ApiError> {
-    save(&functions, &who, &query, &body, Expect::Absent).await
+    save(&functions, &signed_in, &query, &body, Expect::Absent).await
 }
 
 async fn update(
     State(functions): State<Functions>,
-    Extension(who): Extension<SignedIn>,
-    Query(query): Asked,
+    Extension(signed_in): Extension<SignedIn>,
+    Query(query): NamespaceParam,
     body: Bytes,
 ) -> Result<StatusCode, ApiError> {
-    save(&functions, &who, &query, &body, Expect::Present).await
+    save(&functions, &signed_in, &query, &body, Expect::Present).await
 }
 
 async fn save(
     functions: &Functions,
-    who: &SignedIn,
+    signed_in: &SignedIn,
     query: &NamespaceQuery,
     body: &[u8],
     expect: Expect,
@@ -139,16 +142,16 @@ async fn save(
     let mut deployment: FunctionDeployment = read_openfaas_json(body)?;
     if let Some(labels) = &mut deployment.labels {
         // Clients send this label back after reading it from a status, possibly that of another function.
-        labels.remove(FUNCTION);
+        labels.remove(FUNCTION_LABEL);
     }
     let bramble = &functions.bramble;
-    let namespace = namespace(bramble, &who.user, &deployment.namespace, &query.namespace)?;
+    let namespace = namespace(bramble, &signed_in.user, &deployment.namespace, &query.namespace)?;
     let spec = Arc::new(validate(functions, &deployment, namespace).await?);
     let mut action = Action::Function(match deployment.source.take().map(Arc::new) {
         Some(source) => FunctionAction::DeploySource { spec, source, expect },
         None => FunctionAction::PutFunction { spec, expect },
     });
-    functions.packages.prepare(&who.user, &action).await?;
+    functions.packages.prepare(&signed_in.user, &action).await?;
     let _shared = functions.deploying.read().await;
     if let Action::Function(
         FunctionAction::DeploySource { spec, .. } | FunctionAction::PutFunction { spec, .. },
@@ -157,7 +160,7 @@ async fn save(
     {
         Arc::make_mut(spec).keep_pinned(&before.spec);
     }
-    bramble.change(&who.user, action).await?;
+    bramble.change(&signed_in.user, action).await?;
     Ok(StatusCode::ACCEPTED)
 }
 
@@ -183,7 +186,7 @@ pub(in crate::functions) async fn validate(
     }
     refresh_images(bramble, &functions.bulk, &spec.image).await;
     if deployment.source.is_none() && source::is_missing(&bramble.state(), &spec) {
-        return Err(ApiError::bad_request(source::needed_by(&spec.image)));
+        return Err(ApiError::bad_request(source::missing_source_error(&spec.image)));
     }
     Ok(spec)
 }
@@ -198,12 +201,12 @@ fn invalid_deployment(error: &SpecError) -> ApiError {
 
 async fn remove(
     State(bramble): State<Bramble>,
-    Extension(who): Extension<SignedIn>,
-    Query(query): Asked,
+    Extension(signed_in): Extension<SignedIn>,
+    Query(query): NamespaceParam,
     body: Bytes,
 ) -> Result<StatusCode, ApiError> {
     let request: DeleteFunctionRequest = read_openfaas_json(&body)?;
-    let namespace = namespace(&bramble, &who.user, &request.namespace, &query.namespace)?;
+    let namespace = namespace(&bramble, &signed_in.user, &request.namespace, &query.namespace)?;
     if request.function_name.is_empty() {
         return Err(ApiError::bad_request(message!(
             "functions.name-required",
@@ -212,7 +215,7 @@ async fn remove(
     }
     let name = existing_name(&request.function_name, namespace)?;
     bramble
-        .change(&who.user, FunctionAction::RemoveFunction { name })
+        .change(&signed_in.user, FunctionAction::RemoveFunction { name })
         .await?;
     Ok(StatusCode::ACCEPTED)
 }

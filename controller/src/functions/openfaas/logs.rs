@@ -40,7 +40,7 @@ use tokio_util::{
 };
 use transport::{Client, Peer};
 
-use super::log_order::Ordered;
+use super::log_order::ReorderBuffer;
 use crate::{
     access::{Permits, auth::Auth},
     functions::Functions,
@@ -77,13 +77,13 @@ fn read(query: &str) -> Result<LogsRequest, ApiError> {
             "namespace" => namespace = value.into_owned(),
             "instance" => {
                 let replica = || value.parse::<ReplicaId>();
-                let wrong = |_| {
+                let invalid = |_| {
                     ApiError::bad_request(message!(
                         "logs.instance-invalid",
                         "invalid instance: use a replica name such as r12"
                     ))
                 };
-                instance = (!value.is_empty()).then(replica).transpose().map_err(wrong)?;
+                instance = (!value.is_empty()).then(replica).transpose().map_err(invalid)?;
             }
             "tail" => {
                 let lines = value.parse::<i64>();
@@ -97,13 +97,13 @@ fn read(query: &str) -> Result<LogsRequest, ApiError> {
             }
             "since" if value.is_empty() => since = None,
             "since" => {
-                let wrong = || {
+                let invalid = || {
                     ApiError::bad_request(message!(
                         "logs.since-invalid",
                         "invalid since: use an RFC 3339 time such as 2026-11-21T10:20:30Z"
                     ))
                 };
-                since = Some(Timestamp::from_rfc3339(&value).ok_or_else(wrong)?);
+                since = Some(Timestamp::from_rfc3339(&value).ok_or_else(invalid)?);
             }
             "follow" => follow = is_true(&value),
             // This parameter is a Bramble extension. `tail` cannot request zero lines, because clients send 0 to mean
@@ -144,30 +144,32 @@ async fn logs(
     headers: HeaderMap,
     RawQuery(query): RawQuery,
 ) -> Result<Response, ApiError> {
-    let wanted = read(&query.unwrap_or_default())?;
+    let request = read(&query.unwrap_or_default())?;
     let state = bramble.state();
-    if !may_view_function(&state, &user, &wanted.function) {
+    if !may_view_function(&state, &user, &request.function) {
         return Err(Private.into());
     }
-    if state.function(&wanted.function).is_none() {
+    if state.function(&request.function).is_none() {
         return Err(ApiError::not_found(message!(
             "functions.not-found",
             "function {name} not found",
-            name = wanted.function
+            name = request.function
         )));
     }
     drop(state);
-    let permit = log_streams.take(&user, 1, STREAMS_PER_USER).ok_or_else(|| {
-        let message = message!(
-            "logs.too-many-open",
-            "too many logs are open ({per_user} per user, {total} in total): close some and try again",
-            per_user = STREAMS_PER_USER,
-            total = MAX_LOG_STREAMS
-        );
-        ApiError::with_status(StatusCode::TOO_MANY_REQUESTS, message)
-    })?;
+    let permit = log_streams
+        .try_acquire(&user, 1, STREAMS_PER_USER)
+        .ok_or_else(|| {
+            let message = message!(
+                "logs.too-many-open",
+                "too many logs are open ({per_user} per user, {total} in total): close some and try again",
+                per_user = STREAMS_PER_USER,
+                total = MAX_LOG_STREAMS
+            );
+            ApiError::with_status(StatusCode::TOO_MANY_REQUESTS, message)
+        })?;
     let closing = bramble.closing.clone();
-    let (mut states, function) = (bramble.raft.watch(), wanted.function.clone());
+    let (mut states, function) = (bramble.raft.watch(), request.function.clone());
     let ended = async move {
         let _permit = permit;
         tokio::select! {
@@ -176,7 +178,7 @@ async fn logs(
             _ = states.wait_for(|state| !may_view_function(state, &user, &function)) => {}
         }
     };
-    let collector = LogCollector::new(bramble, bulk, wanted);
+    let collector = LogCollector::new(bramble, bulk, request);
     let lines = stream::unfold(collector, |mut collector| async {
         let line = collector.next().await?;
         Some((Ok::<_, io::Error>(Bytes::from(line + "\n")), collector))
@@ -192,16 +194,16 @@ async fn logs(
 struct LogCollector {
     bramble: Bramble,
     bulk: Client,
-    wanted: LogsRequest,
-    open: SelectAll<BoxStream<'static, NodeLines>>,
+    request: LogsRequest,
+    streams: SelectAll<BoxStream<'static, NodeLines>>,
     /// The nodes with an open stream. Unless the client follows the log, this includes those whose stream has ended.
-    asked: BTreeSet<NodeId>,
+    requested: BTreeSet<NodeId>,
     /// The time of the last line received from each node, by the node's own clock.
-    heard: BTreeMap<NodeId, Timestamp>,
+    last_timestamps: BTreeMap<NodeId, Timestamp>,
     /// Lines that are held back in case another replica sends earlier ones.
-    waiting: Ordered,
-    look: Interval,
-    first: bool,
+    buffer: ReorderBuffer,
+    check_interval: Interval,
+    is_first_check: bool,
 }
 
 /// An item from a node's stream.
@@ -212,95 +214,95 @@ enum NodeLines {
 
 /// The fields of a line by which it is sorted.
 #[derive(Deserialize)]
-struct Written<'a> {
+struct LineTimestamp<'a> {
     timestamp: &'a str,
 }
 
 impl LogCollector {
-    fn new(bramble: Bramble, bulk: Client, wanted: LogsRequest) -> Self {
-        let mut look = interval(CHECK_INTERVAL);
-        look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    fn new(bramble: Bramble, bulk: Client, request: LogsRequest) -> Self {
+        let mut check_interval = interval(CHECK_INTERVAL);
+        check_interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut collector = Self {
             bramble,
             bulk,
-            wanted,
-            open: SelectAll::new(),
-            asked: BTreeSet::new(),
-            heard: BTreeMap::new(),
-            waiting: Ordered::default(),
-            look,
-            first: true,
+            request,
+            streams: SelectAll::new(),
+            requested: BTreeSet::new(),
+            last_timestamps: BTreeMap::new(),
+            buffer: ReorderBuffer::default(),
+            check_interval,
+            is_first_check: true,
         };
-        collector.ask();
+        collector.open_streams();
         collector
     }
 
     /// Opens a stream from every running node that does not have one yet, even if it currently has no replica. A
     /// followed function may move, and a failed replica may be gone from the state while its last lines still exist.
-    fn ask(&mut self) {
+    fn open_streams(&mut self) {
         let state = self.bramble.state();
         let up = state
             .nodes()
             .iter()
             .filter(|(_, node)| node.phase == NodePhase::Up);
         for (id, node) in up {
-            if !self.asked.insert(*id) {
+            if !self.requested.insert(*id) {
                 continue;
             }
-            let mut wanted = self.wanted.clone();
-            if !self.first {
+            let mut request = self.request.clone();
+            if !self.is_first_check {
                 // Skip lines that were received already.
                 let after = |last: &Timestamp| last.after(Duration::from_millis(1));
-                let heard = self.heard.get(id).map(after);
-                wanted.since = heard.or(wanted.since);
+                let resume_at = self.last_timestamps.get(id).map(after);
+                request.since = resume_at.or(request.since);
                 // If the client wants no earlier lines, that applies to every node.
-                wanted.tail = wanted.tail.filter(|tail| *tail == 0 && heard.is_none());
+                request.tail = request.tail.filter(|tail| *tail == 0 && resume_at.is_none());
             }
             let peer = Peer {
                 id: *id,
                 address: node.facts.address,
             };
-            let (bulk, question) = (self.bulk.clone(), Bytes::from(encode(&wanted)));
+            let (bulk, body) = (self.bulk.clone(), Bytes::from(encode(&request)));
             let id = *id;
-            let lines = stream::once(async move { lines_of(&bulk, peer, question).await })
+            let lines = stream::once(async move { fetch_lines(&bulk, peer, body).await })
                 .flatten()
                 .map(move |line| NodeLines::Line(id, line));
-            self.open
+            self.streams
                 .push(lines.chain(stream::iter([NodeLines::End(id)])).boxed());
         }
-        self.first = false;
+        self.is_first_check = false;
     }
 
     /// Returns the next line, or `None` after the last one.
     async fn next(&mut self) -> Option<String> {
-        let follows = self.wanted.follow;
+        let follows = self.request.follow;
         loop {
-            let due = self.waiting.due().filter(|_| follows);
-            if self.waiting.is_full() || due.is_some_and(|due| due <= Instant::now()) {
-                return self.waiting.first();
+            let due = self.buffer.due().filter(|_| follows);
+            if self.buffer.is_full() || due.is_some_and(|due| due <= Instant::now()) {
+                return self.buffer.pop();
             }
-            let heard = tokio::select! {
-                Some(heard) = self.open.next(), if !self.open.is_empty() => heard,
+            let item = tokio::select! {
+                Some(item) = self.streams.next(), if !self.streams.is_empty() => item,
                 () = sleep_until(due.unwrap_or_else(Instant::now).into()), if due.is_some() => continue,
-                _ = self.look.tick(), if follows => {
-                    self.ask();
+                _ = self.check_interval.tick(), if follows => {
+                    self.open_streams();
                     continue;
                 }
                 // All streams have ended.
-                else => return self.waiting.first(),
+                else => return self.buffer.pop(),
             };
-            match heard {
+            match item {
                 NodeLines::Line(id, line) => {
                     let written = serde_json::from_str(&line).ok();
                     let written = written
-                        .and_then(|Written { timestamp }| Timestamp::from_rfc3339(timestamp))
-                        .or(self.heard.get(&id).copied())
+                        .and_then(|LineTimestamp { timestamp }| Timestamp::from_rfc3339(timestamp))
+                        .or(self.last_timestamps.get(&id).copied())
                         .unwrap_or_default();
-                    self.heard.insert(id, written);
-                    self.waiting.put(line, written, Instant::now());
+                    self.last_timestamps.insert(id, written);
+                    self.buffer.push(line, written, Instant::now());
                 }
                 // The stream is reopened as soon as the node is up.
-                NodeLines::End(id) if self.wanted.follow => _ = self.asked.remove(&id),
+                NodeLines::End(id) if self.request.follow => _ = self.requested.remove(&id),
                 NodeLines::End(_) => {}
             }
         }
@@ -308,15 +310,15 @@ impl LogCollector {
 }
 
 /// Returns one node's lines, or none if it does not respond.
-async fn lines_of(bulk: &Client, peer: Peer, question: Bytes) -> impl Stream<Item = String> + use<> {
-    let request = Request::post(LOGS_PATH).body(transport::Body::from(question));
-    let answer = match request {
+async fn fetch_lines(bulk: &Client, peer: Peer, body: Bytes) -> impl Stream<Item = String> + use<> {
+    let request = Request::post(LOGS_PATH).body(transport::Body::from(body));
+    let response = match request {
         Ok(request) => bulk.request(peer, request).await.ok(),
         Err(_) => None,
     };
-    let answer = answer.filter(|answer| answer.status().is_success());
-    let lines = answer.map(|answer| {
-        let bytes = answer.into_body().into_data_stream().map_err(io::Error::other);
+    let response = response.filter(|response| response.status().is_success());
+    let lines = response.map(|response| {
+        let bytes = response.into_body().into_data_stream().map_err(io::Error::other);
         let codec = LinesCodec::new_with_max_length(MAX_JSON_BYTES);
         FramedRead::new(StreamReader::new(bytes), codec)
     });
@@ -357,14 +359,17 @@ mod tests {
 
     #[test]
     fn queries_from_official_clients_are_parsed() {
-        let wanted =
+        let request =
             read("name=env&namespace=&follow=1&tail=-1&since=2026-11-21T10%3A20%3A30%2B01%3A00").unwrap();
-        assert_eq!(wanted.function.to_string(), "env.openfaas-fn");
-        assert_eq!((wanted.follow, wanted.tail, wanted.instance), (true, None, None));
-        assert_eq!(wanted.since.unwrap().to_rfc3339(), "2026-11-21T09:20:30Z");
-        let wanted = read("name=a&name=env&tail=3&instance=r7&follow=false").unwrap();
-        assert_eq!((wanted.function.name(), wanted.tail), ("env", Some(3)));
-        assert_eq!((wanted.instance, wanted.follow), (Some(ReplicaId(7)), false));
+        assert_eq!(request.function.to_string(), "env.openfaas-fn");
+        assert_eq!(
+            (request.follow, request.tail, request.instance),
+            (true, None, None)
+        );
+        assert_eq!(request.since.unwrap().to_rfc3339(), "2026-11-21T09:20:30Z");
+        let request = read("name=a&name=env&tail=3&instance=r7&follow=false").unwrap();
+        assert_eq!((request.function.name(), request.tail), ("env", Some(3)));
+        assert_eq!((request.instance, request.follow), (Some(ReplicaId(7)), false));
         assert_eq!(
             read("name=env&tail=0").unwrap().tail,
             None,

@@ -6,7 +6,7 @@ use api::{
     FunctionName, Message, ToMessage,
     functions::{
         openfaas::Secret,
-        secrets::{MAX_SECRET_BYTES, SecretError, SecretInUse, SecretListing, check_name, kept},
+        secrets::{MAX_SECRET_BYTES, SecretError, SecretInUse, SecretListing, check_name, normalise_value},
     },
     ids::DEFAULT_NAMESPACE,
     message,
@@ -71,12 +71,12 @@ pub(crate) fn routes() -> Vec<Route<Functions>> {
 /// Lists the names. Values are never returned.
 async fn list(
     State(bramble): State<Bramble>,
-    Extension(who): Extension<SignedIn>,
+    Extension(signed_in): Extension<SignedIn>,
     Query(query): Query<NamespaceQuery>,
 ) -> Result<Json<Vec<SecretListing>>, ApiError> {
-    let namespace = namespace(&bramble, &who.user, "", &query.namespace)?;
+    let namespace = namespace(&bramble, &signed_in.user, "", &query.namespace)?;
     let state = bramble.state();
-    let its = state
+    let names = state
         .secrets()
         .keys()
         .filter(|name| name.namespace() == namespace);
@@ -84,21 +84,21 @@ async fn list(
         name: name.name().to_owned(),
         namespace: name.namespace().to_owned(),
     };
-    Ok(Json(its.map(listing).collect()))
+    Ok(Json(names.map(listing).collect()))
 }
 
 async fn in_use(
     State(bramble): State<Bramble>,
-    Extension(who): Extension<SignedIn>,
+    Extension(signed_in): Extension<SignedIn>,
 ) -> Json<Vec<SecretInUse>> {
     let state = bramble.state();
     let mut users = users(&state);
     for name in state.secrets().keys() {
         users.entry(name.clone()).or_default();
     }
-    users.retain(|name, _| may_view_namespace(&state, &who.user, name.namespace()));
+    users.retain(|name, _| may_view_namespace(&state, &signed_in.user, name.namespace()));
     for functions in users.values_mut() {
-        functions.retain(|function| may_view_function(&state, &who.user, function));
+        functions.retain(|function| may_view_function(&state, &signed_in.user, function));
     }
     let listed = users.into_iter().map(|(name, functions)| SecretInUse {
         name: name.name().to_owned(),
@@ -107,7 +107,7 @@ async fn in_use(
         used_by: functions.iter().map(ToString::to_string).collect(),
         may_change: permissions::check(
             &state,
-            &who.user,
+            &signed_in.user,
             &Action::Function(FunctionAction::RemoveSecret { name }),
         )
         .is_ok(),
@@ -119,33 +119,33 @@ async fn in_use(
 async fn create(
     State(bramble): State<Bramble>,
     State(vault): State<Vault>,
-    Extension(who): Extension<SignedIn>,
+    Extension(signed_in): Extension<SignedIn>,
     Query(query): Query<NamespaceQuery>,
     body: Bytes,
 ) -> Result<StatusCode, ApiError> {
-    save(&bramble, &vault, &who, &query, &body, Expect::Absent).await
+    save(&bramble, &vault, &signed_in, &query, &body, Expect::Absent).await
 }
 
 async fn update(
     State(bramble): State<Bramble>,
     State(vault): State<Vault>,
-    Extension(who): Extension<SignedIn>,
+    Extension(signed_in): Extension<SignedIn>,
     Query(query): Query<NamespaceQuery>,
     body: Bytes,
 ) -> Result<StatusCode, ApiError> {
-    save(&bramble, &vault, &who, &query, &body, Expect::Present).await
+    save(&bramble, &vault, &signed_in, &query, &body, Expect::Present).await
 }
 
 async fn save(
     bramble: &Bramble,
     vault: &Vault,
-    who: &SignedIn,
+    signed_in: &SignedIn,
     query: &NamespaceQuery,
     body: &[u8],
     expect: Expect,
 ) -> Result<StatusCode, ApiError> {
     let mut secret: Secret = read_openfaas_json(body)?;
-    let namespace = namespace(bramble, &who.user, &secret.namespace, &query.namespace)?;
+    let namespace = namespace(bramble, &signed_in.user, &secret.namespace, &query.namespace)?;
     let name = SecretName::new(namespace, &secret.name);
     if secret.name.is_empty() {
         return Err(ApiError::bad_request(message!(
@@ -167,7 +167,7 @@ async fn save(
     };
     secret.value.zeroize();
     secret.raw_value.zeroize();
-    let value = Zeroizing::new(kept(sent).map_err(|error| {
+    let value = Zeroizing::new(normalise_value(sent).map_err(|error| {
         let status = match error {
             SecretError::TooLong => StatusCode::PAYLOAD_TOO_LARGE,
             _ => StatusCode::BAD_REQUEST,
@@ -183,19 +183,19 @@ async fn save(
     }
     let value = vault.seal(&bramble.state(), &name, &value)?;
     let action = FunctionAction::PutSecret { name, value, expect };
-    bramble.change(&who.user, action).await?;
+    bramble.change(&signed_in.user, action).await?;
     Ok(StatusCode::ACCEPTED)
 }
 
 /// Removes a secret even if functions use it. The response lists those functions and the consequences.
 async fn remove(
     State(bramble): State<Bramble>,
-    Extension(who): Extension<SignedIn>,
+    Extension(signed_in): Extension<SignedIn>,
     Query(query): Query<NamespaceQuery>,
     body: Bytes,
 ) -> Result<(StatusCode, PlainText), ApiError> {
     let secret: Secret = read_openfaas_json(&body)?;
-    let namespace = namespace(&bramble, &who.user, &secret.namespace, &query.namespace)?;
+    let namespace = namespace(&bramble, &signed_in.user, &secret.namespace, &query.namespace)?;
     if secret.name.is_empty() {
         return Err(ApiError::bad_request(message!(
             "secrets.name-missing",
@@ -203,9 +203,9 @@ async fn remove(
         )));
     }
     let name = SecretName::new(namespace, &secret.name);
-    let message = missed(&bramble.state(), &name);
+    let message = removal_warning(&bramble.state(), &name);
     bramble
-        .change(&who.user, FunctionAction::RemoveSecret { name })
+        .change(&signed_in.user, FunctionAction::RemoveSecret { name })
         .await?;
     Ok((StatusCode::ACCEPTED, PlainText(message)))
 }
@@ -230,21 +230,23 @@ fn users(state: &cluster::State) -> BTreeMap<SecretName, BTreeSet<&FunctionName>
 }
 
 /// Returns a warning about the functions that still use a removed secret, or an empty message if there are none.
-fn missed(state: &cluster::State, secret: &SecretName) -> Message {
+fn removal_warning(state: &cluster::State, secret: &SecretName) -> Message {
     let functions = users(state).remove(secret).unwrap_or_default();
     let functions: Vec<&str> = functions.into_iter().map(FunctionName::name).collect();
     let names = functions.join(", ");
-    match is_broker(secret) {
-        _ if names.is_empty() => Message::default(),
-        true => message!(
+    if names.is_empty() {
+        Message::default()
+    } else if is_broker(secret) {
+        message!(
             "secrets.broker-removed",
             "MQTT messages no longer call these functions: {names}.",
             names
-        ),
-        false => message!(
+        )
+    } else {
+        message!(
             "secrets.removed-in-use",
             "This secret is still used by: {names}. Running replicas keep its value, but new replicas cannot start until you create the secret again or deploy the function without it.",
             names
-        ),
+        )
     }
 }

@@ -87,8 +87,8 @@ pub(super) fn token(json: &[u8]) -> Option<String> {
         #[serde(default)]
         access_token: String,
     }
-    let answer: TokenResponse = serde_json::from_slice(json).ok()?;
-    [answer.token, answer.access_token]
+    let response: TokenResponse = serde_json::from_slice(json).ok()?;
+    [response.token, response.access_token]
         .into_iter()
         .find(|text| !text.is_empty())
 }

@@ -38,7 +38,7 @@ use manifest::{Entry, Manifest};
 use crate::outbound::{FetchError, HttpResponse, fetch, retry_after};
 
 /// Time limit for a whole look-up. Even a slow school connection handles a few small requests in a fraction of this.
-const LIMIT: Duration = Duration::from_secs(30);
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The maximum number of redirects. Registries redirect blob requests to a file store.
 const MAX_REDIRECTS: usize = 4;
@@ -77,14 +77,14 @@ pub(crate) enum RegistryError {
         with_credentials: bool,
     },
     /// Too many requests.
-    TooMany {
+    RateLimited {
         /// The registry.
         registry: String,
         /// The pause that the registry requested, if any.
         pause: Option<Duration>,
     },
     /// The response is not a valid registry response.
-    Strange {
+    InvalidResponse {
         /// The registry.
         registry: String,
         /// The problem.
@@ -133,12 +133,12 @@ impl ToMessage for RegistryError {
                 "{registry} denied access without credentials: the image is private or does not exist",
                 registry
             ),
-            Self::TooMany { registry, .. } => message!(
+            Self::RateLimited { registry, .. } => message!(
                 "images.registry-rate-limited",
                 "{registry} is rate-limiting requests",
                 registry
             ),
-            Self::Strange { registry, what } => message!(
+            Self::InvalidResponse { registry, what } => message!(
                 "images.registry-unexpected",
                 "{registry} sent an unexpected response: {what}",
                 registry,
@@ -149,7 +149,7 @@ impl ToMessage for RegistryError {
 }
 
 /// The state of one look-up at a registry.
-struct Visit<'a> {
+struct Lookup<'a> {
     reference: &'a Reference,
     credentials: Option<&'a RegistryCredentials>,
     /// The `Authorization` header for each origin (scheme, host and port) that has required one.
@@ -166,69 +166,71 @@ pub(crate) async fn look_up(
     credentials: Option<&RegistryCredentials>,
     now: Timestamp,
 ) -> Result<ImageFacts, RegistryError> {
-    let mut visit = Visit {
+    let mut lookup = Lookup {
         reference,
         credentials,
         authorizations: HashMap::new(),
     };
-    match timeout(LIMIT, visit.look_up(known, now)).await {
+    match timeout(LOOKUP_TIMEOUT, lookup.look_up(known, now)).await {
         Ok(found) => found,
-        Err(_) => Err(visit.unreachable(message!(
+        Err(_) => Err(lookup.unreachable(message!(
             "images.registry-timeout",
             "no response within {seconds} s",
-            seconds = LIMIT.as_secs()
+            seconds = LOOKUP_TIMEOUT.as_secs()
         ))),
     }
 }
 
-impl Visit<'_> {
+impl Lookup<'_> {
     async fn look_up(
         &mut self,
         known: &[Arc<ImageFacts>],
         now: Timestamp,
     ) -> Result<ImageFacts, RegistryError> {
-        let wanted = self.reference.digest().unwrap_or(self.reference.tag());
-        let path = format!("/v2/{}/manifests/{wanted}", self.reference.repository());
+        let tag_or_digest = self.reference.digest().unwrap_or(self.reference.tag());
+        let path = format!("/v2/{}/manifests/{tag_or_digest}", self.reference.repository());
         if !known.is_empty()
             && let Some(digest) = self.digest(&path).await?
-            && let Some(same) = known.iter().find(|facts| facts.digest == digest)
+            && let Some(cached) = known.iter().find(|facts| facts.digest == digest)
         {
             return Ok(ImageFacts {
                 resolved_at: now,
-                ..same.as_ref().clone()
+                ..cached.as_ref().clone()
             });
         }
-        let answer = self.ask(&Method::GET, &path).await?;
-        let digest = sha256(&answer.body);
-        if wanted.starts_with("sha256:") && wanted != digest {
-            return Err(self.strange(message!(
+        let response = self.request(&Method::GET, &path).await?;
+        let digest = sha256(&response.body);
+        if tag_or_digest.starts_with("sha256:") && tag_or_digest != digest {
+            return Err(self.invalid_response(message!(
                 "images.registry-digest-mismatch",
                 "the image does not match the requested digest"
             )));
         }
-        let variants = match Manifest::parse(&answer.body).map_err(|what| self.strange(what))? {
-            Manifest::Image { config, size_bytes } => {
-                let bytes = self.blob(&config).await?;
-                let platform = manifest::platform_of(&bytes).map_err(|what| self.strange(what))?;
-                let variant = ImageVariant {
-                    ids: [config, digest.clone()].into(),
-                    size_bytes,
-                    ..ImageVariant::default()
-                };
-                [(platform, variant)].into()
-            }
-            Manifest::List(entries) => {
-                let variant = |entry: Entry| {
+        let variants =
+            match Manifest::parse(&response.body).map_err(|reason| self.invalid_response(reason))? {
+                Manifest::Image { config, size_bytes } => {
+                    let bytes = self.blob(&config).await?;
+                    let platform =
+                        manifest::platform_of(&bytes).map_err(|reason| self.invalid_response(reason))?;
                     let variant = ImageVariant {
-                        ids: [entry.digest].into(),
+                        ids: [config, digest.clone()].into(),
+                        size_bytes,
                         ..ImageVariant::default()
                     };
-                    (entry.platform, variant)
-                };
-                // Engines use the first entry if several have the same platform.
-                entries.into_iter().rev().map(variant).collect()
-            }
-        };
+                    [(platform, variant)].into()
+                }
+                Manifest::List(entries) => {
+                    let variant = |entry: Entry| {
+                        let variant = ImageVariant {
+                            ids: [entry.digest].into(),
+                            ..ImageVariant::default()
+                        };
+                        (entry.platform, variant)
+                    };
+                    // Engines use the first entry if several have the same platform.
+                    entries.into_iter().rev().map(variant).collect()
+                }
+            };
         Ok(ImageFacts {
             digest,
             source: ImageSource::Registry,
@@ -240,45 +242,45 @@ impl Visit<'_> {
 
     /// Returns the digest of the manifest at `path`, or `None` if the registry does not report it for a HEAD request.
     async fn digest(&mut self, path: &str) -> Result<Option<String>, RegistryError> {
-        match self.ask(&Method::HEAD, path).await {
-            Ok(answer) => {
-                let digest = answer.headers.get(DIGEST).and_then(|value| value.to_str().ok());
+        match self.request(&Method::HEAD, path).await {
+            Ok(response) => {
+                let digest = response.headers.get(DIGEST).and_then(|value| value.to_str().ok());
                 Ok(digest.map(str::to_owned))
             }
-            Err(RegistryError::Strange { .. }) => Ok(None),
+            Err(RegistryError::InvalidResponse { .. }) => Ok(None),
             Err(error) => Err(error),
         }
     }
 
     async fn blob(&mut self, digest: &str) -> Result<Vec<u8>, RegistryError> {
         let path = format!("/v2/{}/blobs/{digest}", self.reference.repository());
-        let answer = self.ask(&Method::GET, &path).await?;
-        if sha256(&answer.body) != digest {
-            return Err(self.strange(message!(
+        let response = self.request(&Method::GET, &path).await?;
+        if sha256(&response.body) != digest {
+            return Err(self.invalid_response(message!(
                 "images.registry-config-damaged",
                 "the image's configuration is damaged"
             )));
         }
-        Ok(answer.body)
+        Ok(response.body)
     }
 
     /// Requests `path`, follows redirects, and authenticates to each server that requires it. Only the registry itself
     /// can ask for the user's credentials. Requests to other servers are anonymous.
-    async fn ask(&mut self, method: &Method, path: &str) -> Result<HttpResponse, RegistryError> {
+    async fn request(&mut self, method: &Method, path: &str) -> Result<HttpResponse, RegistryError> {
         let mut url = self.url(path)?;
-        let home = url.origin();
+        let registry_origin = url.origin();
         let mut redirects = 0;
         let mut challenged = false;
         loop {
             let origin = url.origin();
             let authorization = self.authorizations.get(&origin).map(String::as_str);
-            let answer = self.fetch(method, &url, ACCEPTED, authorization).await?;
-            let refusal = match answer.status {
-                StatusCode::OK => return Ok(answer),
+            let response = self.fetch(method, &url, ACCEPTED, authorization).await?;
+            let refusal = match response.status {
+                StatusCode::OK => return Ok(response),
                 StatusCode::UNAUTHORIZED if !challenged => {
                     challenged = true;
-                    let credentials = self.credentials.filter(|_| origin == home);
-                    match self.authorize(&url, &answer.headers, credentials).await {
+                    let credentials = self.credentials.filter(|_| origin == registry_origin);
+                    match self.authorize(&url, &response.headers, credentials).await {
                         Ok(authorization) => {
                             self.authorizations.insert(origin, authorization);
                             continue;
@@ -289,13 +291,13 @@ impl Visit<'_> {
                 status if status.is_redirection() && redirects < MAX_REDIRECTS => {
                     redirects += 1;
                     challenged = false;
-                    url = self.redirected(&url, &answer.headers)?;
+                    url = self.redirect_target(&url, &response.headers)?;
                     continue;
                 }
-                status => self.refused(status, &answer.headers),
+                status => self.status_error(status, &response.headers),
             };
             return Err(match refusal {
-                RegistryError::Denied { .. } if origin != home => RegistryError::Denied {
+                RegistryError::Denied { .. } if origin != registry_origin => RegistryError::Denied {
                     registry: url[url::Position::BeforeHost..url::Position::AfterPort].to_owned(),
                     with_credentials: false,
                 },
@@ -315,7 +317,7 @@ impl Visit<'_> {
             "https"
         };
         format!("{scheme}://{registry}{path}").parse().map_err(|_| {
-            self.strange(message!(
+            self.invalid_response(message!(
                 "images.registry-address-invalid",
                 "`{registry}` is not a valid address",
                 registry
@@ -323,12 +325,12 @@ impl Visit<'_> {
         })
     }
 
-    fn redirected(&self, from: &Url, headers: &HeaderMap) -> Result<Url, RegistryError> {
+    fn redirect_target(&self, from: &Url, headers: &HeaderMap) -> Result<Url, RegistryError> {
         let location = headers.get(header::LOCATION);
         location
             .and_then(|location| redirect::target(from, location.to_str().ok()?))
             .ok_or_else(|| {
-                self.strange(message!(
+                self.invalid_response(message!(
                     "images.registry-redirect-refused",
                     "it redirects to an address that is not allowed"
                 ))
@@ -343,28 +345,31 @@ impl Visit<'_> {
         headers: &HeaderMap,
         credentials: Option<&RegistryCredentials>,
     ) -> Result<String, RegistryError> {
-        let denied = || self.refused(StatusCode::UNAUTHORIZED, headers);
+        let denied = || self.status_error(StatusCode::UNAUTHORIZED, headers);
         let basic = credentials.map(|credentials| {
             let text = format!("{}:{}", credentials.username, credentials.password);
             format!("Basic {}", STANDARD.encode(text))
         });
-        let offers = headers
+        let challenges = headers
             .get_all(header::WWW_AUTHENTICATE)
             .iter()
             .filter_map(|value| value.to_str().ok());
-        let challenge = offers.filter_map(Challenge::parse).next().ok_or_else(denied)?;
+        let challenge = challenges
+            .filter_map(Challenge::parse)
+            .next()
+            .ok_or_else(denied)?;
         let Challenge::Bearer { realm, query } = challenge else {
             return basic.ok_or_else(denied);
         };
         let repository = challenge::repository(url.path()).unwrap_or(self.reference.repository());
         let realm = challenge::token_address(&realm, &query, repository).ok_or_else(|| {
-            self.strange(message!(
+            self.invalid_response(message!(
                 "images.registry-token-address-invalid",
                 "it does not specify a valid address for tokens"
             ))
         })?;
-        if !redirect::may_lead_to(url, &realm) || basic.is_some() && !redirect::is_confidential(&realm) {
-            return Err(self.strange(message!(
+        if !redirect::is_allowed(url, &realm) || basic.is_some() && !redirect::is_confidential(&realm) {
+            return Err(self.invalid_response(message!(
                 "images.registry-unencrypted",
                 "it asks for credentials over an unencrypted connection"
             )));
@@ -378,11 +383,11 @@ impl Visit<'_> {
         let mut redirects = 0;
         loop {
             let basic = basic.filter(|_| url.origin() == realm);
-            let answer = self.fetch(&Method::GET, &url, "*/*", basic).await?;
-            match answer.status {
+            let response = self.fetch(&Method::GET, &url, "*/*", basic).await?;
+            match response.status {
                 StatusCode::OK => {
-                    return challenge::token(&answer.body).ok_or_else(|| {
-                        self.strange(message!(
+                    return challenge::token(&response.body).ok_or_else(|| {
+                        self.invalid_response(message!(
                             "images.registry-token-invalid",
                             "its token is not valid"
                         ))
@@ -390,9 +395,9 @@ impl Visit<'_> {
                 }
                 status if status.is_redirection() && redirects < MAX_REDIRECTS => {
                     redirects += 1;
-                    url = self.redirected(&url, &answer.headers)?;
+                    url = self.redirect_target(&url, &response.headers)?;
                 }
-                status => return Err(self.refused(status, &answer.headers)),
+                status => return Err(self.status_error(status, &response.headers)),
             }
         }
     }
@@ -406,7 +411,7 @@ impl Visit<'_> {
     ) -> Result<HttpResponse, RegistryError> {
         let uri = url.as_str().parse();
         let uri = uri.map_err(|_| {
-            self.strange(message!(
+            self.invalid_response(message!(
                 "images.registry-redirect-refused",
                 "it redirects to an address that is not allowed"
             ))
@@ -417,10 +422,10 @@ impl Visit<'_> {
             value.set_sensitive(true);
             headers.insert(header::AUTHORIZATION, value);
         }
-        let answer = fetch(method, &uri, headers, Bytes::new()).await;
-        answer.map_err(|error| match error {
+        let response = fetch(method, &uri, headers, Bytes::new()).await;
+        response.map_err(|error| match error {
             FetchError::Unreachable(reason) => self.unreachable(reason),
-            FetchError::TooLong => self.strange(message!(
+            FetchError::TooLong => self.invalid_response(message!(
                 "images.registry-response-too-large",
                 "the response is too large for a manifest"
             )),
@@ -441,14 +446,14 @@ impl Visit<'_> {
         }
     }
 
-    fn strange(&self, what: Message) -> RegistryError {
-        RegistryError::Strange {
+    fn invalid_response(&self, what: Message) -> RegistryError {
+        RegistryError::InvalidResponse {
             registry: self.registry(),
             what,
         }
     }
 
-    fn refused(&self, status: StatusCode, headers: &HeaderMap) -> RegistryError {
+    fn status_error(&self, status: StatusCode, headers: &HeaderMap) -> RegistryError {
         let registry = self.registry();
         match status {
             StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => RegistryError::Denied {
@@ -456,11 +461,11 @@ impl Visit<'_> {
                 with_credentials: self.credentials.is_some(),
             },
             StatusCode::NOT_FOUND => RegistryError::NotFound { registry },
-            StatusCode::TOO_MANY_REQUESTS => RegistryError::TooMany {
+            StatusCode::TOO_MANY_REQUESTS => RegistryError::RateLimited {
                 registry,
                 pause: retry_after(headers),
             },
-            status => self.strange(message!("images.registry-status", "status {status}", status)),
+            status => self.invalid_response(message!("images.registry-status", "status {status}", status)),
         }
     }
 }

@@ -4,11 +4,11 @@ use url::{Host, Url};
 
 /// Resolves a redirect from `from`. Returns `None` if it is invalid, or would downgrade to an unencrypted connection.
 pub(super) fn target(from: &Url, location: &str) -> Option<Url> {
-    from.join(location).ok().filter(|to| may_lead_to(from, to))
+    from.join(location).ok().filter(|to| is_allowed(from, to))
 }
 
 /// Whether a response from `from` may send the client to `to`.
-pub(super) fn may_lead_to(from: &Url, to: &Url) -> bool {
+pub(super) fn is_allowed(from: &Url, to: &Url) -> bool {
     matches!((from.scheme(), to.scheme()), (_, "https") | ("http", "http"))
 }
 

@@ -18,7 +18,7 @@ use super::*;
 mod redirects;
 
 #[derive(Clone, Copy, PartialEq)]
-enum Door {
+enum AuthMode {
     Open,
     Basic,
     Token,
@@ -26,18 +26,18 @@ enum Door {
 
 struct Registry {
     address: SocketAddr,
-    door: Door,
+    auth: AuthMode,
     config: Vec<u8>,
     image: Vec<u8>,
     list: Vec<u8>,
     /// The method and tag of each manifest request, such as `GET 1`.
-    asked: Mutex<Vec<String>>,
+    requests: Mutex<Vec<String>>,
 }
 
 const LIST: &str = "application/vnd.oci.image.index.v1+json";
 const IMAGE: &str = "application/vnd.oci.image.manifest.v1+json";
 
-async fn registry(door: Door) -> Arc<Registry> {
+async fn registry(auth: AuthMode) -> Arc<Registry> {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let config = br#"{"os":"linux","architecture":"arm64","variant":"v8"}"#.to_vec();
     let image = serde_json::to_vec(&json!({
@@ -56,15 +56,15 @@ async fn registry(door: Door) -> Arc<Registry> {
     .unwrap();
     let registry = Arc::new(Registry {
         address: listener.local_addr().unwrap(),
-        door,
+        auth,
         config,
         image,
         list,
-        asked: Mutex::default(),
+        requests: Mutex::default(),
     });
     let router = Router::new()
         .route("/token", get(token))
-        .route("/elsewhere/{digest}", get(elsewhere))
+        .route("/elsewhere/{digest}", get(blob_store))
         .fallback(v2)
         .with_state(registry.clone());
     tokio::spawn(async move { serve(listener, router).await });
@@ -89,24 +89,25 @@ async fn token(State(registry): State<Arc<Registry>>, request: Request) -> Respo
         query.contains("service=test") && query.contains("scope=repository%3Ateam%2Fhello%3Apull"),
         "{query}"
     );
-    let shown = request.headers().get(header::AUTHORIZATION);
-    if registry.door == Door::Token && shown.is_none_or(|value| value != "Basic YWRhOmxvdmVsYWNl") {
+    let authorization = request.headers().get(header::AUTHORIZATION);
+    if registry.auth == AuthMode::Token && authorization.is_none_or(|value| value != "Basic YWRhOmxvdmVsYWNl")
+    {
         return StatusCode::UNAUTHORIZED.into_response();
     }
     Json(json!({"access_token": "sesame", "expires_in": 60})).into_response()
 }
 
 /// Simulates the file store that blob requests are redirected to.
-async fn elsewhere(State(registry): State<Arc<Registry>>, Path(_): Path<String>) -> Vec<u8> {
+async fn blob_store(State(registry): State<Arc<Registry>>, Path(_): Path<String>) -> Vec<u8> {
     registry.config.clone()
 }
 
 async fn v2(State(registry): State<Arc<Registry>>, request: Request) -> Response {
-    let shown = request.headers().get(header::AUTHORIZATION);
-    let (wanted, challenge) = match registry.door {
-        Door::Open => (None, String::new()),
-        Door::Basic => (Some("Basic YWRhOmxvdmVsYWNl"), "Basic realm=\"x\"".to_owned()),
-        Door::Token => (
+    let authorization = request.headers().get(header::AUTHORIZATION);
+    let (expected, challenge) = match registry.auth {
+        AuthMode::Open => (None, String::new()),
+        AuthMode::Basic => (Some("Basic YWRhOmxvdmVsYWNl"), "Basic realm=\"x\"".to_owned()),
+        AuthMode::Token => (
             Some("Bearer sesame"),
             format!(
                 "Bearer realm=\"http://{}/token\",service=\"test\"",
@@ -114,7 +115,7 @@ async fn v2(State(registry): State<Arc<Registry>>, request: Request) -> Response
             ),
         ),
     };
-    if wanted.is_some_and(|wanted| shown.is_none_or(|value| value != wanted)) {
+    if expected.is_some_and(|expected| authorization.is_none_or(|value| value != expected)) {
         return Response::builder()
             .status(StatusCode::UNAUTHORIZED)
             .header(header::WWW_AUTHENTICATE, challenge)
@@ -122,41 +123,41 @@ async fn v2(State(registry): State<Arc<Registry>>, request: Request) -> Response
             .unwrap();
     }
     let path = request.uri().path();
-    let is = |end: &str| path == format!("/v2/team/hello/{end}");
-    let with = |kind: &str, bytes: &[u8]| {
+    let path_is = |end: &str| path == format!("/v2/team/hello/{end}");
+    let respond = |kind: &str, bytes: &[u8]| {
         let headers = [
             (header::CONTENT_TYPE.as_str(), kind.to_owned()),
             (DIGEST, sha256(bytes)),
         ];
         (headers, bytes.to_vec()).into_response()
     };
-    if let Some(which) = path.strip_prefix("/v2/team/hello/manifests/") {
-        let asked = format!("{} {which}", request.method());
-        registry.asked.lock().push(asked);
+    if let Some(tag) = path.strip_prefix("/v2/team/hello/manifests/") {
+        let entry = format!("{} {tag}", request.method());
+        registry.requests.lock().push(entry);
     }
-    if is("manifests/busy") {
+    if path_is("manifests/busy") {
         return (StatusCode::TOO_MANY_REQUESTS, [(header::RETRY_AFTER, "900")]).into_response();
     }
-    if is("manifests/1") {
-        with(LIST, &registry.list)
-    } else if is("manifests/single") || is(&format!("manifests/{}", sha256(&registry.image))) {
-        with(IMAGE, &registry.image)
-    } else if is(&format!("manifests/{}", sha256(b"damaged"))) {
-        with(IMAGE, b"other bytes")
-    } else if is(&format!("blobs/{}", sha256(&registry.config))) {
+    if path_is("manifests/1") {
+        respond(LIST, &registry.list)
+    } else if path_is("manifests/single") || path_is(&format!("manifests/{}", sha256(&registry.image))) {
+        respond(IMAGE, &registry.image)
+    } else if path_is(&format!("manifests/{}", sha256(b"damaged"))) {
+        respond(IMAGE, b"other bytes")
+    } else if path_is(&format!("blobs/{}", sha256(&registry.config))) {
         Redirect::temporary("/elsewhere/x").into_response()
     } else {
         StatusCode::NOT_FOUND.into_response()
     }
 }
 
-async fn ask(registry: &Registry, image: &str, password: Option<&str>) -> Result<ImageFacts, String> {
-    ask_knowing(registry, image, &[], password)
+async fn resolve(registry: &Registry, image: &str, password: Option<&str>) -> Result<ImageFacts, String> {
+    resolve_with_known(registry, image, &[], password)
         .await
         .map_err(|error| error.to_string())
 }
 
-async fn ask_knowing(
+async fn resolve_with_known(
     registry: &Registry,
     image: &str,
     known: &[Arc<ImageFacts>],
@@ -172,39 +173,47 @@ async fn ask_knowing(
 
 #[tokio::test]
 async fn manifest_list_provides_all_platforms_in_one_request() {
-    let registry = registry(Door::Open).await;
-    let facts = ask(&registry, ":1", None).await.unwrap();
+    let registry = registry(AuthMode::Open).await;
+    let facts = resolve(&registry, ":1", None).await.unwrap();
     assert_eq!(facts.digest, sha256(&registry.list));
     let platforms: Vec<_> = facts.variants.keys().map(ToString::to_string).collect();
     assert_eq!(platforms, ["linux/arm64", "linux/s390x"]);
     let arm64 = &facts.variants[&"linux/arm64".parse().unwrap()];
     assert_eq!(arm64.ids, [sha256(&registry.image)].into());
-    assert_eq!(*registry.asked.lock(), ["GET 1"]);
+    assert_eq!(*registry.requests.lock(), ["GET 1"]);
 }
 
 #[tokio::test]
 async fn a_known_image_is_checked_without_a_download() {
-    let registry = registry(Door::Token).await;
+    let registry = registry(AuthMode::Token).await;
     let password = Some("lovelace");
-    let known = [Arc::new(ask(&registry, ":1", password).await.unwrap())];
-    registry.asked.lock().clear();
-    let again = ask_knowing(&registry, ":1", &known, password).await.unwrap();
+    let known = [Arc::new(resolve(&registry, ":1", password).await.unwrap())];
+    registry.requests.lock().clear();
+    let again = resolve_with_known(&registry, ":1", &known, password)
+        .await
+        .unwrap();
     assert_eq!(again, *known[0]);
-    assert!(registry.asked.lock().iter().all(|asked| asked == "HEAD 1"));
-    let other = ask_knowing(&registry, ":single", &known, password).await.unwrap();
+    assert!(registry.requests.lock().iter().all(|request| request == "HEAD 1"));
+    let other = resolve_with_known(&registry, ":single", &known, password)
+        .await
+        .unwrap();
     assert_eq!(other.digest, sha256(&registry.image));
-    let refused = ask_knowing(&registry, ":1", &known, None).await.unwrap_err();
-    assert!(matches!(refused, RegistryError::Denied { .. }), "{refused}");
+    let error = resolve_with_known(&registry, ":1", &known, None)
+        .await
+        .unwrap_err();
+    assert!(matches!(error, RegistryError::Denied { .. }), "{error}");
 }
 
 #[tokio::test]
 async fn a_rate_limited_registry_reports_how_long_to_wait() {
-    let registry = registry(Door::Open).await;
-    let known = [Arc::new(ask(&registry, ":1", None).await.unwrap())];
+    let registry = registry(AuthMode::Open).await;
+    let known = [Arc::new(resolve(&registry, ":1", None).await.unwrap())];
     for known in [&known[..], &[]] {
-        let refused = ask_knowing(&registry, ":busy", known, None).await.unwrap_err();
-        let RegistryError::TooMany { pause, .. } = refused else {
-            panic!("{refused}")
+        let error = resolve_with_known(&registry, ":busy", known, None)
+            .await
+            .unwrap_err();
+        let RegistryError::RateLimited { pause, .. } = error else {
+            panic!("{error}")
         };
         assert_eq!(pause, Some(Duration::from_secs(900)));
     }
@@ -212,35 +221,35 @@ async fn a_rate_limited_registry_reports_how_long_to_wait() {
 
 #[tokio::test]
 async fn a_single_images_platform_is_read_from_its_config_after_a_redirect() {
-    let registry = registry(Door::Open).await;
-    let facts = ask(&registry, ":single", None).await.unwrap();
+    let registry = registry(AuthMode::Open).await;
+    let facts = resolve(&registry, ":single", None).await.unwrap();
     assert_eq!(facts.digest, sha256(&registry.image));
     assert!(facts.variants.contains_key(&"linux/arm64".parse().unwrap()));
-    let by_digest = ask(&registry, &format!("@{}", sha256(&registry.image)), None).await;
+    let by_digest = resolve(&registry, &format!("@{}", sha256(&registry.image)), None).await;
     assert_eq!(by_digest.unwrap().digest, facts.digest);
 }
 
 #[tokio::test]
 async fn credentials_are_sent_in_the_form_that_the_registry_requires() {
-    for door in [Door::Basic, Door::Token] {
-        let registry = registry(door).await;
-        assert!(ask(&registry, ":1", Some("lovelace")).await.is_ok());
-        let wrong = ask(&registry, ":1", Some("wrong")).await.unwrap_err();
+    for auth in [AuthMode::Basic, AuthMode::Token] {
+        let registry = registry(auth).await;
+        assert!(resolve(&registry, ":1", Some("lovelace")).await.is_ok());
+        let wrong = resolve(&registry, ":1", Some("wrong")).await.unwrap_err();
         assert!(wrong.contains("with these credentials"), "{wrong}");
-        let none = ask(&registry, ":1", None).await.unwrap_err();
+        let none = resolve(&registry, ":1", None).await.unwrap_err();
         assert!(none.contains("without credentials"), "{none}");
     }
 }
 
 #[tokio::test]
 async fn a_missing_image_is_reported_with_a_message() {
-    let registry = registry(Door::Open).await;
-    let missing = ask(&registry, ":2", None).await.unwrap_err();
+    let registry = registry(AuthMode::Open).await;
+    let missing = resolve(&registry, ":2", None).await.unwrap_err();
     assert!(
         missing.contains("has no image with this name and tag"),
         "{missing}"
     );
-    let damaged = ask(&registry, &format!("@{}", sha256(b"damaged")), None)
+    let damaged = resolve(&registry, &format!("@{}", sha256(b"damaged")), None)
         .await
         .unwrap_err();
     assert!(

@@ -60,7 +60,7 @@ fn no_source(namespace: &str, name: &str) -> ApiError {
     ))
 }
 
-fn not_kept(version: u64) -> ApiError {
+fn version_not_found(version: u64) -> ApiError {
     ApiError::not_found(message!(
         "source.version-not-found",
         "version {version} of the source code is not available",
@@ -85,7 +85,7 @@ async fn version(
     Path((namespace, name, version)): Path<(String, String, u64)>,
 ) -> Result<Json<v1::SavedSource>, V1Error> {
     let source = views::source_version(&bramble.state(), &full_name(&namespace, &name)?, version);
-    Ok(source.map(Json).ok_or_else(|| not_kept(version))?)
+    Ok(source.map(Json).ok_or_else(|| version_not_found(version))?)
 }
 
 /// The query of `…/changes`.
@@ -112,7 +112,7 @@ async fn changes(
             version,
             since
         )),
-        None => not_kept(version),
+        None => version_not_found(version),
     })?)
 }
 

@@ -34,12 +34,12 @@ struct Objects(BTreeMap<Id, Vec<u8>>);
 
 impl Repository {
     /// Builds the repository with one folder per template below `template/`.
-    pub(super) fn of_templates() -> Self {
+    pub(super) fn from_templates() -> Self {
         let files = TEMPLATES.iter().flat_map(|template| {
-            let named = move |(path, text): &(&str, &'static str)| {
+            let with_full_path = move |(path, text): &(&str, &'static str)| {
                 (format!("template/{}/{path}", template.name), *text)
             };
-            template.files.iter().map(named)
+            template.files.iter().map(with_full_path)
         });
         let files: Vec<(String, &str)> = files.collect();
         let files: Vec<(&str, &str)> = files.iter().map(|(path, text)| (path.as_str(), *text)).collect();
@@ -49,8 +49,8 @@ impl Repository {
     fn new(files: &[(&str, &str)]) -> Self {
         let mut objects = Objects::default();
         let tree = hex(&objects.tree(files));
-        let who = "Bramble <bramble@localhost> 0 +0000";
-        let commit = format!("tree {tree}\nauthor {who}\ncommitter {who}\n\nTemplates of Bramble\n");
+        let author = "Bramble <bramble@localhost> 0 +0000";
+        let commit = format!("tree {tree}\nauthor {author}\ncommitter {author}\n\nTemplates of Bramble\n");
         let commit = hex(&objects.add(Kind::Commit, commit.as_bytes()));
         Self {
             commit,
@@ -66,8 +66,8 @@ impl Objects {
             Kind::Tree => "tree",
             Kind::Blob => "blob",
         };
-        let named = [format!("{name} {}\0", content.len()).as_bytes(), content].concat();
-        let id = digest(&SHA1_FOR_LEGACY_USE_ONLY, &named).as_ref().to_vec();
+        let with_header = [format!("{name} {}\0", content.len()).as_bytes(), content].concat();
+        let id = digest(&SHA1_FOR_LEGACY_USE_ONLY, &with_header).as_ref().to_vec();
         // The first byte holds the kind and four bits of the length. While the highest bit is set, another byte adds
         // seven more.
         let (mut byte, mut rest) = (((kind as usize) << 4) | (content.len() & 15), content.len() >> 4);
@@ -93,10 +93,10 @@ impl Objects {
             entries.entry(name).or_default().push((rest, text));
         }
         let mut tree = Vec::new();
-        for (name, inside) in entries {
+        for (name, children) in entries {
             let (mode, name, id) = match name.strip_suffix('/') {
-                Some(name) => ("40000", name, self.tree(&inside)),
-                None => ("100644", name, self.add(Kind::Blob, inside[0].1.as_bytes())),
+                Some(name) => ("40000", name, self.tree(&children)),
+                None => ("100644", name, self.add(Kind::Blob, children[0].1.as_bytes())),
             };
             tree.extend(format!("{mode} {name}\0").into_bytes());
             tree.extend(id);
@@ -108,8 +108,8 @@ impl Objects {
         let count = u32::try_from(self.0.len()).expect("there are only a few dozen objects");
         let mut pack = [*b"PACK", 2_u32.to_be_bytes(), count.to_be_bytes()].concat();
         pack.extend(self.0.into_values().flatten());
-        let sum = digest(&SHA1_FOR_LEGACY_USE_ONLY, &pack);
-        pack.extend(sum.as_ref());
+        let checksum = digest(&SHA1_FOR_LEGACY_USE_ONLY, &pack);
+        pack.extend(checksum.as_ref());
         pack
     }
 }

@@ -63,7 +63,7 @@ fn describe(endpoints: &[Endpoint]) -> Value {
         &mut schemas,
         "The request was refused. The response explains why and how to fix it.",
     );
-    let unable = error_response(
+    let unavailable = error_response(
         &mut schemas,
         "The request cannot be completed right now. The response explains why and what to do.",
     );
@@ -80,7 +80,7 @@ fn describe(endpoints: &[Endpoint]) -> Value {
         "security": [{"password": []}, {"token": []}, {"session": []}],
         "components": {
             "schemas": schemas.take_definitions(true),
-            "responses": {"Refused": refused, "Unable": unable},
+            "responses": {"Refused": refused, "Unable": unavailable},
             "securitySchemes": {
                 "password": {"type": "http", "scheme": "basic"},
                 "token": {"type": "http", "scheme": "bearer"},
@@ -93,7 +93,7 @@ fn describe(endpoints: &[Endpoint]) -> Value {
 /// Returns the endpoint's OpenAPI operation, or `None` if it is undocumented.
 fn describe_endpoint(endpoint: &Endpoint, path: &str, schemas: &mut SchemaGenerator) -> Option<Value> {
     let (tag, summary) = endpoint.doc?;
-    let operation = (endpoint.details)(Operation::of(endpoint.from_types, schemas));
+    let operation = (endpoint.details)(Operation::new(endpoint.from_types, schemas));
     let mut operation = Value::from(operation.finish(path, summary));
     let name = format!("{} {path}", endpoint.method).to_lowercase();
     let parts = name.split(|letter: char| !letter.is_ascii_alphanumeric());

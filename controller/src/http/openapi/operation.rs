@@ -30,7 +30,7 @@ pub(crate) struct Operation<'a> {
 
 impl<'a> Operation<'a> {
     /// Starts a description from the handler's types.
-    pub(super) fn of(describe: Describe, schemas: &'a mut SchemaGenerator) -> Self {
+    pub(super) fn new(describe: Describe, schemas: &'a mut SchemaGenerator) -> Self {
         describe(Self {
             schemas,
             in_path: Vec::new(),

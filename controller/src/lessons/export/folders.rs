@@ -23,14 +23,14 @@ pub(super) struct Locale {
 }
 
 /// Returns the work of the class `code`, in a folder named `title`. `progress` is keyed by namespace and function.
-pub(super) fn of_class(
+pub(super) fn class_archive(
     state: &State,
     code: &str,
     title: &str,
     mut progress: BTreeMap<String, BTreeMap<String, Progress>>,
     locale: &Locale,
 ) -> io::Result<Archive> {
-    let (mut archive, mut rows, top) = (Archive::default(), Vec::new(), portable(title));
+    let (mut archive, mut rows, root) = (Archive::default(), Vec::new(), portable(title));
     let mut pupils: Vec<_> = state.pupils(code).collect();
     pupils.sort_by_key(|(_, pupil)| pupil.name.to_lowercase());
     let mut folders = Vec::new();
@@ -53,21 +53,21 @@ pub(super) fn of_class(
     }
     // The results come first, so that no pupil's folder takes their name.
     archive.add(
-        &format!("{top}/results.csv"),
+        &format!("{root}/results.csv"),
         results::csv(rows, locale.separator, &locale.zone)?,
     );
     for (pupil, functions) in folders {
-        let folder = archive.reserve(&format!("{top}/{}", portable(&pupil.name)));
+        let folder = archive.reserve(&format!("{root}/{}", portable(&pupil.name)));
         let mut entries = String::new();
         for (name, function) in functions {
-            let own = portable(name.name());
+            let subfolder = portable(name.name());
             entries += &entry(
                 &function.spec,
-                &own,
+                &subfolder,
                 function.source.as_ref().map(|saved| &*saved.source),
             );
             if let Some(version) = &function.source {
-                archive.add_function(&format!("{folder}/{own}"), version);
+                archive.add_function(&format!("{folder}/{subfolder}"), version);
             }
         }
         if !entries.is_empty() {
@@ -79,8 +79,8 @@ pub(super) fn of_class(
             } else {
                 &draft.function
             };
-            let own = archive.reserve(&format!("{folder}/{DRAFTS}/{name}"));
-            archive.add_source(&own, &draft.source);
+            let subfolder = archive.reserve(&format!("{folder}/{DRAFTS}/{name}"));
+            archive.add_source(&subfolder, &draft.source);
         }
     }
     Ok(archive)

@@ -78,7 +78,7 @@ async fn export(
     };
     let unsaved = bramble.unsaved_progress().clone();
     let progress = unsaved.of_class(&state, &code);
-    let archive = folders::of_class(&state, &code, title, progress, &locale).map_err(failed)?;
+    let archive = folders::class_archive(&state, &code, title, progress, &locale).map_err(failed)?;
     Ok(archive.download(title, packages, &now))
 }
 

@@ -47,8 +47,8 @@ pub(super) fn csv(rows: Vec<Row<'_>>, separator: u8, zone: &jiff::tz::TimeZone) 
         let time =
             run.and_then(|run| jiff::Timestamp::from_millisecond(run.at.millis().try_into().ok()?).ok());
         let cells = [
-            Some(as_text(row.pupil)),
-            row.function.map(|function| as_text(function.name())),
+            Some(escape_name(row.pupil)),
+            row.function.map(|function| escape_name(function.name())),
             score.map(|score| score.passed.to_string()),
             score
                 .map(|score| score.total)
@@ -57,7 +57,7 @@ pub(super) fn csv(rows: Vec<Row<'_>>, separator: u8, zone: &jiff::tz::TimeZone) 
             score.map(|score| if score.outdated { "yes" } else { "no" }.to_owned()),
             time.map(|time| time.to_zoned(zone.clone()).strftime("%Y-%m-%d %H:%M").to_string()),
             run.map(|run| outcome(run).to_owned()),
-            error.map(|error| as_sentence(&error.error)),
+            error.map(|error| escape_formula(&error.error)),
             error.and_then(|error| error.line).map(|line| line.to_string()),
         ];
         csv.write_record(cells.map(Option::unwrap_or_default))?;
@@ -76,9 +76,9 @@ fn outcome(run: &LastRun) -> &'static str {
 }
 
 /// Puts an apostrophe before a name that a spreadsheet could turn into a formula, a number or a date.
-fn as_text(name: &str) -> String {
+fn escape_name(name: &str) -> String {
     let is_value = name.contains(char::is_numeric) || VALUES.contains(&name.to_lowercase().as_str());
-    let text = as_sentence(name);
+    let text = escape_formula(name);
     if is_value && !text.starts_with('\'') {
         format!("'{text}")
     } else {
@@ -87,7 +87,7 @@ fn as_text(name: &str) -> String {
 }
 
 /// Keeps `text` from being read as a formula, even by a spreadsheet that splits it at a different separator.
-fn as_sentence(text: &str) -> String {
+fn escape_formula(text: &str) -> String {
     let mut safe = String::from(if text.starts_with(char::is_alphabetic) {
         ""
     } else {
@@ -109,14 +109,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_stay_text() {
+    fn names_that_look_like_formulas_or_values_are_escaped() {
         for name in ["=1+1", "+49", "-Al", "007", "1/2", "@x", "May 1", "True"] {
-            assert_eq!(as_text(name), format!("'{name}"));
+            assert_eq!(escape_name(name), format!("'{name}"));
         }
         for name in ["Zoë", "Anne-Marie O'Neill", "May", "美咲"] {
-            assert_eq!(as_text(name), name);
+            assert_eq!(escape_name(name), name);
         }
-        assert_eq!(as_text("Al;=A"), "Al;'=A");
+        assert_eq!(escape_name("Al;=A"), "Al;'=A");
     }
 
     #[test]

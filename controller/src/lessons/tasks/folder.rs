@@ -75,10 +75,10 @@ pub(super) struct Unpacked {
 pub(super) fn unpack(bytes: &[u8]) -> Result<Unpacked, Message> {
     let mut files = extract(bytes)?;
     let (folder, runtime) = find_handler(&files)?;
-    let (outer, name) = split(folder.trim_end_matches('/'));
-    let places =
-        [&folder, outer].map(|place| ["stack.yaml", "stack.yml"].map(|file| format!("{place}{file}")));
-    let mut deployment = match places.iter().flatten().find_map(|path| files.remove(path)) {
+    let (parent, name) = split(folder.trim_end_matches('/'));
+    let candidates =
+        [&folder, parent].map(|dir| ["stack.yaml", "stack.yml"].map(|file| format!("{dir}{file}")));
+    let mut deployment = match candidates.iter().flatten().find_map(|path| files.remove(path)) {
         Some(stack) => settings(&stack)?,
         None => FunctionDeployment {
             service: name.to_lowercase().replace([' ', '_'], "-"),
@@ -92,9 +92,9 @@ pub(super) fn unpack(bytes: &[u8]) -> Result<Unpacked, Message> {
     };
     let annotations = deployment.annotations.get_or_insert_default();
     annotations.insert(api::functions::spec::TASK.to_owned(), "true".to_owned());
-    let mut own = Files::new();
+    let mut task_files = Files::new();
     for (path, contents) in files {
-        let inside = path.strip_prefix(&folder).ok_or_else(|| {
+        let relative = path.strip_prefix(&folder).ok_or_else(|| {
             message!(
                 "tasks.import-stray-file",
                 "{path} is outside the task's folder; move it into {folder} or remove it",
@@ -102,9 +102,9 @@ pub(super) fn unpack(bytes: &[u8]) -> Result<Unpacked, Message> {
                 folder = folder.as_str()
             )
         })?;
-        own.insert(inside.to_owned(), contents);
+        task_files.insert(relative.to_owned(), contents);
     }
-    let (source, data) = sort(own, runtime)?;
+    let (source, data) = split_source_and_data(task_files, runtime)?;
     deployment.source = Some(source);
     Ok(Unpacked { deployment, data })
 }
@@ -136,7 +136,7 @@ fn extract(bytes: &[u8]) -> Result<Files, Message> {
     if archive.len() > MAX_ENTRIES {
         return Err(too_large());
     }
-    let (mut files, mut room) = (Files::new(), MAX_UNPACKED_BYTES);
+    let (mut files, mut remaining) = (Files::new(), MAX_UNPACKED_BYTES);
     for index in 0..archive.len() {
         let entry = archive.by_index(index).map_err(unreadable)?;
         // macOS writes UTF-8 names without setting the UTF-8 flag, and Windows PowerShell writes backslashes.
@@ -162,10 +162,10 @@ fn extract(bytes: &[u8]) -> Result<Files, Message> {
         // The size in the archive's directory may be wrong.
         let mut contents = Vec::new();
         entry
-            .take(room as u64 + 1)
+            .take(remaining as u64 + 1)
             .read_to_end(&mut contents)
             .map_err(unreadable)?;
-        room = room.checked_sub(contents.len()).ok_or_else(too_large)?;
+        remaining = remaining.checked_sub(contents.len()).ok_or_else(too_large)?;
         files.insert(path.to_owned(), contents);
     }
     Ok(files)
@@ -187,12 +187,12 @@ fn find_handler(files: &Files) -> Result<(String, Runtime), Message> {
             "tasks.import-no-handler",
             "the archive has no starter code; add handler.py, handler.js or handler.sh"
         )),
-        [(depth, ..), (next, ..), ..] if depth == next => Err(several()),
+        [(depth, ..), (next, ..), ..] if depth == next => Err(multiple_tasks_error()),
         [(_, folder, runtime), ..] => Ok((folder.to_owned(), runtime)),
     }
 }
 
-fn several() -> Message {
+fn multiple_tasks_error() -> Message {
     message!(
         "tasks.import-several",
         "the archive must contain exactly one task; zip and import each task separately"
@@ -201,11 +201,11 @@ fn several() -> Message {
 
 /// Reads the only function of a stack file.
 fn settings(bytes: &[u8]) -> Result<FunctionDeployment, Message> {
-    let stack = Stack::parse(&yaml::understood(bytes).0, Some(&|_| String::new()));
+    let stack = Stack::parse(&yaml::decode_leniently(bytes).0, Some(&|_| String::new()));
     let stack = stack.map_err(|error| message!("tasks.import-stack", "stack.yaml: {error}", error))?;
     let mut functions = stack.functions().into_iter();
     let (Some((name, function)), None) = (functions.next(), functions.next()) else {
-        return Err(several());
+        return Err(multiple_tasks_error());
     };
     let conventions = function.lang.as_deref().and_then(conventions_of);
     let mut deployment = function.deployment(&name);
@@ -229,7 +229,7 @@ fn settings(bytes: &[u8]) -> Result<FunctionDeployment, Message> {
 }
 
 /// Divides a task's files into source code and data files.
-fn sort(files: Files, runtime: Runtime) -> Result<(Source, Files), Message> {
+fn split_source_and_data(files: Files, runtime: Runtime) -> Result<(Source, Files), Message> {
     let extension = |path: &str| path.rsplit('.').next().map(str::to_lowercase);
     let is_code = |path: &str| {
         is_file_name(path)
@@ -241,7 +241,7 @@ fn sort(files: Files, runtime: Runtime) -> Result<(Source, Files), Message> {
     let (code, others): (Files, Files) = files.into_iter().partition(|(path, _)| is_code(path));
     let code = code
         .into_iter()
-        .map(|(path, bytes)| (path, text::letters(&bytes).0.replace("\r\n", "\n")));
+        .map(|(path, bytes)| (path, text::decode_verbatim(&bytes).0.replace("\r\n", "\n")));
     let mut source = Source {
         runtime,
         files: code.collect(),

@@ -29,14 +29,14 @@ pub(super) fn read(markdown: &str) -> Instructions {
             }
             Event::End(_) => tree.close(),
             Event::Code(text) => {
-                tree.open(named("code"));
+                tree.open(new_element("code"));
                 tree.add_text(&text);
                 tree.close();
             }
             Event::Text(text) | Event::Html(text) | Event::InlineHtml(text) => tree.add_text(&text),
             Event::SoftBreak => tree.add_text(" "),
-            Event::HardBreak => tree.children().push(Markup::Element(named("br"))),
-            Event::Rule => tree.children().push(Markup::Element(named("hr"))),
+            Event::HardBreak => tree.children().push(Markup::Element(new_element("br"))),
+            Event::Rule => tree.children().push(Markup::Element(new_element("hr"))),
             _ => {}
         }
     }
@@ -70,15 +70,18 @@ struct Tree {
 
 impl Tree {
     fn element(&mut self, tag: &Tag<'_>) -> MarkupElement {
-        named(match tag {
+        new_element(match tag {
             Tag::Link { dest_url, .. } if is_web_page(dest_url) => {
                 let href = Some(dest_url.to_string());
-                return MarkupElement { href, ..named("a") };
+                return MarkupElement {
+                    href,
+                    ..new_element("a")
+                };
             }
             Tag::List(start @ Some(_)) => {
                 return MarkupElement {
                     start: *start,
-                    ..named("ol")
+                    ..new_element("ol")
                 };
             }
             Tag::List(None) => "ul",
@@ -134,7 +137,7 @@ impl Tree {
     }
 }
 
-fn named(tag: &str) -> MarkupElement {
+fn new_element(tag: &str) -> MarkupElement {
     MarkupElement {
         tag: tag.to_owned(),
         ..MarkupElement::default()

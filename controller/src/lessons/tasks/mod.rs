@@ -15,7 +15,7 @@ use cluster::{state::versions::controllers_without, tasks::plan};
 use crate::leader::{Bramble, LeaderTask};
 
 /// How long a join waits for the current task. A task that arrives later is announced in the editor.
-const PATIENCE: Duration = Duration::from_secs(5);
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Waits until a new pupil has their class's current task, if it has one, so that their editor can open it.
 pub(super) async fn wait_for_current_task(bramble: &Bramble, namespace: &str) {
@@ -25,7 +25,7 @@ pub(super) async fn wait_for_current_task(bramble: &Bramble, namespace: &str) {
         let both = current.zip(state.pupil(namespace));
         both.is_none_or(|(task, pupil)| pupil.tasks.contains(task.name()))
     });
-    _ = tokio::time::timeout(PATIENCE, delivered).await;
+    _ = tokio::time::timeout(DELIVERY_TIMEOUT, delivered).await;
 }
 
 /// Gives tasks to pupils who joined after they were handed out, or who had no room for them at the time.
@@ -54,14 +54,14 @@ impl LeaderTask for Latecomers {
         if self.settled == Some(state.revision()) {
             return None;
         }
-        let Some(action) = plan::owed(&state) else {
+        let Some(action) = plan::pending_deliveries(&state) else {
             self.settled = Some(state.revision());
             return None;
         };
         let action = action.into();
-        let is_readable = controllers_without(&state, &action).is_empty();
+        let is_supported = controllers_without(&state, &action).is_empty();
         drop(state);
-        if is_readable {
+        if is_supported {
             self.bramble.propose_and_log(action).await;
         }
         None

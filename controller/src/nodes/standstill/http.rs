@@ -24,7 +24,7 @@ const PORTAL_PATHS: [&str; 2] = ["/ui/sign-in", "/ui/sign-out"];
 pub(crate) struct LeaderlessPaths(Arc<[&'static str]>);
 
 impl LeaderlessPaths {
-    pub(crate) fn of(routes: &[Route]) -> Self {
+    pub(crate) fn from_routes(routes: &[Route]) -> Self {
         let marked = routes.iter().filter(|route| route.endpoint.works_without_leader);
         Self(
             marked
@@ -46,12 +46,12 @@ pub(crate) async fn refuse_changes(
     request: Request,
     next: Next,
 ) -> Response {
-    let Some(noticed) = bramble.standstill.noticed() else {
+    let Some(detected) = bramble.standstill.current() else {
         return next.run(request).await;
     };
     let path = request.uri().path();
     let mut response = if paths.needs_leader(request.method(), path) {
-        let error = ApiError::unavailable(noticed.standstill.message());
+        let error = ApiError::unavailable(detected.standstill.message());
         if path.starts_with("/api/v1/") {
             V1Error::from(error).into_response()
         } else {
@@ -60,7 +60,7 @@ pub(crate) async fn refuse_changes(
     } else {
         next.run(request).await
     };
-    let age = noticed.age(bramble.clock.now()).as_secs();
+    let age = detected.age(bramble.clock.now()).as_secs();
     response
         .headers_mut()
         .insert(HeaderName::from_static(STALE), age.into());

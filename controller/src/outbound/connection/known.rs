@@ -20,13 +20,13 @@ use x509_parser::{certificate::X509Certificate, parse_x509_certificate, x509::X5
 /// Accepts known certificates regardless of their names and dates, because users create them by hand and a Pi may not
 /// know the time. For a certificate signed by one of them, the name and dates are checked.
 #[derive(Debug)]
-pub(super) struct Known {
+pub(super) struct KnownCertVerifier {
     known: Vec<CertificateDer<'static>>,
     signers: Arc<WebPkiServerVerifier>,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
-impl Known {
+impl KnownCertVerifier {
     pub(super) fn read(pem: &[u8], provider: Arc<CryptoProvider>) -> io::Result<Self> {
         let known: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
         let known = known.unwrap_or_default();
@@ -115,11 +115,11 @@ fn is_signed_by(
     algorithms.any(|algorithm| algorithm.verify_signature(key, message, signature).is_ok())
 }
 
-impl ServerCertVerifier for Known {
+impl ServerCertVerifier for KnownCertVerifier {
     fn verify_server_cert(
         &self,
         certificate: &CertificateDer<'_>,
-        others: &[CertificateDer<'_>],
+        intermediates: &[CertificateDer<'_>],
         name: &ServerName<'_>,
         ocsp: &[u8],
         now: UnixTime,
@@ -129,7 +129,7 @@ impl ServerCertVerifier for Known {
             if !matches!(parsed.subject_alternative_name(), Ok(None)) {
                 return self
                     .signers
-                    .verify_server_cert(certificate, others, name, ocsp, now);
+                    .verify_server_cert(certificate, intermediates, name, ocsp, now);
             }
             self.verify_by_common_name(&parsed, name, now)?;
         }

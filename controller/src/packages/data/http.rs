@@ -144,7 +144,7 @@ async fn upload(
     let _permit = packages
         .data_limits
         .uploads
-        .take(namespace, 1, share)
+        .try_acquire(namespace, 1, share)
         .ok_or_else(|| {
             let reason = message!(
                 "files.busy",

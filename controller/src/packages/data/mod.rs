@@ -59,7 +59,7 @@ impl Limits {
     fn count_write(&self, namespace: &str, bytes: u64) -> Result<(), ApiError> {
         let mut recent = self.recent_writes.lock();
         recent.retain(|(since, _)| since.elapsed() < GRACE);
-        let permit = self.writes.take(
+        let permit = self.writes.try_acquire(
             namespace,
             usize::try_from(bytes).unwrap_or(usize::MAX),
             WRITE_SHARE,
@@ -142,9 +142,9 @@ impl Packages {
         self.data_limits.count_write(namespace, bytes)?;
         let hashes: BTreeSet<String> = contents.iter().map(Incoming::sha256).collect();
         for incoming in contents {
-            self.store.keep(incoming).await?;
+            self.store.persist(incoming).await?;
         }
-        if self.spread_to_any(&hashes).await {
+        if self.replicate_to_any(&hashes).await {
             Ok(())
         } else {
             Err(ApiError::unavailable(message!(

@@ -20,7 +20,7 @@ use tokio::{task::spawn_blocking, time::timeout};
 use super::check_access;
 use crate::{
     http::{ApiError, NodeRequest},
-    packages::{Packages, copies::streamed, store::SILENCE},
+    packages::{Packages, copies::streamed, store::IDLE_TIMEOUT},
 };
 
 /// Sends a data file, if it belongs to a function that the calling node has to run.
@@ -45,7 +45,7 @@ pub(in crate::packages) async fn serve(packages: Packages, request: NodeRequest)
 }
 
 /// Stores the files written by a run on the calling node.
-pub(in crate::packages) async fn keep(
+pub(in crate::packages) async fn save_run_files(
     packages: Packages,
     request: NodeRequest,
 ) -> Result<(StatusCode, Vec<u8>), StatusCode> {
@@ -56,14 +56,14 @@ pub(in crate::packages) async fn keep(
         return Err(RETRY);
     }
     let from = request.from;
-    let body = timeout(SILENCE, request.bytes(MAX_DATA_BYTES / 2 * 3))
+    let body = timeout(IDLE_TIMEOUT, request.bytes(MAX_DATA_BYTES / 2 * 3))
         .await
         .map_err(|_| RETRY)??;
     let run = spawn_blocking(move || decode::<RunFiles>(&body).ok()).await;
     let run = run.ok().flatten().ok_or(StatusCode::BAD_REQUEST)?;
     Ok(
         match store(&packages, from, &run).await.map_err(ApiError::into_parts) {
-            Ok(kept) => (StatusCode::OK, encode(&kept)),
+            Ok(stored) => (StatusCode::OK, encode(&stored)),
             Err((status, reason)) => (status, encode(&KeptFiles::failed(reason))),
         },
     )
@@ -102,8 +102,8 @@ async fn store(packages: &Packages, from: NodeId, run: &RunFiles) -> Result<Kept
     for (path, bytes) in &run.changes {
         let Some(bytes) = bytes else { continue };
         let mut incoming = packages.store.begin().await?;
-        for piece in bytes.chunks(256 << 10) {
-            incoming.add(piece).await?;
+        for chunk in bytes.chunks(256 << 10) {
+            incoming.add(chunk).await?;
         }
         written.insert(
             path.clone(),

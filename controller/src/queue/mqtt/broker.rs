@@ -11,14 +11,14 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-use super::packets::{DISCONNECT, PING, Received, Version, Welcome, acknowledgement};
+use super::packets::{ConnectionInfo, DISCONNECT, PING, Received, Version, acknowledgement};
 use crate::outbound::connection::{self, Stream, Trust, connect};
 
 /// How long a broker may take to accept a connection or a packet.
-const PATIENCE: Duration = Duration::from_secs(8);
+const TIMEOUT: Duration = Duration::from_secs(8);
 
 /// How long to wait for the broker to close the connection after a DISCONNECT.
-const CLOSE: Duration = Duration::from_secs(1);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The longest time between two pings.
 const PING_PERIOD: Duration = Duration::from_secs(20);
@@ -54,14 +54,17 @@ impl Broker {
             Some(rest) => (rest, true),
             None => (address.strip_prefix("mqtt://").unwrap_or(address), false),
         };
-        let (login, place) = match rest.rsplit_once('@') {
-            Some((login, place)) => (Some(login), place),
+        let (login, endpoint) = match rest.rsplit_once('@') {
+            Some((login, endpoint)) => (Some(login), endpoint),
             None => (None, rest),
         };
-        let place: Uri = format!("mqtt://{place}").parse().map_err(|_| invalid())?;
-        let host = place.host().filter(|host| !host.is_empty()).ok_or_else(invalid)?;
+        let endpoint: Uri = format!("mqtt://{endpoint}").parse().map_err(|_| invalid())?;
+        let host = endpoint
+            .host()
+            .filter(|host| !host.is_empty())
+            .ok_or_else(invalid)?;
         // `Uri` accepts a non-numeric port, and then reports no port.
-        if place.port().is_none() && place.authority().is_some_and(|authority| authority != host) {
+        if endpoint.port().is_none() && endpoint.authority().is_some_and(|authority| authority != host) {
             return Err(invalid());
         }
         let login = login.map(|login| {
@@ -70,14 +73,16 @@ impl Broker {
         });
         Ok(Self {
             host: host.trim_matches(['[', ']']).to_owned(),
-            port: place.port_u16().unwrap_or(if is_encrypted { 8883 } else { 1883 }),
+            port: endpoint
+                .port_u16()
+                .unwrap_or(if is_encrypted { 8883 } else { 1883 }),
             login,
             trust: is_encrypted.then(|| certificate.map_or(Trust::System, Trust::Only)),
         })
     }
 
     /// Returns the broker's address, without the user name and password.
-    pub(super) fn place(&self) -> String {
+    pub(super) fn address(&self) -> String {
         let scheme = if self.trust.is_some() { "mqtts" } else { "mqtt" };
         if self.host.contains(':') {
             format!("{scheme}://[{}]:{}", self.host, self.port)
@@ -92,7 +97,7 @@ impl Broker {
         &self,
         client: &str,
         is_clean: bool,
-    ) -> Result<(Connection, Welcome), Message> {
+    ) -> Result<(Connection, ConnectionInfo), Message> {
         if let Some(accepted) = self.open(Version::Five, client, is_clean).await? {
             return Ok(accepted);
         }
@@ -141,7 +146,7 @@ impl Broker {
         version: Version,
         client: &str,
         is_clean: bool,
-    ) -> Result<Option<(Connection, Welcome)>, Message> {
+    ) -> Result<Option<(Connection, ConnectionInfo)>, Message> {
         let (host, port) = (&self.host, self.port);
         let stream = connect(host, port, self.trust.clone()).await;
         let mut connection = Connection {
@@ -158,19 +163,19 @@ impl Broker {
             unread: BytesMut::new(),
             excess: 0,
             ping_period: PING_PERIOD,
-            pinged: Instant::now(),
-            is_heard: false,
+            last_ping: Instant::now(),
+            has_received: false,
         };
         let request = version.connect(client, self.login.as_ref(), is_clean)?;
-        let answer = timeout(PATIENCE, async {
+        let response = timeout(TIMEOUT, async {
             connection.send(&request).await?;
             connection.receive().await
         });
-        match answer.await {
-            Ok(Ok(Received::Welcome(welcome))) => {
+        match response.await {
+            Ok(Ok(Received::Connected(connection_info))) => {
                 connection.ping_period =
-                    PING_PERIOD.min(Duration::from_secs(welcome.keep_alive_s.into()) / 2);
-                Ok(Some((connection, welcome)))
+                    PING_PERIOD.min(Duration::from_secs(connection_info.keep_alive_s.into()) / 2);
+                Ok(Some((connection, connection_info)))
             }
             Ok(Ok(Received::Refused(reason))) => Err(reason),
             // Old brokers respond in their own version, or disconnect.
@@ -191,8 +196,8 @@ fn describe_error(error: &io::Error) -> Message {
         );
     }
     let is_tls = error.get_ref().is_some_and(|error| error.is::<rustls::Error>());
-    let hangs_up = [io::ErrorKind::UnexpectedEof, io::ErrorKind::ConnectionReset];
-    if is_tls || hangs_up.contains(&error.kind()) {
+    let disconnects = [io::ErrorKind::UnexpectedEof, io::ErrorKind::ConnectionReset];
+    if is_tls || disconnects.contains(&error.kind()) {
         return message!(
             "queue.mqtt-not-encrypted",
             "{reason}; if the broker does not use encryption, use mqtt:// in the secret mqtt-broker",
@@ -202,7 +207,7 @@ fn describe_error(error: &io::Error) -> Message {
     reason
 }
 
-fn broke(error: io::Error) -> Message {
+fn connection_lost(error: io::Error) -> Message {
     message!(
         "queue.mqtt-connection-lost",
         "the connection to the broker was lost: {error}",
@@ -218,9 +223,9 @@ pub(super) struct Connection {
     /// The remaining bytes to skip of an oversized message.
     excess: usize,
     ping_period: Duration,
-    pinged: Instant,
+    last_ping: Instant,
     /// Whether anything has arrived since the last ping.
-    is_heard: bool,
+    has_received: bool,
 }
 
 impl Connection {
@@ -239,8 +244,8 @@ impl Connection {
             self.unread.reserve(self.excess.min(64 << 10));
             match self.stream.read_buf(&mut self.unread).await {
                 Ok(0) => return Err(message!("queue.mqtt-closed", "the broker closed the connection")),
-                Ok(_) => self.is_heard = true,
-                Err(error) => return Err(broke(error)),
+                Ok(_) => self.has_received = true,
+                Err(error) => return Err(connection_lost(error)),
             }
         }
     }
@@ -276,23 +281,23 @@ impl Connection {
     }
 
     /// Acknowledges a message, unless it has QoS 0.
-    pub(super) async fn acknowledge(&mut self, number: u16) -> Result<(), Message> {
-        match number {
+    pub(super) async fn acknowledge(&mut self, packet_id: u16) -> Result<(), Message> {
+        match packet_id {
             0 => Ok(()),
-            _ => self.send(&acknowledgement(number)).await,
+            _ => self.send(&acknowledgement(packet_id)).await,
         }
     }
 
     /// Sends a ping if one is due. Fails if `is_reading` is set and nothing has arrived since the previous ping.
     pub(super) async fn keep_alive(&mut self, is_reading: bool) -> Result<(), Message> {
-        self.is_heard |= !is_reading;
-        if self.pinged.elapsed() < self.ping_period {
+        self.has_received |= !is_reading;
+        if self.last_ping.elapsed() < self.ping_period {
             return Ok(());
         }
-        if !take(&mut self.is_heard) {
+        if !take(&mut self.has_received) {
             return Err(no_response());
         }
-        self.pinged = Instant::now();
+        self.last_ping = Instant::now();
         self.send(&PING).await
     }
 
@@ -303,7 +308,7 @@ impl Connection {
             _ = self.send(&DISCONNECT).await;
             while self.receive().await.is_ok() {}
         };
-        _ = timeout(CLOSE, closed).await;
+        _ = timeout(CLOSE_TIMEOUT, closed).await;
     }
 
     async fn send(&mut self, bytes: &[u8]) -> Result<(), Message> {
@@ -311,8 +316,8 @@ impl Connection {
             self.stream.write_all(bytes).await?;
             self.stream.flush().await
         };
-        let sent = timeout(PATIENCE, sent).await.map_err(|_| no_response())?;
-        sent.map_err(broke)
+        let sent = timeout(TIMEOUT, sent).await.map_err(|_| no_response())?;
+        sent.map_err(connection_lost)
     }
 }
 
@@ -355,17 +360,17 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         tokio::spawn(async move {
-            let mut guests = Vec::new();
+            let mut clients = Vec::new();
             loop {
                 let (mut client, _) = listener.accept().await.unwrap();
                 // Type, length, the name `MQTT` with its own length, and the version.
-                let mut begins = [0; 9];
-                client.read_exact(&mut begins).await.unwrap();
-                let mut rest = vec![0; usize::from(begins[1]) - 7];
+                let mut header = [0; 9];
+                client.read_exact(&mut header).await.unwrap();
+                let mut rest = vec![0; usize::from(header[1]) - 7];
                 client.read_exact(&mut rest).await.unwrap();
-                if begins[8] == 4 {
+                if header[8] == 4 {
                     client.write_all(&[0x20, 2, 0, 0]).await.unwrap();
-                    guests.push(client);
+                    clients.push(client);
                 } else {
                     client.write_all(refusal).await.unwrap();
                 }

@@ -12,14 +12,14 @@ use futures_util::{
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
-use super::{message::Message, packets::AT_ONCE, with_session};
+use super::{message::Message, packets::MAX_IN_FLIGHT, with_session};
 use crate::queue::{Queue, intake::QueueError, schedules::queue_event};
 
 /// The number of calls that are queued concurrently for one message.
-const FUNCTIONS_AT_ONCE: usize = 4;
+const CONCURRENT_CALLS: usize = 4;
 
 /// The delay before retrying a call that could not be stored.
-const RETRY: Duration = Duration::from_secs(3);
+const RETRY_DELAY: Duration = Duration::from_secs(3);
 
 /// The retry pause while the intake is busy, and how long to keep retrying. After that, the namespace must not delay the others
 /// any longer.
@@ -53,7 +53,7 @@ impl<'a> Inbox<'a> {
 
     /// Whether further messages have to wait. The broker does not limit QoS 0 messages, or any messages in MQTT 3.1.1.
     pub(super) fn is_full(&self) -> bool {
-        self.pending.len() >= AT_ONCE.into()
+        self.pending.len() >= MAX_IN_FLIGHT.into()
     }
 
     /// Starts to queue a call to each function that `message` triggers.
@@ -65,7 +65,7 @@ impl<'a> Inbox<'a> {
             subscriptions: &message.subscriptions,
             retained: message.is_retained,
         };
-        let receipt = (message.number, copy.digest());
+        let receipt = (message.packet_id, copy.digest());
         let mut functions = with_session(queue, |session, state| session.receive(state, &copy));
         if message.is_repeated && self.unacknowledged.remove(&receipt) {
             functions.clear();
@@ -77,7 +77,7 @@ impl<'a> Inbox<'a> {
         let queued = async move {
             let calls = stream::iter(functions);
             let enqueue = |function| enqueue(queue, function, &message, depth);
-            calls.for_each_concurrent(FUNCTIONS_AT_ONCE, enqueue).await;
+            calls.for_each_concurrent(CONCURRENT_CALLS, enqueue).await;
             receipt
         };
         self.pending.push_back(queued.boxed());
@@ -106,7 +106,7 @@ async fn enqueue(queue: &Queue, function: FunctionName, message: &Message, depth
     loop {
         // A schedule is measured from the recorded time, so a message must not move it.
         let has_schedule =
-            |function: &cluster::functions::Function| function.spec.written_schedule().is_some();
+            |function: &cluster::functions::Function| function.spec.schedule_annotation().is_some();
         let fired = match queue.bramble.state().function(&function).map(has_schedule) {
             Some(has_schedule) => (!has_schedule).then(|| clock.wall()),
             None => return,
@@ -124,7 +124,7 @@ async fn enqueue(queue: &Queue, function: FunctionName, message: &Message, depth
             Err(error @ (QueueError::Full(_) | QueueError::Busy)) => return drop_call(error.message()),
             Err(error) => {
                 warn!(%function, %error, "failed to queue an MQTT message");
-                sleep(RETRY).await;
+                sleep(RETRY_DELAY).await;
             }
         }
     }

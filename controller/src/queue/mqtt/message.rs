@@ -18,7 +18,7 @@ pub(super) struct Message {
     pub(super) topic: String,
     pub(super) payload: Bytes,
     /// The packet identifier to acknowledge; 0 with QoS 0.
-    pub(super) number: u16,
+    pub(super) packet_id: u16,
     /// Whether the broker may have sent this message before.
     pub(super) is_repeated: bool,
     pub(super) is_retained: bool,
@@ -39,14 +39,14 @@ impl Message {
             return if bytes.len() < 5 { Ok(None) } else { Err(MALFORMED) };
         };
         let (flags, start) = (bytes[0], bytes.len() - rest.len());
-        let kept = MAX_PACKET_BYTES.min(length as usize);
-        if rest.len() < kept {
-            bytes.reserve(start + kept - bytes.len());
+        let read_length = MAX_PACKET_BYTES.min(length as usize);
+        if rest.len() < read_length {
+            bytes.reserve(start + read_length - bytes.len());
             return Ok(None);
         }
         bytes.advance(start);
-        let message = Self::parse(version, flags, bytes.split_to(kept).freeze()).ok_or(MALFORMED)?;
-        let excess = length as usize - kept;
+        let message = Self::parse(version, flags, bytes.split_to(read_length).freeze()).ok_or(MALFORMED)?;
+        let excess = length as usize - read_length;
         Ok(Some(Self { excess, ..message }))
     }
 
@@ -58,7 +58,7 @@ impl Message {
             ..Self::default()
         };
         if flags & 0b110 != 0 {
-            message.number = bytes.try_get_u16().ok()?;
+            message.packet_id = bytes.try_get_u16().ok()?;
         }
         if version == Version::Five {
             let length = variable_integer(&mut bytes)?;
@@ -147,7 +147,7 @@ mod tests {
         bytes
     }
 
-    fn described() -> BytesMut {
+    fn packet_with_properties() -> BytesMut {
         packet(v5::PublishProperties {
             payload_format_indicator: Some(1),
             message_expiry_interval: Some(60),
@@ -164,7 +164,7 @@ mod tests {
         let plain = || Message {
             topic: "garden/3".to_owned(),
             payload: Bytes::from_static(b"12"),
-            number: 7,
+            packet_id: 7,
             is_retained: true,
             ..Message::default()
         };
@@ -178,7 +178,7 @@ mod tests {
         let mut old_packet = BytesMut::new();
         old.write(&mut old_packet).unwrap();
         for (version, packet, message) in [
-            (Version::Five, described(), with_properties),
+            (Version::Five, packet_with_properties(), with_properties),
             (Version::Three, old_packet, plain()),
         ] {
             let mut bytes = BytesMut::from(&packet[..1]);
@@ -204,7 +204,7 @@ mod tests {
 
     #[test]
     fn no_damaged_packet_causes_a_panic() {
-        let packet = described();
+        let packet = packet_with_properties();
         for index in 0..packet.len() {
             for value in 0..=u8::MAX {
                 let mut damaged = packet.clone();

@@ -48,10 +48,10 @@ use packets::Received;
 const TICK: Duration = Duration::from_secs(1);
 
 /// Pause before connecting again after a failure.
-const RETRY: Duration = Duration::from_secs(3);
+const RECONNECT_DELAY: Duration = Duration::from_secs(3);
 
 /// How long to wait for a received message to be queued when a connection ends.
-const DRAIN: Duration = Duration::from_secs(2);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Stays subscribed while this controller leads. Returns after `stop`, once the received messages are acknowledged.
 pub(super) async fn run(queue: &Queue, stop: &CancellationToken) {
@@ -65,9 +65,9 @@ pub(super) async fn run(queue: &Queue, stop: &CancellationToken) {
 }
 
 /// Calls `f` with the leader's session and the current state.
-fn with_session<T>(queue: &Queue, with: impl FnOnce(&mut Session, &cluster::State) -> T) -> T {
+fn with_session<T>(queue: &Queue, f: impl FnOnce(&mut Session, &cluster::State) -> T) -> T {
     let (state, mut memory) = (queue.bramble.state(), queue.triggers());
-    with(memory.session.get_or_insert_with(|| Session::new(&state)), &state)
+    f(memory.session.get_or_insert_with(|| Session::new(&state)), &state)
 }
 
 /// The state that is kept between connections.
@@ -85,7 +85,7 @@ impl Client<'_> {
         let (mut pause, mut was_leader) = (Duration::ZERO, false);
         while self.stop.run_until_cancelled(sleep(pause)).await.is_some() {
             pause = TICK;
-            let is_leader = queue.bramble.is_followed();
+            let is_leader = queue.bramble.is_leader_with_quorum();
             // A new leader waits for a tick, so that its predecessor can acknowledge what it has queued.
             if !replace(&mut was_leader, is_leader) {
                 continue;
@@ -96,7 +96,7 @@ impl Client<'_> {
                 continue;
             }
             let is_needed = with_session(queue, |session, state| session.is_needed(state));
-            let ended = match is_needed.then(|| broker(queue)) {
+            let result = match is_needed.then(|| broker(queue)) {
                 None | Some(Ok(None)) => Ok(()),
                 Some(Ok(Some(broker))) => {
                     pause = Duration::ZERO;
@@ -104,24 +104,24 @@ impl Client<'_> {
                 }
                 Some(Err(problem)) => Err(problem),
             };
-            with_session(queue, |session, _| session.disconnected(ended.is_err()));
+            with_session(queue, |session, _| session.disconnected(result.is_err()));
             let mut memory = queue.triggers();
-            if let Err(reason) = &ended {
+            if let Err(reason) = &result {
                 if memory.connection_error.as_ref() != Some(reason) {
                     warn!(%reason, "cannot receive messages from the MQTT broker");
                 }
-                pause = RETRY;
+                pause = RECONNECT_DELAY;
             }
-            memory.connection_error = ended.err();
+            memory.connection_error = result.err();
         }
     }
 
     /// Connects, and receives messages until there is a reason to disconnect, or the connection fails.
     async fn serve(&mut self, broker: Broker) -> Result<(), Message> {
         let queue = self.queue;
-        let is_other = self.broker.replace(broker.clone()).as_ref() != Some(&broker);
+        let has_changed = self.broker.replace(broker.clone()).as_ref() != Some(&broker);
         let is_clean = with_session(queue, |session, _| {
-            if is_other {
+            if has_changed {
                 session.forget_refusals();
             }
             session.needs_clean_start()
@@ -130,28 +130,32 @@ impl Client<'_> {
         let Some(connected) = self.stop.run_until_cancelled(broker.connect(&id, is_clean)).await else {
             return Ok(());
         };
-        let (mut connection, welcome) = connected?;
-        info!(?welcome, "connected to the MQTT broker");
+        let (mut connection, connection_info) = connected?;
+        info!(welcome = ?connection_info, "connected to the MQTT broker");
         with_session(queue, |session, _| {
-            session.connected(&broker.place(), welcome.has_identifiers, welcome.is_resumed);
+            session.connected(
+                &broker.address(),
+                connection_info.has_identifiers,
+                connection_info.is_resumed,
+            );
         });
         queue.triggers().is_connected = true;
         let mut inbox = Inbox::new(queue, take(&mut self.unacknowledged));
-        let ended = self.exchange(&broker, &mut connection, &mut inbox).await;
+        let result = self.exchange(&broker, &mut connection, &mut inbox).await;
         queue.triggers().is_connected = false;
         // The broker resends unacknowledged messages, which would run their functions twice.
-        while let Ok(Some(receipt)) = timeout(DRAIN, inbox.next()).await {
-            if ended.is_err() || connection.acknowledge(receipt.0).await.is_err() {
+        while let Ok(Some(receipt)) = timeout(DRAIN_TIMEOUT, inbox.next()).await {
+            if result.is_err() || connection.acknowledge(receipt.0).await.is_err() {
                 self.unacknowledged.insert(receipt);
             }
         }
         connection.close().await;
-        ended
+        result
     }
 
     async fn exchange(
         &self,
-        used: &Broker,
+        current_broker: &Broker,
         connection: &mut Connection,
         inbox: &mut Inbox<'_>,
     ) -> Result<(), Message> {
@@ -160,7 +164,7 @@ impl Client<'_> {
         let mut ticks = interval_at(Instant::now() + TICK, TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut may_have_work = true;
-        while queue.bramble.is_followed() {
+        while queue.bramble.is_leader_with_quorum() {
             if take(&mut may_have_work) && !self.advance(connection).await? {
                 break;
             }
@@ -170,16 +174,16 @@ impl Client<'_> {
                 Ok(()) = state.changed() => may_have_work = true,
                 received = connection.receive(), if !inbox.is_full() => match received? {
                     Received::Message(message) => inbox.add(message),
-                    Received::Answer { is_granted } => {
-                        with_session(queue, |session, _| session.answered(is_granted));
+                    Received::SubscriptionAck { is_granted } => {
+                        with_session(queue, |session, _| session.record_response(is_granted));
                         may_have_work = true;
                     }
                     Received::Refused(reason) => return Err(reason),
                     _ => {}
                 },
-                Some((number, _)) = inbox.next() => connection.acknowledge(number).await?,
+                Some((packet_id, _)) = inbox.next() => connection.acknowledge(packet_id).await?,
                 _ = ticks.tick() => {
-                    if broker(queue).ok().flatten().as_ref() != Some(used) {
+                    if broker(queue).ok().flatten().as_ref() != Some(current_broker) {
                         break;
                     }
                     // While the inbox is full, the broker's responses are not read.
@@ -237,7 +241,7 @@ impl Client<'_> {
             update.phase == UpdatePhase::Running || !controllers_without(&state, &action).is_empty()
         };
         if !is_too_early
-            && queue.bramble.is_followed()
+            && queue.bramble.is_leader_with_quorum()
             && let Err(error) = queue.bramble.propose(action).await
         {
             warn!(%error, "failed to record the MQTT subscriptions");
@@ -280,11 +284,12 @@ async fn show(State(queue): State<Queue>) -> Json<Mqtt> {
     Json(match broker(&queue) {
         Ok(None) => Mqtt::default(),
         Ok(Some(broker)) => {
-            let is_wanted = queue.bramble.is_followed() && topics::are_wanted(&queue.bramble.state());
+            let is_wanted =
+                queue.bramble.is_leader_with_quorum() && topics::has_subscribers(&queue.bramble.state());
             let problem = queue.triggers().broker_problem().filter(|_| is_wanted);
             Mqtt {
                 is_set: true,
-                broker: Some(broker.place()),
+                broker: Some(broker.address()),
                 is_connected: is_wanted && problem.is_none(),
                 problem,
             }

@@ -21,10 +21,10 @@ use crate::{http::ApiError, queue::Queue};
 
 /// The time limit for publishing a message, including the wait for earlier ones. It is short, so that publishing fails
 /// before the function's call times out.
-const PATIENCE: Duration = Duration::from_secs(5);
+const PUBLISH_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// An unused connection is closed after one to two of these periods, before the broker expects a ping.
-const IDLE: Duration = Duration::from_secs(20);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The state of publishing. Clones share it.
 #[derive(Clone, Default)]
@@ -37,7 +37,7 @@ pub(in crate::queue) struct Outbox {
 struct Link {
     broker: Broker,
     connection: Connection,
-    used: Instant,
+    last_used: Instant,
 }
 
 impl std::fmt::Debug for Outbox {
@@ -54,8 +54,12 @@ impl Outbox {
     /// Closes the connection whenever it is idle. Never returns.
     pub(in crate::queue) async fn run(&self) {
         loop {
-            sleep(IDLE).await;
-            let idle = self.link.lock().await.take_if(|link| link.used.elapsed() >= IDLE);
+            sleep(IDLE_TIMEOUT).await;
+            let idle = self
+                .link
+                .lock()
+                .await
+                .take_if(|link| link.last_used.elapsed() >= IDLE_TIMEOUT);
             if let Some(link) = idle {
                 link.connection.close().await;
             }
@@ -75,17 +79,17 @@ impl Outbox {
         if let Some(mut link) = slot.take().filter(|link| link.broker == broker)
             && let Ok(rejection) = link.connection.publish(topic, payload).await
         {
-            link.used = Instant::now();
+            link.last_used = Instant::now();
             *slot = Some(link);
             return Ok(rejection);
         }
         let mut connection = broker.connect_without_session(client).await?;
         let rejection = connection.publish(topic, payload).await?;
-        let used = Instant::now();
+        let last_used = Instant::now();
         *slot = Some(Link {
             broker,
             connection,
-            used,
+            last_used,
         });
         Ok(rejection)
     }
@@ -122,7 +126,7 @@ impl Queue {
             client_id(&state)[..20].to_owned() + "out"
         };
         let sent = Box::pin(self.outbox.send(broker, &client, &topic, &payload));
-        let sent = timeout(PATIENCE, sent).await;
+        let sent = timeout(PUBLISH_TIMEOUT, sent).await;
         let (status, message) = match sent.unwrap_or_else(|_| Err(broker::no_response())) {
             Ok(None) => return Ok(()),
             Ok(Some(reason)) => (

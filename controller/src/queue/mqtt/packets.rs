@@ -14,10 +14,10 @@ use crate::queue::http::MAX_BODY_BYTES;
 const KEEP_ALIVE_SECONDS: u16 = 60;
 
 /// How long the broker keeps messages while no client is connected. In version 3.1.1, the broker decides this.
-const KEEPS_SECONDS: u32 = 24 * 3600;
+const SESSION_EXPIRY_SECONDS: u32 = 24 * 3600;
 
 /// The number of unacknowledged messages that the broker may send.
-pub(super) const AT_ONCE: u16 = 64;
+pub(super) const MAX_IN_FLIGHT: u16 = 64;
 
 /// The largest packet that the broker may send, including the topic and properties. MQTT 3.1.1 cannot announce a limit, so the
 /// rest of a larger packet is skipped.
@@ -27,7 +27,7 @@ pub(super) const MAX_PACKET_BYTES: usize = MAX_BODY_BYTES + (128 << 10);
 const PUBLISH: u8 = 3;
 
 /// The packet identifier of every request. It can be fixed because only one request is in flight at a time.
-const REQUEST: u16 = 1;
+const REQUEST_ID: u16 = 1;
 
 /// Ends a connection and keeps the session. The same in both versions.
 pub(super) const DISCONNECT: [u8; 2] = [0xE0, 0];
@@ -36,8 +36,8 @@ pub(super) const DISCONNECT: [u8; 2] = [0xE0, 0];
 pub(super) const PING: [u8; 2] = [0xC0, 0];
 
 /// Encodes the PUBACK packet that acknowledges a message.
-pub(super) fn acknowledgement(number: u16) -> [u8; 4] {
-    let [high, low] = number.to_be_bytes();
+pub(super) fn acknowledgement(packet_id: u16) -> [u8; 4] {
+    let [high, low] = packet_id.to_be_bytes();
     [0x40, 2, high, low]
 }
 
@@ -54,13 +54,13 @@ pub(super) enum Version {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Received {
     /// The connection was accepted.
-    Welcome(Welcome),
+    Connected(ConnectionInfo),
     /// The connection was refused or closed for this reason.
     Refused(api::Message),
     /// The broker does not support this protocol version.
-    OtherVersion,
+    UnsupportedVersion,
     /// The response to a request to subscribe or unsubscribe.
-    Answer { is_granted: bool },
+    SubscriptionAck { is_granted: bool },
     /// The response to a published message, with the reason if the broker rejected it.
     Published { rejection: Option<String> },
     /// A message on a subscribed topic.
@@ -71,7 +71,7 @@ pub(super) enum Received {
 
 /// The properties of a connection that the broker has accepted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Welcome {
+pub(super) struct ConnectionInfo {
     /// Whether the broker still had this client's session.
     pub(super) is_resumed: bool,
     /// Whether the broker supports subscription identifiers.
@@ -94,8 +94,8 @@ impl Version {
         match self {
             Self::Five => {
                 let properties = v5::ConnectProperties {
-                    session_expiry_interval: Some(KEEPS_SECONDS),
-                    receive_maximum: Some(AT_ONCE),
+                    session_expiry_interval: Some(SESSION_EXPIRY_SECONDS),
+                    receive_maximum: Some(MAX_IN_FLIGHT),
                     max_packet_size: u32::try_from(MAX_PACKET_BYTES).ok(),
                     ..v5::ConnectProperties::new()
                 };
@@ -147,12 +147,12 @@ impl Version {
                     user_properties: Vec::new(),
                 });
                 let mut subscribe = v5::Subscribe::new(filter, properties);
-                subscribe.pkid = REQUEST;
+                subscribe.pkid = REQUEST_ID;
                 subscribe.write(&mut bytes).map_err(describe_error)?;
             }
             Self::Three => {
                 let mut subscribe = v4::Subscribe::new(filter, mqttbytes::QoS::AtLeastOnce);
-                subscribe.pkid = REQUEST;
+                subscribe.pkid = REQUEST_ID;
                 subscribe.write(&mut bytes).map_err(describe_error)?;
             }
         }
@@ -165,12 +165,12 @@ impl Version {
         match self {
             Self::Five => {
                 let mut unsubscribe = v5::Unsubscribe::new(filter, None);
-                unsubscribe.pkid = REQUEST;
+                unsubscribe.pkid = REQUEST_ID;
                 unsubscribe.write(&mut bytes).map_err(describe_error)?;
             }
             Self::Three => {
                 let mut unsubscribe = v4::Unsubscribe::new(filter);
-                unsubscribe.pkid = REQUEST;
+                unsubscribe.pkid = REQUEST_ID;
                 unsubscribe.write(&mut bytes).map_err(describe_error)?;
             }
         }
@@ -184,13 +184,13 @@ impl Version {
             Self::Five => {
                 let mut publish =
                     v5::Publish::new(topic, mqttbytes5::QoS::AtLeastOnce, payload.clone(), None);
-                publish.pkid = REQUEST;
+                publish.pkid = REQUEST_ID;
                 publish.write(&mut bytes).map_err(describe_error)?;
             }
             Self::Three => {
                 let mut publish =
                     v4::Publish::from_bytes(topic, mqttbytes::QoS::AtLeastOnce, payload.clone());
-                publish.pkid = REQUEST;
+                publish.pkid = REQUEST_ID;
                 publish.write(&mut bytes).map_err(describe_error)?;
             }
         }
@@ -244,34 +244,34 @@ impl From<v5::Packet> for Received {
     fn from(packet: v5::Packet) -> Self {
         use v5::ConnectReturnCode as Code;
         match packet {
-            v5::Packet::ConnAck(answer) => match answer.code {
+            v5::Packet::ConnAck(ack) => match ack.code {
                 Code::Success => {
-                    let properties = answer.properties.as_ref();
-                    let identifiers = properties.and_then(|it| it.subscription_identifiers_available);
-                    let keep_alive = properties.and_then(|it| it.server_keep_alive);
-                    Self::Welcome(Welcome {
-                        is_resumed: answer.session_present,
+                    let properties = ack.properties.as_ref();
+                    let identifiers = properties.and_then(|props| props.subscription_identifiers_available);
+                    let keep_alive = properties.and_then(|props| props.server_keep_alive);
+                    Self::Connected(ConnectionInfo {
+                        is_resumed: ack.session_present,
                         has_identifiers: identifiers != Some(0),
                         keep_alive_s: keep_alive
                             .filter(|seconds| *seconds > 0)
                             .unwrap_or(KEEP_ALIVE_SECONDS),
                     })
                 }
-                Code::UnsupportedProtocolVersion => Self::OtherVersion,
+                Code::UnsupportedProtocolVersion => Self::UnsupportedVersion,
                 Code::BadUserNamePassword | Code::NotAuthorized => wrong_login(),
                 code => refused(code),
             },
-            v5::Packet::SubAck(answer) => Self::Answer {
-                is_granted: matches!(answer.return_codes[..], [v5::SubscribeReasonCode::Success(_)]),
+            v5::Packet::SubAck(ack) => Self::SubscriptionAck {
+                is_granted: matches!(ack.return_codes[..], [v5::SubscribeReasonCode::Success(_)]),
             },
-            v5::Packet::UnsubAck(_) => Self::Answer { is_granted: true },
-            v5::Packet::PubAck(answer) => Self::Published {
-                rejection: match answer.reason {
+            v5::Packet::UnsubAck(_) => Self::SubscriptionAck { is_granted: true },
+            v5::Packet::PubAck(ack) => Self::Published {
+                rejection: match ack.reason {
                     v5::PubAckReason::Success | v5::PubAckReason::NoMatchingSubscribers => None,
                     reason => Some(format!("{reason:?}")),
                 },
             },
-            v5::Packet::Disconnect(goodbye) => refused(goodbye.reason_code),
+            v5::Packet::Disconnect(disconnect) => refused(disconnect.reason_code),
             _ => Self::Other,
         }
     }
@@ -281,21 +281,21 @@ impl From<v4::Packet> for Received {
     fn from(packet: v4::Packet) -> Self {
         use v4::ConnectReturnCode as Code;
         match packet {
-            v4::Packet::ConnAck(answer) => match answer.code {
-                Code::Success => Self::Welcome(Welcome {
-                    is_resumed: answer.session_present,
+            v4::Packet::ConnAck(ack) => match ack.code {
+                Code::Success => Self::Connected(ConnectionInfo {
+                    is_resumed: ack.session_present,
                     has_identifiers: false,
                     keep_alive_s: KEEP_ALIVE_SECONDS,
                 }),
-                Code::RefusedProtocolVersion => Self::OtherVersion,
+                Code::RefusedProtocolVersion => Self::UnsupportedVersion,
                 Code::BadUserNamePassword | Code::NotAuthorized => wrong_login(),
                 code => refused(code),
             },
-            v4::Packet::SubAck(answer) => Self::Answer {
-                is_granted: matches!(answer.return_codes[..], [v4::SubscribeReasonCode::Success(_)]),
+            v4::Packet::SubAck(ack) => Self::SubscriptionAck {
+                is_granted: matches!(ack.return_codes[..], [v4::SubscribeReasonCode::Success(_)]),
             },
             v4::Packet::PubAck(_) => Self::Published { rejection: None },
-            v4::Packet::UnsubAck(_) => Self::Answer { is_granted: true },
+            v4::Packet::UnsubAck(_) => Self::SubscriptionAck { is_granted: true },
             _ => Self::Other,
         }
     }
@@ -314,7 +314,7 @@ mod tests {
             (Version::Three, &[0x90, 3, 0, 1, 0x80], false),
         ] {
             let received = version.read(&mut BytesMut::from(packet));
-            assert_eq!(received, Ok(Some(Received::Answer { is_granted })));
+            assert_eq!(received, Ok(Some(Received::SubscriptionAck { is_granted })));
         }
     }
 
@@ -329,14 +329,14 @@ mod tests {
     #[test]
     fn a_broker_may_turn_identifiers_off_and_shorten_the_keep_alive() {
         let mut bytes = BytesMut::from(&[0x20, 8, 1, 0, 5, 0x29, 0, 0x13, 0, 10][..]);
-        let welcome = Welcome {
+        let connection_info = ConnectionInfo {
             is_resumed: true,
             has_identifiers: false,
             keep_alive_s: 10,
         };
         assert_eq!(
             Version::Five.read(&mut bytes),
-            Ok(Some(Received::Welcome(welcome)))
+            Ok(Some(Received::Connected(connection_info)))
         );
     }
 }

@@ -17,35 +17,35 @@ pub(super) fn write(queue: &Queue, out: &mut Metrics, state: &State) {
         *pending.entry(&call.function).or_default() += 1;
     }
     let dispatcher = queue.dispatcher();
-    let mut each = |name: &str, kind: &str, help: &str, value: &dyn Fn(&FunctionName) -> u64| {
+    let mut per_function = |name: &str, kind: &str, help: &str, value: &dyn Fn(&FunctionName) -> u64| {
         out.begin(name, kind, help);
         for function in state.functions().keys() {
             let labels = [QUEUE, ("function_name", &function.to_string())];
             out.sample(name, &labels, value(function));
         }
     };
-    each(
+    per_function(
         "queue_worker_pending_messages",
         "gauge",
         "The number of queued calls that have not finished.",
         &|function| pending.get(function).copied().unwrap_or_default(),
     );
-    each(
+    per_function(
         "queue_worker_function_invocation_inflight",
         "gauge",
         "The number of queued calls that are running.",
-        &|function| dispatcher.figures(function).running as u64,
+        &|function| dispatcher.stats(function).running as u64,
     );
-    each(
+    per_function(
         "queue_worker_messages_submitted_total",
         "counter",
         "The number of calls that were queued.",
-        &|function| dispatcher.figures(function).accepted,
+        &|function| dispatcher.stats(function).accepted,
     );
-    each(
+    per_function(
         "queue_worker_messages_processed_total",
         "counter",
         "The number of queued calls that have finished, including dead letters.",
-        &|function| dispatcher.figures(function).settled,
+        &|function| dispatcher.stats(function).settled,
     );
 }

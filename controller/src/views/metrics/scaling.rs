@@ -16,15 +16,15 @@ pub(super) fn write(bramble: &Bramble, out: &mut Metrics, state: &State) {
         "gauge",
         "The minimum number of replicas while the function is awake.",
     );
-    for (function, its) in state.functions() {
-        let min = its.spec.scale_min().unwrap_or(1);
+    for (function, stored) in state.functions() {
+        let min = stored.spec.scale_min().unwrap_or(1);
         out.sample(name, &[("function_name", &function.to_string())], min);
     }
     let name = "gateway_service_target_load";
     let help = "The target load per replica: requests in flight (capacity), per second (rps), milli-CPU (cpu), or queued calls (queue).";
     out.begin(name, "gauge", help);
-    for (function, its) in state.functions() {
-        let (function, policy) = (function.to_string(), Policy::of(&its.spec));
+    for (function, stored) in state.functions() {
+        let (function, policy) = (function.to_string(), Policy::of(&stored.spec));
         for target in policy.iter().flat_map(|policy| &policy.targets) {
             let kind = match target.measure {
                 Measure::InFlight => "capacity",

@@ -27,7 +27,7 @@ use crate::{
 pub const PORT: u16 = 8082;
 
 /// The time limit for a node's response. It is below Prometheus's default of ten seconds.
-const LIMIT: Duration = Duration::from_secs(8);
+const SCRAPE_TIMEOUT: Duration = Duration::from_secs(8);
 
 pub(crate) fn routes() -> Vec<Route<Views>> {
     vec![
@@ -35,27 +35,31 @@ pub(crate) fn routes() -> Vec<Route<Views>> {
             Tag::Nodes,
             "List the metrics endpoints for Prometheus service discovery",
         ),
-        get("/api/v1/nodes/{name}/metrics", ViewNodes, of_node)
+        get("/api/v1/nodes/{name}/metrics", ViewNodes, node_metrics)
             .doc(Tag::Nodes, "Get a node's metrics in Prometheus's format")
             .describe(|op| op.returns_text("text/plain")),
     ]
 }
 
-async fn of_node(State(views): State<Views>, Path(name): Path<String>) -> Result<Response, V1Error> {
+async fn node_metrics(State(views): State<Views>, Path(name): Path<String>) -> Result<Response, V1Error> {
     let id = node_by_name(&views.bramble.state(), &name)?;
-    let ask = async {
+    let scrape = async {
         let address = views.bramble.address(id)?;
         let request = Request::get(METRICS_PATH).body(transport::Body::empty()).ok()?;
         let response = views.bulk.request(Peer { id, address }, request).await.ok()?;
         response.status().is_success().then_some(response)
     };
-    let response = timeout(LIMIT, ask).await.ok().flatten().ok_or_else(|| {
-        ApiError::conflict(message!(
-            "metrics.node-unavailable",
-            "{name} did not send its metrics; check that it is online and has version 0.7 or later",
-            name
-        ))
-    })?;
+    let response = timeout(SCRAPE_TIMEOUT, scrape)
+        .await
+        .ok()
+        .flatten()
+        .ok_or_else(|| {
+            ApiError::conflict(message!(
+                "metrics.node-unavailable",
+                "{name} did not send its metrics; check that it is online and has version 0.7 or later",
+                name
+            ))
+        })?;
     Ok((
         [(header::CONTENT_TYPE, CONTENT_TYPE)],
         Body::new(response.into_body()),

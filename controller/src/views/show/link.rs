@@ -112,8 +112,8 @@ pub(crate) fn check_show_code(
 ) -> Result<Audience, StatusCode> {
     let audience = audience(&bramble.state(), code);
     if !live
-        .guest_tries()
-        .lets_enter(from, Instant::now(), audience.is_some())
+        .guest_limiter()
+        .allow_lesson_attempt(from, Instant::now(), audience.is_some())
     {
         return Err(StatusCode::TOO_MANY_REQUESTS);
     }

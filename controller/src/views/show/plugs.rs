@@ -18,7 +18,7 @@ use crate::{
 /// The power plugs of all nodes, by node name. If available, they are attached to requests as an extension.
 pub trait Plugs: Debug + Send + Sync {
     /// Returns whether `node` has a plug here and is plugged in.
-    fn is_in(&self, node: &str) -> bool;
+    fn is_plugged_in(&self, node: &str) -> bool;
 
     /// Unplugs `node` or plugs it back in.
     ///
@@ -61,11 +61,11 @@ async fn set(
     };
     let Plug { node, pulled } = read_json(&body)?;
     let state = bramble.state();
-    let controllers = state.nodes().values().filter(|one| one.controller);
+    let controllers = state.nodes().values().filter(|member| member.controller);
     let mut others = controllers
-        .map(|one| &one.facts.name)
+        .map(|member| &member.facts.name)
         .filter(|name| **name != node);
-    if pulled && !others.any(|name| plugs.is_in(name)) {
+    if pulled && !others.any(|name| plugs.is_plugged_in(name)) {
         let message = message!(
             "views.last-controller",
             "{node} is the last controller that is on, and without it no Pi could be plugged back in: plug in another Pi first",

@@ -9,15 +9,15 @@ use cluster::{
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
-use crate::views::live::{Shown, show};
+use crate::views::live::{LatestRendering, publish_to_all};
 
 /// The scenes that have listeners.
 #[derive(Debug, Default)]
-pub(crate) struct Screens(Mutex<BTreeMap<Audience, watch::Sender<Shown>>>);
+pub(crate) struct Screens(Mutex<BTreeMap<Audience, watch::Sender<LatestRendering>>>);
 
 impl Screens {
     /// Subscribes to the scene for `audience`, starting with its current content.
-    pub(crate) fn watch(&self, audience: Audience) -> watch::Receiver<Shown> {
+    pub(crate) fn watch(&self, audience: Audience) -> watch::Receiver<LatestRendering> {
         let mut scene = self.watched().entry(audience).or_default().subscribe();
         scene.mark_changed();
         scene
@@ -25,20 +25,20 @@ impl Screens {
 
     /// Updates every scene.
     pub(crate) fn render(&self, state: &State, memory: &LeaderMemory, now: Moment) {
-        for (audience, shown) in self.watched().iter() {
+        for (audience, sender) in self.watched().iter() {
             let nodes = views::nodes(state, memory);
             let mut scene = Scene::of(state, memory, &nodes, audience, now);
             if env::var("BRAMBLE_DEMO_CPU").is_ok_and(|cpu| cpu == "capped") {
                 scene.use_virtual_load(&nodes);
             }
-            show(shown, &scene);
+            publish_to_all(sender, &scene);
         }
     }
 
     /// Drops the scenes without listeners, so that a new listener never gets a stale one, and returns the rest.
-    fn watched(&self) -> MutexGuard<'_, BTreeMap<Audience, watch::Sender<Shown>>> {
+    fn watched(&self) -> MutexGuard<'_, BTreeMap<Audience, watch::Sender<LatestRendering>>> {
         let mut scenes = self.0.lock();
-        scenes.retain(|_, shown| !shown.is_closed());
+        scenes.retain(|_, sender| !sender.is_closed());
         scenes
     }
 }

@@ -12,7 +12,7 @@ use gpiocdev::{
 };
 use tokio::time::sleep;
 
-use crate::builtin::call::{Answer, Call, Refusal, Reply};
+use crate::builtin::call::{Call, CallError, CallResponse, Reply};
 
 /// The labels of the header's GPIO chip on each board. Chip numbers vary between boards and kernels.
 const LABELS: [&str; 3] = ["pinctrl-bcm2835", "pinctrl-bcm2711", "pinctrl-rp1"];
@@ -23,32 +23,35 @@ const NO_PINS: &str = "this function has no access to GPIO pins. Select GPIO pin
 
 /// The options of a call.
 #[derive(Debug, PartialEq, Eq)]
-struct Asked {
+struct Options {
     pin: u32,
     times: u32,
     /// The duration of each on phase and each off phase.
     pause: Duration,
 }
 
-pub(crate) async fn answer(call: Call) -> Reply {
-    let asked = Asked::read(&call.with_form())?;
-    let mut pin = match Pin::open(asked.pin) {
+pub(crate) async fn handle(call: Call) -> Reply {
+    let options = Options::read(&call.with_form())?;
+    let mut pin = match Pin::open(options.pin) {
         Ok(pin) => pin,
         // Missing GPIO access is not the caller's fault, so explain it with status 200.
-        Err(trouble @ (Trouble::NoPins | Trouble::Closed(_))) => {
-            return Ok(Answer::text(format!("{}\n", trouble.told(asked.pin).sentence)));
+        Err(error @ (PinError::NoPins | PinError::Inaccessible(_))) => {
+            return Ok(CallResponse::text(format!(
+                "{}\n",
+                error.to_call_error(options.pin).sentence
+            )));
         }
-        Err(trouble) => return Err(trouble.told(asked.pin)),
+        Err(error) => return Err(error.to_call_error(options.pin)),
     };
-    asked
+    options
         .blink(&mut |high| pin.set(high))
         .await
-        .map_err(|trouble| trouble.told(asked.pin))?;
-    Ok(Answer::text(asked.done()))
+        .map_err(|error| error.to_call_error(options.pin))?;
+    Ok(CallResponse::text(options.summary()))
 }
 
-impl Asked {
-    fn read(call: &Call) -> Result<Self, Refusal> {
+impl Options {
+    fn read(call: &Call) -> Result<Self, CallError> {
         Ok(Self {
             // Pins 0 and 1 are reserved for identifying HATs.
             pin: call.number("pin", 2..=27, 17)?,
@@ -57,7 +60,7 @@ impl Asked {
         })
     }
 
-    async fn blink(&self, set: &mut impl FnMut(bool) -> Result<(), Trouble>) -> Result<(), Trouble> {
+    async fn blink(&self, set: &mut impl FnMut(bool) -> Result<(), PinError>) -> Result<(), PinError> {
         for turn in 0..self.times {
             if turn > 0 {
                 sleep(self.pause).await;
@@ -69,7 +72,7 @@ impl Asked {
         Ok(())
     }
 
-    fn done(&self) -> String {
+    fn summary(&self) -> String {
         match self.times {
             1 => format!("GPIO {} blinked once.\n", self.pin),
             times => format!("GPIO {} blinked {times} times.\n", self.pin),
@@ -79,33 +82,33 @@ impl Asked {
 
 /// Why a pin does not blink.
 #[derive(Debug)]
-enum Trouble {
+enum PinError {
     /// No GPIO chip is available.
     NoPins,
     /// A chip exists, but cannot be opened.
-    Closed(gpiocdev::Error),
+    Inaccessible(gpiocdev::Error),
     /// The kernel rejected an operation on the pin.
     Kernel(gpiocdev::Error),
 }
 
-impl From<gpiocdev::Error> for Trouble {
+impl From<gpiocdev::Error> for PinError {
     fn from(error: gpiocdev::Error) -> Self {
         Self::Kernel(error)
     }
 }
 
-impl Trouble {
-    fn told(&self, pin: u32) -> Refusal {
-        let why = match self {
+impl PinError {
+    fn to_call_error(&self, pin: u32) -> CallError {
+        let reason = match self {
             Self::NoPins => NO_PINS.to_owned(),
-            Self::Closed(error) | Self::Kernel(error) => kernel_says(&error.to_string()),
+            Self::Inaccessible(error) | Self::Kernel(error) => explain_kernel_error(&error.to_string()),
         };
-        Refusal::with_status(503, format!("GPIO {pin} did not blink: {why}."))
+        CallError::with_status(503, format!("GPIO {pin} did not blink: {reason}."))
     }
 }
 
 /// Explains a kernel error. Matches on the message, because gpiocdev exposes the error number only there.
-fn kernel_says(text: &str) -> String {
+fn explain_kernel_error(text: &str) -> String {
     if text.contains("(os error 16)") {
         "the pin is in use by another replica, this node's status light or a driver; choose another with \
          ?pin=…"
@@ -126,9 +129,9 @@ struct Pin {
 }
 
 impl Pin {
-    fn open(number: u32) -> Result<Self, Trouble> {
-        let mut refused = None;
-        for path in chips().map_err(|_| Trouble::NoPins)? {
+    fn open(number: u32) -> Result<Self, PinError> {
+        let mut open_error = None;
+        for path in chips().map_err(|_| PinError::NoPins)? {
             match Chip::from_path(&path).and_then(|chip| chip.info()) {
                 Ok(info) if LABELS.contains(&info.label.as_str()) && info.num_lines > number => {
                     let request = Request::builder()
@@ -140,13 +143,13 @@ impl Pin {
                     return Ok(Self { request, number });
                 }
                 Ok(_) => {}
-                Err(error) => refused = Some(error),
+                Err(error) => open_error = Some(error),
             }
         }
-        Err(refused.map_or(Trouble::NoPins, Trouble::Closed))
+        Err(open_error.map_or(PinError::NoPins, PinError::Inaccessible))
     }
 
-    fn set(&mut self, high: bool) -> Result<(), Trouble> {
+    fn set(&mut self, high: bool) -> Result<(), PinError> {
         self.request.set_value(self.number, Value::from(high))?;
         Ok(())
     }
@@ -165,52 +168,52 @@ mod tests {
 
     #[test]
     fn options_come_from_the_query_or_a_form() {
-        let read = |call: Call| Asked::read(&call.with_form());
-        let usual = Asked {
+        let read = |call: Call| Options::read(&call.with_form());
+        let defaults = Options {
             pin: 17,
             times: 3,
             pause: Duration::from_millis(250),
         };
-        assert_eq!(read(Call::of(b"", "")).unwrap(), usual);
-        let other = Asked {
+        assert_eq!(read(Call::post(b"", "")).unwrap(), defaults);
+        let other = Options {
             pin: 27,
             times: 5,
             pause: Duration::from_millis(100),
         };
-        assert_eq!(read(Call::of(b"", "pin=27&times=5&ms=100")).unwrap(), other);
-        assert_eq!(read(Call::of(b"pin=27&times=5&ms=100", "")).unwrap(), other);
+        assert_eq!(read(Call::post(b"", "pin=27&times=5&ms=100")).unwrap(), other);
+        assert_eq!(read(Call::post(b"pin=27&times=5&ms=100", "")).unwrap(), other);
         assert_eq!(
-            read(Call::of(b"times=9", "pin=27&times=5&ms=100")).unwrap(),
+            read(Call::post(b"times=9", "pin=27&times=5&ms=100")).unwrap(),
             other
         );
-        let refusal = read(Call::of(b"", "pin=0")).unwrap_err();
+        let error = read(Call::post(b"", "pin=0")).unwrap_err();
         assert_eq!(
-            refusal.sentence,
+            error.sentence,
             "pin is `0`, but it must be a number from 2 to 27."
         );
     }
 
     #[tokio::test(start_paused = true)]
     async fn pin_blinks_the_requested_number_of_times_and_ends_low() {
-        let asked = Asked {
+        let options = Options {
             pin: 17,
             times: 2,
             pause: Duration::from_millis(100),
         };
-        let began = tokio::time::Instant::now();
+        let started = tokio::time::Instant::now();
         let mut seen = Vec::new();
         let mut set = |high| {
-            seen.push((began.elapsed().as_millis(), high));
+            seen.push((started.elapsed().as_millis(), high));
             Ok(())
         };
-        asked.blink(&mut set).await.unwrap();
+        options.blink(&mut set).await.unwrap();
         assert_eq!(seen, [(0, true), (100, false), (200, true), (300, false)]);
-        assert_eq!(asked.done(), "GPIO 17 blinked 2 times.\n");
+        assert_eq!(options.summary(), "GPIO 17 blinked 2 times.\n");
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_failing_pin_stops_the_blinking() {
-        let asked = Asked {
+        let options = Options {
             pin: 17,
             times: 20,
             pause: Duration::from_millis(100),
@@ -218,24 +221,24 @@ mod tests {
         let mut calls = 0;
         let mut set = |_| {
             calls += 1;
-            Err(Trouble::NoPins)
+            Err(PinError::NoPins)
         };
-        assert!(asked.blink(&mut set).await.is_err());
+        assert!(options.blink(&mut set).await.is_err());
         assert_eq!(calls, 1);
     }
 
     #[test]
     fn kernel_errors_become_messages_with_a_fix() {
-        let said = |errno| {
+        let message = |errno| {
             let error = gpiocdev::Error::from(std::io::Error::from_raw_os_error(errno));
-            Trouble::from(error).told(17).sentence
+            PinError::from(error).to_call_error(17).sentence
         };
         assert!(
-            said(16).starts_with("GPIO 17 did not blink: the pin is in use"),
+            message(16).starts_with("GPIO 17 did not blink: the pin is in use"),
             "{}",
-            said(16)
+            message(16)
         );
-        assert!(said(13).contains("udev rule"), "{}", said(13));
-        assert!(said(5).contains("(os error 5)"), "{}", said(5));
+        assert!(message(13).contains("udev rule"), "{}", message(13));
+        assert!(message(5).contains("(os error 5)"), "{}", message(5));
     }
 }

@@ -14,11 +14,11 @@ use crate::tools::Failure;
 /// # Errors
 /// If the port cannot be bound.
 pub(crate) fn serve() -> Result<u8, Failure> {
-    listen::until_asked_to_stop(answer)
+    listen::serve_until_shutdown(handle)
 }
 
-async fn answer(request: Request<Incoming>) -> Response<Either<Incoming, Full<Bytes>>> {
-    if listen::asks_for_health(&request) {
+async fn handle(request: Request<Incoming>) -> Response<Either<Incoming, Full<Bytes>>> {
+    if listen::is_health_check(&request) {
         return Response::new(Either::Right(Full::new(Bytes::from_static(b"OK"))));
     }
     let (head, body) = request.into_parts();

@@ -19,20 +19,20 @@ const DEFAULT: Duration = Duration::from_secs(2);
 /// instead, because the caller would otherwise see only the exit status.
 pub(crate) fn run() -> Result<u8, Failure> {
     let variable = |name: &str| env::var(name).ok().filter(|value| !value.is_empty());
-    let wanted = match wanted(&variable, fraction_of_now()) {
-        Err(why) if variable("Http_Method").is_some() => {
-            writeln!(io::stdout(), "Did not sleep: {why}.")?;
+    let duration = match sleep_duration(&variable, fraction_of_now()) {
+        Err(error) if variable("Http_Method").is_some() => {
+            writeln!(io::stdout(), "Did not sleep: {error}.")?;
             return Ok(0);
         }
-        wanted => wanted?,
+        duration => duration?,
     };
-    std::thread::sleep(wanted);
-    write!(io::stdout(), "Slept for: {:.6}s", wanted.as_secs_f64())?;
+    std::thread::sleep(duration);
+    write!(io::stdout(), "Slept for: {:.6}s", duration.as_secs_f64())?;
     Ok(0)
 }
 
 /// Returns how long to sleep. `position`, from 0 to 1, interpolates between the minimum and the maximum.
-fn wanted(variable: &dyn Fn(&str) -> Option<String>, position: f64) -> Result<Duration, Failure> {
+fn sleep_duration(variable: &dyn Fn(&str) -> Option<String>, position: f64) -> Result<Duration, Failure> {
     let query = variable("Http_Query").unwrap_or_default();
     if let Some((_, text)) = form_urlencoded::parse(query.as_bytes()).find(|(name, _)| name == "sleep") {
         return read(&text, "sleep");
@@ -42,11 +42,11 @@ fn wanted(variable: &dyn Fn(&str) -> Option<String>, position: f64) -> Result<Du
             .map(|text| read(&text, header))
             .transpose()
     };
-    if let (Some(least), Some(most)) = (header("X-Min-Sleep")?, header("X-Max-Sleep")?) {
-        return Ok(least + most.saturating_sub(least).mul_f64(position));
+    if let (Some(min), Some(max)) = (header("X-Min-Sleep")?, header("X-Max-Sleep")?) {
+        return Ok(min + max.saturating_sub(min).mul_f64(position));
     }
-    if let Some(wanted) = header("X-Sleep")? {
-        return Ok(wanted);
+    if let Some(duration) = header("X-Sleep")? {
+        return Ok(duration);
     }
     Ok(variable("sleep_duration")
         .map(|text| read(&text, "sleep_duration"))
@@ -72,29 +72,29 @@ fn fraction_of_now() -> f64 {
 mod tests {
     use super::*;
 
-    fn wanted_with(variables: &[(&str, &str)]) -> Result<Duration, Failure> {
+    fn duration_with(variables: &[(&str, &str)]) -> Result<Duration, Failure> {
         let find = |name: &str| {
             variables
                 .iter()
                 .find(|(known, _)| *known == name)
                 .map(|(_, value)| (*value).into())
         };
-        wanted(&find, 0.5)
+        sleep_duration(&find, 0.5)
     }
 
     #[test]
     fn sleep_headers_override_the_variable_and_the_default() {
-        assert_eq!(wanted_with(&[]).unwrap(), Duration::from_secs(2));
+        assert_eq!(duration_with(&[]).unwrap(), Duration::from_secs(2));
         assert_eq!(
-            wanted_with(&[("sleep_duration", "3")]).unwrap(),
+            duration_with(&[("sleep_duration", "3")]).unwrap(),
             Duration::from_secs(3)
         );
         assert_eq!(
-            wanted_with(&[("sleep_duration", "3s"), ("Http_X_Sleep", "1m0.5s")]).unwrap(),
+            duration_with(&[("sleep_duration", "3s"), ("Http_X_Sleep", "1m0.5s")]).unwrap(),
             Duration::from_millis(60_500)
         );
         assert_eq!(
-            wanted_with(&[
+            duration_with(&[
                 ("Http_X_Sleep", "1s"),
                 ("Http_X_Min_Sleep", "100ms"),
                 ("Http_X_Max_Sleep", "300ms")
@@ -107,7 +107,7 @@ mod tests {
     #[test]
     fn invalid_duration_error_names_the_header() {
         for text in ["soon", "5x", "s", "-1s", "1.2.3s"] {
-            let message = wanted_with(&[("Http_X_Sleep", text)]).unwrap_err().to_string();
+            let message = duration_with(&[("Http_X_Sleep", text)]).unwrap_err().to_string();
             assert!(message.contains("X-Sleep") && message.contains(text), "{message}");
         }
     }

@@ -11,29 +11,32 @@ use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
 
 use super::connect::Target;
 use super::tls;
-use crate::builtin::call::{Answer, Call, Refusal, Reply};
+use crate::builtin::call::{Call, CallError, CallResponse, Reply};
 
 /// The time limit for the whole call.
-const TIME: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The maximum number of names to list. The rest are only counted.
-const MOST_NAMES: usize = 20;
+const MAX_NAMES: usize = 20;
 
-pub(crate) async fn answer(call: Call) -> Reply {
+pub(crate) async fn handle(call: Call) -> Reply {
     let line = call
         .line("a server name such as example.com or example.com:8443")?
         .trim();
     let address = line.strip_prefix("https://").unwrap_or(line);
-    let (mut target, uri) = Target::of(&format!("https://{address}"))?;
+    let (mut target, uri) = Target::parse(&format!("https://{address}"))?;
     target.tls = true;
     target.port = uri.port_u16().unwrap_or(443);
-    timeout(TIME, look(target))
-        .await
-        .unwrap_or_else(|_| Err(Refusal::with_status(504, "The check timed out after 10 seconds.")))
+    timeout(TIMEOUT, inspect(target)).await.unwrap_or_else(|_| {
+        Err(CallError::with_status(
+            504,
+            "The check timed out after 10 seconds.",
+        ))
+    })
 }
 
-async fn look(target: Target) -> Reply {
-    let stream = target.tls(tls::careless()).await?;
+async fn inspect(target: Target) -> Reply {
+    let stream = target.tls(tls::insecure_config()).await?;
     let connection = stream.get_ref().1;
     let chain = connection.peer_certificates().unwrap_or_default();
     let version = match connection.protocol_version() {
@@ -42,15 +45,15 @@ async fn look(target: Target) -> Reply {
         _ => "other version",
     };
     let unreadable =
-        || Refusal::with_status(502, format!("The certificate of {} cannot be read.", target.host));
+        || CallError::with_status(502, format!("The certificate of {} cannot be read.", target.host));
     let first = chain.first().ok_or_else(unreadable)?;
     let (_, certificate) = X509Certificate::from_der(first).map_err(|_| unreadable())?;
     let now = Timestamp::now();
-    let verdict = match tls::judge(chain, &target.server_name()?, UnixTime::now()) {
+    let verdict = match tls::verify_chain(chain, &target.server_name()?, UnixTime::now()) {
         Ok(()) => "yes, browsers trust it".to_owned(),
-        Err(why) => format!("no: {}", in_words(&why)),
+        Err(error) => format!("no: {}", describe_error(&error)),
     };
-    Ok(Answer::text(format!(
+    Ok(CallResponse::text(format!(
         "Server:       {}:{} ({version})\n{}Fingerprint:  {}\nTrusted:      {verdict}\n",
         target.host,
         target.port,
@@ -102,14 +105,9 @@ fn names(certificate: &X509Certificate<'_>) -> String {
             _ => None,
         })
         .collect();
-    let mut text = all
-        .iter()
-        .take(MOST_NAMES)
-        .cloned()
-        .collect::<Vec<_>>()
-        .join(", ");
-    if all.len() > MOST_NAMES {
-        text += &format!(" and {} more", all.len() - MOST_NAMES);
+    let mut text = all.iter().take(MAX_NAMES).cloned().collect::<Vec<_>>().join(", ");
+    if all.len() > MAX_NAMES {
+        text += &format!(" and {} more", all.len() - MAX_NAMES);
     }
     text
 }
@@ -120,9 +118,9 @@ fn fingerprint(certificate: &CertificateDer<'_>) -> String {
     format!("SHA-256 {}", bytes.join(":"))
 }
 
-fn in_words(why: &rustls::Error) -> String {
+fn describe_error(error: &rustls::Error) -> String {
     use rustls::CertificateError as Error;
-    match why {
+    match error {
         rustls::Error::InvalidCertificate(Error::UnknownIssuer) => {
             "it is not signed by a certificate authority that browsers trust".to_owned()
         }

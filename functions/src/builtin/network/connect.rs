@@ -13,10 +13,10 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use super::resolve;
-use crate::builtin::call::Refusal;
+use crate::builtin::call::CallError;
 
 /// The time limit for each connection attempt, and for the TLS handshake.
-const PATIENCE: Duration = Duration::from_secs(5);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A bidirectional byte stream.
 pub(super) trait Stream: AsyncRead + AsyncWrite + Unpin {}
@@ -32,29 +32,29 @@ pub(super) struct Target {
 
 impl Target {
     /// Parses an `http://` or `https://` URL. The scheme defaults to `http://`.
-    pub(super) fn of(address: &str) -> Result<(Self, Uri), Refusal> {
-        let bad = || {
-            Refusal::new(format!(
+    pub(super) fn parse(address: &str) -> Result<(Self, Uri), CallError> {
+        let invalid = || {
+            CallError::new(format!(
                 "`{address}` is not a valid URL; use one such as http://gateway:8080/healthz."
             ))
         };
-        let whole = if address.contains("://") {
+        let url = if address.contains("://") {
             address.to_owned()
         } else {
             format!("http://{address}")
         };
-        let uri: Uri = whole.parse().map_err(|_| bad())?;
+        let uri: Uri = url.parse().map_err(|_| invalid())?;
         let tls = match uri.scheme_str() {
             Some("http") => false,
             Some("https") => true,
-            _ => return Err(bad()),
+            _ => return Err(invalid()),
         };
         let target = Self {
             tls,
             host: uri
                 .host()
                 .filter(|host| !host.is_empty())
-                .ok_or_else(bad)?
+                .ok_or_else(invalid)?
                 .to_owned(),
             port: uri.port_u16().unwrap_or(if tls { 443 } else { 80 }),
         };
@@ -70,24 +70,24 @@ impl Target {
     }
 
     /// Returns the name that the server's certificate must contain.
-    pub(super) fn server_name(&self) -> Result<ServerName<'static>, Refusal> {
+    pub(super) fn server_name(&self) -> Result<ServerName<'static>, CallError> {
         let host = self.host.trim_start_matches('[').trim_end_matches(']').to_owned();
         ServerName::try_from(host).map_err(|_| unreachable(&self.host, "the server name is invalid"))
     }
 
     /// Opens a TCP connection, trying each of the host's addresses in turn.
-    pub(super) async fn tcp(&self) -> Result<TcpStream, Refusal> {
+    pub(super) async fn tcp(&self) -> Result<TcpStream, CallError> {
         let addresses = resolve::addresses(&self.host)
             .await
-            .map_err(|why| unreachable(&self.host, why))?;
+            .map_err(|error| unreachable(&self.host, error))?;
         let mut reason = String::new();
         for address in addresses {
-            match timeout(PATIENCE, TcpStream::connect((address, self.port))).await {
+            match timeout(CONNECT_TIMEOUT, TcpStream::connect((address, self.port))).await {
                 Ok(Ok(stream)) => {
                     _ = stream.set_nodelay(true);
                     return Ok(stream);
                 }
-                Ok(Err(why)) => reason = format!("{address} port {}: {why}", self.port),
+                Ok(Err(error)) => reason = format!("{address} port {}: {error}", self.port),
                 Err(_) => reason = format!("{address} port {} is not responding", self.port),
             }
         }
@@ -95,18 +95,18 @@ impl Target {
     }
 
     /// Opens a TLS connection, regardless of the URL's scheme.
-    pub(super) async fn tls(&self, config: Arc<ClientConfig>) -> Result<TlsStream<TcpStream>, Refusal> {
+    pub(super) async fn tls(&self, config: Arc<ClientConfig>) -> Result<TlsStream<TcpStream>, CallError> {
         let stream = self.tcp().await?;
         let connected = TlsConnector::from(config).connect(self.server_name()?, stream);
-        match timeout(PATIENCE, connected).await {
+        match timeout(CONNECT_TIMEOUT, connected).await {
             Ok(Ok(stream)) => Ok(stream),
-            Ok(Err(why)) => Err(unreachable(&self.host, why)),
+            Ok(Err(error)) => Err(unreachable(&self.host, error)),
             Err(_) => Err(unreachable(&self.host, "it does not support TLS")),
         }
     }
 
     /// Opens a plain or TLS connection, according to the URL's scheme.
-    pub(super) async fn open(&self, config: &Arc<ClientConfig>) -> Result<Box<dyn Stream>, Refusal> {
+    pub(super) async fn open(&self, config: &Arc<ClientConfig>) -> Result<Box<dyn Stream>, CallError> {
         Ok(if self.tls {
             Box::new(self.tls(config.clone()).await?)
         } else {
@@ -115,8 +115,8 @@ impl Target {
     }
 }
 
-fn unreachable(host: &str, why: impl std::fmt::Display) -> Refusal {
-    Refusal::with_status(502, format!("{host} cannot be reached: {why}."))
+fn unreachable(host: &str, reason: impl std::fmt::Display) -> CallError {
+    CallError::with_status(502, format!("{host} cannot be reached: {reason}."))
 }
 
 #[cfg(test)]
@@ -125,7 +125,7 @@ mod tests {
 
     #[test]
     fn urls_are_parsed_with_default_scheme_and_port() {
-        let target = |text: &str| Target::of(text).unwrap().0;
+        let target = |text: &str| Target::parse(text).unwrap().0;
         assert_eq!(
             target("https://a.b/c?d"),
             Target {
@@ -143,8 +143,8 @@ mod tests {
             }
         );
         assert_eq!(target("http://[::1]:81/").authority(), "[::1]:81");
-        assert!(Target::of("ftp://a").is_err());
-        assert!(Target::of("http://").is_err());
-        assert!(Target::of("a b").is_err());
+        assert!(Target::parse("ftp://a").is_err());
+        assert!(Target::parse("http://").is_err());
+        assert!(Target::parse("a b").is_err());
     }
 }

@@ -15,7 +15,7 @@ use tokio::task::{JoinHandle, spawn_local};
 
 use super::connect::Target;
 use super::tls;
-use crate::builtin::call::Refusal;
+use crate::builtin::call::CallError;
 
 /// An HTTP connection, which is closed on drop.
 pub(super) struct Exchange {
@@ -25,11 +25,11 @@ pub(super) struct Exchange {
 }
 
 impl Exchange {
-    pub(super) async fn open(target: &Target, config: &Arc<ClientConfig>) -> Result<Self, Refusal> {
+    pub(super) async fn open(target: &Target, config: &Arc<ClientConfig>) -> Result<Self, CallError> {
         let stream = target.open(config).await?;
         let (sender, connection) = http1::handshake(TokioIo::new(stream))
             .await
-            .map_err(|why| broken(&target.host, &why))?;
+            .map_err(|error| connection_error(&target.host, &error))?;
         // Connection errors also reach the task that is waiting for a response.
         let driver = spawn_local(async move { _ = connection.await });
         Ok(Self {
@@ -40,7 +40,7 @@ impl Exchange {
     }
 
     /// Returns whether the connection can take no more requests.
-    pub(super) fn is_over(&self) -> bool {
+    pub(super) fn is_closed(&self) -> bool {
         self.sender.is_closed()
     }
 
@@ -51,7 +51,7 @@ impl Exchange {
         uri: &Uri,
         headers: &HeaderMap,
         body: Bytes,
-    ) -> Result<Response<Incoming>, Refusal> {
+    ) -> Result<Response<Incoming>, CallError> {
         let path = uri.path_and_query().map_or("/", |path| path.as_str());
         let mut request = Request::builder().method(method).uri(path);
         if !headers.contains_key(HOST) {
@@ -68,13 +68,13 @@ impl Exchange {
         }
         let request = request
             .body(Full::new(body))
-            .map_err(|_| Refusal::new(format!("`{uri}` is not a valid URL.")))?;
-        let failed = |why| broken(&self.host, &why);
+            .map_err(|_| CallError::new(format!("`{uri}` is not a valid URL.")))?;
+        let failed = |error| connection_error(&self.host, &error);
         self.sender.ready().await.map_err(failed)?;
         self.sender
             .send_request(request)
             .await
-            .map_err(|why| broken(&self.host, &why))
+            .map_err(|error| connection_error(&self.host, &error))
     }
 }
 
@@ -88,14 +88,14 @@ impl Drop for Exchange {
 ///
 /// # Errors
 /// If the response is missing or incomplete.
-pub(in crate::builtin) async fn head_of(address: &str) -> Result<Parts, Refusal> {
-    let (target, uri) = Target::of(address)?;
-    let mut exchange = Exchange::open(&target, &tls::careful()).await?;
+pub(in crate::builtin) async fn fetch_head(address: &str) -> Result<Parts, CallError> {
+    let (target, uri) = Target::parse(address)?;
+    let mut exchange = Exchange::open(&target, &tls::verifying_config()).await?;
     let headers = HeaderMap::new();
     let response = exchange.send(Method::GET, &uri, &headers, Bytes::new()).await?;
     let (head, mut body) = response.into_parts();
     while let Some(frame) = body.frame().await {
-        frame.map_err(|why| broken(&target.host, &why))?;
+        frame.map_err(|error| connection_error(&target.host, &error))?;
     }
     Ok(head)
 }
@@ -104,35 +104,38 @@ pub(in crate::builtin) async fn head_of(address: &str) -> Result<Parts, Refusal>
 ///
 /// # Errors
 /// If the response is missing, incomplete or too large.
-pub(crate) async fn ask(
+pub(crate) async fn send_request(
     method: Method,
     address: &str,
     headers: &HeaderMap,
     body: Bytes,
-    most: usize,
-) -> Result<Response<Bytes>, Refusal> {
-    let (target, uri) = Target::of(address)?;
-    let mut exchange = Exchange::open(&target, &tls::careful()).await?;
+    max_bytes: usize,
+) -> Result<Response<Bytes>, CallError> {
+    let (target, uri) = Target::parse(address)?;
+    let mut exchange = Exchange::open(&target, &tls::verifying_config()).await?;
     let (head, body) = exchange.send(method, &uri, headers, body).await?.into_parts();
-    Ok(Response::from_parts(head, whole(body, most, &target.host).await?))
+    Ok(Response::from_parts(
+        head,
+        read_body(body, max_bytes, &target.host).await?,
+    ))
 }
 
 /// Reads a response body of up to `max_bytes` from `host`.
-pub(super) async fn whole(body: Incoming, most: usize, host: &str) -> Result<Bytes, Refusal> {
-    let body = Limited::new(body, most).collect().await.map_err(|why| {
-        let sentence = if why.is::<LengthLimitError>() {
+pub(super) async fn read_body(body: Incoming, max_bytes: usize, host: &str) -> Result<Bytes, CallError> {
+    let body = Limited::new(body, max_bytes).collect().await.map_err(|error| {
+        let sentence = if error.is::<LengthLimitError>() {
             format!(
                 "The response from {host} is larger than this function's limit of {} MiB.",
-                most >> 20
+                max_bytes >> 20
             )
         } else {
-            format!("The connection to {host} was interrupted: {why}.")
+            format!("The connection to {host} was interrupted: {error}.")
         };
-        Refusal::with_status(502, sentence)
+        CallError::with_status(502, sentence)
     })?;
     Ok(body.to_bytes())
 }
 
-pub(super) fn broken(host: &str, why: &hyper::Error) -> Refusal {
-    Refusal::with_status(502, format!("The connection to {host} was interrupted: {why}."))
+pub(super) fn connection_error(host: &str, error: &hyper::Error) -> CallError {
+    CallError::with_status(502, format!("The connection to {host} was interrupted: {error}."))
 }

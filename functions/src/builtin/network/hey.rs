@@ -14,38 +14,38 @@ use tokio::task::spawn_local;
 use tokio::time::{sleep, timeout_at};
 
 use super::connect::Target;
-use super::exchange::{Exchange, broken};
+use super::exchange::{Exchange, connection_error};
 use super::{tls, words};
 use crate::args;
-use crate::builtin::call::{Answer, Call, Refusal, Reply};
+use crate::builtin::call::{Call, CallError, CallResponse, Reply};
 use crate::tools::Failure;
 
-const MOST_REQUESTS: usize = 20_000;
-const MOST_WORKERS: usize = 50;
-const MOST_SECONDS: u64 = 30;
+const MAX_REQUESTS: usize = 20_000;
+const MAX_WORKERS: usize = 50;
+const MAX_SECONDS: u64 = 30;
 
 /// The default target. Every container in a bramble can reach the gateway by this name.
 const GATEWAY: &str = "http://gateway:8080/healthz";
 
 /// Pause after a failed request, so that a server that is down does not get a million requests.
-const REST: Duration = Duration::from_millis(20);
+const FAILURE_DELAY: Duration = Duration::from_millis(20);
 
 /// The number of histogram bars, and the width of the longest.
 const BARS: usize = 10;
-const BAR: usize = 40;
+const MAX_BAR_WIDTH: usize = 40;
 
 /// Allows one run at a time, because concurrent runs would skew each other's results.
-static TURN: Semaphore = Semaphore::const_new(1);
+static RUN_SLOT: Semaphore = Semaphore::const_new(1);
 
-pub(crate) async fn answer(call: Call) -> Reply {
+pub(crate) async fn handle(call: Call) -> Reply {
     let line = if call.body.is_empty() {
         call.option("text").unwrap_or_default()
     } else {
         call.line("")?
     };
     let plan = Plan::read(line)?;
-    let Ok(_turn) = TURN.try_acquire() else {
-        return Err(Refusal::with_status(
+    let Ok(_permit) = RUN_SLOT.try_acquire() else {
+        return Err(CallError::with_status(
             429,
             "This replica is already generating load; try again when it has finished.",
         ));
@@ -55,10 +55,10 @@ pub(crate) async fn answer(call: Call) -> Reply {
     let outcomes = generate(plan).await?;
     let total = started.elapsed();
     let mut text = report(&outcomes, total);
-    if outcomes.len() >= MOST_REQUESTS && total < time {
-        text += &format!("\nStopped after {MOST_REQUESTS} requests, the maximum for one run.\n");
+    if outcomes.len() >= MAX_REQUESTS && total < time {
+        text += &format!("\nStopped after {MAX_REQUESTS} requests, the maximum for one run.\n");
     }
-    Ok(Answer::text(text))
+    Ok(CallResponse::text(text))
 }
 
 /// The options of a call.
@@ -74,21 +74,21 @@ struct Plan {
 }
 
 impl Plan {
-    fn read(line: &str) -> Result<Self, Refusal> {
+    fn read(line: &str) -> Result<Self, CallError> {
         let mut words = words::split(line)?;
         if words.first().is_some_and(|word| word == "hey") {
             words.remove(0);
         }
         let gateway = std::env::var("gateway_url").unwrap_or_default();
-        let usual = if gateway.is_empty() { GATEWAY } else { &gateway };
-        Self::parse(words, usual)
+        let default_url = if gateway.is_empty() { GATEWAY } else { &gateway };
+        Self::parse(words, default_url)
     }
 
-    fn parse(words: Vec<std::ffi::OsString>, usual: &str) -> Result<Self, Refusal> {
-        let told = |why: Failure| {
-            Refusal::new(format!(
-                "{why}. Send any of these options: -n requests (up to {MOST_REQUESTS}), -c concurrent \
-                 requests (up to {MOST_WORKERS}), -z seconds (up to {MOST_SECONDS}), -m method, -d body, \
+    fn parse(words: Vec<std::ffi::OsString>, default_url: &str) -> Result<Self, CallError> {
+        let usage_error = |error: Failure| {
+            CallError::new(format!(
+                "{error}. Send any of these options: -n requests (up to {MAX_REQUESTS}), -c concurrent \
+                 requests (up to {MAX_WORKERS}), -z seconds (up to {MAX_SECONDS}), -m method, -d body, \
                  and a URL."
             ))
         };
@@ -98,13 +98,15 @@ impl Plan {
         let mut read = || -> Result<(), Failure> {
             while let Some(argument) = parser.next()? {
                 match argument {
-                    Short('n') => requests = Some(within(args::value(&mut parser)?, MOST_REQUESTS, "-n")?),
-                    Short('c') => workers = within(args::value(&mut parser)?, MOST_WORKERS, "-c")?,
+                    Short('n') => {
+                        requests = Some(check_range(args::value(&mut parser)?, MAX_REQUESTS, "-n")?)
+                    }
+                    Short('c') => workers = check_range(args::value(&mut parser)?, MAX_WORKERS, "-c")?,
                     Short('z') => {
                         let text = args::text(&mut parser)?;
-                        seconds = Some(within(
+                        seconds = Some(check_range(
                             args::parse(text.trim_end_matches('s'))?,
-                            MOST_SECONDS,
+                            MAX_SECONDS,
                             "-z",
                         )?);
                     }
@@ -116,38 +118,38 @@ impl Plan {
             }
             Ok(())
         };
-        read().map_err(told)?;
+        read().map_err(usage_error)?;
         let method = match (&method, &body) {
             (Some(text), _) => text
                 .parse()
-                .map_err(|_| Refusal::new(format!("`{text}` is not a valid method.")))?,
+                .map_err(|_| CallError::new(format!("`{text}` is not a valid method.")))?,
             (None, Some(_)) => Method::POST,
             (None, None) => Method::GET,
         };
-        let (target, uri) = Target::of(address.as_deref().unwrap_or(usual))?;
+        let (target, uri) = Target::parse(address.as_deref().unwrap_or(default_url))?;
         Ok(Self {
             target,
             uri,
             // With -z and no -n, send as many requests as the time allows.
-            requests: requests.unwrap_or(if seconds.is_some() { MOST_REQUESTS } else { 200 }),
+            requests: requests.unwrap_or(if seconds.is_some() { MAX_REQUESTS } else { 200 }),
             workers,
-            time: Duration::from_secs(seconds.unwrap_or(MOST_SECONDS)),
+            time: Duration::from_secs(seconds.unwrap_or(MAX_SECONDS)),
             method,
             body: Bytes::from(body.unwrap_or_default()),
         })
     }
 }
 
-fn within<T: PartialOrd + std::fmt::Display + From<u8>>(
+fn check_range<T: PartialOrd + std::fmt::Display + From<u8>>(
     number: T,
-    most: T,
+    max: T,
     option: &str,
 ) -> Result<T, Failure> {
-    if number >= T::from(1) && number <= most {
+    if number >= T::from(1) && number <= max {
         Ok(number)
     } else {
         Err(Failure::Usage(format!(
-            "{option} is {number}, but it must be from 1 to {most}"
+            "{option} is {number}, but it must be from 1 to {max}"
         )))
     }
 }
@@ -155,27 +157,27 @@ fn within<T: PartialOrd + std::fmt::Display + From<u8>>(
 /// The result of one request.
 #[derive(Debug)]
 struct Outcome {
-    took: Duration,
+    latency: Duration,
     /// The HTTP status, or an error message.
     status: Result<u16, String>,
     /// The node that handled the request, if the response names it.
     node: Option<String>,
 }
 
-async fn generate(plan: Plan) -> Result<Vec<Outcome>, Refusal> {
-    let config = tls::careless();
+async fn generate(plan: Plan) -> Result<Vec<Outcome>, CallError> {
+    let config = tls::insecure_config();
     // The first connection checks whether the server can be reached at all.
     drop(Exchange::open(&plan.target, &config).await?);
     let plan = Arc::new(plan);
-    let left = Arc::new(Semaphore::new(plan.requests));
-    let until = tokio::time::Instant::now() + plan.time;
+    let remaining = Arc::new(Semaphore::new(plan.requests));
+    let deadline = tokio::time::Instant::now() + plan.time;
     let workers: Vec<_> = (0..plan.workers.min(plan.requests))
         .map(|_| {
-            let (plan, left, config) = (plan.clone(), left.clone(), config.clone());
+            let (plan, remaining, config) = (plan.clone(), remaining.clone(), config.clone());
             spawn_local(async move {
                 let mut outcomes = Vec::new();
                 // Requests still in flight at the deadline are not counted.
-                _ = timeout_at(until, work(&plan, &left, &config, &mut outcomes)).await;
+                _ = timeout_at(deadline, run_worker(&plan, &remaining, &config, &mut outcomes)).await;
                 outcomes
             })
         })
@@ -187,32 +189,41 @@ async fn generate(plan: Plan) -> Result<Vec<Outcome>, Refusal> {
     Ok(outcomes)
 }
 
-async fn work(plan: &Plan, left: &Semaphore, config: &Arc<ClientConfig>, outcomes: &mut Vec<Outcome>) {
+async fn run_worker(
+    plan: &Plan,
+    remaining: &Semaphore,
+    config: &Arc<ClientConfig>,
+    outcomes: &mut Vec<Outcome>,
+) {
     let mut exchange = None;
-    while let Ok(permit) = left.try_acquire() {
+    while let Ok(permit) = remaining.try_acquire() {
         permit.forget();
         let started = Instant::now();
-        let result = one(plan, config, &mut exchange).await;
-        let took = started.elapsed();
+        let result = send_one(plan, config, &mut exchange).await;
+        let latency = started.elapsed();
         let failed = result.is_err();
         let (status, node) = match result {
             Ok((status, node)) => (Ok(status), node),
-            Err(refusal) => (Err(refusal.sentence), None),
+            Err(error) => (Err(error.sentence), None),
         };
-        outcomes.push(Outcome { took, status, node });
+        outcomes.push(Outcome {
+            latency,
+            status,
+            node,
+        });
         if failed {
             exchange = None;
-            sleep(REST).await;
+            sleep(FAILURE_DELAY).await;
         }
     }
 }
 
-async fn one(
+async fn send_one(
     plan: &Plan,
     config: &Arc<ClientConfig>,
-    kept: &mut Option<Exchange>,
-) -> Result<(u16, Option<String>), Refusal> {
-    let mut exchange = match kept.take().filter(|exchange| !exchange.is_over()) {
+    cached: &mut Option<Exchange>,
+) -> Result<(u16, Option<String>), CallError> {
+    let mut exchange = match cached.take().filter(|exchange| !exchange.is_closed()) {
         Some(exchange) => exchange,
         None => Exchange::open(&plan.target, config).await?,
     };
@@ -229,9 +240,9 @@ async fn one(
     let status = response.status().as_u16();
     let mut body = response.into_body();
     while let Some(frame) = body.frame().await {
-        frame.map_err(|why| broken(&plan.target.host, &why))?;
+        frame.map_err(|error| connection_error(&plan.target.host, &error))?;
     }
-    *kept = Some(exchange);
+    *cached = Some(exchange);
     Ok((status, node))
 }
 
@@ -239,7 +250,7 @@ fn report(outcomes: &[Outcome], total: Duration) -> String {
     let mut times: Vec<f64> = outcomes
         .iter()
         .filter(|outcome| outcome.status.is_ok())
-        .map(|outcome| outcome.took.as_secs_f64())
+        .map(|outcome| outcome.latency.as_secs_f64())
         .collect();
     times.sort_by(f64::total_cmp);
     let mut text = "Summary:\n".to_owned();
@@ -261,7 +272,7 @@ fn report(outcomes: &[Outcome], total: Duration) -> String {
     for outcome in outcomes {
         match &outcome.status {
             Ok(status) => *statuses.entry(*status).or_insert(0) += 1,
-            Err(why) => *errors.entry(why.as_str()).or_insert(0) += 1,
+            Err(error) => *errors.entry(error.as_str()).or_insert(0) += 1,
         }
         if let Some(node) = &outcome.node {
             *nodes.entry(node.as_str()).or_insert(0) += 1;
@@ -280,8 +291,8 @@ fn report(outcomes: &[Outcome], total: Duration) -> String {
     if !errors.is_empty() {
         text += "\nError distribution:\n";
     }
-    for (why, count) in errors {
-        text += &format!("  [{count}] {why}\n");
+    for (error, count) in errors {
+        text += &format!("  [{count}] {error}\n");
     }
     text
 }
@@ -303,7 +314,10 @@ fn histogram(times: &[f64], fastest: f64, slowest: f64) -> String {
     let mut upper = fastest;
     for count in bars {
         upper += step;
-        text += &format!("  {upper:.4} [{count}]\t|{}\n", "■".repeat(count * BAR / longest));
+        text += &format!(
+            "  {upper:.4} [{count}]\t|{}\n",
+            "■".repeat(count * MAX_BAR_WIDTH / longest)
+        );
     }
     text
 }
@@ -313,7 +327,7 @@ mod tests {
     use super::*;
 
     fn plan(line: &str) -> Result<Plan, String> {
-        Plan::read(line).map_err(|refusal| refusal.sentence)
+        Plan::read(line).map_err(|error| error.sentence)
     }
 
     #[test]
@@ -324,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn limits_are_reported() {
+    fn out_of_range_options_are_rejected() {
         assert!(
             plan("-n 1000000")
                 .unwrap_err()
@@ -341,7 +355,7 @@ mod tests {
     #[test]
     fn a_report_counts_the_responses() {
         let outcome = |millis, status: Result<u16, String>| Outcome {
-            took: Duration::from_millis(millis),
+            latency: Duration::from_millis(millis),
             status,
             node: Some("pi-1".to_owned()),
         };

@@ -2,40 +2,40 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use dns::NamesError;
+use dns::ResolveError;
 use simple_dns::TYPE;
 use simple_dns::rdata::RData;
 
-use super::resolve::{names, sentence};
-use crate::builtin::call::{Answer, Call, Refusal, Reply};
+use super::resolve::{describe_error, resolver};
+use crate::builtin::call::{Call, CallError, CallResponse, Reply};
 
-const WANTED: &str =
+const USAGE: &str =
     "a name, optionally followed by a record type (A, AAAA, CNAME, MX, NS, PTR, SOA, SRV, TXT) and a server";
 
-pub(crate) async fn answer(call: Call) -> Reply {
-    let mut words = call.line(WANTED)?.split_whitespace();
+pub(crate) async fn handle(call: Call) -> Reply {
+    let mut words = call.line(USAGE)?.split_whitespace();
     let name = words.next().unwrap_or_default();
     let (mut kind, mut server) = (None, None);
     for word in words {
-        if let Some(known) = kind_of(word) {
+        if let Some(known) = parse_record_type(word) {
             kind = Some(known);
         } else {
-            server = Some(server_of(word)?);
+            server = Some(parse_server(word)?);
         }
     }
-    let mut asked = name.to_owned();
+    let mut query = name.to_owned();
     if let (Ok(address), None) = (name.parse(), kind) {
         kind = Some(TYPE::PTR);
-        asked = reverse(address);
+        query = reverse(address);
     }
-    let found = names().records(&asked, kind, server).await.map_err(|why| {
-        let status = match why {
-            NamesError::Unknown(_) => 404,
+    let found = resolver().records(&query, kind, server).await.map_err(|error| {
+        let status = match error {
+            ResolveError::Unknown(_) => 404,
             _ => 502,
         };
-        let why = sentence(&why);
-        let (first, rest) = why.split_at(why.chars().next().map_or(0, char::len_utf8));
-        Refusal::with_status(status, format!("{}{rest}.", first.to_uppercase()))
+        let error = describe_error(&error);
+        let (first, rest) = error.split_at(error.chars().next().map_or(0, char::len_utf8));
+        CallError::with_status(status, format!("{}{rest}.", first.to_uppercase()))
     })?;
     let mut text = format!("{name}\n");
     for record in &found.records {
@@ -46,7 +46,7 @@ pub(crate) async fn answer(call: Call) -> Reply {
         || "/etc/hosts of this replica".to_owned(),
         |server| server.to_string(),
     );
-    Ok(Answer::text(text + &format!("answered by {source}\n")))
+    Ok(CallResponse::text(text + &format!("answered by {source}\n")))
 }
 
 /// Formats a record's data for display.
@@ -71,7 +71,7 @@ fn value(record: &RData<'_>) -> String {
     }
 }
 
-fn kind_of(word: &str) -> Option<TYPE> {
+fn parse_record_type(word: &str) -> Option<TYPE> {
     Some(match word.to_ascii_uppercase().as_str() {
         "A" => TYPE::A,
         "AAAA" => TYPE::AAAA,
@@ -86,15 +86,15 @@ fn kind_of(word: &str) -> Option<TYPE> {
     })
 }
 
-fn server_of(word: &str) -> Result<SocketAddr, Refusal> {
+fn parse_server(word: &str) -> Result<SocketAddr, CallError> {
     let with_port = word.parse();
-    let alone = || {
+    let without_port = || {
         word.parse()
             .map(|address: IpAddr| SocketAddr::from((address, 53)))
     };
-    with_port.or_else(|_| alone()).map_err(|_| {
-        Refusal::new(format!(
-            "`{word}` is neither a record type nor a server address. Send {WANTED}."
+    with_port.or_else(|_| without_port()).map_err(|_| {
+        CallError::new(format!(
+            "`{word}` is neither a record type nor a server address. Send {USAGE}."
         ))
     })
 }
@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_are_reversed() {
+    fn reverse_lookup_names_are_built_for_ipv4_and_ipv6() {
         assert_eq!(reverse([192, 0, 2, 7].into()), "7.2.0.192.in-addr.arpa");
         assert!(reverse("2001:db8::1".parse().unwrap()).starts_with("1.0.0.0.0."));
         assert!(reverse("2001:db8::1".parse().unwrap()).ends_with("8.b.d.0.1.0.0.2.ip6.arpa"));

@@ -16,17 +16,17 @@ fn roots() -> Arc<RootCertStore> {
 }
 
 /// Returns a configuration that verifies certificates as browsers do.
-pub(super) fn careful() -> Arc<ClientConfig> {
+pub(super) fn verifying_config() -> Arc<ClientConfig> {
     let config = builder().with_root_certificates(roots()).with_no_client_auth();
     Arc::new(config)
 }
 
 /// Returns a configuration that accepts any certificate.
-pub(super) fn careless() -> Arc<ClientConfig> {
-    let anybody = Arc::new(Anybody(Arc::new(ring::default_provider())));
+pub(super) fn insecure_config() -> Arc<ClientConfig> {
+    let verifier = Arc::new(AcceptAnyCertificate(Arc::new(ring::default_provider())));
     let config = builder()
         .dangerous()
-        .with_custom_certificate_verifier(anybody)
+        .with_custom_certificate_verifier(verifier)
         .with_no_client_auth();
     Arc::new(config)
 }
@@ -41,11 +41,15 @@ fn builder() -> rustls::ConfigBuilder<ClientConfig, rustls::WantsVerifier> {
 ///
 /// # Errors
 /// If the chain is not trusted or not valid for `name`.
-pub(super) fn judge(chain: &[CertificateDer<'_>], name: &ServerName<'_>, now: UnixTime) -> Result<(), Error> {
+pub(super) fn verify_chain(
+    chain: &[CertificateDer<'_>],
+    name: &ServerName<'_>,
+    now: UnixTime,
+) -> Result<(), Error> {
     let (first, rest) = chain.split_first().ok_or(Error::NoCertificatesPresented)?;
     let verifier = WebPkiServerVerifier::builder_with_provider(roots(), Arc::new(ring::default_provider()))
         .build()
-        .map_err(|why| Error::General(why.to_string()))?;
+        .map_err(|error| Error::General(error.to_string()))?;
     verifier
         .verify_server_cert(first, rest, name, &[], now)
         .map(|_| ())
@@ -53,9 +57,9 @@ pub(super) fn judge(chain: &[CertificateDer<'_>], name: &ServerName<'_>, now: Un
 
 /// Accepts any certificate, but still checks that the server holds its private key.
 #[derive(Debug)]
-struct Anybody(Arc<CryptoProvider>);
+struct AcceptAnyCertificate(Arc<CryptoProvider>);
 
-impl ServerCertVerifier for Anybody {
+impl ServerCertVerifier for AcceptAnyCertificate {
     fn verify_server_cert(
         &self,
         _: &CertificateDer<'_>,

@@ -2,10 +2,10 @@
 
 use std::ffi::OsString;
 
-use crate::builtin::call::Refusal;
+use crate::builtin::call::CallError;
 
 /// Splits at whitespace outside quotes. A backslash escapes the next character, except in single quotes.
-pub(super) fn split(line: &str) -> Result<Vec<OsString>, Refusal> {
+pub(super) fn split(line: &str) -> Result<Vec<OsString>, CallError> {
     let mut words = Vec::new();
     let mut word: Option<String> = None;
     let mut quote = None;
@@ -23,7 +23,7 @@ pub(super) fn split(line: &str) -> Result<Vec<OsString>, Refusal> {
         }
     }
     if quote.is_some() {
-        return Err(Refusal::new("A closing quote is missing.".to_owned()));
+        return Err(CallError::new("A closing quote is missing.".to_owned()));
     }
     words.extend(word.map(OsString::from));
     Ok(words)

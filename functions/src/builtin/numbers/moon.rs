@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
 
-use crate::builtin::call::{Answer, Call, Refusal, Reply};
+use crate::builtin::call::{Call, CallError, CallResponse, Reply};
 
 /// Days from new moon to new moon, on average.
 const MONTH: f64 = 29.530_588_853;
@@ -13,7 +13,7 @@ const MONTH: f64 = 29.530_588_853;
 const NEW_MOON: f64 = 10_962.76;
 
 /// How far from its exact moment a new, half or full moon is still called that, in days.
-const OWN_DAY: f64 = 1.2;
+const PHASE_TOLERANCE: f64 = 1.2;
 
 const PHASES: [(&str, &str); 8] = [
     ("new moon", "🌑"),
@@ -26,21 +26,21 @@ const PHASES: [(&str, &str); 8] = [
     ("waning crescent", "🌘"),
 ];
 
-pub(crate) fn answer(call: &Call) -> Reply {
+pub(crate) fn handle(call: &Call) -> Reply {
     let sent = std::str::from_utf8(&call.body).map(str::trim).ok();
     let date = match call.option("date").or(sent.filter(|text| !text.is_empty())) {
         None => Timestamp::now().to_zoned(TimeZone::UTC).date(),
         Some(text) => text.parse().map_err(|_| {
-            Refusal::new(format!(
+            CallError::new(format!(
                 "date is `{text}`, but it must be a year, month and day, such as 1969-07-20."
             ))
         })?,
     };
-    Ok(Answer::text(told(date)))
+    Ok(CallResponse::text(describe_phase(date)))
 }
 
 /// Describes the moon's phase at noon UTC.
-fn told(date: Date) -> String {
+fn describe_phase(date: Date) -> String {
     let epoch = jiff::civil::date(1970, 1, 1);
     let days = f64::from(date.since(epoch).map_or(0, |span| span.get_days())) + 0.5;
     let age = (days - NEW_MOON).rem_euclid(MONTH);
@@ -48,7 +48,7 @@ fn told(date: Date) -> String {
     let quarter = age / MONTH * 4.0;
     // Even indices are the four principal phases, and odd indices are the phases between them.
     let nearest = quarter.round();
-    let position = if (quarter - nearest).abs() < OWN_DAY / MONTH * 4.0 {
+    let position = if (quarter - nearest).abs() < PHASE_TOLERANCE / MONTH * 4.0 {
         nearest * 2.0
     } else {
         quarter.floor() * 2.0 + 1.0
@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn known_moons_are_found() {
+    fn moon_phase_is_correct_on_known_dates() {
         // Solar eclipses happen at new moon, and lunar eclipses at full moon.
         for (date, expected) in [
             ((1999, 8, 11), "new moon"),
@@ -77,8 +77,8 @@ mod tests {
             ((2022, 5, 16), "full moon"),
             ((1969, 7, 20), "waxing crescent"),
         ] {
-            let told = told(jiff::civil::date(date.0, date.1, date.2));
-            assert!(told.contains(expected), "{told}");
+            let actual = describe_phase(jiff::civil::date(date.0, date.1, date.2));
+            assert!(actual.contains(expected), "{actual}");
         }
     }
 }

@@ -1,31 +1,31 @@
 //! `primes`: counts prime numbers the slow way, to keep a processor busy.
 
-use crate::builtin::call::{Answer, Call, Refusal, Reply};
+use crate::builtin::call::{Call, CallError, CallResponse, Reply};
 
 /// The largest accepted input, which takes a few seconds on a Pi.
-const MOST: u32 = 10_000_000;
+const MAX_LIMIT: u32 = 10_000_000;
 
-pub(crate) fn answer(call: &Call) -> Reply {
-    let asked = if call.body.is_empty() {
+pub(crate) fn handle(call: &Call) -> Reply {
+    let input = if call.body.is_empty() {
         call.option("below")
             .or_else(|| call.option("text"))
             .unwrap_or("1000000")
     } else {
         call.line("a number")?
     };
-    let below = asked
+    let below = input
         .trim()
         .parse()
         .ok()
-        .filter(|below| (3..=MOST).contains(below));
+        .filter(|below| (3..=MAX_LIMIT).contains(below));
     let below = below.ok_or_else(|| {
-        Refusal::new(format!(
-            "`{}` is not valid; send a number from 3 to {MOST}.",
-            asked.trim()
+        CallError::new(format!(
+            "`{}` is not valid; send a number from 3 to {MAX_LIMIT}.",
+            input.trim()
         ))
     })?;
     let (count, largest) = primes(below);
-    Ok(Answer::text(format!(
+    Ok(CallResponse::text(format!(
         "There are {count} prime numbers below {below}. The largest is {largest}.\n"
     )))
 }
@@ -35,10 +35,13 @@ pub(crate) fn primes(below: u32) -> (u32, u32) {
     let mut divisors: Vec<u32> = Vec::new();
     let (mut count, mut largest) = (0, 0);
     for candidate in 2..below {
-        let could = divisors
+        let possible_divisors = divisors
             .iter()
             .take_while(|divisor| *divisor * *divisor <= candidate);
-        if could.into_iter().all(|divisor| candidate % divisor != 0) {
+        if possible_divisors
+            .into_iter()
+            .all(|divisor| candidate % divisor != 0)
+        {
             count += 1;
             largest = candidate;
             // Larger primes are never needed as divisors, and their squares could overflow.
@@ -63,7 +66,7 @@ mod tests {
 
     #[test]
     fn input_that_would_take_too_long_is_refused() {
-        assert!(answer(&Call::of(b"10000001", "")).is_err());
-        assert!(answer(&Call::of(b"many", "")).is_err());
+        assert!(handle(&Call::post(b"10000001", "")).is_err());
+        assert!(handle(&Call::post(b"many", "")).is_err());
     }
 }

@@ -2,19 +2,19 @@
 
 use std::f64::consts::TAU;
 
-use crate::builtin::call::{Answer, Call, Refusal, Reply};
+use crate::builtin::call::{Call, CallError, CallResponse, Reply};
 
 /// The sample rate in hertz, which is enough for small speakers.
 const RATE: u32 = 22_050;
 
 /// The peak amplitude, out of 32767. It is low because many devices play at once in a classroom.
-const LOUD: f64 = 9_000.0;
+const AMPLITUDE: f64 = 9_000.0;
 
 /// Length of a melody's notes, in seconds; `:2` makes one twice as long.
 const BEAT: f64 = 0.35;
 
 /// The maximum duration of a file.
-const LONGEST: f64 = 20.0;
+const MAX_SECONDS: f64 = 20.0;
 
 /// Duration of a note's fade-in and fade-out, in seconds; without it there is a click.
 const FADE: f64 = 0.01;
@@ -30,7 +30,7 @@ enum Wave {
 /// A frequency in hertz (0 for a rest) and a duration in seconds.
 type Note = (f64, f64);
 
-pub(crate) fn answer(call: &Call) -> Reply {
+pub(crate) fn handle(call: &Call) -> Reply {
     let waves = [
         ("sine", Wave::Sine),
         ("square", Wave::Square),
@@ -48,9 +48,9 @@ pub(crate) fn answer(call: &Call) -> Reply {
             .map(note)
             .collect::<Result<_, _>>()?
     };
-    if melody.iter().map(|(_, seconds)| seconds).sum::<f64>() > LONGEST {
-        return Err(Refusal::new(format!(
-            "The tune is longer than {LONGEST} seconds; send fewer notes."
+    if melody.iter().map(|(_, seconds)| seconds).sum::<f64>() > MAX_SECONDS {
+        return Err(CallError::new(format!(
+            "The tune is longer than {MAX_SECONDS} seconds; send fewer notes."
         )));
     }
     let samples: Vec<u8> = melody
@@ -59,13 +59,13 @@ pub(crate) fn answer(call: &Call) -> Reply {
         .flat_map(i16::to_le_bytes)
         .collect();
     // When the sound is opened in its own tab, Chromium's player fetches it again from the sandbox's origin.
-    Ok(Answer::new("audio/wav", wav(&samples)).with_header("access-control-allow-origin", "*"))
+    Ok(CallResponse::new("audio/wav", wav(&samples)).with_header("access-control-allow-origin", "*"))
 }
 
 /// Parses a note such as `A4`, `C#5:2` or `Eb4:0.5`, or `-` for a rest.
-fn note(text: &str) -> Result<Note, Refusal> {
+fn note(text: &str) -> Result<Note, CallError> {
     let bad = || {
-        Refusal::new(format!(
+        CallError::new(format!(
             "`{text}` is not a valid note; use notes such as C4, F#5 or Bb3, - for a rest, and :2 to double \
              the length."
         ))
@@ -115,7 +115,7 @@ fn note(text: &str) -> Result<Note, Refusal> {
 #[expect(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,
-    reason = "lengths are limited, and samples are within LOUD"
+    reason = "lengths are limited, and samples are within AMPLITUDE"
 )]
 fn samples((frequency, seconds): Note, wave: Wave) -> impl Iterator<Item = i16> {
     let count = (seconds * f64::from(RATE)) as u32;
@@ -124,39 +124,39 @@ fn samples((frequency, seconds): Note, wave: Wave) -> impl Iterator<Item = i16> 
         if frequency == 0.0 {
             return 0;
         }
-        let turn = (now * frequency / f64::from(RATE)).fract();
+        let phase = (now * frequency / f64::from(RATE)).fract();
         let height = match wave {
-            Wave::Sine => (turn * TAU).sin(),
+            Wave::Sine => (phase * TAU).sin(),
             Wave::Square => {
-                if turn < 0.5 {
+                if phase < 0.5 {
                     0.6
                 } else {
                     -0.6
                 }
             }
-            Wave::Triangle => 1.0 - 4.0 * (turn - 0.5).abs(),
-            Wave::Sawtooth => (2.0 * turn - 1.0) * 0.7,
+            Wave::Triangle => 1.0 - 4.0 * (phase - 0.5).abs(),
+            Wave::Sawtooth => (2.0 * phase - 1.0) * 0.7,
         };
         let fade = (now.min(left) / (FADE * f64::from(RATE))).min(1.0);
-        (height * fade * LOUD).round() as i16
+        (height * fade * AMPLITUDE).round() as i16
     })
 }
 
 /// Wraps 16-bit mono samples in a WAV header.
 fn wav(samples: &[u8]) -> Vec<u8> {
-    let length = u32::try_from(samples.len()).expect("at most LONGEST");
+    let length = u32::try_from(samples.len()).expect("at most MAX_SECONDS");
     let mut file = Vec::with_capacity(samples.len() + 44);
     file.extend(b"RIFF");
     file.extend((length + 36).to_le_bytes());
     file.extend(b"WAVEfmt ");
     file.extend(16_u32.to_le_bytes());
-    for half in [1_u16, 1] {
-        file.extend(half.to_le_bytes());
+    for field in [1_u16, 1] {
+        file.extend(field.to_le_bytes());
     }
     file.extend(RATE.to_le_bytes());
     file.extend((RATE * 2).to_le_bytes());
-    for half in [2_u16, 16] {
-        file.extend(half.to_le_bytes());
+    for field in [2_u16, 16] {
+        file.extend(field.to_le_bytes());
     }
     file.extend(b"data");
     file.extend(length.to_le_bytes());
@@ -169,7 +169,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn notes_have_their_frequencies() {
+    fn note_names_are_parsed_to_frequencies() {
         let frequency = |text: &str| note(text).unwrap().0;
         assert!((frequency("A4") - 440.0).abs() < 1e-9);
         assert!((frequency("a5") - 880.0).abs() < 1e-9);
@@ -183,11 +183,11 @@ mod tests {
 
     #[test]
     fn wav_size_matches_the_duration() {
-        let file = answer(&Call::of(b"", "seconds=2")).unwrap().body;
+        let file = handle(&Call::post(b"", "seconds=2")).unwrap().body;
         assert_eq!(file.len(), 44 + 2 * 2 * 22_050);
         assert_eq!(&file[..4], b"RIFF");
         let long = ["C4:16"; 4].join(" ");
-        assert!(answer(&Call::of(long.as_bytes(), "")).is_err());
+        assert!(handle(&Call::post(long.as_bytes(), "")).is_err());
     }
 
     #[test]

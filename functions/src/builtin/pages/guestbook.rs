@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 
 use super::{escaped, fill, replica, shared_value};
-use crate::builtin::call::{Answer, Call, Refusal, Reply};
+use crate::builtin::call::{Call, CallError, CallResponse, Reply};
 
 const PAGE: &str = include_str!("guestbook.html");
 
@@ -16,13 +16,13 @@ const PAGE: &str = include_str!("guestbook.html");
 const KEY: &str = "guestbook";
 
 /// The maximum number of entries; the newest are kept.
-const MOST_ENTRIES: usize = 200;
+const MAX_ENTRIES: usize = 200;
 
 /// The book is kept small, because each new entry rewrites it on every controller's card.
-const LONGEST_BOOK: usize = 32 * 1024;
+const MAX_BOOK_BYTES: usize = 32 * 1024;
 
-const LONGEST_NAME: usize = 40;
-const LONGEST_MESSAGE: usize = 500;
+const MAX_NAME_CHARS: usize = 40;
+const MAX_MESSAGE_CHARS: usize = 500;
 
 /// The number of attempts to add an entry when another replica writes first.
 const ATTEMPTS: usize = 20;
@@ -40,89 +40,89 @@ type Book = VecDeque<Entry>;
 
 /// This replica's own book. Signing locks it even if the book is stored elsewhere, because taking turns is faster than
 /// retrying after conflicts.
-static OWN: Mutex<Book> = Mutex::const_new(VecDeque::new());
+static LOCAL_BOOK: Mutex<Book> = Mutex::const_new(VecDeque::new());
 
-pub(crate) async fn answer(call: Call) -> Reply {
+pub(crate) async fn handle(call: Call) -> Reply {
     match call.method.as_str() {
         "POST" => {
             sign(read(&call, Timestamp::now())?).await?;
             // Redirect to the page, so that reloading it does not sign again.
-            Ok(Answer {
+            Ok(CallResponse {
                 status: 303,
-                ..Answer::text("Thank you!\n").with_header("location", "?")
+                ..CallResponse::text("Thank you!\n").with_header("location", "?")
             })
         }
         "GET" | "HEAD" | "" => Ok(match shared_value::open(KEY, "[]").await? {
-            Some(kept) => page(&parse(&kept.value)?, true),
-            None => page(&*OWN.lock().await, false),
+            Some(stored) => page(&parse(&stored.value)?, true),
+            None => page(&*LOCAL_BOOK.lock().await, false),
         }),
-        method => Err(Refusal::with_status(
+        method => Err(CallError::with_status(
             405,
             format!("The guestbook supports GET (read) and POST (sign), but not {method}."),
         )),
     }
 }
 
-async fn sign(entry: Entry) -> Result<(), Refusal> {
-    let mut own = OWN.lock().await;
+async fn sign(entry: Entry) -> Result<(), CallError> {
+    let mut local = LOCAL_BOOK.lock().await;
     for _ in 0..ATTEMPTS {
-        let Some(kept) = shared_value::open(KEY, "[]").await? else {
-            own.push_front(entry);
-            own.truncate(MOST_ENTRIES);
+        let Some(stored) = shared_value::open(KEY, "[]").await? else {
+            local.push_front(entry);
+            local.truncate(MAX_ENTRIES);
             return Ok(());
         };
-        let mut book = parse(&kept.value)?;
+        let mut book = parse(&stored.value)?;
         book.push_front(entry.clone());
-        if kept.replace(written(book)).await? {
+        if stored.replace(encode(book)).await? {
             return Ok(());
         }
     }
-    Err(Refusal::with_status(
+    Err(CallError::with_status(
         503,
         "Too many people are signing at the same time. Try again.",
     ))
 }
 
-fn parse(kept: &[u8]) -> Result<Book, Refusal> {
+fn parse(stored: &[u8]) -> Result<Book, CallError> {
     let damaged =
         || format!("The value stored under `{KEY}` is not a guestbook. Delete it to start a new one.");
-    serde_json::from_slice(kept).map_err(|_| Refusal::with_status(500, damaged()))
+    serde_json::from_slice(stored).map_err(|_| CallError::with_status(500, damaged()))
 }
 
 /// Serialises the book, dropping the oldest entries until it fits.
-fn written(mut book: Book) -> Vec<u8> {
-    book.truncate(MOST_ENTRIES);
+fn encode(mut book: Book) -> Vec<u8> {
+    book.truncate(MAX_ENTRIES);
     loop {
         let json = serde_json::to_vec(&book).expect("texts and numbers");
-        if json.len() <= LONGEST_BOOK || book.pop_back().is_none() {
+        if json.len() <= MAX_BOOK_BYTES || book.pop_back().is_none() {
             return json;
         }
     }
 }
 
-fn read(call: &Call, time: Timestamp) -> Result<Entry, Refusal> {
+fn read(call: &Call, time: Timestamp) -> Result<Entry, CallError> {
     let form = call.form();
-    let field = |wanted: &str, longest: usize| {
-        let found = form.iter().find(|(name, _)| name == wanted);
+    let field = |key: &str, max_chars: usize| {
+        let found = form.iter().find(|(name, _)| name == key);
         let text = found.map_or("", |(_, value)| value.as_str()).trim();
         match text.chars().count() {
-            0 => Err(Refusal::new(format!(
-                "The {wanted} is missing; send name=… and message=… as form fields."
+            0 => Err(CallError::new(format!(
+                "The {key} is missing; send name=… and message=… as form fields."
             ))),
-            length if length > longest => Err(Refusal::new(format!(
-                "The {wanted} is too long: the limit is {longest} characters."
+            length if length > max_chars => Err(CallError::new(format!(
+                "The {key} is too long: the limit is {max_chars} characters."
             ))),
             _ => Ok(text.to_owned()),
         }
     };
     Ok(Entry {
-        name: field("name", LONGEST_NAME)?,
-        message: field("message", LONGEST_MESSAGE)?,
+        name: field("name", MAX_NAME_CHARS)?,
+        message: field("message", MAX_MESSAGE_CHARS)?,
         time: time.as_second(),
     })
 }
 
-fn page(book: &Book, is_kept: bool) -> Answer {
+fn page(book: &Book, is_shared: bool) -> CallResponse {
     let mut entries = String::new();
     for entry in book {
         entries += &format!(
@@ -138,7 +138,7 @@ fn page(book: &Book, is_kept: bool) -> Answer {
         entries += "<li><p>Nobody has signed the guestbook yet.</p></li>\n";
     }
     let replica = format!("<strong>{}</strong>", escaped(&replica()));
-    let note = if is_kept {
+    let note = if is_shared {
         format!(
             "The bramble stores this guestbook, so all replicas show the same entries. This page \
                  was served by {replica}."
@@ -155,19 +155,19 @@ fn page(book: &Book, is_kept: bool) -> Answer {
         ("entries", entries),
     ];
     let texts: Vec<_> = texts.iter().map(|(name, text)| (*name, text.as_str())).collect();
-    Answer::html(fill(PAGE, &texts)).with_header("cache-control", "no-store")
+    CallResponse::html(fill(PAGE, &texts)).with_header("cache-control", "no-store")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn signed(form: &str) -> Result<Entry, Refusal> {
-        read(&Call::of(form.as_bytes(), ""), Timestamp::UNIX_EPOCH)
+    fn signed(form: &str) -> Result<Entry, CallError> {
+        read(&Call::post(form.as_bytes(), ""), Timestamp::UNIX_EPOCH)
     }
 
     #[test]
-    fn everything_written_is_escaped() {
+    fn guestbook_entries_are_html_escaped() {
         let entry = signed("name=%3Cb%3EEve&message=%3Cscript%3Ealert(1)%3C/script%3E").unwrap();
         let page = String::from_utf8(page(&Book::from([entry]), true).body).unwrap();
         assert!(page.contains("&lt;script&gt;alert(1)&lt;/script&gt;"), "{page}");
@@ -197,12 +197,16 @@ mod tests {
     fn a_book_that_grows_too_long_loses_its_oldest_entries() {
         let entry = |number: usize| Entry {
             name: number.to_string(),
-            message: "x".repeat(LONGEST_MESSAGE),
+            message: "x".repeat(MAX_MESSAGE_CHARS),
             time: 0,
         };
-        let kept = written((0..MOST_ENTRIES).map(entry).collect());
-        let book = parse(&kept).unwrap();
-        assert!(kept.len() <= LONGEST_BOOK && book.len() > 50, "{}", book.len());
+        let stored = encode((0..MAX_ENTRIES).map(entry).collect());
+        let book = parse(&stored).unwrap();
+        assert!(
+            stored.len() <= MAX_BOOK_BYTES && book.len() > 50,
+            "{}",
+            book.len()
+        );
         assert_eq!(book[0].name, "0");
         assert!(parse(b"17").is_err());
     }

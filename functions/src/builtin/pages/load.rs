@@ -12,25 +12,25 @@ use tokio::time::timeout;
 use url::Url;
 
 use super::replica;
-use crate::builtin::call::{Answer, Call, Refusal, Reply};
-use crate::builtin::network::exchange::head_of;
+use crate::builtin::call::{Call, CallError, CallResponse, Reply};
+use crate::builtin::network::exchange::fetch_head;
 use crate::builtin::numbers::primes::primes;
 
 const PAGE: &str = include_str!("load.html");
 
 /// The maximum work per call, which blocks the replica for a few milliseconds on a Pi.
-const MOST: u32 = 100_000;
+const MAX_WORK: u32 = 100_000;
 
 /// The gateway's URL inside a container, and the path prefix for functions.
 const GATEWAY: &str = "http://gateway:8080";
 const FUNCTION: &str = "/function/";
 
 /// The time limit for calling another function.
-const TIME: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The response to `?work=`.
 #[derive(Debug, Serialize)]
-struct Done {
+struct WorkResult {
     replica: String,
     primes: u32,
     below: u32,
@@ -38,28 +38,28 @@ struct Done {
 
 /// The result of a call to another function.
 #[derive(Debug, Serialize)]
-struct Called {
+struct CallResult {
     status: u16,
     /// The node that handled the call.
     node: Option<String>,
 }
 
-pub(crate) async fn answer(call: Call) -> Reply {
+pub(crate) async fn handle(call: Call) -> Reply {
     let reply = match (call.option("call"), call.option("work")) {
-        (Some(function), _) => other(function).await,
+        (Some(function), _) => call_function(function).await,
         (None, Some(_)) => work(&call),
-        (None, None) => return Ok(Answer::html(PAGE)),
+        (None, None) => return Ok(CallResponse::html(PAGE)),
     };
     // Errors need CORS headers too, so that the page can count them.
     Ok(reply
-        .unwrap_or_else(Answer::from)
+        .unwrap_or_else(CallResponse::from)
         .with_header("access-control-allow-origin", "*")
         .with_header("access-control-expose-headers", "X-Bramble-Node")
         .with_header("cache-control", "no-store"))
 }
 
 /// Calls another function.
-async fn other(function: &str) -> Reply {
+async fn call_function(function: &str) -> Reply {
     let gateway = env::var("gateway_url").ok().and_then(|url| Url::parse(&url).ok());
     let gateway = gateway.unwrap_or_else(|| Url::parse(GATEWAY).expect("it is an address"));
     // Reject names that escape the prefix, such as `../system`.
@@ -67,32 +67,37 @@ async fn other(function: &str) -> Reply {
         .join(&format!("{FUNCTION}{function}"))
         .ok()
         .filter(|address| address.path().len() > FUNCTION.len() && address.path().starts_with(FUNCTION))
-        .ok_or_else(|| Refusal::new(format!("`{function}` is not a valid function name.")))?;
-    let late = || Refusal::with_status(504, format!("{function} took longer than {} s.", TIME.as_secs()));
-    let head = timeout(TIME, head_of(address.as_str()))
+        .ok_or_else(|| CallError::new(format!("`{function}` is not a valid function name.")))?;
+    let timed_out = || {
+        CallError::with_status(
+            504,
+            format!("{function} took longer than {} s.", TIMEOUT.as_secs()),
+        )
+    };
+    let head = timeout(TIMEOUT, fetch_head(address.as_str()))
         .await
-        .map_err(|_| late())??;
+        .map_err(|_| timed_out())??;
     let node = head
         .headers
         .get("x-bramble-node")
         .and_then(|node| node.to_str().ok());
-    let called = Called {
+    let result = CallResult {
         status: head.status.as_u16(),
         node: node.map(str::to_owned),
     };
-    let json = serde_json::to_vec(&called).expect("a number and a text");
-    Ok(Answer::new("application/json", json))
+    let json = serde_json::to_vec(&result).expect("a number and a text");
+    Ok(CallResponse::new("application/json", json))
 }
 
 fn work(call: &Call) -> Reply {
-    let below = call.number("work", 3..=MOST, 3)?;
-    let done = Done {
+    let below = call.number("work", 3..=MAX_WORK, 3)?;
+    let result = WorkResult {
         replica: replica(),
         primes: primes(below).0,
         below,
     };
-    let json = serde_json::to_vec(&done).expect("a text and numbers");
-    Ok(Answer::new("application/json", json))
+    let json = serde_json::to_vec(&result).expect("a text and numbers");
+    Ok(CallResponse::new("application/json", json))
 }
 
 #[cfg(test)]
@@ -101,11 +106,11 @@ mod tests {
 
     #[tokio::test]
     async fn work_request_counts_primes_and_allows_any_origin() {
-        let answer = answer(Call::of(b"", "work=1000")).await.unwrap();
-        let done: serde_json::Value = serde_json::from_slice(&answer.body).unwrap();
-        assert_eq!((&done["primes"], &done["below"]), (&168.into(), &1000.into()));
+        let response = handle(Call::post(b"", "work=1000")).await.unwrap();
+        let result: serde_json::Value = serde_json::from_slice(&response.body).unwrap();
+        assert_eq!((&result["primes"], &result["below"]), (&168.into(), &1000.into()));
         assert!(
-            answer
+            response
                 .headers
                 .contains(&("access-control-allow-origin", "*".to_owned()))
         );
@@ -113,17 +118,17 @@ mod tests {
 
     #[tokio::test]
     async fn page_is_served_by_default_and_excessive_work_is_rejected() {
-        let page = answer(Call::of(b"", "")).await.unwrap();
+        let page = handle(Call::post(b"", "")).await.unwrap();
         assert_eq!(page.content_type, "text/html; charset=utf-8");
-        assert!(work(&Call::of(b"", "work=1000000")).is_err());
-        let refused = answer(Call::of(b"", "work=1000000")).await.unwrap();
+        assert!(work(&Call::post(b"", "work=1000000")).is_err());
+        let refused = handle(Call::post(b"", "work=1000000")).await.unwrap();
         assert_eq!(refused.status, 400);
     }
 
     #[tokio::test]
     async fn path_traversal_in_the_function_name_is_rejected() {
         for name in ["", "..", "../system/functions", "a/../../system"] {
-            let refused = answer(Call::of(b"", &format!("call={name}"))).await.unwrap();
+            let refused = handle(Call::post(b"", &format!("call={name}"))).await.unwrap();
             assert_eq!(refused.status, 400, "{name}");
         }
     }

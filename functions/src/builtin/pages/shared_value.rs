@@ -8,18 +8,18 @@ use hyper::header::{ETAG, HeaderName, HeaderValue, IF_MATCH, IF_NONE_MATCH};
 use hyper::{HeaderMap, Method, Response, StatusCode};
 use tokio::time::timeout;
 
-use crate::builtin::call::Refusal;
-use crate::builtin::network::exchange::ask;
+use crate::builtin::call::CallError;
+use crate::builtin::network::exchange::send_request;
 
 /// The size limit for responses from the store, which must fit a whole guestbook.
-const LONGEST: usize = 1024 * 1024;
+const MAX_RESPONSE_BYTES: usize = 1024 * 1024;
 
 /// How long to wait for the store, which may itself be waiting for a new leader.
-const TIME: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A stored value, with the ETag that it had when it was read.
 #[derive(Debug)]
-pub(super) struct Kept {
+pub(super) struct StoredValue {
     address: String,
     pub(super) value: Bytes,
     tag: HeaderValue,
@@ -30,49 +30,49 @@ pub(super) struct Kept {
 ///
 /// # Errors
 /// If the store does not respond or rejects the request.
-pub(super) async fn open(key: &str, first: &'static str) -> Result<Option<Kept>, Refusal> {
+pub(super) async fn open(key: &str, initial: &'static str) -> Result<Option<StoredValue>, CallError> {
     let Ok(store) = env::var("kv_url") else {
         return Ok(None);
     };
     let address = format!("{}/{key}", store.trim_end_matches('/'));
     let read = || send(Method::GET, &address, None, Bytes::new());
-    let mut answer = read().await?;
-    if answer.status() == StatusCode::NOT_FOUND {
-        let unless_any = Some((IF_NONE_MATCH, HeaderValue::from_static("*")));
-        answer = send(Method::PUT, &address, unless_any, first.into()).await?;
-        if let StatusCode::NO_CONTENT | StatusCode::PRECONDITION_FAILED = answer.status() {
-            answer = read().await?;
+    let mut response = read().await?;
+    if response.status() == StatusCode::NOT_FOUND {
+        let if_absent = Some((IF_NONE_MATCH, HeaderValue::from_static("*")));
+        response = send(Method::PUT, &address, if_absent, initial.into()).await?;
+        if let StatusCode::NO_CONTENT | StatusCode::PRECONDITION_FAILED = response.status() {
+            response = read().await?;
         }
     }
-    match answer.status() {
+    match response.status() {
         StatusCode::OK => {
-            let tag = answer.headers_mut().remove(ETAG);
+            let tag = response.headers_mut().remove(ETAG);
             let tag = tag.unwrap_or(HeaderValue::from_static("*"));
-            let value = answer.into_body();
-            Ok(Some(Kept { address, value, tag }))
+            let value = response.into_body();
+            Ok(Some(StoredValue { address, value, tag }))
         }
         StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED | StatusCode::NOT_IMPLEMENTED => Ok(None),
-        _ => Err(refused(&answer)),
+        _ => Err(store_error(&response)),
     }
 }
 
-impl Kept {
+impl StoredValue {
     /// Replaces the value, or returns `false` if it has changed since it was read.
     ///
     /// # Errors
     /// If the store does not respond or rejects the value.
-    pub(super) async fn replace(self, value: Vec<u8>) -> Result<bool, Refusal> {
-        let answer = send(
+    pub(super) async fn replace(self, value: Vec<u8>) -> Result<bool, CallError> {
+        let response = send(
             Method::PUT,
             &self.address,
             Some((IF_MATCH, self.tag)),
             value.into(),
         )
         .await?;
-        match answer.status() {
+        match response.status() {
             StatusCode::NO_CONTENT => Ok(true),
             StatusCode::PRECONDITION_FAILED => Ok(false),
-            _ => Err(refused(&answer)),
+            _ => Err(store_error(&response)),
         }
     }
 }
@@ -82,11 +82,15 @@ async fn send(
     address: &str,
     condition: Option<(HeaderName, HeaderValue)>,
     body: Bytes,
-) -> Result<Response<Bytes>, Refusal> {
+) -> Result<Response<Bytes>, CallError> {
     let headers: HeaderMap = condition.into_iter().collect();
-    let answer = timeout(TIME, ask(method, address, &headers, body, LONGEST)).await;
-    answer.unwrap_or_else(|_| {
-        Err(Refusal::with_status(
+    let response = timeout(
+        TIMEOUT,
+        send_request(method, address, &headers, body, MAX_RESPONSE_BYTES),
+    )
+    .await;
+    response.unwrap_or_else(|_| {
+        Err(CallError::with_status(
             504,
             "The key-value store is not responding.",
         ))
@@ -94,10 +98,10 @@ async fn send(
 }
 
 /// Builds an error that quotes the store's message.
-fn refused(answer: &Response<Bytes>) -> Refusal {
-    let words = String::from_utf8_lossy(answer.body());
-    Refusal::with_status(
+fn store_error(response: &Response<Bytes>) -> CallError {
+    let message = String::from_utf8_lossy(response.body());
+    CallError::with_status(
         503,
-        format!("The key-value store refused the request: {}.", words.trim()),
+        format!("The key-value store refused the request: {}.", message.trim()),
     )
 }

@@ -2,15 +2,15 @@
 
 use sha2::{Digest, Sha256};
 
-use super::{SVG, two_colours, wants_png};
-use crate::builtin::call::{Answer, Call, Reply};
+use super::{SVG, two_colour_png, wants_png};
+use crate::builtin::call::{Call, CallResponse, Reply};
 
 /// The grid's side length, for a 5 × 5 pattern with a one-cell margin.
 const CELLS: usize = 7;
 
-const PAPER: [u8; 3] = [0xf2, 0xf2, 0xf2];
+const BACKGROUND: [u8; 3] = [0xf2, 0xf2, 0xf2];
 
-pub(crate) fn answer(call: &Call) -> Reply {
+pub(crate) fn handle(call: &Call) -> Reply {
     let scale = call.number("scale", 1..=64, 32)?;
     let png = wants_png(call, false)?;
     let digest = Sha256::digest(call.line("a name")?);
@@ -24,7 +24,7 @@ pub(crate) fn answer(call: &Call) -> Reply {
         digest[column * 5 + y - 1] % 2 == 0
     };
     if png {
-        return Ok(two_colours(CELLS, scale, [ink, PAPER], inked));
+        return Ok(two_colour_png(CELLS, scale, [ink, BACKGROUND], inked));
     }
     let mut path = String::new();
     for y in 0..CELLS {
@@ -35,13 +35,13 @@ pub(crate) fn answer(call: &Call) -> Reply {
         }
     }
     let side = CELLS * scale;
-    Ok(Answer::new(
+    Ok(CallResponse::new(
         SVG,
         format!(
             "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"{side}\" height=\"{side}\" viewBox=\"0 0 {CELLS} {CELLS}\" \
              shape-rendering=\"crispEdges\">\n<path fill=\"{}\" d=\"M0 0h{CELLS}v{CELLS}H0z\"/>\n<path fill=\"{}\" \
              d=\"{path}\"/>\n</svg>\n",
-            hex(PAPER),
+            hex(BACKGROUND),
             hex(ink)
         ),
     ))
@@ -70,14 +70,14 @@ mod tests {
 
     #[test]
     fn the_picture_depends_only_on_the_name_and_differs_between_names() {
-        let picture = |name: &str| answer(&Call::of(name.as_bytes(), "")).unwrap().body;
+        let picture = |name: &str| handle(&Call::post(name.as_bytes(), "")).unwrap().body;
         assert_eq!(picture("Ada"), picture("Ada"));
         assert_ne!(picture("Ada"), picture("Grace"));
     }
 
     #[test]
     fn png_is_valid_and_has_the_requested_size() {
-        let png = answer(&Call::of(b"Ada", "format=png&scale=3")).unwrap();
+        let png = handle(&Call::post(b"Ada", "format=png&scale=3")).unwrap();
         assert_eq!(png.content_type, "image/png");
         let image = image::load_from_memory(&png.body).unwrap();
         assert_eq!((image.width(), image.height()), (21, 21));

@@ -7,30 +7,32 @@ pub(super) mod qrcode;
 
 use png::{BitDepth, ColorType, Compression, Encoder};
 
-use super::call::{Answer, Call, Refusal};
+use super::call::{Call, CallError, CallResponse};
 
 const PNG: &str = "image/png";
 const SVG: &str = "image/svg+xml";
 
 /// Returns whether the caller wants PNG rather than SVG, based on `?format=`, then the `Accept` header, then `default`.
-fn wants_png(call: &Call, otherwise: bool) -> Result<bool, Refusal> {
+fn wants_png(call: &Call, default: bool) -> Result<bool, CallError> {
     let accepts = call.header("accept").unwrap_or_default();
-    let usual = match (accepts.starts_with(PNG), accepts.starts_with(SVG)) {
-        (true, _) => true,
-        (_, true) => false,
-        _ => otherwise,
+    let preferred = if accepts.starts_with(PNG) {
+        true
+    } else if accepts.starts_with(SVG) {
+        false
+    } else {
+        default
     };
-    call.choice("format", &[("png", true), ("svg", false)], usual)
+    call.choice("format", &[("png", true), ("svg", false)], preferred)
 }
 
 /// Renders a square grid as a PNG. `inked` selects the cells that get the first colour, and `scale` is the cell size in
 /// pixels.
-fn two_colours(
+fn two_colour_png(
     cells: usize,
     scale: usize,
     colours: [[u8; 3]; 2],
     inked: impl Fn(usize, usize) -> bool,
-) -> Answer {
+) -> CallResponse {
     let side = cells * scale;
     let mut file = Vec::new();
     let length = u32::try_from(side).expect("the callers' limits are far below");
@@ -52,5 +54,5 @@ fn two_colours(
         .write_header()
         .and_then(|mut writer| writer.write_image_data(&data))
         .expect("a Vec takes everything, and the data are as long as the header says");
-    Answer::new(PNG, file)
+    CallResponse::new(PNG, file)
 }

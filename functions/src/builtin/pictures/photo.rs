@@ -11,16 +11,16 @@ use image::metadata::Orientation;
 use image::{DynamicImage, ImageDecoder, ImageEncoder, ImageFormat, ImageReader};
 
 use super::PNG;
-use crate::builtin::call::{Answer, Call, Refusal, Reply};
+use crate::builtin::call::{Call, CallError, CallResponse, Reply};
 
 /// The maximum pixel count of an input picture.
-const MOST_PIXELS: u64 = 20_000_000;
+const MAX_PIXELS: u64 = 20_000_000;
 
 /// The maximum decoded size, which is 20 million pixels of three bytes each.
-const MOST_BYTES: u64 = 60_000_000;
+const MAX_DECODED_BYTES: u64 = 60_000_000;
 
 /// The maximum pixel count of a resized picture.
-const MOST_NEW_PIXELS: u64 = 4_000_000;
+const MAX_OUTPUT_PIXELS: u64 = 4_000_000;
 
 /// Quality of a JPEG, in percent.
 const QUALITY: u8 = 85;
@@ -44,37 +44,37 @@ macro_rules! with_pixels {
 pub(crate) fn resize(call: &Call) -> Reply {
     let width = call.number("width", 0..=4000, 0)?;
     let height = call.number("height", 0..=4000, 0)?;
-    let head = read_head(&call.body)?;
-    let (old_width, old_height) = head.seen();
-    let (width, height) = wanted((old_width, old_height), (width, height))?;
+    let header = read_header(&call.body)?;
+    let (old_width, old_height) = header.upright_size();
+    let (width, height) = output_size((old_width, old_height), (width, height))?;
     // Resize in the stored orientation and rotate afterwards, when the picture is small.
-    let (across, down) = if head.lies() {
+    let (across, down) = if header.is_sideways() {
         (height, width)
     } else {
         (width, height)
     };
-    let picture = unpack(call)?;
+    let picture = decode(call)?;
     let picture = if width <= old_width && height <= old_height {
         // Unlike `resize`, `thumbnail` needs no floating-point copy, which is four times as large.
         with_pixels!(picture, buffer => imageops::thumbnail(&buffer, across, down))
     } else {
         with_pixels!(picture, buffer => imageops::resize(&buffer, across, down, FilterType::Triangle))
     };
-    pack(&turned(picture, head.orientation), head.format)
+    encode(&apply_orientation(picture, header.orientation), header.format)
 }
 
 pub(crate) fn grayscale(call: &Call) -> Reply {
-    let head = read_head(&call.body)?;
-    let picture = unpack(call)?;
+    let header = read_header(&call.body)?;
+    let picture = decode(call)?;
     let picture = if picture.color().has_alpha() {
         DynamicImage::ImageLumaA8(picture.into_luma_alpha8())
     } else {
         DynamicImage::ImageLuma8(picture.into_luma8())
     };
-    pack(&turned(picture, head.orientation), head.format)
+    encode(&apply_orientation(picture, header.orientation), header.format)
 }
 
-fn turned(picture: DynamicImage, orientation: Orientation) -> DynamicImage {
+fn apply_orientation(picture: DynamicImage, orientation: Orientation) -> DynamicImage {
     with_pixels!(picture, buffer => match orientation {
         Orientation::NoTransforms => buffer,
         Orientation::Rotate90 => imageops::rotate90(&buffer),
@@ -88,7 +88,7 @@ fn turned(picture: DynamicImage, orientation: Orientation) -> DynamicImage {
 }
 
 /// A picture's metadata, read before it is decoded.
-struct Head {
+struct Header {
     format: ImageFormat,
     /// The width before rotation.
     width: u32,
@@ -97,9 +97,9 @@ struct Head {
     orientation: Orientation,
 }
 
-impl Head {
+impl Header {
     /// Returns whether the rotation swaps width and height.
-    fn lies(&self) -> bool {
+    fn is_sideways(&self) -> bool {
         use Orientation::{Rotate90, Rotate90FlipH, Rotate270, Rotate270FlipH};
         matches!(
             self.orientation,
@@ -108,8 +108,8 @@ impl Head {
     }
 
     /// Returns the width and height after rotation.
-    fn seen(&self) -> (u32, u32) {
-        if self.lies() {
+    fn upright_size(&self) -> (u32, u32) {
+        if self.is_sideways() {
             (self.height, self.width)
         } else {
             (self.width, self.height)
@@ -118,7 +118,7 @@ impl Head {
 }
 
 /// Returns the output size. A side of 0 follows the aspect ratio. If both are 0, the width is 320.
-fn wanted(old: (u32, u32), new: (u32, u32)) -> Result<(u32, u32), Refusal> {
+fn output_size(old: (u32, u32), new: (u32, u32)) -> Result<(u32, u32), CallError> {
     let in_proportion = |known: u32, from: u32, to: u32| {
         let other = (u64::from(known) * u64::from(to) + u64::from(from) / 2) / u64::from(from);
         u32::try_from(other).unwrap_or(u32::MAX).max(1)
@@ -131,31 +131,34 @@ fn wanted(old: (u32, u32), new: (u32, u32)) -> Result<(u32, u32), Refusal> {
     };
     let pixels = u64::from(width) * u64::from(height);
     // Enlarging also needs an intermediate picture with the old width and the new height.
-    if pixels.max(u64::from(old.0) * u64::from(height)) > MOST_NEW_PIXELS && (width > old.0 || height > old.1)
-        || pixels > MOST_NEW_PIXELS
+    if pixels.max(u64::from(old.0) * u64::from(height)) > MAX_OUTPUT_PIXELS
+        && (width > old.0 || height > old.1)
+        || pixels > MAX_OUTPUT_PIXELS
     {
-        return Err(Refusal::new(format!(
+        return Err(CallError::new(format!(
             "{width} x {height} is too large: this function creates pictures of up to 4 million pixels."
         )));
     }
     Ok((width, height))
 }
 
-fn read_head(file: &[u8]) -> Result<Head, Refusal> {
+fn read_header(file: &[u8]) -> Result<Header, CallError> {
     if file.is_empty() {
-        return Err(Refusal::new("Send a PNG or JPEG picture as the body.".to_owned()));
+        return Err(CallError::new(
+            "Send a PNG or JPEG picture as the body.".to_owned(),
+        ));
     }
     let (mut decoder, format) = decoder(file)?;
     let (width, height) = decoder.dimensions();
-    if u64::from(width) * u64::from(height) > MOST_PIXELS {
-        return Err(Refusal::with_status(
+    if u64::from(width) * u64::from(height) > MAX_PIXELS {
+        return Err(CallError::with_status(
             413,
             format!("{width} x {height} is too large: this function accepts up to 20 million pixels."),
         ));
     }
-    if decoder.total_bytes() > MOST_BYTES {
+    if decoder.total_bytes() > MAX_DECODED_BYTES {
         let mb = decoder.total_bytes() / 1_000_000;
-        return Err(Refusal::with_status(
+        return Err(CallError::with_status(
             413,
             format!(
                 "{width} x {height} at this colour depth needs {mb} MB of memory, but this function is \
@@ -163,7 +166,7 @@ fn read_head(file: &[u8]) -> Result<Head, Refusal> {
             ),
         ));
     }
-    Ok(Head {
+    Ok(Header {
         format,
         width,
         height,
@@ -171,40 +174,40 @@ fn read_head(file: &[u8]) -> Result<Head, Refusal> {
     })
 }
 
-fn decoder(file: &[u8]) -> Result<(impl ImageDecoder + '_, ImageFormat), Refusal> {
+fn decoder(file: &[u8]) -> Result<(impl ImageDecoder + '_, ImageFormat), CallError> {
     let mut reader = ImageReader::new(Cursor::new(file))
         .with_guessed_format()
-        .map_err(|_| no_picture())?;
+        .map_err(|_| unsupported_format())?;
     // Our own limits are stricter.
     reader.no_limits();
-    let format = reader.format().ok_or_else(no_picture)?;
-    Ok((reader.into_decoder().map_err(|_| no_picture())?, format))
+    let format = reader.format().ok_or_else(unsupported_format)?;
+    Ok((reader.into_decoder().map_err(|_| unsupported_format())?, format))
 }
 
 /// Decodes the picture. The caller must have checked its header.
-fn unpack(call: &Call) -> Result<DynamicImage, Refusal> {
+fn decode(call: &Call) -> Result<DynamicImage, CallError> {
     DynamicImage::from_decoder(decoder(&call.body)?.0)
-        .map_err(|why| Refusal::new(format!("The picture is damaged: {why}.")))
+        .map_err(|error| CallError::new(format!("The picture is damaged: {error}.")))
 }
 
-fn no_picture() -> Refusal {
-    Refusal::new("This function cannot read that format: send a PNG or JPEG picture.".to_owned())
+fn unsupported_format() -> CallError {
+    CallError::new("This function cannot read that format: send a PNG or JPEG picture.".to_owned())
 }
 
-fn pack(picture: &DynamicImage, format: ImageFormat) -> Reply {
+fn encode(picture: &DynamicImage, format: ImageFormat) -> Reply {
     let mut file = Vec::new();
-    let failed = |why| Refusal::with_status(500, format!("The picture cannot be encoded: {why}."));
+    let failed = |error| CallError::with_status(500, format!("The picture cannot be encoded: {error}."));
     let (width, height, kind) = (picture.width(), picture.height(), picture.color().into());
     if format == ImageFormat::Jpeg {
         JpegEncoder::new_with_quality(&mut file, QUALITY)
             .write_image(picture.as_bytes(), width, height, kind)
             .map_err(failed)?;
-        return Ok(Answer::new("image/jpeg", file));
+        return Ok(CallResponse::new("image/jpeg", file));
     }
     PngEncoder::new(&mut file)
         .write_image(picture.as_bytes(), width, height, kind)
         .map_err(failed)?;
-    Ok(Answer::new(PNG, file))
+    Ok(CallResponse::new(PNG, file))
 }
 
 #[cfg(test)]
@@ -219,28 +222,34 @@ mod tests {
         file.into_inner()
     }
 
-    fn size_of(answer: &Answer) -> (u32, u32) {
-        let image = image::load_from_memory(&answer.body).unwrap();
+    fn size_of(response: &CallResponse) -> (u32, u32) {
+        let image = image::load_from_memory(&response.body).unwrap();
         (image.width(), image.height())
     }
 
     #[test]
     fn missing_dimension_follows_the_aspect_ratio() {
-        assert_eq!(wanted((800, 400), (100, 0)).unwrap(), (100, 50));
-        assert_eq!(wanted((800, 400), (0, 100)).unwrap(), (200, 100));
-        assert_eq!(wanted((800, 400), (0, 0)).unwrap(), (320, 160));
-        assert_eq!(wanted((4000, 1), (10, 0)).unwrap(), (10, 1));
-        assert!(wanted((1, 1000), (4000, 0)).is_err());
-        assert!(wanted((20_000, 1000), (100, 2000)).is_err());
+        assert_eq!(output_size((800, 400), (100, 0)).unwrap(), (100, 50));
+        assert_eq!(output_size((800, 400), (0, 100)).unwrap(), (200, 100));
+        assert_eq!(output_size((800, 400), (0, 0)).unwrap(), (320, 160));
+        assert_eq!(output_size((4000, 1), (10, 0)).unwrap(), (10, 1));
+        assert!(output_size((1, 1000), (4000, 0)).is_err());
+        assert!(output_size((20_000, 1000), (100, 2000)).is_err());
     }
 
     #[test]
     fn a_picture_keeps_its_format() {
         for (format, kind) in [(ImageFormat::Png, "image/png"), (ImageFormat::Jpeg, "image/jpeg")] {
-            let answer = resize(&Call::of(&file(64, 32, format), "width=16")).unwrap();
-            assert_eq!((answer.content_type.as_str(), size_of(&answer)), (kind, (16, 8)));
-            let answer = grayscale(&Call::of(&file(64, 32, format), "")).unwrap();
-            assert_eq!((answer.content_type.as_str(), size_of(&answer)), (kind, (64, 32)));
+            let response = resize(&Call::post(&file(64, 32, format), "width=16")).unwrap();
+            assert_eq!(
+                (response.content_type.as_str(), size_of(&response)),
+                (kind, (16, 8))
+            );
+            let response = grayscale(&Call::post(&file(64, 32, format), "")).unwrap();
+            assert_eq!(
+                (response.content_type.as_str(), size_of(&response)),
+                (kind, (64, 32))
+            );
         }
     }
 
@@ -249,9 +258,12 @@ mod tests {
         // An Exif block that specifies a 90° clockwise rotation.
         let exif = b"\xff\xe1\x00\x22Exif\0\0II*\0\x08\0\0\0\x01\0\x12\x01\x03\0\x01\0\0\0\x06\0\0\0\0\0\0\0";
         let jpeg = file(64, 32, ImageFormat::Jpeg);
-        let lying = [&jpeg[..2], exif, &jpeg[2..]].concat();
-        assert_eq!(size_of(&grayscale(&Call::of(&lying, "")).unwrap()), (32, 64));
-        assert_eq!(size_of(&resize(&Call::of(&lying, "width=16")).unwrap()), (16, 32));
+        let sideways = [&jpeg[..2], exif, &jpeg[2..]].concat();
+        assert_eq!(size_of(&grayscale(&Call::post(&sideways, "")).unwrap()), (32, 64));
+        assert_eq!(
+            size_of(&resize(&Call::post(&sideways, "width=16")).unwrap()),
+            (16, 32)
+        );
     }
 
     #[test]
@@ -261,10 +273,10 @@ mod tests {
         png[16..24].copy_from_slice(&[0, 0, 0x80, 0, 0, 0, 0x80, 0]);
         let crc = crc32(&png[12..29]);
         png[29..33].copy_from_slice(&crc.to_be_bytes());
-        let refusal = grayscale(&Call::of(&png, "")).unwrap_err();
-        assert_eq!(refusal.status, 413);
-        assert!(refusal.sentence.contains("32768 x 32768"), "{refusal}");
-        assert_eq!(resize(&Call::of(b"GIF89a", "")).unwrap_err().status, 400);
+        let error = grayscale(&Call::post(&png, "")).unwrap_err();
+        assert_eq!(error.status, 413);
+        assert!(error.sentence.contains("32768 x 32768"), "{error}");
+        assert_eq!(resize(&Call::post(b"GIF89a", "")).unwrap_err().status, 400);
     }
 
     fn crc32(bytes: &[u8]) -> u32 {

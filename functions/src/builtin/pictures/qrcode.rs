@@ -2,13 +2,13 @@
 
 use qrcode::{Color, EcLevel, QrCode};
 
-use super::{SVG, two_colours, wants_png};
-use crate::builtin::call::{Answer, Call, Refusal, Reply};
+use super::{SVG, two_colour_png, wants_png};
+use crate::builtin::call::{Call, CallError, CallResponse, Reply};
 
 /// The blank border, in cells, that scanners need to detect the code.
-const QUIET: usize = 4;
+const QUIET_ZONE: usize = 4;
 
-pub(crate) fn answer(call: &Call) -> Reply {
+pub(crate) fn handle(call: &Call) -> Reply {
     let scale = call.number("scale", 1..=32, 8)?;
     let levels = [
         ("low", EcLevel::L),
@@ -20,17 +20,18 @@ pub(crate) fn answer(call: &Call) -> Reply {
     let png = wants_png(call, true)?;
     let text = call.line("some text or a URL")?;
     let code = QrCode::with_error_correction_level(text, level).map_err(|_| {
-        Refusal::new("The text is too long for a QR code, which holds about 2,000 characters.".to_owned())
+        CallError::new("The text is too long for a QR code, which holds about 2,000 characters.".to_owned())
     })?;
     let width = code.width();
-    let cells = width + 2 * QUIET;
+    let cells = width + 2 * QUIET_ZONE;
     let colours = code.to_colors();
     let dark = |x: usize, y: usize| {
-        let inside = (QUIET..QUIET + width).contains(&x) && (QUIET..QUIET + width).contains(&y);
-        inside && colours[(y - QUIET) * width + x - QUIET] == Color::Dark
+        let inside =
+            (QUIET_ZONE..QUIET_ZONE + width).contains(&x) && (QUIET_ZONE..QUIET_ZONE + width).contains(&y);
+        inside && colours[(y - QUIET_ZONE) * width + x - QUIET_ZONE] == Color::Dark
     };
     if png {
-        return Ok(two_colours(cells, scale, [[0; 3], [0xff; 3]], dark));
+        return Ok(two_colour_png(cells, scale, [[0; 3], [0xff; 3]], dark));
     }
     let mut path = String::new();
     for y in 0..cells {
@@ -41,7 +42,7 @@ pub(crate) fn answer(call: &Call) -> Reply {
         }
     }
     let side = cells * scale;
-    Ok(Answer::new(
+    Ok(CallResponse::new(
         SVG,
         format!(
             "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"{side}\" height=\"{side}\" viewBox=\"0 0 {cells} {cells}\" \
@@ -58,9 +59,9 @@ mod tests {
     #[test]
     fn text_is_accepted_up_to_the_qr_code_capacity() {
         let longest = vec![b'a'; 2331];
-        let png = answer(&Call::of(&longest, "")).unwrap();
+        let png = handle(&Call::post(&longest, "")).unwrap();
         let image = image::load_from_memory(&png.body).unwrap();
         assert_eq!(image.width(), (177 + 8) * 8);
-        assert!(answer(&Call::of(&[b'a'; 2332], "")).is_err());
+        assert!(handle(&Call::post(&[b'a'; 2332], "")).is_err());
     }
 }

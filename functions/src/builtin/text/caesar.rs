@@ -1,20 +1,20 @@
 //! `caesar`: the Caesar cipher, which shifts each letter along the alphabet.
 
-use crate::builtin::call::{Answer, Call, Reply};
+use crate::builtin::call::{Call, CallResponse, Reply};
 
-pub(crate) fn answer(call: &Call) -> Reply {
+pub(crate) fn handle(call: &Call) -> Reply {
     let shift = call.number("shift", -25..=25, 3)?;
     let text = call.text("some text")?;
-    Ok(Answer::text(moved(text, shift)))
+    Ok(CallResponse::text(shift_letters(text, shift)))
 }
 
-fn moved(text: &str, shift: i16) -> String {
+fn shift_letters(text: &str, shift: i16) -> String {
     let places = u8::try_from(shift.rem_euclid(26)).unwrap_or_default();
-    let turn = |letter: u8, first: u8| char::from(first + (letter - first + places) % 26);
+    let rotate = |letter: u8, first: u8| char::from(first + (letter - first + places) % 26);
     text.chars()
         .map(|c| match u8::try_from(c) {
-            Ok(letter @ b'a'..=b'z') => turn(letter, b'a'),
-            Ok(letter @ b'A'..=b'Z') => turn(letter, b'A'),
+            Ok(letter @ b'a'..=b'z') => rotate(letter, b'a'),
+            Ok(letter @ b'A'..=b'Z') => rotate(letter, b'A'),
             _ => c,
         })
         .collect()
@@ -27,7 +27,7 @@ mod tests {
     #[test]
     fn shifting_back_restores_the_text() {
         let text = "Veni, vidi, vici! äöü xyz";
-        assert_eq!(moved("xyz", 3), "abc");
-        assert_eq!(moved(&moved(text, 7), -7), text);
+        assert_eq!(shift_letters("xyz", 3), "abc");
+        assert_eq!(shift_letters(&shift_letters(text, 7), -7), text);
     }
 }

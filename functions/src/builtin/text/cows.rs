@@ -1,7 +1,7 @@
 //! `cows`: draws an animal that says the text.
 
 use super::wrap;
-use crate::builtin::call::{Answer, Call, Reply};
+use crate::builtin::call::{Call, CallResponse, Reply};
 
 /// The maximum width of the text in a speech bubble, in characters.
 const WIDTH: usize = 40;
@@ -43,7 +43,7 @@ const RASPBERRY: &str = r"        \     \\|//
                 ''
 ";
 
-pub(crate) fn answer(call: &Call) -> Reply {
+pub(crate) fn handle(call: &Call) -> Reply {
     let animals = [
         ("cow", COW),
         ("cat", CAT),
@@ -53,7 +53,7 @@ pub(crate) fn answer(call: &Call) -> Reply {
     ];
     let animal = call.choice("animal", &animals, COW)?;
     let lines = wrap(call.text("some text for the animal to say")?.trim(), WIDTH);
-    Ok(Answer::text(bubble(&lines) + animal))
+    Ok(CallResponse::text(bubble(&lines) + animal))
 }
 
 fn bubble(lines: &[String]) -> String {
@@ -89,7 +89,7 @@ mod tests {
 
     #[test]
     fn an_unknown_animal_is_refused_with_the_list_of_animals() {
-        let refusal = answer(&Call::of(b"hi", "animal=yak")).unwrap_err();
-        assert!(refusal.sentence.contains("cow, cat, penguin"), "{refusal}");
+        let error = handle(&Call::post(b"hi", "animal=yak")).unwrap_err();
+        assert!(error.sentence.contains("cow, cat, penguin"), "{error}");
     }
 }

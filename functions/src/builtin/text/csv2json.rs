@@ -12,7 +12,7 @@ use serde::{Serialize, Serializer};
 use serde_json::value::RawValue;
 
 use self::columns::{Ambiguous, Decimal, Kind};
-use crate::builtin::call::{Answer, Call, Refusal, Reply};
+use crate::builtin::call::{Call, CallError, CallResponse, Reply};
 
 /// A data row with its column definitions.
 struct Row<'a> {
@@ -27,15 +27,15 @@ struct Column<'a> {
 
 impl Column<'_> {
     /// Returns whether the column has a name or any values. Spreadsheets also export empty columns.
-    fn is_there(&self) -> bool {
-        !self.name.is_empty() || self.kind != Kind::Nothing
+    fn is_used(&self) -> bool {
+        !self.name.is_empty() || self.kind != Kind::Empty
     }
 }
 
 impl Serialize for Row<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let cells = self.columns.iter().zip(&self.values);
-        let cells = cells.filter(|(column, _)| column.is_there());
+        let cells = cells.filter(|(column, _)| column.is_used());
         serializer.collect_map(cells.map(|(Column { name, kind }, text)| (name, Value { text, kind: *kind })))
     }
 }
@@ -57,30 +57,30 @@ impl Serialize for Value<'_> {
     }
 }
 
-pub(crate) fn answer(call: &Call) -> Reply {
+pub(crate) fn handle(call: &Call) -> Reply {
     let (text, guessed) = match str::from_utf8(&call.body) {
         Ok(_) => {
             let text = call.text("a table with the column names in its first line")?;
             (text.to_owned(), false)
         }
-        Err(_) => decoded(&call.body)?,
+        Err(_) => decode(&call.body)?,
     };
-    let json = converted(&text, call)?;
-    let answer = Answer::new("application/json", json);
+    let json = convert(&text, call)?;
+    let response = CallResponse::new("application/json", json);
     Ok(if guessed {
-        answer.with_header("x-guessed-encoding", "windows-1252")
+        response.with_header("x-guessed-encoding", "windows-1252")
     } else {
-        answer
+        response
     })
 }
 
 /// Decodes a table that is not UTF-8, and returns whether the encoding was guessed. Excel saves in Windows-1252 in
 /// western Europe and the Americas.
-fn decoded(body: &[u8]) -> Result<(String, bool), Refusal> {
-    let (text, doubt) = text::letters(body);
-    let is_sign_of_none = |c: char| matches!(c, '\u{80}'..='\u{9f}' | '\u{fffd}');
-    if text.contains(is_sign_of_none) {
-        Err(Refusal::new(
+fn decode(body: &[u8]) -> Result<(String, bool), CallError> {
+    let (text, doubt) = text::decode_verbatim(body);
+    let is_undecodable = |c: char| matches!(c, '\u{80}'..='\u{9f}' | '\u{fffd}');
+    if text.contains(is_undecodable) {
+        Err(CallError::new(
             "The table's encoding is unknown: save the table as UTF-8 (in Excel, choose `CSV UTF-8`)."
                 .to_owned(),
         ))
@@ -89,7 +89,7 @@ fn decoded(body: &[u8]) -> Result<(String, bool), Refusal> {
     }
 }
 
-fn converted(text: &str, call: &Call) -> Result<Vec<u8>, Refusal> {
+fn convert(text: &str, call: &Call) -> Result<Vec<u8>, CallError> {
     let separators = [("comma", b','), ("semicolon", b';'), ("tab", b'\t')];
     let (likely, text) = likely_separator(text, separators.map(|(_, separator)| separator));
     let separator = call.choice("separator", &separators, likely)?;
@@ -97,15 +97,15 @@ fn converted(text: &str, call: &Call) -> Result<Vec<u8>, Refusal> {
     let decimal = call.choice("decimal", &decimals, None)?;
 
     let mut reader = reader(text, separator);
-    let names = reader.headers().map_err(bad)?.clone();
+    let names = reader.headers().map_err(invalid_table)?.clone();
     let mut rows = reader
         .into_records()
         .collect::<Result<Vec<_>, _>>()
-        .map_err(bad)?;
+        .map_err(invalid_table)?;
     // Spreadsheets save empty lines, too.
     rows.retain(|row| row.iter().any(|text| !text.is_empty()));
     if let Some(row) = rows.iter().find(|row| row.len() != names.len()) {
-        return Err(Refusal::new(format!(
+        return Err(CallError::new(format!(
             "Line {} has {} values, but the first line has {}. The first line must name every column, and \
              values that contain the separator must be in quotes.",
             line(text, row),
@@ -115,9 +115,9 @@ fn converted(text: &str, call: &Call) -> Result<Vec<u8>, Refusal> {
     }
 
     // A comma separator implies a decimal point, because locales with a decimal comma use another separator.
-    let usual = (separator == b',').then_some(Decimal::Point);
-    let kinds = columns::kinds(&rows, names.len(), decimal, usual).map_err(|Ambiguous { row, number }| {
-        Refusal::new(format!(
+    let default_decimal = (separator == b',').then_some(Decimal::Point);
+    let kinds = columns::kinds(&rows, names.len(), decimal, default_decimal).map_err(|Ambiguous { row, number }| {
+        CallError::new(format!(
             "Line {}: the separator in `{number}` could mark decimals or thousands. Add ?decimal=comma or \
              ?decimal=point to the URL.",
             line(text, &rows[row])
@@ -126,9 +126,9 @@ fn converted(text: &str, call: &Call) -> Result<Vec<u8>, Refusal> {
     let columns = names.iter().zip(kinds).map(|(name, kind)| Column { name, kind });
     let columns: Vec<_> = columns.collect();
     let mut seen = HashSet::new();
-    let mut there = columns.iter().filter(|column| column.is_there());
-    if let Some(Column { name, .. }) = there.find(|column| !seen.insert(column.name)) {
-        return Err(Refusal::new(match *name {
+    let mut used = columns.iter().filter(|column| column.is_used());
+    if let Some(Column { name, .. }) = used.find(|column| !seen.insert(column.name)) {
+        return Err(CallError::new(match *name {
             "" => "Several columns have no name. The first line must name every column.".to_owned(),
             name => {
                 format!("Two columns are named `{name}`, but JSON keys must be unique. Rename one of them.")
@@ -168,14 +168,15 @@ fn likely_separator(text: &str, separators: [u8; 3]) -> (u8, &str) {
             && rows.all(|row| row.is_ok_and(|row| row.len() == columns || row.iter().all(str::is_empty)))
     };
     // Try tabs, then semicolons, then commas, which are the most likely to occur inside values.
-    let mut by_meaning = separators.into_iter().rev();
-    let likely = by_meaning.find(|separator| fits(*separator));
+    let mut candidates = separators.into_iter().rev();
+    let likely = candidates.find(|separator| fits(*separator));
     // In a single column of decimal numbers, commas are not separators.
     let is_decimal =
         |line: &str| line.trim().is_empty() || columns::number(line.trim(), Decimal::Comma).is_some();
-    let stand_alone =
-        || separators.iter().all(|one| columns(*one) == 1) && text.lines().skip(1).all(is_decimal);
-    let likely = likely.or_else(|| stand_alone().then_some(b';'));
+    let is_single_column = || {
+        separators.iter().all(|separator| columns(*separator) == 1) && text.lines().skip(1).all(is_decimal)
+    };
+    let likely = likely.or_else(|| is_single_column().then_some(b';'));
     // Otherwise use the separator that gives the most columns, preferring the first on a tie.
     let likely = likely.or_else(|| {
         separators
@@ -194,8 +195,8 @@ fn line(text: &str, row: &StringRecord) -> usize {
     text[..before.len() + empty].matches('\n').count() + 1
 }
 
-fn bad(why: csv::Error) -> Refusal {
-    Refusal::new(format!("The input is not a valid table: {why}."))
+fn invalid_table(error: csv::Error) -> CallError {
+    CallError::new(format!("The input is not a valid table: {error}."))
 }
 
 #[cfg(test)]
@@ -205,11 +206,11 @@ mod tests {
     use super::*;
 
     fn converted(table: impl AsRef<[u8]>) -> serde_json::Value {
-        serde_json::from_slice(&answer(&Call::of(table.as_ref(), "")).unwrap().body).unwrap()
+        serde_json::from_slice(&handle(&Call::post(table.as_ref(), "")).unwrap().body).unwrap()
     }
 
-    fn refused(table: &str, query: &str) -> String {
-        answer(&Call::of(table.as_bytes(), query)).unwrap_err().sentence
+    fn error_message(table: &str, query: &str) -> String {
+        handle(&Call::post(table.as_bytes(), query)).unwrap_err().sentence
     }
 
     #[test]
@@ -239,9 +240,9 @@ mod tests {
             {"Name": "Anna", "Größe": 1.6, "Preis": 0.99, "Datum": "14.02.2026"}
         ]);
         assert_eq!(converted(table), expected);
-        let guessed = answer(&Call::of(table, "")).unwrap().headers;
+        let guessed = handle(&Call::post(table, "")).unwrap().headers;
         assert_eq!(guessed, [("x-guessed-encoding", "windows-1252".to_owned())]);
-        let (utf8, _) = text::letters(table);
+        let (utf8, _) = text::decode_verbatim(table);
         assert_eq!(converted(format!("\u{feff}{utf8}")), expected);
     }
 
@@ -249,15 +250,15 @@ mod tests {
     fn utf_16_is_not_reported_as_a_guessed_encoding() {
         let table = "\u{feff}Name\tn\r\n🍓\t1\r\n".encode_utf16();
         let table: Vec<u8> = table.flat_map(u16::to_le_bytes).collect();
-        let answer = answer(&Call::of(&table, "")).unwrap();
-        assert!(answer.headers.is_empty(), "{:?}", answer.headers);
-        assert!(String::from_utf8(answer.body).unwrap().contains("🍓"));
+        let response = handle(&Call::post(&table, "")).unwrap();
+        assert!(response.headers.is_empty(), "{:?}", response.headers);
+        assert!(String::from_utf8(response.body).unwrap().contains("🍓"));
     }
 
     #[test]
     fn unknown_encoding_is_rejected() {
-        let refusal = answer(&Call::of(b"Name\nJ\x81rgen\n", "")).unwrap_err();
-        assert!(refusal.sentence.contains("save the table as UTF-8"), "{refusal}");
+        let error = handle(&Call::post(b"Name\nJ\x81rgen\n", "")).unwrap_err();
+        assert!(error.sentence.contains("save the table as UTF-8"), "{error}");
     }
 
     #[test]
@@ -272,11 +273,11 @@ mod tests {
     fn ambiguous_number_requires_the_decimal_option() {
         let table = "name;price\na;1.234\nb;20\n";
         assert_eq!(
-            refused(table, ""),
+            error_message(table, ""),
             "Line 2: the separator in `1.234` could mark decimals or thousands. Add ?decimal=comma or ?decimal=point to the URL."
         );
         for (query, expected) in [("decimal=comma", "1234"), ("decimal=point", "1.234")] {
-            let json = answer(&Call::of(table.as_bytes(), query)).unwrap().body;
+            let json = handle(&Call::post(table.as_bytes(), query)).unwrap().body;
             let json = String::from_utf8(json).unwrap();
             assert!(json.contains(&format!("\"price\": {expected}\n")), "{json}");
         }
@@ -287,8 +288,8 @@ mod tests {
 
     #[test]
     fn duplicate_column_names_are_rejected() {
-        let refusal = refused("a,b,a\n1,2,3\n", "");
-        assert!(refusal.contains("Two columns are named `a`"), "{refusal}");
+        let error = error_message("a,b,a\n1,2,3\n", "");
+        assert!(error.contains("Two columns are named `a`"), "{error}");
     }
 
     #[test]
@@ -311,7 +312,7 @@ mod tests {
             ("true", "\"true\""),
         ] {
             let table = format!("n;m\n{written};x\n");
-            let json = answer(&Call::of(table.as_bytes(), "")).unwrap().body;
+            let json = handle(&Call::post(table.as_bytes(), "")).unwrap().body;
             let json = String::from_utf8(json).unwrap();
             assert!(json.contains(&format!("\"n\": {expected},")), "{written}: {json}");
         }
@@ -319,8 +320,8 @@ mod tests {
 
     #[test]
     fn a_title_above_the_table_is_reported() {
-        assert!(refused("Pis,,\nname,ram,os\na,1,b\n", "").contains("Several columns have no name"));
-        assert!(refused("Pis\nname,ram,os\na,1,b\n", "").contains("Line 2 has 3 values"));
+        assert!(error_message("Pis,,\nname,ram,os\na,1,b\n", "").contains("Several columns have no name"));
+        assert!(error_message("Pis\nname,ram,os\na,1,b\n", "").contains("Line 2 has 3 values"));
     }
 
     #[test]
@@ -338,9 +339,9 @@ mod tests {
             ("a;b\r\n1;2\r\n1;2;3\r\n", 3),
             ("a,b\r\n\r\n1,2\r\n\r\n1,2,3", 5),
         ] {
-            let refusal = refused(table, "");
+            let error = error_message(table, "");
             let expected = format!("Line {line} has 3 values, but the first line has 2");
-            assert!(refusal.contains(&expected), "{table}: {refusal}");
+            assert!(error.contains(&expected), "{table}: {error}");
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use figlet_rs::FIGlet;
 
-use crate::builtin::call::{Answer, Call, Refusal, Reply};
+use crate::builtin::call::{Call, CallError, CallResponse, Reply};
 
 type Font = fn() -> Result<FIGlet, String>;
 
@@ -13,7 +13,7 @@ const FONTS: [(&str, Font); 4] = [
     ("slant", FIGlet::slant),
 ];
 
-pub(crate) fn answer(call: &Call) -> Reply {
+pub(crate) fn handle(call: &Call) -> Reply {
     let font = call.choice("font", &FONTS, FIGlet::standard)?;
     let width = call.number("width", 20..=400, 80)?;
     let font = font().expect("the fonts come with the program");
@@ -36,12 +36,12 @@ pub(crate) fn answer(call: &Call) -> Reply {
             drawn += &letters;
         }
     }
-    Ok(Answer::text(drawn))
+    Ok(CallResponse::text(drawn))
 }
 
-fn draw(font: &FIGlet, text: &str) -> Result<String, Refusal> {
+fn draw(font: &FIGlet, text: &str) -> Result<String, CallError> {
     let unknown = || {
-        Refusal::new(format!(
+        CallError::new(format!(
             "The font cannot draw `{text}`; it only supports English letters."
         ))
     };
@@ -57,7 +57,7 @@ mod tests {
     #[test]
     fn every_font_draws_within_the_width() {
         for (name, _) in FONTS {
-            let drawn = answer(&Call::of(
+            let drawn = handle(&Call::post(
                 b"Big words are drawn below",
                 &format!("font={name}&width=60"),
             ))

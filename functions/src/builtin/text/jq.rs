@@ -6,10 +6,10 @@ use jaq_core::{Compiler, Ctx, Vars, data, unwrap_valr};
 use jaq_json::write::Pp;
 use jaq_json::{Val, read, write};
 
-use crate::builtin::call::{Answer, Call, Refusal, Reply};
+use crate::builtin::call::{Call, CallError, CallResponse, Reply};
 
 /// Standard library definitions that need an omitted feature, exit the process or write to its log.
-const LEFT_OUT: &[&str] = &[
+const EXCLUDED: &[&str] = &[
     "stderr",
     "debug",
     "halt",
@@ -41,18 +41,18 @@ const LEFT_OUT: &[&str] = &[
     "@base64d",
 ];
 
-pub(crate) fn answer(call: &Call) -> Reply {
+pub(crate) fn handle(call: &Call) -> Reply {
     let code = call.option("filter").unwrap_or(".");
     let text = call.text("JSON")?;
 
-    let defined = jaq_std::defs().filter(|definition| !is_left_out(definition.name, definition.args.len()));
+    let defined = jaq_std::defs().filter(|definition| !is_excluded(definition.name, definition.args.len()));
     let definitions = jaq_core::defs().chain(defined).chain(jaq_json::defs());
     let functions = jaq_core::funs()
         .chain(jaq_std::base_funs())
         .chain(jaq_json::funs());
     let arena = Arena::default();
     let bad_filter = || {
-        Refusal::new(format!(
+        CallError::new(format!(
             "The filter `{code}` is not valid; try .name, .[0] or map(.name). This jq does not support \
              regular expressions, dates or formats such as @csv."
         ))
@@ -72,20 +72,21 @@ pub(crate) fn answer(call: &Call) -> Reply {
     };
     let mut output = Vec::new();
     for value in read::parse_many(text.as_bytes()) {
-        let value: Val = value.map_err(|why| Refusal::new(format!("The input is not valid JSON: {why}.")))?;
+        let value: Val =
+            value.map_err(|error| CallError::new(format!("The input is not valid JSON: {error}.")))?;
         let context = Ctx::<data::JustLut<Val>>::new(&filter.lut, Vars::new([]));
         for result in filter.id.run((context, value)).map(unwrap_valr) {
-            let result = result.map_err(|why| Refusal::new(format!("The filter failed: {why}.")))?;
+            let result = result.map_err(|error| CallError::new(format!("The filter failed: {error}.")))?;
             write::write(&mut output, &style, 0, &result).expect("a Vec takes everything");
             output.push(b'\n');
         }
     }
-    Ok(Answer::new("application/json", output))
+    Ok(CallResponse::new("application/json", output))
 }
 
-fn is_left_out(name: &str, arguments: usize) -> bool {
+fn is_excluded(name: &str, arguments: usize) -> bool {
     // The two-argument form of `split` takes a regular expression.
-    LEFT_OUT.contains(&name) || (name == "split" && arguments == 2)
+    EXCLUDED.contains(&name) || (name == "split" && arguments == 2)
 }
 
 #[cfg(test)]
@@ -96,14 +97,14 @@ mod tests {
         let query: String = form_urlencoded::Serializer::new(String::new())
             .append_pair("filter", filter)
             .finish();
-        match answer(&Call::of(json.as_bytes(), &query)) {
-            Ok(answer) => Ok(String::from_utf8(answer.body).unwrap()),
-            Err(refusal) => Err(refusal.sentence),
+        match handle(&Call::post(json.as_bytes(), &query)) {
+            Ok(response) => Ok(String::from_utf8(response.body).unwrap()),
+            Err(error) => Err(error.sentence),
         }
     }
 
     #[test]
-    fn filters_pick_and_change() {
+    fn filters_select_and_transform_json() {
         let pis = r#"[{"name":"a","ram":512},{"name":"b","ram":1024}]"#;
         assert_eq!(filtered(pis, ".[] | .name").unwrap(), "\"a\"\n\"b\"\n");
         assert_eq!(filtered(pis, "map(.ram) | add").unwrap(), "1536\n");

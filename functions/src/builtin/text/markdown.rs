@@ -2,17 +2,17 @@
 
 use pulldown_cmark::{CowStr, Event, Options, Parser, Tag, html};
 
-use crate::builtin::call::{Answer, Call, Reply};
+use crate::builtin::call::{Call, CallResponse, Reply};
 
-pub(crate) fn answer(call: &Call) -> Reply {
+pub(crate) fn handle(call: &Call) -> Reply {
     let text = call.text("Markdown")?;
     let extras = Options::ENABLE_TABLES | Options::ENABLE_STRIKETHROUGH | Options::ENABLE_TASKLISTS;
     let mut page = String::new();
-    html::push_html(&mut page, Parser::new_ext(text, extras).map(harmless));
-    Ok(Answer::html(page))
+    html::push_html(&mut page, Parser::new_ext(text, extras).map(sanitise));
+    Ok(CallResponse::html(page))
 }
 
-fn harmless(event: Event<'_>) -> Event<'_> {
+fn sanitise(event: Event<'_>) -> Event<'_> {
     match event {
         Event::Html(text) | Event::InlineHtml(text) => Event::Text(text),
         Event::Start(Tag::Link {
@@ -22,7 +22,7 @@ fn harmless(event: Event<'_>) -> Event<'_> {
             id,
         }) => Event::Start(Tag::Link {
             link_type,
-            dest_url: safe(dest_url),
+            dest_url: sanitise_url(dest_url),
             title,
             id,
         }),
@@ -33,7 +33,7 @@ fn harmless(event: Event<'_>) -> Event<'_> {
             id,
         }) => Event::Start(Tag::Image {
             link_type,
-            dest_url: safe(dest_url),
+            dest_url: sanitise_url(dest_url),
             title,
             id,
         }),
@@ -42,7 +42,7 @@ fn harmless(event: Event<'_>) -> Event<'_> {
 }
 
 /// Replaces a URL with `#` unless it is relative or has a safe scheme.
-fn safe(address: CowStr<'_>) -> CowStr<'_> {
+fn sanitise_url(address: CowStr<'_>) -> CowStr<'_> {
     let kind = address.split(['/', '?', '#']).next().unwrap_or_default();
     match kind.split_once(':') {
         None => address,
@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     fn html_of(markdown: &str) -> String {
-        String::from_utf8(answer(&Call::of(markdown.as_bytes(), "")).unwrap().body).unwrap()
+        String::from_utf8(handle(&Call::post(markdown.as_bytes(), "")).unwrap().body).unwrap()
     }
 
     #[test]
@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn links_run_nothing() {
+    fn unsafe_link_schemes_are_replaced() {
         assert!(html_of("[a](javascript:alert(1))").contains("href=\"#\""));
         assert!(html_of("[a](JAVASCRIPT:x)").contains("href=\"#\""));
         assert!(html_of("![a](data:text/html,x)").contains("src=\"#\""));

@@ -1,6 +1,6 @@
 //! `morse`: converts text to dots and dashes, and back.
 
-use crate::builtin::call::{Answer, Call, Refusal, Reply};
+use crate::builtin::call::{Call, CallError, CallResponse, Reply};
 
 const SIGNS: &str = "A.- B-... C-.-. D-.. E. F..-. G--. H.... I.. J.--- K-.- L.-.. M-- N-. O--- P.--. Q--.- R.-. \
     S... T- U..- V...- W.-- X-..- Y-.-- Z--.. 0----- 1.---- 2..--- 3...-- 4....- 5..... 6-.... 7--... 8---.. 9----. \
@@ -17,25 +17,29 @@ fn signs() -> impl Iterator<Item = (char, &'static str)> {
     regular.chain(SPECIAL)
 }
 
-pub(crate) fn answer(call: &Call) -> Reply {
+pub(crate) fn handle(call: &Call) -> Reply {
     let text = call.line("some text or Morse code")?;
     let is_code = text.chars().all(|c| ".-/ \n\r".contains(c));
-    let back = call.choice("mode", &[("encode", false), ("decode", true)], is_code)?;
+    let should_decode = call.choice("mode", &[("encode", false), ("decode", true)], is_code)?;
     let mut lines = Vec::new();
     for line in text.lines() {
-        lines.push(if back { decoded(line)? } else { encoded(line)? });
+        lines.push(if should_decode {
+            decode(line)?
+        } else {
+            encode(line)?
+        });
     }
-    Ok(Answer::text(lines.join("\n") + "\n"))
+    Ok(CallResponse::text(lines.join("\n") + "\n"))
 }
 
-fn encoded(line: &str) -> Result<String, Refusal> {
+fn encode(line: &str) -> Result<String, CallError> {
     let mut words = Vec::new();
     for word in line.split_whitespace() {
         let mut letters = Vec::new();
         for c in word.chars() {
             let known = signs().find(|(letter, _)| *letter == c.to_ascii_uppercase());
             let (_, sign) =
-                known.ok_or_else(|| Refusal::new(format!("There is no Morse code for `{c}`.")))?;
+                known.ok_or_else(|| CallError::new(format!("There is no Morse code for `{c}`.")))?;
             letters.push(sign);
         }
         words.push(letters.join(" "));
@@ -43,7 +47,7 @@ fn encoded(line: &str) -> Result<String, Refusal> {
     Ok(words.join(" / "))
 }
 
-fn decoded(line: &str) -> Result<String, Refusal> {
+fn decode(line: &str) -> Result<String, CallError> {
     let mut text = String::new();
     for sign in line.split_whitespace() {
         if sign == "/" {
@@ -51,7 +55,8 @@ fn decoded(line: &str) -> Result<String, Refusal> {
             continue;
         }
         let known = signs().find(|(_, known)| *known == sign);
-        let (letter, _) = known.ok_or_else(|| Refusal::new(format!("`{sign}` is not valid Morse code.")))?;
+        let (letter, _) =
+            known.ok_or_else(|| CallError::new(format!("`{sign}` is not valid Morse code.")))?;
         text.push(letter);
     }
     Ok(text)
@@ -64,8 +69,8 @@ mod tests {
     #[test]
     fn every_character_round_trips() {
         let all: String = signs().map(|(letter, _)| letter).collect();
-        assert_eq!(decoded(&encoded(&all).unwrap()).unwrap(), all);
-        assert!(encoded("ü").is_err());
-        assert!(decoded("......--").is_err());
+        assert_eq!(decode(&encode(&all).unwrap()).unwrap(), all);
+        assert!(encode("ü").is_err());
+        assert!(decode("......--").is_err());
     }
 }

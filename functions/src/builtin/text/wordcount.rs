@@ -4,15 +4,15 @@ use std::collections::HashMap;
 
 use icu_normalizer::ComposingNormalizerBorrowed;
 
-use crate::builtin::call::{Answer, Call, Reply};
+use crate::builtin::call::{Call, CallResponse, Reply};
 
 /// A typical reading speed.
-const READING: usize = 200;
+const WORDS_PER_MINUTE: usize = 200;
 
-pub(crate) fn answer(call: &Call) -> Reply {
+pub(crate) fn handle(call: &Call) -> Reply {
     // Normalise the text, because macOS may encode ä as a followed by a combining mark.
     let text = ComposingNormalizerBorrowed::new_nfc().normalize(call.text("some text")?);
-    let most = call.number("top", 0..=100, 5)?;
+    let top = call.number("top", 0..=100, 5)?;
     let words: Vec<String> = text
         .split(|c: char| !c.is_alphanumeric() && c != '\'' && c != '’')
         .filter(|word| word.chars().any(char::is_alphanumeric))
@@ -31,15 +31,15 @@ pub(crate) fn answer(call: &Call) -> Reply {
         words.len(),
         ranking.len(),
         text.chars().count(),
-        match words.len().div_ceil(READING) {
+        match words.len().div_ceil(WORDS_PER_MINUTE) {
             0 | 1 => "under a minute".to_owned(),
             minutes => format!("{minutes} minutes"),
         },
     );
-    for (count, word) in ranking.iter().take(most) {
+    for (count, word) in ranking.iter().take(top) {
         report += &format!("{count:>6}  {word}\n");
     }
-    Ok(Answer::text(report))
+    Ok(CallResponse::text(report))
 }
 
 #[cfg(test)]
@@ -48,11 +48,11 @@ mod tests {
 
     #[test]
     fn word_count_ignores_punctuation_and_case() {
-        let report = answer(&Call::of("Don't -- don't, \"Äh\" äh äh!\n".as_bytes(), "top=2")).unwrap();
+        let report = handle(&Call::post("Don't -- don't, \"Äh\" äh äh!\n".as_bytes(), "top=2")).unwrap();
         let text = String::from_utf8(report.body).unwrap();
         assert!(text.contains("words       5\ndifferent   2\n"), "{text}");
         assert!(text.ends_with("     3  äh\n     2  don't\n"), "{text}");
-        let report = answer(&Call::of("A\u{308}h äh!".as_bytes(), "")).unwrap();
+        let report = handle(&Call::post("A\u{308}h äh!".as_bytes(), "")).unwrap();
         let text = String::from_utf8(report.body).unwrap();
         assert!(
             text.contains("characters  6\n") && text.ends_with("     2  äh\n"),

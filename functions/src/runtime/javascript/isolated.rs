@@ -14,23 +14,23 @@ use tokio::sync::{Semaphore, oneshot};
 use tokio::task::spawn_local;
 
 use super::host::Content;
-use super::{ENGINE_STACK, Event, Halt, engine};
+use super::{ENGINE_STACK, Event, InterruptState, engine};
 use crate::runtime::channel::{self, CALL, Frame, Outbox, STOP};
 
 /// The maximum number of concurrent engines. Further calls wait.
-const MOST: usize = 32;
+const MAX_ENGINES: usize = 32;
 
 /// The stack size of an engine's thread, with extra room for host functions.
 const STACK: usize = ENGINE_STACK + (512 << 10);
 
 enum Call {
     Waiting(Frame),
-    Running(UnboundedSender<Event>, Arc<Halt>),
+    Running(UnboundedSender<Event>, Arc<InterruptState>),
 }
 
 struct Calls {
     open: RefCell<HashMap<u32, Call>>,
-    turns: Semaphore,
+    permits: Semaphore,
     outbox: Arc<Outbox>,
 }
 
@@ -38,7 +38,7 @@ struct Calls {
 pub(super) fn add_to(host: &Object<'_>, outbox: &Arc<Outbox>) -> Result<(), Error> {
     let calls = Rc::new(Calls {
         open: RefCell::default(),
-        turns: Semaphore::new(MOST),
+        permits: Semaphore::new(MAX_ENGINES),
         outbox: outbox.clone(),
     });
     let shared = calls.clone();
@@ -61,31 +61,36 @@ pub(super) fn add_to(host: &Object<'_>, outbox: &Arc<Outbox>) -> Result<(), Erro
 
 impl Calls {
     async fn run(self: Rc<Self>, call: u32, kind: String) {
-        let _turn = self.turns.acquire().await;
+        let _permit = self.permits.acquire().await;
         let Some(Call::Waiting(frame)) = self.open.borrow_mut().remove(&call) else {
             return;
         };
-        let (events, coming) = unbounded_channel();
-        _ = events.send(Event::Asked(frame));
-        let halt = Arc::new(Halt::default());
+        let (events, receiver) = unbounded_channel();
+        _ = events.send(Event::Received(frame));
+        let interrupt = Arc::new(InterruptState::default());
         // No call has this number, so a time limit does not interrupt the engine while it starts.
-        halt.running.store(u32::MAX, Relaxed);
+        interrupt.running.store(u32::MAX, Relaxed);
         self.open
             .borrow_mut()
-            .insert(call, Call::Running(events.clone(), halt.clone()));
+            .insert(call, Call::Running(events.clone(), interrupt.clone()));
 
         let (report, ended) = oneshot::channel();
-        let (shared, outbox) = (halt.clone(), self.outbox.clone());
-        let work = move || _ = report.send(engine(&events, coming, &shared, &outbox, Some(kind)));
-        let why = match thread::Builder::new().stack_size(STACK).spawn(work) {
-            Ok(_) => ended.await.ok().and_then(Result::err).map(|why| why.to_string()),
-            Err(why) => Some(why.to_string()),
+        let (shared, outbox) = (interrupt.clone(), self.outbox.clone());
+        let work = move || _ = report.send(engine(&events, receiver, &shared, &outbox, Some(kind)));
+        let reason = match thread::Builder::new().stack_size(STACK).spawn(work) {
+            Ok(_) => ended
+                .await
+                .ok()
+                .and_then(Result::err)
+                .map(|reason| reason.to_string()),
+            Err(reason) => Some(reason.to_string()),
         };
         self.open.borrow_mut().remove(&call);
-        if !halt.is_over.load(Relaxed) {
-            let why = why.unwrap_or_else(|| "see the function's log".to_owned());
-            let (head, body) = channel::failure(500, None, &format!("The script could not be run: {why}."));
-            self.outbox.answer(call, &head, &body);
+        if !interrupt.is_finished.load(Relaxed) {
+            let reason = reason.unwrap_or_else(|| "see the function's log".to_owned());
+            let (head, body) =
+                channel::failure(500, None, &format!("The script could not be run: {reason}."));
+            self.outbox.respond(call, &head, &body);
         }
     }
 
@@ -94,9 +99,9 @@ impl Calls {
     fn stop(&self, call: u32, limit: String) -> Option<String> {
         match self.open.borrow_mut().remove(&call)? {
             Call::Waiting(frame) => Some(frame.head),
-            Call::Running(events, halt) => {
-                halt.wanted.store(call, Relaxed);
-                _ = events.send(Event::Asked(Frame {
+            Call::Running(events, interrupt) => {
+                interrupt.timed_out.store(call, Relaxed);
+                _ = events.send(Event::Received(Frame {
                     kind: STOP,
                     call,
                     head: String::new(),

@@ -5,7 +5,7 @@ use rquickjs::function::Func;
 use rquickjs::{Ctx, Error, Exception, Function, Object, Value};
 
 /// The file name that these modules have in stack traces. It cannot clash with a function's own files.
-const OWN: &str = "<bramble>";
+const INTERNAL_FILE_NAME: &str = "<bramble>";
 
 macro_rules! files {
     ($($name:literal,)*) => { &[$(($name, include_str!($name))),*] };
@@ -96,7 +96,7 @@ const FILES: &[(&str, &str)] = files![
 /// Installs the Node.js globals in a new context. Returns the `require` function for Bramble's own files, which takes
 /// paths such as `./node/loader.js`.
 pub(super) fn install<'js>(ctx: &Ctx<'js>, host: &Object<'js>) -> Result<Function<'js>, Error> {
-    let boot: Function<'js> = evaluate(ctx, OWN, include_str!("node/boot.js"))?.get()?;
+    let boot: Function<'js> = evaluate(ctx, INTERNAL_FILE_NAME, include_str!("node/boot.js"))?.get()?;
     boot.call((host.clone(), Func::from(compile)))
 }
 
@@ -108,7 +108,7 @@ fn compile<'js>(ctx: Ctx<'js>, name: String) -> Result<Value<'js>, Error> {
         ));
     };
     let wrapped = format!("(function (exports, require, module) {{'use strict';{text}\n}})");
-    evaluate(&ctx, OWN, &wrapped)
+    evaluate(&ctx, INTERNAL_FILE_NAME, &wrapped)
 }
 
 /// Evaluates `text` as a script named `file`.

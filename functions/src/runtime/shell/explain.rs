@@ -8,10 +8,10 @@ use super::SCRIPT;
 use crate::runtime::channel;
 
 /// The maximum length of an argument in `x-function-error-i18n`, in characters.
-const LONGEST_ARGUMENT: usize = 200;
+const MAX_ARGUMENT_CHARS: usize = 200;
 
 /// The maximum length of the `x-function-error-i18n` value.
-const LONGEST_HEADER: usize = 2 << 10;
+const MAX_HEADER_BYTES: usize = 2 << 10;
 
 /// The English text of each sentence, by the part of its id after `shell.`.
 const TEXTS: [(&str, &str); 8] = [
@@ -63,9 +63,9 @@ pub(super) type Response = (String, Vec<u8>);
 pub(super) fn failure(status: u16, line: Option<&str>, id: &str, arguments: &[(&str, &str)]) -> Response {
     let (_, text) = TEXTS.iter().find(|(known, _)| *known == id).unwrap_or(&("", ""));
     let fill = |text: String, (name, value): &(&str, &str)| text.replace(&format!("{{{name}}}"), value);
-    let sentence = arguments.iter().fold((*text).to_owned(), fill);
-    let (mut head, body) = channel::failure(status, line.map(|line| (SCRIPT, line)), &sentence);
-    let shortened = |value: &str| Value::String(value.chars().take(LONGEST_ARGUMENT).collect());
+    let message = arguments.iter().fold((*text).to_owned(), fill);
+    let (mut head, body) = channel::failure(status, line.map(|line| (SCRIPT, line)), &message);
+    let shortened = |value: &str| Value::String(value.chars().take(MAX_ARGUMENT_CHARS).collect());
     let arguments: Map<_, _> = arguments
         .iter()
         .map(|(name, value)| ((*name).to_owned(), shortened(value)))
@@ -80,7 +80,7 @@ pub(super) fn failure(status: u16, line: Option<&str>, id: &str, arguments: &[(&
             _ => _ = write!(ascii, "\\u{unit:04x}"),
         }
     }
-    if ascii.len() <= LONGEST_HEADER {
+    if ascii.len() <= MAX_HEADER_BYTES {
         _ = write!(head, "\nx-function-error-i18n: {ascii}");
     }
     (head, body)
@@ -88,7 +88,7 @@ pub(super) fn failure(status: u16, line: Option<&str>, id: &str, arguments: &[(&
 
 /// Explains a script that exited with `status` after writing `error` to standard error.
 pub(super) fn failed(script: &str, status: &str, error: &str) -> Response {
-    let Some((line, error)) = place(error) else {
+    let Some((line, error)) = parse_error(error) else {
         return failure(500, None, "failed", &[("status", status), ("error", error)]);
     };
     let index = line.parse::<usize>().unwrap_or_default().saturating_sub(1);
@@ -128,7 +128,7 @@ pub(super) fn failed(script: &str, status: &str, error: &str) -> Response {
 
 /// Whether this error means that a condition in Bash syntax was treated as false, so the script's output is wrong.
 pub(super) fn is_bash_condition(error: &str) -> bool {
-    place(error).is_some_and(|(_, error)| error == "[[: not found")
+    parse_error(error).is_some_and(|(_, error)| error == "[[: not found")
 }
 
 /// Whether the script's first line names Bash as its interpreter.
@@ -138,7 +138,7 @@ pub(super) fn asks_for_bash(script: &str) -> bool {
 }
 
 /// Splits an error from the shell itself, such as `handler.sh: 3: shout: not found`, into its line and message.
-fn place(error: &str) -> Option<(&str, &str)> {
+fn parse_error(error: &str) -> Option<(&str, &str)> {
     let rest = error.strip_prefix(SCRIPT)?.strip_prefix(": ")?;
     let rest = rest.trim_start_matches("-c: ").trim_start_matches("line ");
     let (line, message) = rest.split_once(": ")?;
@@ -154,7 +154,7 @@ mod tests {
 
     #[test]
     fn line_number_is_parsed_from_dash_and_bash_errors() {
-        for (said, line, sentence) in [
+        for (error, line, message) in [
             ("handler.sh: 3: shout: not found", "3", "shout: not found"),
             (
                 "handler.sh: line 12: shout: command not found",
@@ -167,10 +167,10 @@ mod tests {
                 "syntax error: unexpected end of file",
             ),
         ] {
-            assert_eq!(place(said), Some((line, sentence)));
+            assert_eq!(parse_error(error), Some((line, message)));
         }
-        for said in ["", "cat: handler.sh: 3: no", "handler.sh: no: 3", "handler.sh: 3"] {
-            assert_eq!(place(said), None, "{said}");
+        for error in ["", "cat: handler.sh: 3: no", "handler.sh: no: 3", "handler.sh: 3"] {
+            assert_eq!(parse_error(error), None, "{error}");
         }
     }
 

@@ -3,7 +3,7 @@
 use std::io::{self, BufRead, BufReader, Read, Write};
 
 /// Longer lines are logged in chunks, leaving room for the run marker within the watchdog's own limit.
-const LONGEST_LINE: u64 = 60 << 10;
+const MAX_LINE_BYTES: u64 = 60 << 10;
 
 /// The log of one call.
 #[derive(Clone, Debug)]
@@ -13,7 +13,7 @@ pub(super) struct Log {
 
 impl Log {
     /// Returns the log for the request with this head.
-    pub(super) fn of(head: &str) -> Self {
+    pub(super) fn for_request(head: &str) -> Self {
         let run = head
             .lines()
             .find_map(|line| line.strip_prefix("x-function-run: "));
@@ -37,7 +37,7 @@ impl Log {
             .map(|id| format!("[run {id}] "))
             .unwrap_or_default();
         let (mut from, mut line) = (BufReader::new(from), Vec::new());
-        while let Ok(1..) = from.by_ref().take(LONGEST_LINE).read_until(b'\n', &mut line) {
+        while let Ok(1..) = from.by_ref().take(MAX_LINE_BYTES).read_until(b'\n', &mut line) {
             let text = line.strip_suffix(b"\n").unwrap_or(&line);
             _ = io::stderr().write_all(&[mark.as_bytes(), text, b"\n"].concat());
             inspect(String::from_utf8_lossy(text).trim_end());

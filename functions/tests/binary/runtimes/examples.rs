@@ -5,7 +5,7 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::Command;
 
-use super::Written;
+use super::UserFunction;
 
 /// Returns the source code of an editor example.
 fn example(file: &str) -> String {
@@ -24,15 +24,15 @@ fn editor_examples_return_the_expected_text() {
         ("form", "<h1>Hello, world!"),
         ("counter", "number 1."),
     ];
-    for (runtime, ending) in [("python", "py"), ("javascript", "js")] {
-        for (name, words) in expected {
-            let handler = format!("handler.{ending}");
-            let text = example(&format!("{runtime}/{name}.{ending}"));
-            let function = Written::start(runtime, "60s", &[(&handler, &text)]);
-            let answer = function.running.get("");
-            let text = answer.text();
+    for (runtime, extension) in [("python", "py"), ("javascript", "js")] {
+        for (name, fragment) in expected {
+            let handler = format!("handler.{extension}");
+            let text = example(&format!("{runtime}/{name}.{extension}"));
+            let function = UserFunction::start(runtime, "60s", &[(&handler, &text)]);
+            let response = function.running.get("");
+            let text = response.text();
             assert!(
-                answer.status == 200 && text.contains(words),
+                response.status == 200 && text.contains(fragment),
                 "{runtime}, {name}: {text}"
             );
         }
@@ -41,40 +41,40 @@ fn editor_examples_return_the_expected_text() {
 
 #[test]
 fn hello_example_greets_the_name_in_the_input() {
-    for (runtime, ending) in [("python", "py"), ("javascript", "js"), ("shell", "sh")] {
-        let text = example(&format!("{runtime}/hello.{ending}"));
-        let function = Written::start(runtime, "60s", &[(&format!("handler.{ending}"), &text)]);
-        let answer = function.running.post("", "Zoë".as_bytes());
-        let text = answer.text();
+    for (runtime, extension) in [("python", "py"), ("javascript", "js"), ("shell", "sh")] {
+        let text = example(&format!("{runtime}/hello.{extension}"));
+        let function = UserFunction::start(runtime, "60s", &[(&format!("handler.{extension}"), &text)]);
+        let response = function.running.post("", "Zoë".as_bytes());
+        let text = response.text();
         assert!(text.ends_with("Hello, Zoë!\n"), "{runtime}: {text}");
     }
 }
 
 #[test]
 fn drawing_examples_return_svg() {
-    for (runtime, name, ending) in [
+    for (runtime, name, extension) in [
         ("python", "drawing", "py"),
         ("javascript", "picture", "js"),
         ("javascript", "chart", "js"),
         ("shell", "picture", "sh"),
     ] {
-        let text = example(&format!("{runtime}/{name}.{ending}"));
+        let text = example(&format!("{runtime}/{name}.{extension}"));
         // The editor sets this for new functions. Without it, a shell script's output stays text.
         let variables = [("handler_template", "bramble")];
-        let function = Written::start_with(
+        let function = UserFunction::start_with(
             runtime,
             "60s",
             &variables,
-            &[(&format!("handler.{ending}"), &text)],
+            &[(&format!("handler.{extension}"), &text)],
         );
-        let answer = function.running.get("");
-        let is_picture = answer.headers["content-type"].starts_with("image/svg+xml");
-        assert!(is_picture, "{runtime}, {name}: {}", answer.text());
+        let response = function.running.get("");
+        let is_picture = response.headers["content-type"].starts_with("image/svg+xml");
+        assert!(is_picture, "{runtime}, {name}: {}", response.text());
     }
 }
 
 /// Runs a handler as OpenFaaS's python3-http template does, without its web server.
-const TEMPLATE: &str = r#"
+const PYTHON_TEMPLATE: &str = r#"
 import sys
 from types import SimpleNamespace
 
@@ -123,21 +123,21 @@ fn handlers_respond_identically_in_openfaas_templates() {
         let example =
             |file: &str| example(file).replace(r#""gold", "skyblue", "lightgreen", "pink""#, r#""gold""#);
         let text = example(&format!("javascript/{name}.js"));
-        let here = Written::javascript(&text).running.get("");
+        let native = UserFunction::javascript(&text).running.get("");
         let files = [("handler.js", NODE_TEMPLATE), ("function.js", text.as_str())];
-        let there = Written::start("javascript", "60s", &files).running.get("");
-        assert_eq!(there.text(), format!("{} {}", here.status, here.text()));
+        let in_template = UserFunction::start("javascript", "60s", &files).running.get("");
+        assert_eq!(in_template.text(), format!("{} {}", native.status, native.text()));
 
         let text = example(&format!("python/{name}.py"));
-        let function = Written::python(&text);
-        let here = function.running.get("");
+        let function = UserFunction::python(&text);
+        let native = function.running.get("");
         symlink("1", function.folder.path().join("function")).unwrap();
-        let there = Command::new("python3")
-            .args(["-B", "-X", "utf8", "-c", TEMPLATE])
+        let in_template = Command::new("python3")
+            .args(["-B", "-X", "utf8", "-c", PYTHON_TEMPLATE])
             .arg(function.folder.path())
             .output()
             .unwrap();
-        let there = String::from_utf8(there.stdout).unwrap();
-        assert_eq!(there, format!("{} {}\n", here.status, here.text()));
+        let in_template = String::from_utf8(in_template.stdout).unwrap();
+        assert_eq!(in_template, format!("{} {}\n", native.status, native.text()));
     }
 }

@@ -2,11 +2,11 @@
 
 use serde_json::json;
 
-use super::Written;
+use super::UserFunction;
 
 #[test]
 fn python_handler_reads_request_and_sets_status_headers_and_body() {
-    let function = Written::python(
+    let function = UserFunction::python(
         r#"
 import os
 
@@ -15,17 +15,17 @@ def handle(event, context):
     return {"statusCode": 201, "headers": {"X-Answer": "yes"}, "body": said}
 "#,
     );
-    let answer = function
+    let response = function
         .running
-        .ask("PUT", "/a%20b?c=%C3%BC+d", &[("X-Lesson", "7")], b"text");
+        .request("PUT", "/a%20b?c=%C3%BC+d", &[("X-Lesson", "7")], b"text");
     assert_eq!(
-        (answer.status, answer.headers["x-answer"].as_str()),
+        (response.status, response.headers["x-answer"].as_str()),
         (201, "yes"),
         "{}",
-        answer.text()
+        response.text()
     );
-    assert_eq!(answer.headers["content-type"], "application/json");
-    let body: serde_json::Value = serde_json::from_slice(&answer.body).unwrap();
+    assert_eq!(response.headers["content-type"], "application/json");
+    let body: serde_json::Value = serde_json::from_slice(&response.body).unwrap();
     assert_eq!(body, json!(["PUT", "/a b", "ü d", "7", "text", "hello"]));
 }
 
@@ -38,7 +38,7 @@ fn python_supports_openfaas_style_and_plain_imports() {
         ("function.py", "import function as dice"),
     ] {
         let handler = format!("{import}\ndef handle(event, context):\n    return dice.SIDES\n");
-        let function = Written::start(
+        let function = UserFunction::start(
             "python",
             "60s",
             &[("handler.py", &handler), (file, "SIDES = 6\n")],
@@ -49,31 +49,31 @@ fn python_supports_openfaas_style_and_plain_imports() {
 
 #[test]
 fn query_parsing_matches_openfaas_templates() {
-    let ask = |function: Written| function.running.ask("GET", "/?a=1&a=2&b=x", &[], b"").text();
+    let call = |function: UserFunction| function.running.request("GET", "/?a=1&a=2&b=x", &[], b"").text();
     let python = r#"
 def handle(event, context):
     query = event.query
     return [query.get("a", type=int), query.get("b", default=0, type=int), query.getlist("a"), query.to_dict()]
 "#;
     assert_eq!(
-        ask(Written::python(python)),
+        call(UserFunction::python(python)),
         r#"[1, 0, ["1", "2"], {"a": "1", "b": "x"}]"#
     );
-    let javascript = Written::javascript("module.exports = (event) => event.query");
-    assert_eq!(ask(javascript), r#"{"a":["1","2"],"b":"x"}"#);
+    let javascript = UserFunction::javascript("module.exports = (event) => event.query");
+    assert_eq!(call(javascript), r#"{"a":["1","2"],"b":"x"}"#);
 }
 
 #[test]
 fn python_accepts_the_classic_handler_signature() {
-    let function = Written::python("def handle(req):\n    return req.upper()\n");
-    let answer = function.running.post("", "grüße".as_bytes());
-    assert_eq!((answer.status, answer.text().as_str()), (200, "GRÜSSE"));
-    assert_eq!(answer.headers["content-type"], "text/plain; charset=utf-8");
+    let function = UserFunction::python("def handle(req):\n    return req.upper()\n");
+    let response = function.running.post("", "grüße".as_bytes());
+    assert_eq!((response.status, response.text().as_str()), (200, "GRÜSSE"));
+    assert_eq!(response.headers["content-type"], "text/plain; charset=utf-8");
 }
 
 #[test]
 fn javascript_handler_reads_request_and_sets_status_headers_and_body() {
-    let function = Written::javascript(
+    let function = UserFunction::javascript(
         r#"
 module.exports = async (event, context) => {
   const said = [event.method, event.path, event.query.c, event.headers["x-lesson"], event.body, process.env.Greeting];
@@ -81,49 +81,49 @@ module.exports = async (event, context) => {
 };
 "#,
     );
-    let answer = function
+    let response = function
         .running
-        .ask("PUT", "/a%20b?c=%C3%BC+d", &[("X-Lesson", "7")], b"text");
+        .request("PUT", "/a%20b?c=%C3%BC+d", &[("X-Lesson", "7")], b"text");
     assert_eq!(
-        (answer.status, answer.headers["x-answer"].as_str()),
+        (response.status, response.headers["x-answer"].as_str()),
         (201, "yes"),
         "{}",
-        answer.text()
+        response.text()
     );
-    let body: serde_json::Value = serde_json::from_slice(&answer.body).unwrap();
+    let body: serde_json::Value = serde_json::from_slice(&response.body).unwrap();
     assert_eq!(body, json!(["PUT", "/a b", "ü d", "7", "text", "hello"]));
 }
 
 #[test]
 fn javascript_handler_can_return_a_value_or_use_a_callback() {
-    let function = Written::javascript("module.exports = (event) => event.body.name");
-    let kind = [("Content-Type", "application/json")];
+    let function = UserFunction::javascript("module.exports = (event) => event.body.name");
+    let headers = [("Content-Type", "application/json")];
     assert_eq!(
         function
             .running
-            .ask("POST", "", &kind, br#"{"name": "Ada"}"#)
+            .request("POST", "", &headers, br#"{"name": "Ada"}"#)
             .text(),
         "Ada"
     );
 
-    let later = "module.exports = (event, context, callback) => { setTimeout(() => callback(undefined, { done: true }), 1); }";
-    function.save(2, &[("handler.js", later)]);
+    let with_callback = "module.exports = (event, context, callback) => { setTimeout(() => callback(undefined, { done: true }), 1); }";
+    function.save(2, &[("handler.js", with_callback)]);
     assert_eq!(function.running.get("").text(), r#"{"done":true}"#);
 
     function.save(
         3,
         &[("handler.js", "module.exports = () => new Uint8Array([255, 0])")],
     );
-    let answer = function.running.get("");
+    let response = function.running.get("");
     assert_eq!(
-        (answer.headers["content-type"].as_str(), answer.body),
+        (response.headers["content-type"].as_str(), response.body),
         ("application/octet-stream", vec![255, 0])
     );
 }
 
 #[test]
 fn javascript_provides_common_web_apis() {
-    let function = Written::javascript(
+    let function = UserFunction::javascript(
         r#"
 module.exports = async () => {
   const url = new URL("../x?a=1", process.env.kv_url + "/y/z");
@@ -134,15 +134,15 @@ module.exports = async () => {
 };
 "#,
     );
-    let answer = function.running.get("");
+    let response = function.running.get("");
     let body: serde_json::Value =
-        serde_json::from_slice(&answer.body).unwrap_or_else(|_| json!(answer.text()));
+        serde_json::from_slice(&response.body).unwrap_or_else(|_| json!(response.text()));
     assert_eq!(body, json!(["/kv/x?a=1&b=%C3%BC", 404, "nothing\n", "ü"]));
 }
 
 #[test]
 fn fetch_sends_credentials_after_a_redirect_only_to_the_same_origin() {
-    let function = Written::javascript(
+    let function = UserFunction::javascript(
         r#"
 const headers = { Authorization: "s3cret", Cookie: "s3cret", "X-Lesson": "one" };
 module.exports = async (event) => (await fetch(String(event.body), { headers })).text();
@@ -167,7 +167,7 @@ done | tr a-z A-Z >"$TMPDIR/said"
 cat "$TMPDIR/said" more.txt
 echo "$Http_Method $Http_Path"
 "#;
-    let function = Written::start("shell", "60s", &[("handler.sh", script), ("more.txt", "more\n")]);
+    let function = UserFunction::start("shell", "60s", &[("handler.sh", script), ("more.txt", "more\n")]);
     assert_eq!(
         function.running.post("/a", b"Ada").text(),
         "HELLO\nADA\nmore\nPOST /a\n"
@@ -188,7 +188,10 @@ fn a_function_may_have_several_files() {
         ("data.json", "5"),
     ];
     assert_eq!(
-        Written::start("python", "60s", &python).running.get("").text(),
+        UserFunction::start("python", "60s", &python)
+            .running
+            .get("")
+            .text(),
         "9"
     );
     let javascript = [
@@ -207,7 +210,7 @@ fn a_function_may_have_several_files() {
         ("data.json", "5"),
     ];
     assert_eq!(
-        Written::start("javascript", "60s", &javascript)
+        UserFunction::start("javascript", "60s", &javascript)
             .running
             .get("")
             .text(),
@@ -217,7 +220,7 @@ fn a_function_may_have_several_files() {
 
 #[test]
 fn kv_store_works_in_python_and_javascript() {
-    let python = Written::python(
+    let python = UserFunction::python(
         r#"
 from bramble import kv
 
@@ -229,7 +232,7 @@ def handle(event, context):
     return found + [kv.keys()]
 "#,
     );
-    let javascript = Written::javascript(
+    let javascript = UserFunction::javascript(
         r#"
 module.exports = async () => {
   await kv.set("a/b ü", { x: [1, null] });
@@ -241,11 +244,11 @@ module.exports = async () => {
 "#,
     );
     for function in [python, javascript] {
-        let answer = function.running.get("");
-        let found: serde_json::Value =
-            serde_json::from_slice(&answer.body).unwrap_or_else(|_| json!(answer.text()));
+        let response = function.running.get("");
+        let actual: serde_json::Value =
+            serde_json::from_slice(&response.body).unwrap_or_else(|_| json!(response.text()));
         assert_eq!(
-            found,
+            actual,
             json!([{"x": [1, null]}, null, 7, 6, ["a/b ü"], ["visits"]])
         );
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use super::Written;
+use super::UserFunction;
 
 const PYTHON: &str = r#"
 import bramble
@@ -51,30 +51,32 @@ module.exports = async (event) => {
 };
 "#;
 
-const BROKEN: &str = "the call to `broken` failed with status 418: out of tea";
+const CALL_ERROR: &str = "the call to `broken` failed with status 418: out of tea";
 
 #[test]
 fn python_and_javascript_have_the_same_helpers() {
-    let endless =
+    let loop_error =
         "the call to `loop` failed with status 508: functions have called or triggered each other 10 times";
     let expected = json!([
         "GET Zoë B./dice?a=1&b none 3", "POST x text/plain 3", "POST x application/octet-stream 3", "POST x application/json 3",
-        "ü", [255, 0], {"a": [1, null]}, ["broken", 418, BROKEN], ["loop", 508, endless], 5, 7, 8,
+        "ü", [255, 0], {"a": [1, null]}, ["broken", 418, CALL_ERROR], ["loop", 508, loop_error], 5, 7, 8,
     ]);
-    for function in [Written::python(PYTHON), Written::javascript(JAVASCRIPT)] {
-        let answer = function.running.ask("GET", "/", &[("X-Bramble-Depth", "3")], b"");
+    for function in [UserFunction::python(PYTHON), UserFunction::javascript(JAVASCRIPT)] {
+        let response = function
+            .running
+            .request("GET", "/", &[("X-Bramble-Depth", "3")], b"");
         assert_eq!(
-            serde_json::from_slice::<Value>(&answer.body).ok().as_ref(),
+            serde_json::from_slice::<Value>(&response.body).ok().as_ref(),
             Some(&expected),
             "{}",
-            answer.text()
+            response.text()
         );
         assert_eq!(
             function.stored.lock()["a/grün &"].replace(": ", ":"),
             r#"{"on":true} 3"#
         );
         for (path, text, id) in [
-            ("/broken", BROKEN, "helpers.call-failed"),
+            ("/broken", CALL_ERROR, "helpers.call-failed"),
             ("/forbidden", "not allowed", "helpers.no-grant"),
             (
                 "/fraction",
@@ -82,14 +84,15 @@ fn python_and_javascript_have_the_same_helpers() {
                 "helpers.not-a-whole-number",
             ),
         ] {
-            let answer = function.running.get(path);
+            let response = function.running.get(path);
             assert!(
-                answer.status == 500 && answer.text().contains(&format!(": {text}")),
+                response.status == 500 && response.text().contains(&format!(": {text}")),
                 "{}",
-                answer.text()
+                response.text()
             );
-            assert!(answer.text().starts_with("handler."), "{}", answer.text());
-            let translation: Value = serde_json::from_str(&answer.headers["x-function-error-i18n"]).unwrap();
+            assert!(response.text().starts_with("handler."), "{}", response.text());
+            let translation: Value =
+                serde_json::from_str(&response.headers["x-function-error-i18n"]).unwrap();
             assert_eq!(translation["id"], id);
         }
     }
@@ -99,15 +102,15 @@ fn python_and_javascript_have_the_same_helpers() {
 fn outage_error_has_no_source_location() {
     for helper in ["call", "publish"] {
         for function in [
-            Written::python(&format!("import bramble\nbramble.{helper}('outage')")),
-            Written::javascript(&format!(
+            UserFunction::python(&format!("import bramble\nbramble.{helper}('outage')")),
+            UserFunction::javascript(&format!(
                 "module.exports = () => require('bramble').{helper}('outage');"
             )),
         ] {
-            let answer = function.running.get("/");
-            assert_eq!(answer.text(), "there is currently no leader.\n");
-            assert_eq!(answer.headers["x-function-error-type"], "BrambleUnavailable");
-            assert!(!answer.headers.contains_key("x-function-error"));
+            let response = function.running.get("/");
+            assert_eq!(response.text(), "there is currently no leader.\n");
+            assert_eq!(response.headers["x-function-error-type"], "BrambleUnavailable");
+            assert!(!response.headers.contains_key("x-function-error"));
         }
     }
 }
@@ -128,9 +131,11 @@ fn scripts_and_es_modules_propagate_call_depth() {
         ),
         ("shell", "handler.sh", "call x"),
     ] {
-        let function = Written::start(runtime, "60s", &[(file, code)]);
-        let answer = function.running.ask("GET", "/", &[("X-Bramble-Depth", "7")], b"");
-        assert_eq!(answer.text().trim(), "GET x none 7", "{code}");
+        let function = UserFunction::start(runtime, "60s", &[(file, code)]);
+        let response = function
+            .running
+            .request("GET", "/", &[("X-Bramble-Depth", "7")], b"");
+        assert_eq!(response.text().trim(), "GET x none 7", "{code}");
     }
 }
 
@@ -145,10 +150,10 @@ fn the_shell_has_commands_for_the_helpers() {
         kv keys a; kv delete a/b; kv get a/b 2>/dev/null || echo missing
         publish forbidden on 2>&1 || call broken
     "#;
-    let start = |script| Written::start("shell", "60s", &[("handler.sh", script)]);
+    let start = |script| UserFunction::start("shell", "60s", &[("handler.sh", script)]);
     let failure = start(script).running.get("/");
     assert!(
-        failure.status == 500 && failure.text().contains(BROKEN),
+        failure.status == 500 && failure.text().contains(CALL_ERROR),
         "{}",
         failure.text()
     );

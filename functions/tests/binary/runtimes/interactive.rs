@@ -72,10 +72,10 @@ impl Run {
     }
 
     /// Waits for `prompt`, and then types `input`.
-    fn reply(&mut self, question: &str, answer: &str) {
-        wait::until(&format!("the question `{question}`"), || {
+    fn reply(&mut self, prompt: &str, input: &str) {
+        wait::until(&format!("the question `{prompt}`"), || {
             let output = self.read("output");
-            if output.ends_with(question) {
+            if output.ends_with(prompt) {
                 Ok(())
             } else {
                 Err(output)
@@ -85,7 +85,7 @@ impl Run {
             .stdin
             .as_ref()
             .unwrap()
-            .write_all(answer.as_bytes())
+            .write_all(input.as_bytes())
             .unwrap();
     }
 
@@ -252,10 +252,10 @@ fn an_error_is_printed_and_reported_with_its_explanation() {
         ("shell", "\npets=(cat dog)", 2, "Bash syntax"),
     ] {
         let mut run = Run::start(language, code);
-        let (found, output) = run.finish();
+        let (actual, output) = run.finish();
         assert!(
-            found == exit_code && output.contains("handler.") && !output.contains("<bramble>"),
-            "{found}: {output}"
+            actual == exit_code && output.contains("handler.") && !output.contains("<bramble>"),
+            "{actual}: {output}"
         );
         let event: Value = serde_json::from_reader(run.events.accept().unwrap().0).unwrap();
         assert_eq!(event["type"], "failure");

@@ -3,23 +3,23 @@
 
 use std::thread;
 
-use super::{Written, told};
+use super::{UserFunction, outcome};
 
 /// Starts a Python function with Debian's packages as its kit.
-fn with_kit(files: &[(&str, &str)], pins: &str) -> Written {
+fn with_kit(files: &[(&str, &str)], pin_factory: &str) -> UserFunction {
     let variables = [
         ("BRAMBLE_PYTHON_KIT", "/usr/lib/python3/dist-packages"),
-        ("GPIOZERO_PIN_FACTORY", pins),
+        ("GPIOZERO_PIN_FACTORY", pin_factory),
     ];
-    Written::start_with("python", "60s", &variables, files)
+    UserFunction::start_with("python", "60s", &variables, files)
 }
 
 /// Returns the picture that a script draws for a request.
-fn drawn(script: &str, request: &str) -> String {
-    let answer = Written::python(script).running.post("/", request.as_bytes());
-    assert_eq!(answer.status, 200, "{}", answer.text());
-    assert!(answer.headers["content-type"].starts_with("image/svg+xml"));
-    answer.text()
+fn draw(script: &str, request: &str) -> String {
+    let response = UserFunction::python(script).running.post("/", request.as_bytes());
+    assert_eq!(response.status, 200, "{}", response.text());
+    assert!(response.headers["content-type"].starts_with("image/svg+xml"));
+    response.text()
 }
 
 fn assert_in_order(picture: &str, parts: &[&str]) {
@@ -32,7 +32,7 @@ fn assert_in_order(picture: &str, parts: &[&str]) {
 
 #[test]
 fn turtle_geometry_matches_cpython() {
-    let function = Written::python(include_str!("kit/geometry.py"));
+    let function = UserFunction::python(include_str!("kit/geometry.py"));
     assert_eq!(function.running.get("/").text(), "the same");
 }
 
@@ -54,7 +54,7 @@ other = Turtle('square'); other.stamp(); other.hideturtle()
 gone = Turtle(visible=False); gone.forward(77); gone.clear()
 hideturtle(); update(); done(); exitonclick()
 ";
-    let picture = drawn(script, "50\n<script>&\n");
+    let picture = draw(script, "50\n<script>&\n");
     let square = "points=\"0,0 50,0 50,-50 0,-50 0,0\"";
     assert_in_order(
         &picture,
@@ -74,7 +74,7 @@ hideturtle(); update(); done(); exitonclick()
 
 #[test]
 fn default_picture_size_fits_the_whole_drawing() {
-    let picture = drawn(
+    let picture = draw(
         "import turtle\nturtle.ht()\nturtle.width(2)\nturtle.goto(479, 0)\n",
         "",
     );
@@ -83,7 +83,7 @@ fn default_picture_size_fits_the_whole_drawing() {
 
 #[test]
 fn calls_that_share_a_turtle_have_separate_drawings() {
-    let function = Written::python(
+    let function = UserFunction::python(
         "import time, turtle\nturtle.bgcolor('black')\nt = turtle.Turtle(visible=False)\nt.color('red')\n\
          def handle(event, context):\n    t.forward(int(event.body))\n    time.sleep(0.05)\n    t.sety(5)\n    return t\n",
     );
@@ -102,7 +102,7 @@ fn calls_that_share_a_turtle_have_separate_drawings() {
 
 #[test]
 fn turtle_errors_report_the_line_and_a_fix() {
-    let function = Written::python("import turtle\ndef handle(event, context):\n    exec(event.body)\n");
+    let function = UserFunction::python("import turtle\ndef handle(event, context):\n    exec(event.body)\n");
     for (code, expected) in [
         ("turtle.color('rot')", "does not know the colour `rot`"),
         ("turtle.color('red\" onload=\"x')", "does not know the colour"),
@@ -112,9 +112,9 @@ fn turtle_errors_report_the_line_and_a_fix() {
         ("while True: turtle.dot()", "larger than 4 MB"),
         ("while True: turtle.Turtle()", "larger than 4 MB"),
     ] {
-        let answer = function.running.post("/", code.as_bytes());
-        let (status, place, text) = told(&answer);
-        assert_eq!((status, place), (500, "handler.py:3"), "{code}: {text}");
+        let response = function.running.post("/", code.as_bytes());
+        let (status, location, text) = outcome(&response);
+        assert_eq!((status, location), (500, "handler.py:3"), "{code}: {text}");
         assert!(text.contains(expected), "{code}: {text}");
     }
 }
@@ -151,9 +151,9 @@ fn a_script_can_create_the_same_mock_led_on_every_call() {
 fn gpiozero_without_a_grant_explains_how_to_get_one() {
     // Hide any real GPIO devices on the test machine.
     let script = "import glob, gpiozero\nglob.glob = lambda pattern: []\ngpiozero.LED(17)\n";
-    let answer = with_kit(&[("handler.py", script)], "").running.get("/");
-    let (status, place, text) = told(&answer);
-    assert_eq!((status, place), (500, "handler.py:3"));
+    let response = with_kit(&[("handler.py", script)], "").running.get("/");
+    let (status, location, text) = outcome(&response);
+    assert_eq!((status, location), (500, "handler.py:3"));
     assert!(
         text.contains("GPIO pins under Devices") && text.contains("admin"),
         "{text}"
@@ -167,7 +167,7 @@ fn missing_library_error_names_the_debian_package() {
         ("from PIL import Image", "python3-pil"),
         ("import paho.mqtt.client", "python3-paho-mqtt"),
     ] {
-        let function = Written::start_with("python", "60s", &variables, &[("handler.py", import)]);
+        let function = UserFunction::start_with("python", "60s", &variables, &[("handler.py", import)]);
         let text = function.running.get("/").text();
         assert!(text.contains(package), "{text}");
     }
@@ -179,7 +179,7 @@ fn library_for_another_python_version_suggests_a_rebuild() {
         ("BRAMBLE_PYTHON_KIT", "/usr/lib/python3/dist-packages"),
         ("BRAMBLE_PYTHON_KIT_SUFFIX", ".cpython-30-vax.so"),
     ];
-    let function = Written::start_with("python", "60s", &variables, &[("handler.py", "import numpy")]);
+    let function = UserFunction::start_with("python", "60s", &variables, &[("handler.py", "import numpy")]);
     let text = function.running.get("/").text();
     assert!(text.contains("Build the image again"), "{text}");
 }

@@ -2,17 +2,17 @@
 
 use std::{fs, thread};
 
-use super::{Written, told};
+use super::{UserFunction, outcome};
 
 #[test]
 fn shell_timeout_also_kills_child_processes() {
     let script = "sleep 1000 &\necho $! >\"$TMPDIR/hangs\"\nwait\n";
-    let function = Written::start("shell", "3s", &[("handler.sh", script)]);
-    let answer = function.running.get("");
-    let sentence = "handler.sh was still running after 3s and was stopped.\n";
-    assert_eq!(told(&answer), (504, "", sentence.to_owned()));
-    let command = fs::read_to_string(function.folder.path().join("hangs")).unwrap();
-    let state = format!("/proc/{}/stat", command.trim());
+    let function = UserFunction::start("shell", "3s", &[("handler.sh", script)]);
+    let response = function.running.get("");
+    let message = "handler.sh was still running after 3s and was stopped.\n";
+    assert_eq!(outcome(&response), (504, "", message.to_owned()));
+    let pid = fs::read_to_string(function.folder.path().join("hangs")).unwrap();
+    let state = format!("/proc/{}/stat", pid.trim());
     // Accept a zombie, because the test environment may have no process that reaps orphans.
     wait::until("the command to be killed", || {
         !fs::read_to_string(&state).is_ok_and(|state| !state.contains(") Z "))
@@ -21,7 +21,7 @@ fn shell_timeout_also_kills_child_processes() {
 
 #[test]
 fn shell_runtime_queues_excess_calls_and_limits_output() {
-    let function = Written::start("shell", "60s", &[("handler.sh", "sleep 0.01\necho fine\n")]);
+    let function = UserFunction::start("shell", "60s", &[("handler.sh", "sleep 0.01\necho fine\n")]);
     thread::scope(|scope| {
         let calls = [(); 40].map(|()| scope.spawn(|| function.running.get("").text()));
         for call in calls {
@@ -29,16 +29,16 @@ fn shell_runtime_queues_excess_calls_and_limits_output() {
         }
     });
     function.save(2, &[("handler.sh", "yes\n")]);
-    let answer = function.running.get("");
-    let sentence = "The response is 17 MiB, but the limit is 16 MiB.\n";
-    assert_eq!(told(&answer), (500, "", sentence.to_owned()));
+    let response = function.running.get("");
+    let message = "The response is 17 MiB, but the limit is 16 MiB.\n";
+    assert_eq!(outcome(&response), (500, "", message.to_owned()));
 }
 
 #[test]
 fn infinite_loop_times_out_without_blocking_other_calls() {
     let python = "from bramble import kv\n\ndef handle(event, context):\n    if event.path == '/loop':\n        kv.set('loops', 1)\n        while True:\n            pass\n    return 'fine'\n";
     let javascript = "module.exports = async (event) => {\n  if (event.path === '/loop') {\n    await kv.set('loops', 1);\n    let n = 0;\n    while (true) {\n      n += 1;\n    }\n  }\n  return 'fine';\n};\n";
-    for (runtime, file, text, place) in [
+    for (runtime, file, text, locations) in [
         ("python", "handler.py", python, ["handler.py:6", "handler.py:7"]),
         (
             "javascript",
@@ -48,23 +48,23 @@ fn infinite_loop_times_out_without_blocking_other_calls() {
             ["handler.js:3", "handler.js:5"],
         ),
     ] {
-        let function = Written::start(runtime, "60s", &[(file, text)]);
+        let function = UserFunction::start(runtime, "60s", &[(file, text)]);
         // Warm up first, because startup alone can use up the timeout on a busy machine.
         assert_eq!(function.running.get("").text(), "fine", "{runtime}");
-        let limit = [("X-Timeout", "5s")];
+        let timeout = [("X-Timeout", "5s")];
         thread::scope(|scope| {
-            let loops = scope.spawn(|| function.running.ask("GET", "/loop", &limit, b""));
-            function.remembers("loops");
+            let looping_call = scope.spawn(|| function.running.request("GET", "/loop", &timeout, b""));
+            function.wait_for_key("loops");
             assert_eq!(
                 function.running.get("").text(),
                 "fine",
-                "{runtime}, beside the loop"
+                "{runtime}, during the loop"
             );
-            let answer = loops.join().unwrap();
-            let (status, found, text) = told(&answer);
+            let response = looping_call.join().unwrap();
+            let (status, location, text) = outcome(&response);
             assert!(
-                status == 504 && place.contains(&found),
-                "{runtime}: {status} {found} {text}"
+                status == 504 && locations.contains(&location),
+                "{runtime}: {status} {location} {text}"
             );
             assert!(
                 text.contains("still running after 5s") && text.contains("infinite loop"),
@@ -81,13 +81,13 @@ fn infinite_loop_times_out_without_blocking_other_calls() {
 
 #[test]
 fn timeout_inside_a_python_builtin_reports_the_line() {
-    let text = "def handle(req):\n    if req == 'endless':\n        return sum(range(10 ** 12))\n    return 'fine'\n";
-    let function = Written::python(text);
+    let code = "def handle(req):\n    if req == 'endless':\n        return sum(range(10 ** 12))\n    return 'fine'\n";
+    let function = UserFunction::python(code);
     assert_eq!(function.running.get("").text(), "fine");
-    let limit = [("X-Timeout", "2s")];
-    let answer = function.running.ask("POST", "", &limit, b"endless");
+    let timeout = [("X-Timeout", "2s")];
+    let response = function.running.request("POST", "", &timeout, b"endless");
     assert_eq!(
-        told(&answer),
+        outcome(&response),
         (
             504,
             "handler.py:3",
@@ -99,12 +99,12 @@ fn timeout_inside_a_python_builtin_reports_the_line() {
 
 #[test]
 fn top_level_infinite_loop_times_out_and_reports_the_line() {
-    let function = Written::start("python", "8s", &[("handler.py", "while True:\n    pass\n")]);
-    let answer = function.running.get("");
-    let (status, place, text) = told(&answer);
+    let function = UserFunction::start("python", "8s", &[("handler.py", "while True:\n    pass\n")]);
+    let response = function.running.get("");
+    let (status, location, text) = outcome(&response);
     assert!(
-        status == 504 && place.starts_with("handler.py:"),
-        "{status} {place} {text}"
+        status == 504 && location.starts_with("handler.py:"),
+        "{status} {location} {text}"
     );
     function.save(2, &[("handler.py", "def handle(req):\n    return 'mended'\n")]);
     assert_eq!(function.running.get("").text(), "mended");
@@ -112,7 +112,7 @@ fn top_level_infinite_loop_times_out_and_reports_the_line() {
 
 #[test]
 fn an_oversized_or_missing_response_is_reported() {
-    let function = Written::python(
+    let function = UserFunction::python(
         r#"
 import os, time
 
@@ -126,25 +126,25 @@ def handle(event, context):
     return "fine"
 "#,
     );
-    let answer = function.running.get("/long");
+    let response = function.running.get("/long");
     assert_eq!(
-        told(&answer),
+        outcome(&response),
         (
             500,
             "",
             "The response is 17 MiB, but the limit is 16 MiB.\n".to_owned()
         )
     );
-    let answer = function.running.get("/end");
-    let (status, _, text) = told(&answer);
+    let response = function.running.get("/end");
+    let (status, _, text) = outcome(&response);
     assert!(
         status == 500 && text.contains("signal: killed") && text.contains("memory limit"),
         "{text}"
     );
     assert_eq!(function.running.get("").text(), "fine");
-    let answer = function.running.post("", &vec![b'x'; 17 << 20]);
+    let response = function.running.post("", &vec![b'x'; 17 << 20]);
     assert_eq!(
-        (answer.status, answer.text().as_str()),
+        (response.status, response.text().as_str()),
         (413, "The request is too large: functions accept up to 16 MiB.\n")
     );
 }

@@ -23,41 +23,41 @@ use std::path::Path;
 use serde_json::json;
 use tempfile::TempDir;
 
-use crate::programs::{Answer, Programs, Running};
-use crate::servers::{self, Stored};
+use crate::programs::{HttpResponse, Programs, Running};
+use crate::servers::{self, StoredValues};
 
 /// A running function that a user wrote.
-struct Written {
+struct UserFunction {
     running: Running,
     /// Owns the symlinks in the function's `PATH`.
     programs: Programs,
     folder: TempDir,
     /// The function's stored values.
-    stored: Stored,
+    stored: StoredValues,
 }
 
-impl Written {
+impl UserFunction {
     /// Starts a runtime with `files` as version 1. `timeout` applies to each call.
-    fn start(runtime: &str, limit: &str, files: &[(&str, &str)]) -> Self {
-        Self::start_with(runtime, limit, &[], files)
+    fn start(runtime: &str, timeout: &str, files: &[(&str, &str)]) -> Self {
+        Self::start_with(runtime, timeout, &[], files)
     }
 
     /// Starts a runtime with additional environment variables.
-    fn start_with(runtime: &str, limit: &str, variables: &[(&str, &str)], files: &[(&str, &str)]) -> Self {
+    fn start_with(runtime: &str, timeout: &str, variables: &[(&str, &str)], files: &[(&str, &str)]) -> Self {
         let folder = TempDir::new().unwrap();
         save(&folder, 1, files);
         let (address, stored) = servers::store();
         let programs = Programs::find();
         // Put this before `fprocess` to send the function's output to a file.
         programs.put_script("logged", r#"exec "$@" >>"$TMPDIR/log" 2>&1"#);
-        let mut function = programs.described(runtime);
+        let mut function = programs.catalogue_entry(runtime);
         let env = function["env"].as_object_mut().unwrap();
         let path = |path: &Path| json!(path.to_str().unwrap());
         env.insert("function_path".to_owned(), path(folder.path()));
         // The lock file is created in `TMPDIR`.
         env.insert("TMPDIR".to_owned(), path(folder.path()));
         env.insert("bramble_metrics_port".to_owned(), json!("0"));
-        env.insert("exec_timeout".to_owned(), json!(limit));
+        env.insert("exec_timeout".to_owned(), json!(timeout));
         env.insert("kv_url".to_owned(), json!(address));
         env.insert("Greeting".to_owned(), json!("hello"));
         env.extend(
@@ -73,12 +73,12 @@ impl Written {
         }
     }
 
-    fn python(text: &str) -> Self {
-        Self::start("python", "60s", &[("handler.py", text)])
+    fn python(code: &str) -> Self {
+        Self::start("python", "60s", &[("handler.py", code)])
     }
 
-    fn javascript(text: &str) -> Self {
-        Self::start("javascript", "60s", &[("handler.js", text)])
+    fn javascript(code: &str) -> Self {
+        Self::start("javascript", "60s", &[("handler.js", code)])
     }
 
     fn save(&self, version: u32, files: &[(&str, &str)]) {
@@ -91,22 +91,22 @@ impl Written {
     }
 
     /// Waits until the function has stored `key`.
-    fn remembers(&self, key: &str) {
+    fn wait_for_key(&self, key: &str) {
         wait::until(&format!("{key} to be stored"), || {
             self.stored.lock().contains_key(key)
         });
     }
 
-    fn remember(&self, key: &str, value: &str) {
+    fn store_value(&self, key: &str, value: &str) {
         self.stored.lock().insert(key.to_owned(), value.to_owned());
     }
 }
 
 /// Writes a version's files and then switches `current` atomically, as a node does.
 fn save(folder: &TempDir, version: u32, files: &[(&str, &str)]) {
-    let home = folder.path().join(version.to_string());
+    let version_folder = folder.path().join(version.to_string());
     for (name, text) in files {
-        let file = home.join(name);
+        let file = version_folder.join(name);
         fs::create_dir_all(file.parent().unwrap()).unwrap();
         fs::write(file, text).unwrap();
     }
@@ -116,7 +116,10 @@ fn save(folder: &TempDir, version: u32, files: &[(&str, &str)]) {
 }
 
 /// Returns a response's status, error location and body.
-fn told(answer: &Answer) -> (u16, &str, String) {
-    let place = answer.headers.get("x-function-error").map_or("", String::as_str);
-    (answer.status, place, answer.text())
+fn outcome(response: &HttpResponse) -> (u16, &str, String) {
+    let location = response
+        .headers
+        .get("x-function-error")
+        .map_or("", String::as_str);
+    (response.status, location, response.text())
 }

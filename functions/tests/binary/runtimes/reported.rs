@@ -1,22 +1,24 @@
 //! Regression tests for handlers that used to give wrong results. Only the classic handlers need `handler_template`.
 
-use super::{Written, told};
+use super::{UserFunction, outcome};
 
 const FORM: &str = "application/x-www-form-urlencoded";
 const JPEG: &[u8] = b"\xff\xd8\xff";
 
-fn python(variables: &[(&str, &str)], code: &str) -> Written {
-    Written::start_with("python", "60s", variables, &[("handler.py", code)])
+fn python(variables: &[(&str, &str)], code: &str) -> UserFunction {
+    UserFunction::start_with("python", "60s", variables, &[("handler.py", code)])
 }
 
-fn javascript(variables: &[(&str, &str)], code: &str) -> Written {
-    Written::start_with("javascript", "60s", variables, &[("handler.js", code)])
+fn javascript(variables: &[(&str, &str)], code: &str) -> UserFunction {
+    UserFunction::start_with("javascript", "60s", variables, &[("handler.js", code)])
 }
 
 /// Returns the status and text of the response to a POST request.
-fn post(function: &Written, kind: &str, body: &[u8]) -> (u16, String) {
-    let answer = function.running.ask("POST", "/", &[("Content-Type", kind)], body);
-    (answer.status, answer.text())
+fn post(function: &UserFunction, content_type: &str, body: &[u8]) -> (u16, String) {
+    let response = function
+        .running
+        .request("POST", "/", &[("Content-Type", content_type)], body);
+    (response.status, response.text())
 }
 
 #[test]
@@ -34,7 +36,7 @@ fn classic_handlers_print_their_response_and_read_http_variables() {
 
 #[test]
 fn javascript_keeps_repeated_fields_and_rejects_only_malformed_json() {
-    let function = Written::javascript("module.exports = async (event) => ({ body: event.body });");
+    let function = UserFunction::javascript("module.exports = async (event) => ({ body: event.body });");
     assert_eq!(
         post(&function, FORM, b"pet=cat&pet=dog").1,
         r#"{"body":{"pet":["cat","dog"]}}"#
@@ -48,7 +50,8 @@ fn javascript_keeps_repeated_fields_and_rejects_only_malformed_json() {
 
 #[test]
 fn binary_and_raw_bodies_arrive_unchanged() {
-    let function = Written::javascript("module.exports = async (event) => event.body.toString('base64');");
+    let function =
+        UserFunction::javascript("module.exports = async (event) => event.body.toString('base64');");
     assert_eq!(post(&function, "image/jpeg", JPEG).1, "/9j/");
     let raw = [("RAW_BODY", "true")];
     let function = javascript(&raw, "module.exports = async (event) => event.body.toString();");
@@ -69,7 +72,7 @@ fn javascript_behaves_as_node_does() {
         ),
         ("page.html", "<p>page</p>"),
     ];
-    let function = Written::start_with("javascript", "60s", &[("TZ", "Asia/Tokyo")], &files);
+    let function = UserFunction::start_with("javascript", "60s", &[("TZ", "Asia/Tokyo")], &files);
     let run = |code: &str| post(&function, "text/plain", code.as_bytes());
     let url = "http://gateway:8080/function/env?flag&ids=1,2&name=Gr%FCn";
     for (code, expected) in [
@@ -94,7 +97,7 @@ fn javascript_behaves_as_node_does() {
 
 #[test]
 fn each_cookie_has_its_own_header() {
-    let function = Written::javascript(
+    let function = UserFunction::javascript(
         "module.exports = async (event, context) => context.headers({ 'Set-Cookie': ['a=1; Path=/', 'b=2; Path=/'] }).succeed('ok');",
     );
     assert_eq!(
@@ -106,7 +109,7 @@ fn each_cookie_has_its_own_header() {
 #[test]
 fn python_behaves_as_flask_does() {
     let code = "import urllib.request\nfrom .email import SUBJECT\n\ndef handle(event, context):\n    return eval(event.body)\n";
-    let function = Written::start(
+    let function = UserFunction::start(
         "python",
         "60s",
         &[("handler.py", code), ("email.py", "SUBJECT = 'Hello'\n")],
@@ -117,22 +120,22 @@ fn python_behaves_as_flask_does() {
         run("{'statusCode': 200, 'body': event.query.get('level')}").text(),
         "100%"
     );
-    let answer = run("'ok', {'X-Lesson': '1'}");
+    let response = run("'ok', {'X-Lesson': '1'}");
     assert_eq!(
         (
-            answer.status,
-            answer.headers["x-lesson"].as_str(),
-            answer.text().as_str()
+            response.status,
+            response.headers["x-lesson"].as_str(),
+            response.text().as_str()
         ),
         (200, "1", "ok")
     );
-    let answer = run(r"(f'data: {n}\n\n' for n in range(2)), 200, {'Content-Type': 'text/event-stream'}");
-    assert_eq!(told(&answer), (200, "", "data: 0\n\ndata: 1\n\n".to_owned()));
+    let response = run(r"(f'data: {n}\n\n' for n in range(2)), 200, {'Content-Type': 'text/event-stream'}");
+    assert_eq!(outcome(&response), (200, "", "data: 0\n\ndata: 1\n\n".to_owned()));
 }
 
 #[test]
 fn python_int_error_quotes_the_invalid_input() {
-    let function = Written::python("def handle(req):\n    return int(req)\n");
+    let function = UserFunction::python("def handle(req):\n    return int(req)\n");
     for input in ["quit", "it's"] {
         let (status, text) = post(&function, FORM, input.as_bytes());
         assert!(
@@ -145,7 +148,7 @@ fn python_int_error_quotes_the_invalid_input() {
 #[test]
 fn python_kv_add_accepts_a_trailing_newline() {
     let function =
-        Written::python("from bramble import kv\n\ndef handle(req):\n    return kv.add('total', req)\n");
+        UserFunction::python("from bramble import kv\n\ndef handle(req):\n    return kv.add('total', req)\n");
     assert_eq!(post(&function, FORM, b"5\n"), (200, "5".to_owned()));
 }
 

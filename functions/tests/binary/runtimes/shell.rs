@@ -1,13 +1,13 @@
 //! Tests the errors, logs and content types of shell scripts.
 
-use super::{Written, told};
+use super::{UserFunction, outcome};
 
-fn start(template: &str, script: &str) -> Written {
+fn start(template: &str, script: &str) -> UserFunction {
     let variables = [
         ("handler_template", template),
         ("fprocess", "logged functions runtime shell"),
     ];
-    Written::start_with("shell", "60s", &variables, &[("handler.sh", script)])
+    UserFunction::start_with("shell", "60s", &variables, &[("handler.sh", script)])
 }
 
 #[test]
@@ -43,14 +43,14 @@ fn bash_syntax_is_explained_instead_of_giving_a_wrong_result() {
     ];
     for (version, (line, id, expected)) in (2..).zip(rows) {
         function.save(version, &[("handler.sh", &format!("#!/bin/bash\n{line}\n"))]);
-        let answer = function.running.post("", b"Ada");
-        let (status, place, text) = told(&answer);
+        let response = function.running.post("", b"Ada");
+        let (status, location, text) = outcome(&response);
         assert!(
-            (status, place) == (500, "handler.sh:2") && text.contains(expected),
+            (status, location) == (500, "handler.sh:2") && text.contains(expected),
             "{line}: {text}"
         );
         assert!(
-            answer.headers["x-function-error-i18n"].contains(&format!("\"shell.{id}\"")),
+            response.headers["x-function-error-i18n"].contains(&format!("\"shell.{id}\"")),
             "{line}"
         );
     }
@@ -60,7 +60,9 @@ fn bash_syntax_is_explained_instead_of_giving_a_wrong_result() {
 fn only_a_call_with_a_valid_run_id_is_marked_in_the_log() {
     let function = start("", "echo response\nprintf unfinished >&2\nexit $(cat)\n");
     for (id, code) in [("0123abcd", b"0"), ("not an id", b"1"), ("ABCDEF012", b"1")] {
-        function.running.ask("POST", "/", &[("X-Function-Run", id)], code);
+        function
+            .running
+            .request("POST", "/", &[("X-Function-Run", id)], code);
     }
     let expected = [
         "[run 0123abcd] unfinished",
@@ -75,15 +77,15 @@ fn only_a_call_with_a_valid_run_id_is_marked_in_the_log() {
 
 #[test]
 fn handler_template_selects_content_type_detection() {
-    for (template, status, kind) in [
+    for (template, status, content_type) in [
         ("", 200, "text/plain"),
         ("bramble", 200, "text/html"),
         ("node", 500, "text/plain"),
     ] {
-        let answer = start(template, "echo '<h1>Hi</h1>'").running.get("");
+        let response = start(template, "echo '<h1>Hi</h1>'").running.get("");
         assert!(
-            answer.status == status && answer.headers["content-type"].starts_with(kind),
-            "{answer:?}"
+            response.status == status && response.headers["content-type"].starts_with(content_type),
+            "{response:?}"
         );
     }
 }
@@ -92,6 +94,6 @@ fn handler_template_selects_content_type_detection() {
 fn timed_out_script_logs_its_partial_output() {
     let function = start("", "echo so far\nsleep 1000\n");
     let headers = [("X-Timeout", "3s"), ("X-Function-Run", "0123abcd")];
-    assert_eq!(function.running.ask("GET", "/", &headers, b"").status, 504);
+    assert_eq!(function.running.request("GET", "/", &headers, b"").status, 504);
     assert_eq!(function.log(), "[run 0123abcd] so far\n[run 0123abcd]\n");
 }

@@ -1,15 +1,15 @@
 //! Tests that SVG written in the lenient style of inline HTML is served in a form that browsers can render.
 
-use super::Written;
+use super::UserFunction;
 
 #[test]
 fn printed_svg_gets_a_namespace_or_is_served_as_html() {
     let functions = [
-        Written::python("print(input(), end='')"),
-        Written::javascript("process.stdout.write(input())"),
+        UserFunction::python("print(input(), end='')"),
+        UserFunction::javascript("process.stdout.write(input())"),
     ];
     // `@` is where the namespace is added.
-    for (markup, kind) in [
+    for (markup, content_type) in [
         (
             "<svg@ width='9'><text x='1'>ü &amp; a</text><g/></svg>",
             "image/svg+xml",
@@ -25,7 +25,10 @@ fn printed_svg_gets_a_namespace_or_is_served_as_html() {
         let expected = markup.replace('@', r#" xmlns="http://www.w3.org/2000/svg""#);
         for function in &functions {
             let response = function.running.post("", markup.replace('@', "").as_bytes());
-            assert!(response.headers["content-type"].starts_with(kind), "{markup}");
+            assert!(
+                response.headers["content-type"].starts_with(content_type),
+                "{markup}"
+            );
             assert_eq!(response.body, expected.as_bytes());
         }
     }

@@ -5,7 +5,7 @@ use std::{fs, thread};
 
 use tempfile::TempDir;
 
-use super::Written;
+use super::UserFunction;
 
 /// A handler that blocks on `/wait` until the key `go` is stored, and responds immediately on other paths.
 const WAITING_PYTHON: &str = r#"
@@ -46,18 +46,22 @@ fn new_version_serves_new_calls_while_old_calls_finish() {
             "module.exports = () => 'two'",
         ),
     ] {
-        let function = Written::start(runtime, "60s", &[(file, waiting)]);
+        let function = UserFunction::start(runtime, "60s", &[(file, waiting)]);
         thread::scope(|scope| {
-            let waits = scope.spawn(|| function.running.get("/wait").text());
-            function.remembers("waits");
-            assert_eq!(function.running.get("").text(), "one", "two calls at a time");
+            let waiting_call = scope.spawn(|| function.running.get("/wait").text());
+            function.wait_for_key("waits");
+            assert_eq!(
+                function.running.get("").text(),
+                "one",
+                "calls should run concurrently"
+            );
             function.save(2, &[(file, next)]);
             assert_eq!(function.running.get("").text(), "two");
-            function.remember("go", "true");
+            function.store_value("go", "true");
             assert_eq!(
-                waits.join().unwrap(),
+                waiting_call.join().unwrap(),
                 "one",
-                "a call ends with the version that it began with"
+                "a call should finish on the version that it started on"
             );
         });
     }
@@ -65,21 +69,21 @@ fn new_version_serves_new_calls_while_old_calls_finish() {
 
 #[test]
 fn request_for_a_newer_version_waits_until_it_is_saved() {
-    let function = Written::python("def handle(req):\n    return 'one'\n");
+    let function = UserFunction::python("def handle(req):\n    return 'one'\n");
     assert_eq!(function.running.get("").text(), "one");
-    let wanted = [("X-Function-Version", "2")];
+    let headers = [("X-Function-Version", "2")];
     thread::scope(|scope| {
-        let asked = scope.spawn(|| function.running.ask("GET", "", &wanted, b"").text());
+        let pending = scope.spawn(|| function.running.request("GET", "", &headers, b"").text());
         // Requests without the header do not wait for the new version.
         assert_eq!(function.running.get("").text(), "one");
         function.save(2, &[("handler.py", "def handle(req):\n    return 'two'\n")]);
-        assert_eq!(asked.join().unwrap(), "two");
+        assert_eq!(pending.join().unwrap(), "two");
     });
 }
 
 #[test]
 fn interpreter_startup_does_not_count_towards_the_timeout() {
-    let function = Written::python("def handle(req):\n    return 'one'\n");
+    let function = UserFunction::python("def handle(req):\n    return 'one'\n");
     assert_eq!(function.running.get("").text(), "one");
     // Simulate a slow Pi. The wrapper removes its own folder from `PATH` to find the real Python.
     let slow = "sleep 4\nPATH=${PATH#*:}\nexec python3 \"$@\"";
@@ -91,14 +95,14 @@ fn interpreter_startup_does_not_count_towards_the_timeout() {
             "import time\ndef handle(req):\n    time.sleep(1000)\n",
         )],
     );
-    let limit = [("X-Timeout", "3s")];
-    let began = Instant::now();
+    let timeout = [("X-Timeout", "3s")];
+    let started = Instant::now();
     thread::scope(|scope| {
         for _ in 0..2 {
             scope.spawn(|| {
-                assert_eq!(function.running.ask("GET", "", &limit, b"").status, 504);
-                let took = began.elapsed();
-                assert!(took >= Duration::from_secs(4 + 3), "stopped after {took:?}");
+                assert_eq!(function.running.request("GET", "", &timeout, b"").status, 504);
+                let elapsed = started.elapsed();
+                assert!(elapsed >= Duration::from_secs(4 + 3), "stopped after {elapsed:?}");
             });
         }
     });
@@ -106,10 +110,10 @@ fn interpreter_startup_does_not_count_towards_the_timeout() {
 
 #[test]
 fn job_item_runs_on_the_requested_version_or_is_rejected() {
-    let function = Written::javascript("module.exports = () => 'one'");
+    let function = UserFunction::javascript("module.exports = () => 'one'");
     function.save(3, &[("handler.js", "module.exports = () => 'three'")]);
     let item = |version| {
-        function.running.ask(
+        function.running.request(
             "POST",
             "",
             &[("X-Bramble-Job", version), ("X-Function-Version", version)],
@@ -122,11 +126,11 @@ fn job_item_runs_on_the_requested_version_or_is_rejected() {
 
 #[test]
 fn alternating_jobs_keep_their_interpreters_up_to_a_limit() {
-    let function = Written::javascript("let count = 0; module.exports = () => String(++count)");
+    let function = UserFunction::javascript("let count = 0; module.exports = () => String(++count)");
     function.save(2, &[("handler.js", "")]);
     let counts = |jobs: &str| -> String {
         let item = |job| {
-            function.running.ask(
+            function.running.request(
                 "POST",
                 "",
                 &[("X-Bramble-Job", job), ("X-Function-Version", "1")],
@@ -139,7 +143,7 @@ fn alternating_jobs_keep_their_interpreters_up_to_a_limit() {
     assert_eq!(counts("c d e a b c d a"), "11111111");
 }
 
-const LITTER: &str = r"
+const FILL_TMP: &str = r"
 import os
 def handle(outside):
     os.chdir(os.environ['TMPDIR'])
@@ -156,23 +160,24 @@ def handle(outside):
 fn new_version_clears_only_private_tmp_and_keeps_console_runs() {
     let (tmp, outside) = (TempDir::new().unwrap(), TempDir::new().unwrap());
     let path = tmp.path().to_str().unwrap();
-    let start = |variables: &[_]| Written::start_with("python", "60s", variables, &[("handler.py", LITTER)]);
+    let start =
+        |variables: &[_]| UserFunction::start_with("python", "60s", variables, &[("handler.py", FILL_TMP)]);
     let private = start(&[("TMPDIR", path), ("bramble_private_tmp", path)]);
     let shared = start(&[("TMPDIR", outside.path().to_str().unwrap())]);
-    let kept = [tmp.path().join(".bramble/runs/1"), outside.path().join("kept")];
-    for folder in &kept {
+    let preserved = [tmp.path().join(".bramble/runs/1"), outside.path().join("kept")];
+    for folder in &preserved {
         fs::create_dir_all(folder).unwrap();
     }
-    let littered = private
+    let response = private
         .running
-        .ask("POST", "", &[], outside.path().to_str().unwrap().as_bytes());
-    assert_eq!(littered.status, 200, "{}", littered.text());
+        .request("POST", "", &[], outside.path().to_str().unwrap().as_bytes());
+    assert_eq!(response.status, 200, "{}", response.text());
     assert_eq!(private.running.get("/_/health").status, 200);
     for function in [&private, &shared] {
         function.save(2, &[("handler.py", "def handle(req): return 'two'")]);
         assert_eq!(function.running.get("").text(), "two");
     }
-    assert!(kept.iter().all(|folder| folder.exists()));
+    assert!(preserved.iter().all(|folder| folder.exists()));
     for entry in fs::read_dir(path).unwrap().flatten() {
         assert!(
             entry.file_name().to_string_lossy().starts_with(".bramble"),
@@ -185,7 +190,7 @@ fn new_version_clears_only_private_tmp_and_keeps_console_runs() {
 fn a_running_call_keeps_its_temporary_files_until_it_ends() {
     let tmp = TempDir::new().unwrap();
     let variables = [("bramble_private_tmp", tmp.path().to_str().unwrap())];
-    let function = Written::start_with(
+    let function = UserFunction::start_with(
         "javascript",
         "60s",
         &variables,
@@ -195,11 +200,11 @@ fn a_running_call_keeps_its_temporary_files_until_it_ends() {
     fs::write(&file, "").unwrap();
     thread::scope(|scope| {
         scope.spawn(|| function.running.get("/wait"));
-        function.remembers("waits");
+        function.wait_for_key("waits");
         function.save(2, &[("handler.js", "module.exports = () => 'two'")]);
         assert_eq!(function.running.get("").text(), "two");
         assert!(file.exists());
-        function.remember("go", "true");
+        function.store_value("go", "true");
     });
     assert_eq!(function.running.get("").text(), "two");
     assert!(!file.exists());

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use super::Written;
+use super::UserFunction;
 
 const JAVASCRIPT: &str = r#"
 const fs = require("fs");
@@ -28,17 +28,17 @@ fi
 cat data/names
 "#;
 
-fn start(language: &str, code: &str) -> Written {
+fn start(language: &str, code: &str) -> UserFunction {
     let file = if language == "shell" {
         "handler.sh"
     } else {
         "handler.js"
     };
-    Written::start(language, "60s", &[(file, code), ("data/names", "names:")])
+    UserFunction::start(language, "60s", &[(file, code), ("data/names", "names:")])
 }
 
 /// Returns the number of working folders, or `None` if there has never been one.
-fn copies(function: &Written) -> Option<usize> {
+fn count_copies(function: &UserFunction) -> Option<usize> {
     Some(
         fs::read_dir(function.folder.path().join(".bramble/calls"))
             .ok()?
@@ -57,12 +57,12 @@ fn files_written_by_a_call_are_private_and_discarded() {
                         format!("names:{name}")
                     )
                 });
-                function.remembers(name);
+                function.wait_for_key(name);
             }
-            assert_eq!(copies(function), Some(2));
-            function.remember("go", "1");
+            assert_eq!(count_copies(function), Some(2));
+            function.store_value("go", "1");
         });
-        wait::until("the copies to be deleted", || copies(function) == Some(0));
+        wait::until("the copies to be deleted", || count_copies(function) == Some(0));
         assert_eq!(function.running.get("").text(), "names:");
     }
 }
@@ -74,7 +74,7 @@ fn nothing_is_copied_for_a_call_that_only_reads() {
         start("shell", "cat data/names 2>/dev/null"),
     ] {
         assert_eq!(function.running.get("").text(), "names:");
-        assert_eq!(copies(&function), None);
+        assert_eq!(count_copies(&function), None);
     }
 }
 
@@ -83,13 +83,13 @@ fn a_shell_script_reuses_an_unchanged_copy_until_its_runtime_ends() {
     let function = start("shell", "false && echo > file; pwd");
     let folder = function.running.get("").text();
     assert_eq!(function.running.get("").text(), folder);
-    assert_eq!(copies(&function), Some(1));
+    assert_eq!(count_copies(&function), Some(1));
     let mut version = 1;
     wait::until("a later runtime to delete the copy", || {
         version += 1;
         function.save(version, &[("handler.sh", "true")]);
         function.running.get("");
-        copies(&function) == Some(0)
+        count_copies(&function) == Some(0)
     });
 }
 
@@ -99,7 +99,7 @@ fn a_background_command_keeps_its_folder_until_it_exits() {
 (until [ "$(kv get go)" = 1 ]; do sleep 0.05; done; kv set $(cat key) 1) >/dev/null 2>&1 &"#;
     let function = start("shell", script);
     assert_eq!(function.running.get("").status, 200);
-    function.remember("go", "1");
-    function.remembers("later");
-    wait::until("the copy to be deleted", || copies(&function) == Some(0));
+    function.store_value("go", "1");
+    function.wait_for_key("later");
+    wait::until("the copy to be deleted", || count_copies(&function) == Some(0));
 }

@@ -50,7 +50,7 @@ fn walk(root: &Path, mut visit: impl FnMut(&Path, FileType) -> io::Result<()>) -
     Ok(())
 }
 
-fn read_chunks(path: &Path, mut take: impl FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> {
+fn read_chunks(path: &Path, mut on_chunk: impl FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> {
     let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
     let (mut file, mut buffer) = (
         File::from(rustix::fs::open(path, flags, Mode::empty())?),
@@ -59,7 +59,7 @@ fn read_chunks(path: &Path, mut take: impl FnMut(&[u8]) -> io::Result<()>) -> io
     loop {
         match file.read(&mut buffer)? {
             0 => return Ok(()),
-            count => take(&buffer[..count])?,
+            count => on_chunk(&buffer[..count])?,
         }
     }
 }

@@ -45,7 +45,7 @@ impl Link {
         (&self.stream).write_all(&frame)
     }
 
-    pub(super) fn control(&self, word: &str, argument: impl AsRef<[u8]>) -> io::Result<()> {
-        self.send(CONTROL, &[word.as_bytes(), b" ", argument.as_ref()].concat())
+    pub(super) fn control(&self, command: &str, argument: impl AsRef<[u8]>) -> io::Result<()> {
+        self.send(CONTROL, &[command.as_bytes(), b" ", argument.as_ref()].concat())
     }
 }

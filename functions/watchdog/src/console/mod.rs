@@ -28,7 +28,7 @@ use hyper_util::rt::TokioIo;
 use tokio::task::spawn_local;
 use tokio::time::timeout;
 
-pub(crate) use self::program::become_program;
+pub(crate) use self::program::exec_program;
 pub(crate) use self::supervisor::supervise;
 use crate::children::Children;
 use crate::config::{Config, EXIT_WITH_STDIN, Fprocess, METRICS_PORT, Mode, PRIVATE_TMP};
@@ -40,7 +40,7 @@ use crate::response::Content;
 const PROTOCOL: &str = "bramble-run";
 
 /// How long a supervisor may take to clean up after the node has disconnected.
-const CLEAN_UP: Duration = Duration::from_secs(30);
+const CLEANUP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Starts console runs in source mode.
 #[derive(Clone)]
@@ -88,23 +88,23 @@ impl Console {
 
     async fn run(&self, upgrade: OnUpgrade) -> io::Result<()> {
         let mut node = TokioIo::new(upgrade.await.map_err(io::Error::other)?);
-        let (ours, theirs) = UnixStream::pair()?;
-        ours.set_nonblocking(true)?;
-        let mut supervisor = tokio::net::UnixStream::from_std(ours)?;
-        let (child, group, ended) = self.children.spawn(
-            this_program("-console")
+        let (socket, child_socket) = UnixStream::pair()?;
+        socket.set_nonblocking(true)?;
+        let mut supervisor = tokio::net::UnixStream::from_std(socket)?;
+        let (child, group, exit_receiver) = self.children.spawn(
+            self_command("-console")
                 .arg(&self.source)
                 .arg(&self.fprocess.program)
                 .args(&self.fprocess.arguments)
                 .env_remove(EXIT_WITH_STDIN)
                 .env_remove(METRICS_PORT)
                 .env_remove(PRIVATE_TMP)
-                .stdin(OwnedFd::from(theirs)),
+                .stdin(OwnedFd::from(child_socket)),
         )?;
         _ = tokio::io::copy_bidirectional(&mut node, &mut supervisor).await;
         drop((node, supervisor));
-        if timeout(CLEAN_UP, ended).await.is_ok() {
-            group.let_be();
+        if timeout(CLEANUP_TIMEOUT, exit_receiver).await.is_ok() {
+            group.detach();
         }
         // Remove the run's folder in case the supervisor was killed before it could.
         folder::remove(&folder::home(child.id()));
@@ -112,7 +112,7 @@ impl Console {
     }
 }
 
-fn this_program(flag: &str) -> Command {
+fn self_command(flag: &str) -> Command {
     let mut command = Command::new("/proc/self/exe");
     command.arg(flag);
     command

@@ -41,23 +41,23 @@ impl Streams {
 
     pub(super) fn terminal(command: &mut Command, size: &str) -> io::Result<Self> {
         let flags = OFlags::RDWR | OFlags::NOCTTY | OFlags::CLOEXEC;
-        let ours = File::from(rustix::fs::open("/dev/ptmx", flags, Mode::empty())?);
-        pty::unlockpt(&ours)?;
-        let theirs = rustix::fs::open(pty::ptsname(&ours, Vec::new())?, flags, Mode::empty())?;
+        let terminal = File::from(rustix::fs::open("/dev/ptmx", flags, Mode::empty())?);
+        pty::unlockpt(&terminal)?;
+        let child_terminal = rustix::fs::open(pty::ptsname(&terminal, Vec::new())?, flags, Mode::empty())?;
         // Backspace must erase a whole character.
-        let mut settings = termios::tcgetattr(&theirs)?;
+        let mut settings = termios::tcgetattr(&child_terminal)?;
         settings.input_modes |= InputModes::IUTF8;
-        termios::tcsetattr(&theirs, OptionalActions::Now, &settings)?;
-        resize(&ours, size);
+        termios::tcsetattr(&child_terminal, OptionalActions::Now, &settings)?;
+        resize(&terminal, size);
         command
-            .stdin(theirs.try_clone()?)
-            .stdout(theirs.try_clone()?)
-            .stderr(theirs);
+            .stdin(child_terminal.try_clone()?)
+            .stdout(child_terminal.try_clone()?)
+            .stderr(child_terminal);
         command.env("TERM", "xterm-256color");
         Ok(Self {
-            input: ours.try_clone()?,
-            outputs: vec![(OUTPUT, ours.try_clone()?)],
-            terminal: Some(ours),
+            input: terminal.try_clone()?,
+            outputs: vec![(OUTPUT, terminal.try_clone()?)],
+            terminal: Some(terminal),
         })
     }
 }
@@ -80,7 +80,7 @@ pub(super) fn resize(terminal: &File, size: &str) {
 }
 
 /// Implements `fwatchdog -console-program PROGRAM ARGUMENT…`, which executes the program in a new session.
-pub(crate) fn become_program(mut arguments: impl Iterator<Item = String>) -> io::Result<Infallible> {
+pub(crate) fn exec_program(mut arguments: impl Iterator<Item = String>) -> io::Result<Infallible> {
     process::set_parent_process_death_signal(Some(Signal::KILL))?;
     process::setsid()?;
     if io::stdin().is_terminal() {

@@ -80,7 +80,7 @@ impl Supervisor {
         // Bind with a relative path, because the full path may be too long for a socket address.
         env::set_current_dir(home)?;
         let listener = UnixListener::bind(SOCKET)?;
-        let mut command = super::this_program("-console-program");
+        let mut command = super::self_command("-console-program");
         command
             .args(runtime)
             .arg(&folder.path)
@@ -163,9 +163,9 @@ impl Supervisor {
             readers.retain(|reader| !reader.is_finished());
             // Events for a program that does not read them are dropped.
             if readers.len() < MAX_CONNECTIONS && connection.set_write_timeout(Some(MIN_PAUSE)).is_ok() {
-                let (connection, mut all) = (Arc::new(connection), self.connections.lock());
-                all.retain(|other| other.strong_count() > 0);
-                all.push(Arc::downgrade(&connection));
+                let (connection, mut connections) = (Arc::new(connection), self.connections.lock());
+                connections.retain(|other| other.strong_count() > 0);
+                connections.push(Arc::downgrade(&connection));
                 readers.extend(self.spawn(move |this| this.send_events(&connection)));
             }
         }

@@ -17,7 +17,7 @@ use http1::{Name, Response};
 use hyper::{Method, StatusCode};
 
 use super::range::Range;
-use super::{failed_with, media};
+use super::{error_response, media};
 use crate::cgi;
 use crate::log::log;
 use crate::request::Head;
@@ -35,7 +35,7 @@ const RANGE: Name = Name::new("range");
 const INDEX: &str = "index.html";
 
 /// The start of the year 10000, which is too late for an HTTP date.
-const UNWRITABLE_DATE: Duration = Duration::from_secs(253_402_300_800);
+const HTTP_DATE_LIMIT: Duration = Duration::from_secs(253_402_300_800);
 
 /// An open file and the metadata for its response.
 struct OpenFile {
@@ -43,7 +43,7 @@ struct OpenFile {
     length: u64,
     /// The modification time in whole seconds, or `None` if an HTTP date cannot represent it.
     modified: Option<SystemTime>,
-    kind: &'static str,
+    content_type: &'static str,
 }
 
 pub(crate) struct Files {
@@ -52,7 +52,7 @@ pub(crate) struct Files {
 }
 
 /// The target of a path.
-enum Found {
+enum Target {
     File(OpenFile),
     /// A folder requested without a trailing slash. It needs a redirect, or relative links on its page would break.
     Folder,
@@ -64,55 +64,55 @@ impl Files {
     /// # Errors
     /// If the folder does not exist or cannot be read.
     pub(crate) fn new(root: &Path) -> io::Result<Self> {
-        let explained = |error: io::Error| {
+        let with_context = |error: io::Error| {
             io::Error::new(error.kind(), format!("`static_path` {}: {error}", root.display()))
         };
-        let canonical = fs::canonicalize(root).map_err(explained)?;
-        fs::read_dir(&canonical).map_err(explained)?;
+        let canonical = fs::canonicalize(root).map_err(with_context)?;
+        fs::read_dir(&canonical).map_err(with_context)?;
         log!("Serving files at: {}", root.display());
         Ok(Self { root: canonical })
     }
 
     pub(crate) fn call(&self, head: &Head) -> Response<Content> {
-        let answered = match self.find(head.path()) {
-            Ok(Found::File(file)) => file.answer(head),
-            Ok(Found::Folder) => Ok(to_folder(head)),
+        let result = match self.find(head.path()) {
+            Ok(Target::File(file)) => file.into_response(head),
+            Ok(Target::Folder) => Ok(redirect_to_folder(head)),
             Err(error) => Err(error),
         };
-        answered.unwrap_or_else(|error| match error.kind() {
-            io::ErrorKind::PermissionDenied => failed_with(StatusCode::FORBIDDEN, "403 Forbidden"),
-            _ => failed_with(StatusCode::NOT_FOUND, "404 page not found"),
+        result.unwrap_or_else(|error| match error.kind() {
+            io::ErrorKind::PermissionDenied => error_response(StatusCode::FORBIDDEN, "403 Forbidden"),
+            _ => error_response(StatusCode::NOT_FOUND, "404 page not found"),
         })
     }
 
-    fn find(&self, path: &str) -> io::Result<Found> {
-        let inner = inner_path(path).ok_or(io::ErrorKind::NotFound)?;
-        let mut full = self.resolve(&inner)?;
-        let mut facts = fs::metadata(&full)?;
-        if facts.is_dir() {
+    fn find(&self, path: &str) -> io::Result<Target> {
+        let relative = relative_path(path).ok_or(io::ErrorKind::NotFound)?;
+        let mut full = self.resolve(&relative)?;
+        let mut metadata = fs::metadata(&full)?;
+        if metadata.is_dir() {
             if !path.ends_with('/') {
-                return Ok(Found::Folder);
+                return Ok(Target::Folder);
             }
-            full = self.resolve(&inner.join(INDEX))?;
-            facts = fs::metadata(&full)?;
+            full = self.resolve(&relative.join(INDEX))?;
+            metadata = fs::metadata(&full)?;
         } else if path.ends_with('/') {
             return Err(io::ErrorKind::NotFound.into());
         }
         // Reject pipes and devices, because reading them could block.
-        if !facts.is_file() {
+        if !metadata.is_file() {
             return Err(io::ErrorKind::NotFound.into());
         }
-        Ok(Found::File(OpenFile {
+        Ok(Target::File(OpenFile {
             file: File::open(&full)?,
-            length: facts.len(),
-            modified: facts.modified().ok().and_then(whole_seconds),
-            kind: media::of(&full),
+            length: metadata.len(),
+            modified: metadata.modified().ok().and_then(whole_seconds),
+            content_type: media::content_type(&full),
         }))
     }
 
     /// Resolves symlinks, and fails if the result is outside the root.
-    fn resolve(&self, inner: &Path) -> io::Result<PathBuf> {
-        let full = fs::canonicalize(self.root.join(inner))?;
+    fn resolve(&self, relative: &Path) -> io::Result<PathBuf> {
+        let full = fs::canonicalize(self.root.join(relative))?;
         if full.starts_with(&self.root) {
             Ok(full)
         } else {
@@ -122,20 +122,20 @@ impl Files {
 }
 
 /// Converts a request path to a path relative to the root. Returns `None` if it contains `..` or is not UTF-8.
-fn inner_path(path: &str) -> Option<PathBuf> {
-    let decoded = String::from_utf8(cgi::decoded(path)).ok()?;
-    let mut inner = PathBuf::new();
+fn relative_path(path: &str) -> Option<PathBuf> {
+    let decoded = String::from_utf8(cgi::decode_path(path)).ok()?;
+    let mut relative = PathBuf::new();
     for name in decoded.split('/').filter(|name| !matches!(*name, "" | ".")) {
         if name == ".." {
             return None;
         }
-        inner.push(name);
+        relative.push(name);
     }
-    Some(inner)
+    Some(relative)
 }
 
 /// Redirects to the path with a trailing slash. The location is relative, because the gateway adds a path prefix.
-fn to_folder(head: &Head) -> Response<Content> {
+fn redirect_to_folder(head: &Head) -> Response<Content> {
     let name = head.path().rsplit('/').next().unwrap_or_default();
     let query = head.query().map(|query| format!("?{query}")).unwrap_or_default();
     let mut response = Response::new(StatusCode::MOVED_PERMANENTLY, Content::empty());
@@ -145,32 +145,32 @@ fn to_folder(head: &Head) -> Response<Content> {
 
 impl OpenFile {
     /// Builds the response, honouring range and conditional headers.
-    fn answer(mut self, asked: &Head) -> io::Result<Response<Content>> {
-        let reads = matches!(asked.method, Method::GET | Method::HEAD);
+    fn into_response(mut self, head: &Head) -> io::Result<Response<Content>> {
+        let is_read = matches!(head.method, Method::GET | Method::HEAD);
 
         let mut response = Response::new(StatusCode::OK, Content::empty());
         let headers = &mut response.headers;
         if let Some(modified) = self.modified {
             headers.append(LAST_MODIFIED, httpdate::fmt_http_date(modified));
-            let is_old_news = date_in(asked, IF_MODIFIED_SINCE).is_some_and(|known| modified <= known);
-            if reads && is_old_news {
+            let is_unmodified = date_header(head, IF_MODIFIED_SINCE).is_some_and(|since| modified <= since);
+            if is_read && is_unmodified {
                 response.status = StatusCode::NOT_MODIFIED;
                 return Ok(response);
             }
         }
-        headers.append(CONTENT_TYPE, self.kind);
+        headers.append(CONTENT_TYPE, self.content_type);
         headers.append(ACCEPT_RANGES, "bytes");
 
         // Ignore the range if the client's partial copy is from another version of the file.
-        let is_same = !asked.headers.contains(IF_RANGE)
+        let is_same_version = !head.headers.contains(IF_RANGE)
             || self
                 .modified
-                .is_some_and(|modified| date_in(asked, IF_RANGE) == Some(modified));
-        let range = match asked.text(RANGE).filter(|_| reads && is_same) {
+                .is_some_and(|modified| date_header(head, IF_RANGE) == Some(modified));
+        let range = match head.text(RANGE).filter(|_| is_read && is_same_version) {
             Some(text) => Range::parse(text, self.length),
             None => Range::Whole,
         };
-        let left = match range {
+        let remaining = match range {
             Range::Whole => self.length,
             Range::Part { first, last } => {
                 self.file.seek(SeekFrom::Start(first))?;
@@ -178,31 +178,32 @@ impl OpenFile {
                 response.status = StatusCode::PARTIAL_CONTENT;
                 last - first + 1
             }
-            Range::Outside => {
-                let mut refused = failed_with(StatusCode::RANGE_NOT_SATISFIABLE, "416 Range Not Satisfiable");
-                refused
+            Range::Unsatisfiable => {
+                let mut rejection =
+                    error_response(StatusCode::RANGE_NOT_SATISFIABLE, "416 Range Not Satisfiable");
+                rejection
                     .headers
                     .append(CONTENT_RANGE, format!("bytes */{}", self.length));
-                return Ok(refused);
+                return Ok(rejection);
             }
         };
         response.body = Content::File {
             file: self.file,
-            left,
+            remaining,
         };
         Ok(response)
     }
 }
 
-fn date_in(head: &Head, name: Name) -> Option<SystemTime> {
+fn date_header(head: &Head, name: Name) -> Option<SystemTime> {
     httpdate::parse_http_date(head.text(name)?).ok()
 }
 
 /// Truncates a modification time to seconds, or returns `None` if it is unset or out of range for an HTTP date.
 fn whole_seconds(modified: SystemTime) -> Option<SystemTime> {
     let since = modified.duration_since(UNIX_EPOCH).ok()?;
-    let can_be_said = !since.is_zero() && since < UNWRITABLE_DATE;
-    can_be_said.then(|| UNIX_EPOCH + Duration::from_secs(since.as_secs()))
+    let is_valid = !since.is_zero() && since < HTTP_DATE_LIMIT;
+    is_valid.then(|| UNIX_EPOCH + Duration::from_secs(since.as_secs()))
 }
 
 #[cfg(test)]
@@ -210,8 +211,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths_stay_inside() {
-        for (path, inner) in [
+    fn paths_cannot_escape_the_root() {
+        for (path, expected) in [
             ("/", Some("")),
             ("/a/b.txt", Some("a/b.txt")),
             ("/a//./b", Some("a/b")),
@@ -223,7 +224,7 @@ mod tests {
             ("/..%2fetc", None),
             ("/...", Some("...")),
         ] {
-            assert_eq!(inner_path(path), inner.map(PathBuf::from), "{path}");
+            assert_eq!(relative_path(path), expected.map(PathBuf::from), "{path}");
         }
     }
 }

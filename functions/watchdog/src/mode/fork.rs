@@ -22,7 +22,7 @@ use tokio::task::spawn_local;
 
 use super::buffered::BufferError;
 use crate::cgi;
-use crate::children::{Children, Ended, Group, Killer};
+use crate::children::{Children, ExitStatus, Group, Killer};
 use crate::config::{Config, EXIT_WITH_STDIN, Fprocess, LogFormat, METRICS_PORT};
 use crate::duration::GoDuration;
 use crate::log::{HumanSize, relay};
@@ -35,7 +35,7 @@ pub(super) struct Fork {
     fprocess: Fprocess,
     pub(super) exec_timeout: Option<Duration>,
     pub(super) content_type: HeaderValue,
-    relaying: LogFormat,
+    log_format: LogFormat,
     children: Rc<Children>,
 }
 
@@ -43,12 +43,12 @@ pub(super) struct Fork {
 pub(super) struct Running {
     pub(super) stdout: pipe::Receiver,
     pub(super) group: Group,
-    pub(super) when_ended: oneshot::Receiver<Ended>,
+    pub(super) exit_receiver: oneshot::Receiver<ExitStatus>,
     /// Set if the request body is interrupted, in which case the process is killed.
-    pub(super) body_broke: Rc<Cell<bool>>,
+    pub(super) upload_failed: Rc<Cell<bool>>,
     /// Resolves when the first chunk of the body arrives or the upload ends. Only set if the client expects `100
     /// Continue`.
-    pub(super) when_body_begins: Option<oneshot::Receiver<()>>,
+    pub(super) upload_started: Option<oneshot::Receiver<()>>,
 }
 
 /// The reason for a missing or incomplete response.
@@ -64,13 +64,13 @@ pub(super) enum Failure {
         "the function was killed because its output does not fit in memory ({0} for all responses \
          combined); use mode=streaming to send output as it is produced"
     )]
-    TooMuch(HumanSize),
+    OutputTooLarge(HumanSize),
     #[error("the function took longer than exec_timeout ({0}) and was killed")]
-    TooLong(GoDuration),
+    TimedOut(GoDuration),
     #[error("the request body is incomplete; the function was killed")]
-    NoBody,
+    IncompleteBody,
     #[error("{0}")]
-    Ended(Ended),
+    Exited(ExitStatus),
 }
 
 impl Fork {
@@ -79,7 +79,7 @@ impl Fork {
             fprocess: fprocess.clone(),
             exec_timeout: config.exec_timeout,
             content_type: config.content_type.clone(),
-            relaying: config.relaying,
+            log_format: config.log_format,
             children,
         }
     }
@@ -107,25 +107,31 @@ impl Fork {
                 Stdio::piped()
             })
             .stdout(Stdio::piped())
-            .stderr(if self.relaying.is_relayed() {
+            .stderr(if self.log_format.is_relayed() {
                 Stdio::piped()
             } else {
                 Stdio::inherit()
             });
-        let (begun, when_body_begins) = waits_for_continue(&head.headers, &upload)
+        let (started_sender, upload_started) = waits_for_continue(&head.headers, &upload)
             .then(oneshot::channel)
             .unzip();
-        let (mut child, group, when_ended) = self.children.spawn(&mut command)?;
+        let (mut child, group, exit_receiver) = self.children.spawn(&mut command)?;
 
         if let Some(stderr) = child.stderr.take() {
             let stderr = pipe::Receiver::from_owned_fd(OwnedFd::from(stderr))?;
             // Relay stderr in its own task, so that a child that keeps it open does not delay the response.
-            spawn_local(relay(stderr, Stream::Stderr, self.relaying));
+            spawn_local(relay(stderr, Stream::Stderr, self.log_format));
         }
-        let body_broke = Rc::new(Cell::new(false));
+        let upload_failed = Rc::new(Cell::new(false));
         if let Some(stdin) = child.stdin.take() {
             let stdin = pipe::Sender::from_owned_fd(OwnedFd::from(stdin))?;
-            spawn_local(feed(upload, stdin, group.killer(), body_broke.clone(), begun));
+            spawn_local(write_body(
+                upload,
+                stdin,
+                group.killer(),
+                upload_failed.clone(),
+                started_sender,
+            ));
         }
         let stdout = child
             .stdout
@@ -134,9 +140,9 @@ impl Fork {
         Ok(Running {
             stdout: pipe::Receiver::from_owned_fd(OwnedFd::from(stdout))?,
             group,
-            when_ended,
-            body_broke,
-            when_body_begins,
+            exit_receiver,
+            upload_failed,
+            upload_started,
         })
     }
 }
@@ -151,17 +157,17 @@ fn waits_for_continue(headers: &Headers, upload: &Upload) -> bool {
 ///
 /// If the process exits early, this outlives the call and discards the rest of the body, because a client that is
 /// disconnected while sending may never read the response.
-async fn feed(
+async fn write_body(
     mut upload: Upload,
     stdin: pipe::Sender,
     killer: Killer,
-    body_broke: Rc<Cell<bool>>,
-    mut begun: Option<oneshot::Sender<()>>,
+    upload_failed: Rc<Cell<bool>>,
+    mut started_sender: Option<oneshot::Sender<()>>,
 ) {
     let mut stdin = Some(stdin);
     while let Some(frame) = upload.frame().await {
         // Dropping the sender wakes the receiver, whether the frame is data or an error.
-        drop(begun.take());
+        drop(started_sender.take());
         match frame {
             Ok(frame) => {
                 if let (Some(pipe), Some(data)) = (&mut stdin, frame.data_ref())
@@ -171,10 +177,10 @@ async fn feed(
                     stdin = None;
                 }
             }
-            Err(UploadError::Stalled | UploadError::Broken(_)) => {
+            Err(UploadError::Stalled | UploadError::Interrupted(_)) => {
                 // Kill the process before closing its input, so that it cannot mistake a partial body for a complete
                 // one.
-                body_broke.set(stdin.is_some());
+                upload_failed.set(stdin.is_some());
                 killer.kill();
                 return;
             }

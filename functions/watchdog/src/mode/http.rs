@@ -23,9 +23,9 @@ use tokio::task::spawn_local;
 use tokio::time::{sleep, timeout};
 
 use super::pool::Pool;
-use super::upstream_body::Reply;
-use super::{INTERNAL, failure, set_duration, tunnel};
-use crate::children::{Children, Ended, Group};
+use super::upstream_body::UpstreamBody;
+use super::{INTERNAL, set_duration, timed_error_response, tunnel};
+use crate::children::{Children, ExitStatus, Group};
 use crate::config::{Config, EXIT_WITH_STDIN, Fprocess, LogFormat, METRICS_PORT, PRIVATE_TMP};
 use crate::deadline::{Limit, Reason};
 use crate::duration::GoDuration;
@@ -45,13 +45,13 @@ const X_TIMEOUT: Name = Name::new("x-timeout");
 
 /// How often and for how long a starting server is probed. After the timeout the function is marked as ready anyway
 /// (of-watchdog does so immediately), because it may not listen until it is called.
-const START_POLL: Duration = Duration::from_millis(10);
-pub(super) const START_PATIENCE: Duration = Duration::from_secs(5);
+const START_POLL_INTERVAL: Duration = Duration::from_millis(10);
+pub(super) const START_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The running server process.
 pub(crate) struct Forked {
     pub(crate) group: Group,
-    pub(crate) when_ended: oneshot::Receiver<Ended>,
+    pub(crate) exit_receiver: oneshot::Receiver<ExitStatus>,
 }
 
 impl Forked {
@@ -61,13 +61,13 @@ impl Forked {
     /// If the program cannot be started.
     pub(crate) fn start(
         fprocess: &Fprocess,
-        last: Option<&str>,
+        extra_argument: Option<&str>,
         stdin: Stdio,
-        relaying: LogFormat,
+        log_format: LogFormat,
         children: &Rc<Children>,
     ) -> io::Result<Self> {
         let output = || {
-            if relaying.is_relayed() {
+            if log_format.is_relayed() {
                 Stdio::piped()
             } else {
                 Stdio::inherit()
@@ -78,10 +78,10 @@ impl Forked {
             fprocess.program,
             fprocess.arguments
         );
-        let (mut child, group, when_ended) = children.spawn(
+        let (mut child, group, exit_receiver) = children.spawn(
             Command::new(&fprocess.program)
                 .args(&fprocess.arguments)
-                .args(last)
+                .args(extra_argument)
                 .env_remove(EXIT_WITH_STDIN)
                 .env_remove(PRIVATE_TMP)
                 .env_remove(METRICS_PORT)
@@ -93,17 +93,17 @@ impl Forked {
             spawn_local(relay(
                 pipe::Receiver::from_owned_fd(OwnedFd::from(stdout))?,
                 Stream::Stdout,
-                relaying,
+                log_format,
             ));
         }
         if let Some(stderr) = child.stderr.take() {
             spawn_local(relay(
                 pipe::Receiver::from_owned_fd(OwnedFd::from(stderr))?,
                 Stream::Stderr,
-                relaying,
+                log_format,
             ));
         }
-        Ok(Self { group, when_ended })
+        Ok(Self { group, exit_receiver })
     }
 }
 
@@ -121,41 +121,41 @@ enum Failure {
     #[error("the function is not listening on {0}: {1}")]
     Unreachable(String, io::Error),
     #[error("the function did not respond: {0}")]
-    NoAnswer(String),
-    #[error("{}", Error::Encoded)]
+    NoResponse(String),
+    #[error("{}", Error::UnsupportedEncoding)]
     Encoded,
     #[error("the request body is incomplete: {0}")]
-    NoBody(String),
+    IncompleteBody(String),
     #[error("the request cannot be forwarded: {0}")]
     Unsendable(hyper::http::Error),
     #[error("the function took longer than {0}")]
-    TooLong(GoDuration),
+    TimedOut(GoDuration),
 }
 
 impl Failure {
     /// Converts the error of a request that `http1` sent, at least in part.
-    fn of_exchange(error: Error) -> Self {
+    fn from_exchange(error: Error) -> Self {
         // Use the same messages as for a request that hyper sends.
-        Self::NoAnswer(match error {
-            Error::Body(cause) => return Self::NoBody(cause.to_string()),
-            Error::Encoded => return Self::Encoded,
+        Self::NoResponse(match error {
+            Error::Body(cause) => return Self::IncompleteBody(cause.to_string()),
+            Error::UnsupportedEncoding => return Self::Encoded,
             Error::Closed | Error::Incomplete => "connection closed before message completed".to_owned(),
-            Error::Untouched | Error::Unanswered => "connection error".to_owned(),
+            Error::NotSent | Error::NoResponse => "connection error".to_owned(),
             Error::Invalid(_) => error.to_string(),
         })
     }
 
     /// Converts the error of a request that hyper sent.
-    fn of_hyper(error: &hyper::Error) -> Self {
+    fn from_hyper(error: &hyper::Error) -> Self {
         let cause = error.source().and_then(|cause| cause.downcast_ref());
         match cause {
-            Some(broken) => Self::of_body(broken),
-            None => Self::NoAnswer(error.to_string()),
+            Some(upload_error) => Self::from_upload(upload_error),
+            None => Self::NoResponse(error.to_string()),
         }
     }
 
-    fn of_body(error: &UploadError) -> Self {
-        Self::NoBody(error.to_string())
+    fn from_upload(error: &UploadError) -> Self {
+        Self::IncompleteBody(error.to_string())
     }
 }
 
@@ -173,19 +173,22 @@ impl Http {
 
     /// Waits until the server accepts connections, for at most [`START_TIMEOUT`].
     pub(crate) async fn started(&self) {
-        let patience = Instant::now() + START_PATIENCE;
+        let deadline = Instant::now() + START_TIMEOUT;
         loop {
-            let left = patience.saturating_duration_since(Instant::now());
-            let why = match timeout(left, self.pool.reach()).await {
+            let remaining = deadline.saturating_duration_since(Instant::now());
+            let error = match timeout(remaining, self.pool.open_stream()).await {
                 Ok(Ok(_)) => return,
-                Ok(Err(why)) => why,
+                Ok(Err(error)) => error,
                 Err(_) => io::ErrorKind::TimedOut.into(),
             };
-            if Instant::now() >= patience {
-                log!("The function is not listening on {} yet: {why}", self.authority());
+            if Instant::now() >= deadline {
+                log!(
+                    "The function is not listening on {} yet: {error}",
+                    self.authority()
+                );
                 return;
             }
-            sleep(START_POLL).await;
+            sleep(START_POLL_INTERVAL).await;
         }
     }
 
@@ -202,29 +205,29 @@ impl Http {
         let limit = time_limit(&request.head, self.exec_timeout);
         // For an event stream, the limit only applies to the headers. The body may last as long as the connection.
         let body_limit = limit.filter(|_| !wants_stream(&request.head));
-        let answered = match limit {
+        let result = match limit {
             Some(limit) => timeout(limit, self.send(&mut request, permit))
                 .await
-                .unwrap_or(Err(Failure::TooLong(GoDuration(limit)))),
+                .unwrap_or(Err(Failure::TimedOut(GoDuration(limit)))),
             None => self.send(&mut request, permit).await,
         };
-        match answered {
+        match result {
             Ok(mut response) => {
-                let is_switch = response.status == StatusCode::SWITCHING_PROTOCOLS;
-                keep_end_to_end(&mut response.headers, is_switch);
+                let is_upgrade = response.status == StatusCode::SWITCHING_PROTOCOLS;
+                keep_end_to_end(&mut response.headers, is_upgrade);
                 set_duration(&mut response.headers, started);
-                let limit =
-                    body_limit.and_then(|most| Limit::new(started, most, Reason::Server(GoDuration(most))));
+                let limit = body_limit
+                    .and_then(|duration| Limit::new(started, duration, Reason::Server(GoDuration(duration))));
                 response.map(|body| Content::Streamed { body, limit })
             }
-            Err(why) => {
-                log!("Upstream HTTP request error: {why}");
-                let status = match why {
-                    Failure::TooLong(_) => StatusCode::GATEWAY_TIMEOUT,
+            Err(error) => {
+                log!("Upstream HTTP request error: {error}");
+                let status = match error {
+                    Failure::TimedOut(_) => StatusCode::GATEWAY_TIMEOUT,
                     Failure::Encoded => StatusCode::BAD_GATEWAY,
                     _ => StatusCode::INTERNAL_SERVER_ERROR,
                 };
-                let mut response = failure(status, why, started);
+                let mut response = timed_error_response(status, error, started);
                 response.headers.append(INTERNAL, "of-watchdog");
                 response
             }
@@ -235,19 +238,23 @@ impl Http {
     ///
     /// A server may close an idle connection just as it is reused, and there is no way to know whether it processed the
     /// request. Only requests with a safe method and no body are therefore retried, and only once.
-    async fn send(&self, request: &mut Request, permit: &Permit) -> Result<Response<Reply>, Failure> {
-        let is_upgrade = asks_for_upgrade(&request.head.headers);
+    async fn send(&self, request: &mut Request, permit: &Permit) -> Result<Response<UpstreamBody>, Failure> {
+        let is_upgrade = is_upgrade_request(&request.head.headers);
         keep_end_to_end(&mut request.head.headers, is_upgrade);
         if self.buffer_requests && !request.body.is_end_stream() {
-            let whole = Box::pin((&mut request.body).collect()).await;
-            request.body = Upload::whole(whole.map_err(|error| Failure::of_body(&error))?.to_bytes());
+            let collected = Box::pin((&mut request.body).collect()).await;
+            request.body = Upload::buffered(
+                collected
+                    .map_err(|error| Failure::from_upload(&error))?
+                    .to_bytes(),
+            );
         }
         // `http1` sends only paths, and `OPTIONS *` has none.
         if is_upgrade || request.head.path() == "*" {
-            return Box::pin(self.send_apart(request, permit)).await;
+            return Box::pin(self.send_with_hyper(request, permit)).await;
         }
         let Request { head, body, .. } = request;
-        let is_harmless = matches!(
+        let is_safe = matches!(
             head.method,
             Method::GET | Method::HEAD | Method::OPTIONS | Method::TRACE
         ) && body.is_end_stream();
@@ -260,25 +267,29 @@ impl Http {
         };
         let mut idle = self.pool.take();
         loop {
-            let may_repeat = is_harmless && idle.is_some();
+            let may_retry = is_safe && idle.is_some();
             let mut lease = match idle.take() {
                 Some(lease) => lease,
-                None => self.reached(Box::pin(self.pool.connect()).await)?,
+                None => self.map_connect_error(Box::pin(self.pool.connect()).await)?,
             };
             match lease.connection().exchange(&head, body.take()).await {
                 Ok(response) => {
-                    let body = Reply::new(lease, self.write_timeout).map_err(Failure::of_exchange)?;
+                    let body =
+                        UpstreamBody::new(lease, self.write_timeout).map_err(Failure::from_exchange)?;
                     return Ok(response.map(|()| body));
                 }
-                Err(Error::Untouched | Error::Closed | Error::Unanswered | Error::Invalid(_))
-                    if may_repeat => {}
-                Err(error) => return Err(Failure::of_exchange(error)),
+                Err(Error::NotSent | Error::Closed | Error::NoResponse | Error::Invalid(_)) if may_retry => {}
+                Err(error) => return Err(Failure::from_exchange(error)),
             }
         }
     }
 
     /// Sends the request with hyper, over a dedicated connection.
-    async fn send_apart(&self, request: &mut Request, permit: &Permit) -> Result<Response<Reply>, Failure> {
+    async fn send_with_hyper(
+        &self,
+        request: &mut Request,
+        permit: &Permit,
+    ) -> Result<Response<UpstreamBody>, Failure> {
         let head = &request.head;
         let mut headers = head.headers.clone();
         headers.insert(HOST, self.host(head));
@@ -287,16 +298,16 @@ impl Http {
             .uri(&*self.path(head.escaped_target()));
         let mut outgoing = outgoing.body(request.body.take()).map_err(Failure::Unsendable)?;
         *outgoing.headers_mut() = headers.into();
-        let stream = self.reached(self.pool.reach().await)?;
-        let answered = tunnel::send(stream, outgoing, request.upgrade.take(), permit).await;
-        let mut response = answered.map_err(|error| Failure::of_hyper(&error))?;
+        let stream = self.map_connect_error(self.pool.open_stream().await)?;
+        let result = tunnel::send(stream, outgoing, request.upgrade.take(), permit).await;
+        let mut response = result.map_err(|error| Failure::from_hyper(&error))?;
         take_transfer_encoding(&mut response.headers, &request.head.method, response.status)
-            .map_err(Failure::of_exchange)?;
+            .map_err(Failure::from_exchange)?;
         Ok(response)
     }
 
-    fn reached<T>(&self, connected: io::Result<T>) -> Result<T, Failure> {
-        connected.map_err(|error| Failure::Unreachable(self.authority(), error))
+    fn map_connect_error<T>(&self, result: io::Result<T>) -> Result<T, Failure> {
+        result.map_err(|error| Failure::Unreachable(self.authority(), error))
     }
 
     /// Prefixes a request's path and query with the server's base path.
@@ -317,11 +328,11 @@ impl Http {
 
 /// Returns the shorter of `exec_timeout` and the caller's `X-Timeout`, ignoring a zero or invalid header.
 pub(super) fn time_limit(head: &Head, exec_timeout: Option<Duration>) -> Option<Duration> {
-    let asked = head.text(X_TIMEOUT).and_then(text::duration::parse);
-    let asked = asked.filter(|limit| !limit.is_zero());
-    match (asked, exec_timeout) {
-        (Some(asked), Some(most)) => Some(asked.min(most)),
-        (asked, most) => asked.or(most),
+    let requested = head.text(X_TIMEOUT).and_then(text::duration::parse);
+    let requested = requested.filter(|limit| !limit.is_zero());
+    match (requested, exec_timeout) {
+        (Some(requested), Some(max)) => Some(requested.min(max)),
+        (requested, max) => requested.or(max),
     }
 }
 
@@ -332,8 +343,8 @@ fn wants_stream(head: &Head) -> bool {
 }
 
 /// Whether the request has both `Connection: Upgrade` and an `Upgrade` header.
-fn asks_for_upgrade(headers: &Headers) -> bool {
-    headers.contains(UPGRADE) && headers.has_word(CONNECTION, "upgrade")
+fn is_upgrade_request(headers: &Headers) -> bool {
+    headers.contains(UPGRADE) && headers.has_token(CONNECTION, "upgrade")
 }
 
 /// Removes hop-by-hop headers and `Expect`, which the watchdog handles itself. Keeps `Proxy-Authorization`, because it
@@ -343,12 +354,12 @@ pub(super) fn keep_end_to_end(headers: &mut Headers, keep_upgrade: bool) {
     headers.remove_hop_by_hop();
     headers.remove(&[EXPECT]);
     let Some(before) = before else { return };
-    for value in before.all(PROXY_AUTHORIZATION) {
+    for value in before.get_all(PROXY_AUTHORIZATION) {
         headers.append(PROXY_AUTHORIZATION, value);
     }
     if keep_upgrade {
         before
-            .all(UPGRADE)
+            .get_all(UPGRADE)
             .for_each(|value| headers.append(UPGRADE, value));
         headers.append(CONNECTION, "upgrade");
     }
@@ -396,7 +407,7 @@ mod tests {
     #[test]
     fn the_headers_of_an_upgrade_request_can_be_kept() {
         let mut headers = headers(&[("connection", "keep-alive, Upgrade"), ("upgrade", "websocket")]);
-        assert!(asks_for_upgrade(&headers));
+        assert!(is_upgrade_request(&headers));
 
         keep_end_to_end(&mut headers, true);
 
@@ -406,24 +417,24 @@ mod tests {
 
     #[test]
     fn an_upgrade_header_alone_is_not_an_upgrade_request() {
-        assert!(!asks_for_upgrade(&headers(&[("upgrade", "h2c")])));
+        assert!(!is_upgrade_request(&headers(&[("upgrade", "h2c")])));
     }
 
     #[test]
     fn x_timeout_can_shorten_but_not_extend_the_limit() {
         let seconds = |seconds| Some(Duration::from_secs(seconds));
 
-        let asked = |text| head(&[("x-timeout", text)]);
-        assert_eq!(time_limit(&asked("2s"), seconds(10)), seconds(2));
-        assert_eq!(time_limit(&asked("20s"), seconds(10)), seconds(10));
+        let with_timeout = |text| head(&[("x-timeout", text)]);
+        assert_eq!(time_limit(&with_timeout("2s"), seconds(10)), seconds(2));
+        assert_eq!(time_limit(&with_timeout("20s"), seconds(10)), seconds(10));
         for unusable in ["soon", "0", "0s", "-1s", ""] {
             assert_eq!(
-                time_limit(&asked(unusable), seconds(10)),
+                time_limit(&with_timeout(unusable), seconds(10)),
                 seconds(10),
                 "{unusable}"
             );
         }
-        assert_eq!(time_limit(&asked("2s"), None), seconds(2));
+        assert_eq!(time_limit(&with_timeout("2s"), None), seconds(2));
         assert_eq!(time_limit(&head(&[]), None), None);
     }
 }

@@ -36,9 +36,14 @@ const TYPES: [(&str, &str); 29] = [
 ];
 
 /// Returns the content type for a file's extension.
-pub(super) fn of(path: &Path) -> &'static str {
-    let end = path.extension().and_then(|end| end.to_str()).unwrap_or_default();
-    let known = TYPES.iter().find(|(known, _)| known.eq_ignore_ascii_case(end));
+pub(super) fn content_type(path: &Path) -> &'static str {
+    let extension = path
+        .extension()
+        .and_then(|extension| extension.to_str())
+        .unwrap_or_default();
+    let known = TYPES
+        .iter()
+        .find(|(known, _)| known.eq_ignore_ascii_case(extension));
     known.map_or("application/octet-stream", |(_, kind)| kind)
 }
 
@@ -56,7 +61,7 @@ mod tests {
             ("LICENSE", "application/octet-stream"),
             (".html", "application/octet-stream"),
         ] {
-            assert_eq!(of(Path::new(name)), expected, "{name}");
+            assert_eq!(content_type(Path::new(name)), expected, "{name}");
         }
     }
 }

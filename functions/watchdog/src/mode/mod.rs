@@ -26,11 +26,11 @@ use http1::name::CONTENT_TYPE;
 use http1::{Headers, Name, Response};
 use hyper::StatusCode;
 
-pub(crate) use self::buffered::BufferedAnswer;
+pub(crate) use self::buffered::BufferedResponse;
 pub(crate) use self::http::Forked;
 pub(crate) use self::source::jobs::verify_item;
 pub(crate) use self::streaming::Output;
-pub(crate) use self::upstream_body::Reply;
+pub(crate) use self::upstream_body::UpstreamBody;
 use crate::children::Children;
 use crate::config::{Config, Mode};
 use crate::deadline::Deadline;
@@ -70,7 +70,7 @@ impl Runner {
                 upstream,
                 buffer_requests,
             } => {
-                let forked = Forked::start(fprocess, None, Stdio::null(), config.relaying, children)?;
+                let forked = Forked::start(fprocess, None, Stdio::null(), config.log_format, children)?;
                 let http = http::Http::new(config, upstream.clone(), *buffer_requests);
                 return Ok((Self::Http(http), Some(forked)));
             }
@@ -112,15 +112,15 @@ fn set_duration(headers: &mut Headers, started: Instant) {
 }
 
 /// Builds a plain-text error response with `X-Duration-Seconds`.
-fn failure(status: StatusCode, why: impl Display, started: Instant) -> Response<Content> {
-    let mut response = failed_with(status, why);
+fn timed_error_response(status: StatusCode, message: impl Display, started: Instant) -> Response<Content> {
+    let mut response = error_response(status, message);
     set_duration(&mut response.headers, started);
     response
 }
 
 /// Builds a plain-text error response.
-fn failed_with(status: StatusCode, why: impl Display) -> Response<Content> {
-    let mut response = Response::new(status, Content::text(format!("{why}\n")));
+fn error_response(status: StatusCode, message: impl Display) -> Response<Content> {
+    let mut response = Response::new(status, Content::text(format!("{message}\n")));
     response.headers.append(CONTENT_TYPE, "text/plain; charset=utf-8");
     response
 }

@@ -10,18 +10,18 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use dns::Names;
+use dns::Resolver;
 use http1::client::{Connection, HeadLimit, Trust};
 use tokio::net::TcpStream;
 use tokio::task::spawn_local;
 
-use crate::server::{MOST_HEADER_BYTES, MOST_HEADERS};
+use crate::server::{MAX_HEADER_BYTES, MAX_HEADERS};
 use crate::upload::Upload;
 use crate::upstream::Host;
 
 const HEAD_LIMIT: HeadLimit = HeadLimit {
-    bytes: MOST_HEADER_BYTES,
-    headers: MOST_HEADERS,
+    bytes: MAX_HEADER_BYTES,
+    headers: MAX_HEADERS,
 };
 
 /// A connection to the server. It is always boxed, because it is moved often.
@@ -29,28 +29,28 @@ type Link = Connection<TcpStream, Upload>;
 
 /// How long an idle connection is kept. This is shorter than any known server's keep-alive time (2 s for gunicorn),
 /// because a request is lost if the server closes the connection as it is sent.
-const IDLE: Duration = Duration::from_secs(1);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The maximum number of idle connections. It is high so that successive bursts of calls do not have to reconnect,
 /// which is cheap because idle connections expire after a second.
-const MOST_IDLE: usize = 512;
+const MAX_IDLE: usize = 512;
 
 /// How long resolved addresses are cached. A starting server is probed every few milliseconds, and a burst opens many
 /// connections at once.
-const NAME_LIFE: Duration = Duration::from_secs(2);
+const DNS_CACHE_TTL: Duration = Duration::from_secs(2);
 
 /// The maximum wait for a DNS server. `resolv.conf` may set a shorter one.
-const PATIENCE: Duration = Duration::from_secs(30);
+const DNS_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) struct Pool {
     host: Host,
     port: u16,
-    names: Names,
+    resolver: Resolver,
     trust: Arc<Trust>,
-    looked_up: RefCell<Option<(Instant, Vec<IpAddr>)>>,
+    dns_cache: RefCell<Option<(Instant, Vec<IpAddr>)>>,
     idle: RefCell<Vec<Idle>>,
     /// Whether the [`sweep`] task is running, so that only one is started.
-    swept: Cell<bool>,
+    is_sweeping: Cell<bool>,
 }
 
 struct Idle {
@@ -91,11 +91,11 @@ impl Pool {
         Self {
             host,
             port,
-            names: Names::of_system(PATIENCE),
+            resolver: Resolver::system(DNS_TIMEOUT),
             trust: Arc::default(),
-            looked_up: RefCell::default(),
+            dns_cache: RefCell::default(),
             idle: RefCell::default(),
-            swept: Cell::default(),
+            is_sweeping: Cell::default(),
         }
     }
 
@@ -110,7 +110,7 @@ impl Pool {
     pub(super) fn take(self: &Rc<Self>) -> Option<Lease> {
         let mut idle = self.idle.borrow_mut();
         // The list is sorted by age, so stop at the first expired connection.
-        while let Some(mut last) = idle.pop_if(|last| last.since.elapsed() < IDLE) {
+        while let Some(mut last) = idle.pop_if(|last| last.since.elapsed() < IDLE_TIMEOUT) {
             if last.link.is_reusable(|stream| stream) {
                 return Some(self.lease(last.link));
             }
@@ -121,11 +121,11 @@ impl Pool {
     /// Returns a connection to the pool.
     fn put(self: &Rc<Self>, link: Box<Link>) {
         let mut idle = self.idle.borrow_mut();
-        if idle.len() >= MOST_IDLE {
+        if idle.len() >= MAX_IDLE {
             // Evict the oldest connection rather than the new one, because the oldest may already have expired.
             idle.remove(0);
         }
-        if !self.swept.replace(true) {
+        if !self.is_sweeping.replace(true) {
             spawn_local(sweep(self.clone()));
         }
         idle.push(Idle {
@@ -139,7 +139,7 @@ impl Pool {
     /// # Errors
     /// If the server is not listening, or its name cannot be resolved.
     pub(super) async fn connect(self: &Rc<Self>) -> io::Result<Lease> {
-        let link = Connection::with_trust(self.reach().await?, HEAD_LIMIT, self.trust.clone());
+        let link = Connection::with_trust(self.open_stream().await?, HEAD_LIMIT, self.trust.clone());
         Ok(self.lease(Box::new(link)))
     }
 
@@ -147,19 +147,19 @@ impl Pool {
     ///
     /// # Errors
     /// See [`Self::connect`].
-    pub(super) async fn reach(&self) -> io::Result<TcpStream> {
+    pub(super) async fn open_stream(&self) -> io::Result<TcpStream> {
         let stream = match &self.host {
-            Host::Addresses(hosts) => TcpStream::connect(self.at(hosts).as_slice()).await,
+            Host::Addresses(hosts) => TcpStream::connect(self.socket_addresses(hosts).as_slice()).await,
             Host::Name(name) => {
                 let hosts = self.look_up(name).await?;
-                TcpStream::connect(self.at(&hosts).as_slice()).await
+                TcpStream::connect(self.socket_addresses(&hosts).as_slice()).await
             }
         }?;
         stream.set_nodelay(true)?;
         Ok(stream)
     }
 
-    fn at(&self, hosts: &[IpAddr]) -> Vec<SocketAddr> {
+    fn socket_addresses(&self, hosts: &[IpAddr]) -> Vec<SocketAddr> {
         hosts
             .iter()
             .map(|host| SocketAddr::new(*host, self.port))
@@ -167,13 +167,13 @@ impl Pool {
     }
 
     async fn look_up(&self, name: &str) -> io::Result<Vec<IpAddr>> {
-        if let Some((when, hosts)) = &*self.looked_up.borrow()
-            && when.elapsed() < NAME_LIFE
+        if let Some((resolved_at, hosts)) = &*self.dns_cache.borrow()
+            && resolved_at.elapsed() < DNS_CACHE_TTL
         {
             return Ok(hosts.clone());
         }
-        let hosts = self.names.addresses(name).await?;
-        *self.looked_up.borrow_mut() = Some((Instant::now(), hosts.clone()));
+        let hosts = self.resolver.addresses(name).await?;
+        *self.dns_cache.borrow_mut() = Some((Instant::now(), hosts.clone()));
         Ok(hosts)
     }
 }
@@ -181,13 +181,13 @@ impl Pool {
 /// Closes expired connections. Exits once the pool is empty, so that an idle watchdog uses no CPU.
 async fn sweep(pool: Rc<Pool>) {
     loop {
-        tokio::time::sleep(IDLE).await;
+        tokio::time::sleep(IDLE_TIMEOUT).await;
         let mut idle = pool.idle.borrow_mut();
-        idle.retain_mut(|one| one.link.is_quiet() && one.since.elapsed() < IDLE);
+        idle.retain_mut(|entry| entry.link.is_healthy() && entry.since.elapsed() < IDLE_TIMEOUT);
         if idle.is_empty() {
             // Also release the list's capacity.
             *idle = Vec::new();
-            pool.swept.set(false);
+            pool.is_sweeping.set(false);
             return;
         }
     }

@@ -8,16 +8,16 @@ pub(super) enum Range {
     /// An inclusive byte range.
     Part { first: u64, last: u64 },
     /// The range starts beyond the end of the content.
-    Outside,
+    Unsatisfiable,
 }
 
 impl Range {
     /// Parses `bytes=0-99`, `bytes=100-` or `bytes=-50` for content of `length` bytes.
     pub(super) fn parse(text: &str, length: u64) -> Self {
-        Self::single(text, length).unwrap_or(Self::Whole)
+        Self::parse_single(text, length).unwrap_or(Self::Whole)
     }
 
-    fn single(text: &str, length: u64) -> Option<Self> {
+    fn parse_single(text: &str, length: u64) -> Option<Self> {
         let (first, last) = text.strip_prefix("bytes=")?.trim().split_once('-')?;
         if length == 0 {
             return None;
@@ -26,7 +26,7 @@ impl Range {
         if first.is_empty() {
             let count: u64 = last.parse().ok()?;
             return Some(match count {
-                0 => Self::Outside,
+                0 => Self::Unsatisfiable,
                 count => Self::Part {
                     first: length.saturating_sub(count),
                     last: last_byte,
@@ -42,7 +42,7 @@ impl Range {
             return None;
         }
         Some(if first > last_byte {
-            Self::Outside
+            Self::Unsatisfiable
         } else {
             Self::Part {
                 first,
@@ -66,8 +66,8 @@ mod tests {
             ("bytes=10-1000", part(10, 99)),
             ("bytes=-10", part(90, 99)),
             ("bytes=-1000", part(0, 99)),
-            ("bytes=100-", Range::Outside),
-            ("bytes=-0", Range::Outside),
+            ("bytes=100-", Range::Unsatisfiable),
+            ("bytes=-0", Range::Unsatisfiable),
             ("bytes=0-1,5-6", Range::Whole),
             ("bytes=5-4", Range::Whole),
             ("bytes=x-", Range::Whole),

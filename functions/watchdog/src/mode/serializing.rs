@@ -12,10 +12,10 @@ use tokio::io::AsyncReadExt;
 use tokio::net::unix::pipe;
 use tokio::sync::oneshot;
 
-use super::buffered::{BufferBudget, BufferError, BufferedAnswer};
+use super::buffered::{BufferBudget, BufferError, BufferedResponse};
 use super::fork::{Failure, Fork, Running};
-use super::{failure, set_duration};
-use crate::children::{Children, Ended, Group};
+use super::{set_duration, timed_error_response};
+use crate::children::{Children, ExitStatus, Group};
 use crate::config::{Config, Fprocess};
 use crate::duration::GoDuration;
 use crate::log::{HumanSize, log};
@@ -24,19 +24,19 @@ use crate::response::Content;
 
 /// The initial and maximum size of the output buffer. Most responses are small, and a pipe holds 64 KiB. Longer output
 /// goes to a [`BufferedResponse`].
-const FIRST: usize = 4 * 1024;
-const LARGEST: usize = 64 * 1024;
+const INITIAL_BUFFER_SIZE: usize = 4 * 1024;
+const MAX_BUFFER_SIZE: usize = 64 * 1024;
 
 pub(crate) struct Serializing {
     fork: Fork,
-    room: Rc<BufferBudget>,
+    budget: Rc<BufferBudget>,
 }
 
 impl Serializing {
     pub(crate) fn new(config: &Config, fprocess: &Fprocess, children: Rc<Children>) -> Self {
         Self {
             fork: Fork::new(config, fprocess, children),
-            room: BufferBudget::of_machine(),
+            budget: BufferBudget::for_system(),
         }
     }
 
@@ -48,13 +48,13 @@ impl Serializing {
                 set_duration(&mut response.headers, started);
                 response
             }
-            Err(why) => {
-                log!("Function failed: {why}");
-                let status = match why {
-                    Failure::NoBody => StatusCode::REQUEST_TIMEOUT,
+            Err(error) => {
+                log!("Function failed: {error}");
+                let status = match error {
+                    Failure::IncompleteBody => StatusCode::REQUEST_TIMEOUT,
                     _ => StatusCode::INTERNAL_SERVER_ERROR,
                 };
-                failure(status, why, started)
+                timed_error_response(status, error, started)
             }
         }
     }
@@ -64,21 +64,21 @@ impl Serializing {
         let Running {
             stdout,
             group,
-            when_ended,
-            body_broke,
+            exit_receiver,
+            upload_failed,
             ..
         } = self.fork.start(request)?;
-        let finished = self.finish(stdout, group, when_ended);
-        let (content, ended) = match self.fork.exec_timeout {
+        let finished = self.finish(stdout, group, exit_receiver);
+        let (content, status) = match self.fork.exec_timeout {
             Some(limit) => tokio::time::timeout(limit, finished)
                 .await
-                .map_err(|_| Failure::TooLong(GoDuration(limit)))??,
+                .map_err(|_| Failure::TimedOut(GoDuration(limit)))??,
             None => finished.await?,
         };
-        match ended {
-            _ if body_broke.get() => Err(Failure::NoBody),
-            ended if ended.well() => Ok(content),
-            ended => Err(Failure::Ended(ended)),
+        match status {
+            _ if upload_failed.get() => Err(Failure::IncompleteBody),
+            status if status.is_success() => Ok(content),
+            status => Err(Failure::Exited(status)),
         }
     }
 
@@ -87,51 +87,51 @@ impl Serializing {
         &self,
         stdout: pipe::Receiver,
         group: Group,
-        when_ended: oneshot::Receiver<Ended>,
-    ) -> Result<(Content, Ended), Failure> {
+        exit_receiver: oneshot::Receiver<ExitStatus>,
+    ) -> Result<(Content, ExitStatus), Failure> {
         let content = self.collect(stdout).await?;
-        let ended = when_ended.await;
-        let ended = ended.map_err(|lost| Failure::Unreadable(io::Error::other(lost)))?;
-        group.let_be();
-        Ok((content, ended))
+        let status = exit_receiver.await;
+        let status = status.map_err(|error| Failure::Unreadable(io::Error::other(error)))?;
+        group.detach();
+        Ok((content, status))
     }
 
     /// Reads all output, spilling it to an in-memory file if it is large.
     async fn collect(&self, mut stdout: pipe::Receiver) -> Result<Content, Failure> {
-        let mut piece = BytesMut::with_capacity(FIRST);
-        let mut held = None;
+        let mut chunk = BytesMut::with_capacity(INITIAL_BUFFER_SIZE);
+        let mut buffered = None;
         loop {
-            let read = stdout.read_buf(&mut piece).await.map_err(Failure::Unreadable)?;
+            let read = stdout.read_buf(&mut chunk).await.map_err(Failure::Unreadable)?;
             if read == 0 {
                 break;
             }
-            if piece.len() < piece.capacity() {
+            if chunk.len() < chunk.capacity() {
                 continue;
             }
-            if piece.len() < LARGEST {
-                piece.reserve(LARGEST - piece.len());
+            if chunk.len() < MAX_BUFFER_SIZE {
+                chunk.reserve(MAX_BUFFER_SIZE - chunk.len());
                 continue;
             }
-            self.hold(&mut held, &piece)?;
-            piece.clear();
+            self.spill(&mut buffered, &chunk)?;
+            chunk.clear();
         }
-        if held.is_some() {
-            self.hold(&mut held, &piece)?;
+        if buffered.is_some() {
+            self.spill(&mut buffered, &chunk)?;
         }
-        Ok(match held {
-            Some(held) => Content::BufferedAnswer(held.finished().map_err(Failure::BufferError)?),
-            None => Content::Whole(piece.freeze()),
+        Ok(match buffered {
+            Some(buffered) => Content::Buffered(buffered.finish().map_err(Failure::BufferError)?),
+            None => Content::Whole(chunk.freeze()),
         })
     }
 
-    fn hold(&self, held: &mut Option<BufferedAnswer>, piece: &[u8]) -> Result<(), Failure> {
-        let held = match held {
-            Some(held) => held,
-            None => held.insert(BufferedAnswer::new(&self.room).map_err(Failure::BufferError)?),
+    fn spill(&self, buffered: &mut Option<BufferedResponse>, chunk: &[u8]) -> Result<(), Failure> {
+        let buffered = match buffered {
+            Some(buffered) => buffered,
+            None => buffered.insert(BufferedResponse::new(&self.budget).map_err(Failure::BufferError)?),
         };
-        held.add(piece).map_err(|why| match why {
-            BufferError::Full(most) => Failure::TooMuch(HumanSize(most)),
-            why @ BufferError::NoFile(_) => Failure::BufferError(why),
+        buffered.append(chunk).map_err(|error| match error {
+            BufferError::Full(limit) => Failure::OutputTooLarge(HumanSize(limit)),
+            error @ BufferError::NoFile(_) => Failure::BufferError(error),
         })
     }
 }

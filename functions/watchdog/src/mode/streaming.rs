@@ -17,8 +17,8 @@ use http1::name::CONTENT_TYPE;
 use hyper::{Method, StatusCode};
 use tokio::time::timeout;
 
-use super::failure;
 use super::fork::{Failure, Fork, Running};
+use super::timed_error_response;
 use crate::children::Children;
 use crate::config::{Config, Fprocess};
 use crate::deadline::{Limit, Reason};
@@ -28,7 +28,7 @@ use crate::request::Request;
 use crate::response::Content;
 
 /// The maximum chunk size. A new buffer is allocated when less than an eighth of this is left.
-const PIECE: usize = 16 * 1024;
+const CHUNK_SIZE: usize = 16 * 1024;
 
 pub(crate) struct Streaming {
     fork: Fork,
@@ -45,15 +45,15 @@ impl Streaming {
         let wants_body = request.head.method != Method::HEAD;
         let mut running = match self.fork.start(request) {
             Ok(running) => running,
-            Err(why) => {
-                log!("Function failed: {why}");
-                return failure(StatusCode::INTERNAL_SERVER_ERROR, why, started);
+            Err(error) => {
+                log!("Function failed: {error}");
+                return timed_error_response(StatusCode::INTERNAL_SERVER_ERROR, error, started);
             }
         };
-        let when_body_begins = running.when_body_begins.take();
+        let upload_started = running.upload_started.take();
         let limit = self.fork.exec_timeout;
         // `Duration::MAX` acts as no limit.
-        let most = limit.unwrap_or(Duration::MAX);
+        let max_duration = limit.unwrap_or(Duration::MAX);
         let mut output = Box::new(Output {
             running: Some(running),
             buffer: BytesMut::new(),
@@ -63,18 +63,18 @@ impl Streaming {
         });
         if !wants_body {
             // The body of a HEAD response is never polled, so drain the output here to let the process finish.
-            let all = async { while poll_fn(|context| output.poll_piece(context)).await.is_some() {} };
-            if timeout(most, all).await.is_err() {
-                output.fail(&Failure::TooLong(GoDuration(most)));
+            let drain = async { while poll_fn(|context| output.poll_chunk(context)).await.is_some() {} };
+            if timeout(max_duration, drain).await.is_err() {
+                output.fail(&Failure::TimedOut(GoDuration(max_duration)));
             }
-        } else if let Some(begins) = when_body_begins {
+        } else if let Some(receiver) = upload_started {
             // Delay the headers, because `100 Continue` cannot be sent after them. On a timeout, the connection aborts
             // the response.
-            let said = poll_fn(|context| output.poll_said(context));
+            let readable = poll_fn(|context| output.poll_readable(context));
             let either = async {
-                tokio::select! { _ = begins => {}, () = said => {} }
+                tokio::select! { _ = receiver => {}, () = readable => {} }
             };
-            _ = timeout(most, either).await;
+            _ = timeout(max_duration, either).await;
         }
         let mut response = Response::new(StatusCode::OK, Content::Output(output));
         response.headers.append(CONTENT_TYPE, &self.fork.content_type);
@@ -95,7 +95,7 @@ pub(crate) struct Output {
 
 impl Output {
     /// Polls for the next chunk. Yields `None` at the end of the output or after a failure.
-    pub(crate) fn poll_piece(&mut self, context: &mut Context<'_>) -> Poll<Option<Bytes>> {
+    pub(crate) fn poll_chunk(&mut self, context: &mut Context<'_>) -> Poll<Option<Bytes>> {
         let Some(running) = &mut self.running else {
             return Poll::Ready(None);
         };
@@ -105,34 +105,34 @@ impl Output {
             &mut self.reading,
             context
         )) {
-            Ok(Some(piece)) => return Poll::Ready(Some(piece)),
+            Ok(Some(chunk)) => return Poll::Ready(Some(chunk)),
             Ok(None) => {
                 if let Some(running) = self.running.take() {
-                    running.group.let_be();
+                    running.group.detach();
                 }
             }
-            Err(why) => self.fail(&why),
+            Err(error) => self.fail(&error),
         }
         Poll::Ready(None)
     }
 
     /// Resolves when the process has written something, or its output has ended.
-    fn poll_said(&mut self, context: &mut Context<'_>) -> Poll<()> {
+    fn poll_readable(&mut self, context: &mut Context<'_>) -> Poll<()> {
         match &self.running {
             Some(running) => running.stdout.poll_read_ready(context).map(drop),
             None => Poll::Ready(()),
         }
     }
 
-    fn fail(&mut self, why: &Failure) {
-        log!("Function failed: {why}");
+    fn fail(&mut self, error: &Failure) {
+        log!("Function failed: {error}");
         self.failed = true;
         self.running = None;
     }
 
     /// Returns the time limit while the process is still running.
     pub(crate) fn limit(&self) -> Option<Limit> {
-        self.limit.filter(|_| !self.is_over())
+        self.limit.filter(|_| !self.is_finished())
     }
 
     fn poll_running(
@@ -143,8 +143,8 @@ impl Output {
     ) -> Poll<Result<Option<Bytes>, Failure>> {
         while *reading {
             ready!(running.stdout.poll_read_ready(context)).map_err(Failure::Unreadable)?;
-            if buffer.capacity() < PIECE / 8 {
-                *buffer = BytesMut::with_capacity(PIECE);
+            if buffer.capacity() < CHUNK_SIZE / 8 {
+                *buffer = BytesMut::with_capacity(CHUNK_SIZE);
             }
             match running.stdout.try_read_buf(buffer) {
                 Ok(0) => *reading = false,
@@ -153,17 +153,17 @@ impl Output {
                 Err(error) => return Poll::Ready(Err(Failure::Unreadable(error))),
             }
         }
-        let ended = ready!(Pin::new(&mut running.when_ended).poll(context));
-        let ended = ended.map_err(|lost| Failure::Unreadable(io::Error::other(lost)))?;
-        Poll::Ready(match ended {
-            _ if running.body_broke.get() => Err(Failure::NoBody),
-            ended if ended.well() => Ok(None),
-            ended => Err(Failure::Ended(ended)),
+        let status = ready!(Pin::new(&mut running.exit_receiver).poll(context));
+        let status = status.map_err(|error| Failure::Unreadable(io::Error::other(error)))?;
+        Poll::Ready(match status {
+            _ if running.upload_failed.get() => Err(Failure::IncompleteBody),
+            status if status.is_success() => Ok(None),
+            status => Err(Failure::Exited(status)),
         })
     }
 
     /// Whether the output is complete.
-    pub(crate) fn is_over(&self) -> bool {
+    pub(crate) fn is_finished(&self) -> bool {
         self.running.is_none()
     }
 

@@ -9,9 +9,9 @@ use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 use tokio::task::spawn_local;
 
-use super::upstream_body::Reply;
+use super::upstream_body::UpstreamBody;
 use crate::limit::Permit;
-use crate::server::{MOST_HEADER_BYTES, MOST_HEADERS};
+use crate::server::{MAX_HEADER_BYTES, MAX_HEADERS};
 use crate::upload::Upload;
 
 /// Sends the request on `stream`, and waits for the response headers.
@@ -20,10 +20,10 @@ pub(super) async fn send(
     request: hyper::Request<Upload>,
     caller: Option<OnUpgrade>,
     permit: &Permit,
-) -> hyper::Result<Response<Reply>> {
+) -> hyper::Result<Response<UpstreamBody>> {
     let (mut sender, connection) = Builder::new()
-        .max_headers(MOST_HEADERS)
-        .max_buf_size(MOST_HEADER_BYTES)
+        .max_headers(MAX_HEADERS)
+        .max_buf_size(MAX_HEADER_BYTES)
         .handshake(TokioIo::new(stream))
         .await?;
     // Connection errors are reported through `send_request`.
@@ -32,7 +32,7 @@ pub(super) async fn send(
     if let (Some(caller), StatusCode::SWITCHING_PROTOCOLS) = (caller, response.status()) {
         spawn_local(tunnel(caller, hyper::upgrade::on(&mut response), permit.share()));
     }
-    Ok(response.map(Reply::Apart).into())
+    Ok(response.map(UpstreamBody::Hyper).into())
 }
 
 /// Copies bytes in both directions until either side closes. The tunnel counts as an in-flight call until then.

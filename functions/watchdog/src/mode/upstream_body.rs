@@ -17,21 +17,21 @@ use tokio::time::timeout;
 use super::pool::Lease;
 
 /// A response body from the function's server. Dropping it early closes its connection.
-pub(crate) enum Reply {
+pub(crate) enum UpstreamBody {
     /// The whole request has been sent.
     Direct(Lease),
     /// The response started before the request was fully sent. A task sends the rest, because a caller may not read
     /// until it has sent everything.
     Early {
         /// `None` marks the end of the body. If the channel closes without it, the response was interrupted.
-        pieces: mpsc::Receiver<Option<Bytes>>,
-        left: Option<u64>,
+        chunks: mpsc::Receiver<Option<Bytes>>,
+        remaining: Option<u64>,
     },
     /// The body arrives on a dedicated connection driven by hyper.
-    Apart(Incoming),
+    Hyper(Incoming),
 }
 
-impl Reply {
+impl UpstreamBody {
     /// Creates the body for the response whose headers `lease` has just read.
     pub(super) fn new(mut lease: Lease, write_timeout: Duration) -> Result<Self, Error> {
         let connection = lease.connection();
@@ -41,18 +41,18 @@ impl Reply {
         {
             return Ok(Self::Direct(lease));
         }
-        let left = connection.remaining();
-        let (sender, pieces) = mpsc::channel(1);
+        let remaining = connection.remaining();
+        let (sender, chunks) = mpsc::channel(1);
         spawn_local(send_and_receive(lease, sender, write_timeout));
-        Ok(Self::Early { pieces, left })
+        Ok(Self::Early { chunks, remaining })
     }
 
     /// Returns the number of bytes left, if known.
-    fn left(&self) -> Option<u64> {
+    fn remaining(&self) -> Option<u64> {
         match self {
             Self::Direct(lease) => lease.remaining(),
-            Self::Early { left, .. } => *left,
-            Self::Apart(body) => body.size_hint().exact(),
+            Self::Early { remaining: left, .. } => *left,
+            Self::Hyper(body) => body.size_hint().exact(),
         }
     }
 }
@@ -61,28 +61,28 @@ impl Reply {
 /// to `write_timeout` after the response ends.
 async fn send_and_receive(
     mut lease: Lease,
-    pieces: mpsc::Sender<Option<Bytes>>,
+    chunks: mpsc::Sender<Option<Bytes>>,
     write_timeout: Duration,
 ) -> Option<()> {
     let connection = lease.connection();
     while connection.remaining() != Some(0) {
-        let room = tokio::select! {
+        let permit = tokio::select! {
             biased;
-            room = pieces.reserve() => room.ok()?,
+            permit = chunks.reserve() => permit.ok()?,
             Err(_) = poll_fn(|context| connection.poll_sent(context)) => return None,
         };
         tokio::select! {
             biased;
-            piece = poll_fn(|context| connection.poll_data(context)) => room.send(piece.ok()?),
-            () = pieces.closed() => return None,
+            chunk = poll_fn(|context| connection.poll_data(context)) => permit.send(chunk.ok()?),
+            () = chunks.closed() => return None,
         }
     }
     let sent = timeout(write_timeout, poll_fn(|context| connection.poll_sent(context)));
-    let (_, sent) = tokio::join!(pieces.send(None), sent);
+    let (_, sent) = tokio::join!(chunks.send(None), sent);
     sent.ok()?.ok()
 }
 
-impl Body for Reply {
+impl Body for UpstreamBody {
     type Data = Bytes;
     type Error = BoxError;
 
@@ -90,26 +90,26 @@ impl Body for Reply {
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, BoxError>>> {
-        let piece = match self.get_mut() {
+        let chunk = match self.get_mut() {
             Self::Direct(lease) => ready!(lease.connection().poll_data(context))?,
-            Self::Early { pieces, left } => {
-                let piece = ready!(pieces.poll_recv(context)).ok_or(Error::Incomplete)?;
-                *left = match &piece {
-                    Some(piece) => left.map(|left| left - piece.len() as u64),
+            Self::Early { chunks, remaining } => {
+                let chunk = ready!(chunks.poll_recv(context)).ok_or(Error::Incomplete)?;
+                *remaining = match &chunk {
+                    Some(chunk) => remaining.map(|remaining| remaining - chunk.len() as u64),
                     None => Some(0),
                 };
-                piece
+                chunk
             }
-            Self::Apart(body) => return Pin::new(body).poll_frame(context).map_err(Into::into),
+            Self::Hyper(body) => return Pin::new(body).poll_frame(context).map_err(Into::into),
         };
-        Poll::Ready(piece.map(Frame::data).map(Ok))
+        Poll::Ready(chunk.map(Frame::data).map(Ok))
     }
 
     fn is_end_stream(&self) -> bool {
-        self.left() == Some(0)
+        self.remaining() == Some(0)
     }
 
     fn size_hint(&self) -> SizeHint {
-        self.left().map(SizeHint::with_exact).unwrap_or_default()
+        self.remaining().map(SizeHint::with_exact).unwrap_or_default()
     }
 }

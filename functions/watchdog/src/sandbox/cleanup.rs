@@ -15,7 +15,7 @@ use crate::scratch;
 const WRITABLE: [&str; 3] = ["/tmp", "/dev/shm", "/dev/mqueue"];
 
 /// The time that the kernel gets to close the function's connections, and Docker to read its last output.
-const PATIENCE: Duration = Duration::from_millis(500);
+const SETTLE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The state of a container before a function's code runs.
 pub(super) struct Baseline {
@@ -48,14 +48,14 @@ impl Baseline {
                 "the function changed its limits or left shared memory",
             ));
         }
-        let began = Instant::now();
+        let started = Instant::now();
         while sockets()?
             .iter()
             .zip(&self.sockets)
             .any(|(now, before)| now > before)
             || ioctl_fionread(stdout())? + ioctl_fionread(stderr())? > 0
         {
-            if began.elapsed() > PATIENCE {
+            if started.elapsed() > SETTLE_TIMEOUT {
                 return Err(io::Error::other("the function left connections or unread output"));
             }
             sleep(Duration::from_millis(1));
@@ -87,9 +87,10 @@ fn sockets() -> io::Result<Vec<u64>> {
     let text = fs::read_to_string("/proc/net/sockstat")?;
     let words: Vec<_> = text.split_whitespace().collect();
     // Only these counters are per container. The others cover the whole machine.
-    let own = words
+    let counters = words
         .windows(2)
         .filter(|pair| matches!(pair[0], "used" | "inuse" | "tw"));
-    own.map(|pair| pair[1].parse().map_err(io::Error::other))
+    counters
+        .map(|pair| pair[1].parse().map_err(io::Error::other))
         .collect()
 }

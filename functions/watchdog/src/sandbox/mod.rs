@@ -35,7 +35,7 @@ pub(crate) fn wait(folder: &Path, is_new: bool) -> io::Result<()> {
     let environment = folder.join("environment");
     if !(is_new && environment.exists()) {
         let runtime = Builder::new_current_thread().enable_io().build()?;
-        if !runtime.block_on(is_assigned(folder))? {
+        if !runtime.block_on(wait_for_assignment(folder))? {
             return Ok(());
         }
     }
@@ -43,7 +43,7 @@ pub(crate) fn wait(folder: &Path, is_new: bool) -> io::Result<()> {
     let original = env::vars_os().map(|(name, value)| [name, value].join(OsStr::new("=")));
     Err(restart("-occupied", folder)?
         .args(original)
-        .envs(environment.split(|byte| *byte == 0).filter_map(variable))
+        .envs(environment.split(|byte| *byte == 0).filter_map(parse_variable))
         .exec())
 }
 
@@ -53,12 +53,12 @@ fn restart(flag: &str, folder: &Path) -> io::Result<Command> {
     Ok(command)
 }
 
-fn variable(entry: &[u8]) -> Option<(&OsStr, &OsStr)> {
+fn parse_variable(entry: &[u8]) -> Option<(&OsStr, &OsStr)> {
     let mut parts = entry.splitn(2, |byte| *byte == b'=').map(OsStr::from_bytes);
     parts.next().zip(parts.next())
 }
 
-async fn is_assigned(folder: &Path) -> io::Result<bool> {
+async fn wait_for_assignment(folder: &Path) -> io::Result<bool> {
     // A container's first process ignores signals that it does not handle, which would delay a shutdown.
     let mut terminate = signal(SignalKind::terminate())?;
     let start = open(folder, "start")?;
@@ -121,7 +121,7 @@ impl Occupied {
         let variables = self
             .environment
             .iter()
-            .filter_map(|entry| variable(entry.as_bytes()));
+            .filter_map(|entry| parse_variable(entry.as_bytes()));
         Err(restart("-vacant", &self.folder)?
             .env_clear()
             .envs(variables)

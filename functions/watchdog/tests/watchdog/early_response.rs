@@ -7,14 +7,14 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
-use crate::support::{PATIENCE, Response, Watchdog, read_head, respond};
+use crate::support::{Response, TIMEOUT, Watchdog, read_head, respond};
 
 /// Much larger than all the buffers between the caller and the function.
-const BODY: usize = 40 * 1024 * 1024;
+const BODY_SIZE: usize = 40 * 1024 * 1024;
 
 /// Starts a server that reads only a request's headers, responds with 413 and `body`, and then calls `close`. Returns
 /// its URL.
-fn hasty(body: Vec<u8>, end: fn(&mut TcpStream)) -> String {
+fn start_rejecting_server(body: Vec<u8>, close: fn(&mut TcpStream)) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     thread::spawn(move || {
@@ -35,7 +35,7 @@ fn hasty(body: Vec<u8>, end: fn(&mut TcpStream)) -> String {
                     body.len()
                 );
                 stream.write_all(&[head.as_bytes(), &body].concat()).unwrap();
-                end(&mut stream);
+                close(&mut stream);
             });
         }
     });
@@ -43,49 +43,53 @@ fn hasty(body: Vec<u8>, end: fn(&mut TcpStream)) -> String {
 }
 
 /// Leaves the rest of the request unread, so that closing the socket resets the connection.
-fn closes(_: &mut TcpStream) {}
+fn close_abruptly(_: &mut TcpStream) {}
 
 /// Shuts down the write half and drains the rest of the request.
-fn closes_politely(stream: &mut TcpStream) {
+fn close_gracefully(stream: &mut TcpStream) {
     stream.shutdown(Shutdown::Write).unwrap();
     _ = std::io::copy(stream, &mut std::io::sink());
 }
 
 fn watchdog(url: &str, variables: &[(&str, &str)]) -> Watchdog {
-    let own = [
+    let defaults = [
         ("mode", "http"),
         ("fprocess", "sleep 1000"),
         ("upstream_url", url),
     ];
-    Watchdog::start(&[&own, variables].concat())
+    Watchdog::start(&[&defaults, variables].concat())
 }
 
 /// Sends a large request in full before reading the response, as most clients do.
-fn answer_after_sending(watchdog: &Watchdog) -> Response {
+fn send_then_read(watchdog: &Watchdog) -> Response {
     let mut stream = watchdog.connect();
-    let head = format!("POST / HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: {BODY}\r\n\r\n");
+    let head =
+        format!("POST / HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: {BODY_SIZE}\r\n\r\n");
     stream.write_all(head.as_bytes()).unwrap();
-    let piece = vec![b'x'; 1024 * 1024];
-    for _ in 0..BODY / piece.len() {
+    let chunk = vec![b'x'; 1024 * 1024];
+    for _ in 0..BODY_SIZE / chunk.len() {
         stream
-            .write_all(&piece)
-            .expect("the watchdog reads what the function does not");
+            .write_all(&chunk)
+            .expect("the watchdog should drain the body");
     }
-    Response::read(&mut stream).expect("there is an answer")
+    Response::read(&mut stream).expect("no response")
 }
 
 #[test]
 fn early_response_reaches_a_client_that_reads_after_sending() {
-    for end in [closes, closes_politely] {
-        let watchdog = watchdog(&hasty(b"at most 1 MB, please".to_vec(), end), &[]);
+    for close in [close_abruptly, close_gracefully] {
+        let watchdog = watchdog(
+            &start_rejecting_server(b"at most 1 MB, please".to_vec(), close),
+            &[],
+        );
         for _ in 0..10 {
-            let response = answer_after_sending(&watchdog);
+            let response = send_then_read(&watchdog);
 
             assert_eq!((response.status, response.text()), (413, "at most 1 MB, please"));
             assert_eq!(
                 response.header("x-openfaas-internal"),
                 None,
-                "it is the function's own"
+                "the response should come from the function"
             );
         }
     }
@@ -93,60 +97,63 @@ fn early_response_reaches_a_client_that_reads_after_sending() {
 
 #[test]
 fn large_early_response_arrives_intact() {
-    let long: Vec<u8> = (0..3_000_000_u32).map(|at| at.to_le_bytes()[0]).collect();
-    let watchdog = watchdog(&hasty(long.clone(), closes_politely), &[]);
+    let expected: Vec<u8> = (0..3_000_000_u32).map(|index| index.to_le_bytes()[0]).collect();
+    let watchdog = watchdog(&start_rejecting_server(expected.clone(), close_gracefully), &[]);
     for _ in 0..5 {
-        let response = answer_after_sending(&watchdog);
+        let response = send_then_read(&watchdog);
 
         assert_eq!(response.status, 413);
         assert!(
-            response.body == long,
+            response.body == expected,
             "{} bytes of {}",
             response.body.len(),
-            long.len()
+            expected.len()
         );
     }
 }
 
 #[test]
 fn function_that_responds_early_still_receives_the_whole_request() {
-    for length in [2, BODY] {
+    for length in [2, BODY_SIZE] {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
-        let (read, has_read) = mpsc::channel();
+        let (sender, receiver) = mpsc::channel();
         thread::spawn(move || {
             for stream in listener.incoming() {
                 let mut stream = stream.unwrap();
                 let mut reader = BufReader::new(stream.try_clone().unwrap());
                 if (&mut reader).lines().any(|line| line.unwrap().is_empty()) {
                     thread::spawn(move || respond(&mut stream, "202 Accepted", "", &vec![b'y'; length]));
-                    _ = read.send(std::io::copy(&mut reader.take(BODY as u64), &mut std::io::sink()));
+                    _ = sender.send(std::io::copy(
+                        &mut reader.take(BODY_SIZE as u64),
+                        &mut std::io::sink(),
+                    ));
                 }
             }
         });
         let watchdog = watchdog(&url, &[]);
 
-        let response = answer_after_sending(&watchdog);
+        let response = send_then_read(&watchdog);
 
         assert_eq!((response.status, response.body.len()), (202, length));
-        assert_eq!(has_read.recv_timeout(PATIENCE).unwrap().unwrap(), BODY as u64);
+        assert_eq!(receiver.recv_timeout(TIMEOUT).unwrap().unwrap(), BODY_SIZE as u64);
     }
 }
 
 #[test]
 fn connection_is_reusable_after_an_early_response() {
-    let watchdog = watchdog(&hasty(b"no".to_vec(), closes), &[]);
+    let watchdog = watchdog(&start_rejecting_server(b"no".to_vec(), close_abruptly), &[]);
     let mut stream = watchdog.connect();
     for _ in 0..3 {
-        let head = format!("POST / HTTP/1.1\r\nHost: x\r\nContent-Length: {BODY}\r\n\r\n");
+        let head = format!("POST / HTTP/1.1\r\nHost: x\r\nContent-Length: {BODY_SIZE}\r\n\r\n");
         stream.write_all(head.as_bytes()).unwrap();
-        stream.write_all(&vec![b'x'; BODY]).unwrap();
+        stream.write_all(&vec![b'x'; BODY_SIZE]).unwrap();
         let mut reader = BufReader::new(&mut stream);
         let (status, _) = read_head(&mut reader).unwrap();
-        let mut said = [0; 2];
-        reader.read_exact(&mut said).unwrap();
+        let mut body = [0; 2];
+        reader.read_exact(&mut body).unwrap();
 
-        assert_eq!((status, &said), (413, b"no"));
+        assert_eq!((status, &body), (413, b"no"));
     }
 }
 
@@ -166,7 +173,7 @@ fn unread_upload_blocks_the_client_only_until_write_timeout() {
     });
     let watchdog = watchdog(&url, &[("write_timeout", "3s")]);
 
-    let response = answer_after_sending(&watchdog);
+    let response = send_then_read(&watchdog);
 
     assert_eq!((response.status, response.text()), (413, "no"));
 }
@@ -177,7 +184,7 @@ fn timeout_returns_504_even_if_the_body_is_unread() {
     let url = format!("http://{}", listener.local_addr().unwrap());
     let watchdog = watchdog(&url, &[("exec_timeout", "300ms")]);
 
-    assert_eq!(answer_after_sending(&watchdog).status, 504);
+    assert_eq!(send_then_read(&watchdog).status, 504);
 }
 
 #[test]
@@ -193,7 +200,7 @@ fn function_closing_during_upload_returns_500() {
     });
     let watchdog = watchdog(&url, &[]);
 
-    let response = answer_after_sending(&watchdog);
+    let response = send_then_read(&watchdog);
 
     assert_eq!(response.status, 500);
     assert_eq!(response.header("x-openfaas-internal"), Some("of-watchdog"));

@@ -38,13 +38,13 @@ fn site() -> (Watchdog, TempDir) {
 }
 
 /// The modification time of `digits.txt`, as an HTTP date.
-const WRITTEN: &str = "Fri, 03 Jul 2026 10:31:07 GMT";
+const MODIFIED: &str = "Fri, 03 Jul 2026 10:31:07 GMT";
 
 #[test]
 fn files_are_served_with_content_type_and_length() {
     let (watchdog, _folder) = site();
 
-    for (path, kind, text) in [
+    for (path, content_type, text) in [
         ("/", "text/html; charset=utf-8", "<h1>home</h1>"),
         ("/index.html", "text/html; charset=utf-8", "<h1>home</h1>"),
         ("/docs/", "text/html; charset=utf-8", "docs"),
@@ -56,7 +56,7 @@ fn files_are_served_with_content_type_and_length() {
     ] {
         let response = watchdog.get(path);
         assert_eq!((response.status, response.text()), (200, text), "{path}");
-        assert_eq!(response.header("content-type"), Some(kind), "{path}");
+        assert_eq!(response.header("content-type"), Some(content_type), "{path}");
         let length = text.len().to_string();
         assert_eq!(response.header("content-length"), Some(length.as_str()), "{path}");
         assert!(response.header("last-modified").is_some(), "{path}");
@@ -128,7 +128,7 @@ fn files_are_served_for_post_and_head() {
 fn a_range_can_be_requested() {
     let (watchdog, _folder) = site();
 
-    for (range, status, text, of) in [
+    for (range, status, text, content_range) in [
         ("bytes=0-3", 206, "0123", Some("bytes 0-3/10")),
         ("bytes=4-", 206, "456789", Some("bytes 4-9/10")),
         ("bytes=-2", 206, "89", Some("bytes 8-9/10")),
@@ -144,7 +144,7 @@ fn a_range_can_be_requested() {
     ] {
         let response = watchdog.request("GET", "/digits.txt", &[("Range", range)], b"");
         assert_eq!((response.status, response.text()), (status, text), "{range}");
-        assert_eq!(response.header("content-range"), of, "{range}");
+        assert_eq!(response.header("content-range"), content_range, "{range}");
     }
     assert_eq!(watchdog.get("/digits.txt").header("accept-ranges"), Some("bytes"));
 }
@@ -154,7 +154,7 @@ fn a_range_is_served_only_if_the_file_is_unchanged() {
     let (watchdog, _folder) = site();
 
     for (date, status) in [
-        (WRITTEN, 206),
+        (MODIFIED, 206),
         ("Thu, 02 Jul 2026 10:31:07 GMT", 200),
         ("\"tag\"", 200),
     ] {
@@ -167,12 +167,15 @@ fn a_range_is_served_only_if_the_file_is_unchanged() {
 #[test]
 fn a_client_with_a_current_copy_gets_304() {
     let (watchdog, _folder) = site();
-    assert_eq!(watchdog.get("/digits.txt").header("last-modified"), Some(WRITTEN));
+    assert_eq!(
+        watchdog.get("/digits.txt").header("last-modified"),
+        Some(MODIFIED)
+    );
 
     for (method, date, status) in [
-        ("GET", WRITTEN, 304),
-        ("HEAD", WRITTEN, 304),
-        ("POST", WRITTEN, 200),
+        ("GET", MODIFIED, 304),
+        ("HEAD", MODIFIED, 304),
+        ("POST", MODIFIED, 200),
         ("GET", "Thu, 02 Jul 2026 10:31:07 GMT", 200),
         ("GET", "soon", 200),
     ] {
@@ -180,7 +183,7 @@ fn a_client_with_a_current_copy_gets_304() {
         assert_eq!(response.status, status, "{method} {date}");
         if status == 304 {
             assert_eq!(response.body.len(), 0);
-            assert_eq!(response.header("last-modified"), Some(WRITTEN));
+            assert_eq!(response.header("last-modified"), Some(MODIFIED));
         }
     }
 }

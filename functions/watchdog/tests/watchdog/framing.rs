@@ -13,11 +13,11 @@ const FORGED: &str = "HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\nforged";
 ///
 /// `X-Surplus` makes it also send [`FORGED`], either immediately (`now`) or after the connection's next request
 /// (`late`).
-fn sloppy() -> (Watchdog, Upstream) {
-    let owes_surplus = Mutex::new(HashSet::new());
+fn start_misbehaving_function() -> (Watchdog, Upstream) {
+    let pending_surplus = Mutex::new(HashSet::new());
     let upstream = Upstream::start(move |request, stream| {
         let peer = stream.peer_addr().unwrap();
-        if owes_surplus.lock().remove(&peer) {
+        if pending_surplus.lock().remove(&peer) {
             _ = stream.write_all(FORGED.as_bytes());
         }
         let Some(response) = request.header("x-send") else {
@@ -26,7 +26,7 @@ fn sloppy() -> (Watchdog, Upstream) {
         let mut response = format!("HTTP/1.1 {}", response.replace('|', "\r\n"));
         match request.header("x-surplus") {
             Some("now") => response.push_str(FORGED),
-            Some(_) => _ = owes_surplus.lock().insert(peer),
+            Some(_) => _ = pending_surplus.lock().insert(peer),
             None => {}
         }
         _ = stream.write_all(response.as_bytes());
@@ -41,7 +41,7 @@ fn sloppy() -> (Watchdog, Upstream) {
 
 #[test]
 fn surplus_response_never_reaches_another_caller() {
-    let (watchdog, _upstream) = sloppy();
+    let (watchdog, _upstream) = start_misbehaving_function();
     for (method, body, response, when) in [
         ("HEAD", "", "200 OK|Content-Length: 44||", "late"),
         ("HEAD", "", "200 OK|Content-Length: 44||", "now"),
@@ -98,13 +98,13 @@ fn python_base_http_connection_is_not_reused_after_a_body() {
 
 #[test]
 fn responses_have_the_x_bramble_framed_header() {
-    let (watchdog, _upstream) = sloppy();
+    let (watchdog, _upstream) = start_misbehaving_function();
     assert_eq!(watchdog.get("/").header("x-bramble-framed"), Some("1"));
 }
 
 #[test]
 fn a_transfer_coding_other_than_chunked_is_502() {
-    let (watchdog, _upstream) = sloppy();
+    let (watchdog, _upstream) = start_misbehaving_function();
     let headers = [
         ("X-Send", "200 OK|Transfer-Encoding: gzip, chunked||2|hi|0||"),
         ("Connection", "upgrade"),
@@ -120,7 +120,7 @@ fn a_transfer_coding_other_than_chunked_is_502() {
 #[test]
 fn a_path_and_query_reach_the_function_exactly_as_sent() {
     let target = r#"/<`a`>?q={"a":"%22<"}"#;
-    let (watchdog, _upstream) = sloppy();
+    let (watchdog, _upstream) = start_misbehaving_function();
     assert_eq!(watchdog.get(target).text(), format!("GET {target}"));
 
     let variables = Watchdog::start(&[("fprocess", "env")]).get(target);
@@ -134,7 +134,7 @@ fn a_path_and_query_reach_the_function_exactly_as_sent() {
 
 #[test]
 fn a_request_without_exactly_one_host_is_400() {
-    let (watchdog, _upstream) = sloppy();
+    let (watchdog, _upstream) = start_misbehaving_function();
     for (request, status) in [
         ("GET / HTTP/1.1||", 400),
         ("GET / HTTP/1.1|Host: a|Host: b||", 400),

@@ -10,21 +10,21 @@ use std::thread;
 use std::time::Duration;
 
 use crate::support::{
-    AFTER_START, HELD, Received, Response, Upstream, Watchdog, binary_body, free_port, read_head, respond,
-    runs, send,
+    BLOCKING_SCRIPT, ReceivedRequest, Response, SHORT_TIMEOUT, Upstream, Watchdog, binary_body, free_port,
+    is_running, read_head, respond, send,
 };
 
 fn watchdog(upstream: &Upstream, variables: &[(&str, &str)]) -> Watchdog {
-    let own = [
+    let defaults = [
         ("mode", "http"),
         ("fprocess", "sleep 1000"),
         ("upstream_url", upstream.url.as_str()),
     ];
-    Watchdog::start(&[&own, variables].concat())
+    Watchdog::start(&[&defaults, variables].concat())
 }
 
 /// Responds with the request's method, target, `Host` and body.
-fn mirror(request: Received, stream: &mut TcpStream) {
+fn echo_request(request: ReceivedRequest, stream: &mut TcpStream) {
     let host = request.header("host").unwrap_or_default();
     let body = [format!("{} {host} ", request.target()).as_bytes(), &request.body].concat();
     respond(
@@ -37,7 +37,7 @@ fn mirror(request: Received, stream: &mut TcpStream) {
 
 #[test]
 fn request_and_response_are_proxied_intact() {
-    let watchdog = watchdog(&Upstream::start(mirror), &[]);
+    let watchdog = watchdog(&Upstream::start(echo_request), &[]);
 
     let response = watchdog.request("PATCH", "/a%20b/c?q=1", &[("X-Call-Id", "1")], b"body");
 
@@ -51,7 +51,7 @@ fn request_and_response_are_proxied_intact() {
 
 #[test]
 fn base_path_is_prepended_to_request_paths() {
-    let upstream = Upstream::start(mirror);
+    let upstream = Upstream::start(echo_request);
     let url = format!("{}/base/", upstream.url);
     let watchdog = Watchdog::start(&[
         ("mode", "http"),
@@ -101,7 +101,7 @@ fn chunked_request_stays_chunked_unless_buffered() {
 
 #[test]
 fn upstream_connections_are_reused() {
-    let upstream = Upstream::start(mirror);
+    let upstream = Upstream::start(echo_request);
     let watchdog = watchdog(&upstream, &[]);
 
     for _ in 0..20 {
@@ -156,13 +156,13 @@ fn a_redirect_is_passed_on_and_not_followed() {
 }
 
 /// Blocks until the watchdog closes the connection.
-fn hung_up_on(stream: &mut TcpStream) {
+fn wait_for_close(stream: &mut TcpStream) {
     _ = stream.read(&mut [0]);
 }
 
 #[test]
 fn function_timeout_returns_504() {
-    let upstream = Upstream::start(|_, stream| hung_up_on(stream));
+    let upstream = Upstream::start(|_, stream| wait_for_close(stream));
     let watchdog = watchdog(&upstream, &[("exec_timeout", "200ms")]);
 
     let response = watchdog.post(b"x");
@@ -175,24 +175,28 @@ fn function_timeout_returns_504() {
 #[test]
 fn x_timeout_can_shorten_but_not_extend_the_limit() {
     let upstream = Upstream::start(|request, stream| match request.target() {
-        "GET /hang" => hung_up_on(stream),
+        "GET /hang" => wait_for_close(stream),
         _ => respond(stream, "200 OK", "", b"done"),
     });
-    let patient = watchdog(&upstream, &[]);
+    let long_timeout = watchdog(&upstream, &[]);
     assert_eq!(
-        patient
+        long_timeout
             .request("GET", "/hang", &[("X-Timeout", "100ms")], b"")
             .status,
         504
     );
     assert_eq!(
-        patient.request("GET", "/", &[("X-Timeout", "5m")], b"").status,
+        long_timeout
+            .request("GET", "/", &[("X-Timeout", "5m")], b"")
+            .status,
         200
     );
 
-    let hasty = watchdog(&upstream, &[("exec_timeout", "100ms")]);
+    let short_timeout = watchdog(&upstream, &[("exec_timeout", "100ms")]);
     assert_eq!(
-        hasty.request("GET", "/hang", &[("X-Timeout", "5m")], b"").status,
+        short_timeout
+            .request("GET", "/hang", &[("X-Timeout", "5m")], b"")
+            .status,
         504
     );
 }
@@ -200,7 +204,10 @@ fn x_timeout_can_shorten_but_not_extend_the_limit() {
 #[test]
 fn a_truncated_body_gives_the_same_message_with_and_without_buffering() {
     for buffered in ["false", "true"] {
-        let watchdog = watchdog(&Upstream::start(mirror), &[("http_buffer_req_body", buffered)]);
+        let watchdog = watchdog(
+            &Upstream::start(echo_request),
+            &[("http_buffer_req_body", buffered)],
+        );
         let mut stream = watchdog.connect();
         stream
             .write_all(b"POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\nabc")
@@ -234,9 +241,9 @@ fn custom_status_is_logged_without_a_reason_phrase() {
 fn response_is_truncated_on_timeout() {
     let upstream = Upstream::start(|_, stream| {
         _ = stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\nbegun");
-        hung_up_on(stream);
+        wait_for_close(stream);
     });
-    let watchdog = watchdog(&upstream, &[("exec_timeout", AFTER_START)]);
+    let watchdog = watchdog(&upstream, &[("exec_timeout", SHORT_TIMEOUT)]);
 
     let response = watchdog.get("/");
 
@@ -246,14 +253,14 @@ fn response_is_truncated_on_timeout() {
 #[test]
 fn unreachable_or_disconnecting_function_returns_500() {
     let broken = Upstream::start(|_, stream| stream.shutdown(std::net::Shutdown::Both).unwrap());
-    let nobody = free_port();
-    for url in [broken.url, format!("http://127.0.0.1:{nobody}")] {
-        let own = [
+    let unused_port = free_port();
+    for url in [broken.url, format!("http://127.0.0.1:{unused_port}")] {
+        let variables = [
             ("mode", "http"),
             ("fprocess", "sleep 1000"),
             ("upstream_url", url.as_str()),
         ];
-        let watchdog = Watchdog::start_unready(&own);
+        let watchdog = Watchdog::start_unready(&variables);
 
         let response = watchdog.post(b"x");
 
@@ -265,20 +272,20 @@ fn unreachable_or_disconnecting_function_returns_500() {
 
 #[test]
 fn event_stream_is_unbuffered_and_outlives_exec_timeout() {
-    let (heard_first, may_go_on) = mpsc::channel();
-    let may_go_on = Mutex::new(may_go_on);
+    let (sender, receiver) = mpsc::channel();
+    let receiver = Mutex::new(receiver);
     let upstream = Upstream::start(move |_, stream| {
         let head = "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nTransfer-Encoding: chunked\r\n\r\n";
         stream.write_all(head.as_bytes()).unwrap();
         for _ in 0..5 {
             stream.write_all(b"9\r\ndata: 1\n\n\r\n").unwrap();
             // Send no more events until the client has received the first.
-            () = may_go_on.lock().recv().unwrap();
+            () = receiver.lock().recv().unwrap();
             thread::sleep(Duration::from_millis(700));
         }
         stream.write_all(b"0\r\n\r\n").unwrap();
     });
-    let watchdog = watchdog(&upstream, &[("exec_timeout", AFTER_START)]);
+    let watchdog = watchdog(&upstream, &[("exec_timeout", SHORT_TIMEOUT)]);
     for accepted in ["text/event-stream", "application/x-ndjson"] {
         let mut stream = watchdog.connect();
         send(&mut stream, "GET", "/", &[("Accept", accepted)], b"");
@@ -288,7 +295,7 @@ fn event_stream_is_unbuffered_and_outlives_exec_timeout() {
         let mut first = [0; 14];
         reader.read_exact(&mut first).unwrap();
         for _ in 0..5 {
-            heard_first.send(()).unwrap();
+            sender.send(()).unwrap();
         }
         let mut rest = String::new();
         reader.read_to_string(&mut rest).unwrap();
@@ -309,13 +316,16 @@ fn websocket_is_tunnelled_and_counts_as_in_flight() {
         );
         let head = "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n\r\n";
         stream.write_all(head.as_bytes()).unwrap();
-        let mut said = [0; 4];
-        while stream.read_exact(&mut said).is_ok() {
-            said.reverse();
-            stream.write_all(&said).unwrap();
+        let mut message = [0; 4];
+        while stream.read_exact(&mut message).is_ok() {
+            message.reverse();
+            stream.write_all(&message).unwrap();
         }
     });
-    let watchdog = watchdog(&upstream, &[("max_inflight", "1"), ("exec_timeout", AFTER_START)]);
+    let watchdog = watchdog(
+        &upstream,
+        &[("max_inflight", "1"), ("exec_timeout", SHORT_TIMEOUT)],
+    );
     let mut stream = watchdog.connect();
     let head =
         "GET /chat HTTP/1.1\r\nHost: x\r\nConnection: keep-alive, Upgrade\r\nUpgrade: websocket\r\n\r\n";
@@ -332,9 +342,9 @@ fn websocket_is_tunnelled_and_counts_as_in_flight() {
     for pause in [0, 3500] {
         thread::sleep(Duration::from_millis(pause));
         stream.write_all(b"ping").unwrap();
-        let mut said = [0; 4];
-        reader.read_exact(&mut said).unwrap();
-        assert_eq!(&said, b"gnip");
+        let mut message = [0; 4];
+        reader.read_exact(&mut message).unwrap();
+        assert_eq!(&message, b"gnip");
     }
 
     assert_eq!(watchdog.post(b"x").status, 429);
@@ -344,7 +354,7 @@ fn websocket_is_tunnelled_and_counts_as_in_flight() {
 
 #[test]
 fn declined_upgrade_and_options_asterisk_are_proxied() {
-    let watchdog = watchdog(&Upstream::start(mirror), &[]);
+    let watchdog = watchdog(&Upstream::start(echo_request), &[]);
     let upgrade = [("Connection", "Upgrade"), ("Upgrade", "websocket")];
 
     assert_eq!(
@@ -373,17 +383,17 @@ fn ready_path_is_requested_from_the_function() {
 #[test]
 fn the_watchdog_fails_when_its_function_exits() {
     let folder = tempfile::TempDir::new().unwrap();
-    let fprocess = Watchdog::script(&folder, HELD);
-    let own = [
+    let fprocess = Watchdog::script(&folder, BLOCKING_SCRIPT);
+    let variables = [
         ("mode", "http"),
         ("fprocess", fprocess.as_str()),
         ("upstream_url", "http://127.0.0.1:9"),
     ];
-    let mut watchdog = Watchdog::start_in(folder, &own);
+    let mut watchdog = Watchdog::start_in(folder, &variables);
 
     watchdog.release();
 
-    assert_eq!(watchdog.ended().code(), Some(1));
+    assert_eq!(watchdog.wait_for_exit().code(), Some(1));
     wait::until("the log line", || {
         watchdog
             .log()
@@ -404,35 +414,35 @@ fn watchdog_exits_if_the_function_cannot_start() {
         .unwrap();
 
     assert_eq!(output.status.code(), Some(1));
-    let said = String::from_utf8(output.stderr).unwrap();
-    assert!(said.contains("no-such-program"), "{said}");
+    let stderr = String::from_utf8(output.stderr).unwrap();
+    assert!(stderr.contains("no-such-program"), "{stderr}");
 }
 
 #[test]
 fn function_output_is_logged_with_the_stream_name() {
     let folder = tempfile::TempDir::new().unwrap();
     let fprocess = Watchdog::script(&folder, "echo to the log >&2; exec sleep 1000");
-    let upstream = Upstream::start(mirror);
-    let own = [
+    let upstream = Upstream::start(echo_request);
+    let variables = [
         ("mode", "http"),
         ("fprocess", fprocess.as_str()),
         ("upstream_url", upstream.url.as_str()),
     ];
-    let watchdog = Watchdog::start_in(folder, &own);
+    let watchdog = Watchdog::start_in(folder, &variables);
 
     wait::until("the log line", || watchdog.log().contains("stderr: to the log\n"));
 }
 
 #[test]
 fn the_function_is_killed_with_the_watchdog() {
-    let upstream = Upstream::start(mirror);
+    let upstream = Upstream::start(echo_request);
     let mut watchdog = watchdog(&upstream, &[("bramble_exit_with_stdin", "true")]);
     let function = watchdog.children()[0].0;
 
     watchdog.close_stdin();
 
-    assert_eq!(watchdog.ended().code(), Some(0));
-    wait::until("the function to be killed", || !runs(function));
+    assert_eq!(watchdog.wait_for_exit().code(), Some(0));
+    wait::until("the function to be killed", || !is_running(function));
 }
 
 #[test]
@@ -448,13 +458,20 @@ fn headers_up_to_one_megabyte_are_proxied_both_ways() {
             .lines()
             .filter(|line| line.starts_with("x-many-"))
             .count();
-        let own: String = (0..500).map(|at| format!("X-Own-{at}: {at}\r\n")).collect();
-        let own = format!("{own}X-Own-Long: {}\r\n", "y".repeat(700_000));
-        respond(stream, "200 OK", &own, format!("{length} {many}").as_bytes());
+        let response_headers: String = (0..500)
+            .map(|index| format!("X-Own-{index}: {index}\r\n"))
+            .collect();
+        let response_headers = format!("{response_headers}X-Own-Long: {}\r\n", "y".repeat(700_000));
+        respond(
+            stream,
+            "200 OK",
+            &response_headers,
+            format!("{length} {many}").as_bytes(),
+        );
     });
     let watchdog = watchdog(&upstream, &[]);
     let long = "x".repeat(480_000);
-    let names: Vec<_> = (0..900).map(|at| format!("X-Many-{at}")).collect();
+    let names: Vec<_> = (0..900).map(|index| format!("X-Many-{index}")).collect();
     let mut headers: Vec<_> = names.iter().map(|name| (name.as_str(), "1")).collect();
     headers.extend([("X-Long-1", long.as_str()), ("X-Long-2", long.as_str())]);
 
@@ -469,7 +486,7 @@ fn headers_up_to_one_megabyte_are_proxied_both_ways() {
 
 #[test]
 fn headers_over_one_megabyte_return_431() {
-    let watchdog = watchdog(&Upstream::start(mirror), &[]);
+    let watchdog = watchdog(&Upstream::start(echo_request), &[]);
     let mut stream = watchdog.connect();
     let long = "x".repeat(600_000);
     let head = format!("GET / HTTP/1.1\r\nHost: x\r\nX-Long-1: {long}\r\nX-Long-2: {long}\r\n\r\n");

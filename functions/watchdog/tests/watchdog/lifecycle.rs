@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use rustix::process::Signal;
 use tempfile::TempDir;
 
-use crate::support::{self, HELD, Response, Watchdog, read_head, runs, send};
+use crate::support::{self, BLOCKING_SCRIPT, Response, Watchdog, is_running, read_head, send};
 
 /// Runs the binary to completion.
 fn run(arguments: &[&str], variables: &[(&str, &str)]) -> Output {
@@ -76,7 +76,7 @@ fn run_healthcheck_flag_checks_the_lock_file() {
 }
 
 #[test]
-fn it_prints_its_version() {
+fn version_flag_prints_the_version() {
     let output = run(&["-version"], &[]);
 
     assert!(output.status.success());
@@ -118,9 +118,9 @@ fn invalid_settings_are_refused_with_a_message() {
         (&[("fprocess", "cat"), ("write_timeout", "0")], "write_timeout"),
     ] {
         let output = run(&[], variables);
-        let said = String::from_utf8(output.stderr).unwrap();
+        let stderr = String::from_utf8(output.stderr).unwrap();
         assert_eq!(output.status.code(), Some(1));
-        assert!(said.contains(part), "{said}");
+        assert!(stderr.contains(part), "{stderr}");
     }
 }
 
@@ -136,15 +136,15 @@ fn sigterm_removes_the_lock_and_serves_for_healthcheck_interval() {
     assert_eq!(watchdog.post(b"still served").text(), "still served");
 
     let mut watchdog = Watchdog::start(&[("fprocess", "cat"), ("healthcheck_interval", "1s")]);
-    let began = Instant::now();
+    let started = Instant::now();
     watchdog.signal(Signal::TERM);
-    assert!(watchdog.ended().success());
-    assert!(began.elapsed() >= Duration::from_secs(1));
+    assert!(watchdog.wait_for_exit().success());
+    assert!(started.elapsed() >= Duration::from_secs(1));
 }
 
 #[test]
 fn requests_in_progress_finish_before_exit() {
-    let mut watchdog = Watchdog::for_script(HELD, &[("healthcheck_interval", "0")]);
+    let mut watchdog = Watchdog::for_script(BLOCKING_SCRIPT, &[("healthcheck_interval", "0")]);
     let mut stream = watchdog.connect();
     send(&mut stream, "POST", "/", &[], b"x");
     wait::until("the call to start", || watchdog.children().len() == 1);
@@ -156,7 +156,7 @@ fn requests_in_progress_finish_before_exit() {
     watchdog.release();
 
     assert_eq!(Response::read(&mut stream).unwrap().status, 200);
-    assert!(watchdog.ended().success());
+    assert!(watchdog.wait_for_exit().success());
 }
 
 /// Sends a request on a new connection. Returns `None` if the connection is refused or reset because the watchdog has
@@ -185,7 +185,7 @@ fn shutdown_under_load_completes_every_accepted_request() {
             ("static_path", folder.path().to_str().unwrap()),
             ("healthcheck_interval", "500ms"),
         ]);
-        let (port, began) = (watchdog.port, Instant::now());
+        let (port, started) = (watchdog.port, Instant::now());
         let callers: Vec<_> = (0..8)
             .map(|_| {
                 let body = body.clone();
@@ -194,23 +194,23 @@ fn shutdown_under_load_completes_every_accepted_request() {
                         assert_eq!(response.status, 200);
                         assert!(response.body == body, "{} bytes", response.body.len());
                     }
-                    began.elapsed()
+                    started.elapsed()
                 })
             })
             .collect();
         wait::until("the load to begin", || {
             watchdog.log().matches("POST / - 200").count() >= 16
         });
-        let quiet = began.elapsed() + Duration::from_millis(500);
+        let grace_end = started.elapsed() + Duration::from_millis(500);
 
         watchdog.signal(Signal::TERM);
 
-        assert!(watchdog.ended().success());
-        let took = began.elapsed();
-        assert!(took >= quiet, "{mode}: {took:?}");
+        assert!(watchdog.wait_for_exit().success());
+        let elapsed = started.elapsed();
+        assert!(elapsed >= grace_end, "{mode}: {elapsed:?}");
         for caller in callers {
-            let turned_away = caller.join().unwrap();
-            assert!(turned_away >= quiet, "{mode}: after {turned_away:?}");
+            let refused_at = caller.join().unwrap();
+            assert!(refused_at >= grace_end, "{mode}: after {refused_at:?}");
         }
         let log = watchdog.log();
         assert!(log.contains("SIGTERM: no new connections in 500ms\n"), "{log}");
@@ -235,14 +235,14 @@ fn shutdown_sends_connection_close_on_busy_connections() {
             .map(|_| {
                 let mut stream = watchdog.connect();
                 let sent = Instant::now();
-                assert_eq!(is_last_answer(&mut stream), Some(false), "{mode}");
-                thread::spawn(move || until_the_last_answer(stream, sent))
+                assert_eq!(is_last_response(&mut stream), Some(false), "{mode}");
+                thread::spawn(move || send_until_closed(stream, sent))
             })
             .collect();
 
         watchdog.signal(Signal::TERM);
 
-        assert!(watchdog.ended().success());
+        assert!(watchdog.wait_for_exit().success());
         for caller in callers {
             caller.join().unwrap();
         }
@@ -250,43 +250,43 @@ fn shutdown_sends_connection_close_on_busy_connections() {
 }
 
 /// Sends a request and returns whether the response has `Connection: close`, or `None` if there is no response.
-fn is_last_answer(stream: &mut TcpStream) -> Option<bool> {
+fn is_last_response(stream: &mut TcpStream) -> Option<bool> {
     stream
         .write_all(b"POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\nx")
         .ok()?;
     let mut reader = BufReader::new(stream);
     let (status, headers) = read_head(&mut reader)?;
     assert_eq!(status, 200);
-    let header = |name| headers.iter().find(|(known, _)| known.eq_ignore_ascii_case(name));
+    let header = |name| headers.iter().find(|(key, _)| key.eq_ignore_ascii_case(name));
     let length: usize = header("content-length").unwrap().1.parse().unwrap();
     reader.read_exact(&mut vec![0; length]).unwrap();
     Some(header("connection").is_some_and(|(_, value)| value == "close"))
 }
 
 /// Sends requests until a response has `Connection: close`.
-fn until_the_last_answer(mut stream: TcpStream, mut last_sent: Instant) {
+fn send_until_closed(mut stream: TcpStream, mut last_sent: Instant) {
     /// How long the watchdog waits for the next request before it closes a connection without notice.
-    const NOTICE: Duration = Duration::from_millis(250);
+    const CLOSE_DELAY: Duration = Duration::from_millis(250);
     loop {
         let sent = Instant::now();
-        match is_last_answer(&mut stream) {
+        match is_last_response(&mut stream) {
             Some(false) => last_sent = sent,
             Some(true) => return,
             // On a busy machine, the next request may arrive after that delay.
-            None => return assert!(last_sent.elapsed() >= NOTICE, "closed without notice"),
+            None => return assert!(last_sent.elapsed() >= CLOSE_DELAY, "closed without notice"),
         }
     }
 }
 
 #[test]
 fn the_drain_ends_after_write_timeout() {
-    let own = [
+    let variables = [
         ("fprocess", "sleep 1000"),
         ("healthcheck_interval", "0"),
-        ("write_timeout", support::AFTER_START),
+        ("write_timeout", support::SHORT_TIMEOUT),
         ("exec_timeout", "0"),
     ];
-    let mut watchdog = Watchdog::start(&own);
+    let mut watchdog = Watchdog::start(&variables);
     let mut stream = watchdog.connect();
     send(&mut stream, "POST", "/", &[], b"x");
     wait::until("the call to start", || watchdog.children().len() == 1);
@@ -294,33 +294,33 @@ fn the_drain_ends_after_write_timeout() {
 
     watchdog.signal(Signal::TERM);
 
-    assert!(watchdog.ended().success());
-    wait::until("the function to be killed", || !runs(function));
+    assert!(watchdog.wait_for_exit().success());
+    wait::until("the function to be killed", || !is_running(function));
 }
 
 #[test]
 fn closing_standard_input_stops_the_watchdog_if_enabled() {
-    let mut bound = Watchdog::start(&[("fprocess", "sleep 1000"), ("bramble_exit_with_stdin", "true")]);
-    let mut free = Watchdog::start(&[("fprocess", "sleep 1000")]);
-    let mut stream = bound.connect();
+    let mut enabled = Watchdog::start(&[("fprocess", "sleep 1000"), ("bramble_exit_with_stdin", "true")]);
+    let mut disabled = Watchdog::start(&[("fprocess", "sleep 1000")]);
+    let mut stream = enabled.connect();
     send(&mut stream, "POST", "/", &[], b"x");
-    wait::until("the call to start", || bound.children().len() == 1);
-    let function = bound.children()[0].0;
+    wait::until("the call to start", || enabled.children().len() == 1);
+    let function = enabled.children()[0].0;
 
-    bound.close_stdin();
-    free.close_stdin();
+    enabled.close_stdin();
+    disabled.close_stdin();
 
-    assert!(bound.ended().success());
-    wait::until("its function to be killed", || !runs(function));
-    assert!(!bound.lock_file().exists());
-    assert_eq!(free.get("/_/health").status, 200);
-    assert!(!free.has_ended());
+    assert!(enabled.wait_for_exit().success());
+    wait::until("its function to be killed", || !is_running(function));
+    assert!(!enabled.lock_file().exists());
+    assert_eq!(disabled.get("/_/health").status, 200);
+    assert!(!disabled.has_exited());
 }
 
 #[test]
 fn watchdog_listens_only_on_the_configured_address() {
-    let own = [("fprocess", "cat"), ("bramble_listen_address", "127.0.0.2")];
-    let watchdog = Watchdog::start(&own);
+    let variables = [("fprocess", "cat"), ("bramble_listen_address", "127.0.0.2")];
+    let watchdog = Watchdog::start(&variables);
 
     assert!(TcpStream::connect(("127.0.0.1", watchdog.port)).is_err());
     assert!(TcpStream::connect(("127.0.0.2", watchdog.port)).is_ok());
@@ -351,7 +351,10 @@ fn watchdog_reaps_orphans_as_pid_1() {
     }
     let folder = TempDir::new().unwrap();
     // The script starts a grandchild that outlives its parent.
-    let fprocess = Watchdog::script(&folder, &format!("({HELD}) >/dev/null 2>&1 & echo started"));
+    let fprocess = Watchdog::script(
+        &folder,
+        &format!("({BLOCKING_SCRIPT}) >/dev/null 2>&1 & echo started"),
+    );
     let port = support::free_port();
     let mut child = Command::new("unshare")
         .args(unshare)
@@ -368,7 +371,7 @@ fn watchdog_reaps_orphans_as_pid_1() {
         folder.path().join(".lock").exists()
     });
     let unshare_id = i32::try_from(child.id()).unwrap();
-    let first = support::processes()
+    let watchdog_id = support::processes()
         .into_iter()
         .find(|p| p.parent == unshare_id)
         .unwrap()
@@ -381,10 +384,10 @@ fn watchdog_reaps_orphans_as_pid_1() {
     let orphans = || {
         support::processes()
             .iter()
-            .filter(|process| process.parent == first)
+            .filter(|process| process.parent == watchdog_id)
             .count()
     };
-    assert!(orphans() > 0, "the grandchildren fell to the first process");
+    assert!(orphans() > 0, "the watchdog should have adopted the orphans");
     fs::write(folder.path().join("go"), "").unwrap();
 
     wait::until("all orphans to be reaped", || orphans() == 0);

@@ -4,37 +4,37 @@ use std::net::{TcpListener, TcpStream};
 
 use crate::support::{Response, Watchdog, free_port, send};
 
-fn ask(port: u16, method: &str, path: &str) -> Response {
+fn request(port: u16, method: &str, path: &str) -> Response {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
     send(&mut stream, method, path, &[], b"");
     Response::read(&mut stream).unwrap()
 }
 
 /// Starts a watchdog with metrics enabled, and returns it with the metrics port.
-fn measured(variables: &[(&str, &str)]) -> (Watchdog, u16) {
+fn start_with_metrics(variables: &[(&str, &str)]) -> (Watchdog, u16) {
     let port = free_port();
-    let own = [("bramble_metrics_port", port.to_string())];
-    let own = own.each_ref().map(|(name, value)| (*name, value.as_str()));
-    (Watchdog::start(&[&own, variables].concat()), port)
+    let defaults = [("bramble_metrics_port", port.to_string())];
+    let defaults = defaults.each_ref().map(|(name, value)| (*name, value.as_str()));
+    (Watchdog::start(&[&defaults, variables].concat()), port)
 }
 
 #[test]
 fn requests_are_counted_by_code_and_method() {
-    let (watchdog, port) = measured(&[("fprocess", "sh -c exit${IFS}3"), ("mode", "serializing")]);
+    let (watchdog, port) = start_with_metrics(&[("fprocess", "sh -c exit${IFS}3"), ("mode", "serializing")]);
     watchdog.get("/");
     watchdog.get("/");
     watchdog.post(b"x");
     watchdog.get("/_/health");
     watchdog.get("/_/ready");
 
-    let answer = ask(port, "GET", "/metrics");
+    let response = request(port, "GET", "/metrics");
 
-    assert_eq!(answer.status, 200);
+    assert_eq!(response.status, 200);
     assert_eq!(
-        answer.header("content-type"),
+        response.header("content-type"),
         Some("text/plain; version=0.0.4; charset=utf-8")
     );
-    let lines: Vec<_> = answer.text().lines().collect();
+    let lines: Vec<_> = response.text().lines().collect();
     for line in [
         "# TYPE http_requests_total counter",
         "http_requests_total{code=\"500\",method=\"get\"} 2",
@@ -46,40 +46,46 @@ fn requests_are_counted_by_code_and_method() {
     ] {
         assert!(lines.contains(&line), "{line} in {lines:#?}");
     }
-    assert!(!answer.text().contains("code=\"200\""), "health is no request");
+    assert!(
+        !response.text().contains("code=\"200\""),
+        "health checks should not be counted"
+    );
 }
 
 #[test]
 fn in_flight_and_rejected_requests_are_counted() {
-    let own = [
+    let variables = [
         ("fprocess", "sleep 1000"),
         ("max_inflight", "1"),
         ("exec_timeout", "0"),
     ];
-    let (watchdog, port) = measured(&own);
+    let (watchdog, port) = start_with_metrics(&variables);
     let mut stream = watchdog.connect();
     send(&mut stream, "POST", "/", &[], b"x");
     wait::until("the call to start", || watchdog.children().len() == 1);
     assert_eq!(watchdog.post(b"x").status, 429);
 
-    let text = ask(port, "GET", "/metrics").text().to_owned();
+    let text = request(port, "GET", "/metrics").text().to_owned();
 
     assert!(text.contains("http_requests_in_flight 1\n"), "{text}");
     assert!(
         text.contains("http_requests_total{code=\"429\",method=\"post\"} 1\n"),
         "{text}"
     );
-    assert!(!text.contains("code=\"200\""), "it is not over: {text}");
+    assert!(
+        !text.contains("code=\"200\""),
+        "the call is still in flight: {text}"
+    );
 }
 
 #[test]
 fn failed_streaming_call_is_counted_with_the_sent_status() {
-    let (watchdog, port) = measured(&[("fprocess", "false")]);
+    let (watchdog, port) = start_with_metrics(&[("fprocess", "false")]);
 
     assert_eq!(watchdog.get("/").status, 200);
 
     assert!(
-        ask(port, "GET", "/metrics")
+        request(port, "GET", "/metrics")
             .text()
             .contains("http_requests_total{code=\"200\",method=\"get\"} 1\n")
     );
@@ -87,20 +93,20 @@ fn failed_streaming_call_is_counted_with_the_sent_status() {
 
 #[test]
 fn readiness_checks_of_the_function_are_not_counted() {
-    let (watchdog, port) = measured(&[("fprocess", "true"), ("ready_path", "/ready")]);
+    let (watchdog, port) = start_with_metrics(&[("fprocess", "true"), ("ready_path", "/ready")]);
 
     assert_eq!(watchdog.get("/_/ready").status, 200);
 
-    assert!(!ask(port, "GET", "/metrics").text().contains("code="));
+    assert!(!request(port, "GET", "/metrics").text().contains("code="));
 }
 
 #[test]
 fn metrics_and_function_are_served_on_separate_ports() {
-    let (watchdog, port) = measured(&[("fprocess", "echo the function")]);
+    let (watchdog, port) = start_with_metrics(&[("fprocess", "echo the function")]);
 
-    assert_eq!(ask(port, "GET", "/").status, 404);
-    assert_eq!(ask(port, "GET", "/_/health").status, 404);
-    assert_eq!(ask(port, "POST", "/metrics").status, 405);
+    assert_eq!(request(port, "GET", "/").status, 404);
+    assert_eq!(request(port, "GET", "/_/health").status, 404);
+    assert_eq!(request(port, "POST", "/metrics").status, 405);
     assert_eq!(watchdog.get("/metrics").text(), "the function\n");
 }
 
@@ -124,10 +130,10 @@ fn a_port_in_use_is_reported_and_is_not_fatal() {
 
 #[test]
 fn metrics_are_served_during_shutdown() {
-    let (watchdog, port) = measured(&[("fprocess", "cat"), ("healthcheck_interval", "5s")]);
+    let (watchdog, port) = start_with_metrics(&[("fprocess", "cat"), ("healthcheck_interval", "5s")]);
 
     watchdog.signal(rustix::process::Signal::TERM);
     wait::until("the lock file to be removed", || !watchdog.lock_file().exists());
 
-    assert_eq!(ask(port, "GET", "/metrics").status, 200);
+    assert_eq!(request(port, "GET", "/metrics").status, 200);
 }

@@ -14,12 +14,12 @@ use tempfile::TempDir;
 use crate::support::{Upstream, Watchdog, respond};
 
 /// The variable that is set when the test reruns itself inside the namespace.
-const INSIDE: &str = "BRAMBLE_TEST_INSIDE";
+const IN_NAMESPACE: &str = "BRAMBLE_TEST_INSIDE";
 
 #[test]
 fn an_upstream_is_found_by_its_name() {
-    if env::var_os(INSIDE).is_some() {
-        return inside();
+    if env::var_os(IN_NAMESPACE).is_some() {
+        return run_in_namespace();
     }
     let folder = TempDir::new().unwrap();
     let settings = folder.path().join("resolv.conf");
@@ -32,40 +32,40 @@ fn an_upstream_is_found_by_its_name() {
     );
     let mut command = Command::new("unshare");
     command.args(["--net", "--mount", "--map-root-user", "--", "sh", "-c", &script]);
-    let output = command.env(INSIDE, "1").output().unwrap();
-    let said = String::from_utf8_lossy(&output.stderr);
-    if said.contains("unshare:") || !Path::new("/etc/resolv.conf").exists() {
+    let output = command.env(IN_NAMESPACE, "1").output().unwrap();
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    if stderr.contains("unshare:") || !Path::new("/etc/resolv.conf").exists() {
         // Write to stderr directly, because `eprintln!` output is only shown for failing tests.
-        let why = format!(
+        let notice = format!(
             "\nnot run: the watchdog's names (a test gets no network of its own here: {})\n",
-            said.trim()
+            stderr.trim()
         );
-        _ = std::io::stderr().write_all(why.as_bytes());
+        _ = std::io::stderr().write_all(notice.as_bytes());
         return;
     }
-    let printed = String::from_utf8_lossy(&output.stdout);
+    let stdout = String::from_utf8_lossy(&output.stdout);
     assert!(
-        output.status.success() && printed.contains("1 passed"),
-        "{said}\n{printed}"
+        output.status.success() && stdout.contains("1 passed"),
+        "{stderr}\n{stdout}"
     );
 }
 
-fn inside() {
+fn run_in_namespace() {
     let server = UdpSocket::bind("127.0.0.1:53").unwrap();
     thread::spawn(move || {
         let mut bytes = [0; 512];
         while let Ok((length, client)) = server.recv_from(&mut bytes) {
             let query = Packet::parse(&bytes[..length]).unwrap();
             let question = query.questions[0].clone();
-            let mut answer = query.clone().into_reply();
+            let mut response = query.clone().into_reply();
             if question.qname.to_string() == "db.school.example" && question.qtype == QTYPE::TYPE(TYPE::A) {
                 let data = RData::A(A::from(Ipv4Addr::LOCALHOST));
-                answer
+                response
                     .answers
                     .push(ResourceRecord::new(question.qname, CLASS::IN, 60, data));
             }
             server
-                .send_to(&answer.build_bytes_vec().unwrap(), client)
+                .send_to(&response.build_bytes_vec().unwrap(), client)
                 .unwrap();
         }
     });
@@ -80,12 +80,12 @@ fn inside() {
     let url = url.replace("db", "nowhere");
     let watchdog =
         Watchdog::start_unready(&[("mode", "http"), ("fprocess", "sleep 60"), ("upstream_url", &url)]);
-    let answer = watchdog.get("/");
-    assert_eq!(answer.status, 500);
+    let response = watchdog.get("/");
+    assert_eq!(response.status, 500);
     assert!(
-        answer.text().contains("the name `nowhere` is unknown"),
+        response.text().contains("the name `nowhere` is unknown"),
         "{}",
-        answer.text()
+        response.text()
     );
     wait::until("the reason to be logged", || {
         watchdog.log().contains("the name `nowhere` is unknown")

@@ -5,7 +5,7 @@ use std::io::{Read, Write};
 use std::thread;
 use std::time::Duration;
 
-use crate::support::{self, Response, Watchdog, binary_body, runs, send};
+use crate::support::{self, Response, Watchdog, binary_body, is_running, send};
 
 /// Starts a watchdog in serializing mode for a shell script.
 fn script(text: &str, variables: &[(&str, &str)]) -> Watchdog {
@@ -171,7 +171,7 @@ fn failing_function_returns_500_with_its_exit_status() {
 #[test]
 fn timeout_kills_the_function_and_its_children() {
     let text = "echo $$ >> $TMPDIR/ids; sleep 1000 & echo $! >> $TMPDIR/ids; wait";
-    let watchdog = script(text, &[("exec_timeout", support::AFTER_START)]);
+    let watchdog = script(text, &[("exec_timeout", support::SHORT_TIMEOUT)]);
 
     let response = watchdog.post(b"x");
 
@@ -181,8 +181,8 @@ fn timeout_kills_the_function_and_its_children() {
         "{}",
         response.text()
     );
-    for id in watchdog.noted_ids(2) {
-        wait::until("the process to be killed", || !runs(id));
+    for id in watchdog.wait_for_pids(2) {
+        wait::until("the process to be killed", || !is_running(id));
     }
     wait::until("all zombies to be reaped", || watchdog.children().is_empty());
 }
@@ -191,21 +191,21 @@ fn timeout_kills_the_function_and_its_children() {
 fn timeout_kills_an_orphan_that_holds_stdout_open() {
     let watchdog = script(
         "sleep 1000 & echo $! >> $TMPDIR/ids",
-        &[("exec_timeout", support::AFTER_START)],
+        &[("exec_timeout", support::SHORT_TIMEOUT)],
     );
 
     let response = watchdog.post(b"x");
 
     assert_eq!(response.status, 500);
-    let id = watchdog.noted_ids(1)[0];
-    wait::until("the process to be killed", || !runs(id));
+    let id = watchdog.wait_for_pids(1)[0];
+    wait::until("the process to be killed", || !is_running(id));
 }
 
 #[test]
 fn incomplete_body_kills_the_function_and_returns_408() {
     let watchdog = script(
         "cat > /dev/null; echo ended > $TMPDIR/ended",
-        &[("read_timeout", support::AFTER_START)],
+        &[("read_timeout", support::SHORT_TIMEOUT)],
     );
     let mut stream = watchdog.connect();
     stream
@@ -241,9 +241,9 @@ fn a_connection_serves_many_requests() {
             .unwrap();
         let mut reader = std::io::BufReader::new(&mut stream);
         let (status, _) = support::read_head(&mut reader).unwrap();
-        let mut answer = [0; 9];
-        reader.read_exact(&mut answer).unwrap();
-        assert_eq!((status, &answer[..]), (200, body.as_bytes()));
+        let mut response = [0; 9];
+        reader.read_exact(&mut response).unwrap();
+        assert_eq!((status, &response[..]), (200, body.as_bytes()));
     }
 }
 
@@ -338,7 +338,9 @@ fn without_prefixes_the_functions_output_is_logged_unchanged() {
 
     watchdog.post(b"x");
 
-    wait::until("it to be passed on", || watchdog.log().contains("\nas it is20"));
+    wait::until("the output to be logged", || {
+        watchdog.log().contains("\nas it is20")
+    });
 }
 
 /// Returns the watchdog's resident anonymous memory in KiB.
@@ -368,29 +370,29 @@ fn memory_is_released_after_large_responses() {
 
     let after = memory_kib(&watchdog);
     let files = fs::read_dir(format!("/proc/{}/fd", watchdog.pid().as_raw_nonzero())).unwrap();
-    let held = files.filter_map(|file| fs::read_link(file.unwrap().path()).ok());
-    let held: Vec<_> = held
+    let open_files = files.filter_map(|file| fs::read_link(file.unwrap().path()).ok());
+    let open_files: Vec<_> = open_files
         .filter(|file| file.to_string_lossy().contains("memfd:"))
         .collect();
     eprintln!("{before} KiB before, {after} KiB after");
-    assert!(held.is_empty(), "{held:?}");
+    assert!(open_files.is_empty(), "{open_files:?}");
     assert!(after < 4096, "{before} KiB before, {after} KiB after");
 }
 
 #[test]
 fn a_response_above_the_memory_limit_is_refused_with_a_message() {
     // Half of the memory limit is available for responses.
-    let own = [("mode", "serializing"), ("fprocess", "yes")];
-    let function = Watchdog::start_with_kib(200_000, &own);
+    let variables = [("mode", "serializing"), ("fprocess", "yes")];
+    let function = Watchdog::start_with_memory_limit(200_000, &variables);
 
     for _ in 0..2 {
         let response = function.get("/");
 
         assert_eq!(response.status, 500);
-        let said = response.text();
+        let text = response.text();
         assert!(
-            said.contains("does not fit in memory (102.4MB") && said.contains("mode=streaming"),
-            "{said}"
+            text.contains("does not fit in memory (102.4MB") && text.contains("mode=streaming"),
+            "{text}"
         );
         wait::until("the function to be killed", || function.children().is_empty());
     }

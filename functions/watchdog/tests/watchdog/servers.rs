@@ -9,13 +9,13 @@ use std::time::Instant;
 use rustix::process::Signal;
 use tempfile::TempDir;
 
-use crate::support::{HELD, Response, Upstream, Watchdog, read_head, respond, send};
+use crate::support::{BLOCKING_SCRIPT, Response, Upstream, Watchdog, read_head, respond, send};
 
 /// Functions that open a connection served by `http1` and by hyper, respectively.
-const BOTH: [fn(&Watchdog) -> TcpStream; 2] = [Watchdog::connect, to_hyper];
+const CONNECTORS: [fn(&Watchdog) -> TcpStream; 2] = [Watchdog::connect, connect_to_hyper];
 
 /// Opens a connection and sends an unusual request, so that hyper takes it over.
-fn to_hyper(watchdog: &Watchdog) -> TcpStream {
+fn connect_to_hyper(watchdog: &Watchdog) -> TcpStream {
     let mut stream = watchdog.connect();
     let request = "POST /_/health HTTP/1.1\r\nHost: x\r\nExpect: nothing\r\n\r\n";
     stream.write_all(request.as_bytes()).unwrap();
@@ -24,7 +24,7 @@ fn to_hyper(watchdog: &Watchdog) -> TcpStream {
 }
 
 /// Reads a response's status, sorted headers and body, with the date and duration blanked.
-fn timeless(stream: TcpStream) -> (u16, Vec<(String, String)>, String) {
+fn read_normalised(stream: TcpStream) -> (u16, Vec<(String, String)>, String) {
     let mut reader = BufReader::new(stream);
     let (status, mut headers) = read_head(&mut reader).unwrap();
     for (name, value) in &mut headers {
@@ -66,12 +66,12 @@ fn http1_and_hyper_give_the_same_responses_and_logs() {
             ("static_path", folder.path().to_str().unwrap()),
         ]);
         for (method, target, body) in requests {
-            let [ordinary, other] = BOTH.map(|connect| {
+            let [from_http1, from_hyper] = CONNECTORS.map(|connect| {
                 let mut stream = connect(&watchdog);
                 send(&mut stream, method, target, &[], body.as_bytes());
-                timeless(stream)
+                read_normalised(stream)
             });
-            assert_eq!(ordinary, other, "{mode}: {method}");
+            assert_eq!(from_http1, from_hyper, "{mode}: {method}");
         }
 
         let logged = || -> Vec<String> {
@@ -92,22 +92,22 @@ fn http1_and_hyper_give_the_same_responses_and_logs() {
 #[test]
 fn incomplete_headers_close_the_connection_after_read_timeout() {
     let watchdog = Watchdog::start(&[("fprocess", "cat"), ("read_timeout", "500ms")]);
-    for connect in BOTH {
-        for said in ["", "GET / HTTP/1.1\r\nHo"] {
+    for connect in CONNECTORS {
+        for sent in ["", "GET / HTTP/1.1\r\nHo"] {
             let started = Instant::now();
             let mut stream = connect(&watchdog);
-            stream.write_all(said.as_bytes()).unwrap();
+            stream.write_all(sent.as_bytes()).unwrap();
 
             assert_eq!(stream.read(&mut [0]).unwrap(), 0);
-            let took = started.elapsed();
-            assert!(took.as_millis() >= 500, "{took:?}");
+            let elapsed = started.elapsed();
+            assert!(elapsed.as_millis() >= 500, "{elapsed:?}");
         }
     }
 }
 
 #[test]
 fn write_timeout_is_logged_before_the_failed_request() {
-    for connect in BOTH {
+    for connect in CONNECTORS {
         let watchdog = Watchdog::start(&[
             ("mode", "serializing"),
             ("fprocess", "sleep 1000"),
@@ -119,9 +119,9 @@ fn write_timeout_is_logged_before_the_failed_request() {
         assert!(Response::read(&mut stream).is_none());
         wait::until("the log line", || {
             let log = watchdog.log();
-            let cut =
+            let parts =
                 log.split_once("Connection closed: the response was not completed within write_timeout");
-            cut.is_some_and(|(_, after)| after.contains("GET / - 500 "))
+            parts.is_some_and(|(_, after)| after.contains("GET / - 500 "))
         });
     }
 }
@@ -129,7 +129,7 @@ fn write_timeout_is_logged_before_the_failed_request() {
 #[test]
 fn client_disconnect_kills_the_function() {
     let watchdog = Watchdog::start(&[("fprocess", "sleep 1000"), ("exec_timeout", "0")]);
-    for connect in BOTH {
+    for connect in CONNECTORS {
         let mut stream = connect(&watchdog);
         send(&mut stream, "GET", "/", &[], b"");
         wait::until("the call to start", || watchdog.children().len() == 1);
@@ -142,28 +142,30 @@ fn client_disconnect_kills_the_function() {
 
 #[test]
 fn shutdown_closes_idle_connections_and_finishes_started_requests() {
-    for connect in BOTH {
-        let mut watchdog =
-            Watchdog::for_script(HELD, &[("mode", "serializing"), ("healthcheck_interval", "0")]);
-        let [mut idle, mut whole, mut half] = [(); 3].map(|()| connect(&watchdog));
+    for connect in CONNECTORS {
+        let mut watchdog = Watchdog::for_script(
+            BLOCKING_SCRIPT,
+            &[("mode", "serializing"), ("healthcheck_interval", "0")],
+        );
+        let [mut idle, mut complete, mut partial] = [(); 3].map(|()| connect(&watchdog));
         let head = "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 2\r\n\r\n";
-        whole.write_all(format!("{head}ab").as_bytes()).unwrap();
-        half.write_all(format!("{head}a").as_bytes()).unwrap();
+        complete.write_all(format!("{head}ab").as_bytes()).unwrap();
+        partial.write_all(format!("{head}a").as_bytes()).unwrap();
         wait::until("both calls to start", || watchdog.children().len() == 2);
 
         watchdog.signal(Signal::TERM);
 
         assert_eq!(idle.read(&mut [0]).unwrap(), 0);
-        half.write_all(b"b").unwrap();
+        partial.write_all(b"b").unwrap();
         watchdog.release();
-        for mut stream in [whole, half] {
+        for mut stream in [complete, partial] {
             let response = Response::read(&mut stream).unwrap();
             assert_eq!(
                 (response.status, response.header("connection")),
                 (200, Some("close"))
             );
         }
-        assert!(watchdog.ended().success());
+        assert!(watchdog.wait_for_exit().success());
         assert_eq!(watchdog.log().matches("POST / - 200 OK").count(), 2);
     }
 }
@@ -176,7 +178,7 @@ fn pipelined_requests_stay_in_order_across_handover_to_hyper() {
         ("static_path", folder.path().to_str().unwrap()),
     ]);
     let mut requests: Vec<_> = (0..200)
-        .map(|at| format!("GET /{at} HTTP/1.1\r\nHost: x\r\n\r\n"))
+        .map(|index| format!("GET /{index} HTTP/1.1\r\nHost: x\r\n\r\n"))
         .collect();
     requests[150] = "GET /150 HTTP/1.1\r\nHost: x\r\nExpect: nothing\r\n\r\n".to_owned();
     requests.push("GET /200 HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n".to_owned());
@@ -184,10 +186,10 @@ fn pipelined_requests_stay_in_order_across_handover_to_hyper() {
     let mut writer = stream.try_clone().unwrap();
     thread::spawn(move || writer.write_all(requests.concat().as_bytes()));
 
-    let mut answers = String::new();
-    stream.read_to_string(&mut answers).unwrap();
+    let mut responses = String::new();
+    stream.read_to_string(&mut responses).unwrap();
 
-    assert_eq!(answers.matches("HTTP/1.1 404 ").count(), 201);
+    assert_eq!(responses.matches("HTTP/1.1 404 ").count(), 201);
     wait::until("all log lines", || watchdog.log().contains("GET /200 "));
     let log = watchdog.log();
     let paths = log.split(" GET /").skip(1);

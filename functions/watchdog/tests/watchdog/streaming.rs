@@ -5,7 +5,7 @@ use std::net::Shutdown;
 use std::thread;
 use std::time::Duration;
 
-use crate::support::{AFTER_START, Response, Watchdog, binary_body, read_head, runs, send};
+use crate::support::{Response, SHORT_TIMEOUT, Watchdog, binary_body, is_running, read_head, send};
 
 #[test]
 fn default_mode_is_streaming() {
@@ -62,9 +62,9 @@ fn request_body_is_streamed_to_the_function() {
     // Each chunk is echoed before the next is sent.
     stream.write_all(b"5\r\nhello\r\n").unwrap();
     read_head(&mut reader).unwrap();
-    let mut answer = [0; 10];
-    reader.read_exact(&mut answer).unwrap();
-    assert_eq!(&answer, b"5\r\nhello\r\n");
+    let mut response = [0; 10];
+    reader.read_exact(&mut response).unwrap();
+    assert_eq!(&response, b"5\r\nhello\r\n");
     stream.write_all(b"6\r\n world\r\n0\r\n\r\n").unwrap();
     let mut rest = String::new();
     reader.read_to_string(&mut rest).unwrap();
@@ -138,14 +138,14 @@ fn failing_function_returns_200_but_is_logged_as_500() {
 #[test]
 fn timeout_kills_the_function_and_its_children() {
     let text = "echo begun; echo $$ >> $TMPDIR/ids; sleep 1000 & echo $! >> $TMPDIR/ids; wait";
-    let watchdog = Watchdog::for_script(text, &[("exec_timeout", AFTER_START)]);
+    let watchdog = Watchdog::for_script(text, &[("exec_timeout", SHORT_TIMEOUT)]);
 
     let response = watchdog.post(b"x");
 
     assert_eq!((response.status, response.text()), (200, "begun\n"));
     wait::until("the log line", || watchdog.log().contains("exec_timeout (3s)"));
-    for id in watchdog.noted_ids(2) {
-        wait::until("the process to be killed", || !runs(id));
+    for id in watchdog.wait_for_pids(2) {
+        wait::until("the process to be killed", || !is_running(id));
     }
     wait::until("all zombies to be reaped", || watchdog.children().is_empty());
 }
@@ -169,12 +169,12 @@ fn client_disconnect_kills_the_function_and_its_children() {
         let watchdog = Watchdog::for_script(text, &[("mode", mode)]);
         let mut stream = watchdog.connect();
         send(&mut stream, "POST", "/", &[], b"x");
-        let ids = watchdog.noted_ids(2);
+        let ids = watchdog.wait_for_pids(2);
 
         stream.shutdown(Shutdown::Both).unwrap();
 
         for id in ids {
-            wait::until("the process to be killed", || !runs(id));
+            wait::until("the process to be killed", || !is_running(id));
         }
         wait::until("all zombies to be reaped", || watchdog.children().is_empty());
     }
@@ -184,7 +184,7 @@ fn client_disconnect_kills_the_function_and_its_children() {
 fn incomplete_body_kills_the_function() {
     let watchdog = Watchdog::for_script(
         "cat > /dev/null; echo ended > $TMPDIR/ended",
-        &[("read_timeout", AFTER_START)],
+        &[("read_timeout", SHORT_TIMEOUT)],
     );
     let mut stream = watchdog.connect();
     stream
@@ -202,12 +202,12 @@ fn zero_read_timeout_disables_the_limit() {
     for mode in ["streaming", "serializing"] {
         let watchdog = Watchdog::start(&[("fprocess", "cat"), ("read_timeout", "0"), ("mode", mode)]);
         let mut stream = watchdog.connect();
-        for piece in [
+        for chunk in [
             "POST / HTTP/1.1\r\nHost: x\r\n",
             "Connection: close\r\nContent-Length: 5\r\n\r\nhe",
             "llo",
         ] {
-            stream.write_all(piece.as_bytes()).expect(mode);
+            stream.write_all(chunk.as_bytes()).expect(mode);
             thread::sleep(Duration::from_millis(100));
         }
 
@@ -218,7 +218,7 @@ fn zero_read_timeout_disables_the_limit() {
 }
 
 /// Sends a request's headers with `Expect: 100-continue`, but not its body.
-fn waits_for_continue(watchdog: &Watchdog) -> BufReader<std::net::TcpStream> {
+fn send_expect_continue(watchdog: &Watchdog) -> BufReader<std::net::TcpStream> {
     let mut stream = watchdog.connect();
     let head = "POST / HTTP/1.1\r\nHost: x\r\nConnection: close\r\nExpect: 100-continue\r\nContent-Length: 5\r\n\r\n";
     stream.write_all(head.as_bytes()).unwrap();
@@ -228,7 +228,7 @@ fn waits_for_continue(watchdog: &Watchdog) -> BufReader<std::net::TcpStream> {
 #[test]
 fn a_caller_gets_100_continue_before_the_response_begins() {
     let watchdog = Watchdog::start(&[("fprocess", "cat")]);
-    let mut reader = waits_for_continue(&watchdog);
+    let mut reader = send_expect_continue(&watchdog);
 
     assert_eq!(read_head(&mut reader).unwrap().0, 100);
     reader.get_mut().write_all(b"hello").unwrap();
@@ -240,7 +240,7 @@ fn a_caller_gets_100_continue_before_the_response_begins() {
 #[test]
 fn early_output_reaches_a_client_that_expects_100_continue() {
     let watchdog = Watchdog::for_script("echo no; exec sleep 1000", &[]);
-    let mut reader = waits_for_continue(&watchdog);
+    let mut reader = send_expect_continue(&watchdog);
 
     let mut head = read_head(&mut reader).unwrap();
     if head.0 == 100 {
@@ -256,27 +256,27 @@ fn early_output_reaches_a_client_that_expects_100_continue() {
 fn exec_timeout_applies_while_waiting_for_the_body() {
     let watchdog = Watchdog::for_script(
         "echo $$ > \"$(dirname \"$0\")/ids\"; exec sleep 1000",
-        &[("exec_timeout", AFTER_START)],
+        &[("exec_timeout", SHORT_TIMEOUT)],
     );
-    let mut reader = waits_for_continue(&watchdog);
-    let mut said = String::new();
+    let mut reader = send_expect_continue(&watchdog);
+    let mut received = String::new();
 
-    _ = reader.read_to_string(&mut said);
+    _ = reader.read_to_string(&mut received);
 
-    assert!(said.starts_with("HTTP/1.1 100 "), "{said}");
+    assert!(received.starts_with("HTTP/1.1 100 "), "{received}");
     assert!(
-        !said.ends_with("0\r\n\r\n"),
-        "it is seen to be incomplete: {said}"
+        !received.ends_with("0\r\n\r\n"),
+        "the response looks complete: {received}"
     );
-    let function = watchdog.noted_ids(1)[0];
-    wait::until("the function to be killed", || !runs(function));
+    let function = watchdog.wait_for_pids(1)[0];
+    wait::until("the function to be killed", || !is_running(function));
 }
 
 #[test]
 fn response_is_truncated_at_write_timeout() {
     let watchdog = Watchdog::for_script(
         "while echo more; do sleep 0.1; done",
-        &[("exec_timeout", "0"), ("write_timeout", AFTER_START)],
+        &[("exec_timeout", "0"), ("write_timeout", SHORT_TIMEOUT)],
     );
 
     let response = watchdog.get("/");
@@ -358,10 +358,10 @@ fn a_connection_serves_many_requests() {
         stream.write_all(request.as_bytes()).unwrap();
         let mut reader = BufReader::new(&mut stream);
         read_head(&mut reader).unwrap();
-        let mut answer = [0; 12];
-        reader.read_exact(&mut answer).unwrap();
+        let mut response = [0; 12];
+        reader.read_exact(&mut response).unwrap();
         assert_eq!(
-            String::from_utf8_lossy(&answer),
+            String::from_utf8_lossy(&response),
             format!("2\r\n{number:02}\r\n0\r\n\r\n")
         );
     }

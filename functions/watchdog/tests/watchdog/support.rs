@@ -16,22 +16,22 @@ use rustix::process::{Pid, Signal};
 use tempfile::TempDir;
 
 /// A generous I/O timeout, which only failing tests reach.
-pub const PATIENCE: Duration = wait::LIMIT;
+pub const TIMEOUT: Duration = wait::LIMIT;
 
 /// A timeout that is short enough to wait for, but long enough for the function to start and write its first output.
-pub const AFTER_START: &str = "3s";
+pub const SHORT_TIMEOUT: &str = "3s";
 
 /// A script that runs until [`Watchdog::release`].
-pub const HELD: &str = "until [ -e $TMPDIR/go ]; do sleep 0.05; done";
+pub const BLOCKING_SCRIPT: &str = "until [ -e $TMPDIR/go ]; do sleep 0.05; done";
 
 /// Returns a free TCP port that no other running test gets, below the range that the kernel assigns.
 pub fn free_port() -> u16 {
-    static ASKED: AtomicU16 = AtomicU16::new(0);
+    static NEXT_OFFSET: AtomicU16 = AtomicU16::new(0);
     let ports = 10_000..30_000;
     // Concurrent test processes start at different offsets in the range.
     let first = u64::from(std::process::id()) * 64;
     loop {
-        let next = first + u64::from(ASKED.fetch_add(1, Ordering::Relaxed));
+        let next = first + u64::from(NEXT_OFFSET.fetch_add(1, Ordering::Relaxed));
         let port = ports.start + u16::try_from(next % ports.len() as u64).unwrap();
         // The UDP port with the same number marks it as taken for other test processes until this one exits.
         if let Ok(claim) = UdpSocket::bind(("127.0.0.1", port))
@@ -67,20 +67,20 @@ impl Watchdog {
     }
 
     pub fn start_in(folder: TempDir, variables: &[(&str, &str)]) -> Self {
-        Self::start_as(Command::new(env!("CARGO_BIN_EXE_fwatchdog")), folder, variables)
+        Self::spawn(Command::new(env!("CARGO_BIN_EXE_fwatchdog")), folder, variables)
     }
 
     /// Starts a watchdog whose data segment is limited to `limit_kib`.
-    pub fn start_with_kib(most: u32, variables: &[(&str, &str)]) -> Self {
+    pub fn start_with_memory_limit(limit_kib: u32, variables: &[(&str, &str)]) -> Self {
         let mut shell = Command::new("sh");
-        shell.args(["-c", &format!("ulimit -d {most} && exec \"$0\"")]);
+        shell.args(["-c", &format!("ulimit -d {limit_kib} && exec \"$0\"")]);
         shell.arg(env!("CARGO_BIN_EXE_fwatchdog"));
-        let watchdog = Self::start_as(shell, TempDir::new().unwrap(), variables);
+        let watchdog = Self::spawn(shell, TempDir::new().unwrap(), variables);
         wait::until("the lock file to be written", || watchdog.lock_file().exists());
         watchdog
     }
 
-    fn start_as(mut command: Command, folder: TempDir, variables: &[(&str, &str)]) -> Self {
+    fn spawn(mut command: Command, folder: TempDir, variables: &[(&str, &str)]) -> Self {
         command.env_clear().env("PATH", std::env::var("PATH").unwrap());
         command
             .env("TMPDIR", folder.path())
@@ -97,12 +97,12 @@ impl Watchdog {
             .spawn()
             .unwrap();
         let log = Arc::new(Mutex::new(String::new()));
-        let written = log.clone();
+        let shared_log = log.clone();
         let mut stderr = BufReader::new(child.stderr.take().unwrap());
         let reader = thread::spawn(move || {
             let mut line = String::new();
             while stderr.read_line(&mut line).is_ok_and(|read| read > 0) {
-                written.lock().push_str(&line);
+                shared_log.lock().push_str(&line);
                 line.clear();
             }
         });
@@ -156,12 +156,12 @@ impl Watchdog {
         fs::write(self.folder.path().join("go"), "").unwrap();
     }
 
-    pub fn has_ended(&mut self) -> bool {
+    pub fn has_exited(&mut self) -> bool {
         self.child.try_wait().unwrap().is_some()
     }
 
     /// Waits until the watchdog has exited and all its output is in the log.
-    pub fn ended(&mut self) -> ExitStatus {
+    pub fn wait_for_exit(&mut self) -> ExitStatus {
         let status = wait::until("the watchdog to exit", || self.child.try_wait().unwrap());
         wait::until("the end of the log", || self.reader.is_finished());
         status
@@ -170,8 +170,8 @@ impl Watchdog {
     /// Opens a connection to the watchdog.
     pub fn connect(&self) -> TcpStream {
         let stream = TcpStream::connect(("127.0.0.1", self.port)).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
-        stream.set_write_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+        stream.set_write_timeout(Some(TIMEOUT)).unwrap();
         stream
     }
 
@@ -179,7 +179,7 @@ impl Watchdog {
     pub fn request(&self, method: &str, target: &str, headers: &[(&str, &str)], body: &[u8]) -> Response {
         let mut stream = self.connect();
         send(&mut stream, method, target, headers, body);
-        Response::read(&mut stream).expect("there is an answer")
+        Response::read(&mut stream).expect("no response")
     }
 
     pub fn get(&self, target: &str) -> Response {
@@ -207,7 +207,7 @@ impl Watchdog {
     }
 
     /// Waits until a script has written `count` pids to the file `ids`, and returns them.
-    pub fn noted_ids(&self, count: usize) -> Vec<i32> {
+    pub fn wait_for_pids(&self, count: usize) -> Vec<i32> {
         let file = self.folder.path().join("ids");
         wait::until("the function's process ids", || {
             let text = fs::read_to_string(&file).unwrap_or_default();
@@ -274,7 +274,7 @@ impl Response {
             body: Vec::new(),
         };
         response.body = if response.header("transfer-encoding").is_some() {
-            unchunked(&rest)
+            decode_chunked(&rest)
         } else {
             rest
         };
@@ -285,7 +285,7 @@ impl Response {
         let found = self
             .headers
             .iter()
-            .find(|(known, _)| known.eq_ignore_ascii_case(name));
+            .find(|(key, _)| key.eq_ignore_ascii_case(name));
         found.map(|(_, value)| value.as_str())
     }
 
@@ -333,15 +333,15 @@ pub fn read_head(reader: &mut impl BufRead) -> Option<(u16, Vec<(String, String)
     ))
 }
 
-fn unchunked(mut rest: &[u8]) -> Vec<u8> {
+fn decode_chunked(mut rest: &[u8]) -> Vec<u8> {
     let mut body = Vec::new();
     while let Some(end) = rest.windows(2).position(|pair| pair == b"\r\n") {
         let size = usize::from_str_radix(std::str::from_utf8(&rest[..end]).unwrap(), 16).unwrap();
-        let piece = rest.get(end + 2..end + 2 + size);
-        let Some(piece) = piece.filter(|piece| !piece.is_empty()) else {
+        let chunk = rest.get(end + 2..end + 2 + size);
+        let Some(chunk) = chunk.filter(|chunk| !chunk.is_empty()) else {
             break;
         };
-        body.extend_from_slice(piece);
+        body.extend_from_slice(chunk);
         rest = &rest[end + 2 + size + 2..];
     }
     body
@@ -366,30 +366,30 @@ pub struct Upstream {
 }
 
 /// A request received by an [`Upstream`].
-pub struct Received {
+pub struct ReceivedRequest {
     pub head: String,
     pub body: Vec<u8>,
 }
 
 impl Upstream {
     /// Starts a keep-alive server that calls `handler` to write each response.
-    pub fn start(answer: impl Fn(Received, &mut TcpStream) + Send + Sync + 'static) -> Self {
+    pub fn start(handler: impl Fn(ReceivedRequest, &mut TcpStream) + Send + Sync + 'static) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
-        let (connections, answer) = (Arc::new(AtomicUsize::new(0)), Arc::new(answer));
-        let counted = connections.clone();
+        let (connections, handler) = (Arc::new(AtomicUsize::new(0)), Arc::new(handler));
+        let counter = connections.clone();
         thread::spawn(move || {
             for stream in listener.incoming() {
                 let mut stream = stream.unwrap();
-                let (answer, counted) = (answer.clone(), counted.clone());
+                let (handler, counter) = (handler.clone(), counter.clone());
                 thread::spawn(move || {
                     let mut reader = BufReader::new(stream.try_clone().unwrap());
                     let mut is_first = true;
-                    while let Some(received) = Received::read(&mut reader) {
+                    while let Some(received) = ReceivedRequest::read(&mut reader) {
                         // Count a connection on its first request, which excludes the watchdog's startup probes.
-                        counted.fetch_add(usize::from(is_first), Ordering::SeqCst);
+                        counter.fetch_add(usize::from(is_first), Ordering::SeqCst);
                         is_first = false;
-                        answer(received, &mut stream);
+                        handler(received, &mut stream);
                     }
                 });
             }
@@ -403,7 +403,7 @@ impl Upstream {
     }
 }
 
-impl Received {
+impl ReceivedRequest {
     fn read(reader: &mut BufReader<TcpStream>) -> Option<Self> {
         let mut head = String::new();
         while !head.ends_with("\r\n\r\n") {
@@ -422,16 +422,16 @@ impl Received {
         } else if received.header("transfer-encoding").is_some() {
             while !body.ends_with(b"0\r\n\r\n") {
                 let read = reader.read_until(b'\n', &mut body).ok()?;
-                assert_ne!(read, 0, "the body broke off");
+                assert_ne!(read, 0, "the body is truncated");
             }
-            body = unchunked(&body);
+            body = decode_chunked(&body);
         }
         Some(Self { body, ..received })
     }
 
     pub fn header(&self, name: &str) -> Option<&str> {
         let pairs = self.head.lines().skip(1).filter_map(|line| line.split_once(':'));
-        let mut found = pairs.filter(|(known, _)| known.eq_ignore_ascii_case(name));
+        let mut found = pairs.filter(|(key, _)| key.eq_ignore_ascii_case(name));
         found.next().map(|(_, value)| value.trim())
     }
 
@@ -477,7 +477,7 @@ pub fn processes() -> Vec<Process> {
 }
 
 /// Whether the process exists and is not a zombie.
-pub fn runs(id: i32) -> bool {
+pub fn is_running(id: i32) -> bool {
     processes()
         .iter()
         .any(|process| process.id == id && process.state != 'Z')

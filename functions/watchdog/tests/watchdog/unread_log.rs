@@ -9,17 +9,17 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal};
 use tempfile::TempDir;
 
-use crate::support::{PATIENCE, Response, Watchdog, read_head, send};
+use crate::support::{Response, TIMEOUT, Watchdog, read_head, send};
 
 /// A watchdog whose log is not drained automatically.
-struct Unread {
+struct UndrainedWatchdog {
     port: u16,
     child: Child,
     log: BufReader<ChildStderr>,
     folder: TempDir,
 }
 
-impl Unread {
+impl UndrainedWatchdog {
     fn start(folder: TempDir, variables: &[(&str, &str)]) -> Self {
         let mut child = Command::new(env!("CARGO_BIN_EXE_fwatchdog"))
             .env_clear()
@@ -48,7 +48,7 @@ impl Unread {
     }
 
     /// Starts a watchdog in static mode, where requests do little besides logging, and waits until it is ready.
-    fn of_files() -> Self {
+    fn start_static() -> Self {
         let folder = TempDir::new().unwrap();
         let path = folder.path().to_str().unwrap().to_owned();
         let mut watchdog = Self::start(folder, &[("mode", "static"), ("static_path", &path)]);
@@ -63,21 +63,21 @@ impl Unread {
 
     fn get(&self, target: &str) -> u16 {
         let mut stream = TcpStream::connect(("127.0.0.1", self.port)).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         send(&mut stream, "GET", target, &[], b"");
-        Response::read(&mut stream).expect("there is an answer").status
+        Response::read(&mut stream).expect("no response").status
     }
 
     /// Sends numbered requests, each of which logs a line of about 1 KB.
     fn log_lines(&self, numbers: std::ops::Range<usize>) {
-        let filling = "x".repeat(1000);
+        let padding = "x".repeat(1000);
         let mut stream = TcpStream::connect(("127.0.0.1", self.port)).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
-        let mut answers = BufReader::new(stream.try_clone().unwrap());
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+        let mut responses = BufReader::new(stream.try_clone().unwrap());
         for number in numbers {
-            let head = format!("HEAD /{number}?{filling} HTTP/1.1\r\nHost: x\r\n\r\n");
+            let head = format!("HEAD /{number}?{padding} HTTP/1.1\r\nHost: x\r\n\r\n");
             stream.write_all(head.as_bytes()).unwrap();
-            assert_eq!(read_head(&mut answers).expect("there is an answer").0, 404);
+            assert_eq!(read_head(&mut responses).expect("no response").0, 404);
         }
     }
 
@@ -86,7 +86,7 @@ impl Unread {
     }
 }
 
-impl Drop for Unread {
+impl Drop for UndrainedWatchdog {
     fn drop(&mut self) {
         _ = self.child.kill();
         _ = self.child.wait();
@@ -94,54 +94,58 @@ impl Drop for Unread {
 }
 
 /// Extracts the request number from a log line.
-fn number(line: &str) -> Option<usize> {
+fn request_number(line: &str) -> Option<usize> {
     line.split("HEAD /").nth(1)?.split('?').next()?.parse().ok()
 }
 
 #[test]
 fn an_unread_log_blocks_nothing_and_later_reports_the_dropped_lines() {
-    let mut watchdog = Unread::of_files();
+    let mut watchdog = UndrainedWatchdog::start_static();
     watchdog.log_lines(0..800);
     assert_eq!(watchdog.get("/_/health"), 200);
 
     let mut line = String::new();
-    let mut told = 0;
+    let mut logged = 0;
     let lost = loop {
         line.clear();
         assert_ne!(watchdog.log.read_line(&mut line).unwrap(), 0);
         if let Some((count, _)) = line.split_once(" lines of this log were lost") {
             break count.parse::<usize>().unwrap();
         }
-        assert_eq!(number(&line), Some(told), "in order, and none is missing: {line}");
-        told += 1;
+        assert_eq!(
+            request_number(&line),
+            Some(logged),
+            "missing or reordered line: {line}"
+        );
+        logged += 1;
     };
 
-    assert!(told > 256 * 1024 / 1200, "{told}");
-    assert_eq!(told + lost, 800);
+    assert!(logged > 256 * 1024 / 1200, "{logged}");
+    assert_eq!(logged + lost, 800);
     watchdog.log_lines(800..810);
     for expected in 800..810 {
         line.clear();
         watchdog.log.read_line(&mut line).unwrap();
-        assert_eq!(number(&line), Some(expected), "{line}");
+        assert_eq!(request_number(&line), Some(expected), "{line}");
     }
 }
 
 #[test]
 fn queued_log_lines_are_written_before_exit() {
-    let mut watchdog = Unread::of_files();
+    let mut watchdog = UndrainedWatchdog::start_static();
     watchdog.log_lines(0..200);
     watchdog.signal(Signal::INT);
 
     let mut rest = String::new();
     watchdog.log.read_to_string(&mut rest).unwrap();
 
-    let told: Vec<_> = rest.lines().filter_map(number).collect();
-    assert_eq!(told, (0..200).collect::<Vec<_>>());
+    let logged: Vec<_> = rest.lines().filter_map(request_number).collect();
+    assert_eq!(logged, (0..200).collect::<Vec<_>>());
 }
 
 #[test]
 fn shutdown_does_not_wait_for_an_absent_reader() {
-    let mut watchdog = Unread::of_files();
+    let mut watchdog = UndrainedWatchdog::start_static();
     watchdog.log_lines(0..400);
     watchdog.signal(Signal::INT);
 
@@ -154,7 +158,7 @@ fn shutdown_does_not_wait_for_an_absent_reader() {
 fn a_late_reader_gets_all_of_a_functions_output() {
     let folder = TempDir::new().unwrap();
     let fprocess = Watchdog::script(&folder, "seq 100000 >&2");
-    let mut watchdog = Unread::start(folder, &[("fprocess", &fprocess), ("prefix_logs", "true")]);
+    let mut watchdog = UndrainedWatchdog::start(folder, &[("fprocess", &fprocess), ("prefix_logs", "true")]);
     let port = watchdog.port;
     let caller = thread::spawn(move || {
         let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();

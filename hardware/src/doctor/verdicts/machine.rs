@@ -30,7 +30,7 @@ pub(super) fn board(facts: &Facts, findings: &mut Findings) {
             "{board} with one core and {memory} of memory, of which {free} is available.",
             "{board} with {count} cores and {memory} of memory, of which {free} is available."
         ],
-        board = machine.board.words,
+        board = machine.board.display_name,
         count = machine.system.cores,
         memory = size(machine.readings.memory_total_bytes),
         free = size(machine.readings.memory_available_bytes)
@@ -92,7 +92,11 @@ pub(super) fn card(facts: &Facts, findings: &mut Findings) {
     }
     let readings = &facts.machine.readings;
     if let Some(storage) = &readings.storage {
-        let details = [storage.maker(), storage.name.as_deref(), storage.made.as_deref()];
+        let details = [
+            storage.maker(),
+            storage.name.as_deref(),
+            storage.manufactured.as_deref(),
+        ];
         let names: Vec<_> = [storage.device.as_str()]
             .into_iter()
             .chain(details.into_iter().flatten())

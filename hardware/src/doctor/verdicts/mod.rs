@@ -13,7 +13,7 @@ use api::{
 };
 
 use super::{CardTest, DockerTest, Facts};
-use crate::{Code, Known, Warning, warnings};
+use crate::{Code, Warning, WarningContext, warnings};
 
 /// Describes one part.
 type Describe = fn(&Facts, &mut Findings);
@@ -83,7 +83,7 @@ pub fn report(facts: &Facts) -> Report {
                 Severity::Serious => Verdict::Failed,
                 Severity::Warning | Severity::Notice => Verdict::Warning,
             };
-            let (sentence, fix) = (problem.sentence.clone(), problem.cure.clone());
+            let (sentence, fix) = (problem.sentence.clone(), problem.fix.clone());
             match problem.code {
                 // Every access point has this limit.
                 Code::AccessPointLimit => findings.note(sentence),
@@ -115,7 +115,7 @@ pub fn report(facts: &Facts) -> Report {
         board: facts
             .virtual_board
             .as_ref()
-            .unwrap_or(&machine.board.words)
+            .unwrap_or(&machine.board.display_name)
             .clone(),
         revision: revision.map(|revision| format!("{:x}", revision.code)),
         os: machine.system.os.clone(),
@@ -139,7 +139,7 @@ fn problems(facts: &Facts) -> Vec<Warning> {
         return Vec::new();
     }
     let machine = &facts.machine;
-    let known = Known {
+    let known = WarningContext {
         board: &machine.board,
         system: &machine.system,
         history: &machine.history,

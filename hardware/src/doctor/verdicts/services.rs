@@ -6,7 +6,7 @@ use api::{Message, message};
 
 use super::Findings;
 use crate::{
-    doctor::{DockerTest, Facts, Foreign, LightTest, LimitTest, PeerTest, TEST_LIMIT},
+    doctor::{DockerTest, Facts, LightTest, LimitTest, PeerTest, RedactedText, TEST_LIMIT},
     sensors::{Clock, Link, LinkKind},
     warnings::size,
 };
@@ -27,11 +27,11 @@ pub(super) fn network(facts: &Facts, findings: &mut Findings) {
             "No other Pis are known, so none were contacted."
         ));
     }
-    let names = |which: fn(&PeerTest) -> bool| {
+    let names = |predicate: fn(&PeerTest) -> bool| {
         let names: Vec<_> = facts
             .peers
             .iter()
-            .filter(|peer| which(peer))
+            .filter(|peer| predicate(peer))
             .map(|peer| peer.name.as_str())
             .collect();
         (!names.is_empty()).then(|| names.join(", "))
@@ -214,7 +214,7 @@ pub(super) fn docker(facts: &Facts, findings: &mut Findings) {
     }
 }
 
-fn container_failed(error: &Foreign) -> Message {
+fn container_failed(error: &RedactedText) -> Message {
     message!(
         "doctor.container-failed",
         "The test container failed: {error}.",
@@ -253,12 +253,12 @@ pub(super) fn memory_limits(facts: &Facts, findings: &mut Findings) {
 }
 
 /// Returns the configured lights. The default light is omitted on machines that cannot be expected to have it.
-fn lamps(facts: &Facts) -> Vec<&(String, Option<Foreign>)> {
+fn lamps(facts: &Facts) -> Vec<&(String, Option<RedactedText>)> {
     let LightTest::Blinked { lamps, .. } = &facts.light else {
         return Vec::new();
     };
     let is_pi = facts.machine.is_pi() && facts.virtual_board.is_none();
-    let is_absent = |name: &str, error: &Option<Foreign>| name == "onboard" && error.is_some() && !is_pi;
+    let is_absent = |name: &str, error: &Option<RedactedText>| name == "onboard" && error.is_some() && !is_pi;
     lamps
         .iter()
         .filter(|(name, error)| !is_absent(name, error))

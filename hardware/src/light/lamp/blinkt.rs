@@ -111,11 +111,11 @@ mod tests {
     #[test]
     fn encoding_matches_the_data_sheet() {
         let bytes = encode(&first_pixel(Rgb::new(255, 0, 16)), 3);
-        let mut wanted = vec![0, 0, 0, 0, 0xe3, 0x10, 0x00, 0xff];
+        let mut expected = vec![0, 0, 0, 0, 0xe3, 0x10, 0x00, 0xff];
         for _ in 1..PIXELS {
-            wanted.extend([0xe3, 0, 0, 0]);
+            expected.extend([0xe3, 0, 0, 0]);
         }
-        assert_eq!(bytes.to_vec(), wanted);
+        assert_eq!(bytes.to_vec(), expected);
         assert_eq!(encode(&[Rgb::OFF; PIXELS], 200)[4], 0xff);
     }
 
@@ -125,12 +125,12 @@ mod tests {
         let mut lamp = Blinkt::new(Box::new(pins.clone()));
         let strip = first_pixel(Rgb::new(255, 0, 16));
         lamp.show(&Frame { strip, ..Frame::DARK }).unwrap();
-        let levels = pins.taken();
-        let mut wanted = bits(&encode(&strip, DIMMER));
-        wanted.extend([false; END_CLOCKS]);
-        assert_eq!(wanted.len(), 324);
-        assert_eq!(clocked(&levels), wanted);
-        assert_eq!(levels.last().unwrap(), &[false, false], "the clock rests low");
+        let levels = pins.take_levels();
+        let mut expected = bits(&encode(&strip, DIMMER));
+        expected.extend([false; END_CLOCKS]);
+        assert_eq!(expected.len(), 324);
+        assert_eq!(clocked(&levels), expected);
+        assert_eq!(levels.last().unwrap(), &[false, false], "the clock idles low");
     }
 
     #[test]
@@ -138,13 +138,13 @@ mod tests {
         let pins = Recorder::default();
         let mut lamp = Blinkt::new(Box::new(pins.clone()));
         lamp.show(&Frame::DARK).unwrap();
-        assert!(!pins.taken().is_empty());
+        assert!(!pins.take_levels().is_empty());
         lamp.show(&Frame {
             level: 9,
             ..Frame::DARK
         })
         .unwrap();
-        assert!(pins.taken().is_empty());
+        assert!(pins.take_levels().is_empty());
     }
 
     #[test]
@@ -153,10 +153,10 @@ mod tests {
         let mut lamp = Blinkt::new(Box::new(pins.clone()));
         let strip = [Rgb::new(9, 9, 9); PIXELS];
         lamp.show(&Frame { strip, ..Frame::DARK }).unwrap();
-        pins.taken();
+        pins.take_levels();
         drop(lamp);
         assert_eq!(
-            clocked(&pins.taken())[..288],
+            clocked(&pins.take_levels())[..288],
             bits(&encode(&[Rgb::OFF; PIXELS], DIMMER))
         );
     }

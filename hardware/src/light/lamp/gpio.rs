@@ -56,9 +56,9 @@ impl Drop for ThreeColours {
 
 /// Approximates `colour` by turning on each channel that is at least half as bright as the brightest.
 fn primaries(colour: Rgb) -> [bool; 3] {
-    let parts = [colour.red, colour.green, colour.blue];
-    let most = parts.into_iter().max().unwrap_or(0);
-    parts.map(|part| part > 0 && part >= most / 2)
+    let channels = [colour.red, colour.green, colour.blue];
+    let brightest = channels.into_iter().max().unwrap_or(0);
+    channels.map(|channel| channel > 0 && channel >= brightest / 2)
 }
 
 macro_rules! debug {
@@ -90,12 +90,12 @@ mod tests {
         lamp.show(&level(0)).unwrap();
         lamp.show(&level(255)).unwrap();
         drop(lamp);
-        assert_eq!(pins.taken(), [[true], [false], [true], [false]]);
+        assert_eq!(pins.take_levels(), [[true], [false], [true], [false]]);
 
         let mut lamp = Gpio::new(Box::new(pins.clone()), true);
         lamp.show(&level(255)).unwrap();
         drop(lamp);
-        assert_eq!(pins.taken(), [[false], [true]]);
+        assert_eq!(pins.take_levels(), [[false], [true]]);
     }
 
     #[test]
@@ -116,7 +116,7 @@ mod tests {
         }
         drop(lamp);
         assert_eq!(
-            pins.taken(),
+            pins.take_levels(),
             [
                 [true, true, true],
                 [true, true, false],
@@ -136,17 +136,17 @@ mod tests {
             ..Frame::DARK
         })
         .unwrap();
-        assert_eq!(pins.taken(), [[true, true, false]]);
+        assert_eq!(pins.take_levels(), [[true, true, false]]);
     }
 
     #[test]
     fn no_signal_is_pure_red_or_green_on_an_rgb_led() {
-        for says in LightSignal::ALL {
+        for signal in LightSignal::ALL {
             for percent in [100, 50, 20, 5] {
-                let shown = primaries(Rgb::from(says.look().colour).dimmed(percent));
+                let shown = primaries(Rgb::from(signal.look().colour).dimmed(percent));
                 assert!(
                     shown != [true, false, false] && shown != [false, true, false],
-                    "{says:?}"
+                    "{signal:?}"
                 );
             }
         }

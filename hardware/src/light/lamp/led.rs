@@ -20,11 +20,11 @@ pub struct Led {
     name: String,
     directory: PathBuf,
     /// The value for full brightness, which is 1 if the LED cannot be dimmed.
-    most: u32,
+    max_brightness: u32,
     inverted: bool,
     /// The file that stores the original trigger, so that it can be restored even after a crash.
-    memo: PathBuf,
-    before: String,
+    trigger_backup: PathBuf,
+    original_trigger: String,
 }
 
 impl Led {
@@ -47,24 +47,25 @@ impl Led {
         if !directory.join("brightness").exists() {
             return Err(no_led(format!("`{name}`"), &leds));
         }
-        let memo = root.join("run/bramble").join(format!("light-{name}"));
+        let trigger_backup = root.join("run/bramble").join(format!("light-{name}"));
         let triggers = files::text(&directory.join("trigger")).unwrap_or_default();
-        let now = triggers
+        let current_trigger = triggers
             .split_whitespace()
             .find_map(|word| word.strip_prefix('[')?.strip_suffix(']'))
             .unwrap_or("none");
         // Prefer the backup, because a crashed process leaves its own trigger behind.
-        let before = files::text(&memo).unwrap_or_else(|| now.to_owned());
+        let original_trigger = files::text(&trigger_backup).unwrap_or_else(|| current_trigger.to_owned());
         let led = Self {
             name: name.to_owned(),
-            most: files::number(&directory.join("max_brightness")).unwrap_or(1),
+            max_brightness: files::number(&directory.join("max_brightness")).unwrap_or(1),
             directory,
             inverted: inverted || polarity::is_reversed(root, name),
-            memo,
-            before,
+            trigger_backup,
+            original_trigger,
         };
         // Ignore errors, because the light works without the backup.
-        let _ = fs::create_dir_all(root.join("run/bramble")).and_then(|()| fs::write(&led.memo, &led.before));
+        let _ = fs::create_dir_all(root.join("run/bramble"))
+            .and_then(|()| fs::write(&led.trigger_backup, &led.original_trigger));
         if led.directory.join("trigger").exists() {
             led.write("trigger", "none")?;
         }
@@ -82,13 +83,13 @@ impl Led {
     }
 
     fn write_level(&self, level: u8) -> Result<(), LightError> {
-        let share = (u64::from(self.most) * u64::from(level)).div_ceil(255);
-        let share = if self.inverted {
-            u64::from(self.most).saturating_sub(share)
+        let brightness = (u64::from(self.max_brightness) * u64::from(level)).div_ceil(255);
+        let brightness = if self.inverted {
+            u64::from(self.max_brightness).saturating_sub(brightness)
         } else {
-            share
+            brightness
         };
-        self.write("brightness", &share.to_string())
+        self.write("brightness", &brightness.to_string())
     }
 }
 
@@ -101,15 +102,15 @@ impl Lamp for Led {
 /// Turns the LED off and restores its original trigger.
 impl Drop for Led {
     fn drop(&mut self) {
-        let given_back = self.write_level(0).and_then(|()| {
+        let restored = self.write_level(0).and_then(|()| {
             if self.directory.join("trigger").exists() {
-                self.write("trigger", &self.before)
+                self.write("trigger", &self.original_trigger)
             } else {
                 Ok(())
             }
         });
-        if given_back.is_ok() {
-            let _ = fs::remove_file(&self.memo);
+        if restored.is_ok() {
+            let _ = fs::remove_file(&self.trigger_backup);
         }
     }
 }
@@ -131,20 +132,20 @@ mod tests {
     use super::*;
     use crate::board::tests::tree;
 
-    fn leds(names: &[&str], most: &str) -> tempfile::TempDir {
+    fn leds(names: &[&str], max_brightness: &str) -> tempfile::TempDir {
         let root = tree(&[]);
         for name in names {
             let directory = root.path().join("sys/class/leds").join(name);
             fs::create_dir_all(&directory).unwrap();
             fs::write(directory.join("brightness"), "1").unwrap();
-            fs::write(directory.join("max_brightness"), most).unwrap();
+            fs::write(directory.join("max_brightness"), max_brightness).unwrap();
             fs::write(directory.join("trigger"), "none timer [mmc0] heartbeat").unwrap();
         }
         root
     }
 
     /// Reads a fake sysfs attribute. Writes do not truncate it, so the end of a longer, earlier value remains.
-    fn said(root: &tempfile::TempDir, led: &str, file: &str) -> String {
+    fn attribute(root: &tempfile::TempDir, led: &str, file: &str) -> String {
         fs::read_to_string(root.path().join("sys/class/leds").join(led).join(file)).unwrap()
     }
 
@@ -154,13 +155,13 @@ mod tests {
 
     #[test]
     fn onboard_led_prefers_act_then_led0_then_pwr() {
-        for (names, chosen) in [
+        for (names, expected) in [
             (&["ACT", "PWR", "led0", "mmc0::"][..], "ACT"),
             (&["default-on", "led0", "led1"], "led0"),
             (&["PWR", "mmc0::"], "PWR"),
         ] {
             let root = leds(names, "255");
-            assert_eq!(Led::onboard(root.path(), false).unwrap().name, chosen);
+            assert_eq!(Led::onboard(root.path(), false).unwrap().name, expected);
         }
     }
 
@@ -177,7 +178,7 @@ mod tests {
     fn opening_an_led_disables_its_kernel_trigger() {
         let root = leds(&["ACT"], "1");
         let _led = Led::onboard(root.path(), false).unwrap();
-        assert!(said(&root, "ACT", "trigger").starts_with("none"));
+        assert!(attribute(&root, "ACT", "trigger").starts_with("none"));
     }
 
     #[test]
@@ -186,7 +187,7 @@ mod tests {
         let mut led = Led::onboard(root.path(), false).unwrap();
         for (level, written) in [(255, "100"), (128, "510"), (1, "110"), (0, "010")] {
             show(&mut led, level);
-            assert_eq!(said(&root, "ACT", "brightness"), written);
+            assert_eq!(attribute(&root, "ACT", "brightness"), written);
         }
     }
 
@@ -196,7 +197,7 @@ mod tests {
         let mut led = Led::onboard(root.path(), false).unwrap();
         for (level, written) in [(255, "1"), (3, "1"), (0, "0")] {
             show(&mut led, level);
-            assert_eq!(said(&root, "ACT", "brightness"), written);
+            assert_eq!(attribute(&root, "ACT", "brightness"), written);
         }
     }
 
@@ -204,9 +205,9 @@ mod tests {
     fn an_inverted_led_is_lit_by_zero() {
         let root = leds(&["ACT"], "1");
         let mut led = Led::onboard(root.path(), true).unwrap();
-        assert_eq!(said(&root, "ACT", "brightness"), "1");
+        assert_eq!(attribute(&root, "ACT", "brightness"), "1");
         show(&mut led, 255);
-        assert_eq!(said(&root, "ACT", "brightness"), "0");
+        assert_eq!(attribute(&root, "ACT", "brightness"), "0");
     }
 
     #[test]
@@ -237,7 +238,7 @@ mod tests {
             let mut led = Led::onboard(root.path(), inverted).unwrap();
             show(&mut led, 255);
             assert_eq!(
-                said(&root, "ACT", "brightness"),
+                attribute(&root, "ACT", "brightness"),
                 lit,
                 "{board} {line} {flag} {inverted}"
             );
@@ -257,8 +258,8 @@ mod tests {
         )
         .unwrap();
         drop(Led::onboard(root.path(), false).unwrap());
-        assert!(said(&root, "ACT", "trigger").starts_with("mmc0"));
-        assert_eq!(said(&root, "ACT", "brightness"), "0");
+        assert!(attribute(&root, "ACT", "trigger").starts_with("mmc0"));
+        assert_eq!(attribute(&root, "ACT", "brightness"), "0");
         assert!(!root.path().join("run/bramble/light-ACT").exists());
     }
 
@@ -268,9 +269,9 @@ mod tests {
         fs::remove_file(root.path().join("sys/class/leds/ACT/trigger")).unwrap();
         let mut led = Led::onboard(root.path(), false).unwrap();
         show(&mut led, 255);
-        assert_eq!(said(&root, "ACT", "brightness"), "1");
+        assert_eq!(attribute(&root, "ACT", "brightness"), "1");
         drop(led);
-        assert_eq!(said(&root, "ACT", "brightness"), "0");
+        assert_eq!(attribute(&root, "ACT", "brightness"), "0");
         assert!(!root.path().join("sys/class/leds/ACT/trigger").exists());
     }
 

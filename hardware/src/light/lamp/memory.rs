@@ -13,7 +13,7 @@ pub struct Memory(Arc<Mutex<Vec<Frame>>>);
 
 impl Memory {
     /// Removes and returns the recorded frames.
-    pub fn taken(&self) -> Vec<Frame> {
+    pub fn take_frames(&self) -> Vec<Frame> {
         std::mem::take(&mut self.0.lock())
     }
 }

@@ -106,7 +106,7 @@ type OpenPins<'a> = &'a dyn Fn(&Path, &[u8], bool) -> Result<Box<dyn Pins>, Ligh
 fn open_with(
     config: &LightConfig,
     root: &Path,
-    pins_at: OpenPins<'_>,
+    open_pins: OpenPins<'_>,
 ) -> Result<Option<Box<dyn Lamp>>, LightError> {
     Ok(Some(match config {
         LightConfig::None => return Ok(None),
@@ -114,12 +114,16 @@ fn open_with(
         LightConfig::OnboardInverted => Box::new(Led::onboard(root, true)?),
         LightConfig::Led { name, inverted } => Box::new(Led::named(root, name, *inverted)?),
         LightConfig::Gpio { pin, inverted } => {
-            Box::new(Gpio::new(pins_at(root, &[*pin], *inverted)?, *inverted))
+            Box::new(Gpio::new(open_pins(root, &[*pin], *inverted)?, *inverted))
         }
         LightConfig::Rgb { pins, inverted } => {
-            Box::new(ThreeColours::new(pins_at(root, pins, *inverted)?, *inverted))
+            Box::new(ThreeColours::new(open_pins(root, pins, *inverted)?, *inverted))
         }
-        LightConfig::Blinkt => Box::new(Blinkt::new(pins_at(root, &[blinkt::DATA, blinkt::CLOCK], false)?)),
+        LightConfig::Blinkt => Box::new(Blinkt::new(open_pins(
+            root,
+            &[blinkt::DATA, blinkt::CLOCK],
+            false,
+        )?)),
         LightConfig::Terminal => Box::new(Terminal::new(io::stdout())),
     }))
 }
@@ -136,7 +140,7 @@ mod tests {
             ("sys/class/leds/ACT/max_brightness", "255\n"),
             ("sys/class/leds/ACT/trigger", "none [mmc0]\n"),
         ]);
-        for (text, wanted) in [
+        for (text, expected) in [
             ("none", None),
             ("onboard", Some("")),
             ("led:ACT", Some("")),
@@ -144,14 +148,14 @@ mod tests {
             ("rgb:17,27,22", Some("17,27,22")),
             ("blinkt", Some("23,24")),
         ] {
-            let asked = parking_lot::Mutex::new(String::new());
+            let requested = parking_lot::Mutex::new(String::new());
             let opened = open_with(&text.parse().unwrap(), root.path(), &|_, pins, _| {
-                *asked.lock() = pins::listed(pins);
+                *requested.lock() = pins::format_list(pins);
                 Ok(Box::new(pins::tests::Recorder::default()))
             });
             let lamp = opened.unwrap();
-            assert_eq!(lamp.is_some(), wanted.is_some(), "{text}");
-            assert_eq!(asked.into_inner(), wanted.unwrap_or_default(), "{text}");
+            assert_eq!(lamp.is_some(), expected.is_some(), "{text}");
+            assert_eq!(requested.into_inner(), expected.unwrap_or_default(), "{text}");
             if let Some(mut lamp) = lamp {
                 lamp.show(&Frame {
                     level: 255,

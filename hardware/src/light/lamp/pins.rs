@@ -22,23 +22,23 @@ pub trait Pins: Send {
 /// The labels of the header's GPIO chip, across all boards and kernels.
 const LABELS: &[&str] = &["pinctrl-bcm2835", "pinctrl-bcm2711", "pinctrl-rp1"];
 /// The number of GPIO lines on the header.
-const HEADER: u32 = 28;
+const HEADER_LINES: u32 = 28;
 /// The group that may use pins on Raspberry Pi OS.
 const GROUP: &str = "gpio";
 
 /// Opens `pins` as outputs at `idle_level`, which is high for active-low lights.
-pub(super) fn open(root: &Path, pins: &[u8], rest: bool) -> Result<Box<dyn Pins>, LightError> {
+pub(super) fn open(root: &Path, pins: &[u8], idle_level: bool) -> Result<Box<dyn Pins>, LightError> {
     // A test with a fake root directory must not use the host's real pins.
     if root != Path::new("/") {
         return Err(LightError::NoPins);
     }
     if has_registers(root)
-        && let Ok(registers) = Registers::open(pins, rest)
+        && let Ok(registers) = Registers::open(pins, idle_level)
     {
         return Ok(Box::new(registers));
     }
     if has_chips(root) {
-        return Ok(Box::new(Lines::open(pins, rest)?));
+        return Ok(Box::new(Lines::open(pins, idle_level)?));
     }
     Err(LightError::NoPins)
 }
@@ -55,7 +55,7 @@ fn has_chips(root: &Path) -> bool {
 }
 
 /// Formats pin numbers as a list, such as `17,27,22`.
-pub(super) fn listed(pins: &[u8]) -> String {
+pub(super) fn format_list(pins: &[u8]) -> String {
     let pins: Vec<String> = pins.iter().map(u8::to_string).collect();
     pins.join(",")
 }
@@ -65,13 +65,13 @@ pub(super) fn listed(pins: &[u8]) -> String {
 struct Registers(Vec<rppal::gpio::OutputPin>);
 
 impl Registers {
-    fn open(pins: &[u8], rest: bool) -> Result<Self, rppal::gpio::Error> {
+    fn open(pins: &[u8], idle_level: bool) -> Result<Self, rppal::gpio::Error> {
         let gpio = rppal::gpio::Gpio::new()?;
         let pins: Result<_, _> = pins
             .iter()
             .map(|pin| {
                 let pin = gpio.get(*pin)?;
-                Ok(if rest {
+                Ok(if idle_level {
                     pin.into_output_high()
                 } else {
                     pin.into_output_low()
@@ -95,34 +95,34 @@ impl Pins for Registers {
 struct Lines {
     request: gpiocdev::Request,
     pins: Vec<u8>,
-    rest: bool,
+    idle_level: bool,
 }
 
 impl Lines {
-    fn open(pins: &[u8], rest: bool) -> Result<Self, LightError> {
+    fn open(pins: &[u8], idle_level: bool) -> Result<Self, LightError> {
         let mut chips = Vec::new();
-        let mut refused = None;
-        for path in gpiocdev::chip::chips().map_err(|error| trouble(pins, error))? {
+        let mut last_error = None;
+        for path in gpiocdev::chip::chips().map_err(|error| classify_error(pins, error))? {
             match gpiocdev::chip::Chip::from_path(&path).and_then(|chip| chip.info()) {
                 Ok(info) => chips.push((path, info.label, info.num_lines)),
-                Err(error) => refused = Some(error),
+                Err(error) => last_error = Some(error),
             }
         }
         let Some(chip) = header_chip(&chips) else {
-            return Err(refused.map_or(LightError::NoPins, |error| trouble(pins, error)));
+            return Err(last_error.map_or(LightError::NoPins, |error| classify_error(pins, error)));
         };
         let offsets: Vec<u32> = pins.iter().map(|pin| u32::from(*pin)).collect();
         let request = gpiocdev::Request::builder()
             .on_chip(chip)
             .with_consumer("bramble")
             .with_lines(&offsets)
-            .as_output(rest.into())
+            .as_output(idle_level.into())
             .request()
-            .map_err(|error| trouble(pins, error))?;
+            .map_err(|error| classify_error(pins, error))?;
         Ok(Self {
             request,
             pins: pins.to_vec(),
-            rest,
+            idle_level,
         })
     }
 }
@@ -137,14 +137,14 @@ impl Pins for Lines {
             .collect();
         self.request
             .set_values(&values)
-            .map_err(|error| trouble(&self.pins, error))
+            .map_err(|error| classify_error(&self.pins, error))
     }
 }
 
 /// Resets the lines, because the kernel may leave them at their last level.
 impl Drop for Lines {
     fn drop(&mut self) {
-        let dark = vec![self.rest; self.pins.len()];
+        let dark = vec![self.idle_level; self.pins.len()];
         let _ = self.set(&dark);
     }
 }
@@ -153,15 +153,17 @@ impl Drop for Lines {
 fn header_chip<P>(chips: &[(P, String, u32)]) -> Option<&P> {
     chips
         .iter()
-        .find(|(_, label, lines)| LABELS.contains(&label.as_str()) && *lines >= HEADER)
+        .find(|(_, label, lines)| LABELS.contains(&label.as_str()) && *lines >= HEADER_LINES)
         .map(|(path, ..)| path)
 }
 
 /// Classifies `error` by its text, because gpiocdev does not otherwise expose the OS error.
-fn trouble(pins: &[u8], error: gpiocdev::Error) -> LightError {
-    let (what, text) = (format!("GPIO {}", listed(pins)), error.to_string());
+fn classify_error(pins: &[u8], error: gpiocdev::Error) -> LightError {
+    let (what, text) = (format!("GPIO {}", format_list(pins)), error.to_string());
     if text.contains("(os error 16)") {
-        LightError::Busy { pins: listed(pins) }
+        LightError::Busy {
+            pins: format_list(pins),
+        }
     } else if text.contains("(os error 1)") || text.contains("(os error 13)") {
         LightError::Denied { what, group: GROUP }
     } else {
@@ -187,7 +189,7 @@ pub(super) mod tests {
 
     impl Recorder {
         /// Removes and returns the recorded levels.
-        pub(in crate::light::lamp) fn taken(&self) -> Vec<Vec<bool>> {
+        pub(in crate::light::lamp) fn take_levels(&self) -> Vec<Vec<bool>> {
             std::mem::take(&mut self.0.lock())
         }
     }
@@ -239,16 +241,16 @@ pub(super) mod tests {
 
     #[test]
     fn os_errors_map_to_helpful_messages() {
-        let said = |errno: i32| {
+        let message = |errno: i32| {
             let error = gpiocdev::Error::from(io::Error::from_raw_os_error(errno));
-            trouble(&[17, 27], error).to_string()
+            classify_error(&[17, 27], error).to_string()
         };
         assert!(
-            said(16).contains("GPIO 17,27 is in use by another program"),
+            message(16).contains("GPIO 17,27 is in use by another program"),
             "{}",
-            said(16)
+            message(16)
         );
-        assert!(said(13).contains("group `gpio`"), "{}", said(13));
-        assert!(said(5).contains("failed to use GPIO 17,27"), "{}", said(5));
+        assert!(message(13).contains("group `gpio`"), "{}", message(13));
+        assert!(message(5).contains("failed to use GPIO 17,27"), "{}", message(5));
     }
 }

@@ -7,19 +7,19 @@ use crate::light::{Frame, Rgb};
 
 /// Draws the LED and the strip in colour on one terminal line.
 pub struct Terminal<W: Write + Send> {
-    to: W,
+    writer: W,
 }
 
 impl<W: Write + Send> Terminal<W> {
     /// Creates a lamp that draws to `writer`.
-    pub fn new(to: W) -> Self {
-        Self { to }
+    pub fn new(writer: W) -> Self {
+        Self { writer }
     }
 
     fn write(&mut self, line: &str) -> Result<(), LightError> {
-        self.to
+        self.writer
             .write_all(line.as_bytes())
-            .and_then(|()| self.to.flush())
+            .and_then(|()| self.writer.flush())
             .map_err(|source| LightError::from_io("the terminal", "tty", source))
     }
 }
@@ -47,11 +47,11 @@ impl<W: Write + Send> std::fmt::Debug for Terminal<W> {
 fn line(frame: &Frame) -> String {
     let dot = |character: char, colour: Rgb| {
         // Boost low values, which are visible on an LED but look black in a terminal.
-        let seen = |part: u8| {
-            if part == 0 {
+        let boost = |channel: u8| {
+            if channel == 0 {
                 0
             } else {
-                55 + u16::from(part) * 200 / 255
+                55 + u16::from(channel) * 200 / 255
             }
         };
         match colour {
@@ -59,9 +59,9 @@ fn line(frame: &Frame) -> String {
             Rgb { red, green, blue } => {
                 format!(
                     "\x1b[38;2;{};{};{}m{character}",
-                    seen(red),
-                    seen(green),
-                    seen(blue)
+                    boost(red),
+                    boost(green),
+                    boost(blue)
                 )
             }
         }

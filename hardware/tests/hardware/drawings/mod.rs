@@ -14,25 +14,25 @@ fn docs() -> PathBuf {
 }
 
 /// Asserts that a document has the expected text. Rewrites it first if `UPDATE` is set.
-fn assert_document(path: &str, wanted: &str) {
+fn assert_document(path: &str, expected: &str) {
     let file = docs().join(path);
     if env::var_os("UPDATE").is_some() {
         fs::create_dir_all(file.parent().unwrap()).unwrap();
-        fs::write(&file, wanted).unwrap();
+        fs::write(&file, expected).unwrap();
     }
-    let found = fs::read_to_string(&file).unwrap_or_default();
+    let actual = fs::read_to_string(&file).unwrap_or_default();
     assert!(
-        found == wanted,
-        "docs/operating/{path} is not what the code shows: UPDATE=1 cargo test -p hardware --test hardware drawings::"
+        actual == expected,
+        "docs/operating/{path} is out of date; run UPDATE=1 cargo test -p hardware --test hardware drawings::"
     );
 }
 
 #[test]
 fn light_documentation_is_up_to_date() {
     let mut table = String::new();
-    for says in LightSignal::ALL {
-        let (name, meaning, rhythm) = (says.name(), says.look().meaning, says.look().rhythm);
-        assert_document(&format!("lights/{name}.svg"), &svg::animation(*says));
+    for signal in LightSignal::ALL {
+        let (name, meaning, rhythm) = (signal.name(), signal.look().meaning, signal.look().rhythm);
+        assert_document(&format!("lights/{name}.svg"), &svg::animation(*signal));
         let mut rhythm = rhythm.to_owned();
         rhythm[..1].make_ascii_uppercase();
         writeln!(table, "| ![{name}]({name}.svg) | {meaning} | {rhythm}. |").unwrap();
@@ -43,17 +43,17 @@ fn light_documentation_is_up_to_date() {
 
 #[test]
 fn every_light_drawing_belongs_to_a_signal() {
-    let wanted: BTreeSet<String> = LightSignal::ALL
+    let expected: BTreeSet<String> = LightSignal::ALL
         .iter()
-        .map(|says| format!("{}.svg", says.name()))
+        .map(|signal| format!("{}.svg", signal.name()))
         .collect();
-    let found: BTreeSet<String> = fs::read_dir(docs().join("lights"))
+    let actual: BTreeSet<String> = fs::read_dir(docs().join("lights"))
         .unwrap()
         .map(|entry| entry.unwrap().file_name().into_string().unwrap())
         .filter(|name| name.ends_with(".svg"))
         .collect();
     if env::var_os("UPDATE").is_none() {
-        assert_eq!(found, wanted);
+        assert_eq!(actual, expected);
     }
 }
 

@@ -14,12 +14,12 @@ const HEADER: [&str; 40] = [
 /// A wire to a pin of the header.
 struct Wire {
     pin: usize,
-    what: &'static str,
+    label: &'static str,
     colour: &'static str,
 }
 
-const fn wire(pin: usize, what: &'static str, colour: &'static str) -> Wire {
-    Wire { pin, what, colour }
+const fn wire(pin: usize, label: &'static str, colour: &'static str) -> Wire {
+    Wire { pin, label, colour }
 }
 
 const BLACK: &str = "#6b7280";
@@ -61,12 +61,12 @@ fn assert_pins(line: &str, wires: &[Wire]) {
         .iter()
         .map(|wire| HEADER[wire.pin - 1].parse().unwrap())
         .collect();
-    let said = match line.parse().unwrap() {
+    let configured = match line.parse().unwrap() {
         LightConfig::Gpio { pin, .. } => vec![pin],
         LightConfig::Rgb { pins, .. } => pins.to_vec(),
-        other => panic!("{other} has no pins of its own choice"),
+        other => panic!("{other} has no configurable pins"),
     };
-    assert_eq!(pins, said);
+    assert_eq!(pins, configured);
 }
 
 /// Distance between rows.
@@ -81,24 +81,26 @@ fn header(title: &str, line: &str, wires: &[Wire]) -> String {
         let is_left = pin % 2 == 1;
         let x = if is_left { MIDDLE - 12 } else { MIDDLE + 12 };
         let y = 72 + (pin - 1) / 2 * ROW;
-        let what = HEADER[pin - 1];
-        let leave = matches!(what, "0" | "1" | "2" | "3" | "14" | "15");
-        let name = if what.parse::<u8>().is_ok() {
-            format!("GPIO {what}")
+        let role = HEADER[pin - 1];
+        let is_reserved = matches!(role, "0" | "1" | "2" | "3" | "14" | "15");
+        let name = if role.parse::<u8>().is_ok() {
+            format!("GPIO {role}")
         } else {
-            what.to_owned()
+            role.to_owned()
         };
         let wire = wires.iter().find(|wire| wire.pin == pin);
-        let fill = wire.map_or(if leave { "#ffffff" } else { "#d1d5db" }, |wire| wire.colour);
+        let fill = wire.map_or(if is_reserved { "#ffffff" } else { "#d1d5db" }, |wire| {
+            wire.colour
+        });
         writeln!(
             shapes,
             r##"<circle cx="{x}" cy="{y}" r="9" fill="{fill}" stroke="#4b5563"/>"##
         )
         .unwrap();
-        let number = if wire.is_some() { "#ffffff" } else { "#4b5563" };
+        let number_colour = if wire.is_some() { "#ffffff" } else { "#4b5563" };
         writeln!(
             shapes,
-            r#"<text x="{x}" y="{}" text-anchor="middle" font-size="9" fill="{number}">{pin}</text>"#,
+            r#"<text x="{x}" y="{}" text-anchor="middle" font-size="9" fill="{number_colour}">{pin}</text>"#,
             y + 3
         )
         .unwrap();
@@ -107,7 +109,7 @@ fn header(title: &str, line: &str, wires: &[Wire]) -> String {
         } else {
             (x + 16, "start")
         };
-        let label = match (leave, is_left) {
+        let label = match (is_reserved, is_left) {
             (true, true) => format!("✕ {name}"),
             (true, false) => format!("{name} ✕"),
             _ => name,
@@ -130,7 +132,7 @@ fn header(title: &str, line: &str, wires: &[Wire]) -> String {
                 r#"<path d="M{from} {y}H{to}" stroke="{}" stroke-width="4"/><text x="{text}" y="{}" text-anchor="{anchor}" font-weight="bold">{}</text>"#,
                 wire.colour,
                 y + 4,
-                wire.what
+                wire.label
             )
             .unwrap();
         }

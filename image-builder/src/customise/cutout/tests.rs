@@ -26,7 +26,7 @@ fn number(element: &str, name: &str) -> f64 {
 }
 
 /// Returns the QR code's side length and which of its modules are dark.
-fn seen(card: &str) -> (usize, Vec<bool>) {
+fn qr_modules(card: &str) -> (usize, Vec<bool>) {
     let (_, code) = card.split_once("<svg x=").unwrap();
     let view = attribute(code, "viewBox");
     let side: usize = view.rsplit_once(' ').unwrap().1.parse().unwrap();
@@ -35,14 +35,14 @@ fn seen(card: &str) -> (usize, Vec<bool>) {
     for run in attribute(code, "d").split('M').skip(1) {
         let numbers: Vec<usize> = run
             .split([' ', 'h', 'v', '-', 'z'])
-            .filter_map(|it| it.parse().ok())
+            .filter_map(|field| field.parse().ok())
             .collect();
         let [x, y, length, 1, back] = numbers[..] else {
             panic!("{run}");
         };
         assert_eq!(length, back);
         for x in x..x + length {
-            assert!(x < side && y < side, "outside of its square: {run}");
+            assert!(x < side && y < side, "outside the QR code: {run}");
             dark[y * side + x] = true;
         }
     }
@@ -53,7 +53,7 @@ fn seen(card: &str) -> (usize, Vec<bool>) {
 fn qr_code_decodes_for_any_address_length() {
     for length in [1, 8, 17, 33, 50, 63] {
         let settings = settings(&"m".repeat(length), "School");
-        let (side, dark) = seen(&draw(&settings).unwrap());
+        let (side, dark) = qr_modules(&draw(&settings).unwrap());
         let mut picture = rqrr::PreparedImage::prepare_from_greyscale(side * 8, side * 8, |x, y| {
             if dark[y / 8 * side + x / 8] { 0 } else { 255 }
         });
@@ -87,7 +87,7 @@ fn text_and_qr_code_fit_on_the_card() {
             let (x, y, size) = (number(line, "x"), number(line, "y"), number(line, "font-size"));
             assert!(
                 x >= number(&square, "x") + number(&square, "width"),
-                "beside the code"
+                "the text overlaps the QR code"
             );
             assert!(x + ems(text) * size <= WIDTH - MARGIN, "{line}");
             assert!(y - size >= above && y + size / 2.0 <= height - 1.0, "{line}");
@@ -113,9 +113,9 @@ fn card_shows_address_and_code_but_not_join_key_or_hash() {
     assert!(card.contains(">http://class-4b.local/<") && card.contains("tall-lamp-42"));
     assert!(card.contains("Tom &amp; \"Jerry\""));
     settings.node.admin_password_hash = Some("$argon2id$".to_owned());
-    let signed = draw(&settings).unwrap();
-    assert!(signed.contains("sign in as admin") && !signed.contains("tall-lamp-42"));
-    for card in [card, signed] {
+    let with_password = draw(&settings).unwrap();
+    assert!(with_password.contains("sign in as admin") && !with_password.contains("tall-lamp-42"));
+    for card in [card, with_password] {
         assert!(!card.contains("otter paper") && !card.contains("argon2"));
     }
 }

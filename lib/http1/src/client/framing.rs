@@ -6,7 +6,7 @@ use httparse::Status;
 use super::Error;
 
 /// The size limit for a chunk-size line, and for all trailers together.
-const LONGEST_LINE: usize = 16 << 10;
+const MAX_LINE_BYTES: usize = 16 << 10;
 
 /// The state of the body decoder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,47 +29,47 @@ pub(crate) enum Step {
     Data(Bytes),
     End,
     /// More input is needed.
-    More,
+    NeedMore,
 }
 
 impl Framing {
     /// Decodes and consumes the next part of the body from `buffer`.
-    pub(crate) fn step(&mut self, arrived: &mut BytesMut) -> Result<Step, Error> {
-        self.skip_to_data(arrived)?;
-        let piece = match self {
+    pub(crate) fn step(&mut self, buffer: &mut BytesMut) -> Result<Step, Error> {
+        self.skip_to_data(buffer)?;
+        let chunk = match self {
             Self::Length(0) => return Ok(Step::End),
-            Self::ChunkSize | Self::Chunk(0) | Self::Trailers(_) => return Ok(Step::More),
-            _ if arrived.is_empty() => return Ok(Step::More),
-            Self::UntilClosed => arrived.split(),
+            Self::ChunkSize | Self::Chunk(0) | Self::Trailers(_) => return Ok(Step::NeedMore),
+            _ if buffer.is_empty() => return Ok(Step::NeedMore),
+            Self::UntilClosed => buffer.split(),
             Self::Length(left) | Self::Chunk(left) => {
-                let bytes = usize::try_from(*left).map_or(arrived.len(), |left| left.min(arrived.len()));
+                let bytes = usize::try_from(*left).map_or(buffer.len(), |left| left.min(buffer.len()));
                 *left -= bytes as u64;
-                arrived.split_to(bytes)
+                buffer.split_to(bytes)
             }
         };
         // Look ahead, so that the last chunk can be sent together with the end of the body. Any error recurs in the
         // next step.
-        _ = self.skip_to_data(arrived);
-        Ok(Step::Data(piece.freeze()))
+        _ = self.skip_to_data(buffer);
+        Ok(Step::Data(chunk.freeze()))
     }
 
     /// Consumes the complete framing lines before the next chunk's data.
-    fn skip_to_data(&mut self, arrived: &mut BytesMut) -> Result<(), Error> {
+    fn skip_to_data(&mut self, buffer: &mut BytesMut) -> Result<(), Error> {
         while matches!(self, Self::ChunkSize | Self::Chunk(0) | Self::Trailers(_)) {
-            let mut line = arrived.iter().take(LONGEST_LINE);
+            let mut line = buffer.iter().take(MAX_LINE_BYTES);
             let Some(end) = line.position(|byte| *byte == b'\n') else {
-                return if arrived.len() < LONGEST_LINE {
+                return if buffer.len() < MAX_LINE_BYTES {
                     Ok(())
                 } else {
                     Err(Error::Invalid("an overlong line between chunks"))
                 };
             };
-            *self = match (*self, &arrived[..=end]) {
+            *self = match (*self, &buffer[..=end]) {
                 (Self::Trailers(_), b"\r\n") => Self::Length(0),
                 (Self::Trailers(_), line) if !is_field(line) => {
                     return Err(Error::Invalid("an invalid trailer"));
                 }
-                (Self::Trailers(bytes), _) if bytes < LONGEST_LINE => Self::Trailers(bytes + end + 1),
+                (Self::Trailers(bytes), _) if bytes < MAX_LINE_BYTES => Self::Trailers(bytes + end + 1),
                 (Self::Trailers(_), _) => return Err(Error::Invalid("too many trailers")),
                 (Self::Chunk(_), b"\r\n") => Self::ChunkSize,
                 (Self::Chunk(_), _) => {
@@ -81,7 +81,7 @@ impl Framing {
                     _ => return Err(Error::Invalid("a chunk without a size")),
                 },
             };
-            arrived.advance(end + 1);
+            buffer.advance(end + 1);
         }
         Ok(())
     }

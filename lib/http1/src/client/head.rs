@@ -10,13 +10,13 @@ use hyper::ext::ReasonPhrase;
 use super::{Error, framing::Framing};
 use crate::{
     Headers, Response,
-    headers::{decimal, write_line},
+    headers::{parse_decimal, write_line},
     name::{CONNECTION, CONTENT_LENGTH, ESCAPES, EXPECT, FRAMED, HOST, TRANSFER_ENCODING},
     server, target,
 };
 
 /// The number of headers that can be parsed without allocating.
-const USUAL_HEADERS: usize = 64;
+const INLINE_HEADERS: usize = 64;
 
 /// Size limits for a response head.
 #[derive(Clone, Copy, Debug)]
@@ -43,12 +43,12 @@ pub struct RequestHead<'a> {
 
 impl RequestHead<'_> {
     /// Returns whether [`server`] would treat this request as ordinary, given a body of `body_bytes`.
-    pub fn is_ordinary(&self, bytes: usize) -> bool {
+    pub fn is_ordinary(&self, body_bytes: usize) -> bool {
         // Covers the rest of the request line, the `Host` and `Content-Length` lines, and the blank line.
-        const AROUND: usize = 64;
-        let head = self.path.len() + self.host.len() + self.headers.bytes() + AROUND;
-        head.saturating_add(bytes) <= server::LONGEST
-            && self.headers.count() + 2 <= server::MOST_HEADERS
+        const OVERHEAD: usize = 64;
+        let head = self.path.len() + self.host.len() + self.headers.bytes() + OVERHEAD;
+        head.saturating_add(body_bytes) <= server::MAX_REQUEST_BYTES
+            && self.headers.count() + 2 <= server::MAX_HEADERS
             && !self.headers.contains(EXPECT)
             && !self.headers.contains(ESCAPES)
     }
@@ -80,7 +80,7 @@ impl RequestHead<'_> {
 pub(super) struct ResponseHead {
     pub(super) response: Response<()>,
     pub(super) framing: Framing,
-    pub(super) is_kept_alive: bool,
+    pub(super) keep_alive: bool,
     /// Whether HTTP forbids a body here.
     pub(super) has_no_body: bool,
     /// Whether the response had the [`FRAMED`] header.
@@ -89,35 +89,35 @@ pub(super) struct ResponseHead {
 
 /// Returns whether `buffer` may hold a complete head, given that its first `seen` bytes did not. This avoids reparsing
 /// a head that arrives byte by byte.
-pub(crate) fn may_be_whole(arrived: &[u8], seen: usize, longest: usize) -> bool {
-    let new = &arrived[seen.saturating_sub(2)..];
+pub(crate) fn may_be_complete(buffer: &[u8], seen: usize, max_bytes: usize) -> bool {
+    let new = &buffer[seen.saturating_sub(2)..];
     let has_empty_line = || {
         let mut lines = new.split_inclusive(|byte| *byte == b'\n').skip(1);
         lines.any(|line| matches!(line, b"\n" | b"\r\n"))
     };
-    seen == 0 || arrived.len() >= longest || has_empty_line()
+    seen == 0 || buffer.len() >= max_bytes || has_empty_line()
 }
 
 /// Parses and consumes a response head from `buffer`, or returns `None` if it is incomplete. Skips informational
 /// responses. `method` is the request's method.
 pub(super) fn parse(
-    arrived: &mut BytesMut,
+    buffer: &mut BytesMut,
     method: &Method,
     limit: HeadLimit,
 ) -> Result<Option<ResponseHead>, Error> {
-    while !arrived.is_empty() {
-        let mut usual = [MaybeUninit::uninit(); USUAL_HEADERS];
-        let mut many;
+    while !buffer.is_empty() {
+        let mut stack_headers = [MaybeUninit::uninit(); INLINE_HEADERS];
+        let mut heap_headers;
         let mut parsed = httparse::Response::new(&mut []);
         let parser = ParserConfig::default();
-        let mut status = parser.parse_response_with_uninit_headers(&mut parsed, arrived, &mut usual);
+        let mut status = parser.parse_response_with_uninit_headers(&mut parsed, buffer, &mut stack_headers);
         if status == Err(httparse::Error::TooManyHeaders) {
-            many = vec![MaybeUninit::uninit(); limit.headers];
-            status = parser.parse_response_with_uninit_headers(&mut parsed, arrived, &mut many);
+            heap_headers = vec![MaybeUninit::uninit(); limit.headers];
+            status = parser.parse_response_with_uninit_headers(&mut parsed, buffer, &mut heap_headers);
         }
         let length = match status {
             Ok(Status::Complete(length)) => length,
-            Ok(Status::Partial) if arrived.len() < limit.bytes => break,
+            Ok(Status::Partial) if buffer.len() < limit.bytes => break,
             Ok(Status::Partial) => return Err(Error::Invalid("headers that are too large")),
             Err(_) => {
                 return Err(Error::Invalid(
@@ -128,9 +128,9 @@ pub(super) fn parse(
         let head = match parsed.code.and_then(|code| StatusCode::from_u16(code).ok()) {
             None | Some(StatusCode::SWITCHING_PROTOCOLS) => return Err(Error::Invalid("an invalid status")),
             Some(status) if status.is_informational() => None,
-            Some(status) => Some(read(&parsed, status, &arrived[..length], method)?),
+            Some(status) => Some(build_head(&parsed, status, &buffer[..length], method)?),
         };
-        arrived.advance(length);
+        buffer.advance(length);
         if head.is_some() {
             return Ok(head);
         }
@@ -139,14 +139,14 @@ pub(super) fn parse(
 }
 
 /// Builds a [`ResponseHead`] from httparse's result for `text`.
-fn read(
+fn build_head(
     parsed: &httparse::Response<'_, '_>,
     status: StatusCode,
     text: &[u8],
     method: &Method,
 ) -> Result<ResponseHead, Error> {
-    let mut headers = Headers::parsed(parsed.headers, text);
-    let is_modern = parsed.version == Some(1);
+    let mut headers = Headers::from_parsed(parsed.headers, text);
+    let is_http11 = parsed.version == Some(1);
     let length = length(&mut headers)?;
     let has_no_body = has_no_body(method, status);
     let is_chunked = take_transfer_encoding(&mut headers, method, status)?;
@@ -154,13 +154,13 @@ fn read(
     headers.remove(&[FRAMED]);
     let framing = match (is_chunked, length) {
         _ if has_no_body => Framing::Length(0),
-        (Some(_), _) if !is_modern => return Err(Error::Invalid("a Transfer-Encoding in HTTP/1.0")),
+        (Some(_), _) if !is_http11 => return Err(Error::Invalid("a Transfer-Encoding in HTTP/1.0")),
         (Some(true), _) => Framing::ChunkSize,
         (None, Some(length)) => Framing::Length(length),
         _ => Framing::UntilClosed,
     };
-    let is_kept_alive = (is_modern || headers.has_word(CONNECTION, "keep-alive"))
-        && !headers.has_word(CONNECTION, "close")
+    let keep_alive = (is_http11 || headers.has_token(CONNECTION, "keep-alive"))
+        && !headers.has_token(CONNECTION, "close")
         && framing != Framing::UntilClosed;
     let mut response = Response::new(status, ());
     response.headers = headers;
@@ -173,7 +173,7 @@ fn read(
     Ok(ResponseHead {
         response,
         framing,
-        is_kept_alive,
+        keep_alive,
         has_no_body,
         is_framed,
     })
@@ -200,7 +200,7 @@ pub fn take_transfer_encoding(
     if !headers.contains(TRANSFER_ENCODING) {
         return Ok(None);
     }
-    let mut codings = headers.words(TRANSFER_ENCODING).rev().peekable();
+    let mut codings = headers.tokens(TRANSFER_ENCODING).rev().peekable();
     let is_chunked = codings
         .next_if(|last| last.eq_ignore_ascii_case(b"chunked"))
         .is_some();
@@ -210,7 +210,7 @@ pub fn take_transfer_encoding(
     if is_plain || has_no_body(method, status) {
         Ok(Some(is_chunked))
     } else {
-        Err(Error::Encoded)
+        Err(Error::UnsupportedEncoding)
     }
 }
 
@@ -220,8 +220,8 @@ fn length(headers: &mut Headers) -> Result<Option<u64>, Error> {
         return Ok(Some(length));
     }
     let mut length = None;
-    for word in headers.words(CONTENT_LENGTH) {
-        let number = decimal(word).filter(|number| length.is_none_or(|known| known == *number));
+    for value in headers.tokens(CONTENT_LENGTH) {
+        let number = parse_decimal(value).filter(|number| length.is_none_or(|known| known == *number));
         length = Some(number.ok_or(Error::Invalid("an invalid Content-Length"))?);
     }
     if let Some(length) = length {

@@ -31,14 +31,14 @@ use tokio_util::io::poll_read_buf;
 
 use crate::{BoxError, Response};
 pub(crate) use framing::{Framing, Step};
-pub(crate) use head::may_be_whole;
+pub(crate) use head::may_be_complete;
 pub use head::{HeadLimit, RequestHead, take_transfer_encoding};
 pub use trust::Trust;
 use upload::Upload;
 
 /// The read size starts small and grows while a long body is arriving.
-const FIRST_READ: usize = 4 << 10;
-const LONGEST_READ: usize = 64 << 10;
+const INITIAL_READ_BYTES: usize = 4 << 10;
+const MAX_READ_BYTES: usize = 64 << 10;
 
 /// For this many exchanges on a connection, each response is acknowledged before the next request is sent. That costs a packet per
 /// call, which matters only under sustained load, and only then does a connection live this long.
@@ -49,13 +49,13 @@ const ACKNOWLEDGED_EXCHANGES: u32 = 1000;
 pub enum Error {
     /// The connection was closed before anything was sent.
     #[error("the connection was already closed")]
-    Untouched,
+    NotSent,
     /// The server closed the connection without responding. Only TLS guarantees that the close was deliberate.
     #[error("the connection was closed before a response arrived")]
     Closed,
     /// The connection failed before any of the response arrived.
     #[error("the connection failed before a response arrived")]
-    Unanswered,
+    NoResponse,
     /// The connection ended in the middle of the response.
     #[error("the response is incomplete")]
     Incomplete,
@@ -64,7 +64,7 @@ pub enum Error {
     Invalid(&'static str),
     /// The response's body has a transfer coding that cannot be passed on.
     #[error("the response has a Transfer-Encoding other than chunked: use Content-Encoding for compression")]
-    Encoded,
+    UnsupportedEncoding,
     /// Reading the request body failed.
     #[error("the request body was interrupted")]
     Body(#[source] BoxError),
@@ -76,13 +76,13 @@ pub struct Connection<S, B> {
     stream: S,
     upload: Upload<B>,
     /// Received bytes that have not been passed on yet.
-    arrived: BytesMut,
-    next_read: usize,
+    received: BytesMut,
+    read_size: usize,
     head_limit: HeadLimit,
     /// The remaining part of the response body.
     framing: Framing,
     /// Whether the server accepts another request after this one.
-    is_kept_alive: bool,
+    keep_alive: bool,
     trust: Arc<Trust>,
     /// How many responses have arrived.
     exchanges: u32,
@@ -103,11 +103,11 @@ where
         Self {
             stream,
             upload: Upload::default(),
-            arrived: BytesMut::new(),
-            next_read: FIRST_READ,
+            received: BytesMut::new(),
+            read_size: INITIAL_READ_BYTES,
             head_limit,
             framing: Framing::Length(0),
-            is_kept_alive: true,
+            keep_alive: true,
             trust,
             exchanges: 0,
         }
@@ -120,24 +120,24 @@ where
 
     /// Sends a request and returns the response head. Read the body with [`Self::poll_data`].
     pub async fn exchange(&mut self, request: &RequestHead<'_>, body: B) -> Result<Response<()>, Error> {
-        self.is_kept_alive = false;
-        let is_scanned = self.exchanges == 0 || !self.trust.is_complete();
-        self.upload.begin(request, body, is_scanned);
-        let (mut is_answered, mut seen) = (false, 0);
+        self.keep_alive = false;
+        let needs_scan = self.exchanges == 0 || !self.trust.is_fully_trusted();
+        self.upload.start(request, body, needs_scan);
+        let (mut has_received, mut seen) = (false, 0);
         poll_fn(|context| {
-            self.upload.go_on(&mut self.stream, context)?;
+            self.upload.send_available(&mut self.stream, context)?;
             loop {
-                if may_be_whole(&self.arrived, seen, self.head_limit.bytes)
+                if may_be_complete(&self.received, seen, self.head_limit.bytes)
                     && let Some(head) = self.take_head(request)?
                 {
                     return Poll::Ready(Ok(head));
                 }
-                seen = self.arrived.len();
+                seen = self.received.len();
                 match ready!(self.poll_read(context)) {
-                    Ok(1..) => is_answered = true,
-                    _ if is_answered => return Poll::Ready(Err(Error::Incomplete)),
+                    Ok(1..) => has_received = true,
+                    _ if has_received => return Poll::Ready(Err(Error::Incomplete)),
                     Ok(0) => return Poll::Ready(Err(Error::Closed)),
-                    Err(_) => return Poll::Ready(Err(Error::Unanswered)),
+                    Err(_) => return Poll::Ready(Err(Error::NoResponse)),
                 }
             }
         })
@@ -146,23 +146,23 @@ where
 
     /// Parses and consumes the response head, if it is complete.
     fn take_head(&mut self, request: &RequestHead<'_>) -> Result<Option<Response<()>>, Error> {
-        let parsed = head::parse(&mut self.arrived, request.method, self.head_limit);
+        let parsed = head::parse(&mut self.received, request.method, self.head_limit);
         if matches!(parsed, Err(Error::Invalid(_)))
             && self.exchanges > 0
-            && !self.arrived.starts_with(b"HTTP/")
+            && !self.received.starts_with(b"HTTP/")
         {
             // These bytes most likely belong to the previous response.
-            self.trust.note_surplus();
+            self.trust.record_surplus();
         }
         let Some(head) = parsed? else { return Ok(None) };
         if !head.is_framed {
-            self.trust.note_foreign_response();
+            self.trust.record_foreign_response();
         }
         // Many servers send a body anyway, and it may arrive at any time.
-        let may_have_surplus = head.has_no_body && !self.trust.is_complete();
+        let may_have_surplus = head.has_no_body && !self.trust.is_fully_trusted();
         let may_have_leftover =
             self.upload.has_body && !head.is_framed && trust::leaves_bodies_unread(&head.response.headers);
-        self.is_kept_alive = head.is_kept_alive && !may_have_surplus && !may_have_leftover;
+        self.keep_alive = head.keep_alive && !may_have_surplus && !may_have_leftover;
         self.framing = head.framing;
         self.exchanges = self.exchanges.saturating_add(1);
         Ok(Some(head.response))
@@ -170,12 +170,12 @@ where
 
     /// Polls for the next chunk of the response body.
     pub fn poll_data(&mut self, context: &mut Context<'_>) -> Poll<Result<Option<Bytes>, Error>> {
-        self.upload.go_on(&mut self.stream, context)?;
+        self.upload.send_available(&mut self.stream, context)?;
         loop {
-            match self.framing.step(&mut self.arrived)? {
-                Step::Data(piece) => return Poll::Ready(Ok(Some(piece))),
+            match self.framing.step(&mut self.received)? {
+                Step::Data(chunk) => return Poll::Ready(Ok(Some(chunk))),
                 Step::End => return Poll::Ready(Ok(None)),
-                Step::More => match ready!(self.poll_read(context)) {
+                Step::NeedMore => match ready!(self.poll_read(context)) {
                     Ok(0) if self.framing == Framing::UntilClosed => self.framing = Framing::Length(0),
                     Ok(0) | Err(_) => return Poll::Ready(Err(Error::Incomplete)),
                     Ok(_) => {}
@@ -186,8 +186,8 @@ where
 
     /// Continues sending the request body without reading the response. Ready when all is sent or the peer accepts no more.
     pub fn poll_sent(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Error>> {
-        self.upload.go_on(&mut self.stream, context)?;
-        let is_over = self.remaining() == Some(0) && !self.is_kept_alive;
+        self.upload.send_available(&mut self.stream, context)?;
+        let is_over = self.remaining() == Some(0) && !self.keep_alive;
         if is_over || self.upload.is_done() {
             Poll::Ready(Ok(()))
         } else {
@@ -205,23 +205,23 @@ where
 
     /// Finishes the exchange, and returns whether the connection can be reused.
     pub fn finish(&mut self) -> bool {
-        let is_open = self.remaining() == Some(0) && self.is_kept_alive;
-        if is_open && !self.arrived.is_empty() {
-            self.trust.note_surplus();
+        let is_open = self.remaining() == Some(0) && self.keep_alive;
+        if is_open && !self.received.is_empty() {
+            self.trust.record_surplus();
         }
-        let is_whole = is_open && self.arrived.is_empty() && self.upload.finish();
-        if self.next_read > FIRST_READ {
-            (self.arrived, self.next_read) = (BytesMut::new(), FIRST_READ);
+        let is_complete = is_open && self.received.is_empty() && self.upload.finish();
+        if self.read_size > INITIAL_READ_BYTES {
+            (self.received, self.read_size) = (BytesMut::new(), INITIAL_READ_BYTES);
         }
-        is_whole && !self.trust.is_lost() && (self.trust.is_complete() || !self.upload.may_forge())
+        is_complete && !self.trust.is_lost() && (self.trust.is_fully_trusted() || !self.upload.may_forge())
     }
 
     /// Returns whether an idle connection should stay in the pool. The server must not have closed it or sent surplus
     /// bytes on any connection. This only considers events that the runtime has already seen.
-    pub fn is_quiet(&mut self) -> bool {
+    pub fn is_healthy(&mut self) -> bool {
         let read = self.poll_read(&mut Context::from_waker(Waker::noop()));
         if matches!(read, Poll::Ready(Ok(1..))) {
-            self.trust.note_surplus();
+            self.trust.record_surplus();
         }
         read.is_pending() && !self.trust.is_lost()
     }
@@ -229,9 +229,9 @@ where
     /// Returns whether an idle connection can take another request. Unlike [`Self::is_healthy`], this also peeks at the
     /// stream's `socket`, unless the server is Bramble's own.
     pub fn is_reusable(&mut self, socket: impl FnOnce(&mut S) -> &mut TcpStream) -> bool {
-        let is_quiet = self.is_quiet();
-        if !is_quiet || self.trust.is_complete() {
-            return is_quiet;
+        let is_healthy = self.is_healthy();
+        if !is_healthy || self.trust.is_fully_trusted() {
+            return is_healthy;
         }
         let socket = &*socket(&mut self.stream);
         if self.exchanges <= ACKNOWLEDGED_EXCHANGES {
@@ -241,22 +241,22 @@ where
         }
         let peeked = SockRef::from(socket).peek(&mut [MaybeUninit::uninit()]);
         if matches!(peeked, Ok(1..)) {
-            self.trust.note_surplus();
+            self.trust.record_surplus();
         }
         peeked.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
     }
 
     fn poll_read(&mut self, context: &mut Context<'_>) -> Poll<io::Result<usize>> {
-        if self.arrived.capacity() - self.arrived.len() < self.next_read / 2 {
-            self.arrived.reserve(self.next_read);
+        if self.received.capacity() - self.received.len() < self.read_size / 2 {
+            self.received.reserve(self.read_size);
         }
         let read = ready!(poll_read_buf(
             Pin::new(&mut self.stream),
             context,
-            &mut self.arrived
+            &mut self.received
         ))?;
-        if read >= self.next_read / 2 {
-            self.next_read = LONGEST_READ.min(2 * self.next_read);
+        if read >= self.read_size / 2 {
+            self.read_size = MAX_READ_BYTES.min(2 * self.read_size);
         }
         Poll::Ready(Ok(read))
     }

@@ -17,16 +17,16 @@ const LIMIT: HeadLimit = HeadLimit {
     headers: 1024,
 };
 
-const EMPTY: &[u8] = b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n";
+const EMPTY_RESPONSE: &[u8] = b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n";
 
 type AnyBody = UnsyncBoxBody<Bytes, BoxError>;
 
-fn whole(bytes: impl Into<Bytes>) -> AnyBody {
+fn full_body(bytes: impl Into<Bytes>) -> AnyBody {
     Full::new(bytes.into()).map_err(Into::into).boxed_unsync()
 }
 
-fn in_pieces(pieces: Vec<Vec<u8>>) -> AnyBody {
-    let frames = pieces.into_iter().map(|piece| Ok(Frame::data(piece.into())));
+fn chunked_body(chunks: Vec<Vec<u8>>) -> AnyBody {
+    let frames = chunks.into_iter().map(|chunk| Ok(Frame::data(chunk.into())));
     StreamBody::new(futures_util::stream::iter(frames)).boxed_unsync()
 }
 
@@ -44,34 +44,41 @@ async fn call(
         headers,
     };
     let response = connection.exchange(&head, body).await?;
-    let mut all = Vec::new();
-    while let Some(piece) = poll_fn(|context| connection.poll_data(context)).await? {
-        all.extend(piece);
+    let mut received = Vec::new();
+    while let Some(chunk) = poll_fn(|context| connection.poll_data(context)).await? {
+        received.extend(chunk);
     }
-    Ok(response.map(|()| all))
+    Ok(response.map(|()| received))
 }
 
 /// Returns the status, body and keep-alive state, or the error, for a server that sends `text` and closes. The result must be
 /// the same however the text is split.
 async fn outcome(method: Method, text: &str) -> String {
     let mut outcomes = Vec::new();
-    for at_once in [1, 2, 3, 7, 1 << 20] {
-        let (near, mut far) = duplex(at_once);
+    for pipe_size in [1, 2, 3, 7, 1 << 20] {
+        let (client, mut server) = duplex(pipe_size);
         let text = text.to_owned();
         tokio::spawn(async move {
             let mut request = Vec::new();
             while !request.ends_with(b"\r\n\r\n") {
-                request.push(far.read_u8().await.unwrap());
+                request.push(server.read_u8().await.unwrap());
             }
-            _ = far.write_all(text.as_bytes()).await;
+            _ = server.write_all(text.as_bytes()).await;
         });
-        let mut connection = Connection::new(near, LIMIT);
+        let mut connection = Connection::new(client, LIMIT);
         outcomes.push(
-            match call(&mut connection, method.clone(), &Headers::default(), whole("")).await {
+            match call(
+                &mut connection,
+                method.clone(),
+                &Headers::default(),
+                full_body(""),
+            )
+            .await
+            {
                 Ok(response) => {
-                    let kept = if connection.finish() { "kept" } else { "closed" };
+                    let state = if connection.finish() { "kept" } else { "closed" };
                     let body = String::from_utf8_lossy(&response.body);
-                    format!("{} {body:?} {kept}", response.status.as_u16())
+                    format!("{} {body:?} {state}", response.status.as_u16())
                 }
                 Err(error) => error.to_string(),
             },
@@ -82,10 +89,10 @@ async fn outcome(method: Method, text: &str) -> String {
 }
 
 #[tokio::test]
-#[rustfmt::skip] // One line each.
+#[rustfmt::skip] // One case per line.
 async fn response_framing_is_independent_of_read_boundaries() {
     let chunked = "HTTP/1.1 200 OK|Transfer-Encoding: chunked||";
-    let encoded = Error::Encoded.to_string();
+    let encoded = Error::UnsupportedEncoding.to_string();
     for (text, expected) in [
         ("HTTP/1.1 200 OK|Content-Length: 2|Empty:||hi", r#"200 "hi" kept"#),
         ("HTTP/1.1 200 OK|content-length: 2, 2|content-length: 2||hi", r#"200 "hi" kept"#),
@@ -128,8 +135,8 @@ async fn response_framing_is_independent_of_read_boundaries() {
 fn oversized_heads_chunk_lines_and_trailers_are_rejected() {
     let parse = |text: String| head::parse(&mut text.as_str().into(), &Method::GET, LIMIT);
     let with_headers = |count| format!("HTTP/1.1 200 OK\r\n{}\r\n", "a: b\r\n".repeat(count));
-    let most = parse(with_headers(LIMIT.headers)).unwrap().unwrap();
-    assert_eq!(most.response.headers.count(), LIMIT.headers);
+    let largest = parse(with_headers(LIMIT.headers)).unwrap().unwrap();
+    assert_eq!(largest.response.headers.count(), LIMIT.headers);
     assert!(parse(with_headers(LIMIT.headers + 1)).is_err());
     assert!(parse(format!("HTTP/1.1 200 OK\r\na: {}", "b".repeat(1 << 20))).is_err());
     let endless = format!("1;{}", "a".repeat(1 << 20));
@@ -156,15 +163,15 @@ fn empty_post_has_content_length_but_empty_get_does_not() {
 
 #[tokio::test]
 async fn a_connection_with_surplus_bytes_is_not_reused() {
-    let (near, mut far) = duplex(1 << 10);
-    let mut connection = Connection::new(near, LIMIT);
-    far.write_all(EMPTY).await.unwrap();
-    call(&mut connection, Method::GET, &Headers::default(), whole(""))
+    let (client, mut server) = duplex(1 << 10);
+    let mut connection = Connection::new(client, LIMIT);
+    server.write_all(EMPTY_RESPONSE).await.unwrap();
+    call(&mut connection, Method::GET, &Headers::default(), full_body(""))
         .await
         .unwrap();
-    assert!(connection.finish() && connection.is_quiet());
-    far.write_all(b"HTTP/1.1 408 Timeout\r\n\r\n").await.unwrap();
-    assert!(!connection.is_quiet());
+    assert!(connection.finish() && connection.is_healthy());
+    server.write_all(b"HTTP/1.1 408 Timeout\r\n\r\n").await.unwrap();
+    assert!(!connection.is_healthy());
     assert!(!connection.finish());
 }
 
@@ -172,38 +179,38 @@ async fn a_connection_with_surplus_bytes_is_not_reused() {
 async fn surplus_bytes_disable_all_connection_reuse_for_the_server() {
     let trust = Arc::<Trust>::default();
     let connect = async |sent: &[u8]| {
-        let (near, mut far) = duplex(1 << 10);
-        far.write_all(sent).await.unwrap();
-        let mut connection = Connection::with_trust(near, LIMIT, trust.clone());
+        let (client, mut server) = duplex(1 << 10);
+        server.write_all(sent).await.unwrap();
+        let mut connection = Connection::with_trust(client, LIMIT, trust.clone());
         let headers = Headers::default();
-        call(&mut connection, Method::GET, &headers, whole(""))
+        call(&mut connection, Method::GET, &headers, full_body(""))
             .await
             .unwrap();
-        (connection.finish(), connection, far)
+        (connection.finish(), connection, server)
     };
-    let (is_kept, mut idle, _far) = connect(EMPTY).await;
-    assert!(is_kept && idle.is_quiet());
-    assert!(!connect(&[EMPTY, b"surplus"].concat()).await.0);
-    assert!(!idle.is_quiet());
-    assert!(!connect(EMPTY).await.0);
+    let (is_reusable, mut idle, _server) = connect(EMPTY_RESPONSE).await;
+    assert!(is_reusable && idle.is_healthy());
+    assert!(!connect(&[EMPTY_RESPONSE, b"surplus"].concat()).await.0);
+    assert!(!idle.is_healthy());
+    assert!(!connect(EMPTY_RESPONSE).await.0);
 }
 
 #[tokio::test]
 async fn a_connection_is_not_reused_after_a_request_that_could_forge_a_message() {
-    for (pieces, is_kept) in [
+    for (chunks, is_reusable) in [
         (&["GET / HTTP/1.1"][..], false),
         (&["GET / HT", "TP/1.1"], false),
         (&["H", "T", "", "T", "P"], false),
         (&["http://example.org HT", "ML TP"], true),
     ] {
-        let (near, mut far) = duplex(1 << 10);
-        far.write_all(EMPTY).await.unwrap();
-        let mut connection = Connection::new(near, LIMIT);
-        let body = in_pieces(pieces.iter().map(|piece| piece.as_bytes().to_vec()).collect());
+        let (client, mut server) = duplex(1 << 10);
+        server.write_all(EMPTY_RESPONSE).await.unwrap();
+        let mut connection = Connection::new(client, LIMIT);
+        let body = chunked_body(chunks.iter().map(|chunk| chunk.as_bytes().to_vec()).collect());
         call(&mut connection, Method::POST, &Headers::default(), body)
             .await
             .unwrap();
-        assert_eq!(connection.finish(), is_kept, "{pieces:?}");
+        assert_eq!(connection.finish(), is_reusable, "{chunks:?}");
     }
 }
 
@@ -212,9 +219,9 @@ async fn surplus_bytes_still_buffered_in_the_kernel_are_detected() {
     use std::io::{Read as _, Write as _};
 
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let near = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
-    let (mut far, _) = listener.accept().unwrap();
-    let mut connection = Connection::<_, AnyBody>::new(near, LIMIT);
+    let client_socket = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+    let (mut server_socket, _) = listener.accept().unwrap();
+    let mut connection = Connection::<_, AnyBody>::new(client_socket, LIMIT);
     let head = RequestHead {
         method: &Method::GET,
         path: "",
@@ -225,17 +232,17 @@ async fn surplus_bytes_still_buffered_in_the_kernel_are_detected() {
     const EXCHANGES: usize = 30;
     let server = std::thread::spawn(move || {
         for _ in 0..EXCHANGES {
-            assert!(far.read(&mut [0; 1024]).unwrap() > 0);
-            far.write_all(EMPTY).unwrap();
+            assert!(server_socket.read(&mut [0; 1024]).unwrap() > 0);
+            server_socket.write_all(EMPTY_RESPONSE).unwrap();
         }
-        far
+        server_socket
     });
     for _ in 0..EXCHANGES {
-        connection.exchange(&head, whole("")).await.unwrap();
+        connection.exchange(&head, full_body("")).await.unwrap();
         assert!(connection.finish());
     }
-    let mut far = server.join().unwrap();
-    far.write_all(EMPTY).unwrap();
+    let mut server_socket = server.join().unwrap();
+    server_socket.write_all(EMPTY_RESPONSE).unwrap();
     assert!(!connection.is_reusable(|stream| stream));
 }
 
@@ -243,14 +250,14 @@ async fn surplus_bytes_still_buffered_in_the_kernel_are_detected() {
 async fn bodies_round_trip_through_hyper_despite_wrong_framing_headers() {
     let mut random = fastrand::Rng::with_seed(21);
     for _ in 0..30 {
-        let (near, far) = duplex(random.usize(1..5000));
+        let (client, server) = duplex(random.usize(1..5000));
         let echo = service_fn(async |request: Request<Incoming>| {
             assert_eq!(request.uri(), "/?a=1");
             assert!(request.headers().get_all("host").iter().eq(["replica"]));
             Ok::<_, Infallible>(http::Response::new(request.into_body()))
         });
-        tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(far), echo));
-        let mut connection = Connection::new(near, LIMIT);
+        tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(server), echo));
+        let mut connection = Connection::new(client, LIMIT);
         let wrong = [
             ("content-length", "7"),
             ("transfer-encoding", "gzip"),
@@ -259,14 +266,14 @@ async fn bodies_round_trip_through_hyper_despite_wrong_framing_headers() {
         let wrong = wrong.map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()));
         let wrong = Headers::from(&HeaderMap::from_iter(wrong));
         for _ in 0..5 {
-            let piece =
+            let chunk =
                 |random: &mut fastrand::Rng| vec![random.u8(..); random.usize(..3) * random.usize(..9000)];
-            let pieces: Vec<Vec<u8>> = (0..random.usize(..5)).map(|_| piece(&mut random)).collect();
-            let sent = pieces.concat();
+            let chunks: Vec<Vec<u8>> = (0..random.usize(..5)).map(|_| chunk(&mut random)).collect();
+            let sent = chunks.concat();
             let body = if random.bool() {
-                whole(sent.clone())
+                full_body(sent.clone())
             } else {
-                in_pieces(pieces)
+                chunked_body(chunks)
             };
             let response = call(&mut connection, Method::POST, &wrong, body).await.unwrap();
             assert!(response.body == sent, "{} of {}", response.body.len(), sent.len());
@@ -285,10 +292,10 @@ fn is_ordinary_agrees_with_the_server_limits() {
         host: b"node",
         headers: &headers,
     };
-    let longest = (0..).take_while(|bytes| head.is_ordinary(*bytes)).last().unwrap();
+    let max_body = (0..).take_while(|bytes| head.is_ordinary(*bytes)).last().unwrap();
     let mut written = Vec::new();
-    head.write(Some(longest as u64), &mut written);
-    assert!((16_000..=crate::server::LONGEST).contains(&(written.len() + longest)));
+    head.write(Some(max_body as u64), &mut written);
+    assert!((16_000..=crate::server::MAX_REQUEST_BYTES).contains(&(written.len() + max_body)));
     let mut expecting = headers.clone();
     expecting.append(crate::name::EXPECT, "100-continue");
     assert!(

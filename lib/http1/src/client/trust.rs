@@ -28,7 +28,7 @@ impl Trust {
     }
 
     /// Whether all responses so far were framed by Bramble's own code. Connections to such a server need no precautions.
-    pub(super) fn is_complete(&self) -> bool {
+    pub(super) fn is_fully_trusted(&self) -> bool {
         !self.is_foreign.load(Relaxed)
     }
 
@@ -37,14 +37,14 @@ impl Trust {
         self.has_sent_surplus.load(Relaxed)
     }
 
-    pub(super) fn note_foreign_response(&self) {
+    pub(super) fn record_foreign_response(&self) {
         // Check before writing, to avoid contention on the flag.
-        if !self.is_node && self.is_complete() {
+        if !self.is_node && self.is_fully_trusted() {
             self.is_foreign.store(true, Relaxed);
         }
     }
 
-    pub(super) fn note_surplus(&self) {
+    pub(super) fn record_surplus(&self) {
         // On a connection between nodes, unexpected bytes are TLS alerts.
         self.has_sent_surplus.store(!self.is_node, Relaxed);
     }
@@ -71,17 +71,17 @@ pub(super) struct ForgeryScan {
 }
 
 impl ForgeryScan {
-    pub(super) fn read(&mut self, piece: &[u8]) {
-        const WORD: &[u8; 4] = b"HTTP";
-        let (start, rest) = piece.split_at(piece.len().min(3));
+    pub(super) fn feed(&mut self, chunk: &[u8]) {
+        const NEEDLE: &[u8; 4] = b"HTTP";
+        let (start, rest) = chunk.split_at(chunk.len().min(3));
         for byte in start {
             let [first, second, third] = self.last_bytes;
-            self.has_match |= [first, second, third, *byte] == *WORD;
+            self.has_match |= [first, second, third, *byte] == *NEEDLE;
             self.last_bytes = [second, third, *byte];
         }
         if !rest.is_empty() && !self.has_match {
-            self.has_match = memmem::find(piece, WORD).is_some();
-            self.last_bytes = piece.last_chunk().copied().unwrap_or_default();
+            self.has_match = memmem::find(chunk, NEEDLE).is_some();
+            self.last_bytes = chunk.last_chunk().copied().unwrap_or_default();
         }
     }
 }

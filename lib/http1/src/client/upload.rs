@@ -14,7 +14,7 @@ use super::{Error, RequestHead, trust::ForgeryScan};
 use crate::BoxError;
 
 /// The largest head buffer that an idle connection retains.
-const KEPT: usize = 2 << 10;
+const MAX_IDLE_CAPACITY: usize = 2 << 10;
 
 /// The unsent part of a request.
 #[derive(Debug)]
@@ -22,16 +22,16 @@ pub(super) struct Upload<B> {
     /// The request body, or `None` once it has been fully read.
     body: Option<B>,
     /// The number of body bytes left to read, or `None` for chunked encoding.
-    left: Option<u64>,
+    remaining: Option<u64>,
     /// The head or a chunk-size line. The next write consists of `prefix[written..]`, `chunk` and `suffix`.
-    before: Vec<u8>,
+    prefix: Vec<u8>,
     written: usize,
-    piece: Bytes,
-    after: &'static [u8],
+    chunk: Bytes,
+    suffix: &'static [u8],
     pub(super) has_body: bool,
-    is_begun: bool,
+    has_started: bool,
     /// Whether the stream may still be buffering written data, as TLS does.
-    is_unflushed: bool,
+    needs_flush: bool,
     /// Whether the server has stopped accepting data. It may still have sent a response.
     is_refused: bool,
     /// The scan for forged messages, or `None` if the server is trusted.
@@ -42,14 +42,14 @@ impl<B> Default for Upload<B> {
     fn default() -> Self {
         Self {
             body: None,
-            left: None,
-            before: Vec::new(),
+            remaining: None,
+            prefix: Vec::new(),
             written: 0,
-            piece: Bytes::new(),
-            after: b"",
+            chunk: Bytes::new(),
+            suffix: b"",
             has_body: false,
-            is_begun: false,
-            is_unflushed: false,
+            has_started: false,
+            needs_flush: false,
             is_refused: false,
             scan: None,
         }
@@ -58,29 +58,29 @@ impl<B> Default for Upload<B> {
 
 impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Upload<B> {
     /// Starts a new request. The previous request must be finished.
-    pub(super) fn begin(&mut self, head: &RequestHead<'_>, body: B, is_scanned: bool) {
-        self.scan = is_scanned.then(ForgeryScan::default);
+    pub(super) fn start(&mut self, head: &RequestHead<'_>, body: B, needs_scan: bool) {
+        self.scan = needs_scan.then(ForgeryScan::default);
         if let Some(scan) = &mut self.scan {
-            scan.read(head.path.as_bytes());
+            scan.feed(head.path.as_bytes());
         }
-        self.left = if body.is_end_stream() {
+        self.remaining = if body.is_end_stream() {
             Some(0)
         } else {
             body.size_hint().exact()
         };
-        self.has_body = self.left != Some(0);
+        self.has_body = self.remaining != Some(0);
         self.body = self.has_body.then_some(body);
-        self.is_begun = false;
-        head.write(self.left, &mut self.before);
+        self.has_started = false;
+        head.write(self.remaining, &mut self.prefix);
     }
 
     /// Finishes the request, and returns whether it was sent completely.
     pub(super) fn finish(&mut self) -> bool {
-        let is_whole = self.is_done() && !self.is_refused;
-        if self.before.capacity() > KEPT {
-            self.before = Vec::new();
+        let is_complete = self.is_done() && !self.is_refused;
+        if self.prefix.capacity() > MAX_IDLE_CAPACITY {
+            self.prefix = Vec::new();
         }
-        is_whole
+        is_complete
     }
 
     /// Returns whether the request could contain a forged HTTP message.
@@ -90,30 +90,30 @@ impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Upload<B> {
 
     /// Whether nothing more will be sent.
     pub(super) fn is_done(&self) -> bool {
-        self.body.is_none() && !self.has_unsent() && !self.is_unflushed
+        self.body.is_none() && !self.has_unsent() && !self.needs_flush
     }
 
     fn has_unsent(&self) -> bool {
-        !self.before.is_empty() || !self.piece.is_empty() || !self.after.is_empty()
+        !self.prefix.is_empty() || !self.chunk.is_empty() || !self.suffix.is_empty()
     }
 
     /// Sends as much as possible without blocking. `context` is woken when more can be sent.
-    pub(super) fn go_on(
+    pub(super) fn send_available(
         &mut self,
         stream: &mut (impl AsyncWrite + Unpin),
         context: &mut Context<'_>,
     ) -> Result<(), Error> {
         loop {
-            if self.piece.is_empty() && self.after.is_empty() {
-                self.take_piece(context).map_err(Error::Body)?;
+            if self.chunk.is_empty() && self.suffix.is_empty() {
+                self.queue_next_chunk(context).map_err(Error::Body)?;
             }
             if !self.has_unsent() {
                 // A flush error surfaces when the response is read.
-                self.is_unflushed = self.is_unflushed && Pin::new(stream).poll_flush(context).is_pending();
+                self.needs_flush = self.needs_flush && Pin::new(stream).poll_flush(context).is_pending();
                 return Ok(());
             }
-            let slices = [&self.before[self.written..], &self.piece, self.after].map(IoSlice::new);
-            let sent = if self.piece.is_empty() && self.after.is_empty() {
+            let slices = [&self.prefix[self.written..], &self.chunk, self.suffix].map(IoSlice::new);
+            let sent = if self.chunk.is_empty() && self.suffix.is_empty() {
                 // A plain write is faster than a vectored write of one buffer.
                 Pin::new(&mut *stream).poll_write(context, &slices[0])
             } else {
@@ -121,8 +121,8 @@ impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Upload<B> {
             };
             match sent {
                 Poll::Pending => return Ok(()),
-                Poll::Ready(Ok(bytes @ 1..)) => self.sent(bytes),
-                Poll::Ready(_) if !self.is_begun => return Err(Error::Untouched),
+                Poll::Ready(Ok(bytes @ 1..)) => self.advance(bytes),
+                Poll::Ready(_) if !self.has_started => return Err(Error::NotSent),
                 Poll::Ready(_) => {
                     *self = Self::default();
                     self.is_refused = true;
@@ -132,55 +132,55 @@ impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Upload<B> {
     }
 
     /// Queues the next chunk or the end of the body, if it is ready.
-    fn take_piece(&mut self, context: &mut Context<'_>) -> Result<(), BoxError> {
+    fn queue_next_chunk(&mut self, context: &mut Context<'_>) -> Result<(), BoxError> {
         while let Some(body) = &mut self.body
-            && self.piece.is_empty()
+            && self.chunk.is_empty()
             && let Poll::Ready(frame) = Pin::new(&mut *body).poll_frame(context)
         {
             let is_last = frame.is_none() || body.is_end_stream();
             // Trailers are not forwarded.
-            let piece = frame.transpose().map_err(Into::into)?;
-            let piece = piece.and_then(|frame| frame.into_data().ok());
-            self.piece = piece.unwrap_or_default();
+            let chunk = frame.transpose().map_err(Into::into)?;
+            let chunk = chunk.and_then(|frame| frame.into_data().ok());
+            self.chunk = chunk.unwrap_or_default();
             if let Some(scan) = &mut self.scan {
-                scan.read(&self.piece);
+                scan.feed(&self.chunk);
             }
-            let bytes = self.piece.len() as u64;
-            match &mut self.left {
+            let bytes = self.chunk.len() as u64;
+            match &mut self.remaining {
                 Some(left) if bytes > *left || (is_last && bytes < *left) => {
                     return Err("its length does not match Content-Length".into());
                 }
                 Some(left) => *left -= bytes,
-                None if bytes == 0 => self.after = if is_last { b"0\r\n\r\n" } else { b"" },
+                None if bytes == 0 => self.suffix = if is_last { b"0\r\n\r\n" } else { b"" },
                 None => {
-                    write!(self.before, "{bytes:x}\r\n")?;
-                    self.after = if is_last { b"\r\n0\r\n\r\n" } else { b"\r\n" };
+                    write!(self.prefix, "{bytes:x}\r\n")?;
+                    self.suffix = if is_last { b"\r\n0\r\n\r\n" } else { b"\r\n" };
                 }
             }
-            if is_last || self.left == Some(0) {
+            if is_last || self.remaining == Some(0) {
                 self.body = None;
             }
         }
         Ok(())
     }
 
-    fn sent(&mut self, mut bytes: usize) {
-        (self.is_begun, self.is_unflushed) = (true, true);
-        let mut of = |length: usize| {
+    fn advance(&mut self, mut bytes: usize) {
+        (self.has_started, self.needs_flush) = (true, true);
+        let mut consume = |length: usize| {
             let part = bytes.min(length);
             bytes -= part;
             part
         };
-        self.written += of(self.before.len() - self.written);
-        self.piece.advance(of(self.piece.len()));
-        self.after = &self.after[of(self.after.len())..];
-        if self.written == self.before.len() {
-            self.before.clear();
+        self.written += consume(self.prefix.len() - self.written);
+        self.chunk.advance(consume(self.chunk.len()));
+        self.suffix = &self.suffix[consume(self.suffix.len())..];
+        if self.written == self.prefix.len() {
+            self.prefix.clear();
             self.written = 0;
         }
-        if self.piece.is_empty() {
+        if self.chunk.is_empty() {
             // Release the chunk, because it shares a buffer with the client's next data.
-            self.piece = Bytes::new();
+            self.chunk = Bytes::new();
         }
     }
 }

@@ -15,8 +15,8 @@ use http::{HeaderMap, HeaderName, HeaderValue};
 use name::{CONNECTION, CONTENT_LENGTH, HOP_BY_HOP};
 
 /// Spare capacity for the headers that a proxy adds.
-const ADDED_LINES: usize = 6;
-const ADDED_BYTES: usize = 256;
+const SPARE_LINES: usize = 6;
+const SPARE_BYTES: usize = 256;
 
 /// A static header name, with its precomputed filter bit.
 #[derive(Clone, Copy, Debug)]
@@ -76,12 +76,12 @@ impl Line {
     }
 
     #[inline]
-    fn is(&self, name: Name, text: &[u8]) -> bool {
+    fn has_name(&self, name: Name, text: &[u8]) -> bool {
         self.bit == name.bit && text[self.name()] == *name.text.as_bytes()
     }
 
-    fn is_among(&self, names: &[Name], text: &[u8]) -> bool {
-        names.iter().any(|name| self.is(*name, text))
+    fn has_any_name(&self, names: &[Name], text: &[u8]) -> bool {
+        names.iter().any(|name| self.has_name(*name, text))
     }
 }
 
@@ -91,29 +91,29 @@ fn bits_of(names: &[Name]) -> u64 {
 }
 
 impl Headers {
-    fn with_room(lines: usize, bytes: usize) -> Self {
+    fn with_capacity(lines: usize, bytes: usize) -> Self {
         Self {
-            text: Vec::with_capacity(bytes + ADDED_BYTES),
-            lines: Vec::with_capacity(lines + ADDED_LINES),
+            text: Vec::with_capacity(bytes + SPARE_BYTES),
+            lines: Vec::with_capacity(lines + SPARE_LINES),
             bits: 0,
         }
     }
 
     /// Builds the list from the headers that httparse parsed out of `head`.
-    pub(crate) fn parsed(found: &[httparse::Header<'_>], head: &[u8]) -> Self {
-        let place = |part: &[u8]| part.as_ptr().addr().wrapping_sub(head.as_ptr().addr());
-        let first = found
+    pub(crate) fn from_parsed(fields: &[httparse::Header<'_>], head: &[u8]) -> Self {
+        let offset_of = |part: &[u8]| part.as_ptr().addr().wrapping_sub(head.as_ptr().addr());
+        let first = fields
             .first()
-            .map_or(head.len(), |first| place(first.name.as_bytes()));
+            .map_or(head.len(), |first| offset_of(first.name.as_bytes()));
         let lines = &head[first..];
-        let mut headers = Self::with_room(found.len(), lines.len());
+        let mut headers = Self::with_capacity(fields.len(), lines.len());
         headers.text.extend_from_slice(lines);
-        for &httparse::Header { name, value } in found {
-            let start = place(name.as_bytes()) - first;
+        for &httparse::Header { name, value } in fields {
+            let start = offset_of(name.as_bytes()) - first;
             let colon = start + name.len();
             let end = colon + 2 + value.len() + 2;
             // Almost every line is already in canonical form, and can be indexed in place.
-            if place(value) == first + colon + 2
+            if offset_of(value) == first + colon + 2
                 && lines[colon + 1] == b' '
                 && lines.get(end - 2..end) == Some(b"\r\n")
             {
@@ -146,7 +146,7 @@ impl Headers {
             letters.make_ascii_lowercase();
         }
         let bit = bit_of(name);
-        self.note(Line {
+        self.push_line(Line {
             bit,
             start,
             colon,
@@ -162,7 +162,7 @@ impl Headers {
         self.text.extend_from_slice(b": ");
         write(&mut self.text);
         self.text.extend_from_slice(b"\r\n");
-        self.note(Line {
+        self.push_line(Line {
             bit: name.bit,
             start,
             colon: start + name.text.len(),
@@ -171,7 +171,7 @@ impl Headers {
     }
 
     #[inline]
-    fn note(&mut self, line: Line) {
+    fn push_line(&mut self, line: Line) {
         self.lines.push(line);
         self.bits |= line.bit;
     }
@@ -205,19 +205,21 @@ impl Headers {
         } else {
             &self.lines
         };
-        searched.iter().filter(move |line| line.is(name, &self.text))
+        searched
+            .iter()
+            .filter(move |line| line.has_name(name, &self.text))
     }
 
     /// Returns the values of all headers with this name.
     #[inline]
-    pub fn all(&self, name: Name) -> impl DoubleEndedIterator<Item = &[u8]> {
+    pub fn get_all(&self, name: Name) -> impl DoubleEndedIterator<Item = &[u8]> {
         self.lines(name).map(|line| &self.text[line.value()])
     }
 
     /// Returns the value of the first header with this name.
     #[inline]
     pub fn get(&self, name: Name) -> Option<&[u8]> {
-        self.all(name).next()
+        self.get_all(name).next()
     }
 
     /// Whether there is a header with this name.
@@ -227,24 +229,26 @@ impl Headers {
     }
 
     /// Returns the comma-separated tokens in all headers with this name.
-    pub fn words(&self, name: Name) -> impl DoubleEndedIterator<Item = &[u8]> {
-        let words = self.all(name).flat_map(|value| value.split(|byte| *byte == b','));
+    pub fn tokens(&self, name: Name) -> impl DoubleEndedIterator<Item = &[u8]> {
+        let words = self
+            .get_all(name)
+            .flat_map(|value| value.split(|byte| *byte == b','));
         words.map(<[u8]>::trim_ascii)
     }
 
     /// Returns whether any header with this name lists `token`, ignoring case.
     #[inline]
-    pub fn has_word(&self, name: Name, word: &str) -> bool {
+    pub fn has_token(&self, name: Name, token: &str) -> bool {
         self.contains(name)
             && self
-                .words(name)
-                .any(|its| its.eq_ignore_ascii_case(word.as_bytes()))
+                .tokens(name)
+                .any(|candidate| candidate.eq_ignore_ascii_case(token.as_bytes()))
     }
 
     /// Returns `Content-Length` if it occurs exactly once and is a valid number.
     pub(crate) fn content_length(&self) -> Option<u64> {
-        let mut lengths = self.all(CONTENT_LENGTH);
-        decimal(lengths.next()?).filter(|_| lengths.next().is_none())
+        let mut lengths = self.get_all(CONTENT_LENGTH);
+        parse_decimal(lengths.next()?).filter(|_| lengths.next().is_none())
     }
 
     /// Removes all headers with these names.
@@ -258,25 +262,25 @@ impl Headers {
     fn remove_present(&mut self, names: &[Name]) {
         let (bits, text) = (bits_of(names), &self.text);
         self.lines
-            .retain(|line| line.bit & bits == 0 || !line.is_among(names, text));
+            .retain(|line| line.bit & bits == 0 || !line.has_any_name(names, text));
     }
 
     /// Removes the headers with this name whose value matches `predicate`.
     #[inline]
-    pub fn remove_if(&mut self, name: Name, unwanted: impl Fn(&[u8]) -> bool) {
+    pub fn remove_if(&mut self, name: Name, predicate: impl Fn(&[u8]) -> bool) {
         if self.bits & name.bit != 0 {
             let text = &self.text;
             self.lines
-                .retain(|line| !(line.is(name, text) && unwanted(&text[line.value()])));
+                .retain(|line| !(line.has_name(name, text) && predicate(&text[line.value()])));
         }
     }
 
     /// Removes hop-by-hop headers, including those listed in `Connection`.
     pub fn remove_hop_by_hop(&mut self) {
-        let is_usual =
-            |word: &&[u8]| word.eq_ignore_ascii_case(b"keep-alive") || word.eq_ignore_ascii_case(b"close");
-        if self.all(CONNECTION).any(|value| !is_usual(&value)) {
-            let named = self.words(CONNECTION).filter(|word| !is_usual(word));
+        let is_standard =
+            |token: &&[u8]| token.eq_ignore_ascii_case(b"keep-alive") || token.eq_ignore_ascii_case(b"close");
+        if self.get_all(CONNECTION).any(|value| !is_standard(&value)) {
+            let named = self.tokens(CONNECTION).filter(|token| !is_standard(token));
             let named: BTreeSet<_> = named.map(<[u8]>::to_ascii_lowercase).collect();
             let text = &self.text;
             self.lines.retain(|line| !named.contains(&text[line.name()]));
@@ -301,7 +305,7 @@ impl Headers {
         // Adjacent lines are copied together.
         let mut run = 0..0;
         for line in &self.lines {
-            if line.bit & bits != 0 && line.is_among(except, &self.text) {
+            if line.bit & bits != 0 && line.has_any_name(except, &self.text) {
                 continue;
             }
             if line.start != run.end {
@@ -315,10 +319,11 @@ impl Headers {
 }
 
 /// Parses a number of 1 to 18 digits. The limit excludes the largest `u64` values, which hyper uses as sentinels.
-pub(crate) fn decimal(word: &[u8]) -> Option<u64> {
-    let is_number = (1..=18).contains(&word.len()) && word.iter().all(u8::is_ascii_digit);
+pub(crate) fn parse_decimal(digits: &[u8]) -> Option<u64> {
+    let is_number = (1..=18).contains(&digits.len()) && digits.iter().all(u8::is_ascii_digit);
     is_number.then(|| {
-        word.iter()
+        digits
+            .iter()
             .fold(0, |sum, digit| 10 * sum + u64::from(digit - b'0'))
     })
 }
@@ -347,7 +352,7 @@ impl From<&HeaderMap> for Headers {
         let bytes = map
             .iter()
             .map(|(name, value)| name.as_str().len() + value.len() + 4);
-        let mut headers = Self::with_room(map.len(), bytes.sum());
+        let mut headers = Self::with_capacity(map.len(), bytes.sum());
         for (name, value) in map {
             headers.push(name.as_str(), value.as_bytes());
         }

@@ -1,14 +1,14 @@
 use super::{name::*, *};
 
 fn parse(lines: &str) -> Headers {
-    let (head, mut room) = (lines.replace('|', "\r\n") + "\r\n", [httparse::EMPTY_HEADER; 16]);
-    let (_, found) = httparse::parse_headers(head.as_bytes(), &mut room)
+    let (head, mut slots) = (lines.replace('|', "\r\n") + "\r\n", [httparse::EMPTY_HEADER; 16]);
+    let (_, fields) = httparse::parse_headers(head.as_bytes(), &mut slots)
         .unwrap()
         .unwrap();
-    Headers::parsed(found, head.as_bytes())
+    Headers::from_parsed(fields, head.as_bytes())
 }
 
-fn written(headers: &Headers, except: &[Name]) -> String {
+fn serialise(headers: &Headers, except: &[Name]) -> String {
     let mut out = Vec::new();
     headers.write(except, &mut out);
     String::from_utf8(out).unwrap().replace("\r\n", "|")
@@ -18,7 +18,7 @@ fn written(headers: &Headers, except: &[Name]) -> String {
 fn names_are_lower_cased_and_order_and_values_are_preserved() {
     let headers = parse("B: Ä 1|Host: h|X-A_LONG^NAME-OF-21ST: A|B: 2|");
     assert_eq!(
-        written(&headers, &[HOST]),
+        serialise(&headers, &[HOST]),
         "b: Ä 1|x-a_long^name-of-21st: A|b: 2|"
     );
     assert_eq!(
@@ -31,10 +31,10 @@ fn names_are_lower_cased_and_order_and_values_are_preserved() {
 fn header_whitespace_and_line_endings_are_normalised() {
     let headers = parse("A:1|B:\t2|C:  3|D: 4 |E: 5\nF:|G: |H: 6|I:\n");
     assert_eq!(
-        written(&headers, &[]),
+        serialise(&headers, &[]),
         "a: 1|b: 2|c: 3|d: 4|e: 5|f: |g: |h: 6|i: |"
     );
-    assert_eq!(written(&parse(""), &[]), "");
+    assert_eq!(serialise(&parse(""), &[]), "");
 }
 
 #[test]
@@ -44,7 +44,7 @@ fn hop_by_hop_headers_are_not_forwarded() {
          te: trailers|trailer: x-sum|transfer-encoding: chunked|upgrade: websocket|content-length: 5|",
     );
     headers.remove_hop_by_hop();
-    assert_eq!(written(&headers, &[]), "content-length: 5|");
+    assert_eq!(serialise(&headers, &[]), "content-length: 5|");
 }
 
 #[test]
@@ -75,9 +75,9 @@ fn headers_behave_like_header_map_despite_hash_collisions() {
                     _ = value.map(|value| map.append(other.text, value));
                 }
             }
-            assert!(map.get_all(other.text).iter().eq(headers.all(other)));
+            assert!(map.get_all(other.text).iter().eq(headers.get_all(other)));
         }
-        assert_eq!(written(&headers, &[]).matches('|').count(), map.len());
+        assert_eq!(serialise(&headers, &[]).matches('|').count(), map.len());
         assert_eq!(HeaderMap::from(Headers::from(&map)), map);
         assert_eq!(HeaderMap::from(headers), map);
     }

@@ -14,25 +14,25 @@ use bytes::{Buf as _, BytesMut};
 use httparse::Status;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::{LONGEST, Rewound};
+use super::{MAX_REQUEST_BYTES, Rewound};
 use crate::{
     Headers,
-    client::{Framing, Step, may_be_whole},
+    client::{Framing, Step, may_be_complete},
     name::{CONTENT_LENGTH, ESCAPES, TRANSFER_ENCODING, UPGRADE},
     target,
 };
 
 /// Tracking stops at a request with more headers than this.
-const MOST_HEADERS: usize = 128;
+const MAX_HEADERS: usize = 128;
 
 /// A client connection whose request targets are escaped as they are read.
 pub struct Escaping<S> {
     stream: S,
     position: Position,
     /// Bytes that were read from the stream and not passed on yet.
-    held: BytesMut,
+    buffered: BytesMut,
     /// The number of buffered bytes that have been examined and can be passed on.
-    cleared: usize,
+    examined: usize,
 }
 
 /// The position of the next unexamined byte within a request.
@@ -82,7 +82,7 @@ impl Position {
                     loop {
                         match framing.step(copy) {
                             Ok(Step::Data(_)) => {}
-                            Ok(Step::More) => break,
+                            Ok(Step::NeedMore) => break,
                             Ok(Step::End) => {
                                 skipped -= copy.len();
                                 *self = Self::Head(0);
@@ -107,20 +107,22 @@ impl<S> Escaping<S> {
         Self {
             stream,
             position: Position::Head(0),
-            held: BytesMut::new(),
-            cleared: 0,
+            buffered: BytesMut::new(),
+            examined: 0,
         }
     }
 
     /// Examines the buffered bytes. Returns how many can be passed on, which is 0 while a head is incomplete.
     fn examine(&mut self) -> usize {
-        let skipped = self.position.skip_body(&self.held);
+        let skipped = self.position.skip_body(&self.buffered);
         match self.position {
-            Position::Head(seen) if skipped == 0 && may_be_whole(&self.held, seen, LONGEST) => {
+            Position::Head(seen)
+                if skipped == 0 && may_be_complete(&self.buffered, seen, MAX_REQUEST_BYTES) =>
+            {
                 self.examine_head()
             }
             Position::Head(_) if skipped == 0 => {
-                self.position = Position::Head(self.held.len());
+                self.position = Position::Head(self.buffered.len());
                 0
             }
             _ => skipped,
@@ -128,25 +130,27 @@ impl<S> Escaping<S> {
     }
 
     fn examine_head(&mut self) -> usize {
-        let mut room = [MaybeUninit::uninit(); MOST_HEADERS];
+        let mut slots = [MaybeUninit::uninit(); MAX_HEADERS];
         let mut request = httparse::Request::new(&mut []);
         let length;
-        (length, self.position) = match request.parse_with_uninit_headers(&self.held, &mut room) {
+        (length, self.position) = match request.parse_with_uninit_headers(&self.buffered, &mut slots) {
             Ok(Status::Complete(length)) if request.method != Some("CONNECT") => {
-                let headers = Headers::parsed(request.headers, &self.held[..length]);
+                let headers = Headers::from_parsed(request.headers, &self.buffered[..length]);
                 (length, Position::after(&headers))
             }
-            Ok(Status::Partial) if self.held.len() < LONGEST => {
-                self.position = Position::Head(self.held.len());
+            Ok(Status::Partial) if self.buffered.len() < MAX_REQUEST_BYTES => {
+                self.position = Position::Head(self.buffered.len());
                 return 0;
             }
-            _ => (self.held.len(), Position::Unknown),
+            _ => (self.buffered.len(), Position::Unknown),
         };
-        let escaped = request.path.and_then(|target| escape_head(&self.held, target));
+        let escaped = request
+            .path
+            .and_then(|target| escape_head(&self.buffered, target));
         let Some(escaped) = escaped else { return length };
-        let rest = self.held.len() - length;
-        self.held = escaped;
-        self.held.len() - rest
+        let rest = self.buffered.len() - length;
+        self.buffered = escaped;
+        self.buffered.len() - rest
     }
 }
 
@@ -171,7 +175,7 @@ impl<S> Escaping<Rewound<S>> {
 
 impl<S> std::fmt::Debug for Escaping<S> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Escaping with {} bytes held", self.held.len())
+        write!(f, "Escaping with {} bytes held", self.buffered.len())
     }
 }
 
@@ -183,17 +187,17 @@ impl<S: AsyncRead + Unpin> AsyncRead for Escaping<S> {
     ) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         while buffer.remaining() > 0 {
-            if this.cleared == 0 && !this.held.is_empty() {
-                this.cleared = this.examine();
+            if this.examined == 0 && !this.buffered.is_empty() {
+                this.examined = this.examine();
             }
-            if this.cleared > 0 {
-                let bytes = this.cleared.min(buffer.remaining());
-                buffer.put_slice(&this.held[..bytes]);
-                this.held.advance(bytes);
-                this.cleared -= bytes;
-                if this.held.is_empty() {
+            if this.examined > 0 {
+                let bytes = this.examined.min(buffer.remaining());
+                buffer.put_slice(&this.buffered[..bytes]);
+                this.buffered.advance(bytes);
+                this.examined -= bytes;
+                if this.buffered.is_empty() {
                     // An idle connection keeps no buffer.
-                    this.held = BytesMut::new();
+                    this.buffered = BytesMut::new();
                 }
                 break;
             }
@@ -205,9 +209,9 @@ impl<S: AsyncRead + Unpin> AsyncRead for Escaping<S> {
                 this.position = Position::Unknown;
             }
             let body = this.position.skip_body(new);
-            this.held.extend_from_slice(&new[body..]);
+            this.buffered.extend_from_slice(&new[body..]);
             buffer.set_filled(before + body);
-            if body > 0 || this.held.is_empty() {
+            if body > 0 || this.buffered.is_empty() {
                 break;
             }
         }
@@ -227,9 +231,9 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Escaping<S> {
     fn poll_write_vectored(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
-        pieces: &[io::IoSlice<'_>],
+        chunks: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write_vectored(context, pieces)
+        Pin::new(&mut self.stream).poll_write_vectored(context, chunks)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -254,13 +258,13 @@ mod tests {
     /// Returns what hyper would read if a client sent `text`, in which `|` ends a line. It must not depend on how `text` is split.
     async fn read(text: &str) -> String {
         let mut results = Vec::new();
-        for at_once in [1, 2, 7, 50, 1 << 20] {
-            let (mut client, server) = duplex(at_once);
+        for pipe_size in [1, 2, 7, 50, 1 << 20] {
+            let (mut client, server) = duplex(pipe_size);
             let text = text.replace('|', "\r\n");
             tokio::spawn(async move { client.write_all(text.as_bytes()).await });
-            let mut all = String::new();
-            Escaping::new(server).read_to_string(&mut all).await.unwrap();
-            results.push(all.replace("\r\n", "|"));
+            let mut output = String::new();
+            Escaping::new(server).read_to_string(&mut output).await.unwrap();
+            results.push(output.replace("\r\n", "|"));
         }
         results.dedup();
         assert_eq!(results.len(), 1, "{results:?}");
@@ -305,7 +309,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_target_of_a_very_long_head_is_escaped() {
-        let rest = format!("a: {}||", "b".repeat(LONGEST));
+        let rest = format!("a: {}||", "b".repeat(MAX_REQUEST_BYTES));
         let escaped = format!("GET /?%3C HTTP/1.1|x-bramble-escapes: 1|{rest}");
         assert_eq!(read(&format!("GET /?< HTTP/1.1|{rest}")).await, escaped);
     }

@@ -33,7 +33,7 @@ use client::{Client, Next};
 pub use escaping::Escaping;
 pub use host::check_host;
 pub use request::Request;
-pub(crate) use request::{LONGEST, MOST_HEADERS};
+pub(crate) use request::{MAX_HEADERS, MAX_REQUEST_BYTES};
 pub use rewound::Rewound;
 
 /// Handles the ordinary requests of one connection.
@@ -42,18 +42,18 @@ pub trait Service {
     type Body: Body<Data = Bytes> + Unpin;
 
     /// Returns whether the service handles `path`. Requests for other paths are treated as not ordinary.
-    fn takes(&self, path: &str) -> bool;
+    fn accepts_path(&self, path: &str) -> bool;
 
     /// Returns whether the service handles a request with these headers.
-    fn takes_headers(&self, _headers: &Headers) -> bool {
+    fn accepts_headers(&self, _headers: &Headers) -> bool {
         true
     }
 
     /// Responds to an accepted request. The future or the body is dropped if the client disconnects.
-    fn answer(&self, request: Request) -> impl Future<Output = Response<Self::Body>>;
+    fn respond(&self, request: Request) -> impl Future<Output = Response<Self::Body>>;
 
     /// Returns whether the connection should close after the next response.
-    fn is_leaving(&self) -> bool;
+    fn should_close(&self) -> bool;
 }
 
 /// Serves ordinary requests on `stream`, and returns the stream if any other request arrives.
@@ -65,41 +65,42 @@ pub trait Service {
 pub async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
     stream: S,
     service: impl Service,
-    idle_limit: Option<Duration>,
-    ends: impl Future<Output = Duration>,
+    idle_timeout: Option<Duration>,
+    shutdown: impl Future<Output = Duration>,
 ) -> Option<Rewound<S>> {
-    let mut client = Client::new(stream, idle_limit);
-    let mut ends = pin!(ends);
-    let is_ending = AtomicBool::new(false);
-    let takes = |path: &str, headers: &Headers| service.takes(path) && service.takes_headers(headers);
+    let mut client = Client::new(stream, idle_timeout);
+    let mut shutdown = pin!(shutdown);
+    let is_shutting_down = AtomicBool::new(false);
+    let accepts =
+        |path: &str, headers: &Headers| service.accepts_path(path) && service.accepts_headers(headers);
     loop {
-        let mut patience = None;
+        let mut grace = None;
         let next = tokio::select! {
             biased;
-            next = client.next(takes) => next,
-            left = &mut ends => if client.has_begun() {
-                patience = Some(left);
-                client.next(takes).await
+            next = client.next(accepts) => next,
+            remaining = &mut shutdown => if client.has_partial_request() {
+                grace = Some(remaining);
+                client.next(accepts).await
             } else {
-                Next::Nothing
+                Next::Closed
             },
         };
         let request = match next {
             Next::Ordinary(request) => request,
             Next::Other => return Some(client.rewind()),
-            Next::Nothing => break,
+            Next::Closed => break,
         };
-        let mut exchange = pin!(exchange(&mut client, &service, request, &is_ending));
-        let patience = match patience {
-            Some(patience) => patience,
+        let mut exchange = pin!(exchange(&mut client, &service, request, &is_shutting_down));
+        let grace = match grace {
+            Some(grace) => grace,
             None => tokio::select! {
                 biased;
                 is_last = &mut exchange => if is_last? { break } else { continue },
-                patience = &mut ends => patience,
+                grace = &mut shutdown => grace,
             },
         };
-        is_ending.store(true, Relaxed);
-        Box::pin(timeout(patience, exchange)).await.ok()??;
+        is_shutting_down.store(true, Relaxed);
+        Box::pin(timeout(grace, exchange)).await.ok()??;
         break;
     }
     Box::pin(client.close()).await;
@@ -111,15 +112,15 @@ async fn exchange<S: AsyncRead + AsyncWrite + Unpin>(
     client: &mut Client<S>,
     service: &impl Service,
     request: Request,
-    is_ending: &AtomicBool,
+    is_shutting_down: &AtomicBool,
 ) -> Option<bool> {
     let is_head = request.method == Method::HEAD;
-    let closes = request.headers.has_word(CONNECTION, "close");
-    let response = client.unless_it_leaves(pin!(service.answer(request))).await?;
-    let is_last = closes
-        || is_ending.load(Relaxed)
-        || service.is_leaving()
-        || response.headers.has_word(CONNECTION, "close");
+    let wants_close = request.headers.has_token(CONNECTION, "close");
+    let response = client.until_disconnected(pin!(service.respond(request))).await?;
+    let is_last = wants_close
+        || is_shutting_down.load(Relaxed)
+        || service.should_close()
+        || response.headers.has_token(CONNECTION, "close");
     response::send(client, response, is_head, is_last).await?;
     Some(is_last)
 }

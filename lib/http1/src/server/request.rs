@@ -12,10 +12,10 @@ use crate::{
 };
 
 /// The maximum size of an ordinary request, including its body.
-pub(crate) const LONGEST: usize = 16 << 10;
+pub(crate) const MAX_REQUEST_BYTES: usize = 16 << 10;
 
 /// The maximum number of headers in an ordinary request.
-pub(crate) const MOST_HEADERS: usize = 64;
+pub(crate) const MAX_HEADERS: usize = 64;
 
 /// A fully received ordinary request.
 #[derive(Debug)]
@@ -34,7 +34,7 @@ pub struct Request {
 #[derive(Debug)]
 pub(super) enum Parsed {
     /// An ordinary request of this many bytes.
-    Whole(Request, usize),
+    Complete(Request, usize),
     /// An incomplete request that may still turn out to be ordinary.
     Partial,
     Other,
@@ -42,23 +42,25 @@ pub(super) enum Parsed {
 
 /// Parses the request at the start of `buffer`. It is ordinary only if `accepts` returns `true` for its path and
 /// headers.
-pub(super) fn parse(arrived: &[u8], takes: impl Fn(&str, &Headers) -> bool) -> Parsed {
-    let mut room = [MaybeUninit::uninit(); MOST_HEADERS];
+pub(super) fn parse(buffer: &[u8], accepts: impl Fn(&str, &Headers) -> bool) -> Parsed {
+    let mut slots = [MaybeUninit::uninit(); MAX_HEADERS];
     let mut parsed = httparse::Request::new(&mut []);
-    match parsed.parse_with_uninit_headers(arrived, &mut room) {
-        Ok(Status::Complete(head)) => read(&parsed, head, arrived, takes).unwrap_or(Parsed::Other),
-        Ok(Status::Partial) if arrived.len() < LONGEST => Parsed::Partial,
+    match parsed.parse_with_uninit_headers(buffer, &mut slots) {
+        Ok(Status::Complete(head_len)) => {
+            build_request(&parsed, head_len, buffer, accepts).unwrap_or(Parsed::Other)
+        }
+        Ok(Status::Partial) if buffer.len() < MAX_REQUEST_BYTES => Parsed::Partial,
         _ => Parsed::Other,
     }
 }
 
 /// Builds a request from the head that was parsed from the first `head_len` bytes of `buffer`. Returns `None` if it is
 /// not ordinary.
-fn read(
+fn build_request(
     parsed: &httparse::Request<'_, '_>,
-    head: usize,
-    arrived: &[u8],
-    takes: impl Fn(&str, &Headers) -> bool,
+    head_len: usize,
+    buffer: &[u8],
+    accepts: impl Fn(&str, &Headers) -> bool,
 ) -> Option<Parsed> {
     let method = match parsed.method.filter(|_| parsed.version == Some(1))? {
         "GET" => Method::GET,
@@ -72,8 +74,8 @@ fn read(
     };
     let target = parsed.path.filter(|target| target.starts_with('/'))?;
     let target = PathAndQuery::try_from(target).ok()?;
-    let headers = Headers::parsed(parsed.headers, &arrived[..head]);
-    if !takes(target.path(), &headers) {
+    let headers = Headers::from_parsed(parsed.headers, &buffer[..head_len]);
+    if !accepts(target.path(), &headers) {
         return None;
     }
     if headers.contains(TRANSFER_ENCODING) || headers.contains(EXPECT) || headers.contains(UPGRADE) {
@@ -84,8 +86,10 @@ fn read(
     } else {
         0
     };
-    let length = head.checked_add(body).filter(|length| *length <= LONGEST)?;
-    let Some(body) = arrived.get(head..length) else {
+    let length = head_len
+        .checked_add(body)
+        .filter(|length| *length <= MAX_REQUEST_BYTES)?;
+    let Some(body) = buffer.get(head_len..length) else {
         return Some(Parsed::Partial);
     };
     let request = Request {
@@ -98,5 +102,5 @@ fn read(
             Bytes::copy_from_slice(body)
         },
     };
-    Some(Parsed::Whole(request, length))
+    Some(Parsed::Complete(request, length))
 }

@@ -25,14 +25,14 @@ use crate::{
 };
 
 /// Available chunks are combined up to this size, which is cheaper than writing each separately.
-const GATHERED: usize = 32 << 10;
+const MAX_BATCH_BYTES: usize = 32 << 10;
 
 /// Extra capacity for the status line, added headers and a short body.
-const ROOM: usize = 256;
+const SPARE_BYTES: usize = 256;
 
 /// The unsent part of a body.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Left {
+enum Remaining {
     /// The response has no body, regardless of its headers.
     Nothing,
     Bytes(u64),
@@ -50,81 +50,83 @@ where
     S: AsyncRead + AsyncWrite + Unpin,
     B: Body<Data = Bytes> + Unpin,
 {
-    let (mut out, mut left, mut body) = begin(response, is_head, is_last);
+    let (mut out, mut remaining, mut body) = encode_head(response, is_head, is_last);
     // A large chunk is written after `out` instead of being copied into it.
-    let mut long = Bytes::new();
-    let mut is_whole = true;
-    while left != Left::Nothing && !body.is_end_stream() {
-        if !long.is_empty() {
+    let mut large_chunk = Bytes::new();
+    let mut is_complete = true;
+    while remaining != Remaining::Nothing && !body.is_end_stream() {
+        if !large_chunk.is_empty() {
             client
-                .send(&std::mem::take(&mut out), &std::mem::take(&mut long))
+                .send(&std::mem::take(&mut out), &std::mem::take(&mut large_chunk))
                 .await?;
-            left.end_piece(&mut out);
+            remaining.end_chunk(&mut out);
             // Yield, so that a long response does not starve other connections.
             yield_now().await;
         }
-        let piece = match poll_fn(|context| Poll::Ready(poll_piece(&mut body, context))).await {
-            Poll::Ready(piece) => piece,
+        let chunk = match poll_fn(|context| Poll::Ready(poll_chunk(&mut body, context))).await {
+            Poll::Ready(chunk) => chunk,
             Poll::Pending => {
                 client.send(&std::mem::take(&mut out), &[]).await?;
-                let piece = poll_fn(|context| poll_piece(&mut body, context));
-                client.unless_it_leaves(piece).await?
+                let chunk = poll_fn(|context| poll_chunk(&mut body, context));
+                client.until_disconnected(chunk).await?
             }
         };
-        match piece {
-            Piece::Data(data) if data.is_empty() => {}
-            Piece::Data(data) if left.begin_piece(data.len(), &mut out) => {
-                if out.len() + data.len() > GATHERED {
-                    long = data;
+        match chunk {
+            Chunk::Data(data) if data.is_empty() => {}
+            Chunk::Data(data) if remaining.start_chunk(data.len(), &mut out) => {
+                if out.len() + data.len() > MAX_BATCH_BYTES {
+                    large_chunk = data;
                 } else {
                     out.extend_from_slice(&data);
-                    left.end_piece(&mut out);
+                    remaining.end_chunk(&mut out);
                 }
             }
-            Piece::End => break,
-            Piece::Data(_) | Piece::Failed => {
-                is_whole = false;
+            Chunk::End => break,
+            Chunk::Data(_) | Chunk::Failed => {
+                is_complete = false;
                 break;
             }
         }
     }
     // Drop the body first, so that the work it represents is finished before the client sees the end.
     drop(body);
-    if !long.is_empty() {
-        client.send(&std::mem::take(&mut out), &long).await?;
-        left.end_piece(&mut out);
+    if !large_chunk.is_empty() {
+        client.send(&std::mem::take(&mut out), &large_chunk).await?;
+        remaining.end_chunk(&mut out);
     }
-    is_whole = is_whole && left.end(&mut out);
-    client.send(&out, &[]).await.filter(|()| is_whole)
+    is_complete = is_complete && remaining.end(&mut out);
+    client.send(&out, &[]).await.filter(|()| is_complete)
 }
 
 /// An item that a body yields.
-enum Piece {
+enum Chunk {
     Data(Bytes),
     End,
     Failed,
 }
 
-fn poll_piece<B: Body<Data = Bytes> + Unpin>(body: &mut B, context: &mut Context<'_>) -> Poll<Piece> {
+fn poll_chunk<B: Body<Data = Bytes> + Unpin>(body: &mut B, context: &mut Context<'_>) -> Poll<Chunk> {
     Pin::new(body).poll_frame(context).map(|frame| match frame {
         // Trailers are not forwarded.
-        Some(Ok(frame)) => frame.into_data().map_or(Piece::End, Piece::Data),
-        Some(Err(_)) => Piece::Failed,
-        None => Piece::End,
+        Some(Ok(frame)) => frame.into_data().map_or(Chunk::End, Chunk::Data),
+        Some(Err(_)) => Chunk::Failed,
+        None => Chunk::End,
     })
 }
 
 /// Serialises the response head. Returns it with the body's framing and the body itself.
-fn begin<B: Body>(response: Response<B>, is_head: bool, is_last: bool) -> (Vec<u8>, Left, B) {
+fn encode_head<B: Body>(response: Response<B>, is_head: bool, is_last: bool) -> (Vec<u8>, Remaining, B) {
     let Response {
         status,
         headers,
         extensions,
         body,
     } = response;
-    let mut out = Vec::with_capacity(headers.bytes() + ROOM);
-    let usual = || status.canonical_reason().unwrap_or("<none>").as_bytes();
-    let reason = extensions.get().map_or_else(usual, ReasonPhrase::as_bytes);
+    let mut out = Vec::with_capacity(headers.bytes() + SPARE_BYTES);
+    let default_reason = || status.canonical_reason().unwrap_or("<none>").as_bytes();
+    let reason = extensions
+        .get()
+        .map_or_else(default_reason, ReasonPhrase::as_bytes);
     out.extend_from_slice(b"HTTP/1.1 ");
     out.extend_from_slice(status.as_str().as_bytes());
     out.push(b' ');
@@ -134,20 +136,24 @@ fn begin<B: Body>(response: Response<B>, is_head: bool, is_last: bool) -> (Vec<u
 
     let has_no_body =
         status.is_informational() || matches!(status, StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED);
-    let known = if body.is_end_stream() {
+    let exact_size = if body.is_end_stream() {
         Some(0)
     } else {
         body.size_hint().exact()
     };
-    let length = match is_head {
-        true => headers.content_length().or(known.filter(|length| *length > 0)),
-        false if has_no_body => None,
-        false => known.or_else(|| headers.content_length()),
+    let length = if is_head {
+        headers
+            .content_length()
+            .or(exact_size.filter(|length| *length > 0))
+    } else if has_no_body {
+        None
+    } else {
+        exact_size.or_else(|| headers.content_length())
     };
-    let left = match length {
-        _ if is_head || has_no_body => Left::Nothing,
-        Some(length) => Left::Bytes(length),
-        None => Left::Chunks,
+    let remaining = match length {
+        _ if is_head || has_no_body => Remaining::Nothing,
+        Some(length) => Remaining::Bytes(length),
+        None => Remaining::Chunks,
     };
     if let Some(length) = length {
         write_line(
@@ -155,7 +161,7 @@ fn begin<B: Body>(response: Response<B>, is_head: bool, is_last: bool) -> (Vec<u
             itoa::Buffer::new().format(length).as_bytes(),
             &mut out,
         );
-    } else if left == Left::Chunks {
+    } else if remaining == Remaining::Chunks {
         write_line(TRANSFER_ENCODING, b"chunked", &mut out);
     }
     if is_last {
@@ -166,13 +172,13 @@ fn begin<B: Body>(response: Response<B>, is_head: bool, is_last: bool) -> (Vec<u
         write_line(DATE, httpdate::fmt_http_date(now).as_bytes(), &mut out);
     }
     out.extend_from_slice(b"\r\n");
-    (out, left, body)
+    (out, remaining, body)
 }
 
-impl Left {
+impl Remaining {
     /// Appends the prefix for a chunk of length `bytes` to `out`. Returns `false` if the chunk exceeds the declared
     /// length.
-    fn begin_piece(&mut self, bytes: usize, out: &mut Vec<u8>) -> bool {
+    fn start_chunk(&mut self, bytes: usize, out: &mut Vec<u8>) -> bool {
         match self {
             Self::Bytes(left) if *left >= bytes as u64 => *left -= bytes as u64,
             Self::Chunks => _ = write!(out, "{bytes:x}\r\n"),
@@ -181,7 +187,7 @@ impl Left {
         true
     }
 
-    fn end_piece(self, out: &mut Vec<u8>) {
+    fn end_chunk(self, out: &mut Vec<u8>) {
         if self == Self::Chunks {
             out.extend_from_slice(b"\r\n");
         }

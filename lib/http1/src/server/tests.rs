@@ -20,56 +20,56 @@ use crate::{
     name::{CONTENT_LENGTH, DATE},
 };
 
-const IDLE: Duration = Duration::from_secs(30);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 type AnyBody = BoxBody<Bytes, &'static str>;
 
 /// Returns fixed responses for some paths, and otherwise echoes the request. Accepts every path except `/other`.
 struct Echo;
 
-fn whole(bytes: impl Into<Bytes>) -> AnyBody {
+fn full_body(bytes: impl Into<Bytes>) -> AnyBody {
     Full::new(bytes.into()).map_err(|never| match never {}).boxed()
 }
 
-fn in_pieces(pieces: Vec<Result<Vec<u8>, &'static str>>, never_ends: bool) -> AnyBody {
-    let frames = pieces.into_iter().map(|piece| Ok(Frame::data(piece?.into())));
+fn chunked_body(chunks: Vec<Result<Vec<u8>, &'static str>>, never_ends: bool) -> AnyBody {
+    let frames = chunks.into_iter().map(|chunk| Ok(Frame::data(chunk?.into())));
     let frames = stream::iter(frames).chain(stream::pending().take(never_ends.into()));
     http_body_util::BodyExt::boxed(StreamBody::new(frames))
 }
 
 /// Returns chunks of random sizes, both below and above the batching limit.
-fn long_pieces() -> Vec<Vec<u8>> {
+fn random_chunks() -> Vec<Vec<u8>> {
     let mut random = fastrand::Rng::with_seed(21);
-    let piece = |_| vec![random.alphabetic() as u8; random.usize(..3) * random.usize(..20_000)];
-    (0..40).map(piece).collect()
+    let chunk = |_| vec![random.alphabetic() as u8; random.usize(..3) * random.usize(..20_000)];
+    (0..40).map(chunk).collect()
 }
 
 impl Service for Echo {
     type Body = AnyBody;
 
-    fn takes(&self, path: &str) -> bool {
+    fn accepts_path(&self, path: &str) -> bool {
         path != "/other"
     }
 
-    async fn answer(&self, request: Request) -> Response<AnyBody> {
+    async fn respond(&self, request: Request) -> Response<AnyBody> {
         let hi = || Ok(b"hi".to_vec());
         let body = match request.target.path() {
             "/never" => pending().await,
             "/slow" => {
                 sleep(Duration::from_secs(2)).await;
-                whole("late")
+                full_body("late")
             }
-            "/empty" => whole(""),
-            "/pieces" => in_pieces(vec![hi(), Ok(Vec::new()), hi()], false),
-            "/long" => in_pieces(long_pieces().into_iter().map(Ok).collect(), false),
-            "/broken" => in_pieces(vec![hi(), Err("it broke")], false),
-            "/endless" => in_pieces(vec![hi()], true),
+            "/empty" => full_body(""),
+            "/pieces" => chunked_body(vec![hi(), Ok(Vec::new()), hi()], false),
+            "/long" => chunked_body(random_chunks().into_iter().map(Ok).collect(), false),
+            "/broken" => chunked_body(vec![hi(), Err("it broke")], false),
+            "/endless" => chunked_body(vec![hi()], true),
             _ => {
                 let mut lines = Vec::new();
                 let map = http::HeaderMap::from(request.headers.clone());
                 Headers::from(&map).write(&[], &mut lines);
                 let first = format!("{} {} ", request.method, request.target);
-                whole([first.as_bytes(), &lines, &request.body].concat())
+                full_body([first.as_bytes(), &lines, &request.body].concat())
             }
         };
         let status = request.headers.get(Name::new("status")).unwrap_or(b"200");
@@ -86,12 +86,12 @@ impl Service for Echo {
         response
     }
 
-    fn is_leaving(&self) -> bool {
+    fn should_close(&self) -> bool {
         false
     }
 }
 
-async fn by_hyper(stream: impl AsyncRead + AsyncWrite + Unpin) {
+async fn serve_with_hyper(stream: impl AsyncRead + AsyncWrite + Unpin) {
     let echo = service_fn(async |request: http::Request<Incoming>| {
         let (head, body) = request.into_parts();
         let request = Request {
@@ -99,13 +99,17 @@ async fn by_hyper(stream: impl AsyncRead + AsyncWrite + Unpin) {
             target: head
                 .uri
                 .path_and_query()
-                .map_or("/", |it| it.as_str())
+                .map_or("/", |target| target.as_str())
                 .parse()
                 .unwrap(),
             headers: Headers::from(&head.headers),
-            body: body.collect().await.map(|all| all.to_bytes()).unwrap_or_default(),
+            body: body
+                .collect()
+                .await
+                .map(|collected| collected.to_bytes())
+                .unwrap_or_default(),
         };
-        Ok::<_, Infallible>(http::Response::from(Echo.answer(request).await))
+        Ok::<_, Infallible>(http::Response::from(Echo.respond(request).await))
     });
     let mut builder = http1::Builder::new();
     _ = builder
@@ -116,38 +120,43 @@ async fn by_hyper(stream: impl AsyncRead + AsyncWrite + Unpin) {
 
 /// Starts a server that shuts down after `shutdown`, with a 5-second grace period. Returns the client's stream and the
 /// server task, which yields whether hyper took over.
-fn connect(at_once: usize, ends: Duration) -> (DuplexStream, JoinHandle<bool>) {
-    let (near, far) = duplex(at_once);
-    let ends = async move {
-        sleep(ends).await;
+fn connect(pipe_size: usize, shutdown: Duration) -> (DuplexStream, JoinHandle<bool>) {
+    let (client_stream, server_stream) = duplex(pipe_size);
+    let shutdown = async move {
+        sleep(shutdown).await;
         Duration::from_secs(5)
     };
     let server = async {
-        let Some(rest) = serve(far, Echo, Some(IDLE), ends).await else {
+        let Some(rest) = serve(server_stream, Echo, Some(IDLE_TIMEOUT), shutdown).await else {
             return false;
         };
-        by_hyper(rest).await;
+        serve_with_hyper(rest).await;
         true
     };
-    (near, tokio::spawn(server))
+    (client_stream, tokio::spawn(server))
 }
 
 /// Sends `text`, in which `|` ends a line. Returns everything received until a timeout or until the connection closes,
 /// which appends `END`.
-async fn talk(stream: DuplexStream, text: &str) -> String {
+async fn send_and_receive(stream: DuplexStream, text: &str) -> String {
     let (mut reader, mut writer) = tokio::io::split(stream);
-    let (text, mut all) = (text.replace('|', "\r\n"), Vec::new());
-    let both = async { tokio::join!(writer.write_all(text.as_bytes()), reader.read_to_end(&mut all)) };
-    let end = timeout(IDLE / 2, both).await.map_or("", |_| "END");
-    String::from_utf8_lossy(&all).replace("\r\n", "|") + end
+    let (text, mut received) = (text.replace('|', "\r\n"), Vec::new());
+    let both = async {
+        tokio::join!(
+            writer.write_all(text.as_bytes()),
+            reader.read_to_end(&mut received)
+        )
+    };
+    let end = timeout(IDLE_TIMEOUT / 2, both).await.map_or("", |_| "END");
+    String::from_utf8_lossy(&received).replace("\r\n", "|") + end
 }
 
 /// Returns the result for `text` and whether hyper had to take over. Both must be the same however the text is split.
 async fn outcome(text: &str) -> (String, bool) {
     let mut outcomes = Vec::new();
-    for at_once in [13, 1000, 1 << 20] {
-        let (client, server) = connect(at_once, 10 * IDLE);
-        outcomes.push((talk(client, text).await, server.await.unwrap()));
+    for pipe_size in [13, 1000, 1 << 20] {
+        let (client, server) = connect(pipe_size, 10 * IDLE_TIMEOUT);
+        outcomes.push((send_and_receive(client, text).await, server.await.unwrap()));
     }
     outcomes.dedup();
     assert_eq!(outcomes.len(), 1, "{outcomes:?}");
@@ -155,7 +164,7 @@ async fn outcome(text: &str) -> (String, bool) {
 }
 
 #[tokio::test(start_paused = true)]
-#[rustfmt::skip] // One line each.
+#[rustfmt::skip] // One case per line.
 async fn response_framing_depends_on_body_status_and_method() {
     for (request, response) in [
         ("POST /?a HTTP/1.1|Content-Length: 2||hi", "200 OK|date: today|content-length: 30||POST /?a content-length: 2|hi"),
@@ -179,26 +188,26 @@ async fn response_framing_depends_on_body_status_and_method() {
 
 #[tokio::test(start_paused = true)]
 async fn long_body_arrives_intact_with_either_framing() {
-    let sent = String::from_utf8(long_pieces().concat()).unwrap();
+    let sent = String::from_utf8(random_chunks().concat()).unwrap();
     let (with_length, _) = outcome(&format!("GET /long HTTP/1.1|length: {}||", sent.len())).await;
     assert!(with_length.ends_with(&format!("||{sent}")));
-    let (in_chunks, _) = outcome("GET /long HTTP/1.1||").await;
-    let pieces = long_pieces().into_iter().filter(|piece| !piece.is_empty());
-    let chunks = pieces.map(|piece| format!("{:x}|{}|", piece.len(), String::from_utf8_lossy(&piece)));
-    assert!(in_chunks.ends_with(&format!("||{}0||", chunks.collect::<String>())));
+    let (chunked, _) = outcome("GET /long HTTP/1.1||").await;
+    let non_empty = random_chunks().into_iter().filter(|chunk| !chunk.is_empty());
+    let chunks = non_empty.map(|chunk| format!("{:x}|{}|", chunk.len(), String::from_utf8_lossy(&chunk)));
+    assert!(chunked.ends_with(&format!("||{}0||", chunks.collect::<String>())));
 }
 
 #[tokio::test(start_paused = true)]
 async fn unusual_request_falls_back_to_hyper_after_earlier_responses() {
     let post = |length: usize| format!("POST / HTTP/1.1|content-length: {length}||{}", "a".repeat(length));
     let with_headers = |count| format!("GET / HTTP/1.1|{}|", "a: b|".repeat(count));
-    for ordinary in [post(LONGEST - 42), with_headers(MOST_HEADERS)] {
+    for ordinary in [post(MAX_REQUEST_BYTES - 42), with_headers(MAX_HEADERS)] {
         assert!(!outcome(&ordinary).await.1);
     }
     for other in [
-        &post(LONGEST - 41),
-        &with_headers(MOST_HEADERS + 1),
-        &format!("GET / HTTP/1.1|a: {}||", "b".repeat(LONGEST)),
+        &post(MAX_REQUEST_BYTES - 41),
+        &with_headers(MAX_HEADERS + 1),
+        &format!("GET / HTTP/1.1|a: {}||", "b".repeat(MAX_REQUEST_BYTES)),
         "GET /other HTTP/1.1||",
         "GET / HTTP/1.0||",
         "TRACE / HTTP/1.1||",
@@ -216,10 +225,13 @@ async fn unusual_request_falls_back_to_hyper_after_earlier_responses() {
         "GET / HTTP/1.1|a",
         "\u{16}\u{3}\u{1}",
     ] {
-        let (alone, far) = duplex(1 << 20);
-        tokio::spawn(by_hyper(far));
+        let (hyper_client, hyper_server) = duplex(1 << 20);
+        tokio::spawn(serve_with_hyper(hyper_server));
         let first = "HTTP/1.1 200 OK|date: today|content-length: 0||";
-        let expected = (format!("{first}{}", talk(alone, other).await), true);
+        let expected = (
+            format!("{first}{}", send_and_receive(hyper_client, other).await),
+            true,
+        );
         let both = format!("GET /empty HTTP/1.1||{other}");
         assert_eq!(outcome(&both).await, expected, "{other}");
     }
@@ -230,52 +242,62 @@ async fn mutated_requests_get_the_same_response_as_from_hyper() {
     let mut random = fastrand::Rng::with_seed(21);
     let requests =
         "POST /a?b=c HTTP/1.1|Host: h|Content-Length: 19||GET /in HTTP/1.1||\nGET /d HTTP/1.1|E: f||";
-    let damage = [
+    let mutations = [
         " ", "\t", "\r", "\n", "|", ":", ",", "#", "0", "-", "\0", "ä", "\"", "%", "<", "",
     ];
     let mut ordinary = 0;
     for _ in 0..600 {
         let mut text = requests.to_owned();
         let at = random.usize(..text.len() - 1);
-        text.replace_range(at..at + random.usize(..2), damage[random.usize(..damage.len())]);
-        let (alone, far) = duplex(1 << 20);
-        tokio::spawn(by_hyper(far));
-        let (client, server) = connect(1 << 20, 10 * IDLE);
-        assert_eq!(talk(client, &text).await, talk(alone, &text).await, "{text:?}");
+        text.replace_range(
+            at..at + random.usize(..2),
+            mutations[random.usize(..mutations.len())],
+        );
+        let (hyper_client, hyper_server) = duplex(1 << 20);
+        tokio::spawn(serve_with_hyper(hyper_server));
+        let (client, server) = connect(1 << 20, 10 * IDLE_TIMEOUT);
+        assert_eq!(
+            send_and_receive(client, &text).await,
+            send_and_receive(hyper_client, &text).await,
+            "{text:?}"
+        );
         ordinary += u32::from(!server.await.unwrap());
     }
-    assert!(ordinary > 50, "only {ordinary} did without hyper");
+    assert!(
+        ordinary > 50,
+        "only {ordinary} requests were handled without hyper"
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn slightly_delayed_body_does_not_fall_back_to_hyper() {
-    let (mut client, server) = connect(1000, 10 * IDLE);
+    let (mut client, server) = connect(1000, 10 * IDLE_TIMEOUT);
     client
         .write_all(b"PUT / HTTP/1.1\r\ncontent-length: 2\r\n\r\n")
         .await
         .unwrap();
     sleep(Duration::from_millis(50)).await;
-    assert!(talk(client, "hi").await.ends_with("|hi"));
+    assert!(send_and_receive(client, "hi").await.ends_with("|hi"));
     assert!(!server.await.unwrap());
 }
 
 #[tokio::test(start_paused = true)]
 async fn disconnect_cancels_the_call_before_or_during_the_response() {
     for path in ["/never", "/endless"] {
-        let (client, server) = connect(1000, 10 * IDLE);
-        talk(client, &format!("GET {path} HTTP/1.1||")).await;
+        let (client, server) = connect(1000, 10 * IDLE_TIMEOUT);
+        send_and_receive(client, &format!("GET {path} HTTP/1.1||")).await;
         assert!(timeout(Duration::from_secs(1), server).await.is_ok(), "{path}");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn idle_timeout_restarts_after_each_response() {
-    let (mut client, server) = connect(1000, 10 * IDLE);
-    sleep(IDLE - Duration::from_secs(1)).await;
+    let (mut client, server) = connect(1000, 10 * IDLE_TIMEOUT);
+    sleep(IDLE_TIMEOUT - Duration::from_secs(1)).await;
     client.write_all(b"GET /slow HTTP/1.1\r\n\r\n").await.unwrap();
-    let asked = Instant::now();
+    let sent_at = Instant::now();
     server.await.unwrap();
-    assert_eq!(asked.elapsed().as_secs(), 2 + IDLE.as_secs());
+    assert_eq!(sent_at.elapsed().as_secs(), 2 + IDLE_TIMEOUT.as_secs());
 }
 
 #[tokio::test(start_paused = true)]
@@ -286,9 +308,9 @@ async fn shutdown_gives_the_current_request_a_grace_period() {
         ("GET /slow HTTP/1.1||", late, 2),
         ("GET /never HTTP/1.1||", "END", 6),
     ] {
-        let (began, (client, _server)) = (Instant::now(), connect(1000, Duration::from_secs(1)));
-        assert_eq!(talk(client, text).await, expected);
-        assert_eq!(began.elapsed().as_secs(), seconds);
+        let (started, (client, _server)) = (Instant::now(), connect(1000, Duration::from_secs(1)));
+        assert_eq!(send_and_receive(client, text).await, expected);
+        assert_eq!(started.elapsed().as_secs(), seconds);
     }
 }
 
@@ -301,7 +323,7 @@ async fn partly_received_request_is_served_during_shutdown() {
         .unwrap();
     sleep(Duration::from_millis(50)).await;
     assert!(
-        talk(client, "hi")
+        send_and_receive(client, "hi")
             .await
             .ends_with("connection: close||PUT / content-length: 2|hiEND")
     );

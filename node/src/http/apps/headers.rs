@@ -9,7 +9,7 @@ use http::{
     header::{CONNECTION, EXPECT, HOST, UPGRADE},
 };
 
-use crate::http::proxy::says_https;
+use crate::http::proxy::is_forwarded_https;
 
 /// Whether the request opens a WebSocket. Other upgrades are ignored, because HTTP/2 would carry unchecked headers.
 pub(super) fn is_websocket<B>(request: &Request<B>) -> bool {
@@ -46,7 +46,7 @@ pub(super) fn prepare_request<B>(request: &mut Request<B>, client: IpAddr, setti
     let visitor = settings.visitor(client, &chain.join(",")).to_canonical();
     let visitor = HeaderValue::try_from(visitor.to_string()).ok();
     let is_https = if is_trusted && headers.contains_key("x-forwarded-proto") {
-        says_https(headers)
+        is_forwarded_https(headers)
     } else {
         request.extensions().get::<OverHttps>().is_some()
     };
@@ -118,7 +118,7 @@ mod tests {
         lines
     }
 
-    const CLAIMS: [(&str, &str); 10] = [
+    const CLIENT_HEADERS: [(&str, &str); 10] = [
         ("host", "shop-home.local"),
         ("connection", "upgrade, host, x-real-ip"),
         ("upgrade", "h2c"),
@@ -143,13 +143,13 @@ mod tests {
             ]
         };
         let direct = expected("10.0.0.9", "shop-home.local", "http");
-        assert_eq!(received("::ffff:10.0.0.9", "/a?b", &CLAIMS), direct);
+        assert_eq!(received("::ffff:10.0.0.9", "/a?b", &CLIENT_HEADERS), direct);
         assert_eq!(
             received("10.0.0.9", "http://shop-home.local/a?b", &[("host", "other")]),
             direct
         );
         assert_eq!(
-            received("10.0.0.1", "/a?b", &CLAIMS),
+            received("10.0.0.1", "/a?b", &CLIENT_HEADERS),
             expected("203.0.113.7", "shop.example", "https")
         );
     }

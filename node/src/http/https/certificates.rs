@@ -39,13 +39,13 @@ use crate::{
 };
 
 /// The interval between checks for changes to this node's names and addresses.
-const LOOK: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The delay before asking the leader again.
-const AGAIN: Duration = Duration::from_secs(2);
+const RETRY_DELAY: Duration = Duration::from_secs(2);
 
 /// The time limit for the leader's response.
-const ANSWER_LIMIT: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Renews the certificates of `https`.
 #[derive(Debug)]
@@ -60,7 +60,7 @@ pub(crate) struct CertificateRenewer {
     pub(crate) apps: watch::Receiver<AppNames>,
     pub(crate) address: OwnAddress,
     /// The addresses at which the node is configured to listen.
-    pub(crate) listens_at: Vec<IpAddr>,
+    pub(crate) listen_addresses: Vec<IpAddr>,
 }
 
 impl CertificateRenewer {
@@ -88,12 +88,12 @@ impl CertificateRenewer {
         loop {
             let wanted = (revision(), self.names(), self.app_names());
             if served.as_ref() != Some(&wanted) {
-                let answer = timeout(ANSWER_LIMIT, self.ask_for_both(&wanted.1, &wanted.2)).await;
-                let Ok(Some((certificates, apps))) = answer else {
-                    sleep(AGAIN).await;
+                let response = timeout(RESPONSE_TIMEOUT, self.fetch_all(&wanted.1, &wanted.2)).await;
+                let Ok(Some((certificates, apps))) = response else {
+                    sleep(RETRY_DELAY).await;
                     continue;
                 };
-                if let Err(error) = self.take(certificates, apps.as_ref(), &mut saved).await {
+                if let Err(error) = self.install(certificates, apps.as_ref(), &mut saved).await {
                     warn!(
                         error = format!("{error:#}"),
                         "failed to save the HTTPS certificates"
@@ -102,7 +102,7 @@ impl CertificateRenewer {
             }
             let changed = async { while revision() == wanted.0 && changes.changed().await.is_ok() {} };
             tokio::select! {
-                _ = timeout(LOOK, changed) => {}
+                _ = timeout(POLL_INTERVAL, changed) => {}
                 Ok(()) = renamed.changed() => {}
                 Ok(()) = apps_changed.changed() => {}
             }
@@ -114,9 +114,9 @@ impl CertificateRenewer {
     fn names(&self) -> BTreeSet<String> {
         let mut addresses = match &self.address {
             OwnAddress::Fixed(address) => [address.ip()].into(),
-            OwnAddress::Of(interfaces, _) => interfaces.addresses(),
+            OwnAddress::Dynamic(interfaces, _) => interfaces.addresses(),
         };
-        addresses.extend(&self.listens_at);
+        addresses.extend(&self.listen_addresses);
         addresses.extend([IpAddr::from(Ipv4Addr::LOCALHOST), Ipv6Addr::LOCALHOST.into()]);
         let node = self.members.gateway().name();
         let names = [
@@ -134,33 +134,33 @@ impl CertificateRenewer {
     }
 
     /// Requests the certificates for this node's `own` names, and one for the `apps` if there are any.
-    async fn ask_for_both(
+    async fn fetch_all(
         &self,
         own: &BTreeSet<String>,
         apps: &BTreeSet<String>,
     ) -> Option<(Certificates, Option<KeyedChain>)> {
-        let certificates = self.ask(own.clone()).await?;
+        let certificates = self.fetch(own.clone()).await?;
         if apps.is_empty() {
             return Some((certificates, None));
         }
-        Some((certificates, Some(self.ask(apps.clone()).await?.own)))
+        Some((certificates, Some(self.fetch(apps.clone()).await?.own)))
     }
 
-    async fn ask(&self, names: BTreeSet<String>) -> Option<Certificates> {
+    async fn fetch(&self, names: BTreeSet<String>) -> Option<Certificates> {
         let id = self.members.leader()?;
-        let question = Bytes::from(encode(&CertificatesRequest { names }));
-        let request = Request::post(CERTIFICATES_PATH).body(question).ok()?;
+        let body = Bytes::from(encode(&CertificatesRequest { names }));
+        let request = Request::post(CERTIFICATES_PATH).body(body).ok()?;
         let peer = Peer {
             id,
             address: self.members.address(id)?,
         };
-        let answer = ask::controller(peer, request, &self.client, &self.local_controller).await?;
-        let answer = Some(answer).filter(|answer| answer.status() == StatusCode::OK)?;
-        decode(&answer.into_body().collect().await.ok()?.to_bytes()).ok()
+        let response = ask::controller(peer, request, &self.client, &self.local_controller).await?;
+        let response = Some(response).filter(|response| response.status() == StatusCode::OK)?;
+        decode(&response.into_body().collect().await.ok()?.to_bytes()).ok()
     }
 
     /// Serves `new`, and saves it if it differs from the copy on the card.
-    async fn take(
+    async fn install(
         &self,
         mut new: Certificates,
         apps: Option<&KeyedChain>,
@@ -178,7 +178,7 @@ impl CertificateRenewer {
         if saved.as_ref() != Some(&new) {
             *saved = Some(new.clone());
             self.home
-                .run_blocking(move |home| home.keep_certificates(&new))
+                .run_blocking(move |home| home.save_certificates(&new))
                 .await?;
         }
         Ok(())
@@ -187,7 +187,7 @@ impl CertificateRenewer {
     fn serve(&self, certificates: &Certificates, apps: Option<&KeyedChain>) -> Result<()> {
         let config = server_config(&certificates.own, certificates.given.iter().chain(apps))?;
         self.https.0.config.send_replace(Some(config));
-        self.https.0.only.store(certificates.only, Relaxed);
+        self.https.0.https_only.store(certificates.only, Relaxed);
         Ok(())
     }
 }

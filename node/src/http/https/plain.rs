@@ -12,7 +12,7 @@ use http::{
     uri::{Authority, PathAndQuery},
 };
 
-use crate::http::proxy::says_https;
+use crate::http::proxy::is_forwarded_https;
 
 /// Returns the response to a plain HTTP `request` when HTTPS is on `port`, or `None` if the request is allowed.
 ///
@@ -32,7 +32,7 @@ pub(crate) fn redirect_or_refuse<B>(
     let is_inside = host.is_some_and(|host| {
         GATEWAY_NAMES.contains(&host) || (is_loopback(host) && client.to_canonical().is_loopback())
     });
-    let was_encrypted = settings.trusts(client) && says_https(headers);
+    let was_encrypted = settings.trusts(client) && is_forwarded_https(headers);
     if is_inside || was_encrypted || request.uri().path() == "/healthz" {
         return None;
     }
@@ -45,7 +45,7 @@ pub(crate) fn redirect_or_refuse<B>(
         "this bramble serves only HTTPS: use {origin}",
         origin
     );
-    let mut answer = line_response(StatusCode::FORBIDDEN, &message);
+    let mut response = line_response(StatusCode::FORBIDDEN, &message);
     // A program that followed a redirect would keep sending its password in the clear, unnoticed.
     let opens_page = request.method() == Method::GET
         && headers
@@ -54,13 +54,13 @@ pub(crate) fn redirect_or_refuse<B>(
     let path = request.uri().path_and_query().map_or("/", PathAndQuery::as_str);
     if opens_page && let Ok(location) = HeaderValue::try_from(format!("{origin}{path}")) {
         // Browsers must not cache the redirect, because the setting can be turned off again.
-        *answer.status_mut() = StatusCode::TEMPORARY_REDIRECT;
-        answer.headers_mut().insert(LOCATION, location);
-        answer
+        *response.status_mut() = StatusCode::TEMPORARY_REDIRECT;
+        response.headers_mut().insert(LOCATION, location);
+        response
             .headers_mut()
             .insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     }
-    Some(answer)
+    Some(response)
 }
 
 fn is_loopback(host: &str) -> bool {
@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     /// Returns the status and location of the response to a request with these headers.
-    fn answer(client: &str, path: &str, headers: &[(&str, &str)]) -> Option<(u16, String)> {
+    fn response_to(client: &str, path: &str, headers: &[(&str, &str)]) -> Option<(u16, String)> {
         let settings = GatewaySettings {
             trusted_proxies: ["10.0.0.1".parse().unwrap()].into(),
             ..GatewaySettings::default()
@@ -81,17 +81,17 @@ mod tests {
         let request = headers.iter().fold(Request::get(path), |request, (name, value)| {
             request.header(*name, *value)
         });
-        let answer = redirect_or_refuse(
+        let response = redirect_or_refuse(
             &request.body(()).unwrap(),
             client.parse().unwrap(),
             443,
             &settings,
         )?;
-        let location = answer
+        let location = response
             .headers()
             .get(LOCATION)
             .map_or("", |to| to.to_str().unwrap());
-        Some((answer.status().as_u16(), location.to_owned()))
+        Some((response.status().as_u16(), location.to_owned()))
     }
 
     #[test]
@@ -100,7 +100,7 @@ mod tests {
             ("class-4b.local:8080", "class-4b.local"),
             ("[fd00::7]", "[fd00::7]"),
         ] {
-            let page = answer(
+            let page = response_to(
                 "10.0.0.9",
                 "/ui/store?q=a",
                 &[("host", host), ("accept", "text/html,*/*")],
@@ -113,12 +113,12 @@ mod tests {
             &[("x-forwarded-proto", "https")],
         ] {
             assert_eq!(
-                answer("10.0.0.9", "/function/env", headers),
+                response_to("10.0.0.9", "/function/env", headers),
                 Some((403, String::new())),
                 "{headers:?}"
             );
         }
-        assert!(answer("10.0.0.1", "/function/env", &[("x-forwarded-proto", "http")]).is_some());
+        assert!(response_to("10.0.0.1", "/function/env", &[("x-forwarded-proto", "http")]).is_some());
     }
 
     #[test]
@@ -135,7 +135,7 @@ mod tests {
             ("10.0.0.9", "/healthz", ("host", "10.0.0.5")),
             ("10.0.0.1", "/ui/", ("x-forwarded-proto", "https")),
         ] {
-            assert_eq!(answer(client, path, &[header]), None, "{header:?}");
+            assert_eq!(response_to(client, path, &[header]), None, "{header:?}");
         }
     }
 }

@@ -17,11 +17,11 @@ pub(super) struct Clients {
 
 impl Clients {
     pub(super) fn new(identity: &Arc<Identity>, network: &Network) -> Self {
-        let client = || Client::new(Arc::clone(identity)).over(network);
+        let client = || Client::new(Arc::clone(identity)).with_network(network);
         Self {
             control: client(),
-            hops: client().driven_by(Handle::current()),
-            bulk: Client::bulk(Arc::clone(identity)).over(network),
+            hops: client().with_runtime(Handle::current()),
+            bulk: Client::bulk(Arc::clone(identity)).with_network(network),
         }
     }
 

@@ -60,7 +60,7 @@ impl Member<'_> {
                 tasks.spawn(listener::serve_https(address, port, router.clone(), stop.clone()));
             }
         }
-        tasks.spawn(listener::serve_inside(
+        tasks.spawn(listener::serve_container_network(
             agent.bridge_gateway(),
             router,
             stop.clone(),
@@ -154,7 +154,7 @@ impl Member<'_> {
             portal: self.name.current.subscribe(),
             apps: self.name.apps.subscribe(),
             address: self.node.address.clone(),
-            listens_at: self.node.http_addresses().into_iter().flatten().collect(),
+            listen_addresses: self.node.http_addresses().into_iter().flatten().collect(),
         };
         self.spawn_background(renewer.start());
     }

@@ -46,7 +46,7 @@ impl Member<'_> {
             members: self.members.clone(),
             rejected_peers: self.node.rejected_peers.clone(),
         };
-        Ok(JoinHost::of_member(&self.identity, Arc::new(handler))?)
+        Ok(JoinHost::for_member(&self.identity, Arc::new(handler))?)
     }
 
     pub(super) fn presence(&self, agent: &Agent, announcement: OwnAnnouncement) -> Presence {
@@ -83,7 +83,7 @@ impl Member<'_> {
             clients: self.clients.all(),
             notice: agent.leader_notice(),
             leave: agent.leave(),
-            empty: Box::pin(agent.is_empty()),
+            empty: Box::pin(agent.wait_until_empty()),
             meetings: Meetings::new(Arc::clone(&node.key), node.secret.clone(), node.http_port),
             home: node.home.clone(),
             modification_saved: self.membership.work,

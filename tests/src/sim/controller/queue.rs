@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, mem::take};
 
 use api::FunctionName;
-use cluster::queue::{Answer, Dispatcher, QueuedCall, Settled, Verdict};
+use cluster::queue::{AttemptResponse, Dispatcher, QueuedCall, Settled, Verdict};
 
 use super::{Controller, moment};
 use crate::sim::Bug;
@@ -13,11 +13,11 @@ use crate::sim::Bug;
 pub(super) struct Calls {
     dispatcher: Dispatcher,
     /// Calls that are running, or whose results are not yet recorded in the state.
-    under_way: BTreeMap<u64, QueuedCall>,
+    in_flight: BTreeMap<u64, QueuedCall>,
     /// Final results that have not been proposed yet.
     settled: Settled,
     /// The results that are being recorded, with the number of their proposal.
-    noting: Option<(u64, Settled)>,
+    recording: Option<(u64, Settled)>,
 }
 
 impl Controller {
@@ -26,17 +26,17 @@ impl Controller {
         let Some(process) = &mut self.process else {
             return Ok(Vec::new());
         };
-        let (calls, answered) = (&mut process.calls, process.answered);
-        if let Some((_, noted)) = calls.noting.take_if(|(number, _)| *number <= answered) {
-            calls.dispatcher.settled(&noted);
-            let ended = |number: &u64| noted.done.contains(number) || noted.failed.contains_key(number);
-            calls.under_way.retain(|number, _| !ended(number));
+        let (calls, applied) = (&mut process.calls, process.applied);
+        if let Some((_, recorded)) = calls.recording.take_if(|(number, _)| *number <= applied) {
+            calls.dispatcher.settled(&recorded);
+            let ended = |number: &u64| recorded.done.contains(number) || recorded.failed.contains_key(number);
+            calls.in_flight.retain(|number, _| !ended(number));
         }
-        if calls.noting.is_none() && !calls.settled.is_empty() {
+        if calls.recording.is_none() && !calls.settled.is_empty() {
             let settled = take(&mut calls.settled);
             let action = settled.action(&process.state);
             let number = process.propose(now, None, action);
-            process.calls.noting = Some((number, settled));
+            process.calls.recording = Some((number, settled));
         }
         let next = process.calls.dispatcher.next(&process.state, moment(now));
         for number in &next {
@@ -45,51 +45,56 @@ impl Controller {
                 .queue()
                 .call(*number)
                 .ok_or("a call ran that was never queued")?;
-            if process.calls.under_way.insert(*number, call.clone()).is_some() {
+            if process.calls.in_flight.insert(*number, call.clone()).is_some() {
                 return Err(format!("the queued {} runs twice under one leader", call.id));
             }
         }
-        if self.bug == Some(Bug::NotedEarly) && !next.is_empty() {
-            let begun = Settled {
+        if self.bug == Some(Bug::SettledEarly) && !next.is_empty() {
+            let started = Settled {
                 done: next.iter().copied().collect(),
                 ..Settled::default()
             };
-            let action = begun.action(&process.state);
+            let action = started.action(&process.state);
             process.propose(now, None, action);
         }
         Ok(next)
     }
 
     /// Handles the response to a call. Returns the call's id if it is done, and `None` if it failed or will be retried.
-    pub(in crate::sim) fn call_ended(&mut self, now: u64, number: u64, answer: Answer) -> Option<String> {
+    pub(in crate::sim) fn call_ended(
+        &mut self,
+        now: u64,
+        number: u64,
+        response: AttemptResponse,
+    ) -> Option<String> {
         let process = self.process.as_mut()?;
         let calls = &mut process.calls;
-        let id = calls.under_way.get(&number)?.id.clone();
+        let id = calls.in_flight.get(&number)?.id.clone();
         match calls
             .dispatcher
-            .answered(&process.state, number, answer, moment(now))
+            .record_response(&process.state, number, response, moment(now))
         {
             Verdict::Done => {
                 calls.settled.done.insert(number);
                 return Some(id);
             }
-            Verdict::GivenUp(reason) => _ = calls.settled.failed.insert(number, reason),
-            Verdict::Again(_) => _ = calls.under_way.remove(&number),
+            Verdict::Failed(reason) => _ = calls.settled.failed.insert(number, reason),
+            Verdict::Retry(_) => _ = calls.in_flight.remove(&number),
         }
         None
     }
 
     /// Returns the function of a call in flight.
-    pub(in crate::sim) fn called(&self, number: u64) -> Option<&FunctionName> {
+    pub(in crate::sim) fn called_function(&self, number: u64) -> Option<&FunctionName> {
         let calls = &self.process.as_ref()?.calls;
-        Some(&calls.under_way.get(&number)?.function)
+        Some(&calls.in_flight.get(&number)?.function)
     }
 
     /// Returns the number of calls in flight, by function.
-    pub(in crate::sim) fn calls_under_way(&self) -> BTreeMap<FunctionName, u32> {
+    pub(in crate::sim) fn calls_in_flight(&self) -> BTreeMap<FunctionName, u32> {
         let mut running = BTreeMap::new();
         let processes = self.process.iter();
-        for call in processes.flat_map(|process| process.calls.under_way.values()) {
+        for call in processes.flat_map(|process| process.calls.in_flight.values()) {
             *running.entry(call.function.clone()).or_default() += 1;
         }
         running

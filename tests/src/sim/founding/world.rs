@@ -14,7 +14,7 @@ use api::{
 };
 use cluster::{
     Moment,
-    nodes::bootstrap::{Answer, Bootstrap, BootstrapTimings},
+    nodes::bootstrap::{Bootstrap, BootstrapTimings, JoinResult},
 };
 
 use super::{super::Violation, Founded, Founding, FoundingBug};
@@ -25,16 +25,16 @@ const KEY: KeyTag = KeyTag::from_bytes([7; 8]);
 const QUERIES_MS: [u64; 7] = [0, 1_000, 3_000, 7_000, 15_000, 31_000, 63_000];
 
 /// How long a join request to an unreachable node takes, in milliseconds.
-const KNOCK_LIMIT_MS: u64 = 5_000;
+const JOIN_TIMEOUT_MS: u64 = 5_000;
 
 /// The time limit for converging after the last fault.
-const PATIENCE_MS: u64 = 400_000;
+const SETTLE_TIMEOUT_MS: u64 = 400_000;
 
 /// When a newcomer is switched on, in milliseconds.
 const NEWCOMER_MS: u64 = 600_000;
 
 #[derive(Debug)]
-enum Life {
+enum CardState {
     Off,
     Candidate(Box<Bootstrap>),
     Member(BrambleId),
@@ -43,7 +43,7 @@ enum Life {
 #[derive(Debug)]
 struct Card {
     id: NodeId,
-    life: Life,
+    state: CardState,
     link: bool,
     /// When the switch starts to forward this card's traffic.
     port_opens: u64,
@@ -57,7 +57,7 @@ struct Card {
     number: u64,
     next_decision: u64,
     /// The last standing that each other card announced.
-    heard: BTreeMap<usize, Standing>,
+    peers: BTreeMap<usize, Standing>,
 }
 
 #[derive(Clone, Debug)]
@@ -70,48 +70,48 @@ enum Event {
         card: usize,
         nth: usize,
     },
-    Hears {
+    Announcement {
         card: usize,
         about: Sighting,
     },
-    Decides {
+    Decide {
         card: usize,
         number: u64,
     },
-    KnockArrives {
+    JoinRequest {
         from: usize,
         number: u64,
         at: usize,
         vote: bool,
     },
-    Answered {
+    JoinResponse {
         card: usize,
         number: u64,
         from: NodeId,
-        answer: Answer,
+        response: JoinResult,
     },
-    LetIn {
+    Admitted {
         card: usize,
         number: u64,
         bramble: BrambleId,
     },
     /// A member syncs with its founder, or a founder checks for other brambles.
-    Syncs(usize),
-    Splits {
+    Sync(usize),
+    Partition {
         until: u64,
     },
-    MakesUp,
+    ForgeCandidate,
 }
 
 pub(super) struct World {
-    scene: Founding,
-    luck: fastrand::Rng,
+    scenario: Founding,
+    rng: fastrand::Rng,
     now: u64,
     events: BTreeMap<(u64, u64), Event>,
-    counted: u64,
+    sequence: u64,
     cards: Vec<Card>,
     /// The cards on one side of the partition, and the time at which it heals.
-    apart: (BTreeSet<usize>, u64),
+    partition: (BTreeSet<usize>, u64),
     founders: BTreeMap<BrambleId, usize>,
     used: BTreeSet<BrambleId>,
     dissolved: BTreeSet<BrambleId>,
@@ -122,13 +122,13 @@ pub(super) struct World {
 }
 
 impl World {
-    pub(super) fn new(scene: Founding) -> Self {
-        let mut luck = fastrand::Rng::with_seed(scene.seed);
-        let mut ids: Vec<u128> = (0..scene.cards).map(|_| luck.u128(1 << 32..)).collect();
-        luck.shuffle(&mut ids);
+    pub(super) fn new(scenario: Founding) -> Self {
+        let mut rng = fastrand::Rng::with_seed(scenario.seed);
+        let mut ids: Vec<u128> = (0..scenario.cards).map(|_| rng.u128(1 << 32..)).collect();
+        rng.shuffle(&mut ids);
         let cards = ids.into_iter().map(|id| Card {
             id: NodeId::from_number(id),
-            life: Life::Off,
+            state: CardState::Off,
             link: false,
             port_opens: 0,
             joined: 0,
@@ -136,16 +136,16 @@ impl World {
             had_vote: false,
             number: 0,
             next_decision: u64::MAX,
-            heard: BTreeMap::new(),
+            peers: BTreeMap::new(),
         });
         Self {
             cards: cards.collect(),
-            scene,
-            luck,
+            scenario,
+            rng,
             now: 0,
             events: BTreeMap::new(),
-            counted: 0,
-            apart: (BTreeSet::new(), 0),
+            sequence: 0,
+            partition: (BTreeSet::new(), 0),
             founders: BTreeMap::new(),
             used: BTreeSet::new(),
             dissolved: BTreeSet::new(),
@@ -156,49 +156,49 @@ impl World {
     }
 
     pub(super) fn run(mut self) -> Result<Founded, Violation> {
-        self.live().map_err(|what| Violation {
-            seed: self.scene.seed,
+        self.simulate().map_err(|message| Violation {
+            seed: self.scenario.seed,
             at_ms: self.now,
-            what,
+            message,
         })
     }
 
-    fn live(&mut self) -> Result<Founded, String> {
-        let mut calm = 0;
+    fn simulate(&mut self) -> Result<Founded, String> {
+        let mut faults_end = 0;
         for card in 0..self.cards.len() {
-            let is_newcomer = self.scene.newcomer && card + 1 == self.cards.len();
+            let is_newcomer = self.scenario.newcomer && card + 1 == self.cards.len();
             let boot =
-                self.luck.u64(0..=self.scene.booted_within_ms) + if is_newcomer { NEWCOMER_MS } else { 0 };
-            let link = boot + self.luck.u64(0..=self.scene.link_within_ms);
-            let (shortest, longest) = self.scene.blocked_ms;
-            let port_opens = link + self.luck.u64(shortest..=longest);
+                self.rng.u64(0..=self.scenario.booted_within_ms) + if is_newcomer { NEWCOMER_MS } else { 0 };
+            let link = boot + self.rng.u64(0..=self.scenario.link_within_ms);
+            let (shortest, longest) = self.scenario.blocked_ms;
+            let port_opens = link + self.rng.u64(shortest..=longest);
             self.cards[card].port_opens = port_opens;
             self.at(port_opens, Event::PortOpens(card));
-            calm = calm.max(port_opens);
+            faults_end = faults_end.max(port_opens);
             self.at(boot, Event::Boot(card));
             self.at(link, Event::LinkUp(card));
-            self.at(link + 1_000, Event::Syncs(card));
+            self.at(link + 1_000, Event::Sync(card));
         }
-        for _ in 0..self.scene.splits {
-            let from = self.luck.u64(0..=calm);
-            let until = from + self.luck.u64(1_000..180_000);
-            calm = calm.max(until);
-            self.at(from, Event::Splits { until });
+        for _ in 0..self.scenario.splits {
+            let from = self.rng.u64(0..=faults_end);
+            let until = from + self.rng.u64(1_000..180_000);
+            faults_end = faults_end.max(until);
+            self.at(from, Event::Partition { until });
         }
-        if self.scene.rogue {
-            self.at(0, Event::MakesUp);
+        if self.scenario.rogue {
+            self.at(0, Event::ForgeCandidate);
         }
-        while self.now < calm + PATIENCE_MS {
+        while self.now < faults_end + SETTLE_TIMEOUT_MS {
             let Some(((at, _), event)) = self.events.pop_first() else {
                 break;
             };
             self.now = at;
-            self.happens(event);
+            self.handle(event);
             if let Some(violation) = self.violation.take() {
                 return Err(violation);
             }
-            if self.now > calm && self.is_complete() {
-                return self.conclude(calm);
+            if self.now > faults_end && self.is_complete() {
+                return self.conclude(faults_end);
             }
         }
         let brambles: BTreeSet<_> = self.members().map(|(_, bramble)| bramble).collect();
@@ -211,9 +211,9 @@ impl World {
         ))
     }
 
-    fn conclude(&self, calm: u64) -> Result<Founded, String> {
+    fn conclude(&self, faults_end: u64) -> Result<Founded, String> {
         let founded = self.founders.len();
-        if self.scene.newcomer
+        if self.scenario.newcomer
             && self
                 .members()
                 .any(|(_, bramble)| self.founders[&bramble] + 1 == self.cards.len())
@@ -227,7 +227,7 @@ impl World {
         Ok(Founded {
             brambles: founded,
             first_founded_ms: first.saturating_sub(self.first_link.unwrap_or_default()),
-            complete_after_ms: self.now - calm,
+            complete_after_ms: self.now - faults_end,
         })
     }
 
@@ -235,24 +235,24 @@ impl World {
         self.cards
             .iter()
             .enumerate()
-            .filter_map(|(place, card)| match card.life {
-                Life::Member(bramble) => Some((place, bramble)),
+            .filter_map(|(index, card)| match card.state {
+                CardState::Member(bramble) => Some((index, bramble)),
                 _ => None,
             })
     }
 
     fn is_complete(&self) -> bool {
-        let one: BTreeSet<_> = self.members().map(|(_, bramble)| bramble).collect();
-        self.members().count() == self.cards.len() && one.len() == 1
+        let brambles: BTreeSet<_> = self.members().map(|(_, bramble)| bramble).collect();
+        self.members().count() == self.cards.len() && brambles.len() == 1
     }
 
     fn at(&mut self, at: u64, event: Event) {
-        self.counted += 1;
-        self.events.insert((at.max(self.now), self.counted), event);
+        self.sequence += 1;
+        self.events.insert((at.max(self.now), self.sequence), event);
     }
 
-    fn soon(&mut self, event: Event) {
-        let at = self.now + self.luck.u64(2..300);
+    fn schedule_soon(&mut self, event: Event) {
+        let at = self.now + self.rng.u64(2..300);
         self.at(at, event);
     }
 
@@ -260,13 +260,13 @@ impl World {
         Moment::new(Duration::from_millis(self.now))
     }
 
-    fn lost(&mut self) -> bool {
-        self.luck.f64() < self.scene.loss
+    fn drops_packet(&mut self) -> bool {
+        self.rng.f64() < self.scenario.loss
     }
 
     fn connected(&self, one: usize, other: usize) -> bool {
-        let (apart, until) = &self.apart;
-        let split = self.now < *until && apart.contains(&one) != apart.contains(&other);
+        let (isolated, until) = &self.partition;
+        let split = self.now < *until && isolated.contains(&one) != isolated.contains(&other);
         let is_open = |card: usize| self.cards[card].link && self.cards[card].port_opens <= self.now;
         is_open(one) && is_open(other) && !split
     }
@@ -278,16 +278,16 @@ impl World {
 
     fn young(&self, card: usize) -> Option<bool> {
         let is_young = self.age(card) < BootstrapTimings::usual().youth;
-        Some(is_young).filter(|_| self.scene.bug != Some(FoundingBug::AgeIsIgnored))
+        Some(is_young).filter(|_| self.scenario.bug != Some(FoundingBug::AgeIsIgnored))
     }
 
     fn sighting(&self, card: usize) -> Option<Sighting> {
-        let standing = match &self.cards[card].life {
-            Life::Off => return None,
-            Life::Candidate(candidate) => candidate.standing(),
-            Life::Member(bramble) => Standing::Member {
+        let standing = match &self.cards[card].state {
+            CardState::Off => return None,
+            CardState::Candidate(candidate) => candidate.standing(),
+            CardState::Member(bramble) => Standing::Member {
                 bramble: *bramble,
-                key: self.scene.keyed.then_some(KEY),
+                key: self.scenario.keyed.then_some(KEY),
                 role: if self.founders[bramble] == card {
                     Role::Leader(1)
                 } else {
@@ -300,76 +300,76 @@ impl World {
         Some(sighting(self.cards[card].id, standing))
     }
 
-    fn happens(&mut self, event: Event) {
+    fn handle(&mut self, event: Event) {
         let now = self.moment();
         match event {
-            Event::Boot(card) => self.begins(card),
+            Event::Boot(card) => self.become_candidate(card),
             Event::LinkUp(card) => {
                 self.first_link.get_or_insert(self.now);
                 self.cards[card].link = true;
-                if let Life::Candidate(candidate) = &mut self.cards[card].life {
+                if let CardState::Candidate(candidate) = &mut self.cards[card].state {
                     candidate.link(true, now);
                 }
                 self.wake(card);
-                self.announces(card);
+                self.announce(card);
                 self.at(self.now, Event::Query { card, nth: 0 });
             }
             Event::PortOpens(card) => {
-                if let Life::Member(bramble) = self.cards[card].life
-                    && self.scene.first_visit
+                if let CardState::Member(bramble) = self.cards[card].state
+                    && self.scenario.first_visit
                     && self.used.is_empty()
                 {
                     self.used.insert(bramble);
                 }
             }
-            Event::Query { card, nth } => self.asks(card, nth),
-            Event::Hears { card, about } => self.hears(card, &about),
-            Event::Decides { card, number } => {
+            Event::Query { card, nth } => self.query_and_reschedule(card, nth),
+            Event::Announcement { card, about } => self.receive_announcement(card, &about),
+            Event::Decide { card, number } => {
                 if self.cards[card].number == number && self.cards[card].next_decision <= self.now {
                     self.cards[card].next_decision = u64::MAX;
-                    self.decides(card);
+                    self.decide(card);
                 }
             }
-            Event::KnockArrives {
+            Event::JoinRequest {
                 from,
                 number,
                 at,
                 vote,
             } => self.join_requested(from, number, at, vote),
-            Event::Answered {
+            Event::JoinResponse {
                 card,
                 number,
                 from,
-                answer,
+                response,
             } => {
                 if self.cards[card].number == number
-                    && let Life::Candidate(candidate) = &mut self.cards[card].life
+                    && let CardState::Candidate(candidate) = &mut self.cards[card].state
                 {
-                    candidate.answered(from, &answer, now);
+                    candidate.record_result(from, &response, now);
                     self.wake(card);
                 }
             }
-            Event::LetIn {
+            Event::Admitted {
                 card,
                 number,
                 bramble,
             } => {
                 if self.dissolved.contains(&bramble) {
-                    self.soon(Event::Answered {
+                    self.schedule_soon(Event::JoinResponse {
                         card,
                         number,
                         from: self.cards[self.founders[&bramble]].id,
-                        answer: Answer::Busy,
+                        response: JoinResult::Busy,
                     });
                 } else if self.cards[card].number == number {
-                    self.becomes(card, bramble);
+                    self.become_member(card, bramble);
                 }
             }
-            Event::Syncs(card) => self.syncs(card),
-            Event::Splits { until } => {
-                let apart = (0..self.cards.len()).filter(|_| self.luck.bool()).collect();
-                self.apart = (apart, until);
-                if self.scene.used
+            Event::Sync(card) => self.sync(card),
+            Event::Partition { until } => {
+                let isolated = (0..self.cards.len()).filter(|_| self.rng.bool()).collect();
+                self.partition = (isolated, until);
+                if self.scenario.used
                     && let Some((bramble, _)) = self.founders.last_key_value()
                     && self.used.is_empty()
                     && !self.dissolved.contains(bramble)
@@ -377,25 +377,25 @@ impl World {
                     self.used.insert(*bramble);
                 }
             }
-            Event::MakesUp => {
-                let made_up = NodeId::from_number(self.luck.u128(0..1 << 32));
+            Event::ForgeCandidate => {
+                let forged = NodeId::from_number(self.rng.u128(0..1 << 32));
                 let standing = Standing::Candidate {
-                    key: self.scene.keyed.then_some(KEY),
+                    key: self.scenario.keyed.then_some(KEY),
                 };
                 for card in 0..self.cards.len() {
                     if self.cards[card].link {
-                        self.soon(Event::Hears {
+                        self.schedule_soon(Event::Announcement {
                             card,
-                            about: sighting(made_up, standing),
+                            about: sighting(forged, standing),
                         });
                     }
                 }
-                self.at(self.now + 1_000, Event::MakesUp);
+                self.at(self.now + 1_000, Event::ForgeCandidate);
             }
         }
     }
 
-    fn place(&self, id: NodeId) -> Option<usize> {
+    fn index_of(&self, id: NodeId) -> Option<usize> {
         self.cards.iter().position(|card| card.id == id)
     }
 }

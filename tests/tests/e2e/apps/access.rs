@@ -49,16 +49,16 @@ fn content(length: usize) -> Vec<u8> {
     (0..=255).chain([1, 2, 0]).cycle().take(length).collect()
 }
 
-fn refused(operator: &Operator, line: &str, reason: &str) {
-    let done = operator.does(line);
+fn assert_refused(operator: &Operator, line: &str, reason: &str) {
+    let result = operator.run(line);
     assert!(
-        done.code != 0 && done.err.contains(reason),
-        "bramble {line}: {done:?}"
+        result.code != 0 && result.err.contains(reason),
+        "bramble {line}: {result:?}"
     );
 }
 
 /// Kills a client before its input is closed.
-fn end(mut child: Child) {
+fn kill_client(mut child: Child) {
     let _input = child.stdin.take();
     child.kill().unwrap();
     child.wait().unwrap();
@@ -72,14 +72,14 @@ fn exec_and_cp_work_via_any_node_and_symlinks_cannot_escape_volumes() {
     let operator = Operator::new();
     sign_in(&operator, &bramble, 1);
 
-    commands(&bramble, &operator);
-    copies(&bramble, &operator);
-    links_and_downloads(&bramble, &operator);
-    unfinished_uploads(&bramble, &operator);
+    check_exec(&bramble, &operator);
+    check_cp(&bramble, &operator);
+    check_links_and_downloads(&bramble, &operator);
+    check_interrupted_uploads(&bramble, &operator);
 
     operator.succeeds("app stop shop");
-    refused(&operator, "app exec shop true", "is not running");
-    refused(
+    assert_refused(&operator, "app exec shop true", "is not running");
+    assert_refused(
         &operator,
         "app cp shop:/etc/passwd .",
         "only while its service is running",
@@ -90,12 +90,12 @@ fn exec_and_cp_work_via_any_node_and_symlinks_cannot_escape_volumes() {
     operator.succeeds("app remove shop");
     let apps = bramble.send("GET", "/api/v1/apps", &Value::Null).json();
     let id = apps["kept"][0]["id"].as_str().unwrap();
-    refused(
+    assert_refused(
         &operator,
         &format!("app files {id}:data --delete -r"),
         "whole volume",
     );
-    refused(
+    assert_refused(
         &operator,
         &format!("app files {id}:data/site --delete"),
         "not empty",
@@ -118,19 +118,19 @@ fn exec_and_cp_work_via_any_node_and_symlinks_cannot_escape_volumes() {
     assert!(!events.contains("hunter2"));
 }
 
-fn commands(bramble: &Bramble, operator: &Operator) {
-    let done = operator.does("app exec -u 12:34 -w /data -e WORD=hunter2 shop sh -c 'echo $(id -u):$(id -g) $PWD $WORD; echo oops >&2; exit 7'");
+fn check_exec(bramble: &Bramble, operator: &Operator) {
+    let result = operator.run("app exec -u 12:34 -w /data -e WORD=hunter2 shop sh -c 'echo $(id -u):$(id -g) $PWD $WORD; echo oops >&2; exit 7'");
     assert_eq!(
-        (done.code, &*done.out, &*done.err),
+        (result.code, &*result.out, &*result.err),
         (7, "12:34 /data hunter2\n", "oops\n")
     );
-    assert!([126, 127].contains(&operator.does("app exec shop nonsense").code));
-    refused(operator, "app exec -s web shop true", "no service named web");
+    assert!([126, 127].contains(&operator.run("app exec shop nonsense").code));
+    assert_refused(operator, "app exec -s web shop true", "no service named web");
 
     let input = content(3 << 20);
     assert!(
         operator
-            .type_in(&["app", "exec", "shop", "cat"], input.clone())
+            .run_with_input(&["app", "exec", "shop", "cat"], input.clone())
             .raw
             == input
     );
@@ -145,20 +145,20 @@ fn commands(bramble: &Bramble, operator: &Operator) {
     assert_eq!(output.stdout, b"9\n", "{output:?}");
 
     // If the client disconnects, the command is killed instead of seeing the end of its input.
-    let mut client = operator.starts("app exec -u 12 shop sh -c 'echo $$; cat; touch /tmp/committed'");
+    let mut client = operator.spawn("app exec -u 12 shop sh -c 'echo $$; cat; touch /tmp/committed'");
     let pid = BufReader::new(client.stdout.as_mut().unwrap())
         .lines()
         .next()
         .unwrap()
         .unwrap();
-    end(client);
+    kill_client(client);
     bramble.wait("the command to end", || {
         (!bramble.exec("shop", "ls /proc").lines().any(|entry| entry == pid)).then_some(())
     });
     assert_eq!(bramble.exec("shop", "ls /tmp"), "");
 }
 
-fn copies(bramble: &Bramble, operator: &Operator) {
+fn check_cp(bramble: &Bramble, operator: &Operator) {
     let (home, large) = (operator.home.path(), content(3 << 20));
     fs::create_dir_all(home.join("site/empty")).unwrap();
     fs::write(home.join("site/large ü"), &large).unwrap();
@@ -172,23 +172,23 @@ fn copies(bramble: &Bramble, operator: &Operator) {
     operator.succeeds("app cp shop:data/site back");
     assert!(fs::read(home.join("back/link")).unwrap() == large && home.join("back/empty").is_dir());
 
-    let archive = operator.does("app cp shop:/data/site/. -").raw;
+    let archive = operator.run("app cp shop:/data/site/. -").raw;
     operator.succeeds_with("app cp - shop:/tmp", archive);
     assert_eq!(
         bramble.exec("shop", "cmp /tmp/link /data/site/link; cd /tmp; echo *"),
         "empty large ü link"
     );
-    refused(operator, "app cp site shop:/srv/media", "Read-only");
-    refused(operator, "app cp site shop:data/no/such", "does not exist");
-    assert_eq!(operator.does("app cp shop:data/nothing .").code, 5);
+    assert_refused(operator, "app cp site shop:/srv/media", "Read-only");
+    assert_refused(operator, "app cp site shop:data/no/such", "does not exist");
+    assert_eq!(operator.run("app cp shop:data/nothing .").code, 5);
 
     // Docker bind-mounts `/etc/hostname` as a single file.
-    operator.file("hostname", "renamed");
+    operator.write_file("hostname", "renamed");
     operator.succeeds("app cp hostname shop:/etc");
     assert_eq!(bramble.exec("shop", "cat /etc/hostname"), "renamed");
 }
 
-fn links_and_downloads(bramble: &Bramble, operator: &Operator) {
+fn check_links_and_downloads(bramble: &Bramble, operator: &Operator) {
     let secret = operator.home.path().join("secret");
     fs::write(&secret, "private").unwrap();
     let links = format!(
@@ -205,7 +205,7 @@ fn links_and_downloads(bramble: &Bramble, operator: &Operator) {
         ("app files shop:data/up/", "leads out of its volume"),
         ("app files shop:data/../..", "invalid path"),
     ] {
-        refused(operator, line, reason);
+        assert_refused(operator, line, reason);
     }
     assert_eq!(fs::read(secret).unwrap(), b"private");
 
@@ -234,7 +234,7 @@ fn begin_upload(bramble: &Bramble, operator: &Operator) -> (Child, Vec<u8>) {
         .output()
         .unwrap()
         .stdout;
-    let (mut client, rest) = (operator.starts("app cp - shop:data"), archive.split_off(1 << 20));
+    let (mut client, rest) = (operator.spawn("app cp - shop:data"), archive.split_off(1 << 20));
     client.stdin.as_mut().unwrap().write_all(&archive).unwrap();
     bramble.wait("the upload to begin", || {
         has_temporary_file(bramble).then_some(())
@@ -246,15 +246,15 @@ fn has_temporary_file(bramble: &Bramble) -> bool {
     bramble.exec("shop", "ls -a /data").contains(".bramble-part")
 }
 
-fn unfinished_uploads(bramble: &Bramble, operator: &Operator) {
+fn check_interrupted_uploads(bramble: &Bramble, operator: &Operator) {
     operator.succeeds_with("app exec shop sh -c 'cat >/data/note'", "old");
-    end(begin_upload(bramble, operator).0);
+    kill_client(begin_upload(bramble, operator).0);
     bramble.wait("the clean-up", || (!has_temporary_file(bramble)).then_some(()));
     assert_eq!(bramble.exec("shop", "cat /data/note"), "old");
 
     // A backup pauses an upload.
     let (mut client, rest) = begin_upload(bramble, operator);
-    operator.file("passphrase", "otter paper violet engine");
+    operator.write_file("passphrase", "otter paper violet engine");
     operator.succeeds("backup during.bramble --passphrase-file passphrase");
     client.stdin.take().unwrap().write_all(&rest).unwrap();
     assert!(client.wait().unwrap().success());

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use serde_json::{Value, json};
 use tests::{
     apps::Bramble,
-    demo::{Answer, Client},
+    demo::{Client, TestResponse},
 };
 
 use super::{Operator, deploy, has_docker, sign_in, start};
@@ -42,15 +42,17 @@ const DESCRIBE: &str = "cd /data; sha256sum *; stat -c '%N %u %g %a' *";
 const UUID: &str = "5e1f-77";
 
 fn client(bramble: &Bramble, host: usize) -> Client {
-    bramble.lan.hosts[host].client().patient(Duration::from_secs(240))
+    bramble.lan.hosts[host]
+        .client()
+        .with_timeout(Duration::from_secs(240))
 }
 
-fn request_backup(bramble: &Bramble, path: &str, skip: bool) -> Answer {
+fn request_backup(bramble: &Bramble, path: &str, skip: bool) -> TestResponse {
     let request = json!({"passphrase": PASSPHRASE, "skip_unavailable_apps": skip});
     client(bramble, 0).post_json(path, &request)
 }
 
-fn restore(bramble: &Bramble, file: impl Into<Bytes>) -> Answer {
+fn restore(bramble: &Bramble, file: impl Into<Bytes>) -> TestResponse {
     let client = client(bramble, 0).with("x-bramble-passphrase", &PASSPHRASE.replace(' ', "%20"));
     client.post("/api/v1/restore?confirmed=true", file)
 }
@@ -111,7 +113,7 @@ fn backups_work_with_age_and_tar_and_truncated_backups_start_no_app() {
     let operator = Operator::new();
     let folder = operator.home.path();
     sign_in(&operator, &bramble, 1);
-    operator.file("passphrase", PASSPHRASE);
+    operator.write_file("passphrase", PASSPHRASE);
     operator.succeeds("backup ours.bramble --passphrase-file passphrase");
 
     let manual = include_str!("../../../../docs/operating/backup.md");
@@ -126,8 +128,8 @@ fn backups_work_with_age_and_tar_and_truncated_backups_start_no_app() {
     assert_eq!(read("apps/notes/compose.yaml"), NOTES.as_bytes());
 
     remove_app(&bramble);
-    let ours = read("ours.bramble");
-    let truncated = restore(&bramble, ours[..ours.len() - 1_000_000].to_vec());
+    let backup = read("ours.bramble");
+    let truncated = restore(&bramble, backup[..backup.len() - 1_000_000].to_vec());
     assert!(
         truncated.status == 400 && truncated.text().contains("incomplete"),
         "{}",
@@ -145,7 +147,7 @@ fn backups_work_with_age_and_tar_and_truncated_backups_start_no_app() {
     assert_eq!(bramble.exec("notes", DESCRIBE), before);
 
     bramble.exec("notes", "echo newer >/data/note");
-    let again = restore(&bramble, ours).json();
+    let again = restore(&bramble, backup).json();
     assert_eq!(again["added"], json!([]), "{again}");
     assert!(again["kept"].as_array().unwrap().contains(&json!("app notes")));
     assert_eq!(bramble.exec("notes", "cat /data/note").trim(), "newer");
@@ -191,16 +193,16 @@ fn format_disk(bramble: &Bramble) {
         disk(bramble)["id"].as_str().map(str::to_owned)
     });
     let path = format!("/api/v1/nodes/{}/disks/{id}/format", bramble.name(0));
-    let (client, asked) = (client(bramble, 0), root.join("run/bramble-disks/asked/sda-12"));
+    let (client, request_file) = (client(bramble, 0), root.join("run/bramble-disks/asked/sda-12"));
     assert_eq!(client.post_json(&path, &json!({"confirm": "yes"})).status, 400);
-    assert!(!asked.exists());
+    assert!(!request_file.exists());
     let request = std::thread::spawn(move || client.post_json(&path, &json!({"confirm": "erase"})));
-    bramble.wait("the request to format", || asked.exists().then_some(()));
+    bramble.wait("the request to format", || request_file.exists().then_some(()));
     let facts = format!("E:ID_FS_TYPE=ext4\nE:ID_FS_LABEL=bramble-apps\nE:ID_FS_UUID={UUID}\n");
     write(&root, "run/udev/data/b8:0", &facts);
     fs::create_dir_all(root.join("run/bramble-disks/mounted").join(UUID)).unwrap();
     set_mounted(&root, true);
-    fs::remove_file(asked).unwrap();
+    fs::remove_file(request_file).unwrap();
     assert_eq!(request.join().unwrap().status, 204);
     bramble.wait("the disk's new id", || {
         (disk(bramble)["id"] == UUID).then_some(())
@@ -221,17 +223,17 @@ fn usb_disk_app_is_restored_to_usb_and_never_skipped_silently() {
     let before = bramble.exec("notes", DESCRIBE);
 
     let downloads = "/api/v1/backup/downloads";
-    let stranger = Client::new(&bramble.lan.hosts[0].url()).patient(Duration::from_secs(240));
+    let anonymous = Client::new(&bramble.lan.hosts[0].url()).with_timeout(Duration::from_secs(240));
     assert_eq!(
-        stranger
+        anonymous
             .post_json(downloads, &json!({"passphrase": PASSPHRASE}))
             .status,
         401
     );
     let ticket = request_backup(&bramble, downloads, false).json();
     let link = format!("{downloads}/{}", ticket["ticket"].as_str().unwrap());
-    let file = stranger.get(&link).body;
-    assert_eq!(stranger.get(&link).status, 404, "a ticket works only once");
+    let file = anonymous.get(&link).body;
+    assert_eq!(anonymous.get(&link).status, 404, "a ticket works only once");
 
     remove_app(&bramble);
     restore_app(&bramble, file);
@@ -263,16 +265,16 @@ fn plug_in(root: &Path, stick: &str) {
 
 /// Simulates the mount service. Mounts the stick while the node requests it, and otherwise unmounts it and returns any
 /// backup on it.
-fn lend(root: &Path, stick: &str) -> Option<Vec<u8>> {
-    let (lent, files) = (
+fn poll_stick(root: &Path, stick: &str) -> Option<Vec<u8>> {
+    let (mount_point, files) = (
         root.join("run/bramble-stick/lent"),
         root.join("stick").join(stick),
     );
     if root.join("run/bramble-stick/asked").join(stick).exists() {
-        _ = symlink(files, lent);
+        _ = symlink(files, mount_point);
         return None;
     }
-    _ = fs::remove_file(lent);
+    _ = fs::remove_file(mount_point);
     let mut files = fs::read_dir(files).unwrap().map(|file| file.unwrap().path());
     let file = files.find(|file| file.extension().is_some_and(|extension| extension == "bramble"))?;
     Some(fs::read(file).unwrap())
@@ -281,7 +283,7 @@ fn lend(root: &Path, stick: &str) -> Option<Vec<u8>> {
 fn back_up_to_stick(bramble: &Bramble, stick: &str) -> Vec<u8> {
     let root = bramble.lan.hosts[0].root();
     plug_in(&root, stick);
-    bramble.wait("the stick to have a backup", || lend(&root, stick))
+    bramble.wait("the stick to have a backup", || poll_stick(&root, stick))
 }
 
 #[test]
@@ -292,11 +294,11 @@ fn usb_backups_include_volumes_in_both_file_formats() {
     deploy(&bramble, "notes", NOTES, 0);
     bramble.exec("notes", FILL);
     let before = bramble.exec("notes", DESCRIBE);
-    let own = back_up_to_stick(&bramble, "sdb");
+    let native = back_up_to_stick(&bramble, "sdb");
     bramble.change("PUT", "/api/v1/backup/settings", &settings);
     let age = back_up_to_stick(&bramble, "sdc");
-    assert!(own.starts_with(b"bramble backup") && age.starts_with(b"age-encryption.org/v1"));
-    for file in [own, age] {
+    assert!(native.starts_with(b"bramble backup") && age.starts_with(b"age-encryption.org/v1"));
+    for file in [native, age] {
         remove_app(&bramble);
         restore_app(&bramble, file);
         assert_eq!(bramble.exec("notes", DESCRIBE), before);
@@ -314,9 +316,9 @@ mod long {
         let before = bramble.exec("notes", DESCRIBE);
         let operator = Operator::new();
         sign_in(&operator, &bramble, 1);
-        operator.file("passphrase", PASSPHRASE);
-        let run = |words: &[&str]| {
-            let mut command = operator.command(words);
+        operator.write_file("passphrase", PASSPHRASE);
+        let run = |arguments: &[&str]| {
+            let mut command = operator.command(arguments);
             let mut child = command.args(["--passphrase-file", "passphrase"]).spawn().unwrap();
             let mut peak_kib = 0;
             while child.try_wait().unwrap().is_none() {
@@ -326,8 +328,8 @@ mod long {
             }
             assert!(child.wait().unwrap().success());
             // scrypt takes 64 MiB of this.
-            assert!(peak_kib < 150 << 10, "{words:?} took {peak_kib} KiB");
-            println!("{words:?}: a node used up to {} MiB", peak_kib >> 10);
+            assert!(peak_kib < 150 << 10, "{arguments:?} took {peak_kib} KiB");
+            println!("{arguments:?}: a node used up to {} MiB", peak_kib >> 10);
         };
         run(&["backup", "large.bramble"]);
         remove_app(&bramble);

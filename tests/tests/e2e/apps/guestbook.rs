@@ -34,23 +34,25 @@ struct Guests {
 }
 
 impl Guests {
-    fn arrive(bramble: &Bramble) -> Self {
+    fn start(bramble: &Bramble) -> Self {
         let acknowledged = Arc::new(Mutex::new(BTreeSet::new()));
         let sign = |(guest, host): (usize, &Host)| {
             let (client, acknowledged) = (host.client(), acknowledged.clone());
-            let (leave, left) = mpsc::channel();
+            let (stop_sender, stop_receiver) = mpsc::channel();
             let thread = thread::spawn(move || {
                 let mut count = 0;
-                while left.recv_timeout(Duration::from_millis(100)) == Err(mpsc::RecvTimeoutError::Timeout) {
+                while stop_receiver.recv_timeout(Duration::from_millis(100))
+                    == Err(mpsc::RecvTimeoutError::Timeout)
+                {
                     count += 1;
                     let entry = format!("Grüße from guest {guest}, number {count}");
-                    let answer = client.try_send("POST", FUNCTION, entry.clone());
-                    if answer.is_some_and(|answer| answer.status == 201) {
+                    let response = client.try_send("POST", FUNCTION, entry.clone());
+                    if response.is_some_and(|response| response.status == 201) {
                         acknowledged.lock().insert(entry);
                     }
                 }
             });
-            (leave, thread)
+            (stop_sender, thread)
         };
         let threads = bramble.lan.hosts.iter().enumerate().map(sign).collect();
         Self {
@@ -74,11 +76,11 @@ impl Guests {
                 .collect();
             (guests.len() == self.threads.len()).then_some(())
         });
-        assert_kept(bramble, &self.acknowledged(), step);
+        assert_none_lost(bramble, &self.acknowledged(), step);
         assert_eq!(bramble.containers(APP).len(), 1, "after {step}");
     }
 
-    fn leave(self) {
+    fn stop(self) {
         for (leave, thread) in self.threads {
             drop(leave);
             thread.join().unwrap();
@@ -86,10 +88,10 @@ impl Guests {
     }
 }
 
-fn assert_kept(bramble: &Bramble, acknowledged: &BTreeSet<String>, step: &str) {
-    let answer = bramble.send("GET", FUNCTION, &Value::Null);
+fn assert_none_lost(bramble: &Bramble, acknowledged: &BTreeSet<String>, step: &str) {
+    let response = bramble.send("GET", FUNCTION, &Value::Null);
     let stored: BTreeSet<String> =
-        serde_json::from_slice(&answer.body).unwrap_or_else(|_| panic!("{answer:?}"));
+        serde_json::from_slice(&response.body).unwrap_or_else(|_| panic!("{response:?}"));
     let lost: Vec<_> = acknowledged.difference(&stored).collect();
     assert!(lost.is_empty(), "lost after {step}: {lost:?}");
     println!(
@@ -108,7 +110,7 @@ fn follow_tutorial(operator: &Operator, bramble: &Bramble) {
         "guestbook/requirements.txt",
         "stack.yaml",
     ] {
-        operator.file(
+        operator.write_file(
             name,
             &tutorial_file(name).replace("mariadb:11.4", "debian-mariadb:test"),
         );
@@ -118,7 +120,7 @@ fn follow_tutorial(operator: &Operator, bramble: &Bramble) {
         .map(|file| file.unwrap().path());
     let wheel = files.find(|path| path.extension().is_some_and(|extension| extension == "whl"));
     operator.succeeds(&format!("package upload '{}'", wheel.unwrap().display()));
-    operator.file(".env", "DB_PASSWORD=a-test-password\n");
+    operator.write_file(".env", "DB_PASSWORD=a-test-password\n");
     operator.succeeds("secret create db-password --from-literal a-test-password");
     operator.succeeds("app up compose.yaml --allow openfaas-fn");
     operator.succeeds("up");
@@ -135,7 +137,7 @@ fn no_acknowledged_row_is_lost_in_a_move_a_power_cut_or_a_restore() {
     let Some(mut bramble) = start(3) else { return };
     let operator = Operator::new();
     follow_tutorial(&operator, &bramble);
-    let guests = Guests::arrive(&bramble);
+    let guests = Guests::start(&bramble);
     guests.check(&bramble, "the start");
 
     let home = (bramble.wait_for_status(APP, "running") + 1) % 3;
@@ -164,10 +166,10 @@ fn no_acknowledged_row_is_lost_in_a_move_a_power_cut_or_a_restore() {
     wait_for_one_copy(&bramble, APP, home);
 
     let before_backup = guests.acknowledged();
-    operator.file("passphrase", "five random words are good");
+    operator.write_file("passphrase", "five random words are good");
     operator.succeeds("backup guestbook.bramble --passphrase-file passphrase");
     guests.check(&bramble, "a backup");
-    guests.leave();
+    guests.stop();
     drop(bramble);
 
     let bramble = start(1).unwrap();
@@ -175,5 +177,5 @@ fn no_acknowledged_row_is_lost_in_a_move_a_power_cut_or_a_restore() {
     sign_in(&operator, &bramble, 0);
     operator.succeeds("restore guestbook.bramble --passphrase-file passphrase");
     bramble.wait_for_status(APP, "running");
-    assert_kept(&bramble, &before_backup, "a restore into a new bramble");
+    assert_none_lost(&bramble, &before_backup, "a restore into a new bramble");
 }

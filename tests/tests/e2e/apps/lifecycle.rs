@@ -25,7 +25,7 @@ fn a_read_only_volume_can_be_read_and_survives_the_apps_removal() {
     let Some((bramble, operator)) = start_with_operator() else {
         return;
     };
-    operator.file("compose.yaml", SHARED);
+    operator.write_file("compose.yaml", SHARED);
     for runs in ["1", "2"] {
         operator.succeeds("app up --name files");
         assert_eq!(bramble.exec("files", "wc -l </d/runs"), runs);
@@ -47,7 +47,7 @@ fn exited_service_is_not_reported_as_running_and_can_be_restarted() {
     };
     let command =
         "sh -c 'cd /data; until [ -s code ]; do sleep 0.2; done; read code <code; rm code; exit $$code'";
-    operator.file("compose.yaml", &FILES.replace("[sleep, infinity]", command));
+    operator.write_file("compose.yaml", &FILES.replace("[sleep, infinity]", command));
     operator.succeeds("app up --name files");
     for (code, status, command) in [
         ("0", "stopped", "app start files"),

@@ -82,8 +82,8 @@ fn standby_takes_over_only_after_the_isolated_node_stops_the_app() {
         409
     );
     bramble.wait("the bramble to accept the recovery", || {
-        let answer = bramble.send("POST", "/api/v1/apps/files/recover", &Value::Null);
-        answer.status.is_success().then_some(())
+        let response = bramble.send("POST", "/api/v1/apps/files/recover", &Value::Null);
+        response.status.is_success().then_some(())
     });
     assert!(bramble.containers("files").iter().all(|(host, _)| *host == 1));
     assert_eq!(bramble.wait_for_status("files", "running"), 1);

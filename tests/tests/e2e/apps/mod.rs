@@ -34,7 +34,7 @@ fn start(hosts: usize) -> Option<Bramble> {
 }
 
 fn sign_in(operator: &Operator, bramble: &Bramble, host: usize) {
-    operator.logs_in_at(&bramble.lan.hosts[host].url(), PASSWORD);
+    operator.log_in_at(&bramble.lan.hosts[host].url(), PASSWORD);
 }
 
 /// Starts one host that has the image `debian-tools:test`, and signs in to it.

@@ -113,8 +113,8 @@ fn web_app_is_reachable_by_name_through_another_node() {
     let visit = |app: &str, arguments: &[&str]| {
         bramble.wait(&format!("a response of {app} to {arguments:?}"), || {
             let text = curl(arguments);
-            let seen = serde_json::from_str::<Value>(&text).ok();
-            seen.filter(|seen| seen["app"] == app).ok_or(text)
+            let echoed = serde_json::from_str::<Value>(&text).ok();
+            echoed.filter(|echoed| echoed["app"] == app).ok_or(text)
         })
     };
     let url = format!("http://{HOST}:8080");
@@ -122,13 +122,13 @@ fn web_app_is_reachable_by_name_through_another_node() {
     // Both apps request port 80.
     deploy(&bramble, "blog", &SITE.replace("APP", "blog"), 0);
     sign_in(&operator, &bramble, 0);
-    operator.file("compose.yaml", &SITE.replace("APP", "shop"));
-    let shown = operator.succeeds(&format!("app up --name shop --node {}", bramble.name(1)));
-    assert!(shown.contains(&format!("{url}, or on port 30001")), "{shown}");
+    operator.write_file("compose.yaml", &SITE.replace("APP", "shop"));
+    let output = operator.succeeds(&format!("app up --name shop --node {}", bramble.name(1)));
+    assert!(output.contains(&format!("{url}, or on port 30001")), "{output}");
     let list = operator.succeeds("app list");
     assert!(list.contains(&url) && list.contains("30000->80/tcp"), "{list}");
     visit("blog", &["http://blog-bramble.local:8080"]);
-    let seen = visit(
+    let echoed = visit(
         "shop",
         &[
             "-H",
@@ -138,20 +138,20 @@ fn web_app_is_reachable_by_name_through_another_node() {
             &url,
         ],
     );
-    bramble.wait("the name to lead to the other Pi", || {
+    bramble.wait("the name to resolve to the other Pi", || {
         resolver.resolve(HOST) == Some(entry.into())
     });
     assert_eq!(
-        seen["x-forwarded-for"],
+        echoed["x-forwarded-for"],
         curl(&["-o", "/dev/null", "-w", "%{local_ip}", &url])
     );
-    assert_eq!(seen["x-forwarded-proto"], "http");
-    assert_eq!(seen["host"], format!("{HOST}:8080"));
+    assert_eq!(echoed["x-forwarded-proto"], "http");
+    assert_eq!(echoed["host"], format!("{HOST}:8080"));
     visit(
         "shop",
         &["-H", &format!("Host: {HOST}"), &format!("http://{home}:8080")],
     );
-    lan.elsewhere(|| exchange_over_websocket(entry));
+    lan.on_laptop(|| exchange_over_websocket(entry));
 
     // Bramble's own paths must reach the app too, including the fast path for functions. All requests share one
     // connection to the app.
@@ -163,19 +163,23 @@ fn web_app_is_reachable_by_name_through_another_node() {
         .map(|line| serde_json::from_str(line).unwrap())
         .collect();
     assert_eq!(
-        Vec::from_iter(responses.iter().map(|seen| seen["path"].clone())),
+        Vec::from_iter(responses.iter().map(|echoed| echoed["path"].clone())),
         paths
     );
-    assert!(responses.iter().all(|seen| seen["port"] == responses[0]["port"]));
-    operator.file("upload", &"x".repeat(5 << 20));
+    assert!(
+        responses
+            .iter()
+            .all(|echoed| echoed["port"] == responses[0]["port"])
+    );
+    operator.write_file("upload", &"x".repeat(5 << 20));
     let upload = format!("@{}", operator.home.path().join("upload").display());
     assert_eq!(visit("shop", &["--data-binary", &upload, &url])["size"], 5 << 20);
 
     let authority = bramble.send("GET", "/api/v1/https/authority", &Value::Null);
-    operator.file("authority.pem", &authority.text());
+    operator.write_file("authority.pem", &authority.text());
     let authority = operator.home.path().join("authority.pem").display().to_string();
-    let seen = visit("shop", &["--cacert", &authority, &format!("https://{HOST}")]);
-    assert_eq!(seen["x-forwarded-proto"], "https");
+    let echoed = visit("shop", &["--cacert", &authority, &format!("https://{HOST}")]);
+    assert_eq!(echoed["x-forwarded-proto"], "https");
 
     bramble.change("PUT", "/api/v1/gateway", &json!({"public_port": 8090}));
     bramble.wait("the public port to ignore the name", || {
@@ -227,7 +231,7 @@ fn web_app_is_reachable_by_name_through_another_node() {
     bramble.change("DELETE", "/api/v1/apps/blog?volumes=true", &Value::Null);
     post(&bramble, "/api/v1/apps/shop/start");
     bramble.wait_for_status("shop", "running");
-    let client = lan.hosts[0].client().patient(Duration::from_secs(240));
+    let client = lan.hosts[0].client().with_timeout(Duration::from_secs(240));
     let backup = client.post_json(
         "/api/v1/backup",
         &json!({"passphrase": "otter-paper-violet-engine"}),

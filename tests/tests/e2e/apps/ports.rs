@@ -54,12 +54,12 @@ fn port_53_serves_any_number_of_clients_on_every_address() {
     let lan = &bramble.lan;
     let wait_for_echo = |address: IpAddr, port| {
         bramble.wait(&format!("an echo from {address}:{port}"), || {
-            lan.elsewhere(|| echoes(address, port, Duration::from_secs(1)))
+            lan.on_laptop(|| echoes(address, port, Duration::from_secs(1)))
         });
     };
     for address in [1, 0].map(|host| IpAddr::from(lan.hosts[host].address())) {
         wait_for_echo(address, 53);
-        lan.elsewhere(|| {
+        lan.on_laptop(|| {
             for client in 0..600 {
                 // Retry, as real resolvers do. The proxy keeps an idle client's session for two minutes.
                 let has_echo = (0..30).any(|_| echoes(address, 53, Duration::from_secs(2)));
@@ -79,7 +79,7 @@ fn port_53_serves_any_number_of_clients_on_every_address() {
 
     // Deploying another app must not reset a client's session, which would change the source address that the server
     // sees.
-    let client = lan.elsewhere(|| UdpSocket::bind("0.0.0.0:0").unwrap());
+    let client = lan.on_laptop(|| UdpSocket::bind("0.0.0.0:0").unwrap());
     client.set_read_timeout(Some(Duration::from_secs(2))).unwrap();
     client.connect((lan.hosts[0].address(), 53)).unwrap();
     let sender = || {
@@ -98,6 +98,6 @@ fn port_53_serves_any_number_of_clients_on_every_address() {
     // Bramble needs port 80 itself.
     deploy(&bramble, "dns", SERVER, 0);
     assert_eq!(bramble.app("dns")["services"][0]["ports"][3]["published"], 30000);
-    let stream = lan.elsewhere(|| TcpStream::connect((lan.hosts[1].address(), 30000)));
+    let stream = lan.on_laptop(|| TcpStream::connect((lan.hosts[1].address(), 30000)));
     assert_eq!(read_to_string(stream.unwrap()).unwrap(), "hello");
 }

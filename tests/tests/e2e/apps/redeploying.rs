@@ -13,15 +13,15 @@ fn redeploy_replaces_files_unless_the_service_changed_or_deleted_them() {
         return;
     };
     let mounts = "[./data:/data, ./log.txt:/log.txt, ./app.ini:/app.ini]";
-    operator.file("compose.yaml", &FILES.replace("[data:/data]", mounts));
+    operator.write_file("compose.yaml", &FILES.replace("[data:/data]", mounts));
     let data = operator.home.path().join("data");
     fs::create_dir_all(data.join("my * $HOME")).unwrap();
     for name in ["data/app.db-wal", "data/first-run", "data/.gitkeep"] {
-        operator.file(name, name);
+        operator.write_file(name, name);
     }
     let deploy_with = |text: &str| {
         for name in ["data/app.db", "data/my * $HOME/it's ", "log.txt", "app.ini"] {
-            operator.file(name, text);
+            operator.write_file(name, text);
         }
         operator.succeeds("app up compose.yaml --name files");
     };
@@ -56,10 +56,10 @@ fn an_abandoned_volume_is_reported_until_it_is_used_again_or_deleted() {
         )
     };
     let up = |service| {
-        operator.file("compose.yaml", &compose(service));
-        let done = operator.does("app up --name shop");
-        assert_eq!(done.code, 0, "{done:?}");
-        done.err
+        operator.write_file("compose.yaml", &compose(service));
+        let result = operator.run("app up --name shop");
+        assert_eq!(result.code, 0, "{result:?}");
+        result.err
     };
     let volume = |index: usize| {
         bramble.wait("a volume", || {
@@ -80,7 +80,7 @@ fn an_abandoned_volume_is_reported_until_it_is_used_again_or_deleted() {
     }
 
     assert!(!up("db").contains(&first));
-    let refused = operator.does(&format!("app volumes --delete shop/{first}"));
+    let refused = operator.run(&format!("app volumes --delete shop/{first}"));
     assert!(refused.err.contains("has no unused volume"), "{refused:?}");
     let second = volume(1);
     assert!(
@@ -102,15 +102,15 @@ fn compose_project_name_applies_to_new_apps_but_not_apps_from_0_7() {
     let compose = FILES.replace("infinity", "'${TIME:-1d}'");
     for name in ["photos", "notes"] {
         fs::create_dir_all(operator.home.path().join(name).join("docker")).unwrap();
-        operator.file(&format!("{name}/docker/compose.yaml"), &compose);
-        operator.file(
+        operator.write_file(&format!("{name}/docker/compose.yaml"), &compose);
+        operator.write_file(
             &format!("{name}/docker/.env"),
             &format!("COMPOSE_PROJECT_NAME={name}"),
         );
     }
     let up = |arguments: &str, expected: &str| {
-        let done = operator.does(&format!("app up --no-wait {arguments}"));
-        assert!(done.err.contains(expected), "{arguments}: {done:?}");
+        let result = operator.run(&format!("app up --no-wait {arguments}"));
+        assert!(result.err.contains(expected), "{arguments}: {result:?}");
     };
     // Deploy as version 0.7 did, first with the variable in the shell and then in `.env`.
     let env_file = json!({".env": {"content": STANDARD.encode("COMPOSE_PROJECT_NAME=photos")}});
@@ -176,9 +176,9 @@ fn editing_and_restoring_keep_the_exact_image() {
 
     let old = release("1");
     assert_eq!(deploy(true), "1");
-    let refused = operator.does("image remove site:latest");
+    let refused = operator.run("image remove site:latest");
     assert!(refused.err.contains("is used by app/site"), "{refused:?}");
-    operator.file("passphrase", "five random words are good");
+    operator.write_file("passphrase", "five random words are good");
     operator.succeeds("backup site.bramble --passphrase-file passphrase");
     release("2");
     assert_eq!([deploy(true), deploy(false)], ["1", "2"]);

@@ -55,15 +55,15 @@ fn mqtt(bramble: &Bramble, host: usize, program: &str, args: &str) -> Option<Str
     ]);
     let output = bramble
         .lan
-        .elsewhere(|| command.args(args.split(' ')).output().unwrap());
+        .on_laptop(|| command.args(args.split(' ')).output().unwrap());
     output
         .status
         .success()
         .then(|| String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-fn assert_udp_answers_everywhere(bramble: &Bramble) {
-    let socket = bramble.lan.elsewhere(|| UdpSocket::bind("0.0.0.0:0").unwrap());
+fn assert_udp_echo_on_every_host(bramble: &Bramble) {
+    let socket = bramble.lan.on_laptop(|| UdpSocket::bind("0.0.0.0:0").unwrap());
     socket.set_read_timeout(Some(Duration::from_secs(1))).unwrap();
     for host in &bramble.lan.hosts {
         let (address, mut reply) = (host.address(), [0; 64]);
@@ -95,7 +95,7 @@ fn servers_keep_their_data_names_and_ports_when_they_move() {
         let retained = mqtt(&bramble, host, "mosquitto_sub", &format!("{login} -C 1 -W 20"));
         assert_eq!(retained.unwrap(), "moist\n");
     }
-    let conflict = operator.does("app up --store mosquitto --name second -e MQTT_PASSWORD=x");
+    let conflict = operator.run("app up --store mosquitto --name second -e MQTT_PASSWORD=x");
     assert!(
         conflict
             .err
@@ -105,9 +105,9 @@ fn servers_keep_their_data_names_and_ports_when_they_move() {
 
     bramble.push("tools");
     let postgres = from_store(&bramble, "postgres").replace("10s", "1s");
-    operator.file("compose.yaml", &postgres.replace("\nvolumes:", COUNTER));
-    operator.file("visit.sql", VISIT);
-    operator.file(".env", "POSTGRES_PASSWORD=hunter2\n");
+    operator.write_file("compose.yaml", &postgres.replace("\nvolumes:", COUNTER));
+    operator.write_file("visit.sql", VISIT);
+    operator.write_file(".env", "POSTGRES_PASSWORD=hunter2\n");
     operator.succeeds(&format!("app up compose.yaml --name shop --node {first}"));
     let wait_for_visit = |number: u32| {
         bramble.wait(&format!("visit {number}"), || {
@@ -118,10 +118,10 @@ fn servers_keep_their_data_names_and_ports_when_they_move() {
         });
     };
     wait_for_visit(1);
-    assert_udp_answers_everywhere(&bramble);
+    assert_udp_echo_on_every_host(&bramble);
     operator.succeeds(&format!("app move shop --node {second}"));
     wait_for_visit(2);
-    assert_udp_answers_everywhere(&bramble);
+    assert_udp_echo_on_every_host(&bramble);
 
     operator.succeeds("app remove shop");
     bramble.wait("the containers to be removed", || {

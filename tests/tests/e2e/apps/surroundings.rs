@@ -44,11 +44,11 @@ fn built_service_gets_only_allowed_devices_and_can_call_functions() {
     let operator = Operator::new();
     sign_in(&operator, &bramble, 0);
     fs::create_dir(operator.home.path().join("reader")).unwrap();
-    operator.file("compose.yaml", COMPOSE);
-    operator.file("reader/Dockerfile", DOCKERFILE);
-    operator.file("reader/request", REQUEST);
+    operator.write_file("compose.yaml", COMPOSE);
+    operator.write_file("reader/Dockerfile", DOCKERFILE);
+    operator.write_file("reader/request", REQUEST);
 
-    let refused = operator.does("app up compose.yaml");
+    let refused = operator.run("app up compose.yaml");
     assert!(
         refused.err.contains("have not been allowed: serial"),
         "{refused:?}"

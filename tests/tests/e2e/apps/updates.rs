@@ -30,7 +30,7 @@ fn versions(bramble: &Bramble) -> String {
     bramble.exec("site", "echo $VERSION: $(uniq /data/versions)")
 }
 
-fn kept(bramble: &Bramble) -> Vec<Value> {
+fn retained_volumes(bramble: &Bramble) -> Vec<Value> {
     let apps = bramble.send("GET", "/api/v1/apps", &Value::Null).json();
     apps["kept"].as_array().unwrap().clone()
 }
@@ -41,10 +41,10 @@ fn two_failed_updates_are_undone_by_one_rollback() {
         return;
     };
     let up = |compose: &str| {
-        operator.file("compose.yaml", compose);
-        let done = operator.does("app up --name site --no-wait");
-        assert_eq!(done.code, 0, "{done:?}");
-        done.err
+        operator.write_file("compose.yaml", compose);
+        let result = operator.run("app up --name site --no-wait");
+        assert_eq!(result.code, 0, "{result:?}");
+        result.err
     };
     release(&bramble, 1);
     let pinned = SITE.replace("    stop_signal", "    pull_policy: missing\n    stop_signal");
@@ -53,7 +53,7 @@ fn two_failed_updates_are_undone_by_one_rollback() {
     assert!(operator.succeeds("app update site").contains("is up to date"));
     assert!(
         operator
-            .does("app rollback site")
+            .run("app rollback site")
             .err
             .contains("has no earlier version")
     );
@@ -74,7 +74,7 @@ fn two_failed_updates_are_undone_by_one_rollback() {
     assert!(up(SITE).contains("Service web changes from site:latest ("));
     bramble.wait_for_status("site", "failing");
     release(&bramble, 4);
-    let failed = operator.does("app update site --no-copy");
+    let failed = operator.run("app update site --no-copy");
     assert!(
         failed.code != 0 && failed.err.contains("app rollback site"),
         "{failed:?}"
@@ -89,7 +89,7 @@ fn two_failed_updates_are_undone_by_one_rollback() {
     assert_eq!(versions(&bramble), "2: 1 2");
     let project = bramble.send("GET", "/api/v1/apps/site/project", &Value::Null);
     assert_eq!(project.json()["compose"], pinned);
-    let newer = kept(&bramble);
+    let newer = retained_volumes(&bramble);
     assert_eq!(newer.len(), 1, "{newer:?}");
     let folder = format!("site-{}", newer[0]["id"].as_str().unwrap());
     let copies = bramble.copies("site");
@@ -158,14 +158,14 @@ mod long {
                 assert_eq!(versions(&bramble), expected, "{route}, {step}");
                 assert_eq!(bramble.exec("site", DESCRIBE), content, "{route}, {step}");
                 assert_eq!(
-                    (bramble.copies("site").len(), kept(&bramble).len()),
+                    (bramble.copies("site").len(), retained_volumes(&bramble).len()),
                     (2, 1),
                     "{route}, {step}"
                 );
             }
             let path = format!(
                 "/api/v1/app-volumes/{}",
-                kept(&bramble)[0]["id"].as_str().unwrap()
+                retained_volumes(&bramble)[0]["id"].as_str().unwrap()
             );
             bramble.change("DELETE", &path, &Value::Null);
             bramble.wait("the newer data to be deleted", || {

@@ -6,14 +6,14 @@ use tests::demo::Demo;
 const INVOCATIONS: u32 = 20;
 
 /// Returns the bramble's response, if any. The queried node may have been unplugged.
-fn ask(demo: &Demo, path: &str) -> Option<Value> {
-    let answer = demo.client().try_send("GET", path, "")?;
-    (answer.status == 200).then(|| answer.json())
+fn try_get(demo: &Demo, path: &str) -> Option<Value> {
+    let response = demo.client().try_send("GET", path, "")?;
+    (response.status == 200).then(|| response.json())
 }
 
-fn waits_until_counted(demo: &Demo, invocations: u32) {
+fn wait_for_count(demo: &Demo, invocations: u32) {
     demo.wait(&format!("{invocations} invocations to be counted"), || {
-        let function = ask(demo, "/system/function/env")?;
+        let function = try_get(demo, "/system/function/env")?;
         (function["invocationCount"].as_f64() == Some(f64::from(invocations))).then_some(())
     });
 }
@@ -36,11 +36,11 @@ fn call_counts_survive_an_unplugged_leader_and_a_planned_stop() {
     let env = json!({"service": "env", "image": "bramble/env:latest"});
     demo.deploy(env.clone());
     let leader = demo.leader();
-    let asked = demo.node_client(&leader);
+    let leader_client = demo.node_client(&leader);
     for _ in 0..INVOCATIONS {
-        assert_eq!(asked.get("/function/env").status, 200);
+        assert_eq!(leader_client.get("/function/env").status, 200);
     }
-    waits_until_counted(&demo, INVOCATIONS);
+    wait_for_count(&demo, INVOCATIONS);
     // Totals are sent with every response to a node, so a node that has received later orders has them too.
     demo.scale("env", 3);
     demo.wait_for_ready("env", 3);
@@ -48,16 +48,16 @@ fn call_counts_survive_an_unplugged_leader_and_a_planned_stop() {
     // The node that counted all calls and the node that summed them disappear at once.
     demo.plug("unplug", &leader);
     demo.wait("another leader", || {
-        let nodes = ask(&demo, "/api/v1/nodes")?;
-        let leads = nodes.as_array()?.iter().find(|node| node["leader"] == true)?;
-        (leads["name"] != *leader).then_some(())
+        let nodes = try_get(&demo, "/api/v1/nodes")?;
+        let current_leader = nodes.as_array()?.iter().find(|node| node["leader"] == true)?;
+        (current_leader["name"] != *leader).then_some(())
     });
-    waits_until_counted(&demo, INVOCATIONS);
+    wait_for_count(&demo, INVOCATIONS);
     demo.plug("plug", &leader);
 
     assert_eq!(demo.end(), Some(0));
     let demo = start();
-    waits_until_counted(&demo, INVOCATIONS);
+    wait_for_count(&demo, INVOCATIONS);
 
     // A new function with the same name starts at zero.
     let remove = json!({"functionName": "env"}).to_string();
@@ -67,5 +67,5 @@ fn call_counts_survive_an_unplugged_leader_and_a_planned_stop() {
     );
     demo.deploy(env);
     assert_eq!(demo.client().get("/function/env").status, 200);
-    waits_until_counted(&demo, 1);
+    wait_for_count(&demo, 1);
 }

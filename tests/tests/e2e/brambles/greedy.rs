@@ -17,22 +17,22 @@ use tokio::{
 };
 
 /// The number of idle connections to open, which exceeds a node's limit.
-const IDLE: usize = 10_000;
+const IDLE_CONNECTIONS: usize = 10_000;
 
 /// The maximum memory growth that clients may cause, in bytes (docs/reference/ports-and-limits.md).
-const BOUND: u64 = 200 << 20;
+const MAX_MEMORY_GROWTH: u64 = 200 << 20;
 
 /// An action that greedy clients repeat.
 #[derive(Clone, Copy)]
-enum Habit {
+enum Behaviour {
     /// Sends a long request, a byte at a time.
-    Drips,
+    SlowBody,
     /// Sends a body that never ends.
     EndlessBody,
     /// Sends headers until the server stops reading.
     HeaderFlood,
     /// Calls a function and disconnects immediately.
-    HangsUp,
+    Disconnect,
 }
 
 /// Connects from `127.0.0.{from}`, so that greedy and normal clients have different addresses.
@@ -42,10 +42,10 @@ async fn connect(from: u8, to: SocketAddr) -> io::Result<TcpStream> {
     socket.connect(to).await
 }
 
-async fn act(habit: Habit, to: SocketAddr) -> io::Result<()> {
+async fn misbehave(behaviour: Behaviour, to: SocketAddr) -> io::Result<()> {
     let mut stream = connect(2, to).await?;
-    match habit {
-        Habit::Drips => {
+    match behaviour {
+        Behaviour::SlowBody => {
             let head = "POST /api/v1/first-visit HTTP/1.1\r\nhost: a\r\ncontent-length: 900000\r\n\r\n";
             stream.write_all(head.as_bytes()).await?;
             // Send enough up front that the request has to queue with the other large bodies.
@@ -55,7 +55,7 @@ async fn act(habit: Habit, to: SocketAddr) -> io::Result<()> {
                 sleep(Duration::from_millis(100)).await;
             }
         }
-        Habit::EndlessBody => {
+        Behaviour::EndlessBody => {
             let head = "POST /function/env HTTP/1.1\r\nhost: a\r\ntransfer-encoding: chunked\r\n\r\n";
             stream.write_all(head.as_bytes()).await?;
             let chunk = [&b"4000\r\n"[..], &[b'x'; 0x4000], b"\r\n"].concat();
@@ -64,7 +64,7 @@ async fn act(habit: Habit, to: SocketAddr) -> io::Result<()> {
                 sleep(Duration::from_millis(20)).await;
             }
         }
-        Habit::HeaderFlood => {
+        Behaviour::HeaderFlood => {
             stream.write_all(b"GET /ui/ HTTP/1.1\r\n").await?;
             let header = format!("x-more: {}\r\n", "x".repeat(4000));
             loop {
@@ -72,7 +72,7 @@ async fn act(habit: Habit, to: SocketAddr) -> io::Result<()> {
                 sleep(Duration::from_millis(1)).await;
             }
         }
-        Habit::HangsUp => {
+        Behaviour::Disconnect => {
             stream
                 .write_all(b"GET /function/env HTTP/1.1\r\nhost: a\r\n\r\n")
                 .await
@@ -92,11 +92,11 @@ fn memory(pid: i32, key: &str) -> u64 {
 fn greedy_clients_do_not_affect_others_and_use_bounded_memory() {
     // Raise the open file limit for this process and its children.
     let files = getrlimit(Resource::Nofile);
-    let all = Rlimit {
+    let raised = Rlimit {
         current: files.maximum,
         maximum: files.maximum,
     };
-    setrlimit(Resource::Nofile, all).unwrap();
+    setrlimit(Resource::Nofile, raised).unwrap();
 
     let demo = Demo::builder().nodes(1).engine("process").start();
     demo.deploy(json!({
@@ -106,7 +106,7 @@ fn greedy_clients_do_not_affect_others_and_use_bounded_memory() {
     }));
     let name = demo.node_names().remove(0);
     let address = fs::read_to_string(demo.node_file(&name, "http")).unwrap();
-    let others = Client::new(address.trim()).patient(wait::LIMIT);
+    let normal_client = Client::new(address.trim()).with_timeout(wait::LIMIT);
     let address: SocketAddr = address.trim().trim_start_matches("http://").parse().unwrap();
     let pid = demo.pid(&name);
     // Reset the peak memory use (see `clear_refs` in proc(5)), which the initial password check has inflated.
@@ -118,18 +118,18 @@ fn greedy_clients_do_not_affect_others_and_use_bounded_memory() {
         .enable_all()
         .build()
         .unwrap();
-    let habits = [
-        (Habit::Drips, 100),
-        (Habit::EndlessBody, 30),
-        (Habit::HeaderFlood, 50),
-        (Habit::HangsUp, 5),
+    let behaviours = [
+        (Behaviour::SlowBody, 100),
+        (Behaviour::EndlessBody, 30),
+        (Behaviour::HeaderFlood, 50),
+        (Behaviour::Disconnect, 5),
     ];
-    for (habit, count) in habits {
+    for (behaviour, count) in behaviours {
         for _ in 0..count {
             greedy.spawn(async move {
                 loop {
                     // Reconnect whenever the node closes the connection.
-                    _ = act(habit, address).await;
+                    _ = misbehave(behaviour, address).await;
                     sleep(Duration::from_millis(20)).await;
                 }
             });
@@ -137,27 +137,27 @@ fn greedy_clients_do_not_affect_others_and_use_bounded_memory() {
     }
     let idle = greedy.spawn(async move {
         let mut idle = Vec::new();
-        while idle.len() < IDLE {
+        while idle.len() < IDLE_CONNECTIONS {
             idle.push(connect(3, address).await.unwrap());
         }
         idle
     });
-    let mut answered = 0;
-    while answered < 150 || !idle.is_finished() {
+    let mut served = 0;
+    while served < 150 || !idle.is_finished() {
         for path in ["/function/env", "/healthz", "/ui/sign-in"] {
-            assert_eq!(others.get(path).status, 200, "{path}, after {answered}");
-            answered += 1;
+            assert_eq!(normal_client.get(path).status, 200, "{path}, after {served}");
+            served += 1;
         }
     }
     let mut idle = greedy.block_on(idle).unwrap();
     let growth = memory(pid, "VmHWM").saturating_sub(before);
-    assert!(growth < BOUND, "grew by {} MiB", growth >> 20);
+    assert!(growth < MAX_MEMORY_GROWTH, "grew by {} MiB", growth >> 20);
 
     let mut byte = [0];
     let oldest = greedy.block_on(async { idle[0].read(&mut byte).await });
     assert!(
         matches!(oldest, Ok(0) | Err(_)),
-        "it had to make room: {oldest:?}"
+        "the oldest connection is still open: {oldest:?}"
     );
     greedy.shutdown_background();
 }

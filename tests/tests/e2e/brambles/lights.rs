@@ -15,7 +15,7 @@ use tests::{
 };
 
 const ALARM: &str = "sys/class/hwmon/hwmon0/in0_lcrit_alarm";
-const HEAT: &str = "sys/class/thermal/thermal_zone0/temp";
+const TEMPERATURE: &str = "sys/class/thermal/thermal_zone0/temp";
 
 fn write(root: &Path, file: &str, text: &str) {
     let path = root.join(file);
@@ -28,23 +28,23 @@ fn node(demo: &Demo, name: &str) -> Option<Value> {
 }
 
 /// Waits until the light of node `name` shows `status`.
-fn wait_for_light(demo: &Demo, name: &str, says: &str) -> Value {
-    demo.wait(&format!("the light of {name} to say {says}"), || {
-        node(demo, name).filter(|node| node["light"]["says"] == says)
+fn wait_for_light(demo: &Demo, name: &str, status: &str) -> Value {
+    demo.wait(&format!("the light of {name} to show {status}"), || {
+        node(demo, name).filter(|node| node["light"]["says"] == status)
     })
 }
 
 /// Waits until all lights are set to this brightness.
 fn wait_for_brightness(demo: &Demo, percent: u8) {
     demo.wait(&format!("all lights to shine at {percent} %"), || {
-        let told = |node: &Value| node["light"]["brightness"] == percent;
-        demo.nodes().iter().all(told).then_some(())
+        let has_brightness = |node: &Value| node["light"]["brightness"] == percent;
+        demo.nodes().iter().all(has_brightness).then_some(())
     });
 }
 
 /// Returns a minute of the day that no time zone will reach in the next few minutes. This relies on zone offsets being
 /// multiples of 15 minutes.
-fn not_now() -> u64 {
+fn distant_minute() -> u64 {
     static CHOSEN: std::sync::OnceLock<u64> = std::sync::OnceLock::new();
     *CHOSEN.get_or_init(|| {
         let since = SystemTime::UNIX_EPOCH.elapsed().unwrap();
@@ -53,18 +53,18 @@ fn not_now() -> u64 {
 }
 
 /// Formats two minutes of the day as `HH:MM-HH:MM`.
-fn hours(from: u64, until: u64) -> String {
+fn time_range(from: u64, until: u64) -> String {
     let [from, until] = [from, until].map(|minute| minute % (24 * 60));
-    let words = |minute| format!("{:02}:{:02}", minute / 60, minute % 60);
-    format!("{}-{}", words(from), words(until))
+    let format_time = |minute| format!("{:02}:{:02}", minute / 60, minute % 60);
+    format!("{}-{}", format_time(from), format_time(until))
 }
 
 fn one_minute() -> String {
-    hours(not_now(), not_now() + 1)
+    time_range(distant_minute(), distant_minute() + 1)
 }
 
-fn but_one_minute() -> String {
-    hours(not_now() + 1, not_now())
+fn all_but_one_minute() -> String {
+    time_range(distant_minute() + 1, distant_minute())
 }
 
 #[test]
@@ -85,12 +85,12 @@ fn a_weak_power_supply_is_reported_with_its_fix_and_shown_by_the_light() {
     });
 
     write(&machine, ALARM, "1\n");
-    let told = wait_for_light(&demo, &name, "warning-power");
-    assert_eq!(told["problems"][0]["code"], "power-low");
-    let words = told["warnings"][0].as_str().unwrap().to_owned();
+    let report = wait_for_light(&demo, &name, "warning-power");
+    assert_eq!(report["problems"][0]["code"], "power-low");
+    let warning = report["warnings"][0].as_str().unwrap().to_owned();
     assert!(
-        words.contains("power supply") && words.contains("cable"),
-        "{words}"
+        warning.contains("power supply") && warning.contains("cable"),
+        "{warning}"
     );
 
     write(&machine, ALARM, "0\n");
@@ -98,7 +98,7 @@ fn a_weak_power_supply_is_reported_with_its_fix_and_shown_by_the_light() {
         node(&demo, &name).filter(|node| node["problems"][0]["code"] == "power-dipped")
     });
     write(&machine, "sys/class/thermal/thermal_zone0/type", "cpu-thermal\n");
-    write(&machine, HEAT, "86000\n");
+    write(&machine, TEMPERATURE, "86000\n");
     demo.wait("heat to be reported", || {
         let node = node(&demo, &name)?;
         let problems = node["problems"].as_array()?.clone();
@@ -139,7 +139,7 @@ fn a_node_identifies_itself_on_request_and_lights_follow_their_settings() {
         204
     );
     assert_eq!(client.get("/api/v1/lights").json(), settings);
-    for quiet in [but_one_minute(), one_minute(), but_one_minute()] {
+    for quiet in [all_but_one_minute(), one_minute(), all_but_one_minute()] {
         let settings = json!({"brightness": 20, "quiet": quiet});
         let set = client.send("PUT", "/api/v1/lights", settings.to_string());
         assert_eq!(set.status, 204, "{quiet}: {}", set.text());
@@ -163,17 +163,17 @@ const LED: &str = "sys/class/leds/ACT";
 fn light_logs_failure_once_freezes_on_kill_and_is_restored_on_exit() {
     let machine = tempfile::tempdir().unwrap();
     let led = |file: &str| fs::read_to_string(machine.path().join(LED).join(file)).unwrap();
-    let kernel = |trigger: &str| {
+    let reset_led = |trigger: &str| {
         for (file, text) in [("brightness", "0"), ("max_brightness", "1"), ("trigger", trigger)] {
             write(machine.path(), &format!("{LED}/{file}"), text);
         }
     };
     // Unlike sysfs, these plain files keep the end of their old content after a shorter write.
-    kernel("none timer mmc0 [heartbeat]");
-    let mut table = Table::set(1, tests::table::KEY);
+    reset_led("none timer mmc0 [heartbeat]");
+    let mut table = Table::new(1, tests::table::KEY);
     let pi = &mut table.pis[0];
     let root = machine.path().to_str().unwrap();
-    pi.words = ["--root", root, "--light", "led:ACT", "--light", "gpio:17"]
+    pi.extra_args = ["--root", root, "--light", "led:ACT", "--light", "gpio:17"]
         .map(str::to_owned)
         .to_vec();
     pi.power_on();
@@ -185,18 +185,18 @@ fn light_logs_failure_once_freezes_on_kill_and_is_restored_on_exit() {
     for level in ["0", "1", "0", "1"] {
         wait_for("the LED to change", || (led("brightness") == level).then_some(()));
     }
-    let complaints = |log: &str| -> Vec<String> {
+    let failures = |log: &str| -> Vec<String> {
         let lines = log
             .lines()
             .filter(|line| line.contains("the status light is not working"));
         lines.map(str::to_owned).collect()
     };
-    let complained = wait_for("the failure to be logged", || {
-        Some(complaints(&pi.log())).filter(|lines| !lines.is_empty())
+    let logged = wait_for("the failure to be logged", || {
+        Some(failures(&pi.log())).filter(|lines| !lines.is_empty())
     });
     assert!(
-        complained.len() == 1 && complained[0].contains("no usable GPIO pins"),
-        "{complained:?}"
+        logged.len() == 1 && logged[0].contains("no usable GPIO pins"),
+        "{logged:?}"
     );
 
     pi.unplug();
@@ -211,17 +211,15 @@ fn light_logs_failure_once_freezes_on_kill_and_is_restored_on_exit() {
     }
 
     // The kernel still has the trigger that the killed node set.
-    kernel("[none] timer mmc0 heartbeat");
+    reset_led("[none] timer mmc0 heartbeat");
     pi.power_on();
     wait_for("the LED to blink", || (led("brightness") == "1").then_some(()));
-    wait_for("the failure to be logged again", || {
-        complaints(&pi.log()).len() > 1
-    });
+    wait_for("the failure to be logged again", || failures(&pi.log()).len() > 1);
     assert!(led("trigger").starts_with("[none]") || led("trigger").starts_with("none"));
-    pi.end();
+    pi.shut_down();
     assert!(led("trigger").starts_with("heartbeat"), "{}", led("trigger"));
     assert_eq!(led("brightness"), "0");
-    assert_eq!(complaints(&pi.log()).len(), 2, "once for each start");
+    assert_eq!(failures(&pi.log()).len(), 2, "once for each start");
 }
 
 #[test]
@@ -244,45 +242,48 @@ fn a_pi_that_waits_for_admission_identifies_itself_on_request() {
         });
         lit.count()
     };
-    let mut table = Table::set(2, tests::table::KEY);
-    table.pis[1].rewrite(|card| card.replace(tests::table::KEY, ""));
+    let mut table = Table::new(2, tests::table::KEY);
+    table.pis[1].edit_settings(|card| card.replace(tests::table::KEY, ""));
     let root = machine.path().to_str().unwrap();
-    table.pis[1].words = ["--root", root, "--light", "led:ACT"].map(str::to_owned).to_vec();
+    table.pis[1].extra_args = ["--root", root, "--light", "led:ACT"].map(str::to_owned).to_vec();
     table.pis[0].power_on();
     table.pis[0].first_visit();
     table.pis[1].power_on();
     let waiting = || table.pis[0].waiting().first().cloned();
-    let id = wait_for("it to wait", waiting)["id"].as_str().unwrap().to_owned();
-    wait_for("its light to say so", || (1..30).contains(&lit()).then_some(()));
+    let id = wait_for("the Pi to request admission", waiting)["id"]
+        .as_str()
+        .unwrap()
+        .to_owned();
+    wait_for("the waiting pattern", || (1..30).contains(&lit()).then_some(()));
 
     let (path, admin) = (format!("/api/v1/waiting/{id}/identify"), table.pis[0].admin());
     assert_eq!(table.pis[0].client().post(&path, "").status, 401);
     assert_eq!(admin.post_json(&path, &json!({"seconds": 90_000})).status, 400);
     assert_eq!(admin.post(&path, "").status, 204);
     assert_eq!(waiting().unwrap()["identifies"], true);
-    wait_for("it to show which it is", || {
+    wait_for("the identify pattern", || {
         (40..=60).contains(&lit()).then_some(())
     });
     assert_eq!(admin.post_json(&path, &json!({"seconds": 0})).status, 204);
     assert_eq!(waiting().unwrap()["identifies"], false);
-    wait_for("it to wait as before", || (1..30).contains(&lit()).then_some(()));
+    wait_for("the waiting pattern again", || {
+        (1..30).contains(&lit()).then_some(())
+    });
 
     assert_eq!(admin.post(&path, "").status, 204);
     let admit = admin.post(&format!("/api/v1/waiting/{id}/admit"), "");
     assert_eq!(admit.status, 204, "{}", admit.text());
-    wait_for("it to be lit as one that was let in", || {
-        (lit() > 75).then_some(())
-    });
-    assert_eq!(admin.post(&path, "").status, 404, "it waits no longer");
+    wait_for("the joined pattern", || (lit() > 75).then_some(()));
+    assert_eq!(admin.post(&path, "").status, 404, "the Pi is no longer waiting");
 }
 
 #[test]
 fn slow_card_warning_and_leader_selection_use_the_same_limits() {
     use cluster::nodes::autopilot::{SLOW_CARD, STALLING_CARD};
     let root = tempfile::tempdir().unwrap();
-    let told = |p50, p99| {
+    let warns = |p50, p99| {
         let readings = hardware::Readings::read(root.path(), Path::new("/nonexistent"), SystemTime::now());
-        let known = hardware::Known {
+        let known = hardware::WarningContext {
             board: &hardware::board::read(root.path()),
             system: &hardware::System::read(root.path()),
             history: &hardware::History::default(),
@@ -298,8 +299,8 @@ fn slow_card_warning_and_leader_selection_use_the_same_limits() {
             .iter()
             .any(|warning| warning.code == hardware::Code::CardSlow)
     };
-    let more = Duration::from_micros(1);
-    assert!(!told(SLOW_CARD, STALLING_CARD));
-    assert!(told(SLOW_CARD + more, STALLING_CARD));
-    assert!(told(SLOW_CARD, STALLING_CARD + more));
+    let margin = Duration::from_micros(1);
+    assert!(!warns(SLOW_CARD, STALLING_CARD));
+    assert!(warns(SLOW_CARD + margin, STALLING_CARD));
+    assert!(warns(SLOW_CARD, STALLING_CARD + margin));
 }

@@ -4,27 +4,32 @@ use std::{collections::BTreeMap, time::Instant};
 
 use serde_json::{Value, json};
 use tests::{
-    demo::{Client, Demo, PATIENCE},
-    following::Following,
+    demo::{Client, Demo, STEP_TIMEOUT},
+    following::StreamingResponse,
 };
 
 const EVENTS: &str = "/api/v1/events";
 
 /// The maximum number of concurrent event streams per bramble.
-const MOST_PAGES: usize = 128;
+const MAX_STREAMS: usize = 128;
 
 fn names(list: &Value) -> Vec<&str> {
     let list = list.as_array().unwrap().iter();
-    list.map(|each| each["name"].as_str().unwrap()).collect()
+    list.map(|item| item["name"].as_str().unwrap()).collect()
 }
 
 /// Returns the next event of this kind that satisfies `is_wanted`.
-fn wait_for(page: &Following, kind: &str, is_wanted: impl Fn(&Value) -> bool) -> Value {
-    let deadline = Instant::now() + PATIENCE;
+fn wait_for(page: &StreamingResponse, kind: &str, is_wanted: impl Fn(&Value) -> bool) -> Value {
+    let deadline = Instant::now() + STEP_TIMEOUT;
     std::iter::from_fn(|| page.event())
-        .inspect(|(_, what)| assert!(Instant::now() < deadline, "waited in vain for the {kind}: {what}"))
-        .find(|(k, what)| k == kind && is_wanted(what))
-        .unwrap_or_else(|| panic!("the stream ends before the {kind} are as wanted"))
+        .inspect(|(_, data)| {
+            assert!(
+                Instant::now() < deadline,
+                "timed out waiting for the {kind}: {data}"
+            )
+        })
+        .find(|(k, data)| k == kind && is_wanted(data))
+        .unwrap_or_else(|| panic!("the stream ended before the expected {kind} event"))
         .1
 }
 
@@ -32,7 +37,7 @@ fn wait_for(page: &Following, kind: &str, is_wanted: impl Fn(&Value) -> bool) ->
 fn a_stream_from_any_node_sends_the_full_state_and_then_every_change() {
     let demo = Demo::builder().nodes(3).start();
     let nodes = demo.node_names();
-    let pages: Vec<Following> = nodes
+    let pages: Vec<StreamingResponse> = nodes
         .iter()
         .map(|name| demo.node_client(name).follow(EVENTS))
         .collect();
@@ -41,7 +46,7 @@ fn a_stream_from_any_node_sends_the_full_state_and_then_every_change() {
         assert_eq!(page.headers["content-type"], "text/event-stream", "{name}");
         assert_eq!(page.headers["cache-control"], "no-store", "{name}");
         let first: BTreeMap<String, Value> = (0..4).map(|_| page.event().unwrap()).collect();
-        assert_eq!(first.len(), 4, "each kind comes at once: {first:?}");
+        assert_eq!(first.len(), 4, "every kind is sent immediately: {first:?}");
         assert_eq!(first["standstill"], Value::Null);
         assert_eq!(names(&first["nodes"]).len(), 3);
         assert_eq!(first["functions"], json!([]));
@@ -53,15 +58,15 @@ fn a_stream_from_any_node_sends_the_full_state_and_then_every_change() {
         let functions = wait_for(page, "functions", |functions| functions[0]["status"] == "ready");
         let env = &functions[0];
         assert_eq!((&env["name"], &env["ready"]), (&json!("env"), &json!(1)));
-        assert_eq!(env["replicas"], 1, "it is what OpenFaaS clients see, and more");
+        assert_eq!(env["replicas"], 1, "the OpenFaaS fields are included");
         assert_eq!(env["sentence"], "1 of 1 replica is ready.");
         assert_eq!(env["placements"][0]["phase"], "ready");
         assert_eq!(env["nodes"][0], env["placements"][0]["node"]);
     }
     // A single request returns the same data.
-    let asked = demo.client().get("/api/v1/functions").json();
+    let listed = demo.client().get("/api/v1/functions").json();
     assert_eq!(
-        (&asked[0]["status"], &asked[0]["ready"]),
+        (&listed[0]["status"], &listed[0]["ready"]),
         (&json!("ready"), &json!(1))
     );
 
@@ -93,31 +98,31 @@ fn events_contain_the_full_list_and_are_sent_at_most_twice_a_second() {
     demo.deploy(json!({"service": "env", "image": "bramble/env:latest"}));
     let page = demo.client().follow(EVENTS);
     wait_for(&page, "functions", |functions| functions[0]["status"] == "ready");
-    let began = Instant::now();
+    let started = Instant::now();
     for replicas in [2, 1, 3, 1, 2, 1, 3, 2] {
         demo.scale("env", replicas);
     }
     let mut seen = 0;
     loop {
-        let (kind, what) = page.event().unwrap();
+        let (kind, data) = page.event().unwrap();
         if kind != "functions" {
             continue;
         }
         seen += 1;
-        assert_eq!(names(&what), ["env"], "a whole, never a difference");
-        if what[0]["replicas"] == 2 && what[0]["ready"] == 2 {
+        assert_eq!(names(&data), ["env"], "each event contains the full list");
+        if data[0]["replicas"] == 2 && data[0]["ready"] == 2 {
             break;
         }
     }
-    let most = 2 + began.elapsed().as_millis() / 500;
-    assert!(seen <= most, "{seen} in {:?}", began.elapsed());
+    let max_events = 2 + started.elapsed().as_millis() / 500;
+    assert!(seen <= max_events, "{seen} in {:?}", started.elapsed());
 }
 
 #[test]
 fn a_stream_above_the_limit_is_rejected_until_another_one_closes() {
     let demo = Demo::builder().nodes(1).start();
     let client = demo.client();
-    let mut pages: Vec<Following> = (0..MOST_PAGES).map(|_| client.follow(EVENTS)).collect();
+    let mut pages: Vec<StreamingResponse> = (0..MAX_STREAMS).map(|_| client.follow(EVENTS)).collect();
     for page in &pages {
         assert!(page.event().is_some());
     }
@@ -129,7 +134,7 @@ fn a_stream_above_the_limit_is_rejected_until_another_one_closes() {
         refused.text()
     );
     pages.pop();
-    demo.wait("the page that was closed to make room", || {
+    demo.wait("the closed stream to free its slot", || {
         let page = client.follow(EVENTS);
         (page.status == 200).then_some(())
     });
@@ -149,15 +154,15 @@ fn a_stream_ends_with_its_session_and_when_the_bramble_stops() {
         (&session["user"], &session["role"]),
         (&json!("admin"), &json!("admin"))
     );
-    let may = session["permissions"].as_array().unwrap();
+    let permissions = session["permissions"].as_array().unwrap();
     assert!(
-        may.contains(&json!("view_nodes")) && may.contains(&json!("change_functions")),
+        permissions.contains(&json!("view_nodes")) && permissions.contains(&json!("change_functions")),
         "{session}"
     );
 
     let page = browser.follow(EVENTS);
-    let stays = demo.client().follow(EVENTS);
-    assert!(page.event().is_some() && stays.event().is_some());
+    let other_page = demo.client().follow(EVENTS);
+    assert!(page.event().is_some() && other_page.event().is_some());
     let host = demo.portal.strip_prefix("http://").unwrap();
     let signed_out = browser
         .clone()
@@ -165,14 +170,17 @@ fn a_stream_ends_with_its_session_and_when_the_bramble_stops() {
         .with("host", host)
         .post("/ui/sign-out", "");
     assert_eq!(signed_out.status, 303, "{}", signed_out.text());
-    let at = Instant::now();
+    let signed_out_at = Instant::now();
     while page.line().is_some() {
-        assert!(at.elapsed() < PATIENCE, "the stream outlives its session");
+        assert!(
+            signed_out_at.elapsed() < STEP_TIMEOUT,
+            "the stream outlives its session"
+        );
     }
     assert_eq!(browser.get("/api/v1/session").status, 401);
-    wait_for(&stays, "nodes", |_| true);
+    wait_for(&other_page, "nodes", |_| true);
 
     // An open page must not keep the nodes from stopping.
     assert_eq!(demo.end(), Some(0));
-    stays.rest();
+    other_page.rest();
 }

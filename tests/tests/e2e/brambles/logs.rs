@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use tests::demo::{Client, Demo};
 
 /// Starts a bramble with a function that writes each request's query to standard error.
-fn talker() -> Demo {
+fn start_with_logger() -> Demo {
     let demo = Demo::builder().nodes(3).start();
     demo.deploy(json!({
         "service": "talk", "image": "bramble/sh:latest", "envProcess": "sh -c 'cat /$Http_Query; echo'", "labels": {"com.openfaas.scale.min": "1"},
@@ -16,35 +16,35 @@ fn talker() -> Demo {
 }
 
 /// Makes one replica log a line that contains `word`.
-fn say(demo: &Demo, word: &str) {
+fn log_word(demo: &Demo, word: &str) {
     assert_eq!(demo.client().get(&format!("/function/talk?{word}")).status, 200);
 }
 
 /// Returns the lines that are available immediately.
 fn lines(client: &Client, query: &str) -> Vec<Value> {
-    let answer = client.get(&format!("/system/logs?name=talk&{query}"));
-    assert_eq!(answer.status, 200, "{query}: {}", answer.text());
-    assert_eq!(answer.header("content-type"), "application/x-ndjson");
-    let text = answer.text();
+    let response = client.get(&format!("/system/logs?name=talk&{query}"));
+    assert_eq!(response.status, 200, "{query}: {}", response.text());
+    assert_eq!(response.header("content-type"), "application/x-ndjson");
+    let text = response.text();
     text.lines()
         .map(|line| serde_json::from_str(line).unwrap())
         .collect()
 }
 
-fn said(lines: &[Value], word: &str) -> usize {
+fn count_logged(lines: &[Value], word: &str) -> usize {
     // Match the error from `cat`, because the watchdog also logs the query.
-    let complaint = format!("cat: /{word}");
-    let says = |line: &&Value| line["text"].as_str().unwrap().contains(&complaint);
-    lines.iter().filter(says).count()
+    let error = format!("cat: /{word}");
+    let has_error = |line: &&Value| line["text"].as_str().unwrap().contains(&error);
+    lines.iter().filter(has_error).count()
 }
 
 #[test]
 fn every_log_line_has_its_time_and_its_replica() {
-    let demo = talker();
+    let demo = start_with_logger();
     demo.scale("talk", 3);
     let function = demo.wait_for_ready("talk", 3);
     for number in 0..40 {
-        say(&demo, &format!("word-{number}."));
+        log_word(&demo, &format!("word-{number}."));
     }
     let replicas: BTreeSet<String> = function["placements"]
         .as_array()
@@ -61,10 +61,10 @@ fn every_log_line_has_its_time_and_its_replica() {
         let client = demo.node_client(&name);
         let lines = demo.wait("all lines", || {
             let lines = lines(&client, "follow=false&namespace=openfaas-fn");
-            (said(&lines, "word-") == 40).then_some(lines)
+            (count_logged(&lines, "word-") == 40).then_some(lines)
         });
         for number in 0..40 {
-            assert_eq!(said(&lines, &format!("word-{number}.")), 1, "at {name}");
+            assert_eq!(count_logged(&lines, &format!("word-{number}.")), 1, "at {name}");
         }
         let instances: BTreeSet<String> = lines
             .iter()
@@ -74,7 +74,7 @@ fn every_log_line_has_its_time_and_its_replica() {
         let time = |line: &Value| Timestamp::from_rfc3339(line["timestamp"].as_str().unwrap());
         assert!(
             lines.is_sorted_by_key(time),
-            "as they were written, whichever replica it was"
+            "lines are sorted by time across replicas"
         );
         for line in &lines {
             assert_eq!(
@@ -87,21 +87,30 @@ fn every_log_line_has_its_time_and_its_replica() {
     }
 
     let client = demo.client();
-    let one = replicas.first().unwrap();
-    let its = lines(&client, &format!("instance={one}"));
-    assert!(!its.is_empty() && its.iter().all(|line| line["instance"] == one.as_str()));
-    let last = lines(&client, &format!("instance={one}&tail=2"));
-    assert_eq!(last, its[its.len() - 2..], "the last ones, in order");
-    assert_eq!(lines(&client, "tail=1").len(), 3, "one of each replica");
+    let replica = replicas.first().unwrap();
+    let replica_lines = lines(&client, &format!("instance={replica}"));
+    assert!(
+        !replica_lines.is_empty()
+            && replica_lines
+                .iter()
+                .all(|line| line["instance"] == replica.as_str())
+    );
+    let last = lines(&client, &format!("instance={replica}&tail=2"));
     assert_eq!(
-        said(&lines(&client, "tail=-1"), "word-"),
+        last,
+        replica_lines[replica_lines.len() - 2..],
+        "the last ones, in order"
+    );
+    assert_eq!(lines(&client, "tail=1").len(), 3, "one line per replica");
+    assert_eq!(
+        count_logged(&lines(&client, "tail=-1"), "word-"),
         40,
         "the default that clients send"
     );
     assert_eq!(lines(&client, "history=false"), [] as [Value; 0]);
     assert_eq!(lines(&client, "since=2100-01-01T00:00:00Z"), [] as [Value; 0]);
     assert_eq!(
-        said(&lines(&client, "since=2000-01-01T00:00:00%2B02:00"), "word-"),
+        count_logged(&lines(&client, "since=2000-01-01T00:00:00%2B02:00"), "word-"),
         40
     );
     assert_eq!(
@@ -113,7 +122,7 @@ fn every_log_line_has_its_time_and_its_replica() {
 
 #[test]
 fn invalid_log_requests_are_rejected_with_the_reason() {
-    let demo = talker();
+    let demo = start_with_logger();
     let anonymous = Client::new(&demo.portal).get("/system/logs?name=talk");
     assert_eq!(
         (anonymous.status.as_u16(), anonymous.text().as_str()),
@@ -128,31 +137,31 @@ fn invalid_log_requests_are_rejected_with_the_reason() {
         ("name=talk&since=yesterday", 400, "RFC 3339"),
         ("name=talk&instance=talk-abc", 400, "r12"),
     ] {
-        let answer = demo.client().get(&format!("/system/logs?{query}"));
-        assert_eq!(answer.status, status, "{query}: {}", answer.text());
-        assert!(answer.text().contains(word), "{query}: {}", answer.text());
+        let response = demo.client().get(&format!("/system/logs?{query}"));
+        assert_eq!(response.status, status, "{query}: {}", response.text());
+        assert!(response.text().contains(word), "{query}: {}", response.text());
     }
 }
 
 #[test]
 fn following_a_log_includes_replicas_that_start_later() {
-    let demo = talker();
-    say(&demo, "before");
-    let elsewhere = demo
+    let demo = start_with_logger();
+    log_word(&demo, "before");
+    let follower = demo
         .node_names()
         .into_iter()
         .find(|name| *name != demo.leader())
         .unwrap();
-    let client = demo.node_client(&elsewhere);
+    let client = demo.node_client(&follower);
     let following = client.follow("/system/logs?name=talk&follow=true");
     assert!(
         following.find(|line| line.contains("GET /?before")).is_some(),
-        "what was, comes first"
+        "the history is sent first"
     );
-    let from_now_on = client.follow("/system/logs?name=talk&follow=true&history=false");
-    assert!(from_now_on.is_silent_for(Duration::from_secs(1)));
-    say(&demo, "while-you-read");
-    let first = from_now_on.find(|_| true).unwrap();
+    let without_history = client.follow("/system/logs?name=talk&follow=true&history=false");
+    assert!(without_history.is_silent_for(Duration::from_secs(1)));
+    log_word(&demo, "while-you-read");
+    let first = without_history.find(|_| true).unwrap();
     assert!(first.contains("while-you-read"), "{first}");
     assert!(
         following
@@ -161,14 +170,14 @@ fn following_a_log_includes_replicas_that_start_later() {
     );
     assert!(
         following.is_silent_for(Duration::from_secs(2)),
-        "nothing is said twice"
+        "no line is repeated"
     );
 
     demo.scale("talk", 3);
     demo.wait_for_ready("talk", 3);
     let mut instances = BTreeSet::new();
     demo.wait("a line of every replica", || {
-        say(&demo, "spread.");
+        log_word(&demo, "spread.");
         let line = following.find(|line| line.contains("cat: /spread"))?;
         let line: Value = serde_json::from_str(&line).unwrap();
         instances.insert(line["instance"].as_str().unwrap().to_owned());
@@ -182,35 +191,35 @@ fn following_a_log_includes_replicas_that_start_later() {
 
 #[test]
 fn following_a_log_resumes_when_a_node_returns() {
-    let demo = talker();
+    let demo = start_with_logger();
     demo.wait_for_ready("talk", 1);
     let busy = demo.function("talk")["placements"][0]["node"].clone();
     let is_free = |name: &String| *name != demo.leader() && busy != json!(name);
-    let away = demo.node_names().into_iter().find(is_free).unwrap();
-    demo.plug("unplug", &away);
-    let is = |phase: &str| {
-        demo.wait(&format!("it to be {phase}"), || {
+    let unplugged = demo.node_names().into_iter().find(is_free).unwrap();
+    demo.plug("unplug", &unplugged);
+    let wait_for_phase = |phase: &str| {
+        demo.wait(&format!("the node to be {phase}"), || {
             let nodes = demo.nodes();
-            let node = nodes.iter().find(|node| node["name"] == *away)?;
+            let node = nodes.iter().find(|node| node["name"] == *unplugged)?;
             (node["phase"] == phase).then_some(())
         });
     };
-    is("down");
-    say(&demo, "before");
+    wait_for_phase("down");
+    log_word(&demo, "before");
     let following = demo.client().follow("/system/logs?name=talk&follow=true");
     assert!(following.find(|line| line.contains("before")).is_some());
 
-    demo.plug("plug", &away);
-    is("up");
+    demo.plug("plug", &unplugged);
+    wait_for_phase("up");
     demo.scale("talk", 6);
     let function = demo.wait_for_ready("talk", 6);
     let placements = function["placements"].as_array().unwrap();
     assert!(
-        placements.iter().any(|placement| placement["node"] == *away),
+        placements.iter().any(|placement| placement["node"] == *unplugged),
         "{placements:?}"
     );
     for number in 0..60 {
-        say(&demo, &format!("spread-{number}."));
+        log_word(&demo, &format!("spread-{number}."));
     }
     let mut instances = BTreeSet::new();
     for _ in 0..60 {
@@ -223,28 +232,28 @@ fn following_a_log_resumes_when_a_node_returns() {
 
 #[test]
 fn signing_out_ends_a_followed_log() {
-    let demo = talker();
-    say(&demo, "before");
+    let demo = start_with_logger();
+    log_word(&demo, "before");
     let client = Client::new(&demo.portal).with_session("admin", &demo.password);
     let following = client.follow("/system/logs?name=talk&follow=true");
     assert!(following.find(|line| line.contains("before")).is_some());
-    let out = client.post("/ui/sign-out", "");
-    assert!(out.status.is_redirection(), "{}", out.text());
+    let response = client.post("/ui/sign-out", "");
+    assert!(response.status.is_redirection(), "{}", response.text());
     following.rest();
 }
 
 #[test]
 fn disconnected_readers_do_not_leak_file_descriptors() {
-    let demo = talker();
-    say(&demo, "before");
+    let demo = start_with_logger();
+    log_word(&demo, "before");
     let open_files = |demo: &Demo| -> usize {
         let nodes = demo.node_names();
-        let of = |name: &String| {
+        let count_files = |name: &String| {
             std::fs::read_dir(format!("/proc/{}/fd", demo.pid(name)))
                 .unwrap()
                 .count()
         };
-        nodes.iter().map(of).sum()
+        nodes.iter().map(count_files).sum()
     };
     let client = demo.client();
     let open_and_close_readers = || {

@@ -17,7 +17,7 @@ const FIXED_BY_OPENFAAS: [&str; 3] = [
 ];
 
 /// Returns the names of the metrics that fail `promtool check metrics`.
-fn complaints(metrics: &str) -> BTreeSet<String> {
+fn rejected_names(metrics: &str) -> BTreeSet<String> {
     let mut promtool = Command::new("promtool")
         .args(["check", "metrics"])
         .stdin(Stdio::piped())
@@ -27,15 +27,15 @@ fn complaints(metrics: &str) -> BTreeSet<String> {
     let mut input = promtool.stdin.take().unwrap();
     input.write_all(metrics.as_bytes()).unwrap();
     drop(input);
-    let said = promtool.wait_with_output().unwrap().stderr;
-    let said = String::from_utf8(said).unwrap();
-    let names = said.lines().filter_map(|line| line.split(' ').next());
+    let stderr = promtool.wait_with_output().unwrap().stderr;
+    let stderr = String::from_utf8(stderr).unwrap();
+    let names = stderr.lines().filter_map(|line| line.split(' ').next());
     names.map(str::to_owned).collect()
 }
 
 #[test]
 fn metrics_pass_promtool_and_include_all_that_the_dashboard_uses() {
-    let mut nodes = Nodes::set(1, KEY);
+    let mut nodes = Nodes::new(1, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
     nodes.wait_for_up(0, 1);
@@ -45,37 +45,39 @@ fn metrics_pass_promtool_and_include_all_that_the_dashboard_uses() {
         "/system/functions",
         &json!({"service": "env", "image": "bramble/env:latest", "labels": {"com.openfaas.scale.min": "1"}}),
     );
-    nodes.wait("the function to answer", |nodes| {
+    nodes.wait("the function to respond", |nodes| {
         nodes.invoke(0, "env").then_some(())
     });
-    let none = json!({"serviceName": "env", "replicas": 0});
-    nodes.change(0, "POST", "/system/scale-function/env", &none);
-    nodes.wait("its end", |nodes| (nodes.replicas(0) == 0).then_some(()));
-    assert!(nodes.invoke(0, "env"), "that wakes it");
+    let scale_to_zero = json!({"serviceName": "env", "replicas": 0});
+    nodes.change(0, "POST", "/system/scale-function/env", &scale_to_zero);
+    nodes.wait("the replica to stop", |nodes| {
+        (nodes.replicas(0) == 0).then_some(())
+    });
+    assert!(nodes.invoke(0, "env"), "a call wakes the function");
 
     let prometheus = nodes.prometheus(0);
-    let health = nodes.answer(&prometheus, "GET", "/healthz", &json!(null));
+    let health = nodes.request_as(&prometheus, "GET", "/healthz", &json!(null));
     assert_eq!(health.text(), "OK");
     let metrics = nodes.metrics(0);
     let woken = r#"bramble_scaling_decisions_total{function_name="env.openfaas-fn",decision="wake"} 1"#;
     assert!(metrics.lines().any(|line| line == woken), "{metrics}");
     let fixed: BTreeSet<_> = FIXED_BY_OPENFAAS.map(str::to_owned).into();
-    assert_eq!(complaints(&metrics), fixed);
+    assert_eq!(rejected_names(&metrics), fixed);
 
-    let written = metrics.lines().filter_map(|line| line.strip_prefix("# TYPE "));
-    let written: BTreeSet<_> = written.filter_map(|line| line.split(' ').next()).collect();
+    let exported = metrics.lines().filter_map(|line| line.strip_prefix("# TYPE "));
+    let exported: BTreeSet<_> = exported.filter_map(|line| line.split(' ').next()).collect();
     for query in dashboard::queries() {
         let words = query.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
         let is_name = |word: &&str| {
             ["bramble_", "gateway_", "queue_"]
                 .iter()
-                .any(|own| word.starts_with(own))
+                .any(|prefix| word.starts_with(prefix))
         };
         let names: Vec<_> = words.filter(is_name).collect();
         assert!(!names.is_empty(), "{query}");
         for name in names {
             let name = name.strip_suffix("_bucket").unwrap_or(name);
-            assert!(written.contains(name), "no node exports {name}");
+            assert!(exported.contains(name), "no node exports {name}");
         }
     }
 }

@@ -6,9 +6,9 @@ mod helpers;
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use serde_json::{Value, json};
-use tests::demo::{Client, Demo, PATIENCE};
+use tests::demo::{Client, Demo, STEP_TIMEOUT};
 
-use broker::{Broker, grow_old};
+use broker::{Broker, start_mqtt3_proxy};
 
 fn trigger(client: &Client, function: &str) -> Value {
     let path = format!("/api/v1/functions/openfaas-fn/{function}");
@@ -17,11 +17,11 @@ fn trigger(client: &Client, function: &str) -> Value {
 
 fn set_secret(client: &Client, method: &str, name: &str, value: &str) {
     let secret = json!({"name": name, "value": value}).to_string();
-    let answer = client.send(method, "/system/secrets", secret);
-    assert_eq!(answer.status, 202, "{}", answer.text());
+    let response = client.send(method, "/system/secrets", secret);
+    assert_eq!(response.status, 202, "{}", response.text());
 }
 
-fn runs(client: &Client, function: &str) -> Option<f64> {
+fn invocation_count(client: &Client, function: &str) -> Option<f64> {
     let status = client.get(&format!("/system/function/{function}")).json();
     status["invocationCount"].as_f64()
 }
@@ -31,19 +31,19 @@ fn function_runs_for_each_message_on_its_topics() {
     let (demo, broker) = (Demo::builder().nodes(1).start(), Broker::start(&[]));
     let client = demo.client();
     // The file does not exist, so `cat` logs an error that contains the header values.
-    let says = "sh -c 'cat /$Http_X_Topic/$Http_X_Mqtt_Unit/$Http_Content_Type; echo'";
+    let command = "sh -c 'cat /$Http_X_Topic/$Http_X_Mqtt_Unit/$Http_Content_Type; echo'";
     demo.deploy(json!({
-        "service": "water", "image": "bramble/sh:latest", "envProcess": says,
+        "service": "water", "image": "bramble/sh:latest", "envProcess": command,
         "annotations": {"topic": "garden/+/moist, other"},
     }));
     demo.deploy(
         json!({"service": "log", "image": "bramble/env:latest", "annotations": {"topic": "garden/#"}}),
     );
     let water = trigger(&client, "water");
-    let by = water["by"].as_str().unwrap();
+    let description = water["by"].as_str().unwrap();
     assert!(
-        by.starts_with("the topics garden/+/moist, other (through a connector"),
-        "{by}"
+        description.starts_with("the topics garden/+/moist, other (through a connector"),
+        "{description}"
     );
     assert!(water["problem"].is_null(), "{water}");
     assert!(water["notice"].as_str().unwrap().contains("no MQTT broker"));
@@ -57,8 +57,8 @@ fn function_runs_for_each_message_on_its_topics() {
     demo.wait("the subscription", || {
         trigger(&client, "water")["problem"].is_null().then_some(())
     });
-    let told = client.get("/api/v1/mqtt");
-    assert!(told.json()["is_connected"] == true && !told.text().contains("s3cret"));
+    let status = client.get("/api/v1/mqtt");
+    assert!(status.json()["is_connected"] == true && !status.text().contains("s3cret"));
     broker.publish("garden/3/dry", "for the log", &[]);
     let unit = ["-D", "publish", "user-property", "unit", "percent"];
     let kind = ["-D", "publish", "content-type", "text/plain"];
@@ -66,11 +66,17 @@ fn function_runs_for_each_message_on_its_topics() {
     broker.publish("other", "", &[]);
     demo.wait("all runs", || {
         let is_done = client.get("/api/v1/calls").json() == json!([]);
-        let counts = (runs(&client, "water"), runs(&client, "log"));
+        let counts = (
+            invocation_count(&client, "water"),
+            invocation_count(&client, "log"),
+        );
         (is_done && counts >= (Some(2.0), Some(2.0))).then_some(())
     });
     assert_eq!(
-        (runs(&client, "water"), runs(&client, "log")),
+        (
+            invocation_count(&client, "water"),
+            invocation_count(&client, "log")
+        ),
         (Some(2.0), Some(2.0)),
         "once for each message, although the topics overlap"
     );
@@ -93,13 +99,13 @@ fn brokers_with_tls_and_with_mqtt_3_are_supported() {
     let key = KeyPair::generate().unwrap();
     let mut params = CertificateParams::new(["broker.garden".to_owned()]).unwrap();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    let own = params.self_signed(&key).unwrap().pem();
+    let self_signed = params.self_signed(&key).unwrap().pem();
     let authority = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
     let signed_key = KeyPair::generate().unwrap();
     let signed = CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
     let signed = signed.signed_by(&signed_key, &authority).unwrap().pem();
     let broker = Broker::start(&[
-        (own.clone(), key.serialize_pem()),
+        (self_signed.clone(), key.serialize_pem()),
         (signed, signed_key.serialize_pem()),
     ]);
 
@@ -109,30 +115,30 @@ fn brokers_with_tls_and_with_mqtt_3_are_supported() {
     let problem = || trigger(&client, "bell")["problem"].clone();
     let is_refused = || {
         let problem = problem();
-        let names_the_cure = problem.as_str()?.contains("the secret mqtt-broker-ca");
-        names_the_cure.then_some(())
+        let mentions_fix = problem.as_str()?.contains("the secret mqtt-broker-ca");
+        mentions_fix.then_some(())
     };
-    let rings = |times: f64| {
+    let ring = |times: f64| {
         demo.wait("the connection", || problem().is_null().then_some(()));
         broker.publish("door", "open", &[]);
         demo.wait("the bell", || {
-            (runs(&client, "bell") == Some(times)).then_some(())
+            (invocation_count(&client, "bell") == Some(times)).then_some(())
         });
     };
-    let at = |scheme: &str, port: u16| format!("{scheme}://garden:s3cret@127.0.0.1:{port}");
+    let url = |scheme: &str, port: u16| format!("{scheme}://garden:s3cret@127.0.0.1:{port}");
 
     set_secret(&client, "POST", "mqtt-broker-ca", &authority.pem());
-    set_secret(&client, "POST", "mqtt-broker", &at("mqtts", broker.ports[1]));
+    set_secret(&client, "POST", "mqtt-broker", &url("mqtts", broker.ports[1]));
     demo.wait("an untrusted certificate", is_refused);
-    set_secret(&client, "PUT", "mqtt-broker-ca", &own);
-    rings(1.0);
+    set_secret(&client, "PUT", "mqtt-broker-ca", &self_signed);
+    ring(1.0);
     set_secret(&client, "PUT", "mqtt-broker-ca", &authority.pem());
-    demo.wait("a certificate that is not known any more", is_refused);
-    set_secret(&client, "PUT", "mqtt-broker", &at("mqtts", broker.ports[2]));
-    rings(2.0);
+    demo.wait("the certificate to be untrusted again", is_refused);
+    set_secret(&client, "PUT", "mqtt-broker", &url("mqtts", broker.ports[2]));
+    ring(2.0);
 
-    let (old, connected) = grow_old(broker.ports[0]);
-    set_secret(&client, "PUT", "mqtt-broker", &at("mqtt", old));
-    connected.recv_timeout(PATIENCE).unwrap();
-    rings(3.0);
+    let (proxy_port, connected) = start_mqtt3_proxy(broker.ports[0]);
+    set_secret(&client, "PUT", "mqtt-broker", &url("mqtt", proxy_port));
+    connected.recv_timeout(STEP_TIMEOUT).unwrap();
+    ring(3.0);
 }

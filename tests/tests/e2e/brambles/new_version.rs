@@ -13,25 +13,25 @@ const UPDATES: &str = "/api/v1/updates";
 
 /// Starts a single-node bramble that trusts the test's update key.
 fn one_pi() -> Table {
-    let mut table = Table::set(1, KEY);
+    let mut table = Table::new(1, KEY);
     let pi = &mut table.pis[0];
     let key = pi.folder.join("update.pub");
     fs::write(&key, PUBLIC_KEY).unwrap();
-    pi.words = vec!["--update-key".to_owned(), key.display().to_string()];
+    pi.extra_args = vec!["--update-key".to_owned(), key.display().to_string()];
     pi.power_on();
     pi.first_visit();
-    wait_for("it to lead", || pi.nodes().first().cloned());
+    wait_for("the node to become leader", || pi.nodes().first().cloned());
     table
 }
 
-fn bring(pi: &Pi, file: &[u8]) -> (u16, String) {
-    let answer = pi.admin().post(UPDATES, file.to_vec());
-    (answer.status.as_u16(), answer.text())
+fn upload(pi: &Pi, file: &[u8]) -> (u16, String) {
+    let response = pi.admin().post(UPDATES, file.to_vec());
+    (response.status.as_u16(), response.text())
 }
 
 /// Counts the occurrences of `text` in the Pi's log.
-fn logged(pi: &Pi, words: &str) -> usize {
-    pi.log().matches(words).count()
+fn count_logged(pi: &Pi, text: &str) -> usize {
+    pi.log().matches(text).count()
 }
 
 #[test]
@@ -40,22 +40,29 @@ fn new_version_survives_a_power_cut_and_passes_its_trial() {
     let pi = &mut table.pis[0];
     let script = format!("#!/bin/sh\nexec '{}' \"$@\"\n", program().display());
     let file = UpdateFile::new("99.0.0", &script).pack();
-    let (status, words) = bring(pi, &file[..file.len() * 4 / 5]);
+    let (status, message) = upload(pi, &file[..file.len() * 4 / 5]);
     assert_eq!(status, 400);
-    assert!(words.contains("copy or download it again"), "{words}");
-    assert_eq!(bring(pi, &file).0, 202);
-    let starts = "version=99.0.0";
-    wait_for("it to take over", || (logged(pi, starts) == 1).then_some(()));
+    assert!(message.contains("copy or download it again"), "{message}");
+    assert_eq!(upload(pi, &file).0, 202);
+    let start_line = "version=99.0.0";
+    wait_for("the new version to start", || {
+        (count_logged(pi, start_line) == 1).then_some(())
+    });
     // Cut the power during the trial period.
     pi.unplug();
     pi.power_on();
-    let runs = |pi: &Pi| pi.nodes().first().is_some_and(|node| node["version"] == "99.0.0");
-    wait_for("it to prove itself", || runs(pi).then_some(()));
-    pi.end();
+    let is_updated = |pi: &Pi| pi.nodes().first().is_some_and(|node| node["version"] == "99.0.0");
+    wait_for("the trial period to end", || is_updated(pi).then_some(()));
+    pi.shut_down();
     pi.power_on();
-    wait_for("it to start at once", || runs(pi).then_some(()));
+    wait_for("the new version to start without a trial", || {
+        is_updated(pi).then_some(())
+    });
     assert_eq!(
-        (logged(pi, starts), logged(pi, "passed its trial period")),
+        (
+            count_logged(pi, start_line),
+            count_logged(pi, "passed its trial period")
+        ),
         (3, 1)
     );
 }
@@ -65,20 +72,20 @@ fn crashing_version_is_rolled_back_after_three_starts() {
     let mut table = one_pi();
     let pi = &mut table.pis[0];
     let script = "#!/bin/sh\n[ \"$1\" = --version ] && exit\necho 'cannot go on' >&2\nexit 1\n";
-    assert_eq!(bring(pi, &UpdateFile::new("99.0.0", script).pack()).0, 202);
+    assert_eq!(upload(pi, &UpdateFile::new("99.0.0", script).pack()).0, 202);
     for start in 1..=3 {
-        wait_for("it to end", || {
-            (logged(pi, "cannot go on") == start).then_some(())
+        wait_for("the new version to exit", || {
+            (count_logged(pi, "cannot go on") == start).then_some(())
         });
         // Restart the node, as systemd would.
         pi.unplug();
         pi.power_on();
     }
-    let told = wait_for("the version before to say why", || {
-        let told = pi.admin().try_send("GET", UPDATES, "")?.json();
-        (told["phase"] == "stopped").then_some(told)
+    let status = wait_for("the previous version to report the rollback", || {
+        let status = pi.admin().try_send("GET", UPDATES, "")?.json();
+        (status["phase"] == "stopped").then_some(status)
     });
-    let has = |words: &str| told["sentences"].to_string().contains(words);
-    assert!(has("rolled back to") && has("exited 3 times"), "{told}");
-    assert_ne!(told["nodes"][0]["version"], Value::from("99.0.0"));
+    let has = |text: &str| status["sentences"].to_string().contains(text);
+    assert!(has("rolled back to") && has("exited 3 times"), "{status}");
+    assert_ne!(status["nodes"][0]["version"], Value::from("99.0.0"));
 }

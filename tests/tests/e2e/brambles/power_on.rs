@@ -11,7 +11,7 @@ use tests::{
 
 #[test]
 fn identical_cards_form_one_bramble_and_first_visit_needs_the_code() {
-    let mut table = Table::set(4, &format!("bramble = \"garden\"\n{KEY}"));
+    let mut table = Table::new(4, &format!("bramble = \"garden\"\n{KEY}"));
     table.power_on();
     let [first, .., last] = &table.pis[..] else {
         unreachable!()
@@ -20,8 +20,12 @@ fn identical_cards_form_one_bramble_and_first_visit_needs_the_code() {
     // Every Pi shows the same code, which is required to set the password.
     let code = first.code();
     assert!(table.pis.iter().all(|pi| pi.code() == code));
-    wait_for("it to be on every screen", || {
-        table.pis.iter().all(|pi| pi.sign().contains(&code)).then_some(())
+    wait_for("the code to appear on every screen", || {
+        table
+            .pis
+            .iter()
+            .all(|pi| pi.screen().contains(&code))
+            .then_some(())
     });
     let visit = |code: &str, password: &str| {
         let visit = json!({"code": code, "password": password});
@@ -40,9 +44,13 @@ fn identical_cards_form_one_bramble_and_first_visit_needs_the_code() {
         visit(&code.to_uppercase().replace('-', " "), PASSWORD).status,
         204
     );
-    assert_eq!(visit(&code, "another one").status, 409, "once");
-    wait_for("it to go from every screen", || {
-        table.pis.iter().all(|pi| pi.sign().is_empty()).then_some(())
+    assert_eq!(
+        visit(&code, "another one").status,
+        409,
+        "the code works only once"
+    );
+    wait_for("the code to disappear from every screen", || {
+        table.pis.iter().all(|pi| pi.screen().is_empty()).then_some(())
     });
 
     let nodes = wait_for("all four to be up", || {
@@ -51,7 +59,7 @@ fn identical_cards_form_one_bramble_and_first_visit_needs_the_code() {
     });
     assert_eq!(nodes.iter().filter(|node| node["leader"] == true).count(), 1);
     let names: BTreeSet<_> = nodes.iter().map(|node| node["name"].to_string()).collect();
-    assert_eq!(names.len(), 4, "each has a name of its own: {names:?}");
+    assert_eq!(names.len(), 4, "names are unique: {names:?}");
     wait_for("three controllers", || {
         let controllers = first
             .nodes()
@@ -68,13 +76,13 @@ fn identical_cards_form_one_bramble_and_first_visit_needs_the_code() {
 #[test]
 fn a_password_hash_on_the_cards_replaces_the_first_visit_code() {
     let hash = password::hash(PASSWORD).unwrap();
-    let mut table = Table::set(2, &format!("{KEY}admin_password_hash = \"{hash}\"\n"));
+    let mut table = Table::new(2, &format!("{KEY}admin_password_hash = \"{hash}\"\n"));
     table.power_on();
-    wait_for("both to be one bramble that the admin may enter", || {
+    wait_for("the admin to see both nodes", || {
         table.pis.iter().all(|pi| pi.nodes().len() == 2).then_some(())
     });
     for pi in &table.pis {
-        assert_eq!(pi.sign(), "", "its screen has no message to show");
+        assert_eq!(pi.screen(), "", "its screen has no message to show");
         let log = pi.log();
         assert!(!log.contains("with the code") && !log.contains("argon2"), "{log}");
     }
@@ -82,40 +90,40 @@ fn a_password_hash_on_the_cards_replaces_the_first_visit_code() {
 
 #[test]
 fn systemd_is_notified_of_readiness_and_then_receives_watchdog_messages() {
-    let mut table = Table::set(1, KEY);
+    let mut table = Table::new(1, KEY);
     let pi = &mut table.pis[0];
-    let place = pi.folder.join("notify");
-    let systemd = UnixDatagram::bind(&place).unwrap();
+    let socket_path = pi.folder.join("notify");
+    let systemd = UnixDatagram::bind(&socket_path).unwrap();
     systemd.set_read_timeout(Some(wait::LIMIT)).unwrap();
     pi.environment = vec![
-        ("NOTIFY_SOCKET".to_owned(), place.display().to_string()),
+        ("NOTIFY_SOCKET".to_owned(), socket_path.display().to_string()),
         ("WATCHDOG_USEC".to_owned(), "4000000".to_owned()),
     ];
     pi.power_on();
-    let hears = || {
-        let mut said = [0; 64];
-        let length = systemd.recv(&mut said).unwrap();
-        String::from_utf8(said[..length].to_vec()).unwrap()
+    let receive = || {
+        let mut buffer = [0; 64];
+        let length = systemd.recv(&mut buffer).unwrap();
+        String::from_utf8(buffer[..length].to_vec()).unwrap()
     };
-    assert_eq!(hears(), "READY=1\n");
+    assert_eq!(receive(), "READY=1\n");
     assert!(
         pi.client().try_send("GET", "/", "").is_some(),
-        "it answers, whatever it says"
+        "the node responds once it is ready"
     );
     // Watchdog messages are sent in every state: while searching for other nodes, as a member, and without a leader.
-    let beats = (0..5).filter(|_| hears() == "WATCHDOG=1\n").count();
+    let beats = (0..5).filter(|_| receive() == "WATCHDOG=1\n").count();
     assert!(beats >= 3, "{beats}");
 }
 
 #[test]
 fn guessing_the_first_visit_code_at_any_node_locks_out_only_that_client() {
-    let mut table = Table::set(2, KEY);
+    let mut table = Table::new(2, KEY);
     table.power_on();
     let code = table.pis[0].code();
     table.pis[1].code();
     let (first, second) = (table.pis[0].portal(), table.pis[1].portal());
-    let visit = |at: &str, from: u8, code: &str| {
-        let client = Client::new(at).from_address([127, 0, 0, from].into());
+    let visit = |portal: &str, from: u8, code: &str| {
+        let client = Client::new(portal).from_address([127, 0, 0, from].into());
         let visit = json!({"code": code, "password": PASSWORD});
         client.post_json("/api/v1/first-visit", &visit).status.as_u16()
     };
@@ -123,8 +131,8 @@ fn guessing_the_first_visit_code_at_any_node_locks_out_only_that_client() {
         assert_eq!(visit(&first, 2, "k7q2-m9fd"), 403);
     }
     // The lockout applies at every node, because nodes forward the client's address.
-    for at in [&first, &second] {
-        assert_eq!(visit(at, 2, &code), 429, "also with the right one");
+    for portal in [&first, &second] {
+        assert_eq!(visit(portal, 2, &code), 429, "even with the correct code");
     }
     assert_eq!(visit(&second, 3, "k7q2-m9fd"), 403, "another client may try");
     assert_eq!(visit(&first, 3, &code), 204);
@@ -132,14 +140,14 @@ fn guessing_the_first_visit_code_at_any_node_locks_out_only_that_client() {
 
 /// Starts a bramble of four Pis, three of which run controllers.
 fn four_with_three_controllers() -> Table {
-    let mut table = Table::set(4, KEY);
+    let mut table = Table::new(4, KEY);
     table.power_on();
     table.pis[0].first_visit();
     wait_for("four nodes, three of which vote", || {
         let nodes = table.pis[0].nodes();
-        let vote = nodes.iter().filter(|node| node["votes"] == true).count();
+        let voters = nodes.iter().filter(|node| node["votes"] == true).count();
         let up = nodes.iter().filter(|node| node["phase"] == "up").count();
-        ((vote, up) == (3, 4)).then_some(())
+        ((voters, up) == (3, 4)).then_some(())
     });
     table
 }
@@ -150,9 +158,13 @@ fn pi_with(table: &Table, field: &str, value: bool) -> usize {
     let node = nodes
         .iter()
         .find(|node| node[field] == value)
-        .expect("there is one");
-    let is_it = |pi: &Pi| node["address"] == pi.node_port.to_string();
-    table.pis.iter().position(is_it).expect("all are on the table")
+        .expect("a matching node");
+    let has_address = |pi: &Pi| node["address"] == pi.node_port.to_string();
+    table
+        .pis
+        .iter()
+        .position(has_address)
+        .expect("every node has a Pi")
 }
 
 #[test]
@@ -160,52 +172,52 @@ fn changes_and_calls_survive_the_loss_of_the_leader() {
     let mut table = four_with_three_controllers();
     let deployment =
         json!({"service": "env", "image": "bramble/env:latest", "labels": {"com.openfaas.scale.min": "3"}});
-    let answer = table.pis[0].admin().post_json("/system/functions", &deployment);
-    assert_eq!(answer.status, 202, "{}", answer.text());
-    wait_for("a replica on each", || {
+    let response = table.pis[0].admin().post_json("/system/functions", &deployment);
+    assert_eq!(response.status, 202, "{}", response.text());
+    wait_for("three replicas", || {
         let function = table.pis[0].admin().get("/system/function/env").json();
         (function["availableReplicas"] == 3).then_some(())
     });
-    let (leader, simple) = (
+    let (leader, worker) = (
         pi_with(&table, "leader", true),
         pi_with(&table, "controller", false),
     );
-    let old = table.pis[simple].admin();
-    let old = old
+    let legacy_client = table.pis[worker].admin();
+    let legacy_client = legacy_client
         .with("Keep-Alive", "300")
         .with("TE", "gzip")
         .with("Proxy-Connection", "keep-alive");
     assert_eq!(
-        old.get("/system/info").status,
+        legacy_client.get("/system/info").status,
         200,
-        "what old clients say reaches the leader"
+        "requests with hop-by-hop headers reach the leader"
     );
     let page = table.pis[leader].admin_in_portal();
     table.pis[leader].unplug();
-    let began = Instant::now();
+    let started = Instant::now();
     // This node has no copy of the replicated state, and has only been in contact with the dead leader.
-    let other = &table.pis[simple];
+    let other = &table.pis[worker];
     let (mut failed, mut refused) = (0, 0);
-    wait_for("a change to be taken again", || {
+    wait_for("a change to be accepted again", || {
         let invoked = other.client().try_send("GET", "/function/env", "");
-        failed += usize::from(invoked.is_none_or(|answer| answer.status != 200));
+        failed += usize::from(invoked.is_none_or(|response| response.status != 200));
         let change = json!({"serviceName": "env", "replicas": 2}).to_string();
-        let answer = other
+        let response = other
             .admin()
             .try_send("POST", "/system/scale-function/env", change)?;
-        refused += usize::from(answer.status != 202);
-        (answer.status == 202).then_some(())
+        refused += usize::from(response.status != 202);
+        (response.status == 202).then_some(())
     });
     println!(
-        "changes are taken again {:?} after the leader lost its power",
-        began.elapsed()
+        "changes are accepted again {:?} after the leader lost its power",
+        started.elapsed()
     );
     // A change waits for a leader for more than a second before it is refused.
     assert!(
-        refused as u64 <= 3 + began.elapsed().as_secs(),
-        "{refused} were refused instead of waiting for another to lead"
+        refused as u64 <= 3 + started.elapsed().as_secs(),
+        "{refused} were refused instead of waiting for a new leader"
     );
-    assert_eq!(failed, 0, "invocations do not notice");
+    assert_eq!(failed, 0, "calls are unaffected");
     wait_for("another node to lead", || {
         let nodes = other.nodes();
         nodes
@@ -217,7 +229,7 @@ fn changes_and_calls_survive_the_loss_of_the_leader() {
     assert_eq!(session.json()["user"], "admin", "people stay signed in");
     // The former leader rejoins with the same identity.
     table.pis[leader].power_on();
-    let other = &table.pis[simple];
+    let other = &table.pis[worker];
     wait_for("all four to be up again", || {
         let nodes = other.nodes();
         (nodes.iter().filter(|node| node["phase"] == "up").count() == 4).then_some(())
@@ -229,8 +241,8 @@ fn changes_survive_a_power_cut_that_truncates_the_leaders_log() {
     let mut table = four_with_three_controllers();
     let deploy = |pi: &Pi, name: &str| {
         let deployment = json!({"service": name, "image": "bramble/env:latest"});
-        let answer = pi.admin().post_json("/system/functions", &deployment);
-        assert_eq!(answer.status, 202, "{}", answer.text());
+        let response = pi.admin().post_json("/system/functions", &deployment);
+        assert_eq!(response.status, 202, "{}", response.text());
     };
     let page = table.pis[0].admin_in_portal();
     deploy(&table.pis[0], "kept");
@@ -238,9 +250,9 @@ fn changes_survive_a_power_cut_that_truncates_the_leaders_log() {
     deploy(&table.pis[0], "acknowledged-last");
     // A change is acknowledged once two cards have it. Wait for the third, so that a majority still has it after the
     // truncation.
-    wait_for("all three controllers to have it", || {
-        let have = table.pis.iter().filter(|pi| pi.has_logged("acknowledged-last"));
-        (have.count() == 3).then_some(())
+    wait_for("all three controllers to log the change", || {
+        let logged = table.pis.iter().filter(|pi| pi.has_logged("acknowledged-last"));
+        (logged.count() == 3).then_some(())
     });
     table.pis.iter_mut().for_each(Pi::unplug);
     table.pis[leader].lose_log_from("acknowledged-last");
@@ -248,8 +260,8 @@ fn changes_survive_a_power_cut_that_truncates_the_leaders_log() {
     table.power_on();
 
     let functions = |pi: &Pi| -> Option<BTreeSet<String>> {
-        let answer = pi.admin().try_send("GET", "/system/functions", "")?;
-        let functions = (answer.status == 200).then(|| answer.json())?;
+        let response = pi.admin().try_send("GET", "/system/functions", "")?;
+        let functions = (response.status == 200).then(|| response.json())?;
         let names = functions
             .as_array()?
             .iter()
@@ -260,8 +272,8 @@ fn changes_survive_a_power_cut_that_truncates_the_leaders_log() {
     deploy(&table.pis[0], "after");
     let all = ["kept", "acknowledged-last", "after"].map(|name| format!("\"{name}\""));
     wait_for("every Pi to know all three functions", || {
-        let know = |pi: &Pi| functions(pi).is_some_and(|known| known == BTreeSet::from(all.clone()));
-        table.pis.iter().all(know).then_some(())
+        let lists_all = |pi: &Pi| functions(pi).is_some_and(|listed| listed == BTreeSet::from(all.clone()));
+        table.pis.iter().all(lists_all).then_some(())
     });
     wait_for("a function to respond again", || {
         let response = table.pis[1].client().try_send("GET", "/function/kept", "")?;
@@ -276,7 +288,7 @@ fn changes_survive_a_power_cut_that_truncates_the_leaders_log() {
 
 #[test]
 fn a_node_with_invalid_settings_still_starts_and_reports_them() {
-    let mut table = Table::set(
+    let mut table = Table::new(
         1,
         "join-key = \"otter paper violet engine\"\nlight = 3\nthis is no setting\n",
     );
@@ -284,10 +296,10 @@ fn a_node_with_invalid_settings_still_starts_and_reports_them() {
     let pi = &table.pis[0];
     pi.first_visit();
     let log = pi.log();
-    for complaint in [
+    for warning in [
         "line 3: unknown key `join-key`; did you mean `join_key`?",
         "line 4: light must be a list",
     ] {
-        assert!(log.contains(complaint), "{complaint}: {log}");
+        assert!(log.contains(warning), "{warning}: {log}");
     }
 }

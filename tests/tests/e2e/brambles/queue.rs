@@ -23,7 +23,7 @@ use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use serde_json::json;
 use tests::{
-    demo::{Client, PATIENCE, wait_for},
+    demo::{Client, STEP_TIMEOUT, wait_for},
     table::{KEY, Pi, Table},
 };
 use tokio::{
@@ -38,12 +38,12 @@ const CLIENTS: usize = 24;
 const PAUSE: Duration = Duration::from_secs(3);
 
 /// How often each call has run, by call id.
-type Made = Arc<Mutex<BTreeMap<u64, u64>>>;
+type RunCounts = Arc<Mutex<BTreeMap<u64, u64>>>;
 
 /// An HTTP server that receives the results of queued calls through `X-Callback-Url`.
 struct Receiver {
     url: String,
-    made: Made,
+    runs: RunCounts,
     _runtime: Runtime,
 }
 
@@ -55,47 +55,47 @@ impl Receiver {
             .build()
             .unwrap();
         let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
-        let (url, made) = (
+        let (url, runs) = (
             format!("http://{}/", listener.local_addr().unwrap()),
-            Made::default(),
+            RunCounts::default(),
         );
-        runtime.spawn(receive(listener, Arc::clone(&made)));
+        runtime.spawn(receive(listener, Arc::clone(&runs)));
         Self {
             url,
-            made,
+            runs,
             _runtime: runtime,
         }
     }
 
     /// Returns how many of `calls` have not run yet.
     fn missing(&self, calls: &BTreeSet<u64>) -> usize {
-        let made = self.made.lock();
-        calls.iter().filter(|call| !made.contains_key(call)).count()
+        let runs = self.runs.lock();
+        calls.iter().filter(|call| !runs.contains_key(call)).count()
     }
 }
 
-async fn receive(listener: TcpListener, made: Made) {
-    let note = move |result: Request<Incoming>| {
-        let made = Arc::clone(&made);
+async fn receive(listener: TcpListener, runs: RunCounts) {
+    let record = move |result: Request<Incoming>| {
+        let runs = Arc::clone(&runs);
         async move {
             let header = |name: &str| result.headers()[name].to_str().unwrap().to_owned();
             if header("x-function-status") == "200" {
                 let call = header("x-call-id").parse().unwrap();
-                *made.lock().entry(call).or_default() += 1;
+                *runs.lock().entry(call).or_default() += 1;
             }
             _ = result.into_body().collect().await;
             Ok::<_, Infallible>(Response::new(Full::new(Bytes::new())))
         }
     };
     while let Ok((connection, _)) = listener.accept().await {
-        let service = service_fn(note.clone());
+        let service = service_fn(record.clone());
         tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(connection), service));
     }
 }
 
 /// Starts three voting controllers and deploys a function.
-fn three_with_function() -> Table {
-    let mut table = Table::set(3, KEY);
+fn start_with_function() -> Table {
+    let mut table = Table::new(3, KEY);
     table.power_on();
     table.pis[0].first_visit();
     table.wait_for_votes();
@@ -106,8 +106,8 @@ fn three_with_function() -> Table {
         "labels": {"com.openfaas.scale.min": "6", "com.openfaas.scale.max": "6"},
         "annotations": {"com.openfaas.retry.min_wait": "1s", "com.openfaas.retry.max_wait": "5s"},
     });
-    let answer = table.pis[0].admin().post_json("/system/functions", &function);
-    assert_eq!(answer.status, 202, "{}", answer.text());
+    let response = table.pis[0].admin().post_json("/system/functions", &function);
+    assert_eq!(response.status, 202, "{}", response.text());
     wait_for("the function's replicas", || {
         let function = table.pis[0].admin().get("/system/function/echo").json();
         (function["availableReplicas"] == 6).then_some(())
@@ -120,19 +120,19 @@ fn leader(table: &Table) -> usize {
     wait_for("a leader", || {
         let nodes = table.pis[0].nodes();
         let leader = nodes.iter().find(|node| node["leader"] == true)?;
-        let is_it = |pi: &Pi| leader["address"] == pi.node_port.to_string();
-        table.pis.iter().position(is_it)
+        let is_leader = |pi: &Pi| leader["address"] == pi.node_port.to_string();
+        table.pis.iter().position(is_leader)
     })
 }
 
 /// Assigns call ids and records which calls were accepted.
 #[derive(Default)]
-struct Sent {
+struct SentCalls {
     next: AtomicU64,
     accepted: Mutex<BTreeSet<u64>>,
 }
 
-impl Sent {
+impl SentCalls {
     fn accepted(&self) -> usize {
         self.accepted.lock().len()
     }
@@ -143,9 +143,9 @@ impl Sent {
         while self.accepted() < wanted {
             // Without a response, the call may or may not be queued, so the next attempt is a new call.
             let call = self.next.fetch_add(1, Relaxed);
-            let sent = client.clone().with("x-call-id", &call.to_string());
-            match sent.try_send("POST", "/async-function/echo", "") {
-                Some(answer) if answer.status == 202 => _ = self.accepted.lock().insert(call),
+            let caller = client.clone().with("x-call-id", &call.to_string());
+            match caller.try_send("POST", "/async-function/echo", "") {
+                Some(response) if response.status == 202 => _ = self.accepted.lock().insert(call),
                 // The queue is full, or there is no leader.
                 Some(_) => sleep(Duration::from_millis(200)),
                 None => client = clients.next().unwrap(),
@@ -157,14 +157,14 @@ impl Sent {
 #[test]
 fn no_accepted_call_is_lost_while_leaders_are_killed() {
     let wanted = std::env::var("BRAMBLE_QUEUED_CALLS").map_or(400, |text| text.parse().unwrap());
-    let (mut table, receiver) = (three_with_function(), Receiver::start());
+    let (mut table, receiver) = (start_with_function(), Receiver::start());
     let client = |pi: &Pi| {
         pi.client()
             .with("x-callback-url", &receiver.url)
-            .patient(PATIENCE)
+            .with_timeout(STEP_TIMEOUT)
     };
     let clients: Vec<Client> = table.pis.iter().map(client).collect();
-    let (sent, began) = (Arc::<Sent>::default(), Instant::now());
+    let (sent, started) = (Arc::<SentCalls>::default(), Instant::now());
     let sending: Vec<_> = (0..CLIENTS)
         .map(|number| {
             let (sent, clients) = (
@@ -192,9 +192,9 @@ fn no_accepted_call_is_lost_while_leaders_are_killed() {
     sending.into_iter().for_each(|thread| thread.join().unwrap());
 
     let accepted = sent.accepted.lock();
-    let given_up = || {
+    let dead_letters = || {
         format!(
-            "given up: {}",
+            "dead letters: {}",
             table.pis[0].admin().get("/api/v1/calls?state=failed").text()
         )
     };
@@ -202,17 +202,17 @@ fn no_accepted_call_is_lost_while_leaders_are_killed() {
     let mut missing = receiver.missing(&accepted);
     while missing > 0 {
         let fewer = || Some(receiver.missing(&accepted)).filter(|now| *now < missing);
-        missing = wait::Wait::up_to(PATIENCE).until_or_explain(
+        missing = wait::Wait::up_to(STEP_TIMEOUT).until_or_explain(
             &format!("{missing} more calls to run"),
             fewer,
-            given_up,
+            dead_letters,
         );
     }
-    let made = receiver.made.lock();
+    let runs = receiver.runs.lock();
     println!(
         "{} queued calls, {killed} leaders killed: {} repeated, {:.0} calls per second",
         accepted.len(),
-        made.values().filter(|times| **times > 1).count(),
-        accepted.len() as f64 / began.elapsed().as_secs_f64()
+        runs.values().filter(|times| **times > 1).count(),
+        accepted.len() as f64 / started.elapsed().as_secs_f64()
     );
 }

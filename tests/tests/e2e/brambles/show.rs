@@ -3,14 +3,14 @@
 use serde_json::{Value, json};
 use tests::{
     demo::{Client, Demo},
-    following::Following,
+    following::StreamingResponse,
     table::{KEY, Table},
 };
 
 const LINK: &str = "/api/v1/show-link";
 
 /// The maximum number of concurrent viewers that use the link.
-const MOST_GUESTS: usize = 64;
+const MAX_GUESTS: usize = 64;
 
 fn plug(client: &Client, node: &str, pulled: bool) -> u16 {
     let body = json!({"node": node, "pulled": pulled}).to_string();
@@ -31,7 +31,11 @@ fn projector_link_hides_private_data_limits_viewers_and_is_revocable() {
     let lesson = admin.post_json("/api/v1/lessons", &json!({})).json();
     let lesson = lesson["code"].as_str().unwrap();
     assert_eq!(admin.get(LINK).json(), json!({}));
-    assert_eq!(guest.get("/ui/show?code=").status, 403, "no link has no code");
+    assert_eq!(
+        guest.get("/ui/show?code=").status,
+        403,
+        "an empty code is rejected"
+    );
     let stream = || {
         format!(
             "/api/v1/show/{}",
@@ -41,7 +45,7 @@ fn projector_link_hides_private_data_limits_viewers_and_is_revocable() {
     let (replaced, stream) = (stream(), stream());
     assert_eq!(guest.get(&replaced).status, 403);
 
-    let pages: Vec<Following> = (0..MOST_GUESTS).map(|_| guest.follow(&stream)).collect();
+    let pages: Vec<StreamingResponse> = (0..MAX_GUESTS).map(|_| guest.follow(&stream)).collect();
     let mut events = std::iter::from_fn(|| pages[0].event());
     let (_, scene) = events.find(|(kind, _)| kind == "scene").unwrap();
     assert_eq!(
@@ -83,7 +87,7 @@ fn projector_link_hides_private_data_limits_viewers_and_is_revocable() {
     assert_eq!(
         admin.follow("/api/v1/events").status,
         200,
-        "guests keep no user out"
+        "guests do not lock users out"
     );
 
     assert_eq!(admin.send("DELETE", LINK, "").status, 204);
@@ -97,7 +101,7 @@ fn projector_link_hides_private_data_limits_viewers_and_is_revocable() {
     let statuses: Vec<_> = (0..60).map(|_| guest.get(&stream).status.as_u16()).collect();
     assert_eq!((statuses[0], statuses[59]), (403, 429));
     let joined = guest.post_json("/api/v1/join", &json!({"code": lesson, "name": "Ada"}));
-    assert_eq!(joined.status, 200, "wrong links keep no pupil out");
+    assert_eq!(joined.status, 200, "invalid links do not lock pupils out");
 }
 
 #[test]
@@ -114,7 +118,7 @@ fn each_class_has_a_link_that_shows_only_its_own_pupils() {
         assert_eq!(admin.post_json("/system/functions", &function).status, 202);
         (title, pupil, code.as_str().unwrap().to_owned())
     });
-    let first_scene = |page: &Following| {
+    let first_scene = |page: &StreamingResponse| {
         let mut events = std::iter::from_fn(|| page.event());
         events.find(|(kind, _)| kind == "scene").unwrap().1
     };
@@ -151,20 +155,24 @@ fn nodes_can_be_plugged_in_again_while_there_is_no_leader() {
     let mut others = demo.node_names();
     others.retain(|name| *name != leader);
     let admin = demo.node_client(&leader);
-    let is_led = || admin.get("/api/v1/nodes").header(api::v1::STALE).is_empty();
+    let has_leader = || admin.get("/api/v1/nodes").header(api::v1::STALE).is_empty();
     assert_eq!(plug(&admin, "../nobody", true), 404);
     others
         .iter()
         .for_each(|node| assert_eq!(plug(&admin, node, true), 204));
-    assert_eq!(plug(&admin, &leader, true), 409, "it could not be undone");
-    demo.wait("the standstill", || (!is_led()).then_some(()));
+    assert_eq!(
+        plug(&admin, &leader, true),
+        409,
+        "the last node cannot be unplugged"
+    );
+    demo.wait("the loss of quorum", || (!has_leader()).then_some(()));
     assert_eq!(plug(&admin, &others[0], false), 204);
-    demo.wait("a leader", || is_led().then_some(()));
+    demo.wait("a leader", || has_leader().then_some(()));
 }
 
 #[test]
 fn virtual_unplugging_is_unavailable_outside_the_demo() {
-    let mut table = Table::set(1, KEY);
+    let mut table = Table::new(1, KEY);
     table.power_on();
     let pi = &table.pis[0];
     pi.first_visit();

@@ -24,8 +24,8 @@ fn check_collects_variables_and_files_and_reports_each_line() {
         assert_eq!(output.status.code(), Some(1), "{line}");
         String::from_utf8(output.stdout).unwrap()
     };
-    operator.file("compose.yaml", COMPOSE);
-    operator.file(".env", "SETTINGS=db.env\r\n");
+    operator.write_file("compose.yaml", COMPOSE);
+    operator.write_file(".env", "SETTINGS=db.env\r\n");
     let report = fails("app check");
     for expected in [
         "compose.yaml:4: missing: services.db.env_file",
@@ -35,8 +35,8 @@ fn check_collects_variables_and_files_and_reports_each_line() {
         assert!(report.contains(expected), "{report}");
     }
 
-    operator.file("db.env", "POSTGRES_USER=shop\n");
-    operator.file("passwords.env", "SHOP_PASSWORD='hunter2$'\n");
+    operator.write_file("db.env", "POSTGRES_USER=shop\n");
+    operator.write_file("passwords.env", "SHOP_PASSWORD='hunter2$'\n");
     for option in ["--env SHOP_PASSWORD=hunter2", "--env-file passwords.env"] {
         let report = operator.succeeds(&format!("app check compose.yaml {option}"));
         assert!(
@@ -54,7 +54,7 @@ fn check_collects_variables_and_files_and_reports_each_line() {
             .success()
     );
 
-    operator.file("compose.yaml", &format!("{COMPOSE}    privileged: true\n"));
+    operator.write_file("compose.yaml", &format!("{COMPOSE}    privileged: true\n"));
     assert!(fails("app check").contains("compose.yaml:8: refused: services.db.privileged"));
     operator.succeeds("app check --store grafana -e GRAFANA_PASSWORD=a -e BRAMBLE_LOGIN=b");
 }

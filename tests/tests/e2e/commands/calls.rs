@@ -8,18 +8,18 @@ use super::operator::Operator;
 fn a_dead_letter_is_listed_shown_retried_and_deleted() {
     let demo = Demo::builder().nodes(1).engine("process").start();
     let operator = Operator::new();
-    operator.logs_in(&demo);
+    operator.log_in(&demo);
     // Status 200 counts as a failure, and only one attempt is allowed.
     operator.succeeds(
         "deploy --image bramble/env:latest --name env --annotation com.openfaas.retry.codes=200 \
          --annotation com.openfaas.retry.attempts=1",
     );
-    let queued = operator.does("invoke env --async --body later");
+    let queued = operator.run("invoke env --async --body later");
     assert!(
         queued.code == 0 && queued.err.contains("bramble calls list"),
         "{queued:?}"
     );
-    let list = demo.wait("the call to be given up", || {
+    let list = demo.wait("the call to become a dead letter", || {
         let list = operator.succeeds("calls list env --failed");
         list.contains("dead letter").then_some(list)
     });
@@ -50,7 +50,7 @@ fn a_dead_letter_is_listed_shown_retried_and_deleted() {
     for _ in 0..2 {
         assert_eq!(demo.client().post("/async-function/env", "").status, 202);
     }
-    assert_eq!(operator.does("calls delete").code, 2);
+    assert_eq!(operator.run("calls delete").code, 2);
     demo.wait("two dead letters", || {
         (demo.client().get("/api/v1/calls/count").json()["failed"] == 2).then_some(())
     });
@@ -59,7 +59,7 @@ fn a_dead_letter_is_listed_shown_retried_and_deleted() {
         "2 calls will be retried.\n"
     );
     for missing in ["calls retry 98", "calls delete 98 99"] {
-        assert_eq!(operator.does(missing).code, 1, "{missing}");
+        assert_eq!(operator.run(missing).code, 1, "{missing}");
     }
     assert_eq!(
         operator.succeeds("calls delete --function env"),

@@ -9,7 +9,7 @@ use super::operator::{Operator, two_nodes};
 fn a_function_that_needs_pins_waits_and_shows_how_to_allow_them() {
     let demo = two_nodes();
     let operator = Operator::new();
-    operator.logs_in(&demo);
+    operator.log_in(&demo);
     let node = demo.node_names().remove(0);
 
     let out = operator.succeeds(&format!("nodes devices {node}"));
@@ -21,11 +21,11 @@ fn a_function_that_needs_pins_waits_and_shows_how_to_allow_them() {
     );
 
     operator.succeeds("store deploy blink");
-    let why = wait_for("a reason", || {
-        let why = operator.succeeds("why blink");
-        why.contains("cannot be placed").then_some(why)
+    let reason = wait_for("a reason", || {
+        let reason = operator.succeeds("why blink");
+        reason.contains("cannot be placed").then_some(reason)
     });
-    assert!(why.contains("install Docker on it"), "{why}");
+    assert!(reason.contains("install Docker on it"), "{reason}");
 
     // The devices are allowed but missing, so the function keeps waiting.
     let out = operator.succeeds(&format!("nodes devices {node} --allow i2c,gpio"));
@@ -34,13 +34,13 @@ fn a_function_that_needs_pins_waits_and_shows_how_to_allow_them() {
         "{out}"
     );
     assert!(out.contains("Currently unavailable: gpio, i2c."), "{out}");
-    let told = demo
+    let info = demo
         .nodes()
         .into_iter()
-        .find(|told| told["name"] == *node)
+        .find(|info| info["name"] == *node)
         .unwrap();
     assert_eq!(
-        (&told["devices"], &told["devices_allowed"]),
+        (&info["devices"], &info["devices_allowed"]),
         (&json!([]), &json!(["gpio", "i2c"]))
     );
     assert!(
@@ -65,27 +65,23 @@ fn a_function_that_needs_pins_waits_and_shows_how_to_allow_them() {
         demo.client()
             .send("PUT", &format!("/api/v1/nodes/{name}/devices"), body)
     };
-    let answer = put(&node, r#"{"allow":["gpu"]}"#);
-    assert_eq!(answer.status, 400);
+    let response = put(&node, r#"{"allow":["gpu"]}"#);
+    assert_eq!(response.status, 400);
     assert!(
-        answer
+        response
             .text()
             .contains("unknown device `gpu`; known devices are gpio, i2c"),
         "{}",
-        answer.text()
+        response.text()
     );
-    assert_eq!(
-        put(&node, "{}").status,
-        400,
-        "nothing is allowed or taken back by mistake"
-    );
+    assert_eq!(put(&node, "{}").status, 400, "the `allow` field is required");
     assert_eq!(put("pi-9", r#"{"allow":[]}"#).status, 404);
-    let done = operator.does(&format!("nodes devices {node} --allow gpu"));
-    assert_eq!(done.code, 2, "{}", done.err);
-    let done = operator.does("nodes devices pi-9");
-    assert_eq!(done.code, 5, "{}", done.err);
+    let result = operator.run(&format!("nodes devices {node} --allow gpu"));
+    assert_eq!(result.code, 2, "{}", result.err);
+    let result = operator.run("nodes devices pi-9");
+    assert_eq!(result.code, 5, "{}", result.err);
 
-    let done = operator.does("deploy --image bramble/env --name x --annotation bramble.devices=gpio,lamp");
-    assert_eq!(done.code, 1, "{}", done.err);
-    assert!(done.err.contains("unknown device `lamp`"), "{}", done.err);
+    let result = operator.run("deploy --image bramble/env --name x --annotation bramble.devices=gpio,lamp");
+    assert_eq!(result.code, 1, "{}", result.err);
+    assert!(result.err.contains("unknown device `lamp`"), "{}", result.err);
 }

@@ -3,9 +3,9 @@
 use std::{fs, net::TcpListener, thread};
 
 use serde_json::Value;
-use tests::demo::{Demo, engine, machine_says};
+use tests::demo::{Demo, engine, write_machine_files};
 
-use super::{operator::Operator, warnings::WELL};
+use super::{operator::Operator, warnings::HEALTHY};
 
 fn verdict<'a>(report: &'a Value, part: &str) -> &'a str {
     let mut checks = report["checks"].as_array().unwrap().iter();
@@ -18,7 +18,7 @@ fn verdict<'a>(report: &'a Value, part: &str) -> &'a str {
 fn the_doctor_tests_every_node_of_a_demo_and_saves_the_report() {
     let demo = Demo::builder().nodes(2).start();
     let operator = Operator::new();
-    operator.logs_in(&demo);
+    operator.log_in(&demo);
     let printed = operator.succeeds("doctor --json --output report.json");
     assert_eq!(
         fs::read_to_string(operator.home.path().join("report.json")).unwrap(),
@@ -44,7 +44,7 @@ fn the_doctor_tests_every_node_of_a_demo_and_saves_the_report() {
     let leader = demo.leader();
     let text = operator.succeeds(&format!("doctor {leader}"));
     assert!(text.contains(&format!("{leader} passed its self-test")), "{text}");
-    assert_eq!(operator.does("doctor no-such-node").code, 5);
+    assert_eq!(operator.run("doctor no-such-node").code, 5);
 
     let other = demo
         .node_names()
@@ -52,10 +52,10 @@ fn the_doctor_tests_every_node_of_a_demo_and_saves_the_report() {
         .find(|name| *name != leader)
         .unwrap();
     demo.plug("unplug", &other);
-    let done = operator.does("doctor --all");
+    let result = operator.run("doctor --all");
     assert!(
-        done.code == 3 && done.out.contains(&format!("{other} was not tested")),
-        "{done:?}"
+        result.code == 3 && result.out.contains(&format!("{other} was not tested")),
+        "{result:?}"
     );
 }
 
@@ -63,11 +63,11 @@ fn the_doctor_tests_every_node_of_a_demo_and_saves_the_report() {
 fn the_doctor_tests_this_machine_if_the_bramble_does_not_respond() {
     let operator = Operator::new();
     let home = operator.home.path();
-    machine_says(home, WELL);
-    machine_says(home, &[("sys/class/leds/ACT/brightness", "0\n")]);
+    write_machine_files(home, HEALTHY);
+    write_machine_files(home, &[("sys/class/leds/ACT/brightness", "0\n")]);
     fs::create_dir(home.join("state")).unwrap();
     let card = "join_key = \"otter paper violet engine\"\nadmin_password = \"green otter fields\"\n";
-    operator.file("process.toml", &format!("{card}engine = \"process\"\n"));
+    operator.write_file("process.toml", &format!("{card}engine = \"process\"\n"));
     // A server that closes every connection.
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
@@ -84,28 +84,28 @@ fn the_doctor_tests_this_machine_if_the_bramble_does_not_respond() {
     }
     assert_eq!(fs::read_dir(home.join("state")).unwrap().count(), 0);
 
-    let done = operator.does(&format!("doctor -g {address} {local} process.toml"));
+    let result = operator.run(&format!("doctor -g {address} {local} process.toml"));
     assert!(
-        done.code == 3 && done.err.contains("Testing this machine instead"),
-        "{done:?}"
+        result.code == 3 && result.err.contains("Testing this machine instead"),
+        "{result:?}"
     );
-    assert!(done.out.contains("read back intact"), "{done:?}");
-    let done = operator.does(&format!("doctor -g {address} another-pi {local} process.toml"));
+    assert!(result.out.contains("read back intact"), "{result:?}");
+    let result = operator.run(&format!("doctor -g {address} another-pi {local} process.toml"));
     assert!(
-        done.code == 3 && done.out.is_empty() && done.err.contains("--local"),
-        "{done:?}"
+        result.code == 3 && result.out.is_empty() && result.err.contains("--local"),
+        "{result:?}"
     );
 
-    operator.file(
+    operator.write_file(
         "docker.toml",
         &format!("{card}docker = \"tcp://anna:otter@{address}\"\n"),
     );
-    let done = operator.does(&format!("doctor --local {local} docker.toml"));
+    let result = operator.run(&format!("doctor --local {local} docker.toml"));
     assert!(
-        done.code == 1 && done.out.contains("Docker is not responding"),
-        "{done:?}"
+        result.code == 1 && result.out.contains("Docker is not responding"),
+        "{result:?}"
     );
     for private in ["otter", "anna", "127.0.0.1"] {
-        assert!(!done.out.contains(private), "{private}: {}", done.out);
+        assert!(!result.out.contains(private), "{private}: {}", result.out);
     }
 }

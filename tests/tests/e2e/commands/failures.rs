@@ -11,15 +11,15 @@ fn every_failure_has_a_message_with_the_fix_and_an_exit_code() {
     demo.deploy(json!({"service": "figlet", "image": "bramble/figlet:latest"}));
     let operator = Operator::new();
     let (portal, password) = (&demo.portal, &demo.password);
-    operator.file(
+    operator.write_file(
         "bad.yaml",
         "provider:\n  name: openfaas\nfunctions:\n  a:\n    image: x\n   b: y\n",
     );
-    operator.file(
+    operator.write_file(
         "open.yaml",
         "provider:\n  name: openfaas\nfunctions:\n  a:\n    image: ${x\n",
     );
-    operator.file(
+    operator.write_file(
         "none.yaml",
         "provider:\n  name: openfaas\nfunctions:\n  a:\n    lang: go\n",
     );
@@ -52,17 +52,17 @@ fn every_failure_has_a_message_with_the_fix_and_an_exit_code() {
         ("fly", 2, "unrecognized subcommand"),
     ];
     let check = |rows: &[(&str, i32, &str)]| {
-        for (line, code, words) in rows {
+        for (line, code, message) in rows {
             let line = line.replace("GATEWAY", portal);
-            let done = operator.does(&line);
-            assert_eq!(done.code, *code, "bramble {line}: {done:?}");
-            assert!(done.err.contains(words), "bramble {line}: {done:?}");
-            assert!(!done.err.contains(password.as_str()), "{done:?}");
+            let result = operator.run(&line);
+            assert_eq!(result.code, *code, "bramble {line}: {result:?}");
+            assert!(result.err.contains(message), "bramble {line}: {result:?}");
+            assert!(!result.err.contains(password.as_str()), "{result:?}");
         }
     };
     check(rows);
 
-    operator.logs_in(&demo);
+    operator.log_in(&demo);
     check(&[
         ("describe figlte", 5, "Did you mean figlet?"),
         ("why figlte", 5, "Did you mean figlet?"),
@@ -131,7 +131,7 @@ fn every_failure_has_a_message_with_the_fix_and_an_exit_code() {
         ),
         ("secret create big/name --from-literal x", 1, "name"),
     ]);
-    let created = operator.does("secret create twice --from-literal x");
+    let created = operator.run("secret create twice --from-literal x");
     assert!(
         created.code == 0 && created.err.contains("can see a secret"),
         "{created:?}"
@@ -139,7 +139,7 @@ fn every_failure_has_a_message_with_the_fix_and_an_exit_code() {
     check(&[("secret create twice --from-literal x", 1, "twice")]);
 
     // A function's error response is printed and results in exit code 1.
-    let answer = operator.type_in(
+    let deployed = operator.run_with_input(
         &[
             "deploy",
             "--image",
@@ -152,10 +152,10 @@ fn every_failure_has_a_message_with_the_fix_and_an_exit_code() {
         ],
         "",
     );
-    assert_eq!(answer.code, 0, "{answer:?}");
-    let done = operator.does("invoke fails --body x");
-    assert_eq!(done.code, 1, "{done:?}");
-    assert!(done.err.contains("fails returned 500"), "{done:?}");
+    assert_eq!(deployed.code, 0, "{deployed:?}");
+    let result = operator.run("invoke fails --body x");
+    assert_eq!(result.code, 1, "{result:?}");
+    assert!(result.err.contains("fails returned 500"), "{result:?}");
 
     // Invalidate the saved login, as if the demo had restarted with a different password.
     let file = operator.home.path().join("logins/config.yml");
@@ -168,18 +168,18 @@ fn every_failure_has_a_message_with_the_fix_and_an_exit_code() {
 fn commands_show_stale_state_and_a_notice_without_quorum() {
     let demo = Demo::builder().nodes(3).controllers(3).engine("process").start();
     let operator = Operator::new();
-    operator.logs_in(&demo);
+    operator.log_in(&demo);
     let unplugged = &demo.node_names()[..2];
     unplugged.iter().for_each(|node| demo.plug("unplug", node));
     let shown = demo.wait("the warning", || {
-        let done = operator.does("nodes");
-        done.err.contains("Too many Pis are offline").then_some(done)
+        let result = operator.run("nodes");
+        result.err.contains("Too many Pis are offline").then_some(result)
     });
     assert_eq!((shown.code, shown.err.lines().count()), (0, 1), "{shown:?}");
-    let (why, age) = ("Plug one of the Pis back in. Missing: ", "This information is ");
-    assert!(shown.err.contains(why) && shown.err.contains(age), "{shown:?}");
+    let (advice, age) = ("Plug one of the Pis back in. Missing: ", "This information is ");
+    assert!(shown.err.contains(advice) && shown.err.contains(age), "{shown:?}");
     assert_eq!(shown.out.matches(" down ").count(), 2, "{shown:?}");
-    let refused = operator.does("sleep 30m");
+    let refused = operator.run("sleep 30m");
     assert_eq!(refused.code, 1, "{refused:?}");
     assert!(
         refused.err.contains("Plug one of the Pis back in. Missing: "),

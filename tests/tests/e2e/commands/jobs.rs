@@ -12,7 +12,7 @@ use tests::{
     reserved::Reserved,
 };
 
-use super::operator::{Done, Operator, two_nodes};
+use super::operator::{CommandResult, Operator, two_nodes};
 
 /// Repeats its input. The item `bad` fails, and `slow` waits until the function has received `go`.
 const HANDLER: &str = r#"
@@ -28,7 +28,7 @@ def handle(event, context):
 
 fn start() -> (Demo, Operator) {
     let (demo, operator) = (two_nodes(), Operator::new());
-    operator.logs_in(&demo);
+    operator.log_in(&demo);
     let mut function = python("repeat", "openfaas-fn", HANDLER);
     function["labels"] = json!({"bramble.public": "true"});
     function["envVars"] = json!({"exec_timeout": "55s"});
@@ -36,8 +36,9 @@ fn start() -> (Demo, Operator) {
     (demo, operator)
 }
 
-fn column(done: &Done, field: &str) -> Vec<Value> {
-    done.out
+fn column(result: &CommandResult, field: &str) -> Vec<Value> {
+    result
+        .out
         .lines()
         .map(|line| serde_json::from_str::<Value>(line).unwrap()[field].take())
         .collect()
@@ -78,12 +79,13 @@ impl OpenJob {
 fn map_reads_each_format_and_reports_failures() {
     let (demo, operator) = start();
     let check = |format, input: &[u8], results: &[&str], error: &str| {
-        let done = operator.type_in(&["map", "repeat", "-n", "openfaas-fn", "--input", format], input);
-        assert_eq!(column(&done, "result"), results, "{done:?}");
-        assert_eq!(done.code, i32::from(!error.is_empty()), "{done:?}");
+        let result =
+            operator.run_with_input(&["map", "repeat", "-n", "openfaas-fn", "--input", format], input);
+        assert_eq!(column(&result, "result"), results, "{result:?}");
+        assert_eq!(result.code, i32::from(!error.is_empty()), "{result:?}");
         assert!(
-            done.err.contains(error) && done.err.is_empty() == error.is_empty(),
-            "{done:?}"
+            result.err.contains(error) && result.err.is_empty() == error.is_empty(),
+            "{result:?}"
         );
     };
     check("json", b"", &[], "");
@@ -99,21 +101,21 @@ fn map_reads_each_format_and_reports_failures() {
 
     // This is more than the coordinator and the sockets can buffer.
     let large = format!("\"{}\"\n", "x".repeat(200_000)).repeat(150);
-    let done = operator.type_in(&["map", "repeat", "--nodes=1"], large.clone());
+    let result = operator.run_with_input(&["map", "repeat", "--nodes=1"], large.clone());
     assert_eq!(
-        column(&done, "index"),
+        column(&result, "index"),
         (0..150).collect::<Vec<_>>(),
         "{}",
-        done.err
+        result.err
     );
-    assert!(column(&done, "node").windows(2).all(|pair| pair[0] == pair[1]));
-    let done = operator.type_in(&["map", "repaet"], large.clone());
+    assert!(column(&result, "node").windows(2).all(|pair| pair[0] == pair[1]));
+    let result = operator.run_with_input(&["map", "repaet"], large.clone());
     assert!(
-        done.code == 5 && done.err.contains("Did you mean repeat?"),
-        "{done:?}"
+        result.code == 5 && result.err.contains("Did you mean repeat?"),
+        "{result:?}"
     );
-    let done = Operator::new().type_in(&["map", "repeat", "-g", &demo.portal], large);
-    assert_eq!(done.code, 4, "{done:?}");
+    let result = Operator::new().run_with_input(&["map", "repeat", "-g", &demo.portal], large);
+    assert_eq!(result.code, 4, "{result:?}");
 
     let on_terminal = Command::new("python3")
         .args([
@@ -133,7 +135,7 @@ fn a_job_streams_until_it_is_cancelled_or_loses_its_coordinator() {
     let (demo, operator) = start();
     operator.succeeds("job limits --time 30m");
     operator.succeeds("job limits --borrowed-workers 8");
-    assert_eq!(operator.does("job limits --time 48h").code, 1);
+    assert_eq!(operator.run("job limits --time 48h").code, 1);
     assert_eq!(
         operator.succeeds("job limits"),
         "Time limit: 30 min\nWorkers beyond a quota: 8\n"
@@ -149,7 +151,7 @@ fn a_job_streams_until_it_is_cancelled_or_loses_its_coordinator() {
     job.fails_with(1, "cancelled by admin");
     operator.succeeds("invoke repeat --body go");
     assert!(operator.succeeds(&cancel).contains("already ended"));
-    assert_eq!(operator.does("job cancel unknown").code, 5);
+    assert_eq!(operator.run("job cancel unknown").code, 5);
 
     let mut job = OpenJob::start(&operator);
     assert_eq!(job.send("first"), "first");
@@ -172,7 +174,7 @@ fn the_public_port_does_not_serve_jobs() {
     demo.wait("the public port", || {
         visitor
             .try_send("POST", "/function/repeat", "1")
-            .filter(|answer| answer.status == 200)
+            .filter(|response| response.status == 200)
     });
     assert_eq!(visitor.post("/map/repeat", "[1]").status, 404);
     assert_eq!(

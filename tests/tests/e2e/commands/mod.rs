@@ -34,8 +34,8 @@ use tests::demo::Demo;
 fn every_command_prints_the_expected_output() {
     let demo = two_nodes();
     let operator = Operator::new();
-    operator.logs_in(&demo);
-    operator.file("greeting.txt", "from a file");
+    operator.log_in(&demo);
+    operator.write_file("greeting.txt", "from a file");
 
     // Each row is a command line and the strings that its output must contain.
     let rows: &[(&str, &[&str])] = &[
@@ -215,7 +215,7 @@ fn every_command_prints_the_expected_output() {
 fn login_uses_the_faas_cli_format_and_is_sent_only_to_its_gateway() {
     let demo = Demo::builder().nodes(1).engine("process").password("abc").start();
     let operator = Operator::new();
-    operator.logs_in(&demo);
+    operator.log_in(&demo);
     let file = operator.home.path().join("logins/config.yml");
     let text = std::fs::read_to_string(&file).unwrap();
     // admin:abc, as faas-cli writes it.
@@ -239,16 +239,16 @@ fn login_uses_the_faas_cli_format_and_is_sent_only_to_its_gateway() {
         format!("deploy -f {address}/stack.yaml"),
         format!("invoke env --body x -g {address}"),
     ] {
-        operator.does(&line);
+        operator.run(&line);
         let request = requests.recv().unwrap().to_lowercase();
         assert!(request.contains("user-agent: bramble/"), "{line}: {request}");
         assert!(!request.contains("authorization"), "{line}: {request}");
     }
-    operator.file(
+    operator.write_file(
         "stack.yaml",
         &format!("provider:\n  name: openfaas\n  gateway: {address}\nfunctions:\n  a:\n    image: x\n"),
     );
-    operator.does("deploy");
+    operator.run("deploy");
     let request = requests.recv().unwrap();
     assert!(request.starts_with("PUT /system/functions"), "{request}");
     assert!(!request.to_lowercase().contains("authorization"), "{request}");
@@ -262,26 +262,26 @@ fn login_uses_the_faas_cli_format_and_is_sent_only_to_its_gateway() {
 fn listener() -> (String, mpsc::Receiver<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = format!("http://{}", listener.local_addr().unwrap());
-    let (send, receive) = mpsc::channel();
+    let (sender, receiver) = mpsc::channel();
     thread::spawn(move || {
         for stream in listener.incoming() {
             let mut stream = stream.unwrap();
             let mut request = vec![0; 64 << 10];
             let length = stream.read(&mut request).unwrap();
-            _ = send.send(String::from_utf8_lossy(&request[..length]).into_owned());
+            _ = sender.send(String::from_utf8_lossy(&request[..length]).into_owned());
             _ = stream
                 .write_all(b"HTTP/1.1 401 Unauthorized\r\ncontent-length: 0\r\nconnection: close\r\n\r\n");
         }
     });
-    (address, receive)
+    (address, receiver)
 }
 
 #[test]
 fn a_stack_file_is_deployed_as_specified() {
     let demo = two_nodes();
     let operator = Operator::new();
-    operator.logs_in(&demo);
-    operator.file(
+    operator.log_in(&demo);
+    operator.write_file(
         "stack.yaml",
         r#"
 version: 1.0
@@ -309,9 +309,9 @@ functions:
     fprocess: ""
 "#,
     );
-    operator.file("env.yml", "environment:\n  both: file\n  all: file\n");
+    operator.write_file("env.yml", "environment:\n  both: file\n  all: file\n");
     std::fs::create_dir_all(operator.home.path().join("template/shell")).unwrap();
-    operator.file(
+    operator.write_file(
         "template/shell/template.yml",
         "language: shell\nfprocess: tr a-z A-Z\n",
     );
@@ -328,7 +328,7 @@ functions:
         json!({"from": "stack", "both": "file", "all": "flag", "number": "10"})
     );
     assert_eq!(status["limits"], json!({"memory": "64Mi"}));
-    assert_eq!(operator.type_in(&["invoke", "loud"], "hello").out, "HELLO");
+    assert_eq!(operator.run_with_input(&["invoke", "loud"], "hello").out, "HELLO");
 
     // Deploy all functions, which updates `loud`. The file's gateway is ignored, because it is the default that tools
     // generate.
@@ -339,8 +339,8 @@ functions:
     );
     let status: Value = demo.client().get("/system/function/loud").json();
     assert_eq!(status["envVars"]["all"], "file");
-    let mut other = operator.command(&["deploy", "--envsubst=false", "--filter", "loud"]);
-    let refused = other.output().unwrap();
+    let mut without_envsubst = operator.command(&["deploy", "--envsubst=false", "--filter", "loud"]);
+    let refused = without_envsubst.output().unwrap();
     assert_eq!(refused.status.code(), Some(1), "{refused:?}");
     let out = operator.succeeds("deploy --filter quiet --replace --wait");
     assert!(out.contains("quiet is ready"), "{out}");
@@ -355,30 +355,34 @@ functions:
 fn an_invocation_streams_and_shows_which_node_responded() {
     let demo = two_nodes();
     let operator = Operator::new();
-    operator.logs_in(&demo);
+    operator.log_in(&demo);
     operator.succeeds("deploy --image bramble/sh:latest --name cat --fprocess cat --wait");
     let input: Vec<u8> = (0..3_000_000_u32)
         .map(|i| i.to_le_bytes()[(i % 4) as usize])
         .collect();
-    let done = operator.type_in(&["invoke", "cat", "-v"], input.clone());
-    assert_eq!(done.code, 0, "{}", done.err);
-    assert!(done.raw == input, "{} bytes came back", done.raw.len());
+    let result = operator.run_with_input(&["invoke", "cat", "-v"], input.clone());
+    assert_eq!(result.code, 0, "{}", result.err);
+    assert!(result.raw == input, "{} bytes came back", result.raw.len());
     let node = demo
         .node_names()
         .into_iter()
-        .find(|name| done.err.contains(name.as_str()));
-    assert!(node.is_some() && done.err.contains("200 OK from"), "{}", done.err);
-    assert!(operator.type_in(&["invoke", "cat"], "").raw.is_empty());
+        .find(|name| result.err.contains(name.as_str()));
+    assert!(
+        node.is_some() && result.err.contains("200 OK from"),
+        "{}",
+        result.err
+    );
+    assert!(operator.run_with_input(&["invoke", "cat"], "").raw.is_empty());
 }
 
 #[test]
 fn logs_are_shown_according_to_the_options() {
     let demo = two_nodes();
     let operator = Operator::new();
-    operator.logs_in(&demo);
+    operator.log_in(&demo);
     operator.succeeds("deploy --image bramble/sh:latest --name talks --fprocess 'cat /told' --wait");
-    operator.does("invoke talks --body x");
-    let line = demo.wait("the line to be there", || {
+    operator.run("invoke talks --body x");
+    let line = demo.wait("the log line", || {
         let out = operator.succeeds("logs talks --tail=false");
         out.lines()
             .find(|line| line.contains("stderr: cat"))
@@ -391,10 +395,10 @@ fn logs_are_shown_according_to_the_options() {
     );
     let instance = words[2].trim_matches(['(', ')']);
     let json = operator.succeeds("logs talks --tail=false -o json --since 5m");
-    let told = json.lines().find(|line| line.contains("stderr: cat")).unwrap();
-    let told: Value = serde_json::from_str(told).unwrap();
+    let entry = json.lines().find(|line| line.contains("stderr: cat")).unwrap();
+    let entry: Value = serde_json::from_str(entry).unwrap();
     assert_eq!(
-        (&told["instance"], &told["name"]),
+        (&entry["instance"], &entry["name"]),
         (&json!(instance), &json!("talks"))
     );
     let values = operator.succeeds(&format!(
@@ -411,13 +415,13 @@ fn logs_are_shown_according_to_the_options() {
         .spawn()
         .unwrap();
     let mut output = following.stdout.take().unwrap();
-    operator.does("invoke talks --body x");
-    operator.does("invoke talks --body x");
+    operator.run("invoke talks --body x");
+    operator.run("invoke talks --body x");
     let mut seen = String::new();
     let mut chunk = [0; 4096];
     while seen.matches("stderr: cat").count() < 2 {
         let length = output.read(&mut chunk).unwrap();
-        assert!(length > 0, "the logs end: {seen}");
+        assert!(length > 0, "the log ended early: {seen}");
         seen += &String::from_utf8_lossy(&chunk[..length]);
     }
     following.kill().unwrap();

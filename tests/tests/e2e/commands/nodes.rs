@@ -6,11 +6,11 @@ use tests::{
     table::{KEY, PASSWORD, Pi, Table},
 };
 
-use super::operator::{Done, Operator};
+use super::operator::{CommandResult, Operator};
 
 /// Waits until `pi` reports that this many nodes are up.
-fn up(pi: &Pi, count: usize) -> Vec<Value> {
-    wait_for("all to be up", || {
+fn wait_until_up(pi: &Pi, count: usize) -> Vec<Value> {
+    wait_for("the nodes to be up", || {
         let nodes = pi.nodes();
         (nodes.iter().filter(|node| node["phase"] == "up").count() == count).then_some(nodes)
     })
@@ -23,47 +23,47 @@ fn name(node: &Value) -> String {
 /// Returns the names of the leader and the other node in a two-node bramble.
 fn leader_and_other(nodes: &[Value]) -> (String, String) {
     assert_eq!(nodes.len(), 2, "{nodes:#?}");
-    let one = |leads: bool| name(nodes.iter().find(|node| node["leader"] == leads).unwrap());
-    (one(true), one(false))
+    let find_name = |is_leader: bool| name(nodes.iter().find(|node| node["leader"] == is_leader).unwrap());
+    (find_name(true), find_name(false))
 }
 
 /// Returns the entry in `host`'s waiting list that has the fingerprint shown by `pi`.
-fn that_shows(host: &Pi, pi: &Pi) -> Value {
-    wait_for("it to wait", || {
+fn waiting_entry(host: &Pi, pi: &Pi) -> Value {
+    wait_for("the Pi to request admission", || {
         let shown = pi.client().try_send("GET", "/ui/", "")?.text();
-        let letters = |node: &Value| shown.contains(node["fingerprint"].as_str().unwrap());
-        host.waiting().into_iter().find(letters)
+        let has_fingerprint = |node: &Value| shown.contains(node["fingerprint"].as_str().unwrap());
+        host.waiting().into_iter().find(has_fingerprint)
     })
 }
 
 /// Splits `text` into lines and collapses the whitespace in each.
-fn words(text: &str) -> Vec<String> {
+fn normalised_lines(text: &str) -> Vec<String> {
     let joined = |line: &str| line.split_whitespace().collect::<Vec<_>>().join(" ");
     text.lines().map(joined).collect()
 }
 
 /// Asserts that the command fails with this exit code and message.
-fn fails(operator: &Operator, line: &str, code: i32, words: &str) {
-    let done = operator.does(line);
+fn assert_fails(operator: &Operator, line: &str, code: i32, message: &str) {
+    let result = operator.run(line);
     assert_eq!(
-        (done.code, done.out.as_str()),
+        (result.code, result.out.as_str()),
         (code, ""),
-        "bramble {line}: {done:?}"
+        "bramble {line}: {result:?}"
     );
-    assert!(done.err.contains(words), "bramble {line}: {done:?}");
+    assert!(result.err.contains(message), "bramble {line}: {result:?}");
 }
 
 #[test]
 fn nodes_are_admitted_refused_and_removed() {
-    let mut table = Table::set(3, KEY);
+    let mut table = Table::new(3, KEY);
     for pi in &table.pis[1..] {
-        pi.rewrite(|card| card.replace(KEY, ""));
+        pi.edit_settings(|card| card.replace(KEY, ""));
     }
     table.pis[0].power_on();
     table.pis[0].first_visit();
     let operator = Operator::new();
-    operator.logs_in_at(&table.pis[0].portal(), PASSWORD);
-    let Done { code, out, err, .. } = operator.does("nodes waiting");
+    operator.log_in_at(&table.pis[0].portal(), PASSWORD);
+    let CommandResult { code, out, err, .. } = operator.run("nodes waiting");
     assert_eq!(
         (code, out.as_str(), err.as_str()),
         (0, "", "No nodes are waiting.\n")
@@ -72,16 +72,19 @@ fn nodes_are_admitted_refused_and_removed() {
     table.pis[1].power_on();
     table.pis[2].power_on();
     let host = &table.pis[0];
-    let (wanted, unwanted) = (that_shows(host, &table.pis[1]), that_shows(host, &table.pis[2]));
+    let (wanted, unwanted) = (
+        waiting_entry(host, &table.pis[1]),
+        waiting_entry(host, &table.pis[2]),
+    );
     let row = |node: &Value, note: &str| {
-        let letters = node["fingerprint"].as_str().unwrap();
+        let fingerprint = node["fingerprint"].as_str().unwrap();
         let row = format!(
-            "{} {letters} 127.0.0.1 1 GiB Raspberry Pi 4 Model B {note}",
+            "{} {fingerprint} 127.0.0.1 1 GiB Raspberry Pi 4 Model B {note}",
             name(node)
         );
         row.trim_end().to_owned()
     };
-    let mut shown = words(&operator.succeeds("nodes waiting"));
+    let mut shown = normalised_lines(&operator.succeeds("nodes waiting"));
     assert_eq!(shown.remove(0), "NAME FINGERPRINT ADDRESS MEMORY BOARD NOTE");
     shown.sort();
     let mut expected = [row(&wanted, ""), row(&unwanted, "")];
@@ -89,9 +92,9 @@ fn nodes_are_admitted_refused_and_removed() {
     assert_eq!(shown, expected);
 
     let early = ["login", "-g", &table.pis[2].portal(), "--password-stdin"];
-    let Done { code, err, .. } = operator.type_in(&early, PASSWORD);
+    let CommandResult { code, err, .. } = operator.run_with_input(&early, PASSWORD);
     assert!(code == 1 && err.contains("is not ready yet: "), "{err}");
-    assert!(!err.contains('<'), "no page: {err}");
+    assert!(!err.contains('<'), "the error contains HTML: {err}");
 
     let (wanted, unwanted) = (name(&wanted), name(&unwanted));
     let blinks = operator.succeeds(&format!("identify {wanted}"));
@@ -103,7 +106,7 @@ fn nodes_are_admitted_refused_and_removed() {
     assert_eq!(name(&identifies(host)[0]), wanted);
     operator.succeeds(&format!("identify {wanted} --stop"));
     assert_eq!(identifies(host), [] as [Value; 0]);
-    fails(
+    assert_fails(
         &operator,
         "identify nobody",
         5,
@@ -112,7 +115,7 @@ fn nodes_are_admitted_refused_and_removed() {
     let refused = operator.succeeds(&format!("nodes refuse {unwanted}"));
     assert_eq!(refused, format!("Refused: {unwanted}.\n"));
     let again = format!("nodes admit {unwanted}");
-    fails(
+    assert_fails(
         &operator,
         &again,
         5,
@@ -120,17 +123,17 @@ fn nodes_are_admitted_refused_and_removed() {
     );
     let admitted = operator.succeeds(&format!("nodes admit {wanted}"));
     assert_eq!(admitted, format!("Admitted: {wanted}.\n"));
-    let (leader, other) = leader_and_other(&up(host, 2));
+    let (leader, other) = leader_and_other(&wait_until_up(host, 2));
     assert_eq!(other, wanted);
-    assert_eq!(operator.does("nodes waiting").err, "No nodes are waiting.\n");
+    assert_eq!(operator.run("nodes waiting").err, "No nodes are waiting.\n");
 
-    fails(
+    assert_fails(
         &operator,
         &format!("nodes remove {leader}"),
         1,
         "this node is the leader",
     );
-    fails(
+    assert_fails(
         &operator,
         "nodes remove nobody",
         5,
@@ -144,34 +147,36 @@ fn nodes_are_admitted_refused_and_removed() {
         )
     );
     assert_eq!(operator.succeeds("nodes -q"), format!("{leader}\n"));
-    let waits = wait_for("it to wait again", || host.waiting().first().cloned());
-    let shown = words(&operator.succeeds("nodes waiting"));
-    assert_eq!(shown[1..], [row(&waits, "previously removed")]);
+    let entry = wait_for("the node to request admission again", || {
+        host.waiting().first().cloned()
+    });
+    let shown = normalised_lines(&operator.succeeds("nodes waiting"));
+    assert_eq!(shown[1..], [row(&entry, "previously removed")]);
     operator.succeeds(&format!("nodes admit {wanted}"));
-    assert_eq!(leader_and_other(&up(host, 2)).1, wanted);
+    assert_eq!(leader_and_other(&wait_until_up(host, 2)).1, wanted);
 }
 
 #[test]
 fn admitting_all_nodes_needs_confirmation() {
-    let mut table = Table::set(3, KEY);
+    let mut table = Table::new(3, KEY);
     for pi in &table.pis[1..] {
-        pi.rewrite(|card| card.replace(KEY, ""));
+        pi.edit_settings(|card| card.replace(KEY, ""));
     }
     table.pis[0].power_on();
     table.pis[0].first_visit();
     let operator = Operator::new();
-    operator.logs_in_at(&table.pis[0].portal(), PASSWORD);
+    operator.log_in_at(&table.pis[0].portal(), PASSWORD);
     assert_eq!(
-        operator.does("nodes admit --all").err,
+        operator.run("nodes admit --all").err,
         "No new nodes are waiting.\n"
     );
-    fails(&operator, "nodes admit desk --all", 2, "cannot be used with");
+    assert_fails(&operator, "nodes admit desk --all", 2, "cannot be used with");
 
     table.pis[1].power_on();
     table.pis[2].power_on();
     let host = &table.pis[0];
-    let names = [1, 2].map(|pi| name(&that_shows(host, &table.pis[pi])));
-    let Done { code, out, err, .. } = operator.does("nodes admit --all");
+    let names = [1, 2].map(|pi| name(&waiting_entry(host, &table.pis[pi])));
+    let CommandResult { code, out, err, .. } = operator.run("nodes admit --all");
     assert!(code == 1 && err.contains("--yes"), "{err}");
     assert!(names.iter().all(|name| out.contains(name)), "{out}");
     assert!(host.waiting().iter().all(|node| node["identifies"] == false));
@@ -179,51 +184,51 @@ fn admitting_all_nodes_needs_confirmation() {
 
     let out = operator.succeeds("nodes admit --all --yes");
     assert_eq!(out.matches("Admitted: ").count(), 2, "{out}");
-    up(host, 3);
+    wait_until_up(host, 3);
 }
 
 #[test]
 fn a_node_is_renamed_cordoned_and_given_a_controller_preference() {
-    let mut table = Table::set(2, KEY);
+    let mut table = Table::new(2, KEY);
     table.pis[0].power_on();
     table.pis[0].first_visit();
     table.pis[1].power_on();
     let host = &table.pis[0];
-    let (leader, other) = leader_and_other(&up(host, 2));
+    let (leader, other) = leader_and_other(&wait_until_up(host, 2));
     let operator = Operator::new();
-    operator.logs_in_at(&host.portal(), PASSWORD);
+    operator.log_in_at(&host.portal(), PASSWORD);
     // Returns the node's state and role from the output of `bramble nodes`.
     let shown = |node: &str| {
-        let rows = words(&operator.succeeds("nodes"));
+        let rows = normalised_lines(&operator.succeeds("nodes"));
         let row = rows
             .iter()
             .find(|row| row.starts_with(&format!("{node} ")))
             .unwrap();
-        let (about, _) = row.split_once(" 0 ").unwrap();
-        about[node.len() + 1..].to_owned()
+        let (columns, _) = row.split_once(" 0 ").unwrap();
+        columns[node.len() + 1..].to_owned()
     };
 
     let renamed = operator.succeeds(&format!("nodes rename {other} window"));
     assert_eq!(renamed, format!("{other} is now called window.\n"));
-    fails(
+    assert_fails(
         &operator,
         &format!("nodes rename window {leader}"),
         1,
         &format!("another Pi is already named {leader}"),
     );
-    fails(
+    assert_fails(
         &operator,
         "nodes rename window Window",
         1,
         "lowercase letters, digits and hyphens",
     );
-    fails(
+    assert_fails(
         &operator,
         "nodes rename window bramble",
         1,
         "this name is reserved",
     );
-    fails(
+    assert_fails(
         &operator,
         &format!("nodes rename {other} door"),
         5,
@@ -249,33 +254,36 @@ fn a_node_is_renamed_cordoned_and_given_a_controller_preference() {
             "up",
         ),
     ];
-    for (line, says, then) in rows {
-        assert_eq!(operator.succeeds(&format!("nodes {line}")), format!("{says}\n"));
-        assert_eq!(shown("window"), then, "after {line}");
+    for (line, message, state) in rows {
+        assert_eq!(
+            operator.succeeds(&format!("nodes {line}")),
+            format!("{message}\n")
+        );
+        assert_eq!(shown("window"), state, "after {line}");
     }
-    fails(
+    assert_fails(
         &operator,
         "nodes controller window sometimes",
         2,
         "always, never, as-fits",
     );
-    fails(
+    assert_fails(
         &operator,
         "nodes cordon nobody",
         5,
         "node nobody not found in this bramble",
     );
 
-    let needed = format!(
+    let notice = format!(
         "Keep {leader} switched on. Without it, functions keep running, but no changes can be made.\n"
     );
     let shown_all = operator.succeeds("nodes");
-    assert!(shown_all.contains(&needed), "{shown_all}");
+    assert!(shown_all.contains(&notice), "{shown_all}");
 
-    let fits = "The number of controllers depends on the number of nodes.\n";
+    let auto_message = "The number of controllers depends on the number of nodes.\n";
     assert_eq!(
         operator.succeeds("nodes controllers"),
-        format!("{fits}Current controllers: {leader}.\n")
+        format!("{auto_message}Current controllers: {leader}.\n")
     );
     assert_eq!(
         operator.succeeds("nodes controllers 1"),
@@ -285,8 +293,8 @@ fn a_node_is_renamed_cordoned_and_given_a_controller_preference() {
         operator.succeeds("nodes controllers"),
         format!("The bramble is set to use 1 controller.\nCurrent controllers: {leader}.\n")
     );
-    fails(&operator, "nodes controllers 2", 2, "1, 3, 5 or auto");
-    assert_eq!(operator.succeeds("nodes controllers auto"), fits);
+    assert_fails(&operator, "nodes controllers 2", 2, "1, 3, 5 or auto");
+    assert_eq!(operator.succeeds("nodes controllers auto"), auto_message);
 
     // A pinned node replaces an unpinned one and then becomes the leader.
     assert_eq!(
@@ -294,24 +302,24 @@ fn a_node_is_renamed_cordoned_and_given_a_controller_preference() {
         "window will become a controller as soon as possible.\n"
     );
     operator.succeeds(&format!("nodes controller {leader} never"));
-    wait_for("it to lead", || {
+    wait_for("the pinned node to become leader", || {
         (shown("window") == "up leader, always").then_some(())
     });
-    wait_for("the other to be none", || {
+    wait_for("the former leader to stop its controller", || {
         (shown(&leader) == "up never").then_some(())
     });
 }
 
 #[test]
 fn a_pi_with_a_reflashed_card_is_recognised_by_its_board() {
-    let mut table = Table::set(2, KEY);
+    let mut table = Table::new(2, KEY);
     table.pis[0].power_on();
     table.pis[0].first_visit();
     table.pis[1].power_on();
-    let (leader, old) = leader_and_other(&up(&table.pis[0], 2));
+    let (leader, old) = leader_and_other(&wait_until_up(&table.pis[0], 2));
     let operator = Operator::new();
-    operator.logs_in_at(&table.pis[0].portal(), PASSWORD);
-    fails(
+    operator.log_in_at(&table.pis[0].portal(), PASSWORD);
+    assert_fails(
         &operator,
         &format!("nodes replace {leader}"),
         1,
@@ -321,7 +329,7 @@ fn a_pi_with_a_reflashed_card_is_recognised_by_its_board() {
     // The new card has the join key, so the Pi joins automatically.
     table.pis[1].flash();
     // Wait until the old node is down. Otherwise three nodes seem to be up, and the dead one can become a controller.
-    up(&table.pis[0], 1);
+    wait_until_up(&table.pis[0], 1);
     table.pis[1].power_on();
     let offered = wait_for("the offer", || {
         let nodes = table.pis[0].nodes();
@@ -336,26 +344,26 @@ fn a_pi_with_a_reflashed_card_is_recognised_by_its_board() {
         format!("{offered} has taken over the name and settings of the node it replaces.\n")
     );
     assert_eq!(
-        leader_and_other(&up(&table.pis[0], 2)),
+        leader_and_other(&wait_until_up(&table.pis[0], 2)),
         (leader.clone(), old.clone())
     );
 
     // Without the join key, the Pi waits for admission.
     table.pis[1].flash();
-    table.pis[1].rewrite(|card| card.replace(KEY, ""));
+    table.pis[1].edit_settings(|card| card.replace(KEY, ""));
     table.pis[1].power_on();
-    let waits = wait_for("it to be known", || {
+    let candidate = wait_for("the board to be recognised", || {
         let waiting = table.pis[0].waiting();
         waiting.iter().find(|node| node["replaces"] == old).map(name)
     });
-    let shown = words(&operator.succeeds("nodes waiting"));
+    let shown = normalised_lines(&operator.succeeds("nodes waiting"));
     assert!(
         shown[1].ends_with(&format!("appears to be {old} with a new card")),
         "{shown:?}"
     );
     assert_eq!(
-        operator.succeeds(&format!("nodes admit {waits} --replace")),
-        format!("Admitted: {waits} takes over as {old}.\n")
+        operator.succeeds(&format!("nodes admit {candidate} --replace")),
+        format!("Admitted: {candidate} takes over as {old}.\n")
     );
-    assert_eq!(leader_and_other(&up(&table.pis[0], 2)), (leader, old));
+    assert_eq!(leader_and_other(&wait_until_up(&table.pis[0], 2)), (leader, old));
 }

@@ -10,7 +10,7 @@ use tests::demo::{Demo, program};
 
 /// The result of a command.
 #[derive(Debug)]
-pub(crate) struct Done {
+pub(crate) struct CommandResult {
     pub(crate) code: i32,
     pub(crate) out: String,
     pub(crate) err: String,
@@ -29,10 +29,10 @@ impl Operator {
         }
     }
 
-    pub(crate) fn command(&self, words: &[&str]) -> Command {
+    pub(crate) fn command(&self, args: &[&str]) -> Command {
         let mut command = Command::new(program());
         command
-            .args(words)
+            .args(args)
             .current_dir(self.home.path())
             // Use a relative path, as in CI.
             .env("OPENFAAS_CONFIG", "logins")
@@ -42,9 +42,9 @@ impl Operator {
         command
     }
 
-    pub(crate) fn type_in(&self, words: &[&str], input: impl Into<Vec<u8>>) -> Done {
+    pub(crate) fn run_with_input(&self, args: &[&str], input: impl Into<Vec<u8>>) -> CommandResult {
         let mut child = self
-            .command(words)
+            .command(args)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
@@ -56,7 +56,7 @@ impl Operator {
         let writer = thread::spawn(move || _ = stdin.write_all(&input));
         let output = child.wait_with_output().unwrap();
         writer.join().unwrap();
-        Done {
+        CommandResult {
             code: output.status.code().unwrap(),
             out: String::from_utf8_lossy(&output.stdout).into_owned(),
             err: String::from_utf8_lossy(&output.stderr).into_owned(),
@@ -64,26 +64,26 @@ impl Operator {
         }
     }
 
-    pub(crate) fn does(&self, line: &str) -> Done {
-        self.type_in(&split(line), "")
+    pub(crate) fn run(&self, line: &str) -> CommandResult {
+        self.run_with_input(&split(line), "")
     }
 
     /// Runs a command line that must succeed, and returns its standard output.
     pub(crate) fn succeeds(&self, line: &str) -> String {
-        let done = self.does(line);
-        assert_eq!(done.code, 0, "bramble {line}: {done:?}");
-        done.out
+        let result = self.run(line);
+        assert_eq!(result.code, 0, "bramble {line}: {result:?}");
+        result.out
     }
 
     /// Like [`Self::succeeds`], with `input` as the standard input.
     pub(crate) fn succeeds_with(&self, line: &str, input: impl Into<Vec<u8>>) -> String {
-        let done = self.type_in(&split(line), input);
-        assert_eq!(done.code, 0, "bramble {line}: {}", done.err);
-        done.out
+        let result = self.run_with_input(&split(line), input);
+        assert_eq!(result.code, 0, "bramble {line}: {}", result.err);
+        result.out
     }
 
     /// Spawns a command line with piped standard streams.
-    pub(crate) fn starts(&self, line: &str) -> Child {
+    pub(crate) fn spawn(&self, line: &str) -> Child {
         let mut command = self.command(&split(line));
         command
             .stdin(Stdio::piped())
@@ -92,20 +92,20 @@ impl Operator {
         command.spawn().unwrap()
     }
 
-    pub(crate) fn file(&self, name: &str, text: &str) {
+    pub(crate) fn write_file(&self, name: &str, text: &str) {
         std::fs::write(self.home.path().join(name), text).unwrap();
     }
 
-    pub(crate) fn logs_in(&self, demo: &Demo) {
-        self.logs_in_at(&demo.portal, &demo.password);
+    pub(crate) fn log_in(&self, demo: &Demo) {
+        self.log_in_at(&demo.portal, &demo.password);
     }
 
-    pub(crate) fn logs_in_at(&self, portal: &str, password: &str) {
-        let done = self.type_in(
+    pub(crate) fn log_in_at(&self, portal: &str, password: &str) {
+        let result = self.run_with_input(
             &["login", "-g", portal, "--password-stdin"],
             format!("{password}\n"),
         );
-        assert_eq!(done.code, 0, "{done:?}");
+        assert_eq!(result.code, 0, "{result:?}");
     }
 }
 

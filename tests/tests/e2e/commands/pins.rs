@@ -21,7 +21,7 @@ struct Machine {
 }
 
 impl Machine {
-    fn with(chips: &[(&str, &str)]) -> Self {
+    fn with_chips(chips: &[(&str, &str)]) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let fake = preload::library("gpio");
         fs::create_dir(folder.path().join("dev")).unwrap();
@@ -37,7 +37,7 @@ impl Machine {
     }
 
     /// Plays every signal on `light`, with this machine's `/dev` mounted over the real one.
-    fn plays(&self, light: &str) -> Output {
+    fn play_demo(&self, light: &str) -> Output {
         Command::new("unshare")
             .args(["--mount", "sh", "-c"])
             .arg(r#"mount --bind "$1" /dev && shift && LD_PRELOAD="$1" && export LD_PRELOAD && shift && exec "$@""#)
@@ -49,7 +49,7 @@ impl Machine {
     }
 
     /// Returns the consumer that requested pins from `chip`, the pins, and all levels since then.
-    fn asked_of(&self, chip: &str) -> (String, Vec<Vec<bool>>) {
+    fn chip_log(&self, chip: &str) -> (String, Vec<Vec<bool>>) {
         let text = fs::read_to_string(self.dev(&format!("{chip}.log"))).unwrap();
         let (request, rest) = text.split_once('\n').unwrap();
         let level = |line: &str| {
@@ -60,35 +60,35 @@ impl Machine {
     }
 }
 
-fn succeeded(played: &Output) {
-    assert!(played.status.success(), "{played:?}");
-    assert!(played.stderr.is_empty(), "{played:?}");
+fn assert_success(output: &Output) {
+    assert!(output.status.success(), "{output:?}");
+    assert!(output.stderr.is_empty(), "{output:?}");
 }
 
-const HEADER: &str = "pinctrl-bcm2835 54\n";
+const HEADER_CHIP: &str = "pinctrl-bcm2835 54\n";
 
 #[test]
 fn led_uses_the_gpio_header_chip_regardless_of_its_number() {
-    let machine = Machine::with(&[
+    let machine = Machine::with_chips(&[
         ("gpiochip0", "raspberrypi-exp-gpio 8\n"),
         ("gpiochip4", "pinctrl-rp1 54\n"),
     ]);
-    succeeded(&machine.plays("gpio:17"));
+    assert_success(&machine.play_demo("gpio:17"));
     assert!(!machine.dev("gpiochip0.log").exists());
-    let (request, levels) = machine.asked_of("gpiochip4");
+    let (request, levels) = machine.chip_log("gpiochip4");
     assert_eq!(request, "request bramble 17");
     assert!(levels.iter().all(|levels| levels.len() == 1));
     let changes = levels.windows(2).filter(|pair| pair[0] != pair[1]).count();
     // There are 14 signals of 0.6 s each, and all but the slowest switch off within that time.
     assert!(changes > 14, "{changes}");
-    assert_eq!(levels.last().unwrap(), &[false], "dark in the end");
+    assert_eq!(levels.last().unwrap(), &[false], "off at exit");
 }
 
 #[test]
 fn three_pins_drive_an_rgb_led() {
-    let machine = Machine::with(&[("gpiochip0", HEADER)]);
-    succeeded(&machine.plays("rgb:27,17,22"));
-    let (request, levels) = machine.asked_of("gpiochip0");
+    let machine = Machine::with_chips(&[("gpiochip0", HEADER_CHIP)]);
+    assert_success(&machine.play_demo("rgb:27,17,22"));
+    let (request, levels) = machine.chip_log("gpiochip0");
     assert_eq!(request, "request bramble 17 22 27");
     // In pin order, the levels are green, blue and red. A joined node is blue, a starting node is white, and the LED is
     // off at exit.
@@ -100,24 +100,24 @@ fn three_pins_drive_an_rgb_led() {
 
 #[test]
 fn active_low_lights_are_also_off_at_exit() {
-    let machine = Machine::with(&[("gpiochip0", HEADER)]);
-    succeeded(&machine.plays("gpio:17,inverted"));
-    let (_, levels) = machine.asked_of("gpiochip0");
-    assert_eq!(levels[0], [true], "dark from the beginning");
-    assert!(levels.contains(&vec![false]), "lit at times");
+    let machine = Machine::with_chips(&[("gpiochip0", HEADER_CHIP)]);
+    assert_success(&machine.play_demo("gpio:17,inverted"));
+    let (_, levels) = machine.chip_log("gpiochip0");
+    assert_eq!(levels[0], [true], "initially off");
+    assert!(levels.contains(&vec![false]), "on at least once");
     assert_eq!(levels.last().unwrap(), &[true]);
     fs::remove_file(machine.dev("gpiochip0.log")).unwrap();
 
-    succeeded(&machine.plays("rgb:17,27,22,inverted"));
-    let (_, levels) = machine.asked_of("gpiochip0");
+    assert_success(&machine.play_demo("rgb:17,27,22,inverted"));
+    let (_, levels) = machine.chip_log("gpiochip0");
     assert_eq!(levels.last().unwrap(), &[true; 3]);
 }
 
 #[test]
 fn an_led_strip_receives_complete_frames_bit_by_bit() {
-    let machine = Machine::with(&[("gpiochip0", HEADER)]);
-    succeeded(&machine.plays("blinkt"));
-    let (request, levels) = machine.asked_of("gpiochip0");
+    let machine = Machine::with_chips(&[("gpiochip0", HEADER_CHIP)]);
+    assert_success(&machine.play_demo("blinkt"));
+    let (request, levels) = machine.chip_log("gpiochip0");
     assert_eq!(request, "request bramble 23 24");
     let bits: Vec<bool> = levels
         .windows(2)
@@ -127,7 +127,7 @@ fn an_led_strip_receives_complete_frames_bit_by_bit() {
     let dark = encode(&Frame::DARK.strip, 7);
     let frame_bits = dark.len() * 8 + END_CLOCKS;
     assert_eq!(bits.len() % frame_bits, 0, "only whole frames");
-    let frames: Vec<Vec<u8>> = bits.chunks(frame_bits).map(bytes).collect();
+    let frames: Vec<Vec<u8>> = bits.chunks(frame_bits).map(pack_bits).collect();
     assert!(frames.len() > 14, "{}", frames.len());
     for frame in &frames {
         assert_eq!(frame[..4], [0; 4], "a frame begins with zeros");
@@ -137,11 +137,11 @@ fn an_led_strip_receives_complete_frames_bit_by_bit() {
     }
     let lit = |frame: &&Vec<u8>| frame[4..36].chunks(4).any(|pixel| pixel[1..] != [0; 3]);
     assert!(frames.iter().filter(lit).count() > 7);
-    assert_eq!(frames.last().unwrap()[..36], dark, "dark in the end");
+    assert_eq!(frames.last().unwrap()[..36], dark, "off at exit");
 }
 
 /// Packs bits into bytes, most significant bit first, and pads the last byte with zeros.
-fn bytes(bits: &[bool]) -> Vec<u8> {
+fn pack_bits(bits: &[bool]) -> Vec<u8> {
     bits.chunks(8)
         .map(|bits| {
             let byte = bits.iter().fold(0, |byte, bit| byte << 1 | u8::from(*bit));
@@ -152,21 +152,21 @@ fn bytes(bits: &[bool]) -> Vec<u8> {
 
 #[test]
 fn a_pin_that_another_program_uses_is_reported_with_the_fix() {
-    let machine = Machine::with(&[("gpiochip0", "pinctrl-bcm2711 58\n22\n")]);
-    let played = machine.plays("rgb:17,27,22");
-    assert!(!played.status.success());
-    let said = String::from_utf8(played.stderr).unwrap();
+    let machine = Machine::with_chips(&[("gpiochip0", "pinctrl-bcm2711 58\n22\n")]);
+    let output = machine.play_demo("rgb:17,27,22");
+    assert!(!output.status.success());
+    let stderr = String::from_utf8(output.stderr).unwrap();
     assert!(
-        said.contains("GPIO 17,27,22 is in use by another program or overlay: stop it, or use other pins"),
-        "{said}"
+        stderr.contains("GPIO 17,27,22 is in use by another program or overlay: stop it, or use other pins"),
+        "{stderr}"
     );
 }
 
 #[test]
 fn machine_without_a_gpio_header_chip_has_no_usable_pins() {
-    let machine = Machine::with(&[("gpiochip0", "gpio-mockup-A 32\n")]);
-    let played = machine.plays("gpio:17");
-    assert!(!played.status.success());
-    let said = String::from_utf8(played.stderr).unwrap();
-    assert!(said.contains("no usable GPIO pins"), "{said}");
+    let machine = Machine::with_chips(&[("gpiochip0", "gpio-mockup-A 32\n")]);
+    let output = machine.play_demo("gpio:17");
+    assert!(!output.status.success());
+    let stderr = String::from_utf8(output.stderr).unwrap();
+    assert!(stderr.contains("no usable GPIO pins"), "{stderr}");
 }

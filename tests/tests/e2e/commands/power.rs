@@ -8,11 +8,11 @@ use super::operator::{Operator, two_nodes};
 fn a_node_is_drained_rebooted_and_shut_down() {
     let demo = two_nodes();
     let operator = Operator::new();
-    operator.logs_in(&demo);
+    operator.log_in(&demo);
     let leader = demo.leader();
     let node = demo.node_names().into_iter().find(|name| *name != leader);
     let node = node.unwrap();
-    let becomes = |phase: &str, power: &Value| {
+    let wait_for_state = |phase: &str, power: &Value| {
         demo.wait(&format!("{node} to be {phase}, {power}"), || {
             let nodes = demo.nodes();
             let found = nodes.iter().find(|found| found["name"] == node.as_str())?;
@@ -26,7 +26,7 @@ fn a_node_is_drained_rebooted_and_shut_down() {
             "{node} is draining. It accepts no new replicas, and its replicas will move to other nodes that have room.\n"
         )
     );
-    becomes("cordoned", &Value::Null);
+    wait_for_state("cordoned", &Value::Null);
     operator.succeeds(&format!("nodes uncordon {node}"));
 
     let before = demo.pid(&node);
@@ -34,26 +34,31 @@ fn a_node_is_drained_rebooted_and_shut_down() {
         operator.succeeds(&format!("reboot {node}")),
         format!("{node} will reboot after other nodes have taken over its work.\n")
     );
-    demo.wait("it to start again", || (demo.pid(&node) != before).then_some(()));
-    becomes("up", &Value::Null);
+    demo.wait("the node to restart", || {
+        (demo.pid(&node) != before).then_some(())
+    });
+    wait_for_state("up", &Value::Null);
 
-    let told = operator.succeeds(&format!("shutdown {node}"));
-    assert!(told.ends_with("It is safe to unplug a Pi when its onboard light has stopped blinking.\n"));
-    demo.wait("it to be off", || {
+    let output = operator.succeeds(&format!("shutdown {node}"));
+    assert!(output.ends_with("It is safe to unplug a Pi when its onboard light has stopped blinking.\n"));
+    demo.wait("the node to switch off", || {
         demo.node_file(&node, "unplugged").exists().then_some(())
     });
-    becomes("down", &json!("shutdown"));
+    wait_for_state("down", &json!("shutdown"));
     let rows = operator.succeeds("nodes");
     let row = rows.lines().find(|row| row.starts_with(&node)).unwrap();
     assert_eq!(row.split_whitespace().nth(1), Some("off"));
-    let again = operator.does(&format!("shutdown {node}"));
+    let again = operator.run(&format!("shutdown {node}"));
     assert!(
         again.code == 1 && again.err.contains("is not responding"),
         "{again:?}"
     );
 
     demo.plug("plug", &node);
-    becomes("up", &Value::Null);
-    let unclear = operator.does("shutdown");
-    assert!(unclear.code == 2 && unclear.err.contains("--all"), "{unclear:?}");
+    wait_for_state("up", &Value::Null);
+    let without_node = operator.run("shutdown");
+    assert!(
+        without_node.code == 2 && without_node.err.contains("--all"),
+        "{without_node:?}"
+    );
 }

@@ -19,9 +19,9 @@ use super::operator::Operator;
 fn the_last_pi_is_recovered_restarted_and_restored_from_a_backup() {
     let demo = Demo::builder().nodes(3).controllers(3).engine("process").start();
     let operator = Operator::new();
-    operator.logs_in(&demo);
+    operator.log_in(&demo);
     demo.deploy(json!({"service": "env", "image": "bramble/env:latest"}));
-    operator.file("words", "green otter paper violet\n");
+    operator.write_file("words", "green otter paper violet\n");
     operator.succeeds("backup all.bramble --passphrase-file words");
     operator.succeeds("remove env");
 
@@ -29,19 +29,19 @@ fn the_last_pi_is_recovered_restarted_and_restored_from_a_backup() {
     for node in demo.node_names().iter().filter(|node| **node != last) {
         demo.plug("unplug", node);
     }
-    demo.wait("a standstill", || {
+    demo.wait("the loss of quorum", || {
         operator
-            .does("nodes")
+            .run("nodes")
             .err
             .contains("Too many Pis are offline")
             .then_some(())
     });
-    let unconfirmed = operator.does("recover");
+    let unconfirmed = operator.run("recover");
     assert!(
         unconfirmed.code == 2 && unconfirmed.err.contains("--yes"),
         "{unconfirmed:?}"
     );
-    assert_eq!(operator.does("recover --yes another").code, 1);
+    assert_eq!(operator.run("recover --yes another").code, 1);
     assert!(
         operator
             .succeeds("recover --yes bramble")
@@ -51,11 +51,13 @@ fn the_last_pi_is_recovered_restarted_and_restored_from_a_backup() {
     // The new leader has not yet marked the other nodes as down.
     let before = demo.pid(&last);
     operator.succeeds("reboot --all");
-    demo.wait("it to start again", || (demo.pid(&last) != before).then_some(()));
-    demo.wait("it to lead", || {
+    demo.wait("the node to restart", || {
+        (demo.pid(&last) != before).then_some(())
+    });
+    demo.wait("the node to become leader", || {
         demo.client()
             .try_send("GET", "/api/v1/leader", "")
-            .filter(|answer| answer.status == 200)
+            .filter(|response| response.status == 200)
     });
 
     let restored = operator.succeeds("restore all.bramble --passphrase-file words --yes");
@@ -64,19 +66,19 @@ fn the_last_pi_is_recovered_restarted_and_restored_from_a_backup() {
 }
 
 /// Serves `file` once, and returns a URL that redirects to it.
-fn offer(file: Vec<u8>) -> String {
+fn serve_with_redirect(file: Vec<u8>) -> String {
     let server = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = format!("http://{}/latest", server.local_addr().unwrap());
-    let moved = b"HTTP/1.0 302 Found\r\nlocation: /99.update\r\n\r\n".to_vec();
-    let found = format!("HTTP/1.0 200 OK\r\ncontent-length: {}\r\n\r\n", file.len());
+    let redirect = b"HTTP/1.0 302 Found\r\nlocation: /99.update\r\n\r\n".to_vec();
+    let head = format!("HTTP/1.0 200 OK\r\ncontent-length: {}\r\n\r\n", file.len());
     thread::spawn(move || {
-        for answer in [moved, [found.into_bytes(), file].concat()] {
+        for response in [redirect, [head.into_bytes(), file].concat()] {
             let (mut client, _) = server.accept().unwrap();
             BufReader::new(&client)
                 .lines()
                 .map_while(Result::ok)
                 .find(String::is_empty);
-            client.write_all(&answer).unwrap();
+            client.write_all(&response).unwrap();
         }
     });
     address
@@ -85,22 +87,25 @@ fn offer(file: Vec<u8>) -> String {
 #[test]
 fn an_update_is_fetched_from_the_address_in_the_settings() {
     let operator = Operator::new();
-    operator.file("update.pub", PUBLIC_KEY);
-    let mut table = Table::set(1, KEY);
+    operator.write_file("update.pub", PUBLIC_KEY);
+    let mut table = Table::new(1, KEY);
     let pi = &mut table.pis[0];
-    pi.words = vec![format!(
+    pi.extra_args = vec![format!(
         "--update-key={}/update.pub",
         operator.home.path().display()
     )];
     pi.power_on();
     pi.first_visit();
-    wait_for("it to lead", || pi.nodes().first().cloned());
-    operator.logs_in_at(&pi.portal(), PASSWORD);
-    let nowhere = operator.does("update --fetch");
-    assert!(nowhere.err.contains("no update URL is set"), "{nowhere:?}");
+    wait_for("the node to become leader", || pi.nodes().first().cloned());
+    operator.log_in_at(&pi.portal(), PASSWORD);
+    let without_url = operator.run("update --fetch");
+    assert!(
+        without_url.err.contains("no update URL is set"),
+        "{without_url:?}"
+    );
 
     let script = format!("#!/bin/sh\nexec '{}' \"$@\"\n", program().display());
-    let address = offer(UpdateFile::new("99.0.0", &script).pack());
+    let address = serve_with_redirect(UpdateFile::new("99.0.0", &script).pack());
     operator.succeeds(&format!("update --address {address}"));
     operator.succeeds("update --fetch");
     wait_for("the new version to run", || {

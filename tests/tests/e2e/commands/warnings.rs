@@ -4,68 +4,71 @@ use std::{collections::BTreeSet, fs, iter, path::Path, process::Command};
 
 use hardware::Code;
 use serde_json::{Value, json};
-use tests::demo::{Demo, machine_says, node_folders};
+use tests::demo::{Demo, node_folders, write_machine_files};
 
 use super::operator::Operator;
 
 #[path = "../../../../hardware/tests/cases/mod.rs"]
 mod cases;
 
-pub(crate) use cases::WELL;
-use cases::{CASES, Case, Sick};
+pub(crate) use cases::HEALTHY;
+use cases::{CASES, Case, Fault};
 
 /// Returns whether the case is only detected when a node starts. The board, system, card speed and history are read
 /// just once.
-fn counts_from_the_start_only((sick, code, _): &Case) -> bool {
-    match sick {
-        Sick::Files(files) => {
-            let of_start = ["proc/cpuinfo", "proc/self/smaps"];
-            *code == Code::PowerDipped || files.iter().any(|(file, _)| of_start.contains(file))
+fn is_detected_only_at_start((fault, code, _): &Case) -> bool {
+    match fault {
+        Fault::Files(files) => {
+            let read_at_start = ["proc/cpuinfo", "proc/self/smaps"];
+            *code == Code::PowerDipped || files.iter().any(|(file, _)| read_at_start.contains(file))
         }
-        Sick::Card { .. } => true,
-        Sick::Without(_) | Sick::Free(_) => false,
+        Fault::Card { .. } => true,
+        Fault::MissingFile(_) | Fault::FreeSpace(_) => false,
     }
 }
 
 /// Stores a card speed measurement for the node to read when it starts.
-pub(crate) fn keep_card_speed(node: &Path, p50_ms: u64, p99_ms: u64) {
-    let kept = json!({"card": null, "writes": 200, "p50_us": p50_ms * 1000, "p99_us": p99_ms * 1000});
-    fs::write(node.join("card-speed.json"), kept.to_string()).unwrap();
+pub(crate) fn store_card_speed(node: &Path, p50_ms: u64, p99_ms: u64) {
+    let speed = json!({"card": null, "writes": 200, "p50_us": p50_ms * 1000, "p99_us": p99_ms * 1000});
+    fs::write(node.join("card-speed.json"), speed.to_string()).unwrap();
 }
 
-fn make(node: &Path, sick: Sick) {
-    match sick {
-        Sick::Files(files) => machine_says(node, files),
-        Sick::Without(file) => fs::remove_file(node.join("machine").join(file)).unwrap(),
-        Sick::Card { p50_ms, p99_ms } => keep_card_speed(node, p50_ms, p99_ms),
-        Sick::Free(_) => unreachable!("left out"),
+fn inject_fault(node: &Path, fault: Fault) {
+    match fault {
+        Fault::Files(files) => write_machine_files(node, files),
+        Fault::MissingFile(file) => fs::remove_file(node.join("machine").join(file)).unwrap(),
+        Fault::Card { p50_ms, p99_ms } => store_card_speed(node, p50_ms, p99_ms),
+        Fault::FreeSpace(_) => unreachable!("free space is tested separately"),
     }
 }
 
-fn cure(node: &Path, sick: Sick) {
-    if let Sick::Files(files) = sick {
+fn clear_fault(node: &Path, fault: Fault) {
+    if let Fault::Files(files) = fault {
         for (file, _) in files {
             fs::remove_file(node.join("machine").join(file)).unwrap();
         }
     }
-    machine_says(node, WELL);
+    write_machine_files(node, HEALTHY);
 }
 
 /// Waits until the API reports this warning for `node`, with its code. Returns the whole warning.
-fn told(demo: &Demo, node: &str, code: Code, words: &str) -> String {
-    demo.wait(&format!("{code} to be reported for {node}: {words}"), || {
-        is_told(demo, node, code, words)
+fn wait_for_warning(demo: &Demo, node: &str, code: Code, expected: &str) -> String {
+    demo.wait(&format!("{code} to be reported for {node}: {expected}"), || {
+        find_warning(demo, node, code, expected)
     })
 }
 
-fn is_told(demo: &Demo, node: &str, code: Code, words: &str) -> Option<String> {
+fn find_warning(demo: &Demo, node: &str, code: Code, expected: &str) -> Option<String> {
     let nodes = demo.nodes();
     let node = nodes.iter().find(|found| found["name"] == node)?;
-    let of_code = |problem: &&Value| {
+    let matching_text = |problem: &&Value| {
         let text = format!("{} {}", problem["sentence"].as_str()?, problem["cure"].as_str()?);
-        (problem["code"] == code.as_str() && text.contains(words)).then_some(text)
+        (problem["code"] == code.as_str() && text.contains(expected)).then_some(text)
     };
-    let text = node["problems"].as_array()?.iter().find_map(|p| of_code(&p))?;
+    let text = node["problems"]
+        .as_array()?
+        .iter()
+        .find_map(|p| matching_text(&p))?;
     let warnings = node["warnings"].as_array()?;
     warnings.contains(&Value::from(text.as_str())).then_some(text)
 }
@@ -76,20 +79,20 @@ struct SmallCard<'a>(&'a Path);
 impl<'a> SmallCard<'a> {
     const MIB: u64 = 1 << 20;
 
-    fn instead_of(folder: &'a Path) -> Self {
-        let kept = tempfile::tempdir().unwrap();
+    fn mount_over(folder: &'a Path) -> Self {
+        let backup = tempfile::tempdir().unwrap();
         let copy = |from: &Path, to: &Path| run(Command::new("cp").arg("-a").arg(from.join(".")).arg(to));
-        copy(folder, kept.path());
+        copy(folder, backup.path());
         run(Command::new("mount")
             .args(["-t", "tmpfs", "-o", "size=128m", "tmpfs"])
             .arg(folder));
         let card = Self(folder);
-        copy(kept.path(), folder);
+        copy(backup.path(), folder);
         card
     }
 
     /// Fills the card until `bytes` are free. Retries if the node uses up the space in the meantime.
-    fn leaves(&self, bytes: u64) {
+    fn leave_free(&self, bytes: u64) {
         let ballast = self.0.join("ballast");
         let free = || rustix::fs::statvfs(self.0).map(|space| space.f_bavail * space.f_frsize);
         if free().is_ok_and(|free| free.abs_diff(bytes) < Self::MIB / 2) {
@@ -97,8 +100,8 @@ impl<'a> SmallCard<'a> {
         }
         let fill = || {
             fs::write(&ballast, "")?;
-            let much = free()?.saturating_sub(bytes);
-            fs::write(&ballast, vec![0; usize::try_from(much).unwrap()])
+            let size = free()?.saturating_sub(bytes);
+            fs::write(&ballast, vec![0; usize::try_from(size).unwrap()])
         };
         while let Err(error) = fill() {
             assert_eq!(error.kind(), std::io::ErrorKind::StorageFull);
@@ -120,23 +123,23 @@ fn run(command: &mut Command) {
 fn a_card_that_is_filling_up_is_reported_before_it_is_full() {
     let data = tempfile::tempdir().unwrap();
     let node = node_folders(data.path(), 1).remove(0);
-    let card = SmallCard::instead_of(&node);
-    machine_says(&node, WELL);
-    keep_card_speed(&node, 4, 9);
+    let card = SmallCard::mount_over(&node);
+    write_machine_files(&node, HEALTHY);
+    store_card_speed(&node, 4, 9);
     let demo = Demo::builder()
         .data(data.path())
         .nodes(1)
         .engine("process")
         .start();
     let operator = Operator::new();
-    operator.logs_in(&demo);
+    operator.log_in(&demo);
     let name = demo.node_names().remove(0);
     for (left, code) in [(10, Code::DiskNearlyFull), (2, Code::DiskFull)] {
         let text = demo.wait(&format!("{code} to be reported"), || {
             // Adjust on every poll, because the controller reserves a few megabytes and releases them when space runs
             // low.
-            card.leaves(left * SmallCard::MIB);
-            is_told(&demo, &name, code, "nearly full")
+            card.leave_free(left * SmallCard::MIB);
+            find_warning(&demo, &name, code, "nearly full")
         });
         let printed = operator.succeeds("nodes");
         assert!(printed.contains(&format!("{name}: {text}")), "{printed}");
@@ -144,10 +147,10 @@ fn a_card_that_is_filling_up_is_reported_before_it_is_full() {
     let late = json!({"name": "late", "value": "x"});
     let refused = demo.client().post_json("/system/secrets", &late);
     assert_eq!(refused.status, 507, "{}", refused.text());
-    let which = format!("the card in {name} is full");
-    assert!(refused.text().starts_with(&which), "{}", refused.text());
-    card.leaves(60 * SmallCard::MIB);
-    demo.wait("it to be well again", || {
+    let expected = format!("the card in {name} is full");
+    assert!(refused.text().starts_with(&expected), "{}", refused.text());
+    card.leave_free(60 * SmallCard::MIB);
+    demo.wait("the warning to clear", || {
         let node = demo.nodes().remove(0);
         node["problems"].as_array()?.is_empty().then_some(())
     });
@@ -159,15 +162,15 @@ fn every_warning_appears_in_the_api_and_in_the_node_list() {
     // A card's free space cannot be simulated with a file, so it has a separate test.
     let (at_start, later): (Vec<&Case>, Vec<&Case>) = CASES
         .iter()
-        .filter(|(sick, ..)| !matches!(sick, Sick::Free(_)))
-        .partition(|case| counts_from_the_start_only(case));
+        .filter(|(fault, ..)| !matches!(fault, Fault::FreeSpace(_)))
+        .partition(|case| is_detected_only_at_start(case));
     let data = tempfile::tempdir().unwrap();
     let count = u16::try_from(at_start.len()).unwrap();
     let nodes = node_folders(data.path(), count);
     for node in &nodes {
-        machine_says(node, WELL);
+        write_machine_files(node, HEALTHY);
         // Otherwise the nodes would measure the test machine's disk.
-        keep_card_speed(node, 4, 9);
+        store_card_speed(node, 4, 9);
     }
     let demo = || {
         Demo::builder()
@@ -182,15 +185,21 @@ fn every_warning_appears_in_the_api_and_in_the_node_list() {
     let mut seen = BTreeSet::new();
     for cases in iter::once(&at_start[..]).chain(later.chunks(nodes.len())) {
         let cases = || nodes.iter().zip(cases);
-        cases().for_each(|(node, (sick, ..))| make(node, *sick));
+        cases().for_each(|(node, (fault, ..))| inject_fault(node, *fault));
         let demo = running.get_or_insert_with(|| {
             let demo = demo();
-            operator.logs_in(&demo);
+            operator.log_in(&demo);
             demo
         });
         let name = |node: &Path| node.file_name().unwrap().to_str().unwrap().to_owned();
         let texts: Vec<_> = cases()
-            .map(|(node, (_, code, words))| (name(node), *code, told(demo, &name(node), *code, words)))
+            .map(|(node, (_, code, expected))| {
+                (
+                    name(node),
+                    *code,
+                    wait_for_warning(demo, &name(node), *code, expected),
+                )
+            })
             .collect();
         let printed = operator.succeeds("nodes");
         for (name, code, text) in texts {
@@ -199,12 +208,12 @@ fn every_warning_appears_in_the_api_and_in_the_node_list() {
             assert!(line.contains(&name), "{name}: {line}");
             seen.insert(code);
         }
-        cases().for_each(|(node, (sick, ..))| cure(node, *sick));
+        cases().for_each(|(node, (fault, ..))| clear_fault(node, *fault));
     }
-    let of_space = [Code::DiskFull, Code::DiskNearlyFull];
+    let disk_codes = [Code::DiskFull, Code::DiskNearlyFull];
     let missing: Vec<_> = Code::ALL
         .iter()
-        .filter(|code| !seen.contains(code) && !of_space.contains(code))
+        .filter(|code| !seen.contains(code) && !disk_codes.contains(code))
         .collect();
-    assert!(missing.is_empty(), "nothing makes {missing:?}");
+    assert!(missing.is_empty(), "no case triggers {missing:?}");
 }

@@ -24,7 +24,7 @@ def handle(event, context):
         demo.wait("three voters", || {
             demo.nodes().iter().all(|node| node["votes"] == true)
         });
-        let client = demo.client().patient(Duration::from_secs(120));
+        let client = demo.client().with_timeout(Duration::from_secs(120));
         let names: Vec<_> = (0..30).map(|number| format!("busy-{number}")).collect();
         for name in &names {
             let mut function = python(name, "openfaas-fn", SPIN);

@@ -3,13 +3,13 @@
 use serde_json::json;
 use tests::{
     classroom::{change, python},
-    demo::{Demo, PATIENCE, engine},
+    demo::{Demo, STEP_TIMEOUT, engine},
     http_client::Client,
 };
 
 fn start() -> (Demo, Client) {
     let demo = Demo::builder().nodes(1).start();
-    let client = demo.client().patient(PATIENCE);
+    let client = demo.client().with_timeout(STEP_TIMEOUT);
     (demo, client)
 }
 
@@ -45,9 +45,9 @@ fn a_loop_of_jobs_ends_at_a_deadline_that_clients_cannot_extend() {
         .with("x-bramble-deadline", "0 99999999999999 99999999999999");
     // On a busy machine, the call's own time may run out first.
     demo.wait("a call to use both limits", || {
-        let answer = client.get("/function/work");
-        assert_eq!(answer.status, 504, "{}", answer.text());
-        answer.text().contains("after 5s")
+        let response = client.get("/function/work");
+        assert_eq!(response.status, 504, "{}", response.text());
+        response.text().contains("after 5s")
     });
 }
 
@@ -168,10 +168,10 @@ fn corrected_code_gets_an_empty_tmp_and_can_start_commands() {
         "open(f'{tmp}/large', 'a').write('x' * 100000)",
     ] {
         save(&client, &format!("{prelude}for i in range({count}): {mistake}"));
-        let answer = demo.wait("the mistake to run", || {
-            Some(client.get("/function/work")).filter(|answer| answer.text() != "new\n")
+        let response = demo.wait("the mistake to run", || {
+            Some(client.get("/function/work")).filter(|response| response.text() != "new\n")
         });
-        assert_eq!(answer.status, status, "{}", answer.text());
+        assert_eq!(response.status, status, "{}", response.text());
         save(&client, &format!("{prelude}{corrected}"));
         demo.wait("the correction to work", || {
             client.get("/function/work").text() == "new\n"

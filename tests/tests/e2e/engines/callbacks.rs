@@ -51,9 +51,9 @@ fn callbacks_obey_the_egress_rules_of_the_queuing_function() {
     });
     assert_eq!(admin.post_json("/system/functions", &function).status, 202);
     let queue = |headers: Value| {
-        demo.wait("the function to answer", || {
-            let answer = admin.post_json("/function/sender.lab", &headers);
-            (answer.status == 200).then(|| answer.text())
+        demo.wait("the function to respond", || {
+            let response = admin.post_json("/function/sender.lab", &headers);
+            (response.status == 200).then(|| response.text())
         })
     };
 
@@ -75,18 +75,18 @@ fn callbacks_obey_the_egress_rules_of_the_queuing_function() {
     let chained = admin
         .clone()
         .with("x-callback-url", "http://gateway:8080/function/sender.lab/queued");
-    let asks_for = json!({"X-Callback-Url": by_name});
+    let relay_headers = json!({"X-Callback-Url": by_name});
     assert_eq!(
         chained
-            .post_json("/async-function/sender.lab/relay", &asks_for)
+            .post_json("/async-function/sender.lab/relay", &relay_headers)
             .status,
         202
     );
-    let given_up = demo.wait("all four calls to be given up", || {
+    let dead_letters = demo.wait("four dead letters", || {
         let calls = admin.get("/api/v1/calls?state=failed").json();
         calls.as_array().filter(|calls| calls.len() == 4).cloned()
     });
-    for call in &given_up {
+    for call in &dead_letters {
         assert!(
             call["reason"].as_str().unwrap().contains("may not reach"),
             "{call}"
@@ -96,7 +96,7 @@ fn callbacks_obey_the_egress_rules_of_the_queuing_function() {
 
     let open = json!({"egress": "127.0.0.1"}).to_string();
     assert_eq!(admin.send("PUT", "/api/v1/namespaces/lab", open).status, 204);
-    let retry = format!("/api/v1/calls/{}/retry", given_up[0]["number"]);
+    let retry = format!("/api/v1/calls/{}/retry", dead_letters[0]["number"]);
     assert_eq!(admin.post(&retry, "").status, 204);
     demo.wait("the callback that an admin has allowed", || {
         receiver.accept().ok()

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use tests::{
     classroom::{change, python},
     console::Console,
-    demo::{Client, Demo, PATIENCE},
+    demo::{Client, Demo, STEP_TIMEOUT},
 };
 
 const TASK: &str = "/api/v1/functions/openfaas-fn/greet";
@@ -33,14 +33,14 @@ fn save(client: &Client, function: &str, file: &str, text: &str) {
 }
 
 fn check(client: &Client, function: &str, request: &Value) -> Value {
-    let client = client.clone().patient(3 * PATIENCE);
+    let client = client.clone().with_timeout(3 * STEP_TIMEOUT);
     let response = client.post_json(&format!("{function}/check"), request);
     assert_eq!(response.status, 200, "{}", response.text());
     response.json()
 }
 
 /// Hands out the task, and returns the class's path and Ada's client.
-fn class(demo: &Demo) -> (String, Client) {
+fn set_up_class(demo: &Demo) -> (String, Client) {
     let mut task = python("greet", "openfaas-fn", "print('Hello')");
     task["annotations"] = json!({"bramble.task": "true"});
     let files = &mut task["source"]["files"];
@@ -68,7 +68,7 @@ fn checks_evaluate_real_runs_and_results_survive_a_restart() {
     let data = tempfile::tempdir().unwrap();
     let start = || Demo::builder().nodes(1).data(data.path()).start();
     let demo = start();
-    let (teacher, (class, ada)) = (demo.client(), class(&demo));
+    let (teacher, (class, ada)) = (demo.client(), set_up_class(&demo));
 
     assert_eq!(check(&teacher, TASK, &json!({"answer": true}))["passed"], 2);
     let starter = check(&teacher, TASK, &json!({}));
@@ -82,7 +82,7 @@ fn checks_evaluate_real_runs_and_results_survive_a_restart() {
         assert_eq!(response.status, status);
     }
 
-    for (ending, passed, words) in [
+    for (ending, passed, expected_error) in [
         ("import os; os._exit(0)", 1, "ended before the check"),
         ("exit()", 1, "needs `double`"),
         ("double = abs", 1, "`double(2)` should be `4`, but it is `2`."),
@@ -98,7 +98,10 @@ fn checks_evaluate_real_runs_and_results_survive_a_restart() {
         save(&ada, COPY, "handler.py", &format!("{GREETING}{ending}"));
         let results = check(&ada, COPY, &json!({}));
         let error = results["checks"][1]["error"].as_str().unwrap_or_default();
-        assert!(results["passed"] == passed && error.contains(words), "{results}");
+        assert!(
+            results["passed"] == passed && error.contains(expected_error),
+            "{results}"
+        );
     }
     let progress = |teacher: &Client| teacher.get(&format!("{class}/progress")).json()["ada"]["greet"].take();
     let shown = progress(&teacher);

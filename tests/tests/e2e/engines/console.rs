@@ -50,8 +50,8 @@ fn run(demo: &Demo, code: &str) -> Console {
 }
 
 #[track_caller]
-fn assert_reports(exit: &Value, words: &str) {
-    assert!(exit["error"]["text"].to_string().contains(words), "{exit}");
+fn assert_reports(exit: &Value, expected: &str) {
+    assert!(exit["error"]["text"].to_string().contains(expected), "{exit}");
 }
 
 /// Returns the control groups of the process that has this argument, if there is one.
@@ -78,7 +78,7 @@ fn cpu_weight(groups: &str) -> u32 {
 #[test]
 fn bramble_run_works_with_pipes_and_a_terminal() {
     let (demo, operator) = (one_node("process"), Operator::new());
-    operator.logs_in(&demo);
+    operator.log_in(&demo);
     let mut terminal = Command::new("python3");
     terminal.args(["-c", TERMINAL]).arg(program());
     let output = terminal
@@ -92,9 +92,9 @@ fn bramble_run_works_with_pipes_and_a_terminal() {
         "import shutil, sys\nshutil.copyfileobj(sys.stdin.buffer, sys.stdout.buffer)\nprint(sys.argv[1:], file=sys.stderr)\nsys.exit(7)",
     );
     let input: Vec<u8> = (0..=255).chain([1]).cycle().take(2 << 20).collect();
-    let done = operator.type_in(&["run", "work", "--", "-a", "b c"], input.clone());
-    assert_eq!((done.code, &*done.err), (7, "['-a', 'b c']\n"));
-    assert!(done.raw == input);
+    let result = operator.run_with_input(&["run", "work", "--", "-a", "b c"], input.clone());
+    assert_eq!((result.code, &*result.err), (7, "['-a', 'b c']\n"));
+    assert!(result.raw == input);
 
     for (runtime, file, code) in [
         (
@@ -105,17 +105,20 @@ fn bramble_run_works_with_pipes_and_a_terminal() {
         ("shell", "handler.sh", "read name; echo Hi $name; exit 3"),
     ] {
         demo.deploy(json!({"service": runtime, "source": {"runtime": runtime, "files": {file: code}}}));
-        let done = operator.type_in(&["run", runtime], "Zoë\n");
-        assert_eq!((done.code, &*done.out), (3, "Hi Zoë\n"), "{done:?}");
+        let result = operator.run_with_input(&["run", runtime], "Zoë\n");
+        assert_eq!((result.code, &*result.out), (3, "Hi Zoë\n"), "{result:?}");
     }
-    assert_eq!(operator.does("run nothing").code, 5);
+    assert_eq!(operator.run("run nothing").code, 5);
 
     // A run wakes its function, and its error is shown like that of a call.
     save(&demo, "count = 1\nprint(cuont)");
     demo.scale("work", 0);
     demo.wait_for_ready("work", 0);
-    let done = operator.does("run work");
-    assert!(done.code == 1 && done.err.contains("Did you mean"), "{done:?}");
+    let result = operator.run("run work");
+    assert!(
+        result.code == 1 && result.err.contains("Did you mean"),
+        "{result:?}"
+    );
     demo.wait("the error to be listed", || {
         demo.function("work")["error"]
             .to_string()
@@ -125,11 +128,11 @@ fn bramble_run_works_with_pipes_and_a_terminal() {
 
     save(&demo, "while True: print('again')");
     assert!(operator.succeeds("run-limit 1s").contains("1 s"));
-    let done = operator.does("run work");
+    let result = operator.run("run work");
     assert!(
-        done.code != 0 && done.err.contains("time limit of 1 s"),
+        result.code != 0 && result.err.contains("time limit of 1 s"),
         "{}",
-        done.err
+        result.err
     );
 }
 
@@ -154,13 +157,13 @@ signal.pause()"
     );
     console.expect("niceness True");
     let groups = demo.wait("the second process", || process_with(&marker));
-    let during = (engine() == "docker").then(|| cpu_weight(&groups));
+    let weight_during_run = (engine() == "docker").then(|| cpu_weight(&groups));
     let exit = console.stop();
     assert!(exit["stopped"] == true && exit["version"].is_u64(), "{exit}");
     assert_reports(&exit, "not an ordinary file");
     assert_reports(&exit, "`scores` were not kept");
     assert_eq!(process_with(&marker), None);
-    assert!(during.is_none_or(|during| cpu_weight(&groups) > 30 * during));
+    assert!(weight_during_run.is_none_or(|weight_during_run| cpu_weight(&groups) > 30 * weight_during_run));
 
     let list = "import glob, os\nprint(sorted(glob.glob('**', recursive=True)))\n";
     let mut console = run(
@@ -230,8 +233,8 @@ fn runs_are_private_limited_and_ended_by_a_pause() {
         });
     assert_eq!(caller.get("/function/work/_/health").status, 200);
 
-    let teachers = Console::start(&admin, "pupil-1/game");
-    assert_eq!(ada.send("DELETE", &teachers.path, "").status, 404);
+    let teacher_console = Console::start(&admin, "pupil-1/game");
+    assert_eq!(ada.send("DELETE", &teacher_console.path, "").status, 404);
     let [mut first, second] = [(); 2].map(|()| Console::start(&ada, "pupil-1/game"));
     assert_eq!(start("pupil-1/game"), 429);
     first.stop();
@@ -243,7 +246,7 @@ fn runs_are_private_limited_and_ended_by_a_pause() {
         &format!("{lesson}/pause"),
         &json!({"paused": true}),
     );
-    for mut console in [teachers, second, third] {
+    for mut console in [teacher_console, second, third] {
         assert_reports(&console.finish(), "paused");
     }
     assert_eq!(start("pupil-1/game"), 403);

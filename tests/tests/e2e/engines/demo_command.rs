@@ -80,9 +80,9 @@ fn a_demo_with_too_few_nodes_plugged_in_reports_it_until_one_returns() {
     assert_eq!(demo.end(), Some(0));
 
     let demo = start();
-    let story = demo.story();
-    assert!(story.contains("Too many nodes are unplugged"), "{story}");
-    assert!(!story.contains("Ready after"), "{story}");
+    let output = demo.diagnostics();
+    assert!(output.contains("Too many nodes are unplugged"), "{output}");
+    assert!(!output.contains("Ready after"), "{output}");
     assert_eq!(demo.client().get("/api/v1/leader").status, 503);
     demo.plug("plug", &unplugged[0]);
     demo.wait("a leader", || {
@@ -120,8 +120,8 @@ fn a_renamed_pi_is_available_under_its_new_name_immediately() {
         .send("PUT", &path, json!({"name": "window"}).to_string());
     assert!(renamed.status.is_success(), "{}", renamed.text());
     demo.wait("its new name", || {
-        let answer = demo.client().get("/function/env");
-        (answer.header("x-bramble-node") == "window").then_some(())
+        let response = demo.client().get("/function/env");
+        (response.header("x-bramble-node") == "window").then_some(())
     });
     // `bramble demo unplug` accepts the new name too.
     demo.plug("unplug", "window");
@@ -143,12 +143,12 @@ fn a_node_that_dies_is_started_again() {
     )
     .unwrap();
     demo.wait("another process", || {
-        let now: i32 = std::fs::read_to_string(demo.node_file(&other, "pid"))
+        let new_pid: i32 = std::fs::read_to_string(demo.node_file(&other, "pid"))
             .ok()?
             .trim()
             .parse()
             .ok()?;
-        (now != pid && is_alive(now)).then_some(())
+        (new_pid != pid && is_alive(new_pid)).then_some(())
     });
     demo.wait("the node to be up", || {
         demo.nodes()
@@ -176,27 +176,23 @@ fn every_node_serves_everything_on_its_own_address() {
         assert_eq!(
             node.get("/system/functions").status,
             200,
-            "{name} passes the management API on"
+            "{name} serves the management API"
         );
-        assert_eq!(
-            node.get("/function/env").status,
-            200,
-            "{name} carries invocations"
-        );
+        assert_eq!(node.get("/function/env").status, 200, "{name} serves invocations");
         assert_eq!(node.get("/ui/").status, 200, "{name} shows the portal");
-        assert_eq!(node.get("/healthz").status, 200, "{name} is well");
+        assert_eq!(node.get("/healthz").status, 200, "{name} is healthy");
     }
 }
 
 #[test]
 fn command_line_errors_are_reported_with_the_fix() {
-    let says = |args: &[&str]| {
+    let error_of = |args: &[&str]| {
         let output = Command::new(program()).args(args).output().unwrap();
         assert!(!output.status.success());
         String::from_utf8_lossy(&output.stderr).into_owned()
     };
     let folder = tempfile::tempdir().unwrap();
-    let text = says(&[
+    let text = error_of(&[
         "demo",
         "unplug",
         "pi-9",
@@ -206,17 +202,17 @@ fn command_line_errors_are_reported_with_the_fix() {
     assert!(text.contains("is not a demo folder"), "{text}");
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = taken.local_addr().unwrap().to_string();
-    let text = says(&["demo", "--listen", &address, "--engine", "process"]);
+    let text = error_of(&["demo", "--listen", &address, "--engine", "process"]);
     assert!(text.contains("--listen 127.0.0.1:0"), "{text}");
-    assert!(says(&["demo", "--nodes", "0"]).contains("--nodes"));
+    assert!(error_of(&["demo", "--nodes", "0"]).contains("--nodes"));
 }
 
 #[test]
 fn demo_without_built_in_functions_exits_with_build_instructions() {
     let folder = tempfile::tempdir().unwrap();
-    let alone = folder.path().join("bramble");
-    std::fs::copy(program(), &alone).unwrap();
-    let output = Command::new(alone)
+    let binary = folder.path().join("bramble");
+    std::fs::copy(program(), &binary).unwrap();
+    let output = Command::new(binary)
         .args(["demo", "--listen", "127.0.0.1:0", "--engine", "process"])
         .env_remove("BRAMBLE_BUILTIN_DIR")
         .output()

@@ -18,7 +18,7 @@ fn group_of(demo: &Demo) -> CpuGroup {
     CpuGroup::of(serde_json::from_value(demo.nodes()[0]["id"].clone()).unwrap())
 }
 
-fn node_is_told(demo: &Demo) -> bool {
+fn node_has_capped_flag(demo: &Demo) -> bool {
     let environment = fs::read(format!("/proc/{}/environ", demo.pid(&demo.leader()))).unwrap();
     String::from_utf8_lossy(&environment).contains("BRAMBLE_DEMO_CPU=capped")
 }
@@ -27,7 +27,9 @@ fn node_is_told(demo: &Demo) -> bool {
 fn with_capped_node(engine: &'static str, check: impl FnOnce(&Demo, &CpuGroup)) {
     let demo = Demo::builder().nodes(1).engine(engine).cpu("0.8").start();
     let group = group_of(&demo);
-    assert!(demo.story().contains("CPU: capped at 80% of a core per Pi") && node_is_told(&demo));
+    assert!(
+        demo.diagnostics().contains("CPU: capped at 80% of a core per Pi") && node_has_capped_flag(&demo)
+    );
     assert_eq!(group.cap(), Some(Cpu::from_millis(800)));
     demo.deploy(json!({"service": "env", "image": "bramble/env:latest", "limits": {"cpu": "1"}}));
     check(&demo, &group);
@@ -77,7 +79,7 @@ fn capped_containers_are_still_pooled_measured_and_frozen() {
                 .as_f64()
                 .filter(|bytes| *bytes > 0.0)
         });
-        demo.wait("it to be frozen", || {
+        demo.wait("the container to be frozen", || {
             let v1 = format!("/sys/fs/cgroup/freezer/{}/{name}/freezer.state", group.name());
             let state = fs::read_to_string(v1)
                 .or_else(|_| fs::read_to_string(group.folder().join(name).join("cgroup.freeze")));
@@ -100,6 +102,6 @@ fn uncapped_demo_reports_no_cap_and_removes_earlier_caps() {
     let group = group_of(&start());
     group.create(Cpu::from_millis(100)).unwrap();
     let demo = start();
-    assert!(demo.story().contains("CPU: not capped") && !node_is_told(&demo));
+    assert!(demo.diagnostics().contains("CPU: not capped") && !node_has_capped_flag(&demo));
     assert_eq!(group.cap(), None);
 }

@@ -66,12 +66,12 @@ fn a_node_that_runs_out_of_memory_loses_a_function_and_recovers() {
     };
     let (before, kills) = (survivors(), oom_kills());
 
-    let answer = client.post("/function/greedy", "fill");
+    let response = client.post("/function/greedy", "fill");
 
     // The kernel may kill the whole replica along with the child process.
     assert!(
-        answer.text() == "lost a process" || answer.status.is_server_error(),
-        "{answer:?}"
+        response.text() == "lost a process" || response.status.is_server_error(),
+        "{response:?}"
     );
     demo.wait("the memory to run out", || {
         oom_kills() > kills && capped.groups[0].peak().bytes() > NODE_MEMORY.bytes() / 10 * 9

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use tests::{
     demo::{Demo, program},
-    http_client::Answer,
+    http_client::TestResponse,
     reserved::Reserved,
 };
 
@@ -37,35 +37,35 @@ sys.stdout.buffer.write(wheel.getvalue())
 
 fn wheel_with(name: &str, metadata: &str, path: &str, mib: u32) -> Vec<u8> {
     let mut python = Command::new("python3");
-    let made = python.args(["-c", MAKE_WHEEL, name, metadata, path, &mib.to_string()]);
-    let made = made.output().unwrap();
-    assert!(made.status.success(), "{made:?}");
-    made.stdout
+    let output = python.args(["-c", MAKE_WHEEL, name, metadata, path, &mib.to_string()]);
+    let output = output.output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    output.stdout
 }
 
 pub(crate) fn wheel(name: &str, metadata: &str) -> Vec<u8> {
     wheel_with(name, metadata, &format!("{name}/data"), 0)
 }
 
-pub(crate) fn file(name: &str) -> String {
+pub(crate) fn wheel_file_name(name: &str) -> String {
     format!("{name}-1.0-py3-none-any.whl")
 }
 
 /// Starts an index that requires a password. Returns its URL and a log of the requested paths.
-fn index() -> (String, Arc<Mutex<Vec<String>>>) {
+fn start_index() -> (String, Arc<Mutex<Vec<String>>>) {
     let mut files = BTreeMap::new();
     for (name, file, content) in [
         (
             "dice",
-            file("dice"),
+            wheel_file_name("dice"),
             wheel("dice", "Requires-Dist: pips\nRequires-Dist: requests"),
         ),
-        ("huge", file("huge"), Vec::new()),
-        ("pips", file("pips"), wheel("pips", "")),
-        ("forged", file("forged"), wheel("forged", "")),
+        ("huge", wheel_file_name("huge"), Vec::new()),
+        ("pips", wheel_file_name("pips"), wheel("pips", "")),
+        ("forged", wheel_file_name("forged"), wheel("forged", "")),
         (
             "linked",
-            file("linked"),
+            wheel_file_name("linked"),
             wheel("linked", "Requires-Dist: a @ file:///a.tar.gz"),
         ),
         (
@@ -92,11 +92,14 @@ fn index() -> (String, Arc<Mutex<Vec<String>>>) {
         "/files/tokens-2.0-py3-none-any.whl.metadata".to_owned(),
         unsuitable.into(),
     );
-    files.insert(format!("/files/{}", file("tokens")), wheel("tokens", ""));
+    files.insert(
+        format!("/files/{}", wheel_file_name("tokens")),
+        wheel("tokens", ""),
+    );
     let server = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = format!("http://anna:secret@{}/simple", server.local_addr().unwrap());
-    let asked = Arc::new(Mutex::new(Vec::new()));
-    let log = Arc::clone(&asked);
+    let requested = Arc::new(Mutex::new(Vec::new()));
+    let log = Arc::clone(&requested);
     thread::spawn(move || {
         for mut stream in server.incoming().flatten() {
             let lines = BufReader::new(&stream).lines().map_while(Result::ok);
@@ -123,14 +126,14 @@ fn index() -> (String, Arc<Mutex<Vec<String>>>) {
             _ = stream.write_all(body);
         }
     });
-    (address, asked)
+    (address, requested)
 }
 
 pub(crate) fn set_index(demo: &Demo, urls: &[&str]) {
-    let answer = demo
+    let response = demo
         .client()
         .send("PUT", "/api/v1/packages/index", json!({"urls": urls}).to_string());
-    assert_eq!(answer.status, 204, "{}", answer.text());
+    assert_eq!(response.status, 204, "{}", response.text());
 }
 
 /// Makes every installation fail, by putting a file where each node needs its temporary folder.
@@ -148,33 +151,34 @@ fn files(package: &str, requirements: &str) -> Value {
     json!({"handler.py": handler, "requirements.txt": requirements})
 }
 
-fn save(demo: &Demo, package: &str, requirements: &str) -> Answer {
+fn save(demo: &Demo, package: &str, requirements: &str) -> TestResponse {
     let body = json!({"files": files(package, requirements)});
     demo.client().send("PUT", SOURCE, body.to_string())
 }
 
 /// Waits until every replica has the latest code, and checks that they all respond with `expected`.
-fn responds(demo: &Demo, replicas: usize, expected: &str) {
+fn assert_responds(demo: &Demo, replicas: usize, expected: &str) {
     demo.wait("the latest code", || {
         let function = demo.wait_for_ready("game", replicas);
         let mut placements = function["placements"].as_array()?.iter();
         placements
-            .all(|one| one["source"] == function["source"]["version"])
+            .all(|placement| placement["source"] == function["source"]["version"])
             .then_some(())
     });
     for node in demo.node_names() {
         let client = demo.node_client(&node);
-        let answer = demo.wait("a route", || {
-            Some(client.get("/function/game")).filter(|answer| ![404, 503].contains(&answer.status.as_u16()))
+        let response = demo.wait("a route", || {
+            Some(client.get("/function/game"))
+                .filter(|response| ![404, 503].contains(&response.status.as_u16()))
         });
-        assert_eq!(answer.text(), expected, "{node}");
+        assert_eq!(response.text(), expected, "{node}");
     }
 }
 
 #[test]
 fn packages_download_once_and_failures_keep_the_running_version() {
     let demo = Demo::builder().nodes(2).start();
-    let (address, asked) = index();
+    let (address, requested) = start_index();
     set_index(&demo, &[&address]);
     let shown = demo.client().get("/api/v1/packages/index").text();
     assert!(
@@ -184,26 +188,30 @@ fn packages_download_once_and_failures_keep_the_running_version() {
 
     demo.deploy(json!({"service": "game", "source": {"runtime": "python", "files": files("dice", "dice")}}));
     demo.scale("game", 2);
-    responds(&demo, 2, "dice");
+    assert_responds(&demo, 2, "dice");
     // `requests` is preinstalled, so it is not downloaded.
-    let expected =
-        ["dice", "pips"].map(|name| [format!("/simple/{name}/"), format!("/files/{}", file(name))]);
-    assert_eq!(*asked.lock(), expected.concat());
+    let expected = ["dice", "pips"].map(|name| {
+        [
+            format!("/simple/{name}/"),
+            format!("/files/{}", wheel_file_name(name)),
+        ]
+    });
+    assert_eq!(*requested.lock(), expected.concat());
     for requirements in ["dice", "pips==1.0\nrequests"] {
         assert_eq!(save(&demo, "pips", requirements).status, 200);
-        responds(&demo, 2, "pips");
+        assert_responds(&demo, 2, "pips");
     }
-    assert_eq!(asked.lock().len(), 4);
+    assert_eq!(requested.lock().len(), 4);
     let saved = save(&demo, "pips", "pips\ntokens");
     assert_eq!(saved.status, 200, "{}", saved.text());
-    let wheels = Vec::from_iter(asked.lock().drain(4..).filter(|path| path.ends_with(".whl")));
-    assert_eq!(wheels, [format!("/files/{}", file("tokens"))]);
+    let wheels = Vec::from_iter(requested.lock().drain(4..).filter(|path| path.ends_with(".whl")));
+    assert_eq!(wheels, [format!("/files/{}", wheel_file_name("tokens"))]);
 
     let version = demo.function("game")["source"]["version"].clone();
     let fails = |requirements: &str, status: u16, reason: &str| {
-        let answer = save(&demo, "dice", requirements);
-        let text = answer.text();
-        assert_eq!(answer.status, status, "{requirements}: {text}");
+        let response = save(&demo, "dice", requirements);
+        let text = response.text();
+        assert_eq!(response.status, status, "{requirements}: {text}");
         assert!(
             text.contains(reason) && !text.contains("secret"),
             "{requirements}: {text}"
@@ -222,11 +230,11 @@ fn packages_download_once_and_failures_keep_the_running_version() {
     set_index(&demo, &[&format!("http://anna:secret@{}/simple", closed.address)]);
     fails("nothing", 502, "cannot be reached");
     assert_eq!(demo.function("game")["source"]["version"], version);
-    responds(&demo, 2, "pips");
-    assert!(!demo.story().contains("anna:secret"));
+    assert_responds(&demo, 2, "pips");
+    assert!(!demo.diagnostics().contains("anna:secret"));
 
     prevent_installation(&demo);
-    let path = format!("{WHEELS}/{}", file("cards"));
+    let path = format!("{WHEELS}/{}", wheel_file_name("cards"));
     assert!(
         demo.client()
             .send("PUT", &path, wheel("cards", ""))
@@ -238,13 +246,13 @@ fn packages_download_once_and_failures_keep_the_running_version() {
         let function = demo.wait_for_ready("game", 2);
         let mut placements = function["placements"].as_array()?.iter();
         placements
-            .all(|one| one["reason_i18n"]["id"] == expected)
+            .all(|placement| placement["reason_i18n"]["id"] == expected)
             .then_some(())
     };
     demo.wait("the reason", || all_report(json!("replicas.install-failed")));
     assert_eq!(demo.client().get("/function/game").text(), "pips");
     assert_eq!(save(&demo, "dice", "dice").status, 200);
-    responds(&demo, 2, "dice");
+    assert_responds(&demo, 2, "dice");
     demo.wait("no reason", || all_report(Value::Null));
 }
 
@@ -253,27 +261,27 @@ fn uploaded_wheels_work_offline_and_survive_failover_and_restore() {
     let demo = Demo::builder().nodes(3).controllers(3).start();
     set_index(&demo, &[]);
     let home = tempfile::tempdir().unwrap();
-    let bramble = |words: &[&str]| {
+    let bramble = |args: &[&str]| {
         let mut command = Command::new(program());
         command
-            .args(words)
+            .args(args)
             .current_dir(home.path())
             .env("OPENFAAS_URL", &demo.portal);
-        let done = command
+        let output = command
             .env("OPENFAAS_CONFIG", home.path().join("logins"))
             .output()
             .unwrap();
-        assert!(done.status.success(), "{words:?}: {done:?}");
-        String::from_utf8_lossy(&done.stdout).into_owned()
+        assert!(output.status.success(), "{args:?}: {output:?}");
+        String::from_utf8_lossy(&output.stdout).into_owned()
     };
     bramble(&["login", "-g", &demo.portal, "--password", &demo.password]);
     // The wheel is larger than one backup chunk.
     std::fs::write(
-        home.path().join(file("dice")),
+        home.path().join(wheel_file_name("dice")),
         wheel_with("dice", "", "dice/random", 1),
     )
     .unwrap();
-    bramble(&["package", "upload", &file("dice")]);
+    bramble(&["package", "upload", &wheel_file_name("dice")]);
 
     for (name, content, status, reason) in [
         (
@@ -293,13 +301,13 @@ fn uploaded_wheels_work_offline_and_survive_failover_and_restore() {
         ("evil", wheel("other", ""), 400, "a different package"),
         ("evil", b"not a zip".to_vec(), 400, "is damaged"),
     ] {
-        let answer = demo
+        let response = demo
             .client()
-            .send("PUT", &format!("{WHEELS}/{}", file(name)), content);
+            .send("PUT", &format!("{WHEELS}/{}", wheel_file_name(name)), content);
         assert!(
-            answer.status == status && answer.text().contains(reason),
+            response.status == status && response.text().contains(reason),
             "{reason}: {}",
-            answer.text()
+            response.text()
         );
     }
 
@@ -308,14 +316,14 @@ fn uploaded_wheels_work_offline_and_survive_failover_and_restore() {
         std::fs::write(home.path().join("game").join(name), text.as_str().unwrap()).unwrap();
     }
     assert!(bramble(&["up", "game"]).contains("as source code"));
-    responds(&demo, 1, "dice");
+    assert_responds(&demo, 1, "dice");
     assert!(bramble(&["package", "list"]).contains("game.openfaas-fn"));
     assert!(
         save(&demo, "dice", "pips")
             .text()
             .contains("downloads are turned off")
     );
-    let dice = format!("{WHEELS}/{}", file("dice"));
+    let dice = format!("{WHEELS}/{}", wheel_file_name("dice"));
     assert_eq!(demo.client().send("DELETE", &dice, "").status, 409);
 
     // The backup comes from another controller's copy.
@@ -332,7 +340,7 @@ fn uploaded_wheels_work_offline_and_survive_failover_and_restore() {
         let body = json!({"passphrase": passphrase}).to_string();
         survivor
             .try_send("POST", "/api/v1/backup", body)
-            .filter(|answer| answer.status == 200)
+            .filter(|response| response.status == 200)
     });
     drop(demo);
 
@@ -341,7 +349,7 @@ fn uploaded_wheels_work_offline_and_survive_failover_and_restore() {
     let restored = admin.post("/api/v1/restore?confirmed=true", backup.body);
     assert!(restored.text().contains("1 wheel"), "{}", restored.text());
     fresh.scale("game", 2);
-    responds(&fresh, 2, "dice");
+    assert_responds(&fresh, 2, "dice");
     assert_eq!(admin.get("/api/v1/packages/index").json()["urls"], json!([]));
     assert_eq!(save(&fresh, "os", "").status, 200);
     assert_eq!(admin.send("DELETE", &dice, "").status, 204);

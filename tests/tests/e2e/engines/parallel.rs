@@ -27,11 +27,11 @@ impl Editor {
         Self { demo, file }
     }
 
-    fn run(&self, code: &str, patience_s: u64) -> Option<String> {
-        self.run_files(&json!({self.file: code}), "3\n", patience_s)
+    fn run(&self, code: &str, timeout_s: u64) -> Option<String> {
+        self.run_files(&json!({self.file: code}), "3\n", timeout_s)
     }
 
-    fn run_files(&self, files: &Value, input: &str, patience_s: u64) -> Option<String> {
+    fn run_files(&self, files: &Value, input: &str, timeout_s: u64) -> Option<String> {
         let client = self.demo.client();
         let files = json!({"files": files}).to_string();
         let version = client
@@ -40,7 +40,7 @@ impl Editor {
             .to_string();
         let client = client
             .with("x-function-version", &version)
-            .patient(Duration::from_secs(patience_s));
+            .with_timeout(Duration::from_secs(timeout_s));
         Some(
             client
                 .try_send("POST", "/function/work", input.to_owned())?
@@ -49,12 +49,12 @@ impl Editor {
     }
 
     fn check(&self, prelude: &str, cases: &[(&str, &str)]) {
-        let wrong = cases.iter().filter_map(|(code, expected)| {
+        let failures = cases.iter().filter_map(|(code, expected)| {
             let output = self.run(&format!("{prelude}\n{code}"), 120).unwrap();
             (!output.contains(expected)).then(|| format!("{code}\nexpected: {expected}\ngot: {output}\n"))
         });
-        let wrong: String = wrong.collect();
-        assert!(wrong.is_empty(), "{wrong}");
+        let failures: String = failures.collect();
+        assert!(failures.is_empty(), "{failures}");
     }
 
     fn wait_for_cancellation(&self) {
@@ -73,7 +73,7 @@ fn pupils_map_call_runs_on_all_four_nodes() {
     let demo = Demo::start();
     demo.open_lesson(1);
     let code = "import bramble\ndef square(n):\n    return n * n\nsquares = bramble.map(square, range(200))\nprint(sum(squares))";
-    let client = demo.client().patient(Duration::from_secs(180));
+    let client = demo.client().with_timeout(Duration::from_secs(180));
     change(
         &client,
         "POST",
@@ -228,7 +228,7 @@ fn python_map_captures_variables_and_explains_errors() {
     assert_eq!(
         newest_job(&editor.demo)["started_by"],
         "admin",
-        "an item maps on its own worker"
+        "a nested map does not start another job"
     );
     assert_eq!(
         editor.run("import bramble, time\nbramble.map(time.sleep, [1] * 500)", 8),

@@ -108,11 +108,11 @@ impl Lab {
     fn inherits_sandbox(&self, namespace: &str, code: &str) -> bool {
         let sandbox = self.call("untidy.lab", code);
         let report: Value = serde_json::from_str(&self.call(&format!("inspector.{namespace}"), "")).unwrap();
-        let nothing = json!({
+        let clean = json!({
             "files": [], "processes": [], "variables": false, "connections": [], "shared memory": [],
             "watchdog's memory": "Permission denied", "key": null, "limits": [500, 1024], "node": "No route to host",
         });
-        assert_eq!(report["found"], nothing, "after `{code}`");
+        assert_eq!(report["found"], clean, "after `{code}`");
         report["sandbox"] == sandbox
     }
 

@@ -72,8 +72,8 @@ fn sandbox_gets_replica_settings_and_survives_an_agent_restart() {
     let agent = demo.pid(&node);
     kill_process(Pid::from_raw(agent).unwrap(), Signal::KILL).unwrap();
     demo.wait("the node to restart", || {
-        let answer = client.try_send("GET", "/function/inspect.pupil-1", "")?;
-        (demo.pid(&node) != agent && answer.status == 200).then_some(())
+        let response = client.try_send("GET", "/function/inspect.pupil-1", "")?;
+        (demo.pid(&node) != agent && response.status == 200).then_some(())
     });
     set_secret("PUT", "badger");
     demo.wait("the new secret", || {
@@ -211,7 +211,7 @@ mod long {
     fn thirty_pupils_call_ten_functions_each_on_four_small_nodes() {
         // With one controller, four nodes that overload this machine cannot cause an election.
         let demo = Demo::builder().engine("docker").start();
-        let client = demo.client().patient(Duration::from_secs(90));
+        let client = demo.client().with_timeout(Duration::from_secs(90));
         let (lesson, pupils) = demo.open_lesson(30);
         demo.wait_for_sandboxes(8);
         let call = |pupil: &str, number| {
@@ -235,11 +235,11 @@ mod long {
                     );
                 }
             });
-            let began = Instant::now();
+            let started = Instant::now();
             all_at_once(&pupils, |pupil| {
                 (0..10).rev().for_each(|number| call(pupil, number))
             });
-            println!("300 functions responded in {:.0?}", began.elapsed());
+            println!("300 functions responded in {:.0?}", started.elapsed());
             let pause = |paused| {
                 change(
                     &client,
@@ -253,9 +253,9 @@ mod long {
                 (client.get("/function/f0.pupil-9").status == 503).then_some(())
             });
             pause(false);
-            let began = Instant::now();
+            let started = Instant::now();
             call(&pupils[0], 9);
-            println!("the first call after a pause took {:.1?}", began.elapsed());
+            println!("the first call after a pause took {:.1?}", started.elapsed());
         };
         let mut peak = 0;
         thread::scope(|scope| {

@@ -22,11 +22,13 @@ fn send_and_count(address: &str, path: &str, bytes: u64) -> u64 {
     let sending = thread::spawn(move || {
         sender.write_all(head.as_bytes()).unwrap();
         let chunk = vec![0; 256 << 10];
-        let mut left = bytes;
-        while left > 0 {
-            let now = left.min(chunk.len() as u64);
-            sender.write_all(&chunk[..usize::try_from(now).unwrap()]).unwrap();
-            left -= now;
+        let mut remaining = bytes;
+        while remaining > 0 {
+            let length = remaining.min(chunk.len() as u64);
+            sender
+                .write_all(&chunk[..usize::try_from(length).unwrap()])
+                .unwrap();
+            remaining -= length;
         }
     });
     let mut reader = std::io::BufReader::with_capacity(256 << 10, stream);
@@ -40,7 +42,7 @@ fn send_and_count(address: &str, path: &str, bytes: u64) -> u64 {
     assert!(head.starts_with("http/1.1 200"), "{head}");
     assert!(
         head.contains(&format!("content-length: {bytes}")),
-        "the function knows the length and says it: {head}"
+        "the content length is missing: {head}"
     );
     let count = std::io::copy(&mut reader, &mut std::io::sink()).unwrap();
     sending.join().unwrap();
@@ -63,15 +65,15 @@ fn memory(pid: i32, key: &str) -> u64 {
 fn streaming_a_gigabyte_uses_less_than_eight_megabytes() {
     let demo = Demo::builder().nodes(2).start();
     demo.deploy(json!({"service": "echo", "image": "bramble/echo:latest"}));
-    let home = demo.function("echo")["placements"][0]["node"]
+    let host = demo.function("echo")["placements"][0]["node"]
         .as_str()
         .unwrap()
         .to_owned();
     for name in demo.node_names() {
-        let way = if name == home {
-            "to a replica of its own"
+        let route = if name == host {
+            "local replica"
         } else {
-            "over the hop to another node"
+            "remote replica"
         };
         let address = std::fs::read_to_string(demo.node_file(&name, "http")).unwrap();
         let address = address.trim().trim_start_matches("http://").to_owned();
@@ -87,7 +89,7 @@ fn streaming_a_gigabyte_uses_less_than_eight_megabytes() {
         for (pid, before) in pids.iter().zip(before) {
             // Exclude file-backed pages, because the second node may be starting its controller and paging in code.
             let growth = memory(*pid, "VmHWM").saturating_sub(before + memory(*pid, "RssFile"));
-            assert!(growth < 8 * MEGABYTE, "{way}: grew by {} KiB", growth >> 10);
+            assert!(growth < 8 * MEGABYTE, "{route}: grew by {} KiB", growth >> 10);
         }
     }
 }

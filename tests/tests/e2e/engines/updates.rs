@@ -12,15 +12,15 @@ const CALLS: u32 = 10_000;
 
 /// Deploys a new version.
 fn update(demo: &Demo, function: &Value) {
-    let answer = demo
+    let response = demo
         .client()
         .send("PUT", "/system/functions", function.to_string());
-    assert_eq!(answer.status, 202, "{}", answer.text());
+    assert_eq!(response.status, 202, "{}", response.text());
 }
 
 /// Waits until all replicas run the function's current version.
 fn wait_for_update(demo: &Demo, name: &str) {
-    demo.wait("the new version alone", || {
+    demo.wait("all replicas to be updated", || {
         let function = demo.function(name);
         let mut placements = function["placements"].as_array()?.iter();
         let is_new =
@@ -48,8 +48,8 @@ fn calls_succeed_during_updates_when_only_one_replica_fits() {
             scope.spawn(|| {
                 let client = Client::new(&demo.portal);
                 while calls.fetch_add(1, Relaxed) < CALLS || !is_updated.load(Relaxed) {
-                    let answer = client.post("/function/busy", "hello");
-                    assert_eq!(answer.status, 200, "{}", answer.text());
+                    let response = client.post("/function/busy", "hello");
+                    assert_eq!(response.status, 200, "{}", response.text());
                 }
             });
         }
@@ -83,11 +83,11 @@ fn failed_update_is_reported_and_the_old_version_keeps_serving() {
         sentences.contains("1 of 1 replica is ready.") && sentences.contains("older version"),
         "{sentences}"
     );
-    let answer = demo.client().get("/function/env").text();
-    assert!(answer.contains("VERSION=old"), "{answer}");
+    let response = demo.client().get("/function/env").text();
+    assert!(response.contains("VERSION=old"), "{response}");
 
     update(&demo, &function(json!({"VERSION": "better"})));
     wait_for_update(&demo, "env");
-    let answer = demo.client().get("/function/env").text();
-    assert!(answer.contains("VERSION=better"), "{answer}");
+    let response = demo.client().get("/function/env").text();
+    assert!(response.contains("VERSION=better"), "{response}");
 }

@@ -26,8 +26,8 @@ fn a_public_function_accepts_only_requests_signed_with_its_secret() {
     }));
     let port = Reserved::new();
     let settings = json!({"public_port": port.address.port()}).to_string();
-    let answer = demo.client().send("PUT", "/api/v1/gateway", settings);
-    assert_eq!(answer.status, 204, "{}", answer.text());
+    let response = demo.client().send("PUT", "/api/v1/gateway", settings);
+    assert_eq!(response.status, 204, "{}", response.text());
 
     let github = Client::new(&format!("http://{}", port.address));
     let body = r#"{"ref": "refs/heads/main"}"#;
@@ -39,9 +39,9 @@ fn a_public_function_accepts_only_requests_signed_with_its_secret() {
     hmac.update(body.as_bytes());
     let signature = format!("sha256={}", hex(&hmac.finalize().into_bytes()));
     let signed = github.with("x-hub-signature-256", &signature);
-    let answer = signed.post("/function/push", body);
+    let response = signed.post("/function/push", body);
     assert_eq!(
-        (answer.status.as_u16(), answer.text().as_str()),
+        (response.status.as_u16(), response.text().as_str()),
         (200, "Thanks!\n")
     );
     assert_eq!(signed.post("/function/push", "{}").status, 401, "another body");

@@ -27,16 +27,16 @@ use tokio::{
     net::{TcpListener, TcpStream},
 };
 
-use super::{CARD, SOON, docker::has_docker};
+use super::{CARD, TIMEOUT, docker::has_docker};
 
 /// Stands in for an internet address. It is reserved for documentation, so it is never in use.
-const ON_THE_INTERNET: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 9);
+const INTERNET_ADDRESS: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 9);
 
 /// The port on which every computer responds. Only the node also responds on the gateway's port.
 const PORT: u16 = 9000;
 const GATEWAY_PORT: u16 = 8080;
 
-struct World {
+struct Fixture {
     config: DockerConfig,
     engine: DockerEngine,
     /// The host's own address.
@@ -47,32 +47,32 @@ struct World {
 }
 
 /// Runs `test` in the network of a host whose Docker has addresses for this many networks, which must be a power of two.
-fn on_a_host(networks: u8, test: impl AsyncFnOnce(&mut World) + Send) {
+fn with_host(networks: u8, test: impl AsyncFnOnce(&mut Fixture) + Send) {
     if !has_docker() {
         return;
     }
-    let Some(mut lan) = Lan::lay() else { return };
+    let Some(mut lan) = Lan::create() else { return };
     lan.add(1, CARD);
     let (printer, camera) = (lan.fresh_address(), lan.fresh_address());
     let host = &mut lan.hosts[0];
-    let length = 24 - networks.ilog2();
+    let prefix_length = 24 - networks.ilog2();
     host.start_docker(&[
         "--bip=172.29.0.1/24",
-        &format!("--default-address-pool=base=172.30.0.0/{length},size=24"),
+        &format!("--default-address-pool=base=172.30.0.0/{prefix_length},size=24"),
     ]);
     let engine = host.docker.as_ref().expect("started above");
     engine.wait();
-    let place = Some(engine.place().to_owned());
-    host.run(&format!("ip route add {ON_THE_INTERNET} dev eth0"));
-    let others = lan.elsewhere(|| {
-        for address in [printer, camera, ON_THE_INTERNET] {
+    let place = Some(engine.address().to_owned());
+    host.run(&format!("ip route add {INTERNET_ADDRESS} dev eth0"));
+    let others = lan.on_laptop(|| {
+        for address in [printer, camera, INTERNET_ADDRESS] {
             run(&format!("ip addr add {address}/32 dev eth0"));
         }
         listen(PORT).unwrap()
     });
     let host = &lan.hosts[0];
     let config = DockerConfig {
-        place: place.clone(),
+        address: place.clone(),
         node: NodeId::from_number(fastrand::u128(..)),
         bramble: "test".to_owned(),
         builtin_dir: builtin_dir(),
@@ -91,17 +91,17 @@ fn on_a_host(networks: u8, test: impl AsyncFnOnce(&mut World) + Send) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         runtime.unwrap().block_on(async {
             for listener in [others, listen(PORT).unwrap(), listen(GATEWAY_PORT).unwrap()] {
-                tokio::spawn(answer(listener));
+                tokio::spawn(serve(listener));
             }
-            let mut world = World {
+            let mut fixture = Fixture {
                 engine: DockerEngine::new(config.clone()),
                 config,
                 node,
                 printer,
                 camera,
             };
-            world.restart_agent().await;
-            test(&mut world).await;
+            fixture.restart_agent().await;
+            test(&mut fixture).await;
         });
     });
 }
@@ -122,19 +122,19 @@ fn listen(port: u16) -> io::Result<std::net::TcpListener> {
 }
 
 /// Responds to every client for the duration of the test.
-async fn answer(listener: std::net::TcpListener) {
+async fn serve(listener: std::net::TcpListener) {
     let listener = TcpListener::from_std(listener).unwrap();
     while let Ok((mut stream, _)) = listener.accept().await {
         tokio::spawn(async move {
-            let answer = b"HTTP/1.1 200 OK\r\nContent-Length: 5\r\nConnection: close\r\n\r\nhello";
+            let response = b"HTTP/1.1 200 OK\r\nContent-Length: 5\r\nConnection: close\r\n\r\nhello";
             // A client that only probes the port sends nothing.
             _ = stream.read(&mut [0; 1024]).await;
-            _ = stream.write_all(answer).await;
+            _ = stream.write_all(response).await;
         });
     }
 }
 
-impl World {
+impl Fixture {
     /// Simulates an agent restart by creating a new engine with no state.
     async fn restart_agent(&mut self) {
         self.engine = DockerEngine::new(self.config.clone());
@@ -144,17 +144,17 @@ impl World {
 
     async fn run(&self, step: Step) {
         let progress: agent::engine::Progress = std::sync::Arc::new(|_| {});
-        let done = self.engine.run(&step, &progress).await;
-        done.unwrap_or_else(|error| panic!("{}", api::ToMessage::message(&error)));
+        let result = self.engine.run(&step, &progress).await;
+        result.unwrap_or_else(|error| panic!("{}", api::ToMessage::message(&error)));
     }
 
     /// Starts a replica with this egress setting, and returns its address once it is listening.
     async fn start(&self, replica: u64, egress: &str) -> SocketAddr {
         let text = r#"{"service": "curl", "image": "bramble/curl:latest"}"#;
-        let written: FunctionDeployment = serde_json::from_str(text).unwrap();
+        let deployment: FunctionDeployment = serde_json::from_str(text).unwrap();
         let desired = DesiredReplica {
             version: 1,
-            spec: FunctionSpec::check(&written, "").unwrap(),
+            spec: FunctionSpec::check(&deployment, "").unwrap(),
             image: None,
             secrets: Default::default(),
             devices: Default::default(),
@@ -168,7 +168,7 @@ impl World {
             generation: Generation::default(),
         })
         .await;
-        wait::Wait::up_to(SOON)
+        wait::Wait::up_to(TIMEOUT)
             .until_async(&format!("replica {replica} to listen"), async || {
                 let State::Running { address } = self.engine.list().await.unwrap().remove(&replica)?.state
                 else {
@@ -188,8 +188,8 @@ impl World {
     }
 
     /// Waits until all of Bramble's firewall rules are gone. Docker may take a moment to release a network.
-    async fn no_rule_is_left(&self) {
-        wait::Wait::up_to(SOON)
+    async fn wait_for_no_rules(&self) {
+        wait::Wait::up_to(TIMEOUT)
             .until_async("the rules to be removed", async || {
                 self.engine.list().await.unwrap();
                 let rules = run("iptables-save");
@@ -205,40 +205,40 @@ impl World {
 
 /// Returns whether the function at this address can reach `host` on `port`.
 async fn reaches(function: SocketAddr, host: impl Display, port: u16) -> bool {
-    let place = format!("http://{host}:{port}/");
+    let url = format!("http://{host}:{port}/");
     let mut stream = TcpStream::connect(function).await.unwrap();
     let call = format!(
-        "POST / HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{place}",
-        place.len()
+        "POST / HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{url}",
+        url.len()
     );
     stream.write_all(call.as_bytes()).await.unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.unwrap();
-    match &answer[9..12] {
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await.unwrap();
+    match &response[9..12] {
         "200" => true,
-        "502" if answer.contains("cannot be reached") => false,
-        _ => panic!("{place}: {answer}"),
+        "502" if response.contains("cannot be reached") => false,
+        _ => panic!("{url}: {response}"),
     }
 }
 
 #[test]
 fn functions_reach_only_the_gateway_and_their_allowed_egress() {
-    on_a_host(8, async |world| {
-        let (node, printer, camera) = (world.node, world.printer, world.camera);
-        let open = world.start(1, "internet,lan").await;
-        let open_too = world.start(2, "internet,lan").await;
-        let usual = world.start(3, "internet").await;
-        let usual_too = world.start(4, "internet").await;
-        let printing = world.start(5, &format!("internet,{printer}")).await;
-        let alone = world.start(6, "none").await;
+    with_host(8, async |fixture| {
+        let (node, printer, camera) = (fixture.node, fixture.printer, fixture.camera);
+        let open = fixture.start(1, "internet,lan").await;
+        let open_too = fixture.start(2, "internet,lan").await;
+        let internet_only = fixture.start(3, "internet").await;
+        let internet_only_too = fixture.start(4, "internet").await;
+        let printing = fixture.start(5, &format!("internet,{printer}")).await;
+        let isolated = fixture.start(6, "none").await;
 
-        for function in [open, usual, printing, alone] {
+        for function in [open, internet_only, printing, isolated] {
             assert!(reaches(function, "gateway", GATEWAY_PORT).await, "{function}");
         }
-        for function in [open, usual, printing] {
-            assert!(reaches(function, ON_THE_INTERNET, PORT).await, "{function}");
+        for function in [open, internet_only, printing] {
+            assert!(reaches(function, INTERNET_ADDRESS, PORT).await, "{function}");
         }
-        assert!(!reaches(alone, ON_THE_INTERNET, PORT).await);
+        assert!(!reaches(isolated, INTERNET_ADDRESS, PORT).await);
 
         // The unrestricted function proves that each target is reachable.
         for (host, port) in [
@@ -248,8 +248,8 @@ fn functions_reach_only_the_gateway_and_their_allowed_egress() {
             (camera, PORT),
         ] {
             assert!(reaches(open, host, port).await, "{host}:{port}");
-            assert!(!reaches(usual, host, port).await, "{host}:{port}");
-            assert!(!reaches(alone, host, port).await, "{host}:{port}");
+            assert!(!reaches(internet_only, host, port).await, "{host}:{port}");
+            assert!(!reaches(isolated, host, port).await, "{host}:{port}");
             assert_eq!(
                 reaches(printing, host, port).await,
                 host == printer,
@@ -257,45 +257,48 @@ fn functions_reach_only_the_gateway_and_their_allowed_egress() {
             );
         }
         assert!(reaches(open, "gateway", PORT).await);
-        assert!(!reaches(usual, "gateway", PORT).await, "another port of the node");
+        assert!(
+            !reaches(internet_only, "gateway", PORT).await,
+            "another port of the node"
+        );
         assert!(reaches(open, open_too.ip(), open_too.port()).await);
-        assert!(!reaches(usual, usual_too.ip(), usual_too.port()).await);
-        assert!(!reaches(usual, open.ip(), open.port()).await);
+        assert!(!reaches(internet_only, internet_only_too.ip(), internet_only_too.port()).await);
+        assert!(!reaches(internet_only, open.ip(), open.port()).await);
     });
 }
 
 #[test]
 fn network_rules_are_not_inherited_and_are_removed_when_unused() {
     // One network is for unrestricted functions, so restricted functions must reuse the addresses of the other.
-    on_a_host(2, async |world| {
-        let (printer, camera) = (world.printer, world.camera);
-        let first = world.start(1, &format!("internet,{printer}")).await;
+    with_host(2, async |fixture| {
+        let (printer, camera) = (fixture.printer, fixture.camera);
+        let first = fixture.start(1, &format!("internet,{printer}")).await;
         assert!(reaches(first, printer, PORT).await);
-        world.stop(1).await;
-        world.no_rule_is_left().await;
+        fixture.stop(1).await;
+        fixture.wait_for_no_rules().await;
 
-        let second = world.start(2, &format!("internet,{camera}")).await;
-        assert_eq!(second, first, "this shows nothing if the address is another");
+        let second = fixture.start(2, &format!("internet,{camera}")).await;
+        assert_eq!(second, first, "the test requires the address to be reused");
         assert!(reaches(second, camera, PORT).await);
         assert!(!reaches(second, printer, PORT).await);
 
         // A restarted agent adopts the rules, and restores any that were removed.
-        for meanwhile in ["true", "iptables -P FORWARD ACCEPT && iptables -F"] {
-            run(meanwhile);
-            world.restart_agent().await;
-            assert!(reaches(second, camera, PORT).await, "{meanwhile}");
-            assert!(!reaches(second, printer, PORT).await, "{meanwhile}");
+        for command in ["true", "iptables -P FORWARD ACCEPT && iptables -F"] {
+            run(command);
+            fixture.restart_agent().await;
+            assert!(reaches(second, camera, PORT).await, "{command}");
+            assert!(!reaches(second, printer, PORT).await, "{command}");
         }
         // Starting another function also restores the rules.
         run("iptables -F");
         assert!(reaches(second, printer, PORT).await, "nothing prevents it now");
-        let third = world.start(3, &format!("internet,{camera}")).await;
+        let third = fixture.start(3, &format!("internet,{camera}")).await;
         for function in [second, third] {
             assert!(!reaches(function, printer, PORT).await);
         }
 
-        world.stop(2).await;
-        world.stop(3).await;
-        world.no_rule_is_left().await;
+        fixture.stop(2).await;
+        fixture.stop(3).await;
+        fixture.wait_for_no_rules().await;
     });
 }

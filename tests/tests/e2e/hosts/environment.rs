@@ -9,14 +9,14 @@ use std::{
 use serde_json::json;
 use tests::hosts::Lan;
 
-use super::{CARD, FOUNDING, SOON};
+use super::{CARD, FOUNDING_TIMEOUT, TIMEOUT};
 
 fn one_node(environment: &[(&'static str, String)]) -> Option<Lan> {
-    let mut lan = Lan::lay()?;
+    let mut lan = Lan::create()?;
     lan.add(1, CARD);
     lan.hosts[0].environment = environment.to_vec();
     lan.hosts[0].power_on_alone();
-    lan.wait_for_one_bramble(FOUNDING);
+    lan.wait_for_one_bramble(FOUNDING_TIMEOUT);
     Some(lan)
 }
 
@@ -30,7 +30,7 @@ fn schedules_use_the_cards_time_zone() {
     let Some(lan) = one_node(&[("TZ", etc.display().to_string())]) else {
         return;
     };
-    let client = lan.hosts[0].client().patient(SOON);
+    let client = lan.hosts[0].client().with_timeout(TIMEOUT);
     let bell =
         json!({"service": "bell", "image": "bramble/env:latest", "annotations": {"schedule": "0 8 * * *"}});
     assert_eq!(client.post_json("/system/functions", &bell).status, 202);
@@ -49,7 +49,7 @@ fn the_proxy_variables_decide_where_callbacks_go() {
         &lan.hosts[0],
         json!({"service": "env", "image": "bramble/env:latest"}),
     );
-    let client = host.client().patient(SOON);
+    let client = host.client().with_timeout(TIMEOUT);
     assert_eq!(client.post_json("/system/functions", &function).status, 202);
     host.run("ip route add local 203.0.113.0/24 dev lo");
     for (url, receiver, expected) in [
@@ -63,10 +63,10 @@ fn the_proxy_variables_decide_where_callbacks_go() {
         let listener = host.inside(|| TcpListener::bind(receiver).unwrap());
         listener.set_nonblocking(true).unwrap();
         let caller = client.clone().with("x-callback-url", url);
-        lan.wait("the call to be queued", SOON, |_| {
+        lan.wait("the call to be queued", TIMEOUT, |_| {
             caller.post("/async-function/env", "").status == 202
         });
-        let (stream, _) = lan.wait(url, SOON, |_| listener.accept().ok());
+        let (stream, _) = lan.wait(url, TIMEOUT, |_| listener.accept().ok());
         assert_eq!(BufReader::new(stream).lines().next().unwrap().unwrap(), expected);
     }
 }

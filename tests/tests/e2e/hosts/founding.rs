@@ -9,29 +9,29 @@ use std::{
 use serde_json::Value;
 use tests::hosts::{BlockedStart, HOSTNAME, Lan};
 
-use super::{CARD, FOUNDING, SOON};
+use super::{CARD, FOUNDING_TIMEOUT, TIMEOUT};
 
 /// Powers on `count` hosts at once. Returns the network, the nodes and the time that they took to form a bramble.
-fn powered_on(count: usize) -> Option<(Lan, Vec<Value>, Duration)> {
-    let mut lan = Lan::lay()?;
+fn power_on_together(count: usize) -> Option<(Lan, Vec<Value>, Duration)> {
+    let mut lan = Lan::create()?;
     lan.add(count, CARD);
-    let began = Instant::now();
+    let started = Instant::now();
     lan.power_on();
-    let nodes = lan.wait_for_one_bramble(FOUNDING);
-    Some((lan, nodes, began.elapsed()))
+    let nodes = lan.wait_for_one_bramble(FOUNDING_TIMEOUT);
+    Some((lan, nodes, started.elapsed()))
 }
 
 #[test]
 fn four_cards_powered_on_together_form_one_bramble() {
-    let Some((lan, nodes, took)) = powered_on(4) else {
+    let Some((lan, nodes, elapsed)) = power_on_together(4) else {
         return;
     };
-    println!("4 cards are one bramble, and say so, {took:?} after they were powered on");
+    println!("4 cards formed one bramble {elapsed:?} after they were powered on");
     for host in &lan.hosts {
-        assert_eq!(host.run("hostname"), HOSTNAME, "a name that all have in common");
+        assert_eq!(host.run("hostname"), HOSTNAME, "all hosts have the same hostname");
     }
     let names: BTreeSet<_> = nodes.iter().map(|node| node["name"].to_string()).collect();
-    assert_eq!(names.len(), 4, "each node has a name of its own: {names:?}");
+    assert_eq!(names.len(), 4, "node names are unique: {names:?}");
     let founded = lan
         .hosts
         .iter()
@@ -54,16 +54,16 @@ fn cards_behind_a_blocking_switch_merge_into_the_bramble_in_use() {
 
 #[test]
 fn twelve_cards_powered_on_together_form_one_bramble() {
-    let Some((lan, _, took)) = powered_on(12) else {
+    let Some((lan, _, elapsed)) = power_on_together(12) else {
         return;
     };
-    println!("12 cards are one bramble, and say so, {took:?} after they were powered on");
+    println!("12 cards formed one bramble {elapsed:?} after they were powered on");
     print!("{}", lan.memory());
 }
 
 #[test]
 fn staggered_boots_and_a_late_cable_still_form_one_bramble() {
-    let Some(mut lan) = Lan::lay() else { return };
+    let Some(mut lan) = Lan::create() else { return };
     lan.add(4, CARD);
     let (late, early) = (3, 0..3);
     // Without a cable, the host gets no DHCP lease.
@@ -73,22 +73,22 @@ fn staggered_boots_and_a_late_cable_still_form_one_bramble() {
     let mut offsets: Vec<u64> = early.clone().map(|_| fastrand::u64(0..25_000)).collect();
     offsets.sort_unstable();
     println!("three cards are powered on {offsets:?} ms after the one without a cable");
-    let began = Instant::now();
+    let started = Instant::now();
     for (host, offset) in early.zip(offsets) {
-        sleep(Duration::from_millis(offset).saturating_sub(began.elapsed()));
+        sleep(Duration::from_millis(offset).saturating_sub(started.elapsed()));
         lan.hosts[host].power_on();
     }
-    sleep(Duration::from_secs(35).saturating_sub(began.elapsed()));
+    sleep(Duration::from_secs(35).saturating_sub(started.elapsed()));
     assert_eq!(
         lan.hosts[late].authority(),
         None,
-        "who sees nobody founds nothing"
+        "a node without a network does not found a bramble"
     );
     lan.cable(late, true);
     let address = lan.hosts[late].address();
-    lan.hosts[late].lend(address);
+    lan.hosts[late].set_address(address);
     let plugged = Instant::now();
-    lan.wait_for_one_bramble(FOUNDING);
+    lan.wait_for_one_bramble(FOUNDING_TIMEOUT);
     println!(
         "one bramble {:?} after the last cable was plugged in",
         plugged.elapsed()
@@ -97,7 +97,7 @@ fn staggered_boots_and_a_late_cable_still_form_one_bramble() {
 
 #[test]
 fn cards_form_one_bramble_despite_20_percent_packet_loss() {
-    let Some(mut lan) = Lan::lay() else { return };
+    let Some(mut lan) = Lan::create() else { return };
     lan.add(3, CARD);
     for host in &lan.hosts {
         for tables in ["iptables", "ip6tables"] {
@@ -106,31 +106,31 @@ fn cards_form_one_bramble_despite_20_percent_packet_loss() {
             ));
         }
     }
-    let began = Instant::now();
+    let started = Instant::now();
     lan.power_on();
-    lan.wait_for_one_bramble(FOUNDING);
+    lan.wait_for_one_bramble(FOUNDING_TIMEOUT);
     println!(
         "one bramble {:?} after power on, though every fifth packet is lost",
-        began.elapsed()
+        started.elapsed()
     );
     for host in &lan.hosts {
         host.run("iptables -F && ip6tables -F");
     }
-    lan.wait_for_one_bramble(SOON);
+    lan.wait_for_one_bramble(TIMEOUT);
 }
 
 #[test]
 fn cards_form_one_bramble_on_a_slow_network() {
-    let Some(mut lan) = Lan::lay() else { return };
+    let Some(mut lan) = Lan::create() else { return };
     lan.add(4, CARD);
     for host in &lan.hosts {
         host.run("tc qdisc add dev eth0 root tbf rate 256kbit burst 4kb latency 400ms");
     }
-    let began = Instant::now();
+    let started = Instant::now();
     lan.power_on();
-    lan.wait_for_one_bramble(FOUNDING);
+    lan.wait_for_one_bramble(FOUNDING_TIMEOUT);
     println!(
         "one bramble {:?} after power on, at 256 kbit/s a node",
-        began.elapsed()
+        started.elapsed()
     );
 }

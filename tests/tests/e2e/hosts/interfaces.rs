@@ -2,25 +2,25 @@
 
 use tests::hosts::{Host, Lan};
 
-use super::{CARD, FOUNDING, SOON};
+use super::{CARD, FOUNDING_TIMEOUT, TIMEOUT};
 
 /// Returns the addresses that a host's `.local` name resolves to.
-fn heard(lan: &Lan, host: &Host) -> Vec<String> {
+fn resolve(lan: &Lan, host: &Host) -> Vec<String> {
     let name = host.name().map(|name| format!("{name}.local"));
-    let answers = name.map(|name| lan.ask(&name)).unwrap_or_default();
+    let answers = name.map(|name| lan.resolve(&name)).unwrap_or_default();
     answers.iter().map(|answer| answer.address.to_string()).collect()
 }
 
 /// Waits until the host's name resolves. A node briefly stops responding when it founds or joins a bramble.
-fn heard_at_last(lan: &Lan, host: usize) -> Vec<String> {
-    lan.wait(&format!("host {host} to be heard"), SOON, |lan| {
-        Some(heard(lan, &lan.hosts[host])).filter(|addresses| !addresses.is_empty())
+fn wait_for_addresses(lan: &Lan, host: usize) -> Vec<String> {
+    lan.wait(&format!("host {host} to resolve"), TIMEOUT, |lan| {
+        Some(resolve(lan, &lan.hosts[host])).filter(|addresses| !addresses.is_empty())
     })
 }
 
 #[test]
 fn a_bridge_is_used_only_if_it_has_an_uplink() {
-    let Some(mut lan) = Lan::lay() else { return };
+    let Some(mut lan) = Lan::create() else { return };
     lan.add(2, CARD);
     // Create the interfaces of a typical Docker host: the default bridge, a network's bridge and veth pairs.
     lan.hosts[0].run(
@@ -32,14 +32,14 @@ fn a_bridge_is_used_only_if_it_has_an_uplink() {
          && ip link add veth5d6e7f8 type veth peer name other && ip addr add 172.19.0.1/16 dev veth5d6e7f8 \
          && ip link set veth5d6e7f8 up",
     );
-    lan.hosts[1].put_bridge_before_cable("lan0");
+    lan.hosts[1].bridge_uplink("lan0");
     lan.hosts[0].power_on_alone();
 
-    assert_eq!(heard_at_last(&lan, 0), [lan.hosts[0].address().to_string()]);
-    lan.wait("the first to found alone", FOUNDING, |lan| {
+    assert_eq!(wait_for_addresses(&lan, 0), [lan.hosts[0].address().to_string()]);
+    lan.wait("the first host to found a bramble", FOUNDING_TIMEOUT, |lan| {
         lan.hosts[0].authority()
     });
     lan.hosts[1].power_on();
-    lan.wait_for_one_bramble(FOUNDING);
-    assert_eq!(heard_at_last(&lan, 1), [lan.hosts[1].address().to_string()]);
+    lan.wait_for_one_bramble(FOUNDING_TIMEOUT);
+    assert_eq!(wait_for_addresses(&lan, 1), [lan.hosts[1].address().to_string()]);
 }

@@ -5,62 +5,62 @@ use std::time::Instant;
 use serde_json::json;
 use tests::hosts::{Host, Lan};
 
-use super::{FOUNDING, SOON, bramble};
+use super::{FOUNDING_TIMEOUT, TIMEOUT, start_bramble};
 
 /// Waits until the function responds through each host.
-fn wait_for_answers(lan: &Lan) {
-    lan.wait("the function to answer through each host", SOON, |lan| {
-        let answers = |host: &Host| {
-            let answer = host.client().try_send("GET", "/function/env", "");
-            answer.is_some_and(|answer| answer.status == 200)
+fn wait_for_responses(lan: &Lan) {
+    lan.wait("the function to respond through each host", TIMEOUT, |lan| {
+        let responds = |host: &Host| {
+            let response = host.client().try_send("GET", "/function/env", "");
+            response.is_some_and(|response| response.status == 200)
         };
-        lan.hosts.iter().all(answers).then_some(())
+        lan.hosts.iter().all(responds).then_some(())
     });
 }
 
 #[test]
 fn a_leader_or_follower_that_gets_a_new_address_is_found_again() {
-    let Some(mut lan) = bramble(3) else { return };
-    let leader = lan.wait_for_controllers(3, SOON);
+    let Some(mut lan) = start_bramble(3) else { return };
+    let leader = lan.wait_for_controllers(3, TIMEOUT);
     let deployment = json!({"service": "env", "image": "bramble/env:latest"});
-    let answer = lan.hosts[leader]
+    let response = lan.hosts[leader]
         .client()
         .post_json("/system/functions", &deployment);
-    assert_eq!(answer.status, 202, "{}", answer.text());
-    wait_for_answers(&lan);
-    for (what, host) in [("a node", (leader + 1) % 3), ("the leader", leader)] {
+    assert_eq!(response.status, 202, "{}", response.text());
+    wait_for_responses(&lan);
+    for (role, host) in [("a node", (leader + 1) % 3), ("the leader", leader)] {
         let (before, address) = (lan.hosts[host].address(), lan.fresh_address());
-        lan.hosts[host].lend(address);
-        let began = Instant::now();
-        lan.wait_for_one_bramble(SOON);
-        wait_for_answers(&lan);
+        lan.hosts[host].set_address(address);
+        let started = Instant::now();
+        lan.wait_for_one_bramble(TIMEOUT);
+        wait_for_responses(&lan);
         println!(
-            "{what} is found again {:?} after {before} became {address}",
-            began.elapsed()
+            "{role} is found again {:?} after {before} became {address}",
+            started.elapsed()
         );
         let name = format!("{}.local", lan.hosts[host].name().unwrap());
-        lan.wait("the node's name to lead to its new address", SOON, |lan| {
-            let answers = lan.ask(&name);
-            let right = answers.iter().all(|answer| answer.address == address);
-            (right && !answers.is_empty()).then_some(())
+        lan.wait("the node's name to resolve to its new address", TIMEOUT, |lan| {
+            let answers = lan.resolve(&name);
+            let all_match = answers.iter().all(|response| response.address == address);
+            (all_match && !answers.is_empty()).then_some(())
         });
     }
 }
 
 #[test]
 fn a_bramble_recovers_after_all_addresses_changed_while_it_was_off() {
-    let Some(mut lan) = bramble(3) else { return };
-    lan.wait_for_controllers(3, SOON);
+    let Some(mut lan) = start_bramble(3) else { return };
+    lan.wait_for_controllers(3, TIMEOUT);
     lan.hosts.iter_mut().for_each(Host::unplug);
     for host in 0..3 {
         let address = lan.fresh_address();
-        lan.hosts[host].lend(address);
+        lan.hosts[host].set_address(address);
     }
-    let began = Instant::now();
+    let started = Instant::now();
     lan.power_on();
-    lan.wait_for_one_bramble(FOUNDING);
+    lan.wait_for_one_bramble(FOUNDING_TIMEOUT);
     println!(
         "one bramble again {:?} after power on, at other addresses",
-        began.elapsed()
+        started.elapsed()
     );
 }

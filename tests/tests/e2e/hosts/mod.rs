@@ -24,18 +24,18 @@ use tests::hosts::{Host, Lan};
 const CARD: &str = "engine = \"process\"\njoin_key = \"otter paper violet engine\"\n";
 
 /// How long cards may take to form one bramble. Discovery takes several seconds, and test machines are shared.
-const FOUNDING: Duration = Duration::from_secs(180);
+const FOUNDING_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// The time limit for all other waits.
-const SOON: Duration = Duration::from_secs(90);
+const TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Starts a bramble with this many hosts. The first host founds it, and the others join.
-fn bramble(hosts: usize) -> Option<Lan> {
-    let mut lan = Lan::lay()?;
+fn start_bramble(hosts: usize) -> Option<Lan> {
+    let mut lan = Lan::create()?;
     lan.add(hosts, CARD);
     lan.hosts[0].power_on_alone();
-    lan.wait_for_one_bramble(FOUNDING);
+    lan.wait_for_one_bramble(FOUNDING_TIMEOUT);
     lan.hosts[1..].iter_mut().for_each(Host::power_on);
-    lan.wait_for_one_bramble(FOUNDING);
+    lan.wait_for_one_bramble(FOUNDING_TIMEOUT);
     Some(lan)
 }

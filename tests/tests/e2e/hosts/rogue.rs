@@ -8,12 +8,12 @@ use rustls_pki_types::{CertificateDer, pem::PemObject};
 use tests::rogue::Rogue;
 use tokio_util::sync::CancellationToken;
 
-use super::{CARD, SOON, bramble};
+use super::{CARD, TIMEOUT, start_bramble};
 
 /// Stops the background work, even if a test fails.
-struct Until<'a>(&'a CancellationToken);
+struct CancelOnDrop<'a>(&'a CancellationToken);
 
-impl Drop for Until<'_> {
+impl Drop for CancelOnDrop<'_> {
     fn drop(&mut self) {
         self.0.cancel();
     }
@@ -21,17 +21,17 @@ impl Drop for Until<'_> {
 
 #[test]
 fn node_reports_a_rogue_found_by_mdns_and_joins_the_real_bramble() {
-    let Some(mut lan) = bramble(1) else { return };
+    let Some(mut lan) = start_bramble(1) else { return };
     lan.add(1, CARD);
-    let authority = lan.hosts[0].authority().expect("it has founded a bramble");
+    let authority = lan.hosts[0].authority().expect("the host has founded a bramble");
     let authority = CertificateDer::from_pem_slice(&authority).unwrap();
     let real = BrambleId::from_authority(&authority);
-    let (stop, heard) = (CancellationToken::new(), CancellationToken::new());
+    let (stop, announced) = (CancellationToken::new(), CancellationToken::new());
     let mut joiner = lan.hosts.pop().expect("added above");
     std::thread::scope(|scope| {
-        let until = Until(&stop);
+        let guard = CancelOnDrop(&stop);
         scope.spawn(|| {
-            lan.elsewhere(|| {
+            lan.on_laptop(|| {
                 let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
                 runtime.unwrap().block_on(async {
                     let rogue = Rogue::listen((Ipv6Addr::UNSPECIFIED, 7443).into(), real, CARD).await;
@@ -41,34 +41,34 @@ fn node_reports_a_rogue_found_by_mdns_and_joins_the_real_bramble() {
                     };
                     let mut mdns = Mdns::start(interfaces, "rogue", rogue.address.port()).unwrap();
                     mdns.announce(&rogue.announcement).unwrap();
-                    heard.cancel();
+                    announced.cancel();
                     while stop.run_until_cancelled(mdns.next()).await.is_some() {}
                 });
             });
         });
-        lan.wait("the rogue to be there", SOON, |_| {
-            heard.is_cancelled().then_some(())
+        lan.wait("the rogue to announce itself", TIMEOUT, |_| {
+            announced.is_cancelled().then_some(())
         });
         // Disconnect the real bramble, so that the new node finds the rogue first.
         lan.cable(0, false);
         joiner.power_on();
-        lan.wait("it to distrust that address", SOON, |_| {
+        lan.wait("the node to distrust the rogue", TIMEOUT, |_| {
             let log = joiner.log();
-            let told = log
+            let is_logged = log
                 .lines()
                 .any(|line| line.contains("the responding node is not trusted"));
-            told.then_some(())
+            is_logged.then_some(())
         });
         lan.cable(0, true);
-        lan.wait("the real one to let it in", SOON, |lan| {
+        lan.wait("the real bramble to admit the node", TIMEOUT, |lan| {
             (lan.hosts[0].nodes().len() == 2).then_some(())
         });
-        drop(until);
+        drop(guard);
     });
     lan.hosts.push(joiner);
-    lan.wait_for_one_bramble(SOON);
+    lan.wait_for_one_bramble(TIMEOUT);
     let client = lan.hosts[0].client();
-    lan.wait("it to be reported", SOON, |_| {
+    lan.wait("the rogue to be reported", TIMEOUT, |_| {
         let activity = client.get("/api/v1/activity").text();
         activity.contains("was not trusted").then_some(())
     });

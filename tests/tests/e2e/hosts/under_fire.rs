@@ -12,7 +12,7 @@ use tests::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::{SOON, bramble};
+use super::{TIMEOUT, start_bramble};
 
 const HOSTS: usize = 4;
 
@@ -41,7 +41,7 @@ impl Fault {
             Self::CutOff => lan.cut_off(host, true),
             Self::Readdressed => {
                 let address = lan.fresh_address();
-                lan.hosts[host].lend(address);
+                lan.hosts[host].set_address(address);
             }
         }
     }
@@ -57,12 +57,12 @@ impl Fault {
 }
 
 fn store(host: &Host) -> Client {
-    host.client().below("/function/store")
+    host.client().with_path_prefix("/function/store")
 }
 
 fn wait_until_each_serves(lan: &Lan, requests: &Requests) {
     for host in &lan.hosts {
-        lan.wait("the store to answer through each host", SOON, |_| {
+        lan.wait("the store to respond through each host", TIMEOUT, |_| {
             runtime().block_on(requests.is_served(&store(host))).then_some(())
         });
     }
@@ -70,17 +70,19 @@ fn wait_until_each_serves(lan: &Lan, requests: &Requests) {
 
 #[test]
 fn reads_and_writes_are_linearizable_under_faults() {
-    let Some(mut lan) = bramble(HOSTS) else { return };
-    let leader = lan.wait_for_controllers(3, SOON);
+    let Some(mut lan) = start_bramble(HOSTS) else {
+        return;
+    };
+    let leader = lan.wait_for_controllers(3, TIMEOUT);
     let deployment = json!({
         "service": "store",
         "source": {"runtime": "javascript", "files": {"handler.js": HANDLER}},
         "labels": {"com.openfaas.scale.min": "4", "com.openfaas.scale.max": "4"},
     });
-    let answer = lan.hosts[leader]
+    let response = lan.hosts[leader]
         .client()
         .post_json("/system/functions", &deployment);
-    assert_eq!(answer.status, 202, "{}", answer.text());
+    assert_eq!(response.status, 202, "{}", response.text());
     let (requests, stop) = (Requests::default(), CancellationToken::new());
     let _stop_guard = stop.clone().drop_guard();
     wait_until_each_serves(&lan, &requests);
@@ -89,14 +91,14 @@ fn reads_and_writes_are_linearizable_under_faults() {
         runtime().spawn(
             requests
                 .clone()
-                .make(store(host), fastrand::u64(..), pause, stop.clone()),
+                .run_client(store(host), fastrand::u64(..), pause, stop.clone()),
         )
     });
     let clients: Vec<_> = clients.collect();
 
     let faults = std::env::var("BRAMBLE_FAULTS").map_or(FAULTS.len(), |count| count.parse().unwrap());
     for (round, fault) in FAULTS.into_iter().cycle().take(faults).enumerate() {
-        let leader = lan.wait_for_controllers(3, SOON);
+        let leader = lan.wait_for_controllers(3, TIMEOUT);
         // Apply each kind of fault to the leader first, and then choose hosts at random.
         let host = if round < FAULTS.len() || fastrand::bool() {
             leader
@@ -106,7 +108,7 @@ fn reads_and_writes_are_linearizable_under_faults() {
         println!("host {host} is {fault:?}, while {leader} leads");
         fault.begin(&mut lan, host);
         let before = requests.written();
-        lan.wait("the others to continue", SOON, |_| {
+        lan.wait("the others to continue", TIMEOUT, |_| {
             (requests.written() > before + 15).then_some(())
         });
         sleep(Duration::from_millis(fastrand::u64(..1000)));
@@ -122,5 +124,5 @@ fn reads_and_writes_are_linearizable_under_faults() {
         "{} writes were acknowledged during {faults} faults",
         requests.written()
     );
-    requests.check().unwrap_or_else(|why| panic!("{why}"));
+    requests.check().unwrap_or_else(|reason| panic!("{reason}"));
 }

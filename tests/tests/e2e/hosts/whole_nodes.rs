@@ -11,13 +11,14 @@ fn soak(arguments: &[&str]) -> Vec<String> {
         .args(arguments)
         .output()
         .expect("`make test` builds it");
-    let said = String::from_utf8_lossy(&output.stdout);
+    let stdout = String::from_utf8_lossy(&output.stdout);
     assert!(
         output.status.success(),
-        "{said}{}",
+        "{stdout}{}",
         String::from_utf8_lossy(&output.stderr)
     );
-    said.lines()
+    stdout
+        .lines()
         .filter(|line| !line.contains(" histories in "))
         .map(str::to_owned)
         .collect()

@@ -7,14 +7,14 @@ use sha2::{Digest, Sha256};
 use tar::{Builder, Header};
 use tests::docker::builtin_dir;
 
-fn add(archive: &mut Builder<Vec<u8>>, name: &str, mode: u32, bytes: &[u8]) {
+fn add_file(archive: &mut Builder<Vec<u8>>, name: &str, mode: u32, bytes: &[u8]) {
     let mut header = Header::new_gnu();
     header.set_mode(mode);
     header.set_size(bytes.len() as u64);
     archive.append_data(&mut header, name, bytes).unwrap();
 }
 
-fn folder(archive: &mut Builder<Vec<u8>>, name: &str, mode: u32) {
+fn add_folder(archive: &mut Builder<Vec<u8>>, name: &str, mode: u32) {
     let mut header = Header::new_gnu();
     header.set_entry_type(tar::EntryType::Directory);
     header.set_mode(mode);
@@ -32,19 +32,19 @@ pub(crate) fn architecture() -> &'static str {
 }
 
 /// Returns an image that responds to every request with `response_body`, padded with `padding` random bytes.
-pub(crate) fn image(name: &str, architecture: &str, says: &str, ballast: usize) -> Vec<u8> {
+pub(crate) fn image(name: &str, architecture: &str, response_body: &str, padding: usize) -> Vec<u8> {
     let mut layer = Builder::new(Vec::new());
-    folder(&mut layer, "tmp/", 0o1777);
-    folder(&mut layer, "usr/bin/", 0o755);
+    add_folder(&mut layer, "tmp/", 0o1777);
+    add_folder(&mut layer, "usr/bin/", 0o755);
     for file in ["fwatchdog", "functions"] {
         let bytes = std::fs::read(builtin_dir().join(file)).unwrap();
-        add(&mut layer, &format!("usr/bin/{file}"), 0o755, &bytes);
+        add_file(&mut layer, &format!("usr/bin/{file}"), 0o755, &bytes);
     }
-    add(&mut layer, "says", 0o644, says.as_bytes());
-    let mut random = fastrand::Rng::with_seed(says.len() as u64);
-    let mut bytes = vec![0; ballast];
+    add_file(&mut layer, "says", 0o644, response_body.as_bytes());
+    let mut random = fastrand::Rng::with_seed(response_body.len() as u64);
+    let mut bytes = vec![0; padding];
     random.fill(&mut bytes);
-    add(&mut layer, "ballast", 0o644, &bytes);
+    add_file(&mut layer, "ballast", 0o644, &bytes);
     let settings = serde_json::json!({
         "Env": ["PATH=/usr/bin", "fprocess=functions cat /says", "mode=serializing"],
         "Entrypoint": ["fwatchdog"],
@@ -54,15 +54,15 @@ pub(crate) fn image(name: &str, architecture: &str, says: &str, ballast: usize) 
 
 /// Returns an image that contains these programs of the host, with the libraries that they need.
 pub(crate) fn with_programs(name: &str, programs: &[&str], settings: &serde_json::Value) -> Vec<u8> {
-    let needs = Command::new("ldd").args(programs).output().unwrap();
-    let needs = String::from_utf8(needs.stdout).unwrap();
-    let libraries = needs
+    let ldd_output = Command::new("ldd").args(programs).output().unwrap();
+    let ldd_output = String::from_utf8(ldd_output.stdout).unwrap();
+    let libraries = ldd_output
         .split_whitespace()
         .filter(|word| word.starts_with('/') && !word.ends_with(':'));
     let mut layer = Builder::new(Vec::new());
-    folder(&mut layer, "tmp/", 0o1777);
+    add_folder(&mut layer, "tmp/", 0o1777);
     for path in libraries.chain(programs.iter().copied()).collect::<BTreeSet<_>>() {
-        add(&mut layer, &path[1..], 0o755, &std::fs::read(path).unwrap());
+        add_file(&mut layer, &path[1..], 0o755, &std::fs::read(path).unwrap());
     }
     pack(name, architecture(), layer, settings)
 }
@@ -78,10 +78,15 @@ fn pack(name: &str, architecture: &str, layer: Builder<Vec<u8>>, settings: &serd
     })
     .to_string();
     let config_name = format!("{}.json", hex(&Sha256::digest(config.as_bytes())));
-    let table = serde_json::json!([{"Config": config_name, "RepoTags": [name], "Layers": ["layer.tar"]}]);
+    let manifest = serde_json::json!([{"Config": config_name, "RepoTags": [name], "Layers": ["layer.tar"]}]);
     let mut archive = Builder::new(Vec::new());
-    add(&mut archive, "layer.tar", 0o644, &layer);
-    add(&mut archive, &config_name, 0o644, config.as_bytes());
-    add(&mut archive, "manifest.json", 0o644, table.to_string().as_bytes());
+    add_file(&mut archive, "layer.tar", 0o644, &layer);
+    add_file(&mut archive, &config_name, 0o644, config.as_bytes());
+    add_file(
+        &mut archive,
+        "manifest.json",
+        0o644,
+        manifest.to_string().as_bytes(),
+    );
     archive.into_inner().unwrap()
 }

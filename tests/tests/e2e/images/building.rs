@@ -7,11 +7,11 @@ use hmac::{Hmac, KeyInit as _, Mac as _};
 use serde_json::{Value, json};
 use sha2::Sha256;
 use tar::{Builder, Header};
-use tests::demo::{Answer, Client};
+use tests::demo::{Client, TestResponse};
 
 use super::{
     archive::{architecture, image},
-    turn,
+    lock_docker,
     world::World,
 };
 
@@ -19,7 +19,7 @@ use super::{
 const SECRET: &str = "a long and random text";
 
 /// Returns a build archive like the one that `faas-cli publish` creates.
-fn request(image: &str, args: &Value, files: &[(&str, &str)]) -> Vec<u8> {
+fn build_archive(image: &str, args: &Value, files: &[(&str, &str)]) -> Vec<u8> {
     let mut archive = Builder::new(Vec::new());
     let mut add = |name: &str, mode, bytes: &[u8]| {
         let mut header = Header::new_ustar();
@@ -37,7 +37,7 @@ fn request(image: &str, args: &Value, files: &[(&str, &str)]) -> Vec<u8> {
 }
 
 /// Sends a build archive as `faas-cli` does, signed with `secret`.
-fn send(world: &World, node: usize, secret: &str, archive: Vec<u8>) -> Answer {
+fn send(world: &World, node: usize, secret: &str, archive: Vec<u8>) -> TestResponse {
     let mut mac = Hmac::<Sha256>::new_from_slice(secret.as_bytes()).unwrap();
     mac.update(&archive);
     let signature = format!("sha256={}", hex(&mac.finalize().into_bytes()));
@@ -50,9 +50,9 @@ fn send(world: &World, node: usize, secret: &str, archive: Vec<u8>) -> Answer {
 }
 
 /// Parses a streamed build response into its log and final result.
-fn results(answer: &Answer) -> (String, Value) {
-    assert_eq!(answer.status, 200, "{}", answer.text());
-    let text = answer.text();
+fn results(response: &TestResponse) -> (String, Value) {
+    assert_eq!(response.status, 200, "{}", response.text());
+    let text = response.text();
     let mut results: Vec<Value> = text
         .lines()
         .map(|line| serde_json::from_str(line).unwrap())
@@ -68,73 +68,73 @@ fn results(answer: &Answer) -> (String, Value) {
 }
 
 /// Deploys `image`, and waits until every replica responds with `expected`.
-fn runs(world: &World, name: &str, image: &str, replicas: usize, says: &str) {
+fn deploy_and_expect(world: &World, name: &str, image: &str, replicas: usize, expected: &str) {
     world.deploy(
         name,
         image,
         &json!({"labels": {"com.openfaas.scale.min": replicas.to_string()}}),
     );
-    world.wait(&format!("{name} to say {says}"), |world| {
-        let all: Vec<String> = (0..6).map(|_| world.says(name)).collect();
-        all.iter().all(|said| said == says).then_some(())
+    world.wait(&format!("{name} to respond with {expected}"), |world| {
+        let all: Vec<String> = (0..6).map(|_| world.call(name)).collect();
+        all.iter().all(|actual| actual == expected).then_some(())
     });
     world.wait_for_ready(name, replicas);
 }
 
 #[test]
 fn faas_cli_builds_and_rebuilds_run_on_every_node() {
-    let Some(_turn) = turn() else { return };
+    let Some(_lock) = lock_docker() else { return };
     let world = World::start(2);
     // Loads an image directly, instead of pulling it from a registry.
-    let load = |name: &str, says: &str| {
+    let load = |name: &str, text: &str| {
         let file = world.folder.path().join("image.tar");
-        fs::write(&file, image(name, architecture(), says, 0)).unwrap();
+        fs::write(&file, image(name, architecture(), text, 0)).unwrap();
         let engine = &world.nodes[0].engine;
         engine.docker(&["load", "-i", file.to_str().unwrap()]).unwrap();
     };
     load("base:1", "from the base");
-    world.wait("the leader to know the base", |world| world.image("base:1"));
+    world.wait("the leader to list the base image", |world| world.image("base:1"));
     let dockerfile = "# syntax=docker/dockerfile:1\n\
         FROM --platform=${TARGETPLATFORM:-linux/amd64} base:1 AS ship\n\
         ARG TARGETARCH\nARG GREETING\n\
         RUN --mount=type=cache,target=/cache [\"/usr/bin/functions\", \"cat\", \"/says\"]\n\
         COPY function/ /\n\
         ENV built=$GREETING-$TARGETARCH\n";
-    let folder = |says| {
+    let folder = |text| {
         let files = [
             ("Dockerfile", dockerfile),
             (".dockerignore", "*/ballast"),
-            ("function/says", says),
+            ("function/says", text),
             ("function/ballast", "of this computer"),
         ];
-        request("hello:latest", &json!({"GREETING": "hi"}), &files)
+        build_archive("hello:latest", &json!({"GREETING": "hi"}), &files)
     };
 
-    let words = send(&world, 1, SECRET, folder("first"));
-    assert_eq!(words.status, 401);
+    let rejected = send(&world, 1, SECRET, folder("first"));
+    assert_eq!(rejected.status, 401);
     assert!(
-        words.text().contains("bramble secret create payload-secret"),
+        rejected.text().contains("bramble secret create payload-secret"),
         "{}",
-        words.text()
+        rejected.text()
     );
     let secret = json!({"name": "payload-secret", "value": format!("{SECRET}\n")});
-    let answer = world.client(0).post_json("/system/secrets", &secret);
-    assert!(answer.status.is_success(), "{}", answer.text());
+    let response = world.client(0).post_json("/system/secrets", &secret);
+    assert!(response.status.is_success(), "{}", response.text());
     assert_eq!(send(&world, 1, "another", folder("first")).status, 401);
-    let nobody = Client::new(&format!("http://{}", world.nodes[0].http));
-    assert_eq!(nobody.post("/build", folder("first")).status, 401);
+    let anonymous = Client::new(&format!("http://{}", world.nodes[0].http));
+    assert_eq!(anonymous.post("/build", folder("first")).status, 401);
 
-    for says in ["first", "second"] {
-        let (log, last) = results(&send(&world, 1, SECRET, folder(says)));
+    for text in ["first", "second"] {
+        let (log, last) = results(&send(&world, 1, SECRET, folder(text)));
         assert_eq!(
             last,
             json!({"image": "hello:latest", "status": "success"}),
             "{log}"
         );
         // The second build finds the result of this step in Docker's cache.
-        assert!(says == "second" || log.contains("from the base"), "{log}");
+        assert!(text == "second" || log.contains("from the base"), "{log}");
         assert!(log.contains(&world.nodes[0].name), "{log}");
-        runs(&world, "hello", "hello:latest", 2, says);
+        deploy_and_expect(&world, "hello", "hello:latest", 2, text);
     }
     let engine = &world.nodes[0].engine;
     let built = engine.docker(&["inspect", "--format", "{{.Config.Env}}", "hello:latest"]);
@@ -148,24 +148,24 @@ fn faas_cli_builds_and_rebuilds_run_on_every_node() {
 
     // Build directly on a node and deploy immediately, like `faas-cli up --skip-push`.
     load("hello:latest", "third");
-    runs(&world, "hello", "hello:latest", 2, "third");
+    deploy_and_expect(&world, "hello", "hello:latest", 2, "third");
 }
 
 #[test]
 fn a_built_in_image_works_as_a_base_offline_and_build_errors_are_reported() {
-    let Some(_turn) = turn() else { return };
+    let Some(_lock) = lock_docker() else { return };
     let world = World::start(1);
     // The Dockerfile ends with the usual OpenFaaS `CMD`.
     let loud = "FROM bramble/sh\nENV fprocess=\"tr a-z A-Z\"\nCMD [\"fwatchdog\"]\n";
-    let archive = |dockerfile| request("loud:latest", &json!({}), &[("Dockerfile", dockerfile)]);
+    let archive = |dockerfile| build_archive("loud:latest", &json!({}), &[("Dockerfile", dockerfile)]);
     let build = |dockerfile| world.client(0).post("/build", archive(dockerfile));
-    let answer = build(loud);
-    assert_eq!(answer.status, 200, "{}", answer.text());
-    assert_eq!(answer.json()["status"], "success");
+    let response = build(loud);
+    assert_eq!(response.status, 200, "{}", response.text());
+    assert_eq!(response.json()["status"], "success");
     assert!(
-        answer.json()["log"].to_string().contains("Step 3/3"),
+        response.json()["log"].to_string().contains("Step 3/3"),
         "{}",
-        answer.text()
+        response.text()
     );
     world.deploy("loud", "loud:latest", &json!({}));
     world.wait_for_ready("loud", 1);
@@ -175,8 +175,8 @@ fn a_built_in_image_works_as_a_base_offline_and_build_errors_are_reported() {
     fs::create_dir(&folder).unwrap();
     let quiet = "FROM bramble/sh\nENV fprocess=\"tr A-Z a-z\"\n";
     fs::write(folder.join("Dockerfile"), quiet).unwrap();
-    let (has_worked, words) = world.bramble(0, &["up", folder.to_str().unwrap()]);
-    assert!(has_worked && words.contains("quiet is ready"), "{words}");
+    let (succeeded, text) = world.bramble(0, &["up", folder.to_str().unwrap()]);
+    assert!(succeeded && text.contains("quiet is ready"), "{text}");
     assert_eq!(world.client(0).post("/function/quiet", "HELLO").text(), "hello");
     // Images built from Bramble's own templates also work offline.
     for (runtime, file, handler) in [
@@ -195,10 +195,10 @@ fn a_built_in_image_works_as_a_base_offline_and_build_errors_are_reported() {
         let folder = world.folder.path().join(format!("in-{runtime}"));
         fs::create_dir(&folder).unwrap();
         fs::write(folder.join(file), handler).unwrap();
-        let (is_done, said) = world.bramble(0, &["up", folder.to_str().unwrap(), "--build"]);
+        let (is_built, output) = world.bramble(0, &["up", folder.to_str().unwrap(), "--build"]);
         assert!(
-            is_done && said.contains(&format!("FROM bramble/{runtime}")),
-            "{said}"
+            is_built && output.contains(&format!("FROM bramble/{runtime}")),
+            "{output}"
         );
         assert_eq!(
             world
@@ -209,24 +209,28 @@ fn a_built_in_image_works_as_a_base_offline_and_build_errors_are_reported() {
         );
     }
 
-    for (dockerfile, words) in [
+    for (dockerfile, text) in [
         ("FROM bramble/sh\nCOPY missing /\n", "missing"),
         ("FROM bramble/sh\nCOPY --chmod=755 a /\n", "line 2"),
         ("FROM 127.0.0.1:1/nothing\n", "127.0.0.1:1/nothing"),
     ] {
-        let answer = build(dockerfile);
-        assert_eq!(answer.status, 422, "{}", answer.text());
-        let result = answer.json();
+        let response = build(dockerfile);
+        assert_eq!(response.status, 422, "{}", response.text());
+        let result = response.json();
         assert_eq!(result["status"], "failed");
-        assert!(result["error"].as_str().unwrap().contains(words), "{result}");
+        assert!(result["error"].as_str().unwrap().contains(text), "{result}");
     }
     check_directories(&world);
     check_shared_files(&world);
     // Disconnecting cancels the build, so the next build does not have to wait.
-    let patient = |seconds| world.client(0).patient(Duration::from_secs(seconds));
-    let sleeps = archive("FROM bramble/sh\nRUN [\"/bin/sleep\", \"600\"]\n");
-    assert!(patient(5).try_send("POST", "/build", sleeps).is_none());
-    let next = patient(300).try_send("POST", "/build", archive(loud));
+    let client_with_timeout = |seconds| world.client(0).with_timeout(Duration::from_secs(seconds));
+    let slow_build = archive("FROM bramble/sh\nRUN [\"/bin/sleep\", \"600\"]\n");
+    assert!(
+        client_with_timeout(5)
+            .try_send("POST", "/build", slow_build)
+            .is_none()
+    );
+    let next = client_with_timeout(300).try_send("POST", "/build", archive(loud));
     assert_eq!(next.unwrap().status, 200);
 
     let key = world.client(0).get("/publickey");
@@ -246,24 +250,24 @@ fn check_directories(world: &World) {
             ("package.json", "{}"),
             ("package-lock.json", "{}"),
         ];
-        let archive = request("owned:latest", &json!({}), &files);
+        let archive = build_archive("owned:latest", &json!({}), &files);
         world.client(0).post("/build", archive)
     };
-    let answer = build(
+    let response = build(
         "FROM bramble/python AS base\nCOPY passwd /etc/passwd\nUSER app\n\
          FROM base\nWORKDIR /usr/app/new\n\
          COPY package*.json .\nADD [\"package.json\", \"passwd\", \"..\"]\nCOPY --from=0 /etc/passwd copied\n\
          RUN [\"/usr/bin/python3\", \"-c\", \"import os; open('x', 'w'); open('../x', 'w'); \
          assert not os.access('/usr', os.W_OK); os.stat('package-lock.json'); os.stat('../passwd'); os.stat('copied')\"]\n",
     );
-    assert_eq!(answer.status, 200, "{}", answer.text());
+    assert_eq!(response.status, 200, "{}", response.text());
 
-    let answer = build(
+    let response = build(
         "FROM bramble/python\nARG ID=1000\nUSER $ID\nWORKDIR /new\n\
          RUN [\"/usr/bin/python3\", \"-c\", \"open('x', 'w')\"]\n",
     );
-    assert_eq!(answer.status, 422, "{}", answer.text());
-    assert!(answer.text().contains("root may own"), "{}", answer.text());
+    assert_eq!(response.status, 422, "{}", response.text());
+    assert!(response.text().contains("root may own"), "{}", response.text());
 }
 
 /// `configuration.copy` reaches images, with a template and with a Dockerfile.
@@ -289,10 +293,10 @@ fn check_shared_files(world: &World) {
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(path, text).unwrap();
     }
-    let (has_worked, output) = world.bramble(0, &["up", project.to_str().unwrap(), "--build"]);
-    assert!(has_worked, "{output}");
+    let (succeeded, output) = world.bramble(0, &["up", project.to_str().unwrap(), "--build"]);
+    assert!(succeeded, "{output}");
     for name in ["template", "own"] {
-        let answer = world.client(0).post(&format!("/function/{name}"), "");
-        assert!(answer.text().contains("shared"), "{}", answer.text());
+        let response = world.client(0).post(&format!("/function/{name}"), "");
+        assert!(response.text().contains("shared"), "{}", response.text());
     }
 }

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{archive::with_programs, turn, world::World};
+use super::{archive::with_programs, lock_docker, world::World};
 
 /// A server without a watchdog. It responds with the state of its lock file, which `/unlock` removes.
 const SERVER: &str = r#"
@@ -22,7 +22,7 @@ while (accept CLIENT, SERVER) {
 
 #[test]
 fn a_microservice_that_removes_its_lock_file_is_restarted() {
-    let Some(_turn) = turn() else { return };
+    let Some(_lock) = lock_docker() else { return };
     let world = World::start(1);
     let test = "[ -e /tmp/.lock ] || { echo no lock; exit 1; }";
     let settings = json!({
@@ -48,7 +48,7 @@ fn a_microservice_that_removes_its_lock_file_is_restarted() {
         succeeded && output.contains("bramble.healthcheck=true"),
         "{output}"
     );
-    assert_eq!(world.says("unchecked/unlock"), "unlocked");
+    assert_eq!(world.call("unchecked/unlock"), "unlocked");
 
     world.deploy(
         "shop",
@@ -57,19 +57,19 @@ fn a_microservice_that_removes_its_lock_file_is_restarted() {
     );
     world.wait_for_ready("shop", 1);
     assert!(!world.function("shop")["why"].to_string().contains("HEALTHCHECK"));
-    assert_eq!(world.says("shop/unlock"), "unlocked");
+    assert_eq!(world.call("shop/unlock"), "unlocked");
     world.wait("a restart", |world| {
         (world.function("shop")["placements"][0]["restarts"] == 1).then_some(())
     });
     world.wait("a new lock file", |world| {
-        (world.says("shop") == "locked").then_some(())
+        (world.call("shop") == "locked").then_some(())
     });
     let events = world.function("shop")["events"].to_string();
     assert!(
         events.contains("HEALTHCHECK exited with code 1: no lock"),
         "{events}"
     );
-    assert_eq!(world.says("unchecked"), "unlocked");
+    assert_eq!(world.call("unchecked"), "unlocked");
 
     // Docker would save the result of each of its own checks to the card.
     let statuses = world.nodes[0]

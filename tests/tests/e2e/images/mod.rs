@@ -22,7 +22,7 @@ use world::World;
 
 /// Locks out the other tests in this module, because each starts several Docker Engines. Returns `None` if Docker tests
 /// are disabled.
-fn turn() -> Option<File> {
+fn lock_docker() -> Option<File> {
     if std::env::var_os("BRAMBLE_TEST_WITHOUT_DOCKER").is_some() {
         _ = std::io::stderr()
             .write_all(b"\nnot run: images between real Docker Engines (BRAMBLE_TEST_WITHOUT_DOCKER=1)\n");
@@ -35,19 +35,19 @@ const MB: usize = 1_000_000;
 
 #[test]
 fn pushed_image_reaches_every_node_and_survives_a_node_failure() {
-    let Some(_turn) = turn() else { return };
+    let Some(_lock) = lock_docker() else { return };
     let mut world = World::start(3);
     let file = world.folder.path().join("hello.tar");
     std::fs::write(&file, image("team/hello:1", architecture(), "hello", 20 * MB)).unwrap();
 
     // Push to a node that is not a controller, so that the upload is forwarded.
-    let began = Instant::now();
-    let (done, words) = world.bramble(1, &["image", "push", file.to_str().unwrap()]);
-    assert!(done, "{words}");
-    assert!(words.contains("team/hello:1"), "{words}");
-    let pushed = began.elapsed();
+    let started = Instant::now();
+    let (succeeded, output) = world.bramble(1, &["image", "push", file.to_str().unwrap()]);
+    assert!(succeeded, "{output}");
+    assert!(output.contains("team/hello:1"), "{output}");
+    let pushed = started.elapsed();
 
-    let began = Instant::now();
+    let started = Instant::now();
     world.deploy(
         "hello",
         "team/hello:1",
@@ -56,25 +56,25 @@ fn pushed_image_reaches_every_node_and_survives_a_node_failure() {
     world.wait_for_ready("hello", 3);
     println!(
         "a 20 MB image: sent to the bramble in {pushed:?}; on three nodes and ready {:?} after its deployment",
-        began.elapsed()
+        started.elapsed()
     );
-    assert_eq!(world.says("hello"), "hello");
-    let held = world.image("team/hello:1").unwrap();
-    assert_eq!(held["nodes"].as_array().unwrap().len(), 3, "{held}");
-    assert_eq!(held["used_by"], json!(["hello"]));
+    assert_eq!(world.call("hello"), "hello");
+    let stored = world.image("team/hello:1").unwrap();
+    assert_eq!(stored["nodes"].as_array().unwrap().len(), 3, "{stored}");
+    assert_eq!(stored["used_by"], json!(["hello"]));
 
     let refused = world.bramble(0, &["image", "remove", "team/hello:1"]);
     assert!(!refused.0 && refused.1.contains("used by hello"), "{}", refused.1);
 
     // Kill the node that received the image. The image can still be deployed from the other copies.
-    let taker = world
+    let receiver = world
         .nodes
         .iter()
-        .position(|node| words.contains(&node.name))
+        .position(|node| output.contains(&node.name))
         .unwrap();
-    if taker != 0 {
-        world.nodes[taker].kill();
-        world.wait("the node to count as down", |world| {
+    if receiver != 0 {
+        world.nodes[receiver].kill();
+        world.wait("the node to be marked as down", |world| {
             let nodes = world.client(0).get("/api/v1/nodes").json();
             nodes
                 .as_array()?
@@ -84,7 +84,7 @@ fn pushed_image_reaches_every_node_and_survives_a_node_failure() {
         });
         world.deploy("again", "team/hello:1", &json!({}));
         world.wait_for_ready("again", 1);
-        world.nodes[taker].start();
+        world.nodes[receiver].start();
     }
     for name in ["hello", "again"] {
         world.client(0).send(
@@ -94,15 +94,16 @@ fn pushed_image_reaches_every_node_and_survives_a_node_failure() {
         );
     }
     world.wait("all containers to be gone", |world| {
-        let left = |node: &world::Node| node.engine.docker(&["ps", "-aq"]).is_ok_and(|ids| ids.is_empty());
-        world.nodes.iter().all(left).then_some(())
+        let has_no_containers =
+            |node: &world::Node| node.engine.docker(&["ps", "-aq"]).is_ok_and(|ids| ids.is_empty());
+        world.nodes.iter().all(has_no_containers).then_some(())
     });
     let removed = world.wait("the image to be removed everywhere", |world| {
         let removed = world.bramble(0, &["image", "remove", "team/hello:1"]);
         removed.0.then_some(removed.1)
     });
     assert!(removed.contains("team/hello:1"), "{removed}");
-    world.wait("it to be in no engine", |world| {
+    world.wait("every engine to delete the image", |world| {
         let gone = |node: &world::Node| {
             let all = node
                 .engine
@@ -115,45 +116,45 @@ fn pushed_image_reaches_every_node_and_survives_a_node_failure() {
 
 #[test]
 fn an_interrupted_copy_resumes_when_its_source_node_returns() {
-    let Some(_turn) = turn() else { return };
+    let Some(_lock) = lock_docker() else { return };
     let mut world = World::start(2);
-    let answer = world.push(0, image("team/large:1", architecture(), "large", 300 * MB));
-    assert_eq!(answer.status, 200, "{}", answer.text());
-    let taker = answer.json()["node"].as_str().unwrap().to_owned();
-    let holder = world.nodes.iter().position(|node| node.name == taker).unwrap();
+    let response = world.push(0, image("team/large:1", architecture(), "large", 300 * MB));
+    assert_eq!(response.status, 200, "{}", response.text());
+    let receiver = response.json()["node"].as_str().unwrap().to_owned();
+    let holder = world.nodes.iter().position(|node| node.name == receiver).unwrap();
     let other = 1 - holder;
-    let there = json!({"constraints": [format!("node={}", world.nodes[other].name)]});
-    world.deploy("large", "team/large:1", &there);
-    let (holder_name, asked) = (world.nodes[holder].name.clone(), Instant::now());
-    let words = world.wait("the copy to be under way", |world| {
+    let placement = json!({"constraints": [format!("node={}", world.nodes[other].name)]});
+    world.deploy("large", "team/large:1", &placement);
+    let (holder_name, started) = (world.nodes[holder].name.clone(), Instant::now());
+    let progress = world.wait("the copy to be under way", |world| {
         let reason = world.function("large")["placements"][0]["reason"].to_string();
         reason.contains('%').then_some(reason)
     });
     assert!(
-        words.contains(&format!("copying team/large:1 from {holder_name}: ")),
-        "{words}"
+        progress.contains(&format!("copying team/large:1 from {holder_name}: ")),
+        "{progress}"
     );
     std::thread::sleep(Duration::from_millis(100));
     world.nodes[holder].kill();
     world.nodes[holder].start();
     world.wait_for_ready("large", 1);
     println!(
-        "a 300 MB image came in {:?}, with {holder_name} killed on the way",
-        asked.elapsed()
+        "a 300 MB image was copied in {:?}, with {holder_name} killed during the copy",
+        started.elapsed()
     );
-    assert_eq!(world.says("large"), "large");
+    assert_eq!(world.call("large"), "large");
     let log = world.nodes[other].log();
-    let goes_on = log.lines().find(|line| line.contains("resumed copying an image"));
+    let resumed = log.lines().find(|line| line.contains("resumed copying an image"));
     assert!(
-        goes_on.is_some(),
-        "it was not interrupted, or started from the beginning:\n{log}"
+        resumed.is_some(),
+        "the copy was not interrupted, or started from the beginning:\n{log}"
     );
-    println!("{}", goes_on.unwrap());
+    println!("{}", resumed.unwrap());
 }
 
 #[test]
 fn pulls_use_credentials_and_pin_the_tag_until_the_next_deployment() {
-    let Some(_turn) = turn() else { return };
+    let Some(_lock) = lock_docker() else { return };
     let world = World::start(2);
     // An image that was built on a node is not looked up in a registry.
     let file = world.folder.path().join("built.tar");
@@ -162,7 +163,7 @@ fn pulls_use_credentials_and_pin_the_tag_until_the_next_deployment() {
         .engine
         .docker(&["load", "-i", file.to_str().unwrap()])
         .unwrap();
-    world.wait("the leader to know of it", |world| world.image("built:1"));
+    world.wait("the leader to list the image", |world| world.image("built:1"));
     world.deploy("built", "built:1", &json!({}));
     world.wait_for_ready("built", 1);
     assert!(
@@ -173,47 +174,47 @@ fn pulls_use_credentials_and_pin_the_tag_until_the_next_deployment() {
 
     let registry = Registry::start(world.folder.path());
     let name = format!("{}/team/hello:latest", registry.address);
-    let publish = |says: &str| {
+    let publish = |text: &str| {
         let engine = &world.nodes[0].engine;
         engine.set_config(&registry.docker_config());
         let file = world.folder.path().join("publish.tar");
-        std::fs::write(&file, image(&name, architecture(), says, MB)).unwrap();
+        std::fs::write(&file, image(&name, architecture(), text, MB)).unwrap();
         engine.docker(&["load", "-i", file.to_str().unwrap()]).unwrap();
         engine.docker(&["push", &name]).unwrap();
         engine.docker(&["rmi", &name]).unwrap();
     };
     publish("first");
-    world.wait("the leader to know that its node holds it no more", |world| {
+    world.wait("the leader to stop listing the image", |world| {
         world.image(&name).is_none().then_some(())
     });
 
     world.deploy("hello", &name, &json!({}));
-    let why = world.wait("the registry to refuse", |world| {
-        let words = world.function("hello")["sentences"].to_string();
-        words.contains("without credentials").then_some(words)
+    let reason = world.wait("the registry to refuse", |world| {
+        let sentences = world.function("hello")["sentences"].to_string();
+        sentences.contains("without credentials").then_some(sentences)
     });
-    assert!(why.contains("secret named registry"), "{why}");
+    assert!(reason.contains("secret named registry"), "{reason}");
 
     let secret = json!({"name": "registry", "value": registry.docker_config()});
-    let answer = world.client(0).post_json("/system/secrets", &secret);
-    assert!(answer.status.is_success(), "{}", answer.text());
+    let response = world.client(0).post_json("/system/secrets", &secret);
+    assert!(response.status.is_success(), "{}", response.text());
     world.wait_for_ready("hello", 1);
-    assert_eq!(world.says("hello"), "first");
+    assert_eq!(world.call("hello"), "first");
 
     publish("second");
     world.scale("hello", 2);
     world.wait_for_ready("hello", 2);
     for _ in 0..8 {
         assert_eq!(
-            world.says("hello"),
+            world.call("hello"),
             "first",
             "the tag moved, the deployment did not"
         );
     }
     world.deploy("hello", &name, &json!({}));
-    world.wait("the new deployment to answer", |world| {
-        let all: Vec<String> = (0..6).map(|_| world.says("hello")).collect();
-        all.iter().all(|says| says == "second").then_some(())
+    world.wait("the new deployment to respond", |world| {
+        let all: Vec<String> = (0..6).map(|_| world.call("hello")).collect();
+        all.iter().all(|text| text == "second").then_some(())
     });
 
     // Apps use the same secret.
@@ -230,56 +231,56 @@ fn pulls_use_credentials_and_pin_the_tag_until_the_next_deployment() {
 
 #[test]
 fn an_image_that_cannot_be_stored_or_run_is_reported_with_the_reason() {
-    let Some(_turn) = turn() else { return };
+    let Some(_lock) = lock_docker() else { return };
     let world = World::start(1);
     let refused = |archive: Vec<u8>| {
-        let answer = world.push(0, archive);
-        assert!(!answer.status.is_success());
-        answer.json()["error"].as_str().unwrap().to_owned()
+        let response = world.push(0, archive);
+        assert!(!response.status.is_success());
+        response.json()["error"].as_str().unwrap().to_owned()
     };
-    let words = refused(b"hello".to_vec());
-    assert!(words.contains("docker save"), "{words}");
-    let mut cut = image("team/cut:1", architecture(), "cut", MB);
-    cut.truncate(cut.len() / 2);
-    let words = refused(cut);
-    assert!(words.contains("send it again"), "{words}");
-    let words = refused(image("bramble/env:latest", architecture(), "no", 0));
-    assert!(words.contains("built-in"), "{words}");
+    let message = refused(b"hello".to_vec());
+    assert!(message.contains("docker save"), "{message}");
+    let mut truncated = image("team/cut:1", architecture(), "cut", MB);
+    truncated.truncate(truncated.len() / 2);
+    let message = refused(truncated);
+    assert!(message.contains("send it again"), "{message}");
+    let message = refused(image("bramble/env:latest", architecture(), "no", 0));
+    assert!(message.contains("built-in"), "{message}");
 
     assert_eq!(
         world.push(0, image("team/foreign:1", "s390x", "no", 0)).status,
         200
     );
     world.deploy("foreign", "team/foreign:1", &json!({}));
-    let words = world.wait("a refusal for the architecture", |world| {
-        let words = world.function("foreign")["sentences"].to_string();
-        words.contains("but the image is built for").then_some(words)
+    let message = world.wait("a refusal for the architecture", |world| {
+        let message = world.function("foreign")["sentences"].to_string();
+        message.contains("but the image is built for").then_some(message)
     });
     assert!(
-        words.contains(&format!("linux/{}", architecture())) && words.contains("linux/s390x"),
-        "{words}"
+        message.contains(&format!("linux/{}", architecture())) && message.contains("linux/s390x"),
+        "{message}"
     );
 
     world.deploy("nowhere", "127.0.0.1:1/team/nowhere:1", &json!({}));
-    let words = world.wait("a refusal for the registry", |world| {
-        let words = world.function("nowhere")["sentences"].to_string();
-        words.contains("cannot be reached").then_some(words)
+    let message = world.wait("a refusal for the registry", |world| {
+        let message = world.function("nowhere")["sentences"].to_string();
+        message.contains("cannot be reached").then_some(message)
     });
     assert!(
-        words.contains("bramble image push 127.0.0.1:1/team/nowhere:1"),
-        "{words}"
+        message.contains("bramble image push 127.0.0.1:1/team/nowhere:1"),
+        "{message}"
     );
 }
 
 #[test]
 fn uninstalling_a_node_removes_only_its_own_docker_objects() {
-    let Some(_turn) = turn() else { return };
+    let Some(_lock) = lock_docker() else { return };
     let mut world = World::start(1);
     world.deploy("env", "bramble/env:latest", &json!({}));
     world.wait_for_ready("env", 1);
     let node = &mut world.nodes[0];
     let containers = || ["ps", "--all", "--format", "{{.Names}}"];
-    let theirs = [
+    let create_foreign = [
         "create",
         "--name",
         "theirs",
@@ -287,7 +288,7 @@ fn uninstalling_a_node_removes_only_its_own_docker_objects() {
         "none",
         "bramble/env:latest",
     ];
-    node.engine.docker(&theirs).unwrap();
+    node.engine.docker(&create_foreign).unwrap();
     assert_eq!(node.engine.docker(&containers()).unwrap().lines().count(), 2);
     let network = ["network", "ls", "--quiet", "--filter", "label=bramble.node"];
     assert!(!node.engine.docker(&network).unwrap().is_empty());

@@ -3,7 +3,7 @@
 use rustix::process::Signal;
 use serde_json::json;
 
-use super::{turn, world::World};
+use super::{lock_docker, world::World};
 
 const NAME: &str = "env";
 
@@ -14,32 +14,32 @@ fn containers(world: &World) -> String {
 
 /// Stops Docker, starts it again once the node has reported the outage, and waits until the function responds.
 fn restart_docker(world: &mut World, signal: Signal, live_restore: bool) {
-    let misses_docker = |world: &World| {
+    let reports_outage = |world: &World| {
         let nodes = world.client(0).get("/api/v1/nodes").text();
         nodes.contains("Docker is not responding")
     };
     world.nodes[0].engine.stop(signal);
-    world.wait("the node to miss Docker", |world| {
-        misses_docker(world).then_some(())
+    world.wait("the node to report the outage", |world| {
+        reports_outage(world).then_some(())
     });
     let engine = &mut world.nodes[0].engine;
     engine.set_option("live-restore", live_restore.into());
     engine.start_again();
-    world.wait("the function to answer", |world| {
-        assert_blameless(world);
-        if misses_docker(world) {
+    world.wait("the function to respond", |world| {
+        assert_no_failure_recorded(world);
+        if reports_outage(world) {
             return None;
         }
-        let answer = world
+        let response = world
             .client(0)
             .try_send("GET", &format!("/function/{NAME}"), "")?;
-        (answer.status == 200).then_some(())
+        (response.status == 200).then_some(())
     });
     world.wait_for_ready(NAME, 1);
-    assert_blameless(world);
+    assert_no_failure_recorded(world);
 }
 
-fn assert_blameless(world: &World) {
+fn assert_no_failure_recorded(world: &World) {
     let function = world.function(NAME);
     let replica = &function["placements"][0];
     assert!(
@@ -50,7 +50,7 @@ fn assert_blameless(world: &World) {
 
 #[test]
 fn replica_recovers_from_a_docker_restart_without_counting_a_failure() {
-    let Some(_turn) = turn() else { return };
+    let Some(_lock) = lock_docker() else { return };
     let mut world = World::start(1);
     world.deploy(NAME, "bramble/env:latest", &json!({}));
     world.wait_for_ready(NAME, 1);

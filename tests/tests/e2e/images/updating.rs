@@ -5,7 +5,7 @@ use tests::browser::Browser;
 
 use super::{
     archive::{architecture, image},
-    turn,
+    lock_docker,
     world::{PASSWORD, World},
 };
 
@@ -21,7 +21,7 @@ volumes:
 
 #[test]
 fn the_portal_updates_an_app_and_rolls_it_back() {
-    let Some(_turn) = turn() else { return };
+    let Some(_lock) = lock_docker() else { return };
     let (world, browser) = (World::start(1), Browser::start());
     let release = |version: &str| {
         let pushed = world.push(0, image("team/site:latest", architecture(), version, 0));

@@ -11,7 +11,7 @@ use std::{
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tests::{
-    demo::{Answer, Client, program},
+    demo::{Client, TestResponse, program},
     docker::DockerEngine,
     reserved::Reserved,
 };
@@ -36,7 +36,7 @@ pub(crate) struct World {
     pub(crate) folder: tempfile::TempDir,
 }
 
-fn end(child: &mut Child) {
+fn terminate(child: &mut Child) {
     if let Some(pid) = i32::try_from(child.id()).ok().and_then(Pid::from_raw) {
         _ = kill_process(pid, Signal::TERM);
     }
@@ -70,7 +70,7 @@ impl World {
         let engines: Vec<_> = (0..nodes)
             .map(|number| start_engine(folder.path().join(format!("d{number}")), number))
             .collect();
-        let minted: Vec<_> = (0..nodes)
+        let prepared: Vec<_> = (0..nodes)
             .map(|number| {
                 let key = NodeKey::generate().unwrap();
                 let state = folder.path().join(format!("n{number}"));
@@ -78,18 +78,18 @@ impl World {
                 (key.id(), state, [Reserved::new(), Reserved::new()])
             })
             .collect();
-        let peers: Vec<_> = minted
+        let peers: Vec<_> = prepared
             .iter()
             .map(|(.., [_, node_port])| node_port.address.to_string())
             .collect();
-        let nodes = engines.into_iter().zip(minted).map(|(engine, minted)| {
-            let (id, state, reserved) = minted;
+        let nodes = engines.into_iter().zip(prepared).map(|(engine, prepared)| {
+            let (id, state, reserved) = prepared;
             let name = format!("pi-4b-{}", id.tail());
             let card = format!(
                 "node_name = \"{name}\"\njoin_key = \"five random words are good\"\npeers = {}\nengine = \"docker\"\n\
                  docker = \"{}\"\n",
                 json!(peers),
-                engine.place(),
+                engine.address(),
             );
             fs::write(state.join("bramble.toml"), card).unwrap();
             engine.wait();
@@ -110,14 +110,14 @@ impl World {
         // Start the first node alone, so that it founds the bramble.
         world.nodes[0].start();
         world.wait("the first node to lead", |world| {
-            let one = json!({"count": 1}).to_string();
-            let answer = world.client(0).try_send("PUT", "/api/v1/controllers", one)?;
-            (answer.status == 204).then_some(())
+            let body = json!({"count": 1}).to_string();
+            let response = world.client(0).try_send("PUT", "/api/v1/controllers", body)?;
+            (response.status == 204).then_some(())
         });
         for node in world.nodes.iter_mut().skip(1) {
             node.start();
         }
-        let all = world.nodes.len();
+        let total = world.nodes.len();
         world.wait("all nodes to be up and to run Docker", |world| {
             let nodes = world.client(0).try_send("GET", "/api/v1/nodes", "")?.json();
             let up = nodes.as_array()?.iter().filter(|node| {
@@ -125,7 +125,7 @@ impl World {
                 let without_docker = node["warnings"].to_string().contains("Docker");
                 node["phase"] == "up" && !without_docker
             });
-            (up.count() == all).then_some(())
+            (up.count() == total).then_some(())
         });
         world
     }
@@ -143,7 +143,7 @@ impl World {
                 .args(args)
                 .args(["--gateway", &url])
                 .env("OPENFAAS_CONFIG", self.folder.path())
-                .env("DOCKER_HOST", self.nodes[node].engine.place())
+                .env("DOCKER_HOST", self.nodes[node].engine.address())
                 .env_remove("OPENFAAS_URL");
             command
         };
@@ -164,38 +164,38 @@ impl World {
     }
 
     /// Sends an archive to a node's API.
-    pub(crate) fn push(&self, node: usize, archive: Vec<u8>) -> Answer {
+    pub(crate) fn push(&self, node: usize, archive: Vec<u8>) -> TestResponse {
         self.client(node).send("POST", "/api/v1/images", archive)
     }
 
-    pub(crate) fn deploy(&self, name: &str, image: &str, more: &Value) {
+    pub(crate) fn deploy(&self, name: &str, image: &str, extra_fields: &Value) {
         let mut deployment = json!({"service": name, "image": image});
-        for (key, value) in more.as_object().into_iter().flatten() {
+        for (key, value) in extra_fields.as_object().into_iter().flatten() {
             deployment[key] = value.clone();
         }
-        let answer = self.client(0).post_json("/system/functions", &deployment);
-        let answer = match answer.status.as_u16() {
+        let response = self.client(0).post_json("/system/functions", &deployment);
+        let response = match response.status.as_u16() {
             409 => self
                 .client(0)
                 .send("PUT", "/system/functions", deployment.to_string()),
-            _ => answer,
+            _ => response,
         };
-        assert_eq!(answer.status, 202, "{}", answer.text());
+        assert_eq!(response.status, 202, "{}", response.text());
     }
 
     pub(crate) fn scale(&self, name: &str, replicas: usize) {
         let body = json!({"serviceName": name, "replicas": replicas});
-        let answer = self
+        let response = self
             .client(0)
             .post_json(&format!("/system/scale-function/{name}"), &body);
-        assert_eq!(answer.status, 202, "{}", answer.text());
+        assert_eq!(response.status, 202, "{}", response.text());
     }
 
     /// Returns the function's status, or null while the controller is restarting.
     pub(crate) fn function(&self, name: &str) -> Value {
         let path = format!("/api/v1/functions/openfaas-fn/{name}");
-        let answer = self.client(0).try_send("GET", &path, "");
-        answer.map_or(Value::Null, |answer| answer.json())
+        let response = self.client(0).try_send("GET", &path, "");
+        response.map_or(Value::Null, |response| response.json())
     }
 
     /// Waits until the function has exactly this many replicas, all of them ready.
@@ -203,13 +203,16 @@ impl World {
         self.wait(&format!("{replicas} replicas of {name}"), |world| {
             let function = world.function(name);
             let placements = function["placements"].as_array()?;
-            let ready = placements.iter().filter(|it| it["phase"] == "ready").count();
+            let ready = placements
+                .iter()
+                .filter(|placement| placement["phase"] == "ready")
+                .count();
             (ready == replicas && placements.len() == replicas).then_some(())
         });
     }
 
     /// Calls the function, and returns the response body.
-    pub(crate) fn says(&self, name: &str) -> String {
+    pub(crate) fn call(&self, name: &str) -> String {
         self.client(0).get(&format!("/function/{name}")).text()
     }
 
@@ -222,12 +225,12 @@ impl World {
             .cloned()
     }
 
-    pub(crate) fn wait<T>(&self, what: &str, mut look: impl FnMut(&Self) -> Option<T>) -> T {
+    pub(crate) fn wait<T>(&self, what: &str, mut check: impl FnMut(&Self) -> Option<T>) -> T {
         // Large images take minutes when several engines share a busy disk.
-        Wait::up_to(Duration::from_secs(300)).until_or_explain(what, || look(self), || self.story())
+        Wait::up_to(Duration::from_secs(300)).until_or_explain(what, || check(self), || self.recent_logs())
     }
 
-    fn story(&self) -> String {
+    fn recent_logs(&self) -> String {
         let mut story = String::new();
         for node in &self.nodes {
             let log = node.log();
@@ -296,11 +299,11 @@ impl Node {
 impl Drop for World {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            eprintln!("{}", self.story());
+            eprintln!("{}", self.recent_logs());
         }
         for node in &mut self.nodes {
             if let Some(mut child) = node.child.take() {
-                end(&mut child);
+                terminate(&mut child);
             }
         }
     }

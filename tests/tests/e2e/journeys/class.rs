@@ -14,7 +14,7 @@ pub(super) struct Classroom {
     pub(super) teacher: Browser,
     pub(super) pupil: Browser,
     url: String,
-    pictures: Cell<u32>,
+    screenshot_count: Cell<u32>,
 }
 
 impl Classroom {
@@ -26,13 +26,13 @@ impl Classroom {
             teacher,
             pupil: target.browser(),
             url: target.url(),
-            pictures: Cell::new(0),
+            screenshot_count: Cell::new(0),
         }
     }
 
-    pub(super) fn picture(&self, browser: &Browser, step: &str) {
+    pub(super) fn screenshot(&self, browser: &Browser, step: &str) {
         if let Some(folder) = env::var_os("BRAMBLE_JOURNEY_PICTURES") {
-            let number = self.pictures.replace(self.pictures.get() + 1);
+            let number = self.screenshot_count.replace(self.screenshot_count.get() + 1);
             browser.picture(&Path::new(&folder).join(format!("{number:02}-{step}.png")));
         }
     }
@@ -70,12 +70,12 @@ impl Classroom {
     }
 
     /// Waits until the tile of the pupil with this namespace shows `text`.
-    pub(super) fn tile_shows(&self, namespace: &str, words: &str) {
-        self.teacher.wait_for_text(&tile(namespace), words);
+    pub(super) fn wait_for_tile(&self, namespace: &str, text: &str) {
+        self.teacher.wait_for_text(&tile(namespace), text);
     }
 
     /// Closes the selected class, which signs its pupils out.
-    pub(super) fn ring_the_bell(&self, title: &str) {
+    pub(super) fn close_class(&self, title: &str) {
         self.teacher.click("#close");
         self.pupil.wait_for_text("#news", &format!("{title} is closed"));
         self.teacher.wait_for_text("#invitation", "This class is closed");

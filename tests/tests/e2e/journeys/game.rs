@@ -10,8 +10,8 @@ use super::{
     target::Target,
 };
 use crate::portal::{
-    code::shows,
-    console::{answer, ends, prints, start},
+    code::wait_for_code,
+    console::{reply_to_prompt, start, wait_for_exit, wait_for_output},
 };
 
 const FUNCTION: &str = "functions/zoe-b/hello";
@@ -50,7 +50,7 @@ fn take_tablet(target: &Target, room: &Classroom, code: &str) -> Browser {
 fn win(tablet: &Browser) -> u32 {
     let mut guess = 4;
     for (tries, step) in [(1, 2), (2, 1), (3, 0)] {
-        answer(tablet, &format!("Guess {tries}: "), &guess.to_string());
+        reply_to_prompt(tablet, &format!("Guess {tries}: "), &guess.to_string());
         let verdict = format!("/{guess} is .*(low|high|right)/.exec(document.body.innerText)?.[1]");
         match tablet.wait("the verdict", &verdict).as_str() {
             Some("low") => guess += step,
@@ -63,10 +63,10 @@ fn win(tablet: &Browser) -> u32 {
 
 pub(super) fn high_score_survives(target: &mut Target, room: &Classroom, code: &str) {
     let tablet = take_tablet(target, room, code);
-    shows(&tablet, "nmae");
+    wait_for_code(&tablet, "nmae");
     start(&tablet, GAME);
     let tries = win(&tablet);
-    ends(&tablet, "Done");
+    wait_for_exit(&tablet, "Done");
     let node = tablet.text("#answer .node");
     drop(tablet);
 
@@ -81,12 +81,12 @@ pub(super) fn high_score_survives(target: &mut Target, room: &Classroom, code: &
         placements.any(|placement| placement["node"] != json!(node) && placement["phase"] == "ready")
     });
     let tablet = take_tablet(target, room, code);
-    shows(&tablet, "High score");
+    wait_for_code(&tablet, "High score");
     tablet.click("#send");
-    prints(&tablet, &format!("High score: {tries} tries"));
+    wait_for_output(&tablet, &format!("High score: {tries} tries"));
     assert_ne!(tablet.text("#answer .node"), node);
     tablet.click("#stop");
-    ends(&tablet, "Stopped");
+    wait_for_exit(&tablet, "Stopped");
     target.set_power(&node, true);
     wait_for_all_nodes(target);
 }

@@ -67,7 +67,7 @@ pub(super) fn journey(target: &mut Target) {
     survive_a_blackout(target);
     assert_everything_works(target);
     shop::assert_stock(target);
-    hear_about_lost_pis(target);
+    check_lost_pi_alerts(target);
 }
 
 /// Checks the app's data, the function that uses it, the MQTT trigger and the schedule.
@@ -169,7 +169,7 @@ pub(super) fn cut_the_power(target: &mut Target) {
 }
 
 /// Unplugs the leader and then another Pi. Each sends exactly one alert and one all-clear.
-fn hear_about_lost_pis(target: &mut Target) {
+fn check_lost_pi_alerts(target: &mut Target) {
     let Some(inbox) = target.inbox() else {
         println!("omitted: notifications, which need a server on the Pis' network");
         let nodes = target.nodes();

@@ -7,7 +7,7 @@ use super::{
     target::Target,
     teacher::{ANSWER, Codes, DRAFT},
 };
-use crate::portal::{beginner::paste, code::shows};
+use crate::portal::{beginner::paste, code::wait_for_code};
 
 /// Class 8a has a short lesson on the device that its Zoë used before, so she needs no approval.
 pub(super) fn teach_8a(room: &Classroom, codes: &Codes) {
@@ -16,19 +16,19 @@ pub(super) fn teach_8a(room: &Classroom, codes: &Codes) {
     room.teacher.wait_for_text("#code", &codes.class_8a);
     room.scan(&room.pupil, &codes.class_8a, "Zoë");
     room.pupil.click("#yes");
-    shows(&room.pupil, "from 8a");
+    wait_for_code(&room.pupil, "from 8a");
     room.pupil.wait_for_text("#class", "Class 8a");
-    room.picture(&room.pupil, "pupil-returns-to-8a");
-    room.ring_the_bell("Class 8a");
+    room.screenshot(&room.pupil, "pupil-returns-to-8a");
+    room.close_class("Class 8a");
 }
 
 pub(super) fn teach_7b(target: &Target, room: &Classroom, code: &str) {
     let Classroom { teacher, pupil, .. } = room;
     room.select("Class 7b");
-    room.tile_shows("zoe", "3 of 3 checks");
-    room.tile_shows("zoe-b", "1 of 3 checks");
-    room.tile_shows("zoe-b", "line 2");
-    room.picture(teacher, "teacher-closed-class-after-power-cut");
+    room.wait_for_tile("zoe", "3 of 3 checks");
+    room.wait_for_tile("zoe-b", "1 of 3 checks");
+    room.wait_for_tile("zoe-b", "line 2");
+    room.screenshot(teacher, "teacher-closed-class-after-power-cut");
     teacher.click("#reopen");
     teacher.wait_for_text("#code", code);
 
@@ -37,47 +37,47 @@ pub(super) fn teach_7b(target: &Target, room: &Classroom, code: &str) {
     tablet.screen(Screen::TABLET);
     room.scan(&tablet, code, "Zoe B");
     tablet.wait_for_text("#yes", "Zoë B.");
-    room.picture(&tablet, "pupil-similar-name");
+    room.screenshot(&tablet, "pupil-similar-name");
     tablet.click("#yes");
     teacher.wait_for_text("#request-list", "Zoë B.");
-    room.picture(&tablet, "pupil-waits-for-approval");
-    room.picture(teacher, "teacher-approves");
+    room.screenshot(&tablet, "pupil-waits-for-approval");
+    room.screenshot(teacher, "teacher-approves");
     teacher.click("#approve-all");
-    shows(&tablet, DRAFT);
+    wait_for_code(&tablet, DRAFT);
     tablet.wait_for_text("#instructions", "greets you");
-    room.picture(&tablet, "pupil-finds-draft");
+    room.screenshot(&tablet, "pupil-finds-draft");
     paste(&tablet, ANSWER);
     tablet.click("#check");
-    room.tile_shows("zoe-b", "3 of 3 checks");
+    room.wait_for_tile("zoe-b", "3 of 3 checks");
     drop(tablet);
 
     // A late arrival gets the task, and turns out to be last week's 李.
     room.scan(pupil, code, "Li");
-    room.tile_shows("li", "Not checked yet");
+    room.wait_for_tile("li", "Not checked yet");
     wait_for_editor(pupil);
     target.open(pupil, "/ui/functions/li/greeting/code");
     pupil.wait_for_text("#instructions", "greets you");
     paste(pupil, "print('Welcome!')");
     pupil.click("#check");
-    room.tile_shows("li", "1 of 3 checks");
-    room.tile_shows("li", "greeting has been checked");
-    room.picture(pupil, "pupil-arrives-late");
+    room.wait_for_tile("li", "1 of 3 checks");
+    room.wait_for_tile("li", "greeting has been checked");
+    room.screenshot(pupil, "pupil-arrives-late");
     teacher.click(&format!("{} h3 button", tile("li")));
     teacher.click("#pupil-merge summary");
     teacher.choose("#pupil-merge select", "李");
-    room.picture(teacher, "teacher-merges");
+    room.screenshot(teacher, "teacher-merges");
     confirm(teacher, "#merge");
     teacher.wait(
         "three tiles",
         "document.querySelectorAll('#pupils > li').length === 3",
     );
     target.expect("dice.li", "", "");
-    room.tile_shows("li", "1 of 3 checks");
+    room.wait_for_tile("li", "1 of 3 checks");
 
     teacher.click("#report");
     teacher.wait_for_text("#work", "print('Welcome!')");
     assert!(!teacher.text("#work").contains("from 8a"));
-    room.picture(teacher, "teacher-prints-work");
+    room.screenshot(teacher, "teacher-prints-work");
 
     room.scan(pupil, code, "zoë b.");
     pupil.click("#yes");
@@ -91,9 +91,9 @@ pub(super) fn end_the_term(target: &Target, room: &Classroom) {
     wait_for_editor(pupil);
     room.select("Class 7b");
     teacher.click("#ending summary");
-    room.picture(teacher, "teacher-deletes-class");
+    room.screenshot(teacher, "teacher-deletes-class");
     confirm(teacher, "#remove");
-    room.tile_shows("zoe-2", "hello");
+    room.wait_for_tile("zoe-2", "hello");
     pupil.wait("the way back to a class", "location.pathname === '/ui/join'");
     // A poll for results may race with the deletion.
     teacher.assert_no_errors("deleting the class", &["404 (Not Found)"]);

@@ -36,9 +36,9 @@ const PRODUCTS: u32 = 5001;
 
 pub(super) fn journey(target: &Target) {
     let owner = Operator::new();
-    owner.logs_in_at(&target.url(), &target.password);
+    owner.log_in_at(&target.url(), &target.password);
     let deploy = |compose: &str| {
-        owner.file("compose.yaml", compose);
+        owner.write_file("compose.yaml", compose);
         owner.succeeds("app up --name shop --no-wait");
     };
     deploy(COMPOSE);
@@ -59,7 +59,7 @@ pub(super) fn journey(target: &Target) {
         "-c",
         IMPORT,
     ];
-    let imported = owner.type_in(&command, dump);
+    let imported = owner.run_with_input(&command, dump);
     assert_eq!(imported.code, 0, "{imported:?}");
     assert_stock(target);
 

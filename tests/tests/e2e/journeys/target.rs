@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use tests::{
     apps::Bramble,
     browser::Browser,
-    demo::{Answer, Client},
+    demo::{Client, TestResponse},
     hosts::{PASSWORD, Resolver, Software},
     inbox::Inbox,
 };
@@ -82,7 +82,7 @@ impl Target {
     }
 
     pub(super) fn visitor(&self) -> Client {
-        Client::new(&self.url()).patient(self.limit)
+        Client::new(&self.url()).with_timeout(self.limit)
     }
 
     pub(super) fn admin(&self) -> Client {
@@ -102,7 +102,7 @@ impl Target {
 
     /// Sends an admin's request, which must succeed once the bramble has a leader.
     #[track_caller]
-    pub(super) fn send(&self, method: &str, path: &str, body: &Value) -> Answer {
+    pub(super) fn send(&self, method: &str, path: &str, body: &Value) -> TestResponse {
         let body = Some(body).filter(|body| !body.is_null());
         let body = body.map(Value::to_string).unwrap_or_default();
         let response = self.wait(&format!("a response to {method} {path}"), || {
@@ -140,7 +140,7 @@ impl Target {
             // A connection to a Pi that is still booting can hang.
             match self
                 .visitor()
-                .patient(self.limit / 3)
+                .with_timeout(self.limit / 3)
                 .try_send("POST", &path, body.to_owned())
             {
                 Some(response) if response.status == 200 && response.text().contains(expected) => Ok(()),
@@ -169,7 +169,7 @@ impl Target {
     /// Starts a browser in which nobody is signed in.
     pub(super) fn browser(&self) -> Browser {
         let mut browser = Browser::start();
-        browser.patience = self.limit;
+        browser.timeout = self.limit;
         browser
     }
 

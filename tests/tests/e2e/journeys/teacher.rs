@@ -13,17 +13,17 @@ use super::{
     target::{Target, python},
 };
 use crate::{
-    engines::packages::{file, wheel},
+    engines::packages::{wheel, wheel_file_name},
     portal::{
         beginner::paste,
         code::write,
-        console::{greet, prints, start},
+        console::{greet, start, wait_for_output},
         visit::invoke,
     },
 };
 
 /// HTTP errors that the pupils' deliberate mistakes cause.
-const MISTAKES: [&str; 5] = [
+const EXPECTED_ERRORS: [&str; 5] = [
     "401 (Unauthorized)",
     "403 (Forbidden)",
     "404 (Not Found)",
@@ -57,19 +57,19 @@ pub(super) fn journey(target: &mut Target) -> Classroom {
     let room = Classroom::enter(target);
     target.open(&room.teacher, "/ui/lessons");
     let class_7b = room.create("Class 7b");
-    room.picture(&room.teacher, "teacher-creates-class");
+    room.screenshot(&room.teacher, "teacher-creates-class");
     write_first_programs(target, &room, &class_7b);
     use_libraries(target);
     assert_access(target, "zoe", &[(None, "blocked"), (Some("none"), "blocked")]);
     solve_a_task(target, &room, &class_7b);
     let class_8a = teach_8a(target, &room, &class_7b);
-    room.leave(&MISTAKES);
+    room.leave(&EXPECTED_ERRORS);
 
     cut_the_power(target);
     let codes = Codes { class_7b, class_8a };
     second_week::teach_8a(&room, &codes);
     second_week::teach_7b(target, &room, &codes.class_7b);
-    room.leave(&MISTAKES);
+    room.leave(&EXPECTED_ERRORS);
     game::high_score_survives(target, &room, &codes.class_7b);
     room
 }
@@ -77,7 +77,7 @@ pub(super) fn journey(target: &mut Target) -> Classroom {
 fn use_libraries(target: &Target) {
     target.send("PUT", "/api/v1/packages/index", &json!({"urls": []}));
     for package in ["dice", "pathlib"] {
-        let path = format!("/api/v1/packages/wheels/{}", file(package));
+        let path = format!("/api/v1/packages/wheels/{}", wheel_file_name(package));
         let uploaded = target.admin().send("PUT", &path, wheel(package, ""));
         assert!(uploaded.status.is_success(), "{}", uploaded.text());
     }
@@ -110,8 +110,8 @@ fn write_first_programs(target: &Target, room: &Classroom, code: &str) {
     wait_for_editor(pupil);
     assert_eq!(pupil.text("header .user"), "Zoë");
     greet(pupil);
-    room.picture(pupil, "pupil-first-program");
-    room.tile_shows("zoe", "ran without errors");
+    room.screenshot(pupil, "pupil-first-program");
+    room.wait_for_tile("zoe", "ran without errors");
 
     // The second pupil types the code, and has the same name.
     pupil.screen(Screen::projector(true));
@@ -132,7 +132,7 @@ fn write_first_programs(target: &Target, room: &Classroom, code: &str) {
     write(pupil, "def handle(event, context):\nreturn nmae");
     invoke(pupil);
     pupil.wait_for_text("#answer", "nmae");
-    room.tile_shows("zoe-b", "line 2");
+    room.wait_for_tile("zoe-b", "line 2");
     let response = target.visitor().get("/function/hello.zoe-b");
     assert!(
         response.status == 500 && !response.text().contains("nmae"),
@@ -143,24 +143,24 @@ fn write_first_programs(target: &Target, room: &Classroom, code: &str) {
     target.expect("hello.zoe", "world", "Hello, world!");
     target.open(pupil, "/ui/functions/zoe/hello/code");
     pupil.wait_for_text("main", "private");
-    room.picture(pupil, "pupil-opens-classmates-code");
+    room.screenshot(pupil, "pupil-opens-classmates-code");
     assert_eq!(is_visible(pupil, ".cm-line span"), false);
     assert_eq!(is_visible(pupil, "nav.main a[href='/ui/lessons']"), false);
 
     pupil.screen(Screen::phone(true));
     room.scan(pupil, code, "李");
     wait_for_editor(pupil);
-    room.tile_shows("pupil", "No functions yet");
+    room.wait_for_tile("pupil", "No functions yet");
 
     // Handing out a function and pausing each take one click for the whole class.
     teacher.choose("#function", "Roll dice (Python)");
     teacher.click("#copy button");
-    room.tile_shows("pupil", "dice");
-    for (words, is_paused) in [("Resume", true), ("Pause all", false)] {
+    room.wait_for_tile("pupil", "dice");
+    for (label, is_paused) in [("Resume", true), ("Pause all", false)] {
         teacher.click("#pause");
-        teacher.wait_for_text("#pause", words);
+        teacher.wait_for_text("#pause", label);
         pupil.wait(
-            words,
+            label,
             &format!("document.querySelector('#content').inert === {is_paused}"),
         );
         assert_eq!(is_visible(pupil, "#paused"), is_paused);
@@ -178,14 +178,14 @@ fn solve_a_task(target: &Target, room: &Classroom, code: &str) {
     continue_as("Zoë");
     teacher.click("[data-task=greeting] .give");
     pupil.wait_for_text("#handout", "Say hello");
-    room.picture(teacher, "teacher-hands-out-task");
-    room.picture(pupil, "pupil-is-offered-task");
+    room.screenshot(teacher, "teacher-hands-out-task");
+    room.screenshot(pupil, "pupil-is-offered-task");
     pupil.click("#open-handout");
     pupil.wait_for_text("#instructions", "greets you");
     paste(pupil, ANSWER);
     pupil.click("#check");
     pupil.wait_for_text("#check-summary", "3 of 3 checks");
-    room.picture(pupil, "pupil-passes-checks");
+    room.screenshot(pupil, "pupil-passes-checks");
 
     pupil.screen(Screen::projector(false));
     continue_as("Zoë B.");
@@ -194,17 +194,17 @@ fn solve_a_task(target: &Target, room: &Classroom, code: &str) {
     paste(pupil, "print('Welcome!')\nprint('Hello, name!')");
     pupil.click("#check");
     pupil.wait_for_text("#check-summary", "1 of 3 checks");
-    room.picture(pupil, "pupil-sees-what-differs");
+    room.screenshot(pupil, "pupil-sees-what-differs");
     start(pupil, "print('Welcome!')\nprint(nmae)");
-    prints(pupil, "Welcome!");
-    room.tile_shows("zoe-b", "greeting has an error in line 2");
+    wait_for_output(pupil, "Welcome!");
+    room.wait_for_tile("zoe-b", "greeting has an error in line 2");
     teacher.value("scrollTo(0, 0)");
-    room.picture(teacher, "teacher-sees-progress");
+    room.screenshot(teacher, "teacher-sees-progress");
 
     teacher.click(&format!("{} p a", tile("zoe-b")));
     teacher.wait_for_text("#owner", "Zoë B.");
     teacher.wait_for_text(".cm-line.wrong", "nmae");
-    room.picture(teacher, "teacher-helps-pupil");
+    room.screenshot(teacher, "teacher-helps-pupil");
 
     // The portal now requires its session key, because the homelab owner has deployed an app.
     target.open(teacher, "/ui/show");
@@ -218,13 +218,13 @@ fn solve_a_task(target: &Target, room: &Classroom, code: &str) {
     for word in ["failing", "error", "nmae", "checks"] {
         assert!(!projected.contains(word), "{projected}");
     }
-    room.picture(teacher, "projector-7b");
+    room.screenshot(teacher, "projector-7b");
 
     room.select("Class 7b");
     paste(pupil, DRAFT);
     pupil.wait_for_text("#state", "Draft saved");
-    room.ring_the_bell("Class 7b");
-    room.picture(pupil, "pupil-class-closed");
+    room.close_class("Class 7b");
+    room.screenshot(pupil, "pupil-class-closed");
 }
 
 /// Returns the class's code.
@@ -235,7 +235,7 @@ fn teach_8a(target: &Target, room: &Classroom, code_of_7b: &str) -> String {
     room.scan(pupil, &code, "Zoë");
     wait_for_editor(pupil);
     start(pupil, "print('from 8a')");
-    room.tile_shows("zoe-2", "ran without errors");
+    room.wait_for_tile("zoe-2", "ran without errors");
 
     target.open(teacher, "/ui/show");
     teacher.wait_for_text("#class-title", "Class 8a");
@@ -245,8 +245,8 @@ fn teach_8a(target: &Target, room: &Classroom, code_of_7b: &str) -> String {
         !projected.contains(code_of_7b) && !projected.contains("Zoë B."),
         "{projected}"
     );
-    room.picture(teacher, "projector-8a");
+    room.screenshot(teacher, "projector-8a");
     room.select("Class 8a");
-    room.ring_the_bell("Class 8a");
+    room.close_class("Class 8a");
     code
 }

@@ -57,7 +57,7 @@ fn tour(target: &Target, browser: &Browser, role: &str) -> Vec<String> {
         let found = browser.console().into_iter();
         let found = found.chain(has_failed.then(|| "a script failed".to_owned()));
         let is_signed_out = path != "/ui/sign-in" && browser.address().contains("/ui/sign-in");
-        let found = found.chain(is_signed_out.then(|| "it led to the sign-in page".to_owned()));
+        let found = found.chain(is_signed_out.then(|| "redirected to the sign-in page".to_owned()));
         errors.extend(found.map(|error| format!("{path} as {role}: {error}")));
     }
     errors

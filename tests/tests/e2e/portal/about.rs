@@ -3,7 +3,7 @@
 use serde_json::json;
 use tests::{
     browser::Screen,
-    demo::{Demo, machine_says, node_folders},
+    demo::{Demo, node_folders, write_machine_files},
 };
 
 use super::{graphs, lights, visit::Visit};
@@ -14,7 +14,7 @@ const ALARM: &str = "sys/class/hwmon/hwmon0/in0_lcrit_alarm";
 fn the_details_of_a_pi_are_shown_and_kept_up_to_date() {
     let data = tempfile::tempdir().unwrap();
     let node = node_folders(data.path(), 1).remove(0);
-    machine_says(
+    write_machine_files(
         &node,
         &[
             ("sys/class/hwmon/hwmon0/name", "rpi_volt\n"),
@@ -34,33 +34,34 @@ fn the_details_of_a_pi_are_shown_and_kept_up_to_date() {
     let browser = &visit.browser;
     browser.screen(Screen::phone(false));
     browser.click(".board .about summary");
-    let known = |title: &str, words: &str| {
+    let wait_for_detail = |title: &str, text: &str| {
         let find = format!(
             "[...document.querySelectorAll('.board .about dl div')]\
                .some((it) => it.querySelector('dt').textContent === {} && it.querySelector('dd').textContent.includes({}))",
             json!(title),
-            json!(words)
+            json!(text)
         );
-        browser.wait(&format!("{title}: {words}"), &find);
+        browser.wait(&format!("{title}: {text}"), &find);
     };
-    known("Board", "revision a020d3");
-    known("Processor", "BCM2837");
-    known("Memory", "1 GiB installed");
-    known("Power supply", "OK");
-    known("Status light", "Leader, ");
-    machine_says(&node, &[(ALARM, "1\n")]);
-    known("Power supply", "currently too weak");
-    machine_says(&node, &[(ALARM, "0\n")]);
-    known("Power supply", "OK; too weak ");
-    let wide = browser.value("document.documentElement.scrollWidth <= window.innerWidth");
-    assert_eq!(wide, json!(true), "nothing sticks out on a phone");
-    visit.no_complaints("what is known of a board", &[]);
+    wait_for_detail("Board", "revision a020d3");
+    wait_for_detail("Processor", "BCM2837");
+    wait_for_detail("Memory", "1 GiB installed");
+    wait_for_detail("Power supply", "OK");
+    wait_for_detail("Status light", "Leader, ");
+    write_machine_files(&node, &[(ALARM, "1\n")]);
+    wait_for_detail("Power supply", "currently too weak");
+    write_machine_files(&node, &[(ALARM, "0\n")]);
+    wait_for_detail("Power supply", "OK; too weak ");
+    let fits = browser.value("document.documentElement.scrollWidth <= window.innerWidth");
+    assert_eq!(fits, json!(true), "the page fits a phone's width");
+    visit.assert_no_errors("board details", &[]);
 }
 
 fn access_to_a_device_is_revoked(visit: &Visit) {
     let (browser, demo) = (&visit.browser, &visit.demo);
     let name = demo.node_names().remove(0);
-    let board = |what: &str| format!(".board:has(summary[aria-label='Manage {name}']) .manage {what}");
+    let board =
+        |selector: &str| format!(".board:has(summary[aria-label='Manage {name}']) .manage {selector}");
     let path = format!("/api/v1/nodes/{name}/devices");
     let allowed = || {
         let nodes = demo.nodes();
@@ -69,27 +70,27 @@ fn access_to_a_device_is_revoked(visit: &Visit) {
     };
     browser.click(&board("summary"));
     browser.wait(
-        "nothing to be offered",
+        "the device list to be hidden",
         &format!("document.querySelector({}).hidden", json!(board("fieldset"))),
     );
 
     // A demo has no devices, but allowed devices are still listed and can be revoked.
-    let answer = demo
+    let response = demo
         .client()
         .send("PUT", &path, json!({"allow": ["gpio", "i2c"]}).to_string());
-    assert_eq!(answer.status, 204, "{}", answer.text());
+    assert_eq!(response.status, 204, "{}", response.text());
     let gpio = board("input[value=gpio]");
     browser.wait(
         "gpio to be ticked",
         &format!("document.querySelector({})?.checked", json!(gpio)),
     );
     browser.click(&gpio);
-    assert_eq!(allowed(), json!(["gpio", "i2c"]), "nothing before it is saved");
+    assert_eq!(allowed(), json!(["gpio", "i2c"]), "nothing changes before saving");
     browser.click(&board("button.primary"));
-    demo.wait("it to be taken back", || {
+    demo.wait("access to be revoked", || {
         (allowed() == json!(["i2c"])).then_some(())
     });
-    visit.no_complaints("devices", &[]);
+    visit.assert_no_errors("devices", &[]);
 }
 
 #[test]

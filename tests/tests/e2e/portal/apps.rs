@@ -49,9 +49,9 @@ fn start(nodes: u16) -> Visit {
     visit
 }
 
-fn says(browser: &Browser, selector: &str, words: &str) {
+fn wait_for_text(browser: &Browser, selector: &str, expected: &str) {
     let text = format!("document.querySelector({})?.innerText", json!(selector));
-    browser.wait(words, &format!("{text}?.includes({})", json!(words)));
+    browser.wait(expected, &format!("{text}?.includes({})", json!(expected)));
 }
 
 fn paste(browser: &Browser, compose: &str) {
@@ -65,10 +65,10 @@ fn paste(browser: &Browser, compose: &str) {
     );
 }
 
-fn is_accessible(browser: &Browser) {
+fn assert_accessible(browser: &Browser) {
     for screen in [Screen::phone(true), Screen::LAPTOP] {
         browser.screen(screen);
-        assert_eq!(browser.barriers(), [""; 0], "{}", screen.name);
+        assert_eq!(browser.accessibility_violations(), [""; 0], "{}", screen.name);
         let fits = "document.documentElement.scrollWidth <= document.documentElement.clientWidth";
         assert_eq!(browser.value(fits), true, "{}", screen.name);
     }
@@ -78,19 +78,23 @@ fn is_accessible(browser: &Browser) {
 fn pasted_compose_app_is_managed_and_cannot_use_the_session_cookie() {
     let visit = start(2);
     let browser = &visit.browser;
-    let unbound = Client::new(&visit.origin).with_session("admin", &visit.demo.password);
-    assert_eq!(unbound.get("/api/v1/nodes").status, 200, "before the first app");
+    let cookie_only = Client::new(&visit.origin).with_session("admin", &visit.demo.password);
+    assert_eq!(
+        cookie_only.get("/api/v1/nodes").status,
+        200,
+        "before the first app"
+    );
 
     browser.click("#new");
     paste(browser, "");
     let button = browser.position("#deploy");
     paste(browser, COMPOSE);
-    says(browser, "#findings li", "Line 5");
+    wait_for_text(browser, "#findings li", "Line 5");
     assert_eq!(browser.position("#deploy"), button, "the check moved Deploy");
-    says(browser, "#findings li", "Refused");
-    is_accessible(browser);
+    wait_for_text(browser, "#findings li", "Refused");
+    assert_accessible(browser);
     paste(browser, &COMPOSE.replace("    privileged: true\n", ""));
-    says(browser, "#findings li", "settings.conf");
+    wait_for_text(browser, "#findings li", "settings.conf");
     browser.run(
         "const dataTransfer = new DataTransfer();
         for (const [name, text] of arguments[0]) dataTransfer.items.add(new File([text], name));
@@ -101,44 +105,44 @@ fn pasted_compose_app_is_managed_and_cannot_use_the_session_cookie() {
             ["notes.txt", "private"],
         ])],
     );
-    says(browser, "#files", "config/settings.conf");
-    says(browser, "#left-out", "One other file");
+    wait_for_text(browser, "#files", "config/settings.conf");
+    wait_for_text(browser, "#left-out", "One other file");
     browser.click("#variable-PASSWORD + button");
-    says(browser, "#verdict", "can run this file");
+    wait_for_text(browser, "#verdict", "can run this file");
     browser.click("#namespaces [value=openfaas-fn]");
     browser.click("#deploy");
 
-    says(browser, "#status", "Running");
-    says(browser, "#services", "writer.diary");
-    says(browser, "#allowed", "openfaas-fn");
-    is_accessible(browser);
+    wait_for_text(browser, "#status", "Running");
+    wait_for_text(browser, "#services", "writer.diary");
+    wait_for_text(browser, "#allowed", "openfaas-fn");
+    assert_accessible(browser);
     browser.click("#check-updates");
-    says(browser, "#update-state", "up to date");
+    wait_for_text(browser, "#update-state", "up to date");
     let admin = visit.demo.client();
-    let home = || admin.get("/api/v1/apps/diary").json()["node"].clone();
-    let first = home();
+    let host = || admin.get("/api/v1/apps/diary").json()["node"].clone();
+    let first = host();
     browser.click("#tab-logs");
-    says(browser, "#lines", "start 1 with blackberry and 32 characters");
+    wait_for_text(browser, "#lines", "start 1 with blackberry and 32 characters");
     // Images that use sudo need `NoNewPrivs` off, although Docker on a card turns it on by default.
-    says(browser, "#lines", "NoNewPrivs: 0");
+    wait_for_text(browser, "#lines", "NoNewPrivs: 0");
 
     browser.click("#tab-overview");
     browser.click("#move .primary");
     let second = visit
         .demo
-        .wait("the move", || Some(home()).filter(|node| *node != first));
+        .wait("the move", || Some(host()).filter(|node| *node != first));
     let second = second.as_str().unwrap();
-    says(browser, "#sentence", &format!("Running on {second}"));
+    wait_for_text(browser, "#sentence", &format!("Running on {second}"));
     browser.click("#tab-logs");
-    says(browser, "#lines", "start 2 with blackberry");
+    wait_for_text(browser, "#lines", "start 2 with blackberry");
 
     a_command_runs_and_files_are_edited(&visit);
 
     browser.click("#tab-options");
     browser.click("#standby button");
-    says(browser, "#standby-state", "was made");
+    wait_for_text(browser, "#standby-state", "was made");
     assert_eq!(
-        browser.typed("#standby [name=place]"),
+        browser.field_value("#standby [name=place]"),
         json!({"node": first}).to_string()
     );
     assert_eq!(admin.send("DELETE", "/api/v1/apps/diary/standby", "").status, 204);
@@ -147,15 +151,15 @@ fn pasted_compose_app_is_managed_and_cannot_use_the_session_cookie() {
 
     browser.click("#tab-options");
     browser.click("#power");
-    says(browser, "#status", "Stopped");
-    is_accessible(browser);
+    wait_for_text(browser, "#status", "Stopped");
+    assert_accessible(browser);
     browser.click("#remove");
     browser.click("dialog .bad");
-    says(browser, "#kept", second);
-    visit.no_complaints("managing an app", &UNAVAILABLE);
+    wait_for_text(browser, "#kept", second);
+    visit.assert_no_errors("managing an app", &UNAVAILABLE);
 
     // The cookie alone is still rejected after the app has been removed.
-    assert_eq!(unbound.get("/api/v1/nodes").status, 401);
+    assert_eq!(cookie_only.get("/api/v1/nodes").status, 401);
     the_cookie_alone_is_refused(&visit);
     every_page_sends_the_session_key(&visit);
     visit.open("/ui/apps");
@@ -172,20 +176,20 @@ fn a_command_runs_and_files_are_edited(visit: &Visit) {
         browser.click("#tab-command");
         browser.fill("#command [name=line]", line);
         browser.click("#command .primary");
-        says(browser, "#command-output", output);
+        wait_for_text(browser, "#command-output", output);
     };
     run("echo '<b>one</b>' | tee /data/note; exit 3", "<b>one</b>");
-    says(browser, "#command-state", "exited with code 3");
-    is_accessible(browser);
+    wait_for_text(browser, "#command-state", "exited with code 3");
+    assert_accessible(browser);
 
     browser.click("#browse");
     browser.click("[data-name=data] a");
     browser.click("[data-name=note] [aria-label^=Edit]");
-    says(browser, "#edit-title", "note");
-    assert_eq!(browser.typed("#file-text"), "<b>one</b>\n");
+    wait_for_text(browser, "#edit-title", "note");
+    assert_eq!(browser.field_value("#file-text"), "<b>one</b>\n");
     browser.fill("#file-text", "two");
     browser.click("#edit-file .primary");
-    says(browser, "[data-name=note]", "3 B");
+    wait_for_text(browser, "[data-name=note]", "3 B");
     browser.run(
         "const [input, chosen] = [document.querySelector('#upload-files'), new DataTransfer()];
         chosen.items.add(new File([' three'], 'a&b #1'));
@@ -193,8 +197,8 @@ fn a_command_runs_and_files_are_edited(visit: &Visit) {
         input.dispatchEvent(new Event('change'));",
         vec![],
     );
-    says(browser, "#entries", "a&b #1");
-    is_accessible(browser);
+    wait_for_text(browser, "#entries", "a&b #1");
+    assert_accessible(browser);
     let download = "return new Promise((resolve) => {
         HTMLAnchorElement.prototype.click = function () { resolve(fetch(this.href).then((file) => file.text())); };
         document.querySelector('[data-name=note] [aria-label^=Download]').click();
@@ -220,10 +224,10 @@ fn a_renamed_volume_needs_confirmation_and_can_be_deleted(visit: &Visit) {
             .replace("data:", "fresh:"),
     );
     browser.click("#deploy");
-    says(browser, "dialog", "would stop using these volumes: data.");
+    wait_for_text(browser, "dialog", "would stop using these volumes: data.");
     browser.click("dialog .bad");
-    says(browser, "#status", "Running");
-    says(browser, "#warnings", "no longer uses these volumes: data.");
+    wait_for_text(browser, "#status", "Running");
+    wait_for_text(browser, "#warnings", "no longer uses these volumes: data.");
     // Each measurement redraws the table, so this finds and clicks the button in one step.
     browser.run("document.querySelector('#volumes button').click()", Vec::new());
     browser.click("dialog .bad");
@@ -231,7 +235,7 @@ fn a_renamed_volume_needs_confirmation_and_can_be_deleted(visit: &Visit) {
         "the deletion",
         "!document.querySelector('dialog, #volumes button, #warnings li')",
     );
-    visit.no_complaints("renaming a volume", &[UNAVAILABLE[0], "status of 428"]);
+    visit.assert_no_errors("renaming a volume", &[UNAVAILABLE[0], "status of 428"]);
 }
 
 fn cookie_of(visit: &Visit) -> Client {
@@ -286,7 +290,7 @@ fn every_page_sends_the_session_key(visit: &Visit) {
     {
         visit.open(page.path);
         browser.settle();
-        visit.no_complaints(page.path, &["404 (", "503 ("]);
+        visit.assert_no_errors(page.path, &["404 (", "503 ("]);
     }
     visit.open("/ui/show");
     browser.wait(
@@ -328,7 +332,7 @@ fn a_browser_that_loses_its_key_signs_in_again(visit: &Visit) {
     assert_eq!(pupil.get("/api/v1/session").status, 401);
     assert_eq!(with_key(visit, pupil).get("/api/v1/session").status, 200);
     visit.open("/ui/apps");
-    says(browser, "main", "Only admins");
+    wait_for_text(browser, "main", "Only admins");
 }
 
 #[test]
@@ -343,9 +347,9 @@ fn a_ready_made_app_needs_only_a_password_and_appears_on_the_overview() {
         assert!(joined.status.is_success(), "{}", joined.text());
     }
     browser.click("#ready-made a[href$=mosquitto]");
-    says(browser, "#namespaces", "Class 7b");
-    says(browser, "h1", "Set up Mosquitto");
-    is_accessible(browser);
+    wait_for_text(browser, "#namespaces", "Class 7b");
+    wait_for_text(browser, "h1", "Set up Mosquitto");
+    assert_accessible(browser);
     assert!(browser.is_in_view("#deploy"));
     let shown = browser.value("document.querySelector('main').innerText");
     for hidden in ["Compose", "Changed", "Ada", "MQTT_PASSWORD"] {
@@ -358,29 +362,29 @@ fn a_ready_made_app_needs_only_a_password_and_appears_on_the_overview() {
     paste(
         browser,
         &browser
-            .typed("#compose")
+            .field_value("#compose")
             .replace("\"1883:1883\"\n    configs", "1883\n    configs"),
     );
-    says(browser, "#differences", "Differences from Docker Compose");
+    wait_for_text(browser, "#differences", "Differences from Docker Compose");
     browser.click("#deploy");
-    says(browser, "#status", "Running");
+    wait_for_text(browser, "#status", "Running");
     assert_eq!(
         admin.get("/api/v1/apps/mosquitto").json()["namespaces"],
         json!(["ada", "ben"])
     );
 
     visit.open("/ui/");
-    says(browser, "#numbers", "1 app");
-    says(browser, "#apps [href$=mosquitto]", "Running");
-    is_accessible(browser);
+    wait_for_text(browser, "#numbers", "1 app");
+    wait_for_text(browser, "#apps [href$=mosquitto]", "Running");
+    assert_accessible(browser);
     assert!(
         admin
             .send("POST", "/api/v1/apps/mosquitto/stop", "")
             .status
             .is_success()
     );
-    says(browser, "#apps [href$=mosquitto]", "Stopped");
-    visit.no_complaints("setting up Mosquitto", &[]);
+    wait_for_text(browser, "#apps [href$=mosquitto]", "Stopped");
+    visit.assert_no_errors("setting up Mosquitto", &[]);
 }
 
 #[test]
@@ -388,15 +392,16 @@ fn the_stores_grafana_gets_a_user_that_can_only_read() {
     let visit = start(1);
     let browser = &visit.browser;
     visit.open("/ui/new-app?store=grafana");
-    says(browser, "#variables", "reads the metrics");
+    wait_for_text(browser, "#variables", "reads the metrics");
     browser.click("#variable-BRAMBLE_LOGIN + button");
     browser.wait(
         "the user",
         "!!document.querySelector('#variable-BRAMBLE_USER').value",
     );
-    let [user, password] = ["USER", "LOGIN"].map(|name| browser.typed(&format!("#variable-BRAMBLE_{name}")));
+    let [user, password] =
+        ["USER", "LOGIN"].map(|name| browser.field_value(&format!("#variable-BRAMBLE_{name}")));
     let prometheus = Client::new(&visit.origin).signed_in(&user, &password);
     assert_eq!(prometheus.get("/api/v1/metrics/targets").status, 200);
     assert_eq!(prometheus.get("/api/v1/apps").status, 403);
-    visit.no_complaints("the store", &[]);
+    visit.assert_no_errors("the store", &[]);
 }

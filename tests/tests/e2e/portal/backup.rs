@@ -6,17 +6,17 @@ use super::visit::Visit;
 
 pub(super) fn a_backup_is_downloaded_and_restored_and_usb_backups_are_enabled(visit: &Visit) {
     let browser = &visit.browser;
-    let choose = |form: &str, passphrase: &str| {
+    let submit_passphrase = |form: &str, passphrase: &str| {
         browser.fill(&format!("{form} [name=passphrase]"), passphrase);
         browser.fill(&format!("{form} [name=again]"), passphrase);
         browser.click(&format!("{form} button"));
     };
-    let says = |element: &str, words: &str| {
-        let expression = format!("document.querySelector('{element}').textContent.includes('{words}')");
-        browser.wait(words, &expression);
+    let wait_for_text = |element: &str, text: &str| {
+        let expression = format!("document.querySelector('{element}').textContent.includes('{text}')");
+        browser.wait(text, &expression);
     };
-    choose("#back-up", "hunter2");
-    says("#back-up .problem", "needs at least 16");
+    submit_passphrase("#back-up", "hunter2");
+    wait_for_text("#back-up .problem", "needs at least 16");
 
     let downloads = tempfile::tempdir().unwrap();
     browser.cdp(
@@ -24,7 +24,7 @@ pub(super) fn a_backup_is_downloaded_and_restored_and_usb_backups_are_enabled(vi
         json!({"behavior": "allow", "downloadPath": downloads.path()}),
     );
     visit.deploy("env", "env");
-    choose("#back-up", "green otter paper violet");
+    submit_passphrase("#back-up", "green otter paper violet");
     let file = visit.demo.wait("the download", || {
         let file = downloads.path().read_dir().ok()?.next()?.ok()?.path();
         (file.extension()? == "bramble").then_some(file)
@@ -36,14 +36,14 @@ pub(super) fn a_backup_is_downloaded_and_restored_and_usb_backups_are_enabled(vi
     browser.type_into("#restore [name=file]", file.to_str().unwrap());
     browser.fill("#restore [name=passphrase]", "green otter paper violet");
     browser.click("#restore button");
-    says("#restored", "1 function");
+    wait_for_text("#restored", "1 function");
     visit.demo.wait_for_ready("env", 1);
 
-    says("#sticks", "Disabled");
+    wait_for_text("#sticks", "Disabled");
     browser.click("#backup details > summary");
-    choose("#stick-backups", "green otter paper violet");
-    says("#sticks", "Enabled");
+    submit_passphrase("#stick-backups", "green otter paper violet");
+    wait_for_text("#sticks", "Enabled");
     browser.click("#no-sticks");
-    says("#sticks", "Disabled");
-    visit.no_complaints("backups", &["400 (Bad Request)"]);
+    wait_for_text("#sticks", "Disabled");
+    visit.assert_no_errors("backups", &["400 (Bad Request)"]);
 }

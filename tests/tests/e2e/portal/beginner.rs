@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 use tests::browser::{Browser, Screen};
 
 use super::{
-    code::{run, shows, write},
-    console::{self, STARTER, answer, ends, greet},
+    code::{run, wait_for_code, write},
+    console::{self, STARTER, greet, reply_to_prompt, wait_for_exit},
     visit::Visit,
 };
 
@@ -44,7 +44,7 @@ const WORDINGS: [Wording; 2] = [
 ];
 
 /// Waits until the printed output is exactly `text`.
-pub(crate) fn prints(browser: &Browser, text: &str) {
+pub(crate) fn wait_for_printed(browser: &Browser, text: &str) {
     let printed = "document.querySelector('#printed:not([aria-busy]) pre')?.textContent";
     browser.wait(text, &format!("{printed} === {}", json!(text)));
 }
@@ -71,11 +71,11 @@ fn print_input_and_turtle_programs_work_on_a_tablet() {
     browser.screen(Screen::TABLET);
     for wording in WORDINGS {
         let [open, close] = wording.quotes;
-        browser.speak(wording.language);
+        browser.set_language(wording.language);
         visit.open("/ui/new");
-        shows(browser, STARTER);
+        wait_for_code(browser, STARTER);
         greet(browser);
-        ends(browser, wording.done);
+        wait_for_exit(browser, wording.done);
 
         write(browser, &format!("print({open}Good morning{close})"));
         run(&visit, "Good morning");
@@ -83,22 +83,25 @@ fn print_input_and_turtle_programs_work_on_a_tablet() {
 
         write(browser, "name = input('Name: ')\nprint(nmae)");
         browser.click("#send");
-        answer(browser, "Name: ", "Zoë");
-        ends(browser, wording.heading);
+        reply_to_prompt(browser, "Name: ", "Zoë");
+        wait_for_exit(browser, wording.heading);
         browser.wait_for_text("#answer .failure", wording.explanation);
         assert_eq!(browser.text("#answer pre code"), "nmae");
         assert_eq!(browser.text(".cm-line.wrong"), "print(nmae)");
-        let why = browser.text(".why-wrong");
-        assert!(why.contains(wording.explanation) && !why.contains('`'), "{why}");
-        assert_eq!(browser.barriers(), [""; 0]);
+        let explanation = browser.text(".why-wrong");
+        assert!(
+            explanation.contains(wording.explanation) && !explanation.contains('`'),
+            "{explanation}"
+        );
+        assert_eq!(browser.accessibility_violations(), [""; 0]);
 
         write(browser, &format!("name = input()\nprint({open}Hi{close}, name)"));
         browser.click("#over-http");
         browser.fill("#body", "Zoë");
         run(&visit, "Hi Zoë");
-        assert_eq!(browser.typed("#method"), "POST");
+        assert_eq!(browser.field_value("#method"), "POST");
         browser.type_into("#body", &BACKSPACE.repeat(3));
-        assert_eq!(browser.typed("#method"), "GET");
+        assert_eq!(browser.field_value("#method"), "GET");
         browser.click("#over-http");
 
         write(
@@ -110,14 +113,14 @@ fn print_input_and_turtle_programs_work_on_a_tablet() {
             "the drawing",
             "document.querySelector('#answer img.picture')?.naturalWidth > 0",
         );
-        console::prints(browser, "4 sides\n");
+        console::wait_for_output(browser, "4 sides\n");
         assert!(browser.is_in_view("#answer img.picture"));
-        assert_eq!(browser.barriers(), [""; 0]);
+        assert_eq!(browser.accessibility_violations(), [""; 0]);
     }
-    visit.no_complaints("first programs", &[]);
+    visit.assert_no_errors("first programs", &[]);
 }
 
-const TALKATIVE: &str = r#"
+const PRINTING_HANDLER: &str = r#"
 import time
 
 def handle(req):
@@ -132,10 +135,10 @@ def handle(req):
 fn the_editor_shows_only_what_its_own_call_printed() {
     let visit = Visit::signed_in_with_nodes(2);
     let browser = &visit.browser;
-    let source = json!({"runtime": "python", "files": {"handler.py": TALKATIVE}});
+    let source = json!({"runtime": "python", "files": {"handler.py": PRINTING_HANDLER}});
     visit.demo.deploy(json!({"service": "talk", "source": source}));
     visit.open("/ui/functions/openfaas-fn/talk/code");
-    shows(browser, "before");
+    wait_for_code(browser, "before");
     // These replicas start after the page has opened the log.
     visit.demo.scale("talk", 3);
     visit.demo.wait_for_ready("talk", 3);
@@ -152,7 +155,7 @@ fn the_editor_shows_only_what_its_own_call_printed() {
         for name in ["Ada", "Grace", "Alan"] {
             browser.fill("#body", name);
             run(&visit, "done");
-            prints(browser, &format!("before {name}\n\n<b>after</b> {name}\n"));
+            wait_for_printed(browser, &format!("before {name}\n\n<b>after</b> {name}\n"));
         }
         is_over.store(true, Ordering::Relaxed);
     });
@@ -163,7 +166,7 @@ fn the_editor_shows_only_what_its_own_call_printed() {
         &format!("{log}.includes('after</b> Alan') && {log}.includes('after</b> classmate')"),
     );
     assert_eq!(browser.value(&format!("{log}.includes('[run ')")), false);
-    visit.no_complaints("printed output", &[]);
+    visit.assert_no_errors("printed output", &[]);
 }
 
 /// Python code as it is typed or pasted, and as the editor stores it.
@@ -198,7 +201,7 @@ fn curly_quotes_are_straightened_only_in_code() {
     let visit = Visit::signed_in();
     let browser = &visit.browser;
     visit.open("/ui/new");
-    shows(browser, STARTER);
+    wait_for_code(browser, STARTER);
     let check = |cases: &[(&str, &str)]| {
         for &(entered, stored) in cases {
             write(browser, entered);
@@ -215,5 +218,5 @@ fn curly_quotes_are_straightened_only_in_code() {
     browser.click("#tools button");
     browser.type_into("#tools input", "poem.txt\n");
     check(&[("“Hello”", "“Hello”")]);
-    visit.no_complaints("curly quotes", &[]);
+    visit.assert_no_errors("curly quotes", &[]);
 }

@@ -10,7 +10,7 @@ use tests::{browser::Browser, hosts::Lan};
 
 #[test]
 fn browser_drops_no_requests_when_an_ip_address_is_added() {
-    let Some(mut lan) = Lan::lay() else { return };
+    let Some(mut lan) = Lan::create() else { return };
     lan.add(1, "");
     let computer = &lan.hosts[0];
     computer.inside(|| {
@@ -28,14 +28,14 @@ fn browser_drops_no_requests_when_an_ip_address_is_added() {
         let browser = Browser::start();
         browser.open(&format!("http://{address}/"));
         // Send more requests than the browser has connections, so that some are always queued.
-        let ask = "window.answered = window.dropped = 0;
+        let script = "window.answered = window.dropped = 0;
             const ask = () => fetch('/', { method: 'POST' }).then(() => answered++, () => dropped++).then(ask);
             for (let count = 0; count < 20; count++) ask();";
-        browser.run(ask, Vec::new());
+        browser.run(script, Vec::new());
 
         computer.run("ip addr add 10.77.1.1/24 dev eth0");
         browser.run("answered = 0;", Vec::new());
-        browser.wait("later answers", "answered > 200");
+        browser.wait("more responses", "answered > 200");
         assert_eq!(browser.value("dropped"), 0);
     });
 }

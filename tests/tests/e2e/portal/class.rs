@@ -32,10 +32,10 @@ fn wait_for_texts(browser: &Browser, selector: &str, wanted: &[&str]) {
 
 /// Moves the pointer to the middle of an element.
 fn point_at(browser: &Browser, selector: &str) {
-    let place = browser.value(&format!(
+    let centre = browser.value(&format!(
         "(({{ x, y, width, height }}) => [x + width / 2, y + height / 2])(document.querySelector({selector:?}).getBoundingClientRect())"
     ));
-    let event = json!({"type": "mouseMoved", "x": place[0], "y": place[1]});
+    let event = json!({"type": "mouseMoved", "x": centre[0], "y": centre[1]});
     browser.cdp("Input.dispatchMouseEvent", event);
 }
 
@@ -51,9 +51,9 @@ fn make_failing(visit: &Visit, name: &str, namespace: &str) {
     let client = visit.demo.client();
     visit.demo.wait("the function to fail", || {
         client.get(&format!("/function/{name}.{namespace}"));
-        let is_it = |it: &Value| it["name"] == name && it["namespace"] == namespace;
+        let is_target = |function: &Value| function["name"] == name && function["namespace"] == namespace;
         let all = client.get("/api/v1/functions").json();
-        (all.as_array()?.iter().find(|it| is_it(it))?["status"] == "failing").then_some(())
+        (all.as_array()?.iter().find(|function| is_target(function))?["status"] == "failing").then_some(())
     });
 }
 
@@ -68,15 +68,15 @@ fn a_class_of_thirty_fits_on_one_screen() {
     visit.open("/ui/");
     visit.sign_in();
 
-    the_teacher_sees_everyone_and_who_needs_help_first(&visit);
+    all_pupils_are_visible_and_those_with_errors_come_first(&visit);
     the_projector_names_pupils_and_hides_their_errors(&visit, &code);
-    tiles_stay_under_the_pointer(&visit);
+    tiles_are_not_reordered_while_hovered(&visit);
     users_are_found_by_their_typed_names(&visit);
     a_pupil_sees_their_own_functions_first_and_can_filter_and_sort(&visit, &code);
-    visit.no_complaints("with a class", &["401 (Unauthorized)", "409 (Conflict)"]);
+    visit.assert_no_errors("with a class", &["401 (Unauthorized)", "409 (Conflict)"]);
 }
 
-fn the_teacher_sees_everyone_and_who_needs_help_first(visit: &Visit) {
+fn all_pupils_are_visible_and_those_with_errors_come_first(visit: &Visit) {
     let browser = &visit.browser;
     visit.open("/ui/lessons");
     wait_for_texts(browser, "#pupils > :nth-child(-n + 4) h3", &FAILING);
@@ -90,7 +90,7 @@ fn the_teacher_sees_everyone_and_who_needs_help_first(visit: &Visit) {
     for selector in ["#pupils > :nth-child(30)", "#code", "#pause", "#export"] {
         assert!(browser.is_in_view(selector), "{selector}");
     }
-    assert_eq!(browser.barriers(), [""; 0]);
+    assert_eq!(browser.accessibility_violations(), [""; 0]);
 
     browser.click("#pupils h3 button");
     wait_for_texts(browser, "#pupil-work a", &["dice", "hello"]);
@@ -115,7 +115,7 @@ fn the_projector_names_pupils_and_hides_their_errors(visit: &Visit, class: &str)
         "large, whole names",
         "[...document.querySelectorAll('.replicas bdi')].every((it) => parseFloat(getComputedStyle(it).fontSize) >= 14 && it.scrollWidth <= it.clientWidth)",
     );
-    assert_eq!(browser.barriers(), [""; 0]);
+    assert_eq!(browser.accessibility_violations(), [""; 0]);
 
     let scene = browser.value(&format!(
         "new Promise((done) => new EventSource('/api/v1/show/{code}').addEventListener('scene', (event) => {{ event.target.close(); done(event.data); }}))"
@@ -127,7 +127,7 @@ fn the_projector_names_pupils_and_hides_their_errors(visit: &Visit, class: &str)
     );
 }
 
-fn tiles_stay_under_the_pointer(visit: &Visit) {
+fn tiles_are_not_reordered_while_hovered(visit: &Visit) {
     let browser = &visit.browser;
     visit.open("/ui/lessons");
     wait_for_texts(browser, "#pupils > :nth-child(-n + 4) h3", &FAILING);
@@ -168,7 +168,7 @@ fn a_pupil_sees_their_own_functions_first_and_can_filter_and_sort(visit: &Visit,
         "#rows > :nth-child(-n + 3) td:nth-child(2)",
         &["Zoë", "Zoë", "Anna"],
     );
-    assert_eq!(browser.barriers(), [""; 0]);
+    assert_eq!(browser.accessibility_violations(), [""; 0]);
     browser.click("#filters [value=mine]");
     wait_for_texts(browser, "#rows th", &["dice", "hello"]);
     browser.click("#filters [value=failing]");

@@ -8,7 +8,7 @@ use tests::{
 
 use super::{
     beginner::paste,
-    code::shows,
+    code::wait_for_code,
     console::{STARTER, greet, start},
     visit::Visit,
 };
@@ -49,7 +49,7 @@ fn a_draft_follows_a_pupil_to_another_device() {
         });
     };
     join(&visit, browser, &code, "/ui/new");
-    shows(browser, STARTER);
+    wait_for_code(browser, STARTER);
     assert_eq!(
         browser.value("document.querySelector('.cm-content').innerText.trim().split('\\n').length"),
         2
@@ -68,7 +68,7 @@ fn a_draft_follows_a_pupil_to_another_device() {
     }
 
     join(&visit, browser, &code, "/ui/functions/ada/hello/code");
-    shows(browser, "last week");
+    wait_for_code(browser, "last week");
     browser.wait_for_text("#resumed", "unsaved draft");
 
     // Another device has a draft of an earlier version.
@@ -79,9 +79,9 @@ fn a_draft_follows_a_pupil_to_another_device() {
     browser.wait_for_text("#state", "Saved.");
     wait_for_drafts(1);
     browser.reload();
-    shows(browser, "last week");
+    wait_for_code(browser, "last week");
     browser.click("#offers p button");
-    shows(browser, "tablet");
+    wait_for_code(browser, "tablet");
     browser.click("#save");
     browser.click("#clash .line > :first-child");
     wait_for_drafts(0);
@@ -100,11 +100,11 @@ fn a_teacher_writes_a_task_and_a_pupil_solves_it() {
     teacher.wait_for_text("#task-title", "Double a number");
     teacher.click("#check-answer");
     teacher.wait_for_text("#check-summary", "3 of 3 checks");
-    assert_eq!(teacher.barriers(), [""; 0]);
+    assert_eq!(teacher.accessibility_violations(), [""; 0]);
 
     pupil.screen(Screen::phone(false));
     join(&visit, pupil, &code, "/ui/new");
-    shows(pupil, STARTER);
+    wait_for_code(pupil, STARTER);
     let task = json!({"function": "double.openfaas-fn"});
     let copied = visit
         .demo
@@ -120,7 +120,7 @@ fn a_teacher_writes_a_task_and_a_pupil_solves_it() {
     let marked =
         pupil.value("[...document.querySelectorAll('#check-list [open] mark')].map((it) => it.textContent)");
     assert_eq!(marked, json!(["8", "4"]));
-    assert_eq!(pupil.barriers(), [""; 0]);
+    assert_eq!(pupil.accessibility_violations(), [""; 0]);
 
     paste(pupil, "number = int(input())\nprint(numbr * 2)");
     pupil.click("#check");
@@ -141,5 +141,5 @@ fn a_teacher_writes_a_task_and_a_pupil_solves_it() {
     let late = Client::new(&visit.origin).post_json("/api/v1/join", &json!({"code": code, "name": "Ben"}));
     assert_eq!(late.json()["function"], "double");
     pupil.assert_no_errors("the pupil", &[]);
-    visit.no_complaints("the teacher", &[]);
+    visit.assert_no_errors("the teacher", &[]);
 }

@@ -12,7 +12,7 @@ use super::{
 };
 
 /// Console errors that these tests cause on purpose.
-const EXPECTED: [&str; 2] = ["409 (Conflict)", "500 (Internal Server Error)"];
+const EXPECTED_ERRORS: [&str; 2] = ["409 (Conflict)", "500 (Internal Server Error)"];
 
 // Keys, as WebDriver names them.
 const RELEASE: char = '\u{e000}';
@@ -28,22 +28,22 @@ pub(crate) fn write(browser: &Browser, code: &str) {
 }
 
 /// Waits until the editor contains `text`.
-pub(crate) fn shows(browser: &Browser, words: &str) {
+pub(crate) fn wait_for_code(browser: &Browser, text: &str) {
     let code = "document.querySelector('.cm-content')?.textContent";
-    browser.wait(words, &format!("{code}.includes({})", json!(words)));
+    browser.wait(text, &format!("{code}.includes({})", json!(text)));
 }
 
 /// Presses *Run*, and waits for a response that contains `text`.
-pub(crate) fn run(visit: &Visit, words: &str) {
+pub(crate) fn run(visit: &Visit, text: &str) {
     visit.invoke();
-    let answer = "document.querySelector('#answer pre')?.textContent";
+    let response = "document.querySelector('#answer pre')?.textContent";
     visit
         .browser
-        .wait(words, &format!("{answer}.includes({})", json!(words)));
+        .wait(text, &format!("{response}.includes({})", json!(text)));
 }
 
 /// Saves this as the code of the function `hello` from another client.
-fn others_save(visit: &Visit, code: &str) {
+fn save_from_other_client(visit: &Visit, code: &str) {
     let path = "/api/v1/functions/openfaas-fn/hello/source";
     let body = json!({"files": {"handler.py": code}});
     let saved = visit.demo.client().send("PUT", path, body.to_string());
@@ -75,11 +75,12 @@ fn lesson(visit: &Visit, lesson: &Lesson, screen: Screen, name: &str) {
     let browser = &visit.browser;
     browser.screen(screen);
     visit.open("/ui/new");
-    shows(browser, STARTER);
-    let run_is = "document.querySelector('#send')";
-    let is_seen =
-        format!("{run_is}?.checkVisibility() && {run_is}.getBoundingClientRect().bottom < innerHeight");
-    browser.wait("Run, without scrolling", &is_seen);
+    wait_for_code(browser, STARTER);
+    let run_button = "document.querySelector('#send')";
+    let is_visible = format!(
+        "{run_button}?.checkVisibility() && {run_button}.getBoundingClientRect().bottom < innerHeight"
+    );
+    browser.wait("Run, without scrolling", &is_visible);
     browser.choose("#language", lesson.language);
     greet(browser);
 
@@ -87,8 +88,8 @@ fn lesson(visit: &Visit, lesson: &Lesson, screen: Screen, name: &str) {
     run(visit, "nmae");
     let marked = browser.text(".cm-line.wrong");
     assert!(marked.contains("return nmae"), "{marked}");
-    let why = browser.text(".cm-editor .why-wrong");
-    assert!(why.contains("nmae"), "{why}");
+    let explanation = browser.text(".cm-editor .why-wrong");
+    assert!(explanation.contains("nmae"), "{explanation}");
     let heading = browser.text("#answer .status");
     assert!(heading.ends_with("line 3"), "{heading}");
 
@@ -110,18 +111,18 @@ fn lesson(visit: &Visit, lesson: &Lesson, screen: Screen, name: &str) {
         "{link}"
     );
     browser.reload();
-    shows(browser, "return name");
-    visit.no_complaints(lesson.language, &EXPECTED);
+    wait_for_code(browser, "return name");
+    visit.assert_no_errors(lesson.language, &EXPECTED_ERRORS);
 }
 
 /// Uses only the keyboard to undo, run and leave the editor, where Tab alone indents.
-fn the_keyboard_is_enough(browser: &Browser) {
+fn editor_works_with_only_the_keyboard(browser: &Browser) {
     browser.wait("Run", "document.querySelector('#send')?.checkVisibility()");
     browser.type_into(".cm-content", "?");
-    shows(browser, "?");
+    wait_for_code(browser, "?");
     browser.type_into(".cm-content", &format!("{CONTROL}z{RELEASE}{CONTROL}\n{RELEASE}"));
     browser.wait(
-        "the answer",
+        "the response",
         "document.querySelector('#answer pre')?.textContent === 'Ada'",
     );
     browser.type_into(".cm-content", &format!("{ESCAPE}{TAB}"));
@@ -139,7 +140,7 @@ fn a_viewer_reads_and_runs(visit: &Visit) {
     }, { once: true });";
     let viewer = browser.cdp("Page.addScriptToEvaluateOnNewDocument", json!({"source": script}));
     visit.open("/ui/functions/openfaas-fn/hello/code");
-    shows(browser, "return name");
+    wait_for_code(browser, "return name");
     browser.type_into(".cm-content", "more");
     run(visit, "Ada");
     let text = browser.text(".cm-content");
@@ -153,8 +154,8 @@ fn the_second_editor_resolves_the_conflict(visit: &Visit) {
     let browser = &visit.browser;
     visit.open("/ui/functions/openfaas-fn/hello");
     browser.click("#source a");
-    shows(browser, "return name");
-    for (button, answer) in [
+    wait_for_code(browser, "return name");
+    for (button, expected) in [
         ("Save my version", "mine"),
         ("Use the version by admin", "theirs"),
     ] {
@@ -162,33 +163,36 @@ fn the_second_editor_resolves_the_conflict(visit: &Visit) {
             browser,
             &format!("def handle(event, context):\nreturn 'mine'  # {button}"),
         );
-        let theirs = format!("    return 'theirs'  # {button}");
-        others_save(visit, &format!("def handle(event, context):\n{theirs}\n"));
+        let other_line = format!("    return 'theirs'  # {button}");
+        save_from_other_client(visit, &format!("def handle(event, context):\n{other_line}\n"));
         visit.invoke();
         browser.wait("the choice", "!document.querySelector('#clash').hidden");
-        let told = browser.value("document.querySelector('#clash').textContent");
-        let told = told.as_str().unwrap();
-        assert!(told.contains("admin saved a new version"), "{told}");
-        assert!(told.contains(&format!("+{theirs}")), "{told}");
+        let notice = browser.value("document.querySelector('#clash').textContent");
+        let notice = notice.as_str().unwrap();
+        assert!(notice.contains("admin saved a new version"), "{notice}");
+        assert!(notice.contains(&format!("+{other_line}")), "{notice}");
         let added = browser.value("document.querySelector('#clash .added').textContent");
         assert!(!added.as_str().unwrap().starts_with("+++"), "{added}");
-        shows(browser, "'mine'");
-        let place = if answer == "mine" {
+        wait_for_code(browser, "'mine'");
+        let position = if expected == "mine" {
             "first-child"
         } else {
             "last-child"
         };
-        assert_eq!(browser.text(&format!("#clash .line > :{place}")), button);
-        browser.click(&format!("#clash .line > :{place}"));
-        shows(browser, answer);
-        run(visit, answer);
+        assert_eq!(browser.text(&format!("#clash .line > :{position}")), button);
+        browser.click(&format!("#clash .line > :{position}"));
+        wait_for_code(browser, expected);
+        run(visit, expected);
     }
     // The rejected edit is offered as a draft, and the overwritten code is in the version history.
     browser.click("#offers button:last-child");
-    browser.wait("it to be gone", "!document.querySelector('#offers button')");
+    browser.wait(
+        "the draft to be discarded",
+        "!document.querySelector('#offers button')",
+    );
     browser.click("#saved > summary");
     browser.click("#versions > li:nth-child(2) button");
-    shows(browser, "'mine'");
+    wait_for_code(browser, "'mine'");
     run(visit, "mine");
 }
 
@@ -207,12 +211,12 @@ fn unsaved_text_is_kept(visit: &Visit) {
         "saving to fail",
         "!document.querySelector('#send').hasAttribute('aria-busy')",
     );
-    shows(browser, "'unsaved'");
+    wait_for_code(browser, "'unsaved'");
     offline(false);
     browser.reload();
-    shows(browser, "'mine'");
+    wait_for_code(browser, "'mine'");
     browser.click("#offers button:first-child");
-    shows(browser, "'unsaved'");
+    wait_for_code(browser, "'unsaved'");
 
     let cookie = browser.cdp("Network.getCookies", json!({"urls": [visit.origin]}));
     let value = cookie["cookies"][0]["value"].as_str().unwrap();
@@ -224,35 +228,35 @@ fn unsaved_text_is_kept(visit: &Visit) {
         "the end of the session",
         "document.querySelector('#banner').textContent.includes('session has ended')",
     );
-    shows(browser, "'unsaved'");
+    wait_for_code(browser, "'unsaved'");
     browser.reload();
     visit.sign_in();
     browser.click("#offers button:first-child");
-    shows(browser, "'unsaved'");
+    wait_for_code(browser, "'unsaved'");
     run(visit, "unsaved");
 }
 
 /// Signing out warns about unsaved text. The text is then discarded, regardless of who signs in next.
-fn signing_out_leaves_no_text(visit: &Visit) {
+fn signing_out_discards_unsaved_text(visit: &Visit) {
     let browser = &visit.browser;
     write(browser, "def handle(event, context):\nreturn 'private'");
-    let is_kept = "Object.keys(localStorage).some((key) => key.startsWith('bramble-text'))";
-    browser.wait("the text to be kept", is_kept);
+    let is_stored = "Object.keys(localStorage).some((key) => key.startsWith('bramble-text'))";
+    browser.wait("the text to be stored", is_stored);
     browser.click("header form button");
     browser.wait(
         "the warning",
         "document.querySelector('#notices').textContent.includes('will be lost if you sign out')",
     );
-    shows(browser, "'private'");
+    wait_for_code(browser, "'private'");
     browser.click("header form button");
     browser.wait(
         "the sign-in page",
         "!!document.querySelector('input[name=password]')",
     );
-    assert_eq!(browser.value(is_kept), false);
+    assert_eq!(browser.value(is_stored), false);
     visit.sign_in();
     visit.open("/ui/functions/openfaas-fn/hello/code");
-    shows(browser, "'unsaved'");
+    wait_for_code(browser, "'unsaved'");
     assert_eq!(browser.value("document.querySelector('#offers').textContent"), "");
 }
 
@@ -262,12 +266,12 @@ fn functions_are_written_run_debugged_and_edited_by_several_users() {
     let [python, javascript] = &LESSONS;
     lesson(&visit, python, Screen::phone(false), "hello");
     lesson(&visit, javascript, Screen::projector(true), "hello-2");
-    the_keyboard_is_enough(&visit.browser);
+    editor_works_with_only_the_keyboard(&visit.browser);
     a_viewer_reads_and_runs(&visit);
     the_second_editor_resolves_the_conflict(&visit);
-    visit.no_complaints("two people", &EXPECTED);
+    visit.assert_no_errors("two people", &EXPECTED_ERRORS);
     unsaved_text_is_kept(&visit);
-    signing_out_leaves_no_text(&visit);
+    signing_out_discards_unsaved_text(&visit);
 }
 
 #[test]
@@ -293,13 +297,13 @@ fn every_example_responds() {
         variables["exec_timeout"] = json!("10m");
         let deployment =
             json!({"service": name_of(example), "envVars": variables, "source": example["source"]});
-        let answer = client.post_json("/system/functions", &deployment);
-        assert_eq!(answer.status, 202, "{}", answer.text());
+        let response = client.post_json("/system/functions", &deployment);
+        assert_eq!(response.status, 202, "{}", response.text());
     }
     for example in examples {
         let name = name_of(example);
-        let answer = client.post(&format!("/function/{name}"), "Ada");
-        assert_eq!(answer.status, 200, "{name}: {}", answer.text());
+        let response = client.post(&format!("/function/{name}"), "Ada");
+        assert_eq!(response.status, 200, "{name}: {}", response.text());
         let expected = match example["name"].as_str() {
             Some("hello") => "Hello, Ada!",
             Some("weather") => "It is 17.5 °C.",
@@ -315,10 +319,10 @@ fn every_example_responds() {
             _ => "",
         };
         if let Some("drawing" | "picture" | "chart" | "mandelbrot") = example["name"].as_str() {
-            assert!(answer.header("content-type").starts_with("image/"), "{name}");
+            assert!(response.header("content-type").starts_with("image/"), "{name}");
             continue;
         }
-        let text = answer.text();
+        let text = response.text();
         assert!(!text.is_empty() && text.contains(expected), "{name}: {text}");
     }
     assert!(examples.len() > 10);

@@ -5,7 +5,7 @@ use tests::browser::{Browser, Screen};
 
 use super::{
     beginner::paste,
-    code::{run, shows},
+    code::{run, wait_for_code},
     visit::Visit,
 };
 
@@ -21,18 +21,18 @@ pub(crate) fn start(browser: &Browser, code: &str) {
     browser.click("#send");
 }
 
-pub(crate) fn prints(browser: &Browser, text: &str) {
+pub(crate) fn wait_for_output(browser: &Browser, text: &str) {
     browser.wait_for_text("#console", text);
 }
 
 /// Waits for a question from a running program, and answers it.
-pub(crate) fn answer(browser: &Browser, question: &str, reply: &str) {
+pub(crate) fn reply_to_prompt(browser: &Browser, question: &str, reply: &str) {
     browser.wait_for_text("#console:has(input)", question);
     browser.type_into("#console-input", &format!("{reply}\n"));
 }
 
 /// Waits until the run has ended with this status.
-pub(crate) fn ends(browser: &Browser, status: &str) {
+pub(crate) fn wait_for_exit(browser: &Browser, status: &str) {
     browser.wait("the run's end", "!document.querySelector('#send[aria-busy]')");
     let shown = browser.text("#answer .status");
     assert_eq!(shown, status, "{}", browser.text("#answer"));
@@ -41,8 +41,8 @@ pub(crate) fn ends(browser: &Browser, status: &str) {
 /// Runs the starter program to its end.
 pub(crate) fn greet(browser: &Browser) {
     browser.click("#send");
-    answer(browser, STARTER, "Zoë");
-    prints(browser, "Hello, Zoë!");
+    reply_to_prompt(browser, STARTER, "Zoë");
+    wait_for_output(browser, "Hello, Zoë!");
     browser.wait("the run's end", "!document.querySelector('#send[aria-busy]')");
 }
 
@@ -50,7 +50,7 @@ fn open_starter(language: &str) -> Visit {
     let visit = Visit::signed_in();
     visit.browser.screen(Screen::TABLET);
     visit.open("/ui/new");
-    shows(&visit.browser, STARTER);
+    wait_for_code(&visit.browser, STARTER);
     visit.browser.choose("#language", language);
     visit
 }
@@ -87,7 +87,7 @@ fn escape_sequences_work_however_they_are_split(browser: &Browser) {
     );
 }
 
-fn handlers_are_told_from_scripts(browser: &Browser) {
+fn handlers_are_distinguished_from_scripts(browser: &Browser) {
     let cases = [
         ("handler.py", "async def handle(event): pass", true),
         ("handler.py", "from app import main as handle", true),
@@ -110,7 +110,7 @@ fn handlers_are_told_from_scripts(browser: &Browser) {
 
 fn output_is_coloured_text_of_limited_length(browser: &Browser) {
     start(browser, r"print('x' * 150_000, '\n\033[31m<b>red</b>\033[0m')");
-    ends(browser, "Done");
+    wait_for_exit(browser, "Done");
     assert_eq!(browser.text("#console [style]"), "<b>red</b>");
     assert_eq!(browser.value(&format!("{OUTPUT}.length < 101_000")), true);
     assert!(browser.is_in_view("#console [style]"));
@@ -129,10 +129,10 @@ const UNRELIABLE: &str = "const real = fetch;
 fn a_lost_connection_neither_drops_nor_repeats_anything(browser: &Browser) {
     browser.run(UNRELIABLE, Vec::new());
     start(browser, "print(input('First: ') + input('Second: '))");
-    prints(browser, "First: ");
+    wait_for_output(browser, "First: ");
     browser.run("stream.abort();", Vec::new());
-    answer(browser, "First: ", "a");
-    prints(browser, "Second: ");
+    reply_to_prompt(browser, "First: ", "a");
+    wait_for_output(browser, "Second: ");
     // An on-screen keyboard shrinks the window, and inserts text without any key events.
     browser.screen(Screen {
         height: 600,
@@ -143,7 +143,7 @@ fn a_lost_connection_neither_drops_nor_repeats_anything(browser: &Browser) {
     browser.cdp("Input.insertText", json!({"text": "李"}));
     assert!(browser.is_in_view("#console-input") && browser.is_in_view("#stop"));
     browser.press("\n");
-    ends(browser, "Done");
+    wait_for_exit(browser, "Done");
     assert_eq!(browser.value(OUTPUT), "First: a\nSecond: 李\na李\n");
     browser.screen(Screen::TABLET);
 }
@@ -156,17 +156,17 @@ input(f\"Run {len(open('runs.txt').read())}: \")
 fn restarting_and_leaving_end_the_run_and_keep_its_files(visit: &Visit) {
     let browser = &visit.browser;
     start(browser, COUNTER);
-    prints(browser, "Run 1: ");
+    wait_for_output(browser, "Run 1: ");
     browser.click("#send");
-    prints(browser, "Run 2: ");
+    wait_for_output(browser, "Run 2: ");
     paste(browser, &format!("{COUNTER}# unsaved"));
     browser.click("#stop");
-    ends(browser, "Stopped");
+    wait_for_exit(browser, "Stopped");
     browser.wait_for_text(".editor", "runs.txt");
-    shows(browser, "# unsaved");
+    wait_for_code(browser, "# unsaved");
 
     browser.click("#send");
-    prints(browser, "Run 3: ");
+    wait_for_output(browser, "Run 3: ");
     let version = || {
         let source = visit
             .demo
@@ -189,11 +189,11 @@ fn scripts_run_interactively_in_the_console() {
     greet(browser);
     assert_eq!(visit.function("hello")["envVars"]["map_mode"], "exact");
     escape_sequences_work_however_they_are_split(browser);
-    handlers_are_told_from_scripts(browser);
+    handlers_are_distinguished_from_scripts(browser);
     output_is_coloured_text_of_limited_length(browser);
     a_lost_connection_neither_drops_nor_repeats_anything(browser);
     restarting_and_leaving_end_the_run_and_keep_its_files(&visit);
-    visit.no_complaints("the console", &[]);
+    visit.assert_no_errors("the console", &[]);
 }
 
 const TURTLE: &str = "import turtle
@@ -231,30 +231,30 @@ fn drawings_and_simulated_pins_react_while_a_script_runs() {
     start(browser, TURTLE);
     browser.wait("the drawing", PICTURE);
     browser.click(".key-pad :nth-child(2)");
-    prints(browser, "went up");
+    wait_for_output(browser, "went up");
     browser.click("#answer img");
-    prints(browser, "clicked");
+    wait_for_output(browser, "clicked");
     browser.press("a");
-    prints(browser, "typed a");
-    assert_eq!(browser.barriers(), [""; 0]);
+    wait_for_output(browser, "typed a");
+    assert_eq!(browser.accessibility_violations(), [""; 0]);
 
     start(browser, PINS);
-    prints(browser, "Ready");
+    wait_for_output(browser, "Ready");
     browser.wait_for_text("[data-pin='17']", "LED 17 off");
     assert_eq!(browser.text(".pins legend"), "Simulated pins");
     browser.click("[data-pin='2'] button");
     browser.wait_for_text("[data-pin='17']", "LED 17 on");
-    assert_eq!(browser.barriers(), [""; 0]);
+    assert_eq!(browser.accessibility_violations(), [""; 0]);
 
     start(browser, INVALID_EVENTS);
     browser.wait_for_text(".pins", "<b> 4 on");
-    answer(browser, "Sent: ", "");
-    ends(browser, "Done");
+    reply_to_prompt(browser, "Sent: ", "");
+    wait_for_exit(browser, "Done");
     assert_eq!(
         browser.value("document.querySelector('#answer img')"),
         Value::Null
     );
-    visit.no_complaints("drawings and pins", &[]);
+    visit.assert_no_errors("drawings and pins", &[]);
 }
 
 #[test]
@@ -266,16 +266,16 @@ fn a_shell_script_prints_pages_is_called_over_http_and_has_a_time_limit() {
         browser,
         r#"printf 'Title? '; read -r title; echo "<h1>$title</h1>""#,
     );
-    answer(browser, "Title? ", "Cats");
+    reply_to_prompt(browser, "Title? ", "Cats");
     browser.wait("the page", "!!document.querySelector('#answer iframe[sandbox]')");
     start(browser, include_str!("../../../../web/examples/shell/picture.sh"));
     assert_eq!(browser.wait("the picture", PICTURE), 300);
 
     start(browser, "echo Words:; sort");
-    answer(browser, "Words:", "pear\napple");
+    reply_to_prompt(browser, "Words:", "pear\napple");
     browser.click("#end-input");
-    ends(browser, "Done");
-    prints(browser, "apple\npear\n");
+    wait_for_exit(browser, "Done");
+    wait_for_output(browser, "apple\npear\n");
     browser.click("#over-http");
     browser.fill("#body", "sent");
     run(&visit, "sent");
@@ -288,5 +288,5 @@ fn a_shell_script_prints_pages_is_called_over_http_and_has_a_time_limit() {
     visit.open("/ui/functions/openfaas-fn/hello/code");
     visit.invoke();
     browser.wait_for_text("#answer .failure", "limit");
-    visit.no_complaints("a shell script", &[]);
+    visit.assert_no_errors("a shell script", &[]);
 }

@@ -26,9 +26,9 @@ fn a_function_is_configured_without_annotations() {
     simultaneous_patches_are_all_kept(&visit);
     events_are_chosen_from_a_list(&visit);
     patch(&visit, &json!({"annotations": {"bramble.healthcheck": "true"}}));
-    says(&visit.browser, "#health-check-advice", "has no HEALTHCHECK");
+    wait_for_text(&visit.browser, "#health-check-advice", "has no HEALTHCHECK");
     the_page_is_translated_and_read_only_for_viewers(&visit);
-    visit.no_complaints("configuring", &["400 (Bad Request)"]);
+    visit.assert_no_errors("configuring", &["400 (Bad Request)"]);
 }
 
 /// Returns the selector of the input for a label, an annotation or a variable.
@@ -36,9 +36,9 @@ fn control(key: &str) -> String {
     format!("[data-setting='{key}']")
 }
 
-fn says(browser: &Browser, selector: &str, words: &str) {
+fn wait_for_text(browser: &Browser, selector: &str, expected: &str) {
     let text = format!("document.querySelector({})?.textContent", json!(selector));
-    browser.wait(words, &format!("{text}?.includes({})", json!(words)));
+    browser.wait(expected, &format!("{text}?.includes({})", json!(expected)));
 }
 
 fn press_save(browser: &Browser, form: &str) {
@@ -79,19 +79,19 @@ fn a_schedule_is_previewed_and_saved(visit: &Visit) {
     let response = visit.demo.client().send("PUT", "/api/v1/time-zone", zone);
     assert!(response.status.is_success(), "{}", response.text());
     visit.open(&format!("{PAGE}#triggers"));
-    says(browser, "#schedule-words", "Runs Monday to Friday at 08:00.");
-    says(browser, "#schedule-now", "Asia/Tokyo");
+    wait_for_text(browser, "#schedule-words", "Runs Monday to Friday at 08:00.");
+    wait_for_text(browser, "#schedule-now", "Asia/Tokyo");
     assert!(browser.text("#no-broker").contains("No MQTT broker"));
-    assert_eq!(browser.typed(&control("topic")), "door");
+    assert_eq!(browser.field_value(&control("topic")), "door");
 
     browser.click(".weekdays [value='3']");
-    says(browser, "#schedule-words", "every Monday, Tuesday, Thursday");
+    wait_for_text(browser, "#schedule-words", "every Monday, Tuesday, Thursday");
     let runs = browser
         .value("[...document.querySelectorAll('#next-runs time')].map((run) => run.dateTime.slice(10))");
     assert_eq!(runs, json!(vec!["T08:00:00+09:00"; 3]));
-    says(browser, "#next-runs", "at 08:00");
+    wait_for_text(browser, "#next-runs", "at 08:00");
     assert_eq!(visit.function("bell")["annotations"]["schedule"], "0 8 * * 1-5");
-    assert_eq!(browser.barriers(), [""; 0]);
+    assert_eq!(browser.accessibility_violations(), [""; 0]);
     assert_eq!(
         save(visit, "schedule")["annotations"],
         json!({"topic": "cron-function, door", "schedule": "0 8 * * MON,TUE,THU,FRI"})
@@ -99,9 +99,9 @@ fn a_schedule_is_previewed_and_saved(visit: &Visit) {
 
     browser.choose(&control("schedule"), "Custom (cron)");
     browser.fill("[data-part=cron] input", "0 0 31 2 *");
-    says(browser, "#schedule-words", "never runs");
+    wait_for_text(browser, "#schedule-words", "never runs");
     press_save(browser, "schedule");
-    says(browser, "#schedule-form .group > .problem", "never runs");
+    wait_for_text(browser, "#schedule-form .group > .problem", "never runs");
 
     // The cron topic is invalid without a schedule, so it is removed too.
     browser.choose(&control("schedule"), "Never");
@@ -111,7 +111,7 @@ fn a_schedule_is_previewed_and_saved(visit: &Visit) {
         save(visit, "topics")["annotations"]["topic"],
         "garden/+/moisture,garage/#"
     );
-    says(browser, "#port-state", "closed");
+    wait_for_text(browser, "#port-state", "closed");
     browser.click(&control("bramble.public"));
     assert_eq!(save(visit, "public")["labels"]["bramble.public"], "true");
 }
@@ -122,7 +122,7 @@ fn a_schedule_runs_without_a_topic(visit: &Visit) {
     browser.choose(&control("schedule"), "Every few minutes or hours");
     browser.fill("[data-part=every] input", "2");
     browser.choose("[data-part=every] select", "seconds");
-    says(browser, "#schedule-words", "Runs every 2 seconds.");
+    wait_for_text(browser, "#schedule-words", "Runs every 2 seconds.");
     assert_eq!(
         save(visit, "schedule")["annotations"],
         json!({"schedule": "@every 2s"})
@@ -130,9 +130,9 @@ fn a_schedule_runs_without_a_topic(visit: &Visit) {
     visit.demo.wait("a scheduled run", || {
         visit.function("bell")["invocations_by_code"]["200"].as_u64()
     });
-    says(browser, "#trigger-status", "Last run");
+    wait_for_text(browser, "#trigger-status", "Last run");
     patch(visit, &json!({"annotations": {"schedule": "30 7 * * *"}}));
-    says(browser, "#schedule-words", "Runs every day at 07:30.");
+    wait_for_text(browser, "#schedule-words", "Runs every day at 07:30.");
 }
 
 fn saving_one_control_keeps_everything_else(visit: &Visit) {
@@ -142,7 +142,7 @@ fn saving_one_control_keeps_everything_else(visit: &Visit) {
     browser.choose(&control("bramble.egress"), "The Internet");
     browser.fill("#network-form input", "printer");
     press_save(browser, "network");
-    says(
+    wait_for_text(
         browser,
         "#network-form .group > .problem",
         "Invalid destination printer",
@@ -158,7 +158,7 @@ fn saving_one_control_keeps_everything_else(visit: &Visit) {
     let max = control("com.openfaas.scale.max");
     browser.fill(&max, "many");
     press_save(browser, "scaling");
-    says(
+    wait_for_text(
         browser,
         &format!("{max} + .problem"),
         "“Maximum replicas” is many",
@@ -179,9 +179,9 @@ fn saving_one_control_keeps_everything_else(visit: &Visit) {
     browser.fill(&control("exec_timeout"), "90");
     browser.fill(&control("com.openfaas.retry.attempts"), "3");
     save(visit, "calls");
-    says(browser, "#device-gpio", "Not found on any Pi");
+    wait_for_text(browser, "#device-gpio", "Not found on any Pi");
     browser.click("#devices-form [value=gpio]");
-    says(browser, "#devices-form .control-note", "will wait");
+    wait_for_text(browser, "#devices-form .control-note", "will wait");
     let saved = save(visit, "devices");
     assert_eq!(
         saved["labels"],
@@ -203,7 +203,7 @@ fn saving_one_control_keeps_everything_else(visit: &Visit) {
     );
     let source = visit.demo.client().get(&format!("{API}/source")).json();
     assert_eq!(source["files"], json!({"handler.sh": "echo ring"}));
-    assert_eq!(browser.barriers(), [""; 0]);
+    assert_eq!(browser.accessibility_violations(), [""; 0]);
 }
 
 fn simultaneous_patches_are_all_kept(visit: &Visit) {
@@ -228,11 +228,11 @@ fn the_page_is_translated_and_read_only_for_viewers(visit: &Visit) {
     let sign_in = "const body = new URLSearchParams({ user: 'vera', password: 'a long password' });
         return fetch('/ui/sign-in', { method: 'POST', body }).then(() => true);";
     browser.run(sign_in, Vec::new());
-    browser.speak("de");
+    browser.set_language("de");
     browser.screen(Screen::phone(true));
     visit.open(&format!("{PAGE}#triggers"));
-    says(browser, "#schedule-words", "Läuft täglich um 07:30 Uhr.");
-    says(browser, "#triggers > .control-note", "nicht ändern");
+    wait_for_text(browser, "#schedule-words", "Läuft täglich um 07:30 Uhr.");
+    wait_for_text(browser, "#triggers > .control-note", "nicht ändern");
     let editable = "document.querySelectorAll('[data-setting]:enabled, #spec input:enabled').length";
     assert_eq!(browser.value(editable), 0);
     assert_eq!(

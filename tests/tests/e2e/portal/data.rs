@@ -34,9 +34,9 @@ fn data_can_be_edited_and_store_functions_offer_their_options() {
     a_concurrent_change_is_not_overwritten(&visit);
     any_key_can_be_added_and_deleted(&visit);
     a_large_store_is_searched_exported_and_cleared(&visit);
-    a_database_file_points_to_the_store(&visit);
+    a_sqlite_error_suggests_the_kv_store(&visit);
     a_store_function_has_options_and_an_address(&visit);
-    visit.no_complaints("at the end", &["status of 412", "Cross-Origin-Opener-Policy"]);
+    visit.assert_no_errors("at the end", &["status of 412", "Cross-Origin-Opener-Policy"]);
 }
 
 fn wait_for_text(browser: &Browser, selector: &str, text: &str) {
@@ -95,25 +95,25 @@ fn a_concurrent_change_is_not_overwritten(visit: &Visit) {
     call(visit);
     browser.click("#data-save");
     wait_for_text(browser, "#data-current", "9007199254740995");
-    assert_eq!(browser.typed("#data-value"), "10");
-    assert_eq!(browser.barriers(), [""; 0]);
+    assert_eq!(browser.field_value("#data-value"), "10");
+    assert_eq!(browser.accessibility_violations(), [""; 0]);
     save(browser, "#data-overwrite");
     assert_eq!(call(visit), "[11, None]");
 }
 
 fn any_key_can_be_added_and_deleted(visit: &Visit) {
     let browser = &visit.browser;
-    let odd = "a/../100% ä?#+";
-    for (key, value) in [("..", "say \"<b>hi</b>\""), (odd, "[1, 2]")] {
+    let unusual_key = "a/../100% ä?#+";
+    for (key, value) in [("..", "say \"<b>hi</b>\""), (unusual_key, "[1, 2]")] {
         browser.click("#data-add");
         browser.fill("#data-key", key);
         browser.fill("#data-value", value);
         save(browser, "#data-save");
     }
     assert_eq!(call(visit), "[12, 'say \"<b>hi</b>\"']");
-    wait_for_text(browser, &format!("[data-key='{odd}'] .value"), "[1, 2]");
+    wait_for_text(browser, &format!("[data-key='{unusual_key}'] .value"), "[1, 2]");
     edit(browser, "..");
-    assert_eq!(browser.typed("#data-value"), "say \"<b>hi</b>\"");
+    assert_eq!(browser.field_value("#data-value"), "say \"<b>hi</b>\"");
     browser.click("#data-cancel");
 
     browser.click("#data-add");
@@ -122,11 +122,11 @@ fn any_key_can_be_added_and_deleted(visit: &Visit) {
     wait_for_text(browser, "#data-conflict", "already exists");
     browser.click("#data-cancel");
 
-    for (key, left) in [("..", 2), (odd, 1)] {
+    for (key, remaining) in [("..", 2), (unusual_key, 1)] {
         let delete = format!("[data-key='{key}'] .delete");
         browser.click(&delete);
         browser.click(&delete);
-        wait_for_rows(browser, left);
+        wait_for_rows(browser, remaining);
     }
 }
 
@@ -145,7 +145,7 @@ fn a_large_store_is_searched_exported_and_cleared(visit: &Visit) {
     wait_for_text(browser, "#data-range", "1–50 of 52");
     wait_for_text(browser, "#data-full", "almost full");
     wait_for_text(browser, "[data-key=binary]", "Binary data");
-    assert_eq!(browser.barriers(), [""; 0]);
+    assert_eq!(browser.accessibility_violations(), [""; 0]);
     edit(browser, "binary");
     wait_for_text(browser, "#data-download", "3 B");
     save(browser, "#data-save");
@@ -171,7 +171,7 @@ fn a_large_store_is_searched_exported_and_cleared(visit: &Visit) {
     assert_eq!(call(visit), "[1, None]");
 }
 
-fn a_database_file_points_to_the_store(visit: &Visit) {
+fn a_sqlite_error_suggests_the_kv_store(visit: &Visit) {
     let error = visit.demo.client().post("/function/counter", "sqlite").text();
     assert!(error.contains("from bramble import kv"), "{error}");
 }
@@ -200,7 +200,7 @@ fn a_store_function_has_options_and_an_address(visit: &Visit) {
     );
 
     visit.deploy("cows", "cows");
-    browser.speak("de");
+    browser.set_language("de");
     visit.open("/ui/functions/openfaas-fn/cows");
     wait_for_text(browser, "#options", "Tier");
     browser.choose("#option-animal", "Katze");
@@ -209,6 +209,6 @@ fn a_store_function_has_options_and_an_address(visit: &Visit) {
         "the draft's option",
         "document.querySelector('#option-animal')?.value === 'cat'",
     );
-    assert_eq!(browser.typed("#path"), "?animal=cat");
-    assert_eq!(browser.barriers(), [""; 0]);
+    assert_eq!(browser.field_value("#path"), "?animal=cat");
+    assert_eq!(browser.accessibility_violations(), [""; 0]);
 }

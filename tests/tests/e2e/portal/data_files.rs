@@ -4,7 +4,7 @@ use serde_json::json;
 use tests::browser::Browser;
 
 use super::{
-    code::{shows, write},
+    code::{wait_for_code, write},
     visit::Visit,
 };
 
@@ -25,7 +25,7 @@ fn edit(handler: &str) -> Visit {
     let source = json!({"runtime": "python", "files": {"handler.py": handler, "best.txt": "0"}});
     visit.demo.deploy(json!({"service": "quiz", "source": source}));
     visit.open("/ui/functions/openfaas-fn/quiz/code");
-    shows(&visit.browser, handler);
+    wait_for_code(&visit.browser, handler);
     visit
 }
 
@@ -46,19 +46,19 @@ fn dropped_files_are_listed_shown_and_deleted_without_losing_typed_code() {
         "Uint8Array.from(atob('R0lGODlhAQABAIAAAAAAAP///yH5BAEAAAAALAAAAAABAAEAAAIBRAA7'), (c) => c.charCodeAt())",
     );
     browser.wait_for_text("#data-files", "dot.gif");
-    assert_eq!(browser.barriers(), [""; 0]);
+    assert_eq!(browser.accessibility_violations(), [""; 0]);
 
     browser.click("#data-files button");
     browser.wait(
         "the text",
         "document.querySelector('#data-file textarea')?.value === '<b>Ada</b>,150'",
     );
-    assert_eq!(browser.barriers(), [""; 0]);
+    assert_eq!(browser.accessibility_violations(), [""; 0]);
     browser.click("#data-file .risky");
     browser.click("#data-file .risky");
     browser.wait("the dialog to close", "!document.querySelector('#data-file')");
     assert!(!browser.text("#data-files").contains("Größe"));
-    shows(browser, "unsaved");
+    wait_for_code(browser, "unsaved");
     browser.click("#data-files button");
     browser.wait(
         "the picture",
@@ -76,7 +76,7 @@ fn saving_in_the_editor_keeps_files_written_by_another_run() {
     assert_eq!(started.status, 201, "{}", started.text());
     visit
         .demo
-        .wait("the files to be kept", || source()["files"]["best.txt"] == "42");
+        .wait("the files to be stored", || source()["files"]["best.txt"] == "42");
 
     browser.click("#send");
     visit.demo.wait("the edit to be saved", || {

@@ -15,17 +15,18 @@ fn signed_in() -> Visit {
     visit
 }
 
-fn says(browser: &Browser, selector: &str, words: &str) {
-    let (selector, text) = (json!(selector), json!(words));
+fn wait_for_text(browser: &Browser, selector: &str, expected: &str) {
+    let (selector, text) = (json!(selector), json!(expected));
     browser.wait(
-        words,
+        expected,
         &format!("document.querySelector({selector})?.textContent.includes({text})"),
     );
 }
 
-fn assert_narrow_enough(browser: &Browser) {
-    let wider = browser.value("document.documentElement.scrollWidth - document.documentElement.clientWidth");
-    assert_eq!(wider, 0, "nothing sticks out");
+fn assert_no_overflow(browser: &Browser) {
+    let overflow =
+        browser.value("document.documentElement.scrollWidth - document.documentElement.clientWidth");
+    assert_eq!(overflow, 0, "the page fits the screen's width");
 }
 
 /// Enters a value in the secret dialog, and waits until it is saved.
@@ -41,34 +42,34 @@ fn the_deploy_form_previews_the_result_while_it_is_filled_in() {
     let (browser, client) = (&visit.browser, visit.demo.client());
     visit.deploy("figlet", "figlet");
     let names = visit.demo.node_names();
-    let question = json!({"functions": [{"service": "figlet"}], "replicas": u64::MAX});
-    let most = client.post_json("/api/v1/fit", &question).json()[0]["room"]["most"].clone();
-    assert!(most.as_u64().unwrap() > 2, "{most}");
+    let request = json!({"functions": [{"service": "figlet"}], "replicas": u64::MAX});
+    let max_replicas = client.post_json("/api/v1/fit", &request).json()[0]["room"]["most"].clone();
+    assert!(max_replicas.as_u64().unwrap() > 2, "{max_replicas}");
 
     for screen in Screen::SIZES {
         browser.screen(screen);
         visit.open("/ui/deploy");
         browser.fill("[name=service]", "Figlet!");
-        says(browser, ".name-news", "lowercase");
+        wait_for_text(browser, ".name-news", "lowercase");
         browser.fill("[name=service]", "figlet");
-        says(browser, ".name-news", "A function named figlet already exists");
+        wait_for_text(browser, ".name-news", "A function named figlet already exists");
         browser.click(".name-news button");
-        says(browser, ".name-news", "figlet-2 is available");
+        wait_for_text(browser, ".name-news", "figlet-2 is available");
         browser.fill("[name=image]", "bramble/env:latest");
-        says(browser, ".verdict", "It fits on all 2 Pis.");
+        wait_for_text(browser, ".verdict", "It fits on all 2 Pis.");
         browser.fill("[name='com.openfaas.scale.min']", "5000");
-        says(browser, ".verdict", "5,000 replicas do not fit; ");
-        assert_narrow_enough(browser);
+        wait_for_text(browser, ".verdict", "5,000 replicas do not fit; ");
+        assert_no_overflow(browser);
     }
     browser.fill("[name='com.openfaas.scale.min']", "1");
     browser.click("details.more > summary");
     browser.fill("[name='requests.memory']", "900Gi");
-    says(browser, ".verdict", "No Pi has 900 GiB free");
+    wait_for_text(browser, ".verdict", "No Pi has 900 GiB free");
     browser.fill("[name='requests.memory']", "32Mi");
     browser.click("[data-field=constraints] > button");
     browser.press(&format!("node={}", names[0]));
-    says(browser, ".verdict", "It fits on 1 of 2 Pis.");
-    says(
+    wait_for_text(browser, ".verdict", "It fits on 1 of 2 Pis.");
+    wait_for_text(
         browser,
         ".pis .no",
         &format!("{} it does not match the constraint", names[1]),
@@ -76,7 +77,7 @@ fn the_deploy_form_previews_the_result_while_it_is_filled_in() {
     assert_eq!(
         client.get("/system/function/figlet-2").status,
         404,
-        "asking changes nothing"
+        "the preview deploys nothing"
     );
 
     // Sign out and back in, as if from another tab.
@@ -85,26 +86,26 @@ fn the_deploy_form_previews_the_result_while_it_is_filled_in() {
         Vec::new(),
     );
     browser.click("#spec .primary");
-    says(browser, "#spec .summary", "session has ended");
+    wait_for_text(browser, "#spec .summary", "session has ended");
     let sign_in = "const body = new URLSearchParams({ user: 'admin', password: arguments[0] });
         return fetch('/ui/sign-in', { method: 'POST', body }).then(() => true);";
     browser.run(sign_in, vec![json!(visit.demo.password)]);
 
     browser.click("[data-field=secrets] > button");
     browser.press("key");
-    says(browser, ".verdict", "the secret key is missing");
+    wait_for_text(browser, ".verdict", "the secret key is missing");
     browser.click("[data-field=secrets] .offer button");
     save_secret(browser, "s3cret");
-    says(browser, ".verdict", "It fits on 1 of 2 Pis.");
+    wait_for_text(browser, ".verdict", "It fits on 1 of 2 Pis.");
     browser.click("#spec .primary");
-    browser.wait("its page", "location.pathname.endsWith('/figlet-2')");
-    let made = visit.demo.wait_for_ready("figlet-2", 1);
-    assert_eq!(made["secrets"], json!(["key"]));
-    assert_eq!(made["placements"][0]["node"], names[0]);
+    browser.wait("the function's page", "location.pathname.endsWith('/figlet-2')");
+    let deployed = visit.demo.wait_for_ready("figlet-2", 1);
+    assert_eq!(deployed["secrets"], json!(["key"]));
+    assert_eq!(deployed["placements"][0]["node"], names[0]);
 
-    browser.speak("de");
+    browser.set_language("de");
     visit.open("/ui/deploy?store=figlet");
-    says(browser, ".name-news", "Der Name figlet-3 ist frei.");
+    wait_for_text(browser, ".name-news", "Der Name figlet-3 ist frei.");
 
     // The settings form stays disabled until the function has loaded.
     browser.cdp("Network.enable", json!({}));
@@ -113,13 +114,13 @@ fn the_deploy_form_previews_the_result_while_it_is_filled_in() {
         json!({"urls": ["*/api/v1/functions/*"]}),
     );
     visit.open("/ui/functions/openfaas-fn/figlet#settings");
-    let is_off = "document.querySelector('#spec [name=image]')?.matches(':disabled') && document.querySelector('#spec .primary').matches(':disabled')";
-    browser.wait("settings that cannot be changed", is_off);
+    let is_disabled = "document.querySelector('#spec [name=image]')?.matches(':disabled') && document.querySelector('#spec .primary').matches(':disabled')";
+    browser.wait("settings that cannot be changed", is_disabled);
     browser.cdp("Network.setBlockedURLs", json!({"urls": []}));
     browser.reload();
-    says(browser, "#spec .verdict", "Sie passt auf alle 2 Pis.");
-    assert_eq!(browser.value(is_off), false);
-    visit.no_complaints("saying it before", &["401 (Unauthorized)", "ERR_BLOCKED"]);
+    wait_for_text(browser, "#spec .verdict", "Sie passt auf alle 2 Pis.");
+    assert_eq!(browser.value(is_disabled), false);
+    visit.assert_no_errors("the deployment preview", &["401 (Unauthorized)", "ERR_BLOCKED"]);
 }
 
 const STACK: &str = "provider:
@@ -147,22 +148,22 @@ fn dropped_stack_file_is_deployed_and_its_secret_is_managed() {
         visit.open("/ui/deploy");
         browser.wait("the page", "!!document.querySelector('#spec .primary')");
         browser.run(drop, vec![json!(notepad)]);
-        says(browser, "[name=deploy]", "Deploy 2 functions");
-        assert_narrow_enough(browser);
+        wait_for_text(browser, "[name=deploy]", "Deploy 2 functions");
+        assert_no_overflow(browser);
     }
-    for (name, words) in [
+    for (name, text) in [
         ("big", "No Pi has 900 GiB free"),
         ("built", "The folder ./built is not uploaded"),
         ("env", "replaces existing function"),
         ("filed", "The variables in more.yml will be missing"),
         ("locked", "The secret key does not exist yet"),
     ] {
-        says(browser, &format!("[data-name={name}]"), words);
+        wait_for_text(browser, &format!("[data-name={name}]"), text);
     }
-    says(browser, ".notes", "The variable PATH is not set");
+    wait_for_text(browser, ".notes", "The variable PATH is not set");
     browser.click("[name=deploy]");
-    says(browser, ".outcome", "1 of 2");
-    says(browser, "[data-name=locked]", "unable to find secret: key");
+    wait_for_text(browser, ".outcome", "1 of 2");
+    wait_for_text(browser, "[data-name=locked]", "unable to find secret: key");
     assert_eq!(
         visit.function("env")["envVars"],
         json!({"GREETING": "Grüße", "WHERE": "x"})
@@ -171,16 +172,16 @@ fn dropped_stack_file_is_deployed_and_its_secret_is_managed() {
     save_secret(browser, "first");
     browser.wait("the secret", "!document.querySelector('#stack .offer')");
     browser.click("[name=deploy]");
-    says(browser, ".outcome", "Deployed 1 function.");
+    wait_for_text(browser, ".outcome", "Deployed 1 function.");
     assert_eq!(
         client.get("/system/functions").json().as_array().map(Vec::len),
         Some(2)
     );
     // A skipped function does not use up capacity for the others.
-    let left_out = "provider: {name: openfaas}\nfunctions: {a: {image: bramble/env, labels: {com.openfaas.scale.min: '192'}}, \
+    let stack_with_skips = "provider: {name: openfaas}\nfunctions: {a: {image: bramble/env, labels: {com.openfaas.scale.min: '192'}}, \
         b: {image: bramble/env}, c: {image: bramble/figlte}}";
-    browser.fill("#stack-text", left_out);
-    says(
+    browser.fill("#stack-text", stack_with_skips);
+    wait_for_text(
         browser,
         "#stack [data-name=c]",
         "bramble/figlte is not a built-in image",
@@ -190,40 +191,40 @@ fn dropped_stack_file_is_deployed_and_its_secret_is_managed() {
     assert_eq!(ticks, json!([false, true, false]));
 
     browser.fill("#stack-text", "functions: [");
-    says(browser, "#stack .problem", "line 1: ");
+    wait_for_text(browser, "#stack .problem", "line 1: ");
 
-    let reads = |value: &str| {
-        let has_it = || (client.post("/function/locked", "").text() == value).then_some(());
-        visit.demo.wait(value, has_it);
+    let wait_for_secret = |value: &str| {
+        let has_value = || (client.post("/function/locked", "").text() == value).then_some(());
+        visit.demo.wait(value, has_value);
     };
-    reads("first");
+    wait_for_secret("first");
     visit.open("/ui/secrets");
-    says(browser, "[data-name=key]", "Used by locked");
+    wait_for_text(browser, "[data-name=key]", "Used by locked");
     browser.click("[data-name=key] button");
     let choose = "const chosen = new DataTransfer();
         chosen.items.add(new File(['zwei\\nZeilen ä'], 'key.txt'));
         document.querySelector('dialog [name=file]').files = chosen.files;";
     browser.run(choose, Vec::new());
     browser.click("dialog .primary");
-    reads("zwei\nZeilen ä");
-    for (at, screen) in Screen::SIZES.into_iter().enumerate() {
+    wait_for_secret("zwei\nZeilen ä");
+    for (index, screen) in Screen::SIZES.into_iter().enumerate() {
         browser.screen(screen);
         browser.reload();
-        says(browser, "[data-name=key]", "Used by locked");
+        wait_for_text(browser, "[data-name=key]", "Used by locked");
         browser.click("#new");
-        browser.fill("dialog [name=secret]", &format!("spare-{at}"));
+        browser.fill("dialog [name=secret]", &format!("spare-{index}"));
         assert!(browser.is_in_view("dialog .primary"));
         save_secret(browser, "s3cret");
-        says(browser, &format!("[data-name=spare-{at}]"), "Unused");
-        assert_narrow_enough(browser);
+        wait_for_text(browser, &format!("[data-name=spare-{index}]"), "Unused");
+        assert_no_overflow(browser);
     }
     browser.click("[data-name=key] button:last-child");
-    says(browser, "[data-name=key]", "A function uses this secret");
+    wait_for_text(browser, "[data-name=key]", "A function uses this secret");
     browser.click("[data-name=key] button:last-child");
-    says(browser, "[data-name=key] .status", "missing");
+    wait_for_text(browser, "[data-name=key] .status", "missing");
     let listed: Value = client.get("/api/v1/secrets").json();
     let key = json!({"name": "key", "namespace": "openfaas-fn", "missing": true, "used_by": ["locked.openfaas-fn"], "may_change": true});
     assert_eq!(listed[0], key);
     assert!(!listed.to_string().contains("s3cret"));
-    visit.no_complaints("a stack file and secrets", &["400 (Bad Request)"]);
+    visit.assert_no_errors("a stack file and secrets", &["400 (Bad Request)"]);
 }

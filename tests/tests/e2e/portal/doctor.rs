@@ -37,6 +37,6 @@ fn self_test_shows_results_and_its_report_can_be_downloaded() {
         text.filter(|text| !text.is_empty())
     });
     assert!(report.starts_with("Bramble self-test of "), "{report}");
-    assert_eq!(browser.barriers(), Vec::<String>::new());
-    visit.no_complaints("the self-test", &[]);
+    assert_eq!(browser.accessibility_violations(), Vec::<String>::new());
+    visit.assert_no_errors("the self-test", &[]);
 }

@@ -4,8 +4,8 @@ use serde_json::{Value, json};
 use tests::browser::{Browser, Screen};
 
 use super::{
-    beginner::{code, paste, prints},
-    code::{run, shows},
+    beginner::{code, paste, wait_for_printed},
+    code::{run, wait_for_code},
     visit::Visit,
 };
 
@@ -25,20 +25,20 @@ fn open(visit: &Visit, runtime: &str, file: &str, code: &str) {
     let source = json!({"runtime": runtime, "files": {file: code}});
     visit.demo.deploy(json!({"service": runtime, "source": source}));
     visit.open(&format!("/ui/functions/openfaas-fn/{runtime}/code"));
-    shows(&visit.browser, code.lines().next().unwrap());
+    wait_for_code(&visit.browser, code.lines().next().unwrap());
 }
 
 /// Pastes `code`, types its last character, and waits for exactly these suggestions.
-fn suggests(browser: &Browser, code: &str, names: &str) {
+fn assert_suggestions(browser: &Browser, code: &str, names: &str) {
     let (pasted, typed) = code.split_at(code.len() - 1);
     paste(browser, pasted);
     browser.press(typed);
     browser.wait(code, &format!("{SUGGESTED} === {}", json!(names)));
 }
 
-fn says(browser: &Browser, selector: &str, words: &str) {
+fn wait_for_text(browser: &Browser, selector: &str, expected: &str) {
     let text = format!("document.querySelector({})?.innerText", json!(selector));
-    browser.wait(words, &format!("{text}?.includes({})", json!(words)));
+    browser.wait(expected, &format!("{text}?.includes({})", json!(expected)));
 }
 
 /// A handler that lists the public names of the object named in the request. It adds `map` and `Executor`, which
@@ -80,12 +80,12 @@ fn suggestions_match_the_runtimes(visit: &Visit) {
         open(visit, runtime, file, program);
         let real = |path: &str| {
             let client = visit.demo.client().with("content-type", "text/plain");
-            let answer = client.post(&format!("/function/{runtime}"), path.to_owned());
-            assert_eq!(answer.status, 200, "{path}: {}", answer.text());
-            answer.text()
+            let response = client.post(&format!("/function/{runtime}"), path.to_owned());
+            assert_eq!(response.status, 200, "{path}: {}", response.text());
+            response.text()
         };
         for path in ["bramble", "bramble.kv", "event", "context"] {
-            suggests(browser, &format!("{start}{path}."), &real(path));
+            assert_suggestions(browser, &format!("{start}{path}."), &real(path));
         }
         if runtime == "python" {
             // Only the most useful methods of these objects are suggested.
@@ -95,7 +95,7 @@ fn suggestions_match_the_runtimes(visit: &Visit) {
                 } else {
                     "get getlist items"
                 };
-                suggests(browser, &format!("{start}event.{member}."), names);
+                assert_suggestions(browser, &format!("{start}event.{member}."), names);
                 let real = real(&format!("event.{member}"));
                 assert!(
                     names
@@ -107,7 +107,7 @@ fn suggestions_match_the_runtimes(visit: &Visit) {
     }
 }
 
-fn suggestions_follow_the_programs_own_names(visit: &Visit) {
+fn suggestions_resolve_aliases_and_parameter_names(visit: &Visit) {
     let browser = &visit.browser;
     for (code, names) in [
         ("from bramble import call, p", "publish"),
@@ -122,10 +122,10 @@ fn suggestions_follow_the_programs_own_names(visit: &Visit) {
         ),
         ("def handle(request, where):\n    print(f'{where.h", "hostname"),
     ] {
-        suggests(browser, code, names);
+        assert_suggestions(browser, code, names);
     }
     visit.open("/ui/functions/openfaas-fn/javascript/code");
-    shows(browser, "require");
+    wait_for_code(browser, "require");
     for (code, names) in [
         ("kv.a", "add"),
         ("const { kv: store } = require('bramble');\nstore.d", "delete"),
@@ -134,29 +134,29 @@ fn suggestions_follow_the_programs_own_names(visit: &Visit) {
         ("export default async function (req, res) {\n  req.m", "method"),
         ("exports.handler = (req, res) => res.status(201).su", "succeed"),
     ] {
-        suggests(browser, code, names);
+        assert_suggestions(browser, code, names);
     }
 }
 
 fn keys_and_touch_accept_suggestions_but_enter_starts_a_line(visit: &Visit) {
     let browser = &visit.browser;
-    browser.speak("de");
+    browser.set_language("de");
     visit.open("/ui/functions/openfaas-fn/python/code");
-    shows(browser, "import bramble");
-    suggests(browser, "x = k", "kv");
-    says(browser, "[role=option]", "Speichert Werte");
-    assert_eq!(browser.barriers(), [""; 0]);
+    wait_for_code(browser, "import bramble");
+    assert_suggestions(browser, "x = k", "kv");
+    wait_for_text(browser, "[role=option]", "Speichert Werte");
+    assert_eq!(browser.accessibility_violations(), [""; 0]);
     browser.press("\n");
     assert_eq!(code(browser), "x = k\n");
 
-    suggests(browser, "kv.g", "get");
+    assert_suggestions(browser, "kv.g", "get");
     browser.press("\t");
     assert_eq!(code(browser), "from bramble import kv\nkv.get");
-    suggests(browser, "import bramble\nbramble.c", "call");
+    assert_suggestions(browser, "import bramble\nbramble.c", "call");
     browser.press(&format!("{DOWN}\n"));
     assert_eq!(code(browser), "import bramble\nbramble.call");
 
-    suggests(browser, "import bramble\nbramble.p", "publish");
+    assert_suggestions(browser, "import bramble\nbramble.p", "publish");
     let middle = "(({ x, y, width, height }) => ({ x: x + width / 2, y: y + height / 2 }))";
     let point = browser.value(&format!(
         "{middle}(document.querySelector('[role=option]').getBoundingClientRect())"
@@ -167,9 +167,9 @@ fn keys_and_touch_accept_suggestions_but_enter_starts_a_line(visit: &Visit) {
             json!({"type": kind, "touchPoints": points}),
         );
     }
-    shows(browser, "bramble.publish");
+    wait_for_code(browser, "bramble.publish");
 
-    suggests(browser, "x = k", "kv");
+    assert_suggestions(browser, "x = k", "kv");
     browser.press(&format!("{ESCAPE}\t"));
     assert_eq!(
         browser.value("!!document.activeElement.closest('.cm-content')"),
@@ -182,9 +182,9 @@ fn keys_and_touch_accept_suggestions_but_enter_starts_a_line(visit: &Visit) {
 fn the_editor_autocompletes_the_runtime_apis() {
     let visit = Visit::signed_in();
     suggestions_match_the_runtimes(&visit);
-    suggestions_follow_the_programs_own_names(&visit);
+    suggestions_resolve_aliases_and_parameter_names(&visit);
     keys_and_touch_accept_suggestions_but_enter_starts_a_line(&visit);
-    visit.no_complaints("suggestions", &[]);
+    visit.assert_no_errors("suggestions", &[]);
 }
 
 fn code_and_output_are_visible_together(visit: &Visit, input: &str) {
@@ -210,41 +210,41 @@ fn code_and_output_are_visible_together(visit: &Visit, input: &str) {
 }
 
 /// Runs `code`, and checks the heading and the kind of its error.
-fn fails(visit: &Visit, code: &str, place: &str, kind: Option<&str>) {
+fn assert_fails(visit: &Visit, code: &str, location: &str, kind: Option<&str>) {
     let browser = &visit.browser;
     paste(browser, code);
     visit.invoke();
     assert_eq!(
         browser.text("#answer .status"),
-        format!("Error in the program{place}")
+        format!("Error in the program{location}")
     );
     let shown = browser.value("document.querySelector('#answer .kind')?.textContent ?? null");
     assert_eq!(shown, kind.map_or(Value::Null, Value::from), "{code}");
     assert!(!browser.text("main").contains("Internal Server Error"), "{code}");
 }
 
-fn an_error_leads_to_its_line_from_the_history_and_the_functions_page(visit: &Visit) {
+fn errors_on_the_function_page_link_to_their_line(visit: &Visit) {
     let browser = &visit.browser;
-    let place = ": handler.py, line 2";
-    fails(visit, "print('so far')\nprint(nmae)", place, Some("NameError"));
-    prints(browser, "so far\n");
+    let location = ": handler.py, line 2";
+    assert_fails(visit, "print('so far')\nprint(nmae)", location, Some("NameError"));
+    wait_for_printed(browser, "so far\n");
 
     visit.open("/ui/functions/openfaas-fn/python");
-    says(browser, "#earlier-calls .status", "Error");
+    wait_for_text(browser, "#earlier-calls .status", "Error");
     browser.click("#earlier-calls button");
-    says(browser, "#answer .failure", "NameError");
-    prints(browser, "so far\n");
-    says(browser, "#error-place", "line 2");
+    wait_for_text(browser, "#answer .failure", "NameError");
+    wait_for_printed(browser, "so far\n");
+    wait_for_text(browser, "#error-place", "line 2");
     visit.invoke();
-    prints(browser, "so far\n");
-    assert_eq!(browser.barriers(), [""; 0]);
+    wait_for_printed(browser, "so far\n");
+    assert_eq!(browser.accessibility_violations(), [""; 0]);
 
     browser.click("#error-place");
-    says(browser, ".cm-line.wrong", "print(nmae)");
+    wait_for_text(browser, ".cm-line.wrong", "print(nmae)");
     visit.invoke();
     browser.click("#error-place");
     browser.press("#");
-    shows(browser, "print(nmae)#");
+    wait_for_code(browser, "print(nmae)#");
 }
 
 #[test]
@@ -253,7 +253,7 @@ fn the_editor_shows_output_and_errors_without_http_details() {
     let browser = &visit.browser;
     open(&visit, "python", "handler.py", "print('Hello')");
     code_and_output_are_visible_together(&visit, "#over-http");
-    fails(
+    assert_fails(
         &visit,
         "if True\n    pass",
         ": handler.py, line 1",
@@ -263,24 +263,24 @@ fn the_editor_shows_output_and_errors_without_http_details() {
     browser.click("#over-http");
     code_and_output_are_visible_together(&visit, "#body");
     browser.click("#answer .http summary");
-    says(browser, "#answer .http", "200 OK");
-    an_error_leads_to_its_line_from_the_history_and_the_functions_page(&visit);
-    fails(
+    wait_for_text(browser, "#answer .http", "200 OK");
+    errors_on_the_function_page_link_to_their_line(&visit);
+    assert_fails(
         &visit,
         "raise MemoryError",
         ": handler.py, line 1",
         Some("Out of memory"),
     );
     let killed = "import os\ndef handle(req):\n    os.kill(os.getpid(), 9)";
-    fails(&visit, killed, "", Some("Crash"));
+    assert_fails(&visit, killed, "", Some("Crash"));
 
     open(&visit, "javascript", "handler.js", "console.log(1);");
-    fails(&visit, "\nnull.size;", ": handler.js, line 2", Some("TypeError"));
+    assert_fails(&visit, "\nnull.size;", ": handler.js, line 2", Some("TypeError"));
     open(&visit, "shell", "handler.sh", "echo 1");
-    fails(&visit, "shout", ": handler.sh, line 1", None);
+    assert_fails(&visit, "shout", ": handler.sh, line 1", None);
     browser.click("#over-http");
     browser.click("#request summary");
     browser.fill("#headers", "X-Timeout: 1s");
-    fails(&visit, "sleep 100", "", Some("Time limit exceeded"));
-    visit.no_complaints("errors", &["500 (Internal", "504 (Gateway"]);
+    assert_fails(&visit, "sleep 100", "", Some("Time limit exceeded"));
+    visit.assert_no_errors("errors", &["500 (Internal", "504 (Gateway"]);
 }

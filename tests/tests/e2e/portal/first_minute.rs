@@ -7,19 +7,21 @@ use tests::{
     table::{PASSWORD, Pi, Table},
 };
 
-fn says(browser: &Browser, selector: &str, words: &str) {
-    let script = format!("document.querySelector({selector:?})?.textContent.includes({words:?})");
-    browser.wait(words, &script);
+fn wait_for_text(browser: &Browser, selector: &str, expected: &str) {
+    let script = format!("document.querySelector({selector:?})?.textContent.includes({expected:?})");
+    browser.wait(expected, &script);
 }
 
-fn open_at_once(browser: &Browser, pi: &mut Pi) {
+fn power_on_and_open(browser: &Browser, pi: &mut Pi) {
     pi.power_on();
-    wait_for("the Pi to answer", || pi.client().try_send("GET", "/healthz", ""));
+    wait_for("the Pi to respond", || {
+        pi.client().try_send("GET", "/healthz", "")
+    });
     browser.open(&pi.portal());
 }
 
 /// Asserts that the page shows the logo and the bramble's name, and that `selector` is visible without scrolling.
-fn looks_right(browser: &Browser, selector: &str) {
+fn assert_layout(browser: &Browser, selector: &str) {
     assert_eq!(browser.text("h1").trim(), "class-4b");
     browser.wait("the logo", "document.querySelector('h1 img').naturalWidth > 0");
     for screen in Screen::SIZES {
@@ -33,16 +35,16 @@ fn choose_the_password(browser: &Browser, pi: &Pi) {
         "the welcome form, shown automatically",
         "!!document.querySelector('#welcome') && document.readyState === 'complete'",
     );
-    looks_right(browser, "#welcome button");
+    assert_layout(browser, "#welcome button");
     assert_eq!(
         browser.value("document.querySelector('[name=code]').placeholder"),
         "for example, k7q2-m9fd"
     );
     let submit = |problem: &str, field: &str| {
         browser.click("#welcome button");
-        says(browser, "#problem", problem);
+        wait_for_text(browser, "#problem", problem);
         assert_eq!(browser.value("document.activeElement.name"), field);
-        assert_eq!(browser.typed("[name=password]"), PASSWORD);
+        assert_eq!(browser.field_value("[name=password]"), PASSWORD);
     };
     browser.fill("[name=code]", "0000-0000");
     browser.fill("[name=password]", PASSWORD);
@@ -57,27 +59,27 @@ fn choose_the_password(browser: &Browser, pi: &Pi) {
 
 #[test]
 fn a_pi_without_a_controller_shows_its_status_and_then_redirects_to_the_portal() {
-    let mut table = Table::set(2, "bramble = \"class-4b\"\n");
+    let mut table = Table::new(2, "bramble = \"class-4b\"\n");
     let [first, second] = &mut table.pis[..] else {
         unreachable!()
     };
     let browser = Browser::start();
-    open_at_once(&browser, first);
+    power_on_and_open(&browser, first);
     choose_the_password(&browser, first);
     let admin = first.admin();
     let leader = first.nodes()[0]["name"].as_str().unwrap().to_owned();
     let env =
         json!({"service": "env", "image": "bramble/env:latest", "labels": {"com.openfaas.scale.min": "2"}});
 
-    open_at_once(&browser, second);
+    power_on_and_open(&browser, second);
     let waiting = wait_for("the second Pi to wait", || first.waiting().pop());
-    says(&browser, "#fingerprint", waiting["fingerprint"].as_str().unwrap());
-    says(&browser, "#found h3", "Pis found: 2");
-    looks_right(&browser, "#fingerprint");
-    let to_programs = second.client().get("/system/info");
-    assert_eq!(to_programs.status, 503);
+    wait_for_text(&browser, "#fingerprint", waiting["fingerprint"].as_str().unwrap());
+    wait_for_text(&browser, "#found h3", "Pis found: 2");
+    assert_layout(&browser, "#fingerprint");
+    let api_response = second.client().get("/system/info");
+    assert_eq!(api_response.status, 503);
     assert!(
-        to_programs
+        api_response
             .text()
             .starts_with("This Pi is waiting to be admitted.")
     );
@@ -94,29 +96,29 @@ fn a_pi_without_a_controller_shows_its_status_and_then_redirects_to_the_portal()
     let excluded = admin.send("PUT", &format!("/api/v1/nodes/{name}/controller"), wish);
     assert!(excluded.status.is_success(), "{}", excluded.text());
     assert_eq!(admin.post_json("/system/functions", &env).status, 202);
-    wait_for("the second Pi to answer calls, without a controller", || {
-        let has_none = first
+    wait_for("the second Pi to serve calls without a controller", || {
+        let has_no_controller = first
             .nodes()
             .iter()
             .any(|node| node["name"] == name && node["controller"] == false);
-        let answer = second.client().get("/function/env");
-        (has_none && answer.header("x-bramble-node") == name).then_some(())
+        let response = second.client().get("/function/env");
+        (has_no_controller && response.header("x-bramble-node") == name).then_some(())
     });
     first.unplug();
-    browser.speak("de");
+    browser.set_language("de");
     wait_for("its controller to have stopped", || {
         (second.admin().get("/api/v1/nodes").status == 503).then_some(())
     });
     browser.open(&format!("{}/ui/functions", second.portal()));
-    says(&browser, "#step", "Steck einen wieder ein");
-    says(&browser, ".pis .silent", &leader);
-    says(&browser, ".pis .answers", name);
-    says(&browser, "#functions", "env");
-    looks_right(&browser, "#step");
+    wait_for_text(&browser, "#step", "Steck einen wieder ein");
+    wait_for_text(&browser, ".pis .silent", &leader);
+    wait_for_text(&browser, ".pis .answers", name);
+    wait_for_text(&browser, "#functions", "env");
+    assert_layout(&browser, "#step");
 
     first.power_on();
     browser.wait(
-        "the page that was asked for",
+        "the requested page",
         "location.pathname === '/ui/functions' && !!document.querySelector('nav.main')",
     );
 }

@@ -47,32 +47,32 @@ fn assert_events_are_shown(browser: &Browser, events: &[(Value, &str)]) {
 fn events_and_errors_are_shown_in_german_and_input_is_preserved() {
     let visit = Visit::of(Demo::builder().nodes(1).engine("process").start());
     let browser = &visit.browser;
-    browser.speak("de");
+    browser.set_language("de");
     visit.deploy("env", "env");
     visit.open("/ui/images");
     visit.sign_in();
-    let says = |place: &str, words: &str| {
+    let wait_for_text = |selector: &str, text: &str| {
         browser.wait(
-            words,
-            &format!("document.querySelector('{place}').textContent.includes('{words}')"),
+            text,
+            &format!("document.querySelector('{selector}').textContent.includes('{text}')"),
         );
     };
-    says("#list", "Verwendet von env");
+    wait_for_text("#list", "Verwendet von env");
 
     let choose = "const chosen = new DataTransfer();
         chosen.items.add(new File(['no image'], 'wrong.tar'));
         document.querySelector('#push input').files = chosen.files;";
     browser.run(choose, Vec::new());
     browser.click("#push button");
-    says("#push ~ .problem", "keinem Pi läuft Docker");
-    assert!(browser.typed("#push input").ends_with("wrong.tar"));
+    wait_for_text("#push ~ .problem", "keinem Pi läuft Docker");
+    assert!(browser.field_value("#push input").ends_with("wrong.tar"));
 
     // The status sentence, the details, the events and the store's description.
     visit.open("/ui/functions/openfaas-fn/env");
-    says("#sentence", "bereit");
-    says("#why", "bereit");
-    says("#events", "bereitgestellt");
-    says("#described", "Umgebungsvariablen");
+    wait_for_text("#sentence", "bereit");
+    wait_for_text("#why", "bereit");
+    wait_for_text("#events", "bereitgestellt");
+    wait_for_text("#described", "Umgebungsvariablen");
     let function = visit
         .demo
         .client()
@@ -88,7 +88,7 @@ fn events_and_errors_are_shown_in_german_and_input_is_preserved() {
     }
 
     visit.open("/ui/activity");
-    says("#events", "bereitgestellt");
+    wait_for_text("#events", "bereitgestellt");
     let list = |text: &str, last: Value| {
         let sentence = json!({"id": "sentence", "args": {"clause": {"id": "examples.hello"}}});
         json!({"text": text, "text_i18n": {"id": "list", "args": {"separator": " ", "items": [sentence, last]}}})
@@ -111,11 +111,14 @@ fn events_and_errors_are_shown_in_german_and_input_is_preserved() {
     for screen in Screen::SIZES {
         browser.screen(screen);
         visit.open("/ui/join");
-        browser.wait("the cursor", "document.activeElement.name === 'code'");
+        browser.wait(
+            "the code field to have the focus",
+            "document.activeElement.name === 'code'",
+        );
         browser.press("wrong words\n");
-        says("#problem", "zwei Wörter");
+        wait_for_text("#problem", "zwei Wörter");
         assert!(browser.is_in_view("#problem"), "{}", screen.name);
         assert_eq!(browser.value("document.activeElement.value"), "wrong words");
     }
-    visit.no_complaints("German pages", &["404 (Not Found)", "507 (Insufficient Storage)"]);
+    visit.assert_no_errors("German pages", &["404 (Not Found)", "507 (Insufficient Storage)"]);
 }

@@ -27,9 +27,9 @@ pub(super) fn the_last_hour_is_drawn_for_a_function_and_a_pi(visit: &Visit) {
         "two lines in each of three graphs",
         "document.querySelectorAll('#graphs figure:not([hidden]) path[d^=M]').length === 6",
     );
-    let words = browser.text("#graphs");
+    let text = browser.text("#graphs");
     for part in ["Calls", "failed 0/s", "median", "ready 1", "desired 1"] {
-        assert!(words.contains(part), "{part}: {words}");
+        assert!(text.contains(part), "{part}: {text}");
     }
     let axis = "[...document.querySelector('#graphs .y-axis').children].map((it) => it.textContent)";
     assert_eq!(browser.value(axis), json!(["1.0/s", "0.5/s", "0/s"]));
@@ -40,15 +40,15 @@ pub(super) fn the_last_hour_is_drawn_for_a_function_and_a_pi(visit: &Visit) {
         json!(["500 ms", "0.5 s", "10 s", "over 10 s"])
     );
     browser.click("#graphs .plot");
-    let in_the_middle = browser.text("#graphs .tip");
-    assert!(in_the_middle.contains("total: "), "{in_the_middle}");
+    let middle_tooltip = browser.text("#graphs .tip");
+    assert!(middle_tooltip.contains("total: "), "{middle_tooltip}");
     browser.press(END);
-    let latest = browser.text("#graphs .tip");
+    let latest_tooltip = browser.text("#graphs .tip");
     assert!(
-        latest != in_the_middle && latest.contains("failed: 0/s"),
-        "{latest}"
+        latest_tooltip != middle_tooltip && latest_tooltip.contains("failed: 0/s"),
+        "{latest_tooltip}"
     );
-    assert_eq!(browser.barriers(), [""; 0]);
+    assert_eq!(browser.accessibility_violations(), [""; 0]);
     let fits = "document.documentElement.scrollWidth <= innerWidth";
     assert_eq!(browser.value(fits), true);
 
@@ -59,5 +59,5 @@ pub(super) fn the_last_hour_is_drawn_for_a_function_and_a_pi(visit: &Visit) {
         "document.querySelectorAll('.board .graphs figure:not([hidden]) path[d^=M]').length >= 3",
     );
     assert_eq!(browser.value(fits), true);
-    visit.no_complaints("graphs", &[]);
+    visit.assert_no_errors("graphs", &[]);
 }

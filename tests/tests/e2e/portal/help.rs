@@ -24,7 +24,12 @@ fn assert_first_steps(browser: &Browser, paths: [&str; 3]) {
 }
 
 fn assert_accessible(browser: &Browser) {
-    assert_eq!(browser.barriers(), Vec::<String>::new(), "{}", browser.address());
+    assert_eq!(
+        browser.accessibility_violations(),
+        Vec::<String>::new(),
+        "{}",
+        browser.address()
+    );
 }
 
 #[test]
@@ -69,16 +74,16 @@ fn each_role_gets_first_steps_page_guides_and_term_definitions() {
     assert_first_steps(browser, ["/ui/functions", "/ui/show", "/ui/help/glossary"]);
 
     let lesson = admin.post_json("/api/v1/lessons", &json!({})).json();
-    browser.speak("de");
+    browser.set_language("de");
     browser.screen(Screen::LAPTOP);
     visit.open(&format!("/ui/join?code={}", lesson["code"].as_str().unwrap()));
     assert!(browser.text("#about").starts_with("Bramble verbindet"));
     browser.fill("input[name=name]", "Zoë-Marie Müller");
     browser.click("#join button");
     assert_eq!(browser.text("header .user"), "Zoë-Marie Müller");
-    let is_cut =
+    let is_truncated =
         "[...document.querySelectorAll('header .user span')].some((it) => it.scrollWidth > it.clientWidth)";
-    assert_eq!(browser.value(is_cut), false);
+    assert_eq!(browser.value(is_truncated), false);
     assert_eq!(browser.text("#guide[href$=pupils]"), "Hilfe");
     visit.open("/ui/help/teaching/pupils");
     assert!(browser.text("article[lang=de] h1").starts_with("Hilfe für"));
@@ -91,7 +96,7 @@ fn each_role_gets_first_steps_page_guides_and_term_definitions() {
     assert!(browser.text("#term[open]").contains("Ein Container-Image ist"));
     assert!(browser.is_in_view("#term"));
     browser.click("#term button");
-    visit.no_complaints("first steps and terms", &[]);
+    visit.assert_no_errors("first steps and terms", &[]);
 }
 
 #[test]
@@ -137,7 +142,7 @@ fn guides_can_be_read_and_searched_without_a_session_or_a_controller() {
         "document.querySelector('#result-count').textContent.startsWith('No results')",
     );
 
-    browser.speak("de");
+    browser.set_language("de");
     browser.screen(Screen::phone(true));
     visit.open("/ui/help/reference/openfaas");
     assert!(browser.text("#in-english").contains("Englisch"));
@@ -149,7 +154,7 @@ fn guides_can_be_read_and_searched_without_a_session_or_a_controller() {
     visit.open("/ui/help?search=Replik");
     browser.click("#results a[href$=term-replica]");
     assert!(browser.text("#term-replica").contains("laufende Kopie"));
-    visit.no_complaints("the guides", &[]);
+    visit.assert_no_errors("the guides", &[]);
     assert_eq!(demo.client().get("/ui/help/internals/portal").status, 404);
 
     // With two Pis, the leader is the only one that votes.

@@ -12,25 +12,28 @@ fn an_uploaded_dockerfile_reaches_the_builder_and_its_errors_are_shown() {
     visit.open("/ui/images");
     visit.sign_in();
     browser.wait(
-        "the page to be whole",
+        "the page to load",
         "document.querySelectorAll('#list > li').length > 0",
     );
     browser.fill("#build [name=image]", "loud:latest");
     browser.click("#build button");
-    let says =
-        |words: &str| format!("document.querySelector('#build-problem').textContent.includes('{words}')");
-    browser.wait("what is missing", &says("Choose a folder"));
+    let problem_contains =
+        |text: &str| format!("document.querySelector('#build-problem').textContent.includes('{text}')");
+    browser.wait(
+        "the error about missing files",
+        &problem_contains("Choose a folder"),
+    );
     let choose = "const chosen = new DataTransfer();
         chosen.items.add(new File([arguments[0]], 'my Dockerfile.txt'));
         document.querySelector('#build [name=dockerfile]').files = chosen.files;";
-    for (dockerfile, words) in [
+    for (dockerfile, text) in [
         ("FROM bramble/sh\nCOPY --chmod=755 a /\n", "Dockerfile, line 2"),
         // This error shows that the Dockerfile was parsed successfully.
         ("FROM bramble/sh\nENV fprocess=rev\n", "Pi runs Docker"),
     ] {
         browser.run(choose, vec![json!(dockerfile)]);
         browser.click("#build button");
-        browser.wait(words, &says(words));
+        browser.wait(text, &problem_contains(text));
     }
-    visit.no_complaints("building an image", &[]);
+    visit.assert_no_errors("building an image", &[]);
 }

@@ -39,65 +39,71 @@ fn scaling_and_an_unplugged_pi_are_shown(visit: &Visit) {
         .unwrap();
     visit.demo.plug("unplug", &victim);
     let down = "document.querySelector('.board.down h3')?.textContent";
-    assert_eq!(browser.wait("the plug to be seen", down), victim.as_str());
+    assert_eq!(browser.wait("the Pi to be shown as down", down), victim.as_str());
     browser.wait(
-        "its replicas elsewhere",
+        "the replicas to move",
         "document.querySelectorAll('.board.up .dot.ready').length === 8 && !document.querySelector('.board.down .dot')",
     );
     assert!(browser.text(".numbers").contains("3 of 4"));
     visit.demo.plug("plug", &victim);
     browser.wait(
-        "it to come back",
+        "the Pi to return",
         "document.querySelectorAll('.board.up').length === 4",
     );
     assert_eq!(
         browser.value("window.sameAsBefore"),
         true,
-        "the page was never loaded again"
+        "the page must not reload"
     );
 
     // Scale from the function's page, with the buttons and by typing a number.
     visit.open("/ui/functions/openfaas-fn/env");
     browser.wait(
-        "eight there too",
+        "eight replicas",
         "document.querySelectorAll('#where .dot.ready').length === 8",
     );
     browser.click("#more");
     browser.wait(
-        "nine",
+        "nine replicas",
         "document.querySelectorAll('#where .dot.ready').length === 9",
     );
     browser.fill("#wanted", "2\u{e007}");
-    browser.wait("two", "document.querySelectorAll('#where .dot').length === 2");
+    browser.wait(
+        "two replicas",
+        "document.querySelectorAll('#where .dot').length === 2",
+    );
     browser.click("#fewer");
-    browser.wait("one", "document.querySelectorAll('#where .dot').length === 1");
-    visit.no_complaints("scaling", &[]);
+    browser.wait(
+        "one replica",
+        "document.querySelectorAll('#where .dot').length === 1",
+    );
+    visit.assert_no_errors("scaling", &[]);
 }
 
 fn logs_are_followed_and_can_be_paused(visit: &Visit) {
     let browser = &visit.browser;
     // Leave the function's page, so that the link to its logs loads it again.
     visit.open("/ui/");
-    let invoke = |words: &str| {
-        let answer = visit.demo.client().get(&format!("/function/env/{words}"));
-        assert_eq!(answer.status, 200);
+    let invoke = |text: &str| {
+        let response = visit.demo.client().get(&format!("/function/env/{text}"));
+        assert_eq!(response.status, 200);
     };
-    let shown = |words: &str| format!("document.querySelector('#lines').textContent.includes('{words}')");
+    let shown = |text: &str| format!("document.querySelector('#lines').textContent.includes('{text}')");
     visit.open("/ui/functions/openfaas-fn/env#logs");
     invoke("first-words");
     browser.wait("a line", &shown("first-words"));
     invoke("second");
-    browser.wait("the next", &shown("second"));
+    browser.wait("the second line", &shown("second"));
     browser.click("#pause");
     invoke("third");
     browser.wait(
-        "that one waits",
+        "the third line to be buffered",
         "document.querySelector('#log-state').textContent.includes('wait')",
     );
     assert_eq!(browser.value(&shown("third")), false);
     browser.click("#pause");
-    browser.wait("it to come", &shown("third"));
-    visit.no_complaints("logs", &[]);
+    browser.wait("the third line", &shown("third"));
+    visit.assert_no_errors("logs", &[]);
 }
 
 fn a_lost_leader_is_reported_and_signing_in_again_returns_to_the_same_page(visit: &Visit) {
@@ -111,9 +117,15 @@ fn a_lost_leader_is_reported_and_signing_in_again_returns_to_the_same_page(visit
         "the reason",
         "document.querySelector('#banner').textContent.startsWith('Too many Pis are offline')",
     );
-    assert!(browser.text("#banner").contains(&leader), "it is missed");
+    assert!(
+        browser.text("#banner").contains(&leader),
+        "the banner names the offline Pi"
+    );
     visit.demo.plug("plug", &leader);
-    browser.wait("the banner to go", "document.querySelector('#banner').hidden");
+    browser.wait(
+        "the banner to disappear",
+        "document.querySelector('#banner').hidden",
+    );
     assert_eq!(browser.value("document.querySelectorAll('#list > li').length"), 1);
 
     // Another client ends the session.
@@ -124,8 +136,8 @@ fn a_lost_leader_is_reported_and_signing_in_again_returns_to_the_same_page(visit
         let value = cookie["cookies"][0]["value"].as_str().unwrap();
         Client::new(&visit.origin).with("cookie", &format!("bramble_session={value}"))
     };
-    let elsewhere = session(visit).with("sec-fetch-site", "same-origin");
-    assert_eq!(elsewhere.post("/ui/sign-out", "").status, 303);
+    let other_client = session(visit).with("sec-fetch-site", "same-origin");
+    assert_eq!(other_client.post("/ui/sign-out", "").status, 303);
     browser.wait(
         "the sign-in page",
         "!!document.querySelector('input[name=password]')",
@@ -140,18 +152,18 @@ fn a_lost_leader_is_reported_and_signing_in_again_returns_to_the_same_page(visit
 
     // Signing out invalidates the session.
     let client = session(visit);
-    let with_it = || client.get("/api/v1/nodes").status;
-    assert_eq!(with_it(), 200);
+    let api_status = || client.get("/api/v1/nodes").status;
+    assert_eq!(api_status(), 200);
     browser.click("[aria-label^='Sign out']");
     browser.wait(
         "the sign-in page",
         "!!document.querySelector('input[name=password]')",
     );
-    wait_for("the session to be over", || (with_it() == 401).then_some(()));
+    wait_for("the session to end", || (api_status() == 401).then_some(()));
     browser.fill("input[name=password]", "not the password");
     browser.click("form button");
     browser.wait(
-        "plain words",
+        "the error message",
         "document.querySelector('main [role=alert]')?.textContent.includes('Incorrect username or password')",
     );
 }
@@ -168,5 +180,5 @@ fn tabs_of_one_browser_do_not_block_each_other(visit: &Visit) {
         );
     }
     visit.demo.plug("unplug", &visit.demo.leader());
-    browser.wait("it to be live", "!document.querySelector('#banner').hidden");
+    browser.wait("a live update", "!document.querySelector('#banner').hidden");
 }

@@ -10,8 +10,8 @@ fn counter(visit: &Visit, id: &str) -> u64 {
 }
 
 fn invocations(visit: &Visit, function: &str) -> f64 {
-    let answer = visit.demo.client().get(&format!("/system/function/{function}"));
-    answer.json()["invocationCount"].as_f64().unwrap_or_default()
+    let response = visit.demo.client().get(&format!("/system/function/{function}"));
+    response.json()["invocationCount"].as_f64().unwrap_or_default()
 }
 
 /// A script that counts the page's in-flight calls in `window.calling`.
@@ -25,11 +25,11 @@ fn wait_for_calls(visit: &Visit) {
 }
 
 /// Presses Start, waits for `calls` responses, and presses Stop.
-fn make_load(visit: &Visit, calls: u64) {
+fn generate_load(visit: &Visit, calls: u64) {
     let browser = &visit.browser;
     browser.click("#start");
     browser.wait(
-        "calls to be answered",
+        "the responses",
         // The page briefly shows the figures of the previous run.
         &format!("answered >= {calls} && Number(document.querySelector('#answered').textContent) >= {calls}"),
     );
@@ -46,23 +46,23 @@ fn the_load_page_starts_stops_and_counts_calls() {
     visit.open("/function/load-page");
     browser.run(COUNT_CALLS, Vec::new());
     browser.fill("#work", "100");
-    make_load(&visit, 40);
+    generate_load(&visit, 40);
 
     // Calls that were in progress at the stop are still counted.
     wait_for_calls(&visit);
-    let answered = counter(&visit, "#answered");
+    let completed = counter(&visit, "#answered");
     assert_eq!(counter(&visit, "#failed"), 0, "{:?}", browser.console());
-    let by: Value = browser.value(
+    let node_total: Value = browser.value(
         "[...document.querySelectorAll('#who td.n')].reduce((sum, td) => sum + Number(td.textContent), 0)",
     );
-    assert_eq!(by, answered, "each is attributed to a node");
-    visit.demo.wait("the bramble to have counted them", || {
+    assert_eq!(node_total, completed, "each call is attributed to a node");
+    visit.demo.wait("the calls to be counted", || {
         // Loading the page counts as one more call.
-        (invocations(&visit, "load-page") >= answered as f64 + 1.0).then_some(())
+        (invocations(&visit, "load-page") >= completed as f64 + 1.0).then_some(())
     });
 
     browser.fill("#target", "env");
-    make_load(&visit, 20);
+    generate_load(&visit, 20);
     wait_for_calls(&visit);
     visit.demo.wait("the other function to have been called", || {
         (invocations(&visit, "env") >= 20.0).then_some(())

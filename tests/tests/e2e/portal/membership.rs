@@ -27,9 +27,9 @@ fn first_visit(browser: &Browser, pi: &Pi) {
 
 /// Waits until the portal is available, and signs in.
 pub(crate) fn sign_in(browser: &Browser, pi: &Pi) {
-    wait_for("the Pi to answer", || {
-        let answer = pi.client().try_send("GET", "/ui/", "")?;
-        (answer.status != 503).then_some(())
+    wait_for("the Pi to respond", || {
+        let response = pi.client().try_send("GET", "/ui/", "")?;
+        (response.status != 503).then_some(())
     });
     let overview = format!("{}/ui/", pi.portal());
     browser.open(&overview);
@@ -41,8 +41,8 @@ pub(crate) fn sign_in(browser: &Browser, pi: &Pi) {
 
 #[test]
 fn admin_admits_a_pi_and_readmits_it_after_a_card_change() {
-    let mut table = Table::set(2, KEY);
-    table.pis[1].rewrite(|card| card.replace(KEY, ""));
+    let mut table = Table::new(2, KEY);
+    table.pis[1].edit_settings(|card| card.replace(KEY, ""));
     table.pis[0].power_on();
     let browser = Browser::start();
     first_visit(&browser, &table.pis[0]);
@@ -50,42 +50,42 @@ fn admin_admits_a_pi_and_readmits_it_after_a_card_change() {
 
     table.pis[1].power_on();
     browser.wait(
-        "the other one at the door",
+        "the second Pi to request admission",
         "!document.querySelector('#waiting').hidden",
     );
     let shown = table.pis[1].client().get("/ui/").text();
-    let letters = browser.text("#waiting-list .fingerprint");
-    assert!(shown.contains(&letters), "{letters} in {shown}");
+    let fingerprint = browser.text("#waiting-list .fingerprint");
+    assert!(shown.contains(&fingerprint), "{fingerprint} in {shown}");
     let name = browser.text("#waiting-list b");
-    for says in ["Stop", "Identify"] {
+    for label in ["Stop", "Identify"] {
         browser.click("#waiting-list button.identify");
         browser.wait(
-            "it to be asked which board it is",
-            &format!("document.querySelector('#waiting-list button.identify').textContent === '{says}'"),
+            "the identify button to toggle",
+            &format!("document.querySelector('#waiting-list button.identify').textContent === '{label}'"),
         );
     }
     browser.click("#waiting-list button.primary:not([hidden])");
-    browser.wait("both", &boards(2));
+    browser.wait("both Pis", &boards(2));
     assert_eq!(browser.value("document.querySelector('#waiting').hidden"), true);
 
     table.pis[1].flash();
     table.pis[1].power_on();
     let offered =
         format!("document.querySelector('#waiting-list button.primary')?.textContent === 'Admit as {name}'");
-    browser.wait("it to be known by its board", &offered);
+    browser.wait("the board to be recognised", &offered);
     browser.click("#waiting-list button.primary");
-    browser.wait("both again", &boards(2));
+    browser.wait("both Pis again", &boards(2));
     assert_eq!(table.pis[0].nodes().len(), 2);
 }
 
 #[test]
 fn a_pi_with_a_new_card_takes_over_its_old_identity_with_one_click() {
-    let mut table = Table::set(2, KEY);
+    let mut table = Table::new(2, KEY);
     table.pis[0].power_on();
     let browser = Browser::start();
     first_visit(&browser, &table.pis[0]);
     table.pis[1].power_on();
-    browser.wait("both", &boards(2));
+    browser.wait("both Pis", &boards(2));
     table.pis[1].flash();
     table.pis[1].power_on();
     browser.wait(
@@ -96,22 +96,22 @@ fn a_pi_with_a_new_card_takes_over_its_old_identity_with_one_click() {
     assert!(offer.contains("with a new SD card"), "{offer}");
     browser.click(".board .offer:not([hidden]) button");
     browser.wait(
-        "it to be the one that it was",
+        "the Pi to take over its old identity",
         "document.querySelectorAll('.board').length === 2 && !document.querySelector('.board .offer:not([hidden])')",
     );
-    browser.wait("both", &boards(2));
+    browser.wait("both Pis", &boards(2));
 }
 
 #[test]
 fn leaving_a_bramble_for_another_one_needs_confirmation() {
-    let (mut one, mut other) = (Table::set(1, KEY), Table::set_elsewhere(1, KEY));
+    let (mut one, mut other) = (Table::new(1, KEY), Table::with_other_serials(1, KEY));
     one.power_on();
     other.power_on();
     let function = json!({"service": "env", "image": "bramble/env:latest"});
     for table in [&one, &other] {
         table.pis[0].first_visit();
-        let answer = table.pis[0].admin().post_json("/system/functions", &function);
-        assert_eq!(answer.status, 202, "{}", answer.text());
+        let response = table.pis[0].admin().post_json("/system/functions", &function);
+        assert_eq!(response.status, 202, "{}", response.text());
     }
     one.connect(&other);
     for table in [&mut one, &mut other] {
@@ -133,7 +133,7 @@ fn leaving_a_bramble_for_another_one_needs_confirmation() {
     );
     assert_eq!(other.pis[0].nodes().len(), 1, "one press does nothing");
     browser.click("#meeting-list button");
-    wait_for("its Pi to go over", || {
+    wait_for("the Pi to join the other bramble", || {
         let nodes = one.pis[0].nodes();
         (nodes.iter().filter(|node| node["phase"] == "up").count() == 2).then_some(())
     });

@@ -7,8 +7,8 @@ use tests::browser::Browser;
 use super::visit::Visit;
 
 /// Makes later requests fail if their URL matches one of the patterns.
-fn lose(browser: &Browser, addresses: &[&str]) {
-    browser.cdp("Network.setBlockedURLs", json!({"urls": addresses}));
+fn block_urls(browser: &Browser, patterns: &[&str]) {
+    browser.cdp("Network.setBlockedURLs", json!({"urls": patterns}));
 }
 
 fn is_shown(selector: &str) -> String {
@@ -22,14 +22,17 @@ fn a_broken_page_reports_the_problem_recovers_and_keeps_typed_text() {
     let is_the_same_page = || browser.value("window.sameAsBefore === true") == true;
 
     // A module and the style sheet fail to load.
-    lose(browser, &["*/users.js", "*/portal.css"]);
+    block_urls(browser, &["*/users.js", "*/portal.css"]);
     visit.open("/ui/people");
-    browser.wait("the page to say so", &is_shown("#loading"));
+    browser.wait("the loading notice", &is_shown("#loading"));
     browser.run("window.sameAsBefore = true;", Vec::new());
     browser.type_into("[name=name][maxlength='63']", "half-a-name");
-    lose(browser, &[]);
+    block_urls(browser, &[]);
     browser.wait("the list", "!!document.querySelector('#users > li')");
-    browser.wait("the words to go", "document.querySelector('#loading').hidden");
+    browser.wait(
+        "the notice to disappear",
+        "document.querySelector('#loading').hidden",
+    );
     let styled = "getComputedStyle(document.querySelector('#above')).position === 'sticky'";
     assert_eq!(browser.value(styled), true);
     assert!(is_the_same_page());
@@ -37,40 +40,43 @@ fn a_broken_page_reports_the_problem_recovers_and_keeps_typed_text() {
     // A script fails, and then the session ends. The page must not reload, because that would lose the input.
     let fail = "dispatchEvent(new ErrorEvent('error', { error: new Error('a fault') }));";
     browser.run(fail, Vec::new());
-    browser.wait("the page to say so", &is_shown("#failed"));
+    browser.wait("the error notice", &is_shown("#failed"));
     browser.run(
         "return fetch('/ui/sign-out', { method: 'POST' }).then(() => 0);",
         Vec::new(),
     );
-    browser.wait("the way back in", &is_shown("#banner a"));
+    browser.wait("the sign-in link", &is_shown("#banner a"));
     browser.run("scrollTo(0, 1e6);", Vec::new());
-    assert!(browser.is_in_view("#banner"), "it does not scroll away");
+    assert!(browser.is_in_view("#banner"), "the banner stays in view");
     let sign_in = "const body = new URLSearchParams({ user: 'admin', password: arguments[0] });
         return fetch('/ui/sign-in', { method: 'POST', body }).then(() => 0);";
     browser.run(sign_in, vec![json!(visit.demo.password)]);
-    browser.wait("the banner to go", "document.querySelector('#banner').hidden");
-    assert_eq!(browser.typed("[name=name][maxlength='63']"), "half-a-name");
+    browser.wait(
+        "the banner to disappear",
+        "document.querySelector('#banner').hidden",
+    );
+    assert_eq!(browser.field_value("[name=name][maxlength='63']"), "half-a-name");
     assert!(is_the_same_page());
 
     // If nothing was typed, a reload fixes the page.
     visit.open("/ui/");
     browser.run(&format!("window.sameAsBefore = true; {fail}"), Vec::new());
-    let is_green =
+    let green_count =
         "[...document.querySelectorAll('.board .status.good')].filter((it) => it.checkVisibility()).length";
     browser.wait(
         "a fresh page",
-        &format!("!window.sameAsBefore && {is_green} === 4"),
+        &format!("!window.sameAsBefore && {green_count} === 4"),
     );
 
     // Suspend the Pi that serves the page. Its connections stay open, as they would after a power cut.
     let leader = Pid::from_raw(visit.demo.pid(&visit.demo.leader())).unwrap();
     kill_process(leader, Signal::STOP).unwrap();
-    browser.wait("no board to be green", &format!("{is_green} === 0"));
-    browser.wait("the page to say so", &is_shown("#banner"));
+    browser.wait("no board to be green", &format!("{green_count} === 0"));
+    browser.wait("the banner", &is_shown("#banner"));
     browser.wait(
-        "what changes things to be off",
+        "the controls to be disabled",
         "document.querySelector('.manage button').inert",
     );
     kill_process(leader, Signal::CONT).unwrap();
-    browser.wait("the boards", &format!("{is_green} === 4"));
+    browser.wait("the boards", &format!("{green_count} === 4"));
 }

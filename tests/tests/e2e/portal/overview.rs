@@ -23,7 +23,7 @@ fn overview_fits_a_laptop_screen_and_load_is_reported_per_pi() {
 
     let code = fill_class(demo);
     for language in ["de", "en"] {
-        browser.speak(language);
+        browser.set_language(language);
         visit.open("/ui/");
         browser.wait(
             "the pupils' functions",
@@ -36,7 +36,7 @@ fn overview_fits_a_laptop_screen_and_load_is_reported_per_pi() {
         assert_eq!(browser.value(fits), true, "{language}");
     }
     assert!(browser.text("#stack").contains("Chloé"));
-    assert_eq!(browser.barriers(), [""; 0]);
+    assert_eq!(browser.accessibility_violations(), [""; 0]);
 
     let class = format!("/api/v1/lessons/{code}");
     tests::classroom::change(
@@ -51,7 +51,7 @@ fn overview_fits_a_laptop_screen_and_load_is_reported_per_pi() {
     );
 
     dangerous_actions_come_last_and_fields_look_enabled(&visit);
-    visit.no_complaints("the overview", &[]);
+    visit.assert_no_errors("the overview", &[]);
 }
 
 fn only_the_busy_pi_has_a_load(demo: &Demo) {
@@ -70,8 +70,8 @@ fn only_the_busy_pi_has_a_load(demo: &Demo) {
 }
 
 /// Waits until `predicate` is true for every node.
-fn wait_for_all_nodes(demo: &Demo, for_what: &str, holds: impl Fn(&Value) -> bool) {
-    demo.wait(for_what, || demo.nodes().iter().all(&holds).then_some(()));
+fn wait_for_all_nodes(demo: &Demo, description: &str, predicate: impl Fn(&Value) -> bool) {
+    demo.wait(description, || demo.nodes().iter().all(&predicate).then_some(()));
 }
 
 fn dangerous_actions_come_last_and_fields_look_enabled(visit: &Visit) {
@@ -100,35 +100,35 @@ fn many_pis_can_be_searched_sorted_and_expanded() {
     let visit = Visit::signed_in_with_nodes(count);
     let (browser, demo) = (&visit.browser, &visit.demo);
     browser.screen(Screen::LAPTOP);
-    let shown = |what: &str, count: u16| {
+    let wait_for_count = |selector: &str, count: u16| {
         browser.wait(
-            what,
-            &format!("document.querySelectorAll('{what}').length === {count}"),
+            selector,
+            &format!("document.querySelectorAll('{selector}').length === {count}"),
         );
     };
-    shown(".compact .board.up", count);
+    wait_for_count(".compact .board.up", count);
     let screens = browser.value("document.documentElement.scrollHeight / innerHeight");
     assert!(screens.as_f64().unwrap() < 2.0, "{screens}");
-    assert_eq!(browser.barriers(), [""; 0]);
+    assert_eq!(browser.accessibility_violations(), [""; 0]);
 
     let leader = demo.leader();
     let lost = names(browser).into_iter().rfind(|name| *name != leader).unwrap();
     demo.plug("unplug", &lost);
-    shown(".board.down:first-child", 1);
+    wait_for_count(".board.down:first-child", 1);
     browser.choose("#sort", "By name");
-    shown(".board.down:not(:first-child)", 1);
+    wait_for_count(".board.down:not(:first-child)", 1);
 
     browser.fill("#search", "leader");
-    shown(".board", 1);
+    wait_for_count(".board", 1);
     assert_eq!(names(browser), [leader]);
     assert_eq!(browser.text("#found"), format!("1 of {count} Pis match"));
     browser.click(".board .expand");
     browser.click(".board .manage summary");
-    assert_eq!(browser.barriers(), [""; 0]);
+    assert_eq!(browser.accessibility_violations(), [""; 0]);
 
     browser.click("#compact");
     visit.open("/ui/");
-    shown("#stack:not(.compact) .board", count);
-    assert_eq!(browser.typed("#sort"), "name");
-    visit.no_complaints("many Pis", &[]);
+    wait_for_count("#stack:not(.compact) .board", count);
+    assert_eq!(browser.field_value("#sort"), "name");
+    visit.assert_no_errors("many Pis", &[]);
 }

@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 use tests::browser::Browser;
 
-use super::{code::shows, visit::Visit};
-use crate::engines::packages::{file, prevent_installation, set_index, wheel};
+use super::{code::wait_for_code, visit::Visit};
+use crate::engines::packages::{prevent_installation, set_index, wheel, wheel_file_name};
 
 const INDEX: &str = "/api/v1/packages/index";
 
@@ -19,14 +19,14 @@ fn upload(browser: &Browser, package: &str, content: &[u8]) {
     let choose = "const chosen = new DataTransfer();
         chosen.items.add(new File([new Uint8Array(arguments[0])], arguments[1]));
         document.querySelector('#wheel-upload [name=wheels]').files = chosen.files;";
-    browser.run(choose, vec![json!(content), json!(file(package))]);
+    browser.run(choose, vec![json!(content), json!(wheel_file_name(package))]);
     browser.click("#wheel-upload button");
 }
 
 /// Opens the editor, and runs the function until it fails at its import of `package`.
 fn fails_to_import(visit: &Visit, package: &str) {
     visit.open("/ui/functions/openfaas-fn/game/code");
-    shows(&visit.browser, &format!("import {package}"));
+    wait_for_code(&visit.browser, &format!("import {package}"));
     visit.invoke();
     visit
         .browser
@@ -58,7 +58,7 @@ fn an_unknown_import_offers_a_package_that_an_admin_has_uploaded() {
     browser.click("#add-package");
     browser.wait_for_text("#add-package + .problem", "downloads are turned off");
     assert_eq!(browser.text("#names").trim(), "handler.py");
-    assert_eq!(browser.barriers(), [""; 0]);
+    assert_eq!(browser.accessibility_violations(), [""; 0]);
 
     open_settings(&visit);
     browser.wait_for_text("#wheel-state", "No wheels are stored.");
@@ -67,7 +67,7 @@ fn an_unknown_import_offers_a_package_that_an_admin_has_uploaded() {
     browser.wait_for_text("#wheel-upload .problem", "is damaged");
     for package in ["dice", "pips"] {
         upload(browser, package, &wheel(package, ""));
-        browser.wait_for_text("#wheels", &file(package));
+        browser.wait_for_text("#wheels", &wheel_file_name(package));
     }
 
     fails_to_import(&visit, "dice");
@@ -77,7 +77,7 @@ fn an_unknown_import_offers_a_package_that_an_admin_has_uploaded() {
 
     open_settings(&visit);
     browser.wait_for_text("#wheels", "used by 1 function");
-    assert_eq!(browser.barriers(), [""; 0]);
+    assert_eq!(browser.accessibility_violations(), [""; 0]);
     // Only the unused wheel can be removed.
     assert_eq!(
         browser.value("document.querySelectorAll('#wheels button').length"),
@@ -89,7 +89,7 @@ fn an_unknown_import_offers_a_package_that_an_admin_has_uploaded() {
         "one wheel",
         "document.querySelectorAll('#wheels li').length === 1",
     );
-    browser.wait_for_text("#wheels", &file("dice"));
+    browser.wait_for_text("#wheels", &wheel_file_name("dice"));
 
     browser.fill("#index-urls", "mirror");
     browser.click("#package-index button");
@@ -104,7 +104,7 @@ fn an_unknown_import_offers_a_package_that_an_admin_has_uploaded() {
         "document.querySelector('#index-reset').hidden",
     );
     assert_eq!(visit.demo.client().get(INDEX).json()["default"], true);
-    visit.no_complaints("packages", &["400 (Bad Request)", "500 (Internal Server Error)"]);
+    visit.assert_no_errors("packages", &["400 (Bad Request)", "500 (Internal Server Error)"]);
 }
 
 #[test]
@@ -112,7 +112,7 @@ fn the_editor_shows_why_a_pi_cannot_install_a_package() {
     let visit = Visit::signed_in();
     let browser = &visit.browser;
     set_index(&visit.demo, &[]);
-    let path = format!("/api/v1/packages/wheels/{}", file("dice"));
+    let path = format!("/api/v1/packages/wheels/{}", wheel_file_name("dice"));
     let uploaded = visit.demo.client().send("PUT", &path, wheel("dice", ""));
     assert!(uploaded.status.is_success(), "{}", uploaded.text());
     deploy(&visit, "dice");
@@ -124,5 +124,5 @@ fn the_editor_shows_why_a_pi_cannot_install_a_package() {
     browser.wait_for_text("#add-package + .problem", reason);
     visit.invoke();
     browser.wait_for_text("#request-problem", reason);
-    visit.no_complaints("a failed installation", &["500 (Internal Server Error)"]);
+    visit.assert_no_errors("a failed installation", &["500 (Internal Server Error)"]);
 }

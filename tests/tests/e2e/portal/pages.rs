@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 use tests::{
     browser::{Browser, Screen},
-    portal::{PAGES, furnish},
+    portal::{PAGES, populate},
 };
 
 use super::visit::Visit;
 
 /// A script that lists fields, buttons and links without an accessible name. Hidden, empty buttons and links are
 /// skipped, because they may get their text when shown.
-const NAMELESS: &str = "
+const UNLABELLED_CONTROLS: &str = "
     const named = (e) => e.getAttribute('aria-label') || e.getAttribute('aria-labelledby') || e.textContent.trim() || e.labels?.length || e.title;
     return [...document.querySelectorAll('a, button, input:not([type=hidden]), select, textarea')]
         .filter((e) => !named(e) && (e.checkVisibility() || !e.matches(':is(a, button):empty'))).map((e) => e.outerHTML);";
@@ -38,9 +38,13 @@ const DARK_LAPTOP: Screen = Screen {
 
 /// Returns the problems that axe does not look for.
 fn faults(browser: &Browser) -> Vec<Value> {
-    let mut faults = browser.run(NAMELESS, Vec::new()).as_array().unwrap().clone();
+    let mut faults = browser
+        .run(UNLABELLED_CONTROLS, Vec::new())
+        .as_array()
+        .unwrap()
+        .clone();
     if browser.value("document.documentElement.scrollWidth > document.documentElement.clientWidth") == true {
-        faults.push(json!("it has to be scrolled sideways"));
+        faults.push(json!("the page scrolls horizontally"));
     }
     if browser.value("document.querySelector('header.top')?.offsetHeight > 80") == true {
         faults.push(json!("the menu takes more than a line"));
@@ -52,32 +56,32 @@ fn faults(browser: &Browser) -> Vec<Value> {
 fn every_page_fits_the_screen_and_is_accessible_in_both_languages() {
     let visit = Visit::signed_in_with_nodes(4);
     let browser = &visit.browser;
-    furnish(&visit.demo);
+    populate(&visit.demo);
 
     let mut links = BTreeSet::new();
     let mut found = Vec::new();
     for (language, screens) in VIEWS {
-        browser.speak(language);
+        browser.set_language(language);
         for page in PAGES {
             browser.open("about:blank");
             visit.open(page.path);
-            browser.wait(page.path, page.whole);
+            browser.wait(page.path, page.ready_when);
             assert_eq!(browser.value("document.documentElement.lang"), language);
             for &(screen, with_axe) in screens {
                 browser.screen(screen);
                 let mut faults = faults(browser);
                 if with_axe {
-                    faults.extend(browser.barriers().into_iter().map(Value::from));
+                    faults.extend(browser.accessibility_violations().into_iter().map(Value::from));
                 }
-                let here = format!("{} ({language}, {})", page.path, screen.name);
-                found.extend(faults.iter().map(|fault| format!("{here}: {fault}")));
+                let context = format!("{} ({language}, {})", page.path, screen.name);
+                found.extend(faults.iter().map(|fault| format!("{context}: {fault}")));
                 let dark = "parseInt(getComputedStyle(document.body).backgroundColor.match(/\\d+/)[0]) < 128";
-                assert_eq!(browser.value(dark), screen.dark, "{here}");
+                assert_eq!(browser.value(dark), screen.dark, "{context}");
             }
-            visit.no_complaints(page.path, &[]);
-            let own =
+            visit.assert_no_errors(page.path, &[]);
+            let page_links =
                 browser.value("[...document.querySelectorAll('a[href]')].map((a) => a.href.split('#')[0])");
-            links.extend(serde_json::from_value::<Vec<String>>(own).unwrap());
+            links.extend(serde_json::from_value::<Vec<String>>(page_links).unwrap());
         }
     }
     assert!(found.is_empty(), "{found:#?}");
@@ -90,16 +94,16 @@ fn every_page_fits_the_screen_and_is_accessible_in_both_languages() {
     for link in links {
         let script = "return fetch(arguments[0], { headers: { accept: 'text/html' } }).then((answer) => answer.status);";
         let status = browser.run(script, vec![json!(link)]);
-        assert_eq!(status, 200, "{link} leads somewhere");
+        assert_eq!(status, 200, "{link} is a broken link");
     }
     visit.open("/ui/nowhere");
     assert_eq!(browser.text("h1"), "Hier ist nichts");
-    assert_eq!(browser.barriers(), [""; 0]);
+    assert_eq!(browser.accessibility_violations(), [""; 0]);
 }
 
 /// A script that returns the lowest contrast ratio of any function colour, against both its text and the page
 /// background.
-const PALEST_FUNCTION: &str = r"
+const MIN_FUNCTION_CONTRAST: &str = r"
     const light = (colour) => colour.match(/[\d.]+/g).slice(0, 3).map((v) => (v /= 255) <= 0.04045 ? v / 12.92 : ((v + 0.055) / 1.055) ** 2.4)
         .reduce((sum, v, at) => sum + v * [0.2126, 0.7152, 0.0722][at], 0.05);
     const { src } = document.querySelector('script[type=module]');
@@ -124,13 +128,13 @@ fn the_chosen_theme_persists_and_is_readable_and_the_store_can_be_searched() {
     browser.screen(Screen::projector(false));
     let is_dark = "getComputedStyle(document.documentElement).colorScheme === 'dark'";
     assert_eq!(browser.value(is_dark), false);
-    let palest = || browser.run(PALEST_FUNCTION, Vec::new()).as_f64().unwrap();
-    assert!(palest() >= 4.5, "{}", palest());
+    let min_contrast = || browser.run(MIN_FUNCTION_CONTRAST, Vec::new()).as_f64().unwrap();
+    assert!(min_contrast() >= 4.5, "{}", min_contrast());
     browser.click("#theme");
-    assert!(palest() >= 4.5, "{}", palest());
-    assert_eq!(browser.value(is_dark), true, "one press: dark");
+    assert!(min_contrast() >= 4.5, "{}", min_contrast());
+    assert_eq!(browser.value(is_dark), true, "one click selects the dark theme");
     visit.open("/ui/store");
-    assert_eq!(browser.value(is_dark), true, "on the next page too");
+    assert_eq!(browser.value(is_dark), true, "the theme persists across pages");
 
     browser.wait(
         "the store",
@@ -138,18 +142,18 @@ fn the_chosen_theme_persists_and_is_readable_and_the_store_can_be_searched() {
     );
     browser.type_into("#search", "qr");
     browser.wait(
-        "what was searched",
+        "the search result",
         "document.querySelectorAll('#cards > li').length === 1",
     );
     assert!(browser.address().ends_with("/ui/store?search=qr"));
     browser.reload();
     browser.wait(
-        "the same again",
+        "the same result after a reload",
         "document.querySelectorAll('#cards > li').length === 1",
     );
     browser.fill("#search", "nothing of the kind");
     browser.wait(
-        "the word for nothing",
+        "the no-results message",
         "document.querySelector('#count').textContent.includes('No results for')",
     );
 
@@ -159,5 +163,5 @@ fn the_chosen_theme_persists_and_is_readable_and_the_store_can_be_searched() {
         "one category",
         "document.querySelectorAll('#cards > li').length < 15",
     );
-    visit.no_complaints("colours and search", &[]);
+    visit.assert_no_errors("colours and search", &[]);
 }

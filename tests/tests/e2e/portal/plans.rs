@@ -12,7 +12,7 @@ fn lesson_plans_are_linked_translated_and_printed_without_the_menu() {
     visit.open("/ui/");
     visit.sign_in();
     for (language, title) in [("en", "Scaling with demand"), ("de", "Mit der Nachfrage wachsen")] {
-        browser.speak(language);
+        browser.set_language(language);
         visit.open("/ui/lessons");
         browser.click("#plans a:nth-of-type(3)");
         assert_eq!(browser.text(".plan h1"), title);
@@ -25,7 +25,7 @@ fn lesson_plans_are_linked_translated_and_printed_without_the_menu() {
     let visible =
         "['nav.main', '#print', '.plan table'].map((it) => document.querySelector(it).checkVisibility())";
     assert_eq!(browser.value(visible), json!([false, false, true]));
-    visit.no_complaints("lesson plans", &[]);
+    visit.assert_no_errors("lesson plans", &[]);
     assert_eq!(visit.demo.client().get("/ui/plans/none").status, 404);
 
     let code = visit

@@ -17,7 +17,7 @@ fn open(visit: &Visit, code: &str) {
     visit.browser.run(listen, Vec::new());
 }
 
-fn reports(visit: &Visit, expected: &str) {
+fn wait_for_report(visit: &Visit, expected: &str) {
     visit
         .browser
         .wait(expected, &format!("window.seen === {}", json!(expected)));
@@ -53,12 +53,12 @@ fn the_preview_runs_styles_scripts_and_forms() {
         "the new style",
         "document.querySelector('#notices').textContent.includes('has been changed')",
     );
-    assert_eq!(browser.typed("#style"), "bramble");
+    assert_eq!(browser.field_value("#style"), "bramble");
     assert_eq!(visit.function("page")["envVars"]["handler_template"], "bramble");
 
     browser.fill("#body", "anything");
     visit.invoke();
-    reports(&visit, "call 2: POST nothing in rgb(1, 2, 3)");
+    wait_for_report(&visit, "call 2: POST nothing in rgb(1, 2, 3)");
     browser.wait(
         "the author",
         "document.querySelector('#answer .author').textContent === 'Page by admin (function page)'",
@@ -67,20 +67,20 @@ fn the_preview_runs_styles_scripts_and_forms() {
         browser.value("document.querySelector('#open').pathname"),
         "/function/page"
     );
-    assert_eq!(browser.barriers(), [""; 0]);
+    assert_eq!(browser.accessibility_violations(), [""; 0]);
 
     browser.click("#answer iframe");
-    reports(&visit, "call 3: POST Möwe in rgb(1, 2, 3)");
+    wait_for_report(&visit, "call 3: POST Möwe in rgb(1, 2, 3)");
     browser.wait(
         "the output of the form's call",
         "document.querySelector('#printed pre')?.textContent === 'call 3: POST Möwe\\n'",
     );
-    assert_eq!(browser.typed("#body"), "anything");
-    visit.no_complaints("the preview", &[]);
+    assert_eq!(browser.field_value("#body"), "anything");
+    visit.assert_no_errors("the preview", &[]);
 }
 
 /// A page that tries to leave its sandbox when it is clicked.
-const CURIOUS: &str = r#"
+const SANDBOX_PROBE: &str = r#"
 def handle(event, context):
     return """<!doctype html>
 <button style="position: fixed; inset: 0; width: 100%; height: 100%">OK</button>
@@ -109,11 +109,11 @@ requestAnimationFrame(() => requestAnimationFrame(() => parent.postMessage({ see
 fn a_previewed_page_stays_inside_its_sandbox() {
     let visit = Visit::signed_in();
     let browser = &visit.browser;
-    open(&visit, CURIOUS);
+    open(&visit, SANDBOX_PROBE);
     visit.invoke();
-    reports(&visit, "ready");
+    wait_for_report(&visit, "ready");
     browser.click("#answer iframe");
-    reports(&visit, "null false,false,false,false,false");
+    wait_for_report(&visit, "null false,false,false,false,false");
     assert!(browser.address().ends_with("/page/code"));
     let calls = "document.querySelectorAll('#earlier-calls li, #send[aria-busy]').length";
     assert_eq!(browser.value(calls), 1, "the portal made no call for the page");

@@ -16,8 +16,8 @@ fn an_admin_mutes_a_problem_and_tests_notifications() {
     browser.click("#show-problems");
     browser.wait_for_text("#problems", "Add a third Pi");
     let operator = Operator::new();
-    operator.logs_in(&visit.demo);
-    let listed = operator.does("problems");
+    operator.log_in(&visit.demo);
+    let listed = operator.run("problems");
     assert!(
         listed.code == 1 && listed.out.contains("no-spare-controller"),
         "{listed:?}"
@@ -30,7 +30,7 @@ fn an_admin_mutes_a_problem_and_tests_notifications() {
             .contains("Muted: no-spare-controller")
     );
     operator.succeeds("problems unmute no-spare-controller");
-    assert_eq!(operator.does("problems --json").code, 1);
+    assert_eq!(operator.run("problems --json").code, 1);
 
     let inbox = Inbox::start(TcpListener::bind("127.0.0.1:0").unwrap());
     visit.open("/ui/settings#notifications");
@@ -44,5 +44,5 @@ fn an_admin_mutes_a_problem_and_tests_notifications() {
     assert!(status.contains("webhook") && inbox.heartbeats() > 0, "{status}");
     browser.click("#receiver-form [name=off]");
     browser.wait_for_text("#receiver-status", "Off");
-    visit.no_complaints("problems", &[]);
+    visit.assert_no_errors("problems", &[]);
 }

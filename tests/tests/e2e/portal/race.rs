@@ -21,7 +21,7 @@ def handle(event, context):
     return f'<b>{sum(grid[0][0] for grid in bramble.map(square, range(24)))}'
 ";
 
-fn python(demo: &Demo, name: &str, code: &str) {
+fn deploy_python(demo: &Demo, name: &str, code: &str) {
     demo.deploy(json!({
         "service": name,
         "envVars": {"handler_template": "bramble", "exec_timeout": "10m"},
@@ -30,7 +30,7 @@ fn python(demo: &Demo, name: &str, code: &str) {
 }
 
 /// Returns the name of the first Pi whose row matches `selector`.
-fn pi(browser: &Browser, selector: &str) -> String {
+fn find_pi(browser: &Browser, selector: &str) -> String {
     let script = format!("document.querySelector(\"#lanes > {selector}\")?.dataset.pi");
     browser.wait(selector, &script).as_str().unwrap().to_owned()
 }
@@ -40,7 +40,7 @@ fn a_race_survives_power_loss_and_jobs_can_be_viewed_and_cancelled() {
     let visit = Visit::of(Demo::builder().nodes(4).controllers(3).engine("process").start());
     let (browser, demo) = (&visit.browser, &visit.demo);
     let leader = demo.leader();
-    python(demo, "squares", SQUARES);
+    deploy_python(demo, "squares", SQUARES);
     // In the first race the leader keeps its power, so the page stays connected.
     let address = std::fs::read_to_string(demo.node_file(&leader, "http")).unwrap();
     let origin = format!("http://{}", address.trim().trim_start_matches("http://"));
@@ -61,7 +61,7 @@ fn a_race_survives_power_loss_and_jobs_can_be_viewed_and_cancelled() {
     demo.wait("every core to hold an item", || {
         (demo.client().get("/api/v1/jobs").json()[0]["workers"] == 16).then_some(())
     });
-    let worker = pi(browser, &format!(":not(.coordinator, [data-pi='{leader}'])"));
+    let worker = find_pi(browser, &format!(":not(.coordinator, [data-pi='{leader}'])"));
     browser.click(&format!("[aria-label='Pull the plug: {worker}']"));
     browser.wait_for_text(&format!("[data-pi='{worker}'] .problem"), "lost");
     browser.run(
@@ -78,7 +78,7 @@ fn a_race_survives_power_loss_and_jobs_can_be_viewed_and_cancelled() {
     let is_painted = "document.querySelector('#picture').getContext('2d').getImageData(0, 0, 960, 640).data
         .every((value, at) => at % 4 < 3 || value === 255)";
     assert_eq!(browser.value(is_painted), true);
-    assert_eq!(browser.barriers(), Vec::<String>::new());
+    assert_eq!(browser.accessibility_violations(), Vec::<String>::new());
 
     browser.click(&format!("[aria-label='Plug in: {worker}']"));
     // Losing a second controller is safe only when the first has caught up.
@@ -102,7 +102,7 @@ fn a_race_survives_power_loss_and_jobs_can_be_viewed_and_cancelled() {
     browser.run("fetch('/function/squares?hold=1', { method: 'POST' })", vec![]);
     browser.click("#open-jobs");
     browser.wait_for_text("#jobs > li", "running");
-    assert_eq!(browser.barriers(), Vec::<String>::new());
+    assert_eq!(browser.accessibility_violations(), Vec::<String>::new());
     browser.click("#jobs [data-action=show]");
     browser.wait_for_text("#caption", "squares: running");
     browser.click("#open-jobs");
@@ -114,7 +114,7 @@ fn a_race_survives_power_loss_and_jobs_can_be_viewed_and_cancelled() {
 fn race_example_keeps_existing_functions_and_job_limits_are_saved() {
     let visit = Visit::of(Demo::builder().nodes(1).engine("process").start());
     let (browser, demo) = (&visit.browser, &visit.demo);
-    python(demo, "race-amdahl", "print('mine')");
+    deploy_python(demo, "race-amdahl", "print('mine')");
     visit.open("/ui/");
     visit.sign_in();
     visit.open("/ui/race");
@@ -150,5 +150,5 @@ fn race_example_keeps_existing_functions_and_job_limits_are_saved() {
     demo.wait("the new limits", || {
         (demo.client().get("/api/v1/job-limits").json() == saved).then_some(())
     });
-    visit.no_complaints("in a race", &[]);
+    visit.assert_no_errors("in a race", &[]);
 }

@@ -23,14 +23,14 @@ const WATCH_RUN: &str = "window.places = new Set();
     })();";
 
 /// A script that briefly shows the notices for a slow network or a failed request, and records the position of *Run*.
-const DISTURB: &str = "const parts = ['loading', 'failed', 'banner', 'request-problem'].map((id) => document.getElementById(id));
+const FLASH_NOTICES: &str = "const parts = ['loading', 'failed', 'banner', 'request-problem'].map((id) => document.getElementById(id));
     const copies = parts.map((part) => Object.assign(part.cloneNode(), { hidden: false, textContent: 'Trouble' }));
     parts.forEach((part, index) => part.after(copies[index]));
     places.add(Math.round(document.querySelector('#send').getBoundingClientRect().top));
     copies.forEach((copy) => copy.remove());";
 
 /// Waits until exactly `count` matching elements are visible.
-fn shows(browser: &Browser, selector: &str, count: usize) {
+fn wait_for_visible(browser: &Browser, selector: &str, count: usize) {
     let all = format!("[...document.querySelectorAll({})]", json!(selector));
     browser.wait(
         &format!("{count} of {selector}"),
@@ -38,16 +38,18 @@ fn shows(browser: &Browser, selector: &str, count: usize) {
     );
 }
 
-fn says(browser: &Browser, selector: &str, words: &str) {
+fn wait_for_text(browser: &Browser, selector: &str, expected: &str) {
     let text = format!("document.querySelector({})?.textContent", json!(selector));
-    browser.wait(words, &format!("{text}.includes({})", json!(words)));
+    browser.wait(expected, &format!("{text}.includes({})", json!(expected)));
 }
 
 /// Returns how many function calls the browser has made since its request log was last read.
 fn calls(visit: &Visit) -> usize {
     let functions = format!("{}/function/", visit.origin);
     let requests = visit.browser.requests();
-    let calls = requests.iter().filter(|sent| sent.url.starts_with(&functions));
+    let calls = requests
+        .iter()
+        .filter(|request| request.url.starts_with(&functions));
     calls.count()
 }
 
@@ -56,21 +58,21 @@ fn the_example_runs_once_after_deploy(visit: &Visit) {
     browser.screen(Screen::phone(false));
     visit.open("/ui/store");
     browser.click("[data-name=figlet] button.primary");
-    says(browser, "#answer pre", "|____/");
+    wait_for_text(browser, "#answer pre", "|____/");
     assert!(browser.is_in_view("#answer pre"));
     assert_eq!(calls(visit), 1);
 
     browser.reload();
-    shows(browser, "#where .dot.ready", 1);
+    wait_for_visible(browser, "#where .dot.ready", 1);
     browser.wait(
         "the example",
         "document.querySelector('#body').value === 'Bramble'",
     );
-    shows(browser, "#earlier-calls li", 1);
+    wait_for_visible(browser, "#earlier-calls li", 1);
     assert_eq!(calls(visit), 0, "neither a reload nor a link makes a call");
 }
 
-fn run_is_in_view_and_stays_where_it_is(visit: &Visit) {
+fn run_button_is_visible_and_does_not_move(visit: &Visit) {
     let browser = &visit.browser;
     visit.demo.scale("figlet", 12);
     browser.cdp(
@@ -79,58 +81,58 @@ fn run_is_in_view_and_stays_where_it_is(visit: &Visit) {
     );
     for (screen, language) in Screen::SIZES.into_iter().zip(["de", "de", "en"]) {
         browser.screen(screen);
-        browser.speak(language);
+        browser.set_language(language);
         for (page, loaded) in [("/ui/new", ".cm-line span"), (FIGLET, "#where li + li .dot")] {
             visit.open(page);
             browser.wait(page, &format!("!!document.querySelector('{loaded}')"));
-            let here = format!("{page} on a {}", screen.name);
-            browser.run(DISTURB, Vec::new());
-            shows(browser, "#banners > *", 0);
-            assert!(browser.is_in_view("#send"), "{here}");
+            let context = format!("{page} on a {}", screen.name);
+            browser.run(FLASH_NOTICES, Vec::new());
+            wait_for_visible(browser, "#banners > *", 0);
+            assert!(browser.is_in_view("#send"), "{context}");
             let input = if page == FIGLET { "#body" } else { "#over-http" };
-            assert!(browser.is_in_view(input), "{here}");
-            assert_eq!(browser.value("places.size"), 1, "{here}");
-            shows(browser, "#method, #path, #type, #headers", 0);
+            assert!(browser.is_in_view(input), "{context}");
+            assert_eq!(browser.value("places.size"), 1, "{context}");
+            wait_for_visible(browser, "#method, #path, #type, #headers", 0);
         }
         visit.invoke();
         assert!(browser.is_in_view("#answer pre"), "{}", screen.name);
     }
-    says(browser, "#invoke .keys", "Ctrl + Enter");
+    wait_for_text(browser, "#invoke .keys", "Ctrl + Enter");
     visit.demo.scale("figlet", 2);
-    shows(browser, "#where .dot", 2);
+    wait_for_visible(browser, "#where .dot", 2);
 }
 
-fn more_replicas_than_fit_are_asked_about(visit: &Visit) {
+fn scaling_beyond_capacity_needs_confirmation(visit: &Visit) {
     let browser = &visit.browser;
     browser.type_into("#wanted", &format!("{CONTROL}a{RELEASE}5000"));
-    says(browser, "#fit-words", "do not fit");
+    wait_for_text(browser, "#fit-words", "do not fit");
     browser.type_into("#wanted", "\n");
     browser.click("#fit-cancel");
-    assert_eq!(browser.typed("#wanted"), "2");
+    assert_eq!(browser.field_value("#wanted"), "2");
     assert_eq!(visit.function("figlet")["replicas"], 2);
 }
 
-fn a_function_that_cannot_run_says_why_at_once(visit: &Visit) {
+fn an_unschedulable_function_shows_the_reason(visit: &Visit) {
     let big = json!({"service": "big", "image": "bramble/env:latest", "requests": {"memory": "64Gi"}});
     assert_eq!(
         visit.demo.client().post_json("/system/functions", &big).status,
         202
     );
     visit.open("/ui/functions/openfaas-fn/big");
-    says(&visit.browser, "#hindrance", "memory");
+    wait_for_text(&visit.browser, "#hindrance", "memory");
     visit.invoke();
-    says(&visit.browser, "#answer pre", "memory");
-    shows(&visit.browser, ".result .status.bad, #earlier .status.bad", 2);
+    wait_for_text(&visit.browser, "#answer pre", "memory");
+    wait_for_visible(&visit.browser, ".result .status.bad, #earlier .status.bad", 2);
 }
 
 #[test]
 fn one_click_shows_a_response_on_every_screen() {
     let visit = Visit::signed_in_with_nodes(4);
     the_example_runs_once_after_deploy(&visit);
-    run_is_in_view_and_stays_where_it_is(&visit);
-    more_replicas_than_fit_are_asked_about(&visit);
-    a_function_that_cannot_run_says_why_at_once(&visit);
-    visit.no_complaints("running", &["503 (Service Unavailable)"]);
+    run_button_is_visible_and_does_not_move(&visit);
+    scaling_beyond_capacity_needs_confirmation(&visit);
+    an_unschedulable_function_shows_the_reason(&visit);
+    visit.assert_no_errors("running", &["503 (Service Unavailable)"]);
 }
 
 fn earlier_calls_open_again_after_a_reload(visit: &Visit) {
@@ -146,40 +148,46 @@ fn earlier_calls_open_again_after_a_reload(visit: &Visit) {
     browser.wait("a larger picture", &format!("{picture} > {first}"));
 
     browser.reload();
-    shows(browser, "#earlier-calls li", 2);
+    wait_for_visible(browser, "#earlier-calls li", 2);
     browser.fill("#body", "not sent yet");
     browser.click("#earlier-calls li:last-child button");
     browser.wait("the first picture", &format!("{picture} === {first}"));
-    assert_eq!(browser.typed("#body"), "first");
+    assert_eq!(browser.field_value("#body"), "first");
     browser.click("#unsent");
-    assert_eq!(browser.typed("#body"), "not sent yet");
+    assert_eq!(browser.field_value("#body"), "not sent yet");
 }
 
-fn the_history_has_its_limits(visit: &Visit) {
+fn call_history_is_limited_in_count_and_size(visit: &Visit) {
     let browser = &visit.browser;
     visit.open("/ui/functions/openfaas-fn/echo");
     browser.wait("the example", "document.querySelector('#body').value !== ''");
-    shows(browser, "#earlier-calls li", 0);
+    wait_for_visible(browser, "#earlier-calls li", 0);
     let send = |times: usize, bytes: usize| {
         let script = "document.querySelector('#body').value = 'word '.repeat(arguments[0] / 5);
             document.querySelector('#send').click();";
         for _ in 0..times {
             browser.run(script, vec![json!(bytes)]);
-            browser.wait("the call's end", "!document.querySelector('#send[aria-busy]')");
+            browser.wait(
+                "the call to finish",
+                "!document.querySelector('#send[aria-busy]')",
+            );
         }
     };
     send(21, 5);
-    shows(browser, "#earlier-calls li", 20);
+    wait_for_visible(browser, "#earlier-calls li", 20);
     send(4, 120_000);
-    let kept = browser.value("Object.values(localStorage).join('').length");
-    assert!((700_000..1_010_000).contains(&kept.as_u64().unwrap()), "{kept}");
+    let stored_size = browser.value("Object.values(localStorage).join('').length");
+    assert!(
+        (700_000..1_010_000).contains(&stored_size.as_u64().unwrap()),
+        "{stored_size}"
+    );
     send(1, 140_000);
     browser.click("#earlier-calls button");
-    says(browser, "#answer", "too large to store");
-    says(browser, "#request-problem", "larger than 128 KiB");
+    wait_for_text(browser, "#answer", "too large to store");
+    wait_for_text(browser, "#request-problem", "larger than 128 KiB");
 }
 
-fn the_log_is_in_order_and_can_be_narrowed(visit: &Visit) {
+fn the_log_is_sorted_and_can_be_filtered(visit: &Visit) {
     let (browser, client) = (&visit.browser, visit.demo.client());
     visit.deploy("env", "env");
     visit.demo.scale("env", 2);
@@ -189,7 +197,7 @@ fn the_log_is_in_order_and_can_be_narrowed(visit: &Visit) {
     }
     visit.open("/ui/functions/openfaas-fn/env#logs");
     browser.fill("#search", "page-");
-    shows(browser, ".logline", 20);
+    wait_for_visible(browser, ".logline", 20);
     let times = browser
         .value("[...document.querySelectorAll('.logline time')].map((time) => Date.parse(time.dateTime))");
     let times = times.as_array().unwrap();
@@ -198,23 +206,23 @@ fn the_log_is_in_order_and_can_be_narrowed(visit: &Visit) {
     assert_eq!(
         line.matches(':').count() - line.matches(": ").count(),
         2,
-        "one time: {line}"
+        "expected one timestamp: {line}"
     );
 
     let replica = browser.text(".logline .instance");
-    let its = format!("#log-replica [value={replica}]");
-    says(browser, &its, " on pi-");
-    browser.choose("#log-replica", &browser.text(&its));
+    let option = format!("#log-replica [value={replica}]");
+    wait_for_text(browser, &option, " on pi-");
+    browser.choose("#log-replica", &browser.text(&option));
     let shown = "[...new Set([...document.querySelectorAll('.logline:not([hidden]) .instance')].map((one) => one.textContent))]";
     browser.type_into("#search", &"\u{e003}".repeat(5));
     assert_eq!(browser.value(shown), json!([replica]));
     browser.fill("#search", "nothing of the kind");
-    says(browser, "#log-empty", "No matching lines");
+    wait_for_text(browser, "#log-empty", "No matching lines");
     browser.click("#clear");
-    says(browser, "#log-empty", "No logs yet");
+    wait_for_text(browser, "#log-empty", "No logs yet");
 }
 
-fn the_activity_names_and_links_functions_and_pis(visit: &Visit) {
+fn the_activity_page_links_to_functions_and_pis(visit: &Visit) {
     let browser = &visit.browser;
     let function = visit
         .demo
@@ -224,15 +232,15 @@ fn the_activity_names_and_links_functions_and_pis(visit: &Visit) {
     let events = function["events"].as_array().unwrap().len();
     let node = function["placements"][0]["node"].as_str().unwrap();
     visit.open("/ui/activity?search=qrcode");
-    shows(browser, "#events a.function[href$='/openfaas-fn/qrcode']", events);
-    shows(browser, "#events li", events);
-    says(browser, "#events li", "is ready on");
+    wait_for_visible(browser, "#events a.function[href$='/openfaas-fn/qrcode']", events);
+    wait_for_visible(browser, "#events li", events);
+    wait_for_text(browser, "#events li", "is ready on");
     browser.click("#events a.node");
     assert!(browser.address().ends_with(&format!("/ui/#pi-{node}")));
-    shows(browser, &format!("#pi-{node}"), 1);
+    wait_for_visible(browser, &format!("#pi-{node}"), 1);
 }
 
-fn a_request_outlasts_the_session_but_not_signing_out(visit: &Visit) {
+fn a_draft_request_survives_session_expiry_but_not_sign_out(visit: &Visit) {
     let browser = &visit.browser;
     visit.open("/ui/functions/openfaas-fn/env");
     browser.fill("#body", "my own words");
@@ -240,22 +248,22 @@ fn a_request_outlasts_the_session_but_not_signing_out(visit: &Visit) {
     browser.fill("#path", "?mine=1");
     let cookie = browser.cdp("Network.getCookies", json!({"urls": [visit.origin]}));
     let value = cookie["cookies"][0]["value"].as_str().unwrap();
-    let elsewhere = Client::new(&visit.origin)
+    let other_client = Client::new(&visit.origin)
         .with("cookie", &format!("bramble_session={value}"))
         .with("sec-fetch-site", "same-origin");
-    assert_eq!(elsewhere.post("/ui/sign-out", "").status, 303);
-    says(browser, "#banner", "session has ended");
+    assert_eq!(other_client.post("/ui/sign-out", "").status, 303);
+    wait_for_text(browser, "#banner", "session has ended");
     browser.reload();
     visit.sign_in();
     visit.invoke();
-    says(browser, "#answer pre", "Http_Query=mine=1");
-    assert_eq!(browser.typed("#body"), "my own words");
+    wait_for_text(browser, "#answer pre", "Http_Query=mine=1");
+    assert_eq!(browser.field_value("#body"), "my own words");
 
-    let kept = "Object.keys(localStorage).some((key) => key.includes('openfaas-fn'))";
-    assert_eq!(browser.value(kept), true);
+    let has_stored_data = "Object.keys(localStorage).some((key) => key.includes('openfaas-fn'))";
+    assert_eq!(browser.value(has_stored_data), true);
     browser.click("header form button");
-    shows(browser, "input[name=password]", 1);
-    assert_eq!(browser.value(kept), false);
+    wait_for_visible(browser, "input[name=password]", 1);
+    assert_eq!(browser.value(has_stored_data), false);
 }
 
 #[test]
@@ -266,11 +274,11 @@ fn earlier_calls_logs_and_events_can_be_reviewed() {
     visit.deploy("echo", "echo");
     visit.browser.screen(phone);
     earlier_calls_open_again_after_a_reload(&visit);
-    the_log_is_in_order_and_can_be_narrowed(&visit);
+    the_log_is_sorted_and_can_be_filtered(&visit);
     visit.browser.screen(tablet);
-    the_activity_names_and_links_functions_and_pis(&visit);
+    the_activity_page_links_to_functions_and_pis(&visit);
     visit.browser.screen(laptop);
-    the_history_has_its_limits(&visit);
-    visit.no_complaints("looking back", &[]);
-    a_request_outlasts_the_session_but_not_signing_out(&visit);
+    call_history_is_limited_in_count_and_size(&visit);
+    visit.assert_no_errors("reviewing earlier calls", &[]);
+    a_draft_request_survives_session_expiry_but_not_sign_out(&visit);
 }

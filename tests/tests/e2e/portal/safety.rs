@@ -11,13 +11,13 @@ use serde_json::json;
 use super::visit::Visit;
 
 /// A payload that sets `window.caught` if it is interpreted as HTML.
-const EVIL: &str = "<img src=x onerror=\"window.caught='yes'\"><script>window.caught='yes'</script>";
+const XSS_PAYLOAD: &str = "<img src=x onerror=\"window.caught='yes'\"><script>window.caught='yes'</script>";
 
 /// A similar payload without spaces, which reaches the log through the function's error output.
-const LOGGED: &str = "<img/src=x/onerror=window.caught=1>";
+const LOG_PAYLOAD: &str = "<img/src=x/onerror=window.caught=1>";
 
 /// Serves `html` from another local port, and returns its URL.
-fn page_elsewhere(html: String) -> String {
+fn serve_from_other_origin(html: String) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = format!("http://{}/", listener.local_addr().unwrap());
     thread::spawn(move || {
@@ -37,15 +37,15 @@ fn untrusted_text_is_never_executed() {
     let browser = &visit.browser;
     visit.demo.deploy(json!({
         "service": "evil", "image": "bramble/sh:latest", "envProcess": "cat",
-        "labels": {EVIL: EVIL}, "annotations": {EVIL: EVIL}, "envVars": {EVIL.replace('=', "-"): EVIL, "content_type": "text/html"},
+        "labels": {XSS_PAYLOAD: XSS_PAYLOAD}, "annotations": {XSS_PAYLOAD: XSS_PAYLOAD}, "envVars": {XSS_PAYLOAD.replace('=', "-"): XSS_PAYLOAD, "content_type": "text/html"},
     }));
-    let noisy = format!("tee /{LOGGED}/x");
+    let noisy = format!("tee /{LOG_PAYLOAD}/x");
     visit
         .demo
         .deploy(json!({"service": "noisy", "image": "bramble/sh:latest", "envProcess": noisy}));
     let client = visit.demo.client();
-    assert_eq!(client.post("/function/evil", EVIL).status, 200);
-    assert_eq!(client.post("/function/noisy", EVIL).status, 500);
+    assert_eq!(client.post("/function/evil", XSS_PAYLOAD).status, 200);
+    assert_eq!(client.post("/function/noisy", XSS_PAYLOAD).status, 500);
     // A name that cannot be deployed, in a link that anyone could send.
     let name = "%3Cscript%3Ewindow.caught%3D1%3C%2Fscript%3E%22%3E%3Cimg%20src%3Dx%3E";
     for page in [
@@ -66,26 +66,26 @@ fn untrusted_text_is_never_executed() {
             0,
             "{page}"
         );
-        visit.no_complaints(page, &["404 (Not Found)"]);
+        visit.assert_no_errors(page, &["404 (Not Found)"]);
     }
 
     visit.open("/ui/functions/openfaas-fn/noisy#logs");
     browser.wait(
-        "the log as it is",
+        "the log line as plain text",
         "document.querySelector('#lines').textContent.includes('<img/src=x')",
     );
     visit.open("/ui/functions/openfaas-fn/evil#settings");
     browser.wait(
-        "the words as they are",
+        "the label as plain text",
         "document.querySelector('[data-field=labels] input')?.value.includes('onerror')",
     );
 
     // The function's response is shown as text, and its preview runs nothing in the portal.
     visit.open("/ui/functions/openfaas-fn/evil");
-    browser.fill("#body", EVIL);
+    browser.fill("#body", XSS_PAYLOAD);
     visit.invoke();
     browser.wait(
-        "the answer as text",
+        "the response as text",
         "document.querySelector('#answer pre')?.textContent.includes('onerror')",
     );
     browser.wait(
@@ -97,7 +97,7 @@ fn untrusted_text_is_never_executed() {
     assert_eq!(
         browser.value("document.querySelector('#answer iframe').contentDocument"),
         json!(null),
-        "of no origin"
+        "the frame has an opaque origin"
     );
 
     // When a function's page is opened directly, its script runs but cannot read or use the portal's session.
@@ -208,7 +208,7 @@ fn cross_origin_pages_cannot_act_as_the_user() {
     let portal = &visit.origin;
     // Another port on the same host is the worst case. It counts as the same site, so the browser sends the session
     // cookie.
-    let attack = page_elsewhere(format!(
+    let attack = serve_from_other_origin(format!(
         "<form method=post action='{portal}/ui/sign-out'><button id=out>x</button></form>
         <form method=post action='{portal}/ui/sign-in'><input name=user value=admin><input name=password value=x><button id=in>x</button></form>
         <iframe src='{portal}/ui/'></iframe>
@@ -227,12 +227,12 @@ fn cross_origin_pages_cannot_act_as_the_user() {
     assert_eq!(
         browser.value("document.title"),
         "fulfilled,fulfilled,rejected,rejected",
-        "what could be sent was sent, nothing could be read"
+        "simple requests are sent, but no response is readable"
     );
-    let said = browser.console().join("\n");
+    let console = browser.console().join("\n");
     assert!(
-        said.contains("frame-ancestors") || said.contains("refused to connect"),
-        "no page frames the portal: {said}"
+        console.contains("frame-ancestors") || console.contains("refused to connect"),
+        "no page frames the portal: {console}"
     );
 
     assert_eq!(visit.function("env")["replicas"], 1, "nothing was scaled");

@@ -16,10 +16,10 @@ pub(super) fn wait_until_loaded(browser: &Browser) {
     );
 }
 
-fn says(browser: &Browser, selector: &str, words: &str) {
+fn wait_for_text(browser: &Browser, selector: &str, text: &str) {
     browser.wait(
-        words,
-        &format!("document.querySelector('{selector}')?.textContent.includes('{words}')"),
+        text,
+        &format!("document.querySelector('{selector}')?.textContent.includes('{text}')"),
     );
 }
 
@@ -46,7 +46,7 @@ fn every_section_of_the_settings_page_works() {
 
 fn name_time_zone_sleep_and_broker_are_saved(visit: &Visit) {
     let browser = &visit.browser;
-    let told = |path: &str, field: &str, value: Value| {
+    let wait_for_setting = |path: &str, field: &str, value: Value| {
         visit.demo.wait(path, || {
             (visit.demo.client().get(path).json()[field] == value).then_some(())
         });
@@ -60,22 +60,22 @@ fn name_time_zone_sleep_and_broker_are_saved(visit: &Visit) {
         );
         browser.fill("#portal-name input", name);
         browser.click("#portal-name button");
-        says(browser, ".brand", name);
+        wait_for_text(browser, ".brand", name);
     }
     browser.fill("#local-name input", "Shed");
     browser.click("#local-name button");
-    says(browser, "#local-address", "http://shed.local:");
+    wait_for_text(browser, "#local-address", "http://shed.local:");
     browser.fill("#local-name input", "bramble");
     browser.click("#local-name button");
-    says(browser, "#local-address", "http://bramble.local:");
+    wait_for_text(browser, "#local-address", "http://bramble.local:");
     browser.choose("#sleep-form select", "after 30 minutes");
     browser.click("#sleep-form button");
-    told("/api/v1/sleep", "after_seconds", json!(1800));
+    wait_for_setting("/api/v1/sleep", "after_seconds", json!(1800));
     browser.fill("#mqtt [name=broker]", "127.0.0.1:1883");
     browser.fill("#mqtt [name=user]", "ada");
     browser.fill("#mqtt [name=secret]", "hunter2");
     browser.click("#mqtt-form button");
-    says(
+    wait_for_text(
         browser,
         "#mqtt-state",
         "will connect to mqtt://127.0.0.1:1883 when",
@@ -87,19 +87,19 @@ fn name_time_zone_sleep_and_broker_are_saved(visit: &Visit) {
     );
     browser.cdp("Network.setBlockedURLs", json!({"urls": ["*/api/v1/time-zone"]}));
     browser.reload();
-    says(browser, "#time-zone .problem", "is not responding");
+    wait_for_text(browser, "#time-zone .problem", "is not responding");
     assert_eq!(
         browser.value("document.querySelector('#time-zone select').matches(':disabled')"),
         true
     );
     browser.cdp("Network.setBlockedURLs", json!({"urls": []}));
     wait_until_loaded(browser);
-    assert_eq!(browser.typed("#portal-name input"), "Robots");
+    assert_eq!(browser.field_value("#portal-name input"), "Robots");
     browser.click("#own-zone");
-    told("/api/v1/time-zone", "zone", json!("Pacific/Auckland"));
+    wait_for_setting("/api/v1/time-zone", "zone", json!("Pacific/Auckland"));
     browser.click("#set-clocks");
-    says(browser, "#clock-results", "is a virtual Pi");
-    visit.no_complaints("settings", &["ERR_BLOCKED"]);
+    wait_for_text(browser, "#clock-results", "is a virtual Pi");
+    visit.assert_no_errors("settings", &["ERR_BLOCKED"]);
 }
 
 fn https_only_is_offered_over_https_and_can_be_turned_off(visit: &Visit) {
@@ -114,15 +114,15 @@ fn https_only_is_offered_over_https_and_can_be_turned_off(visit: &Visit) {
     browser.cdp("Security.setIgnoreCertificateErrors", json!({"ignore": true}));
     browser.click("#https-address a");
     browser.wait(
-        "to sign in again",
+        "the HTTPS sign-in page",
         "location.protocol === 'https:' && !!document.querySelector('.door')",
     );
     visit.sign_in();
     wait_until_loaded(browser);
-    for words in ["HTTPS only", "HTTP and HTTPS"] {
+    for status in ["HTTPS only", "HTTP and HTTPS"] {
         browser.click("#https-only input");
         browser.click("#https-only button");
-        says(browser, "#https-status", words);
+        wait_for_text(browser, "#https-status", status);
     }
 
     // The browser keeps its cookie from HTTPS, which no page over HTTP may replace.

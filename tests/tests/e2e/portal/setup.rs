@@ -8,7 +8,7 @@ use std::{
 };
 
 use appliance::{
-    apply::{self, Found, Said},
+    apply::{self, CardInput, ParsedCard},
     card::Certificate,
 };
 use serde_json::{Value, json};
@@ -86,18 +86,18 @@ impl Laptop {
     }
 }
 
-fn parse(text: &str) -> Said {
-    apply::read(&Found {
+fn parse(text: &str) -> ParsedCard {
+    apply::read(&CardInput {
         files: [("bramble.toml".to_owned(), text.into())].into(),
-        ..Found::default()
+        ..CardInput::default()
     })
 }
 
 /// Parses a file as a card does, and checks that it has no problems.
-fn read(text: &str) -> Said {
-    let said = parse(text);
-    assert_eq!(said.complaints, [""; 0], "{text}");
-    said
+fn parse_valid(text: &str) -> ParsedCard {
+    let parsed = parse(text);
+    assert_eq!(parsed.complaints, [""; 0], "{text}");
+    parsed
 }
 
 fn assert_is_secret(secret: &str, groups: usize) {
@@ -117,21 +117,21 @@ fn setup_page_creates_a_valid_file_and_a_class_card_without_secrets() {
     );
     laptop.open_setup_page();
     let (ssid, password) = ("Anna’s \"<b>\" \\ #1 🍓 ", " it's \"a\\b\" # [card] ");
-    for (field, wrong, problem, right) in [
+    for (field, invalid, problem, valid) in [
         ("bramble", "Class 4b", "Enter a name", " Class-4B "),
         ("bramble", "localhost", "Enter a name", " Class-4B "),
         ("ssid", &"ä".repeat(17), "up to 32 characters", ssid),
         ("password", "short", "8 to 63 characters", password),
         ("country", "", "Choose your country", "IN"),
     ] {
-        laptop.paste(field, wrong);
+        laptop.paste(field, invalid);
         browser.click("#download");
         laptop.wait_for_text("#problem", problem);
         assert_eq!(browser.value("document.activeElement.name"), field);
-        laptop.paste(field, right);
+        laptop.paste(field, valid);
     }
     let file = laptop.download("#download");
-    let Said { node, card, .. } = read(&file);
+    let ParsedCard { node, card, .. } = parse_valid(&file);
     assert_eq!(node.bramble.as_deref(), Some("class-4b"));
     assert_eq!(card.wifi[0].ssid, ssid.as_bytes());
     assert_eq!(card.wifi[0].password.as_deref(), Some(password));
@@ -144,7 +144,7 @@ fn setup_page_creates_a_valid_file_and_a_class_card_without_secrets() {
 
     // Another class must not end up in the same bramble.
     laptop.paste("bramble", "class-4c");
-    let other = read(&laptop.download("#download")).node;
+    let other = parse_valid(&laptop.download("#download")).node;
     assert_ne!(other.join_key.unwrap(), key);
     assert_ne!(other.first_visit_code.unwrap(), code);
     laptop.paste("bramble", "class-4b");
@@ -165,7 +165,7 @@ fn setup_page_creates_a_valid_file_and_a_class_card_without_secrets() {
         browser.screen(screen);
         browser.choose("#language", language);
         assert_eq!(browser.text("h1"), title);
-        assert_eq!(browser.barriers(), [""; 0]);
+        assert_eq!(browser.accessibility_violations(), [""; 0]);
         let fits = "document.documentElement.scrollWidth <= document.documentElement.clientWidth";
         assert_eq!(browser.value(fits), true);
     }
@@ -185,10 +185,10 @@ fn setup_page_creates_a_valid_file_and_a_class_card_without_secrets() {
 
     assert_eq!(browser.console(), [""; 0]);
     let mut requests = browser.requests();
-    requests.retain(|sent| {
+    requests.retain(|request| {
         !["file:", "blob:", "data:"]
             .iter()
-            .any(|local| sent.url.starts_with(local))
+            .any(|local| request.url.starts_with(local))
     });
     assert!(requests.is_empty(), "{requests:?}");
 }
@@ -213,7 +213,7 @@ fn the_setup_page_opens_an_existing_file_without_losing_settings() {
         laptop.load(&bytes, "#loaded", "Opened bramble (1).toml");
         assert!(laptop.browser.text("#class-card").contains("http://shed.local/"));
         assert!(laptop.browser.text("#admin-slip").contains("tall-lamp-42"));
-        let saved = read(&laptop.download("#download"));
+        let saved = parse_valid(&laptop.download("#download"));
         assert_eq!((&saved.node, &saved.card), (&expected.node, &expected.card));
     }
     for (bytes, problem) in [
@@ -225,7 +225,7 @@ fn the_setup_page_opens_an_existing_file_without_losing_settings() {
         (b"joinkey = \"otter paper violet engine\"", "joinkey is unknown"),
         (b"[card]\nbramble = \"garden\"", "belongs above"),
         (b"\0\x05\x16\x07\0\x02\0\0Mac OS X", "created by macOS"),
-        (&vec![b'#'; apply::MOST_BYTES + 1], "larger than 64 KiB"),
+        (&vec![b'#'; apply::MAX_FILE_BYTES + 1], "larger than 64 KiB"),
     ] {
         laptop.load(bytes, "#load-problem", problem);
     }
@@ -251,7 +251,7 @@ fn setup_page_validates_network_settings_like_the_card_parser() {
     laptop.open_setup_page();
     laptop.paste("bramble", "class-4b");
     browser.click("#school summary");
-    assert_eq!(browser.barriers(), [""; 0]);
+    assert_eq!(browser.accessibility_violations(), [""; 0]);
     for (field, values) in NETWORK_VALUES {
         for value in values {
             let expected = parse(&format!("[card]\n{field} = {}", json!(value)));
@@ -300,7 +300,7 @@ fn setup_page_validates_network_settings_like_the_card_parser() {
         laptop.paste(field, text);
     }
     let file = laptop.download("#download");
-    let card = read(&file).card;
+    let card = parse_valid(&file).card;
     let enterprise = card.wifi[0].enterprise.as_ref().unwrap();
     assert_eq!(enterprise.identity, "SCHOOL\\pi");
     assert_eq!(
@@ -316,14 +316,14 @@ fn setup_page_validates_network_settings_like_the_card_parser() {
     browser.reload();
     browser.click("#existing summary");
     laptop.load(file.as_bytes(), "#loaded", "Opened");
-    assert_eq!(read(&laptop.download("#download")).card, card);
+    assert_eq!(parse_valid(&laptop.download("#download")).card, card);
 }
 
 #[test]
 fn add_pi_file_omits_the_join_key_and_admit_all_skips_unlisted_pis() {
-    let mut table = Table::set(4, KEY);
+    let mut table = Table::new(4, KEY);
     for pi in &table.pis[1..] {
-        pi.rewrite(|card| card.replace(KEY, ""));
+        pi.edit_settings(|card| card.replace(KEY, ""));
     }
     table.pis[0].power_on();
     table.pis[0].first_visit();
@@ -341,7 +341,7 @@ fn add_pi_file_omits_the_join_key_and_admit_all_skips_unlisted_pis() {
     ] {
         laptop.paste(field, text);
     }
-    let Said { node, card, .. } = read(&laptop.download("#wifi button"));
+    let ParsedCard { node, card, .. } = parse_valid(&laptop.download("#wifi button"));
     assert_eq!((node.join_key, node.first_visit_code), (None, None));
     assert_eq!(card.wifi[0].ssid, b"School \"A\"");
     assert_eq!(card.wifi[0].password.as_deref(), Some("correct horse"));
@@ -366,7 +366,7 @@ fn add_pi_file_omits_the_join_key_and_admit_all_skips_unlisted_pis() {
 
     browser.click("#admit-all");
     let listed = blinking(&table, 2);
-    assert_eq!(browser.barriers(), [""; 0]);
+    assert_eq!(browser.accessibility_violations(), [""; 0]);
     table.pis[3].power_on();
     browser.wait("a latecomer", &rows("#waiting-list", 3));
     assert_eq!(browser.value(&rows("#admit-dialog", 2)), true);

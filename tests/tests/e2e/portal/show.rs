@@ -9,13 +9,13 @@ use tests::{
 use super::visit::Visit;
 
 /// A script that records in `seen` which Pis flashed for a call, and which received a moved replica.
-const WATCH: &str = "window.seen = { answers: [], flies: [] };
+const RECORD_ANIMATIONS: &str = "window.seen = { answers: [], flies: [] };
     new MutationObserver((changes) => changes.forEach(({ target, attributeName }) => {
         if (target.hasAttribute(attributeName)) seen[attributeName.slice(5)].push(target.closest('.pi').querySelector('h2').textContent);
     })).observe(document.body, { subtree: true, attributeFilter: ['data-answers', 'data-flies'] })";
 
-fn count(browser: &Browser, selector: &str, wanted: usize) {
-    let script = format!("document.querySelectorAll({selector:?}).length === {wanted}");
+fn wait_for_count(browser: &Browser, selector: &str, expected: usize) {
+    let script = format!("document.querySelectorAll({selector:?}).length === {expected}");
     browser.wait(selector, &script);
 }
 
@@ -28,7 +28,7 @@ fn the_projector_shows_calls_and_failover_and_its_link_can_be_revoked() {
     visit.deploy("env", "env");
     demo.scale("env", 4);
     visit.open("/ui/show");
-    count(browser, ".pi.on .dot.ready", 4);
+    wait_for_count(browser, ".pi.on .dot.ready", 4);
     for screen in Screen::SIZES {
         browser.screen(screen);
         browser.wait(
@@ -37,32 +37,32 @@ fn the_projector_shows_calls_and_failover_and_its_link_can_be_revoked() {
         );
     }
 
-    browser.run(WATCH, vec![]);
-    let answered = demo
+    browser.run(RECORD_ANIMATIONS, vec![]);
+    let serving_node = demo
         .client()
         .get("/function/env")
         .header("x-bramble-node")
         .to_owned();
     browser.wait("a flash", "seen.answers.length > 0");
-    assert_eq!(browser.value("[...new Set(seen.answers)]"), json!([answered]));
+    assert_eq!(browser.value("[...new Set(seen.answers)]"), json!([serving_node]));
     browser.wait(
         "the counter",
         "document.querySelector('#counters').textContent.includes('1 answered')",
     );
 
-    let moves = json!({"features": [{"name": "prefers-reduced-motion", "value": "no-preference"}]});
-    browser.cdp("Emulation.setEmulatedMedia", moves);
+    let allow_motion = json!({"features": [{"name": "prefers-reduced-motion", "value": "no-preference"}]});
+    browser.cdp("Emulation.setEmulatedMedia", allow_motion);
     let leader = demo.leader();
     let mut placed = demo.function("env")["placements"].as_array().unwrap().clone();
     placed.retain(|replica| replica["node"] != leader.as_str());
     let other = placed[0]["node"].as_str().unwrap();
     browser.click(&format!("[aria-label='Pull the plug: {other}']"));
-    count(browser, ".pi.off", 1);
-    browser.wait("a replica to fly", "seen.flies.length > 0");
+    wait_for_count(browser, ".pi.off", 1);
+    browser.wait("a replica's move animation", "seen.flies.length > 0");
     assert_ne!(browser.value("seen.flies[0]"), other);
-    count(browser, ".pi.on .dot.ready", 4);
+    wait_for_count(browser, ".pi.on .dot.ready", 4);
     browser.click(&format!("[aria-label='Plug in: {other}']"));
-    count(browser, ".pi.on", 4);
+    wait_for_count(browser, ".pi.on", 4);
 
     let lesson = demo
         .client()
@@ -78,37 +78,37 @@ fn the_projector_shows_calls_and_failover_and_its_link_can_be_revoked() {
     let link = browser.wait("the link", "document.querySelector('#link').value");
     assert_eq!(browser.value(&shows_code), true);
     // The page may have been served by the Pi that was unplugged.
-    visit.no_complaints("on the projector", &["net::ERR_"]);
+    visit.assert_no_errors("on the projector", &["net::ERR_"]);
 
     let guest = Browser::start();
-    guest.speak("de");
+    guest.set_language("de");
     guest.open(link.as_str().unwrap());
-    count(&guest, ".pi.on .dot.ready", 4);
+    wait_for_count(&guest, ".pi.on .dot.ready", 4);
     assert_eq!(guest.text("#invited"), "Schau auf deinem Gerät zu");
     assert_eq!(guest.text("#class-title"), "7b");
     assert_eq!(guest.value(&shows_code), false);
-    count(&guest, ".plug, #share, .experiments", 0);
+    wait_for_count(&guest, ".plug, #share, .experiments", 0);
     browser.click("#toggle-link");
-    count(&guest, "#closed", 1);
+    wait_for_count(&guest, "#closed", 1);
 
     browser.click("#sharing button:not([type])");
     assert_eq!(visit.demo.end(), Some(0));
     browser.wait(
-        "nothing to look well any more",
+        "the banner to replace all statuses",
         "!document.querySelector('#banner').hidden
             && ![...document.querySelectorAll('.status')].some((it) => it.checkVisibility({ visibilityProperty: true }))",
     );
 }
 
 /// A script that records every caption in `window.told`, because new captions push old ones off the screen.
-const LISTEN: &str = "window.told = [];
+const RECORD_CAPTIONS: &str = "window.told = [];
     new MutationObserver((changes) => told.push(...changes.flatMap((it) => [...it.addedNodes]).map((it) => it.textContent)))
         .observe(document.querySelector('#captions'), { childList: true })";
 
-const ANSWERED: &str = r"Number(document.querySelector('#answered').textContent.replace(/\D/g, ''))";
+const COMPLETED_CALLS: &str = r"Number(document.querySelector('#answered').textContent.replace(/\D/g, ''))";
 
-fn caption(browser: &Browser, words: &str) {
-    browser.wait(words, &format!("told.some((it) => it.includes({words:?}))"));
+fn wait_for_caption(browser: &Browser, text: &str) {
+    browser.wait(text, &format!("told.some((it) => it.includes({text:?}))"));
 }
 
 #[test]
@@ -125,12 +125,12 @@ fn projector_guests_see_scaling_under_load_and_leader_failover() {
         visit.origin,
         link["code"].as_str().unwrap()
     ));
-    count(&guest, ".pi.on", 4);
-    guest.run(LISTEN, vec![]);
+    wait_for_count(&guest, ".pi.on", 4);
+    guest.run(RECORD_CAPTIONS, vec![]);
 
     browser.click("#make-load");
-    caption(&guest, "busywork is scaling up to");
-    guest.wait("answered calls", &format!("{ANSWERED} > 20"));
+    wait_for_caption(&guest, "busywork is scaling up to");
+    guest.wait("completed calls", &format!("{COMPLETED_CALLS} > 20"));
     guest.wait(
         "a response time",
         "document.querySelector('[data-field=median_ms] b').textContent.endsWith(' ms')",
@@ -141,26 +141,26 @@ fn projector_guests_see_scaling_under_load_and_leader_failover() {
     );
     assert_eq!(guest.text("#failed-calls"), "0");
 
-    count(browser, ".needed:not([hidden])", 1);
-    count(&guest, ".controller:not([hidden])", 2);
+    wait_for_count(browser, ".needed:not([hidden])", 1);
+    wait_for_count(&guest, ".controller:not([hidden])", 2);
 
     // Scale manually, so that the leader gets a replica regardless of how much load this machine generates.
     demo.scale("busywork", 8);
-    count(&guest, ".pi:has(.dot.ready)", 4);
+    wait_for_count(&guest, ".pi:has(.dot.ready)", 4);
     let leader = demo.leader();
     browser.click(&format!("[aria-label='Pull the plug: {leader}']"));
-    caption(&guest, &format!("{leader} lost power; its "));
-    caption(&guest, "is the new leader");
-    caption(&guest, &format!("Other Pis have taken over from {leader}"));
+    wait_for_caption(&guest, &format!("{leader} lost power; its "));
+    wait_for_caption(&guest, "is the new leader");
+    wait_for_caption(&guest, &format!("Other Pis have taken over from {leader}"));
     guest.wait(
         "more calls",
-        &format!("{ANSWERED} > {} + 20", guest.value(ANSWERED)),
+        &format!("{COMPLETED_CALLS} > {} + 20", guest.value(COMPLETED_CALLS)),
     );
     browser.click("#make-load");
     assert_eq!(browser.text("#make-load"), "Send traffic");
     browser.click(&format!("[aria-label='Plug in: {leader}']"));
-    caption(&guest, &format!("{leader} is back"));
-    assert_eq!(guest.barriers(), [""; 0]);
+    wait_for_caption(&guest, &format!("{leader} is back"));
+    assert_eq!(guest.accessibility_violations(), [""; 0]);
 }
 
 #[test]
@@ -174,8 +174,8 @@ fn load_is_bounded_and_failed_calls_are_counted() {
         json!({"service": "busywork", "image": "bramble/sleep:latest", "envVars": {"exec_timeout": "100ms"}});
     visit.demo.deploy(broken);
     visit.open("/ui/show");
-    count(browser, ".dot.ready", 1);
-    browser.run(LISTEN, vec![]);
+    wait_for_count(browser, ".dot.ready", 1);
+    browser.run(RECORD_CAPTIONS, vec![]);
     browser.click("#make-load");
     assert!(browser.text(".notice.bad").contains("another function has it"));
     assert!(client.get("/function/busywork").status.is_server_error());
@@ -186,7 +186,7 @@ fn load_is_bounded_and_failed_calls_are_counted() {
         );
     };
     failed(1);
-    assert_eq!(browser.value(ANSWERED), 0);
+    assert_eq!(browser.value(COMPLETED_CALLS), 0);
     let remove = json!({"functionName": "busywork"}).to_string();
     assert!(
         client
@@ -200,14 +200,14 @@ fn load_is_bounded_and_failed_calls_are_counted() {
     browser.run(hold_calls, vec![]);
     browser.click("#make-load");
     browser.wait("calls in flight", "held.length >= 4");
-    let later = "new Promise((done) => setTimeout(() => done(held.length), 500))";
-    assert_eq!(browser.value(later), 4);
+    let held_after_delay = "new Promise((done) => setTimeout(() => done(held.length), 500))";
+    assert_eq!(browser.value(held_after_delay), 4);
     browser.run(
         "const now = performance.now.bind(performance); performance.now = () => now() + 300_000;",
         vec![],
     );
-    caption(browser, "The traffic has stopped");
+    wait_for_caption(browser, "The traffic has stopped");
     browser.run("held.forEach((fail) => fail())", vec![]);
     failed(5);
-    assert_eq!(browser.value(later), 4);
+    assert_eq!(browser.value(held_after_delay), 4);
 }

@@ -16,7 +16,7 @@ fn functions_are_deployed_changed_called_and_removed_with_the_forms() {
 }
 
 /// Adds a row to a part of the form and fills it.
-fn add(browser: &Browser, part: &str, key: &str, value: Option<&str>) {
+fn add_row(browser: &Browser, part: &str, key: &str, value: Option<&str>) {
     browser.click(&format!("[data-field={part}] > button"));
     browser.fill(&format!("[data-field={part}] .pairs > :last-child input"), key);
     if let Some(value) = value {
@@ -29,13 +29,13 @@ fn add(browser: &Browser, part: &str, key: &str, value: Option<&str>) {
 
 fn settings_follow_other_users_changes_without_overwriting_them(visit: &Visit) {
     let browser = &visit.browser;
-    let changed = |colour: &str| {
+    let set_colour = |colour: &str| {
         let spec = json!({"service": "shared", "image": "bramble/env:latest", "envVars": {"COLOUR": colour}});
-        let answer = visit
+        let response = visit
             .demo
             .client()
             .send("PUT", "/system/functions", spec.to_string());
-        assert!(answer.status.is_success(), "{}", answer.text());
+        assert!(response.status.is_success(), "{}", response.text());
     };
     visit
         .demo
@@ -43,24 +43,28 @@ fn settings_follow_other_users_changes_without_overwriting_them(visit: &Visit) {
     visit.open("/ui/functions/openfaas-fn/shared");
     let colour =
         "[...document.querySelectorAll('[data-field=envVars] textarea')].map((it) => it.value).join()";
-    browser.wait("what it is", &format!("{colour} === 'green'"));
-    changed("blue");
-    browser.wait("what it became", &format!("{colour} === 'blue'"));
+    browser.wait("the initial value", &format!("{colour} === 'green'"));
+    set_colour("blue");
+    browser.wait("the updated value", &format!("{colour} === 'blue'"));
 
     // One user is typing while another saves first.
     browser.click("#tab-settings");
     browser.fill("[name=envProcess]", "env");
-    changed("red");
+    set_colour("red");
     browser.wait(
-        "the news",
+        "the conflict notice",
         "document.querySelector('#spec [role=status]').textContent.includes('has been changed elsewhere')",
     );
-    assert_eq!(browser.value(colour), json!("blue"), "what stands there stays");
-    assert_eq!(browser.typed("[name=envProcess]"), "env");
+    assert_eq!(
+        browser.value(colour),
+        json!("blue"),
+        "the form is not overwritten"
+    );
+    assert_eq!(browser.field_value("[name=envProcess]"), "env");
     browser.click("#spec [role=status] button");
-    browser.wait("what it became", &format!("{colour} === 'red'"));
-    assert_eq!(browser.typed("[name=envProcess]"), "");
-    visit.no_complaints("settings", &[]);
+    browser.wait("the updated value", &format!("{colour} === 'red'"));
+    assert_eq!(browser.field_value("[name=envProcess]"), "");
+    visit.assert_no_errors("settings", &[]);
 }
 
 fn an_invalid_form_keeps_its_input_and_shows_the_error(visit: &Visit) {
@@ -74,12 +78,12 @@ fn an_invalid_form_keeps_its_input_and_shows_the_error(visit: &Visit) {
     browser.fill("[name=image]", "bramble/env:latest");
     browser.fill("[name=envProcess]", "env");
     browser.click("details.more > summary");
-    add(browser, "envVars", "COLOUR", Some("green"));
-    add(browser, "envVars", "WORDS", Some("two words = one value"));
-    add(browser, "labels", "com.openfaas.scale.min", Some("2"));
-    add(browser, "annotations", "note", Some("<i>by hand</i>"));
-    add(browser, "secrets", "key", None);
-    add(browser, "constraints", "kubernetes.io/os=linux", None);
+    add_row(browser, "envVars", "COLOUR", Some("green"));
+    add_row(browser, "envVars", "WORDS", Some("two words = one value"));
+    add_row(browser, "labels", "com.openfaas.scale.min", Some("2"));
+    add_row(browser, "annotations", "note", Some("<i>by hand</i>"));
+    add_row(browser, "secrets", "key", None);
+    add_row(browser, "constraints", "kubernetes.io/os=linux", None);
     browser.fill("[name='limits.memory']", "lots");
     browser.fill("[name='limits.cpu']", "500m");
     browser.fill("[name='requests.memory']", "20Mi");
@@ -87,7 +91,7 @@ fn an_invalid_form_keeps_its_input_and_shows_the_error(visit: &Visit) {
     browser.click("#spec button.primary");
 
     browser.wait(
-        "the mistake",
+        "the validation error",
         "document.querySelector(\"[name='limits.memory']\").hasAttribute('aria-invalid') && !!document.querySelector('#spec .summary').textContent",
     );
     let problem = browser.run(
@@ -98,10 +102,14 @@ fn an_invalid_form_keeps_its_input_and_shows_the_error(visit: &Visit) {
     assert_eq!(
         browser.value("document.activeElement.name"),
         "limits.memory",
-        "the user continues there"
+        "the invalid field has the focus"
     );
-    assert_eq!(browser.typed("[name=service]"), "whole", "nothing typed is lost");
-    assert_eq!(browser.typed("[data-field=envVars] textarea"), "green");
+    assert_eq!(
+        browser.field_value("[name=service]"),
+        "whole",
+        "nothing typed is lost"
+    );
+    assert_eq!(browser.field_value("[data-field=envVars] textarea"), "green");
     assert_eq!(
         client.get("/system/function/whole").status,
         404,
@@ -118,18 +126,18 @@ fn an_invalid_form_keeps_its_input_and_shows_the_error(visit: &Visit) {
         "its replicas",
         "document.querySelectorAll('#where .dot.ready').length === 2",
     );
-    let whole = visit.function("whole");
-    assert_eq!(whole["envProcess"], "env");
+    let function = visit.function("whole");
+    assert_eq!(function["envProcess"], "env");
     assert_eq!(
-        whole["envVars"],
+        function["envVars"],
         json!({"COLOUR": "green", "WORDS": "two words = one value"})
     );
-    assert_eq!(whole["labels"], json!({"com.openfaas.scale.min": "2"}));
-    assert_eq!(whole["annotations"], json!({"note": "<i>by hand</i>"}));
-    assert_eq!(whole["secrets"], json!(["key"]));
-    assert_eq!(whole["constraints"], json!(["kubernetes.io/os=linux"]));
-    assert_eq!(whole["limits"], json!({"memory": "64Mi", "cpu": "500m"}));
-    assert_eq!(whole["requests"], json!({"memory": "20Mi", "cpu": "10m"}));
+    assert_eq!(function["labels"], json!({"com.openfaas.scale.min": "2"}));
+    assert_eq!(function["annotations"], json!({"note": "<i>by hand</i>"}));
+    assert_eq!(function["secrets"], json!(["key"]));
+    assert_eq!(function["constraints"], json!(["kubernetes.io/os=linux"]));
+    assert_eq!(function["limits"], json!({"memory": "64Mi", "cpu": "500m"}));
+    assert_eq!(function["requests"], json!({"memory": "20Mi", "cpu": "10m"}));
 
     // A duplicate name shows an error, and the input is preserved again.
     visit.open("/ui/deploy");
@@ -140,8 +148,8 @@ fn an_invalid_form_keeps_its_input_and_shows_the_error(visit: &Visit) {
         "the refusal",
         "document.querySelector('#spec .summary').textContent !== ''",
     );
-    assert_eq!(browser.typed("[name=image]"), "bramble/env:latest");
-    visit.no_complaints("deploying", &["400 (Bad Request)", "409 (Conflict)"]);
+    assert_eq!(browser.field_value("[name=image]"), "bramble/env:latest");
+    visit.assert_no_errors("deploying", &["400 (Bad Request)", "409 (Conflict)"]);
 }
 
 fn a_function_is_changed_called_and_removed(visit: &Visit) {
@@ -162,7 +170,7 @@ fn a_function_is_changed_called_and_removed(visit: &Visit) {
     assert_eq!(
         visit.function("env")["labels"],
         json!({"kept": "yes"}),
-        "the rest stays"
+        "other settings are unchanged"
     );
 
     browser.click("#tab-try");
@@ -174,26 +182,29 @@ fn a_function_is_changed_called_and_removed(visit: &Visit) {
     browser.wait("the new revision", "document.querySelectorAll('#where .dot').length === 1 && !!document.querySelector('#where .dot.ready')");
     visit.invoke();
     browser.wait(
-        "the answer",
+        "the response",
         "document.querySelector('#answer pre')?.textContent.includes('COLOUR=blue')",
     );
-    let answer = browser.text("#answer pre");
+    let response = browser.text("#answer pre");
     for line in [
         "Http_Path=/a/path",
         "Http_Query=q=1",
         "Http_Content_Type=text/x-lesson",
         "Http_Method=POST",
     ] {
-        assert!(answer.lines().any(|each| each == line), "{line} in {answer}");
+        assert!(
+            response.lines().any(|actual| actual == line),
+            "{line} in {response}"
+        );
     }
     assert!(
-        !answer.contains("bramble_session"),
-        "functions do not get the session: {answer}"
+        !response.contains("bramble_session"),
+        "functions do not get the session: {response}"
     );
     assert_eq!(browser.text("#answer .status"), "Done");
     assert!(browser.text("#answer .took").contains('s'));
 
-    visit.no_complaints("changing", &[]);
+    visit.assert_no_errors("changing", &[]);
 
     // Removing a function requires typing its name.
     browser.click("#tab-settings");
@@ -205,14 +216,14 @@ fn a_function_is_changed_called_and_removed(visit: &Visit) {
     browser.click("#remove button");
     browser.wait("the list", "location.pathname === '/ui/functions'");
     browser.wait(
-        "the word for newcomers",
+        "the empty list",
         "document.body.innerText.includes('No functions yet')",
     );
     assert_eq!(visit.demo.client().get("/system/function/env").status, 404);
     // The page may have polled the function's details just after the removal.
     let gone =
         "functions/openfaas-fn/env - Failed to load resource: the server responded with a status of 404";
-    visit.no_complaints("removing", &[gone]);
+    visit.assert_no_errors("removing", &[gone]);
 }
 
 fn every_type_of_response_is_shown(visit: &Visit) {
@@ -224,11 +235,11 @@ fn every_type_of_response_is_shown(visit: &Visit) {
         visit.open(&format!("/ui/functions/openfaas-fn/{name}"));
         browser.wait("the example", "!('typed' in document.querySelector('#invoke').dataset) && document.querySelector('#type').value + document.querySelector('#path').value + document.querySelector('#body').value !== ''");
         visit.invoke();
-        browser.wait("an answer", "!!document.querySelector('#answer .result')");
+        browser.wait("a response", "!!document.querySelector('#answer .result')");
     };
     invoke("qrcode");
     browser.wait(
-        "a picture that is drawn",
+        "a rendered image",
         "document.querySelector('#answer img.picture')?.naturalWidth > 20",
     );
     invoke("tone");
@@ -268,5 +279,5 @@ fn every_type_of_response_is_shown(visit: &Visit) {
         "allow-forms allow-modals allow-scripts",
         "without the portal's origin or top navigation"
     );
-    visit.no_complaints("answers", &[]);
+    visit.assert_no_errors("responses", &[]);
 }

@@ -5,7 +5,7 @@ use tests::demo::Demo;
 
 use super::visit::Visit;
 
-const TOLD: &str = "!document.querySelector('#banner').hidden
+const QUORUM_BANNER_SHOWN: &str = "!document.querySelector('#banner').hidden
     && document.querySelector('#banner').textContent.includes('Too many Pis are offline to make changes.')";
 
 #[test]
@@ -24,46 +24,49 @@ fn pages_report_a_loss_of_quorum_and_recover_afterwards() {
         "document.querySelectorAll('#where .dot').length > 0",
     );
     browser.fill("#body", "typed before");
-    let off = |button: &str| format!("document.querySelector('{button}').inert");
-    assert_eq!(browser.value(&off("#more")), json!(false));
+    let is_disabled = |button: &str| format!("document.querySelector('{button}').inert");
+    assert_eq!(browser.value(&is_disabled("#more")), json!(false));
 
     let leader = visit.demo.leader();
     let mut controllers = visit.demo.nodes();
     controllers.retain(|node| node["controller"] == true && node["name"] != leader.as_str());
     let unplugged = [leader.as_str(), controllers[0]["name"].as_str().unwrap()];
     unplugged.iter().for_each(|node| visit.demo.plug("unplug", node));
-    browser.wait("the open page to say so", TOLD);
+    browser.wait("the banner on the open page", QUORUM_BANNER_SHOWN);
     let banner = browser.text("#banner");
     assert!(unplugged.iter().all(|node| banner.contains(node)), "{banner}");
-    browser.wait("what changes things to be off", &off("#more"));
+    browser.wait("the controls to be disabled", &is_disabled("#more"));
     browser.requests();
     browser.fill("#wanted", "3\u{e007}");
     assert_eq!(
-        browser.value(&off("#send")),
+        browser.value(&is_disabled("#send")),
         json!(false),
         "functions keep running"
     );
     visit.invoke();
-    assert_eq!(browser.typed("#body"), "typed before");
+    assert_eq!(browser.field_value("#body"), "typed before");
     let sent = browser.requests();
     assert!(
         !sent.iter().any(|request| request.url.contains("/scale-")),
-        "not by Enter either"
+        "pressing Enter must not scale either"
     );
 
     browser.new_tab();
     visit.open("/ui/");
-    browser.wait("a new page to say so", TOLD);
+    browser.wait("the banner on a new page", QUORUM_BANNER_SHOWN);
     browser.wait(
-        "the boards as they are",
+        "two Pis up and two down",
         "document.querySelectorAll('.board.down').length === 2 && document.querySelectorAll('.board.up').length === 2",
     );
 
     visit.demo.plug("plug", &leader);
-    browser.wait("the banner to go", "document.querySelector('#banner').hidden");
+    browser.wait(
+        "the banner to disappear",
+        "document.querySelector('#banner').hidden",
+    );
     browser.wait("the board", "document.querySelectorAll('.board.up').length === 3");
     browser.wait(
-        "what changes things to be on",
+        "the controls to be enabled",
         "!document.querySelector('.manage button').inert",
     );
 }

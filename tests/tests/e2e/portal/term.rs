@@ -86,7 +86,7 @@ fn a_class_lasts_from_the_first_lesson_until_it_is_deleted() {
     teacher.click(&tile(&zoe));
     teacher.click("#pupil-merge summary");
     teacher.choose("#pupil-merge select", "Z");
-    assert_eq!(teacher.barriers(), [""; 0]);
+    assert_eq!(teacher.accessibility_violations(), [""; 0]);
     confirm(teacher, "#merge");
     wait_for_count(teacher, "#pupils > li", 1);
     teacher.click(&tile(&zoe));
@@ -110,5 +110,5 @@ fn a_class_lasts_from_the_first_lesson_until_it_is_deleted() {
     confirm(teacher, "#remove");
     teacher.wait_for_text("#class", "Class 8a");
     // A poll for results may race with the deletion.
-    visit.no_complaints("a term", &["404 (Not Found)"]);
+    visit.assert_no_errors("a term", &["404 (Not Found)"]);
 }

@@ -26,7 +26,7 @@ const MIDDLE: &str = "module.exports = () => require('bramble').call('inner');";
 const TRACE_ID: &str = "0af7651916cd43dd8448eb211c80319c";
 
 /// Deploys a chain of Python, JavaScript and shell functions. The first runs on `remote`, and the others on `local`.
-fn deploy(visit: &Visit, here: &str, there: &str) {
+fn deploy(visit: &Visit, local: &str, remote: &str) {
     for (name, runtime, file, code) in [
         ("outer", "python", "handler.py", OUTER),
         ("middle", "javascript", "handler.js", MIDDLE),
@@ -39,7 +39,7 @@ fn deploy(visit: &Visit, here: &str, there: &str) {
         ),
         ("broken", "shell", "handler.sh", "exit 1"),
     ] {
-        let node = if name == "outer" { there } else { here };
+        let node = if name == "outer" { remote } else { local };
         visit.demo.deploy(json!({
             "service": name,
             "constraints": [format!("node={node}")],
@@ -60,35 +60,35 @@ fn steps(visit: &Visit, depth: usize) -> Value {
 fn the_timeline_shows_hops_and_nested_calls() {
     let visit = Visit::signed_in_with_nodes(2);
     let (browser, nodes) = (&visit.browser, visit.demo.node_names());
-    let (here, there) = (&nodes[0], &nodes[1]);
-    deploy(&visit, here, there);
+    let (local, remote) = (&nodes[0], &nodes[1]);
+    deploy(&visit, local, remote);
 
-    let client = visit.demo.node_visitor(here);
+    let client = visit.demo.node_visitor(local);
     assert_eq!(
         client.get("/function/outer").header("server-timing"),
         r#"db;dur=12;desc="<i>slow</i>""#
     );
     let client = client.with("traceparent", &format!("00-{TRACE_ID}-b7ad6b7169203331-01"));
     let traced = client.with("tracestate", "a=1").get("/function/outer");
-    let (seen, timing) = (traced.text(), traced.header("server-timing"));
+    let (body, timing) = (traced.text(), traced.header("server-timing"));
     assert!(
-        seen.starts_with(&format!("00-{TRACE_ID}-")) && seen.trim().ends_with("-01 a=1"),
-        "{seen}"
+        body.starts_with(&format!("00-{TRACE_ID}-")) && body.trim().ends_with("-01 a=1"),
+        "{body}"
     );
-    assert!(timing.contains(&format!("desc=\"hop to {there}\"")), "{timing}");
+    assert!(timing.contains(&format!("desc=\"hop to {remote}\"")), "{timing}");
     assert!(!timing.contains("secret"), "{timing}");
 
     visit.open("/ui/functions/openfaas-fn/outer");
     visit.invoke();
     let text = browser.text(".timeline");
-    for words in [
+    for expected in [
         "received the call",
-        &format!("outer ran on {there}"),
+        &format!("outer ran on {remote}"),
         "<i>slow</i> 12 ms",
     ] {
-        assert!(text.contains(words), "{text}");
+        assert!(text.contains(expected), "{text}");
     }
-    let called = |name: &str| format!("Called {name} on {here}");
+    let called = |name: &str| format!("Called {name} on {local}");
     let direct = json!([
         "Used the key-value store",
         called("middle"),
@@ -100,18 +100,18 @@ fn the_timeline_shows_hops_and_nested_calls() {
     assert_eq!(steps(&visit, 2), json!([called("inner"), called("inner")]));
     assert_eq!(steps(&visit, 3), json!([called("leaf"), called("leaf")]));
     browser.screen(Screen::phone(true));
-    assert_eq!(browser.barriers(), Vec::<String>::new());
+    assert_eq!(browser.accessibility_violations(), Vec::<String>::new());
     assert_eq!(
         browser.value("document.documentElement.scrollWidth <= innerWidth"),
         true
     );
 
-    browser.speak("de");
+    browser.set_language("de");
     visit.open("/ui/functions/openfaas-fn/broken");
     visit.invoke();
     let text = browser.text(".timeline");
     assert!(
-        text.contains(&format!("broken lief auf {here}")) && text.contains("fehlgeschlagen"),
+        text.contains(&format!("broken lief auf {local}")) && text.contains("fehlgeschlagen"),
         "{text}"
     );
     assert!(!browser.text("[data-kind=total]").contains("fehlgeschlagen"));

@@ -24,7 +24,7 @@ fn a_failing_function_is_marked_and_its_queue_is_managed_in_bulk() {
     queued_calls_show_their_errors(&visit);
     a_pupil_can_neither_read_the_responses_nor_change_the_calls(&visit);
     queued_calls_are_retried_and_deleted(&visit);
-    visit.no_complaints("managing the queue", &[]);
+    visit.assert_no_errors("managing the queue", &[]);
 }
 
 fn wait_for_text(visit: &Visit, selector: &str, text: &str) {
@@ -78,7 +78,7 @@ fn queued_calls_show_their_errors(visit: &Visit) {
     );
     wait_for_text(visit, "#queue-rows tr:last-child .queue-next", "min");
     assert_eq!(visit.browser.text("#queue-rows .queue-attempts"), "1");
-    assert_eq!(visit.browser.barriers(), [""; 0]);
+    assert_eq!(visit.browser.accessibility_violations(), [""; 0]);
 }
 
 fn a_pupil_can_neither_read_the_responses_nor_change_the_calls(visit: &Visit) {
@@ -114,10 +114,10 @@ fn a_pupil_can_neither_read_the_responses_nor_change_the_calls(visit: &Visit) {
         }
         assert_eq!(ben.post_json(path, &json!({"all": true})).json()[count], 0);
         assert_eq!(admin.post_json(path, &json!({"numbers": []})).json()[count], 0);
-        for unclear in [json!({}), json!({"fuction": "flaky", "all": true})] {
+        for invalid in [json!({}), json!({"fuction": "flaky", "all": true})] {
             assert!(
-                admin.post_json(path, &unclear).status.is_client_error(),
-                "{unclear}"
+                admin.post_json(path, &invalid).status.is_client_error(),
+                "{invalid}"
             );
         }
     }

@@ -19,5 +19,5 @@ pub(super) fn versions_are_shown_and_an_invalid_file_is_rejected(visit: &Visit) 
         "the refusal",
         "document.querySelector('#update-file .problem').textContent.includes('not a Bramble update')",
     );
-    visit.no_complaints("updates", &["400 ("]);
+    visit.assert_no_errors("updates", &["400 ("]);
 }

@@ -18,11 +18,11 @@ pub(crate) struct Visit {
 pub(crate) fn invoke(browser: &Browser) {
     browser.click("#send");
     browser.wait(
-        "the call's end",
+        "the call to finish",
         "!document.querySelector('#send').hasAttribute('aria-busy')",
     );
-    let broke = browser.value("document.body.innerText.includes('No response: the connection')");
-    assert_eq!(broke, false, "no answer came: {:#?}", browser.console());
+    let connection_lost = browser.value("document.body.innerText.includes('No response: the connection')");
+    assert_eq!(connection_lost, false, "no response: {:#?}", browser.console());
 }
 
 impl Visit {
@@ -43,7 +43,7 @@ impl Visit {
     }
 
     /// Starts a demo with four nodes, and uses a host name that the browser does not trust, as on a real network.
-    pub(crate) fn from_the_network() -> Self {
+    pub(crate) fn with_untrusted_host() -> Self {
         let visit = Self::of(Demo::start());
         let origin = visit.origin.replace("127.0.0.1", UNTRUSTED_HOST);
         Self { origin, ..visit }
@@ -76,7 +76,7 @@ impl Visit {
         self.browser.fill("input[name=password]", &self.demo.password);
         self.browser.click("form button");
         self.browser
-            .wait("the page behind the door", "!!document.querySelector('nav.main')");
+            .wait("the portal", "!!document.querySelector('nav.main')");
     }
 
     /// Deploys through the API and waits for a replica.
@@ -86,7 +86,7 @@ impl Visit {
     }
 
     /// See [`Browser::assert_no_errors`].
-    pub(crate) fn no_complaints(&self, when: &str, allowed: &[&str]) {
+    pub(crate) fn assert_no_errors(&self, when: &str, allowed: &[&str]) {
         self.browser.assert_no_errors(when, allowed);
     }
 

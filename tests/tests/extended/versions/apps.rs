@@ -49,7 +49,7 @@ fn an_app_keeps_its_data_while_the_pis_are_updated() {
         println!("omitted: this release has no apps");
         return;
     }
-    let Some(mut lan) = Lan::lay() else { return };
+    let Some(mut lan) = Lan::create() else { return };
     lan.add(2, "");
     for host in &mut lan.hosts {
         host.program = released();

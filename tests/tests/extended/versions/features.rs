@@ -7,7 +7,7 @@ use tests::{
     table::{Pi, Table},
 };
 
-use super::{get, serves_everywhere};
+use super::{get, wait_until_served_everywhere};
 
 const COUNTER: &str = "/api/v1/functions/openfaas-fn/counter";
 
@@ -49,7 +49,7 @@ impl Features {
             let deployed = table.pis[0].admin().post_json("/system/functions", &function);
             assert_eq!(deployed.status, 202, "{}", deployed.text());
         }
-        serves_everywhere(table, "counter");
+        wait_until_served_everywhere(table, "counter");
         Self { labels: Vec::new() }
     }
 

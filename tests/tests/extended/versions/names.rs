@@ -6,11 +6,11 @@ use tests::hosts::{Host, Lan};
 
 use super::released;
 
-const LIMIT: Duration = Duration::from_secs(180);
+const TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Returns the hosts that respond to a query for `bramble.local`.
 fn responders(lan: &Lan) -> Vec<usize> {
-    let answers = lan.ask("bramble.local");
+    let answers = lan.resolve("bramble.local");
     let responds = |host: &usize| {
         answers
             .iter()
@@ -21,23 +21,27 @@ fn responders(lan: &Lan) -> Vec<usize> {
 
 #[test]
 fn updated_pi_serves_the_local_name_only_while_the_old_leader_is_down() {
-    let Some(mut lan) = Lan::lay() else { return };
+    let Some(mut lan) = Lan::create() else { return };
     lan.add(
         2,
         "engine = \"process\"\njoin_key = \"otter paper violet engine\"\n",
     );
     lan.hosts[0].program = released();
     lan.hosts[0].power_on_alone();
-    lan.wait("the leader to respond", LIMIT, |lan| responders(lan) == [0]);
+    lan.wait("the leader to respond", TIMEOUT, |lan| responders(lan) == [0]);
     lan.hosts[1..].iter_mut().for_each(Host::power_on);
-    lan.wait_for_one_bramble(LIMIT);
-    lan.wait("only the leader to respond", LIMIT, |lan| responders(lan) == [0]);
+    lan.wait_for_one_bramble(TIMEOUT);
+    lan.wait("only the leader to respond", TIMEOUT, |lan| {
+        responders(lan) == [0]
+    });
     for _ in 0..5 {
         assert!(!responders(&lan).contains(&1));
     }
 
     lan.hosts[0].unplug();
-    lan.wait("the updated Pi to respond", LIMIT, |lan| responders(lan) == [1]);
+    lan.wait("the updated Pi to respond", TIMEOUT, |lan| responders(lan) == [1]);
     lan.hosts[0].power_on();
-    lan.wait("the leader to respond again", LIMIT, |lan| responders(lan) == [0]);
+    lan.wait("the leader to respond again", TIMEOUT, |lan| {
+        responders(lan) == [0]
+    });
 }

@@ -6,7 +6,7 @@ use tests::{
     table::{KEY, Table},
 };
 
-use super::{is_first_release, mixed_bramble, released, serves, serves_everywhere};
+use super::{is_first_release, mixed_bramble, released, wait_until_served, wait_until_served_everywhere};
 
 const PASSPHRASE: &str = "green-otter-paper-violet";
 
@@ -17,7 +17,7 @@ fn a_released_version_neither_serves_nor_restores_a_protected_function() {
     let mut door =
         json!({"service": "door", "image": "bramble/env:latest", "labels": {"com.openfaas.scale.min": "3"}});
     assert_eq!(admin.post_json("/system/functions", &door).status, 202);
-    serves_everywhere(&table, "door");
+    wait_until_served_everywhere(&table, "door");
 
     door["annotations"] = json!({"bramble.auth": "required"});
     let protect = || admin.send("PUT", "/system/functions", door.to_string());
@@ -47,7 +47,7 @@ fn a_released_version_neither_serves_nor_restores_a_protected_function() {
     // The first release has no backups.
     if !is_first_release() {
         let backup = admin.post_json("/api/v1/backup", &json!({"passphrase": PASSPHRASE}));
-        let mut other = Table::set(1, KEY);
+        let mut other = Table::new(1, KEY);
         let pi = &mut other.pis[0];
         pi.program = released();
         pi.power_on();
@@ -69,5 +69,5 @@ fn a_released_version_neither_serves_nor_restores_a_protected_function() {
         admin.send("PUT", "/system/functions", door.to_string()).status,
         202
     );
-    serves(&table.pis[1], "door");
+    wait_until_served(&table.pis[1], "door");
 }

@@ -8,13 +8,13 @@ use std::{
 use serde_json::{Value, json};
 use tests::{
     classroom::python,
-    demo::{Answer, Client},
+    demo::{Client, TestResponse},
     in_process::Nodes,
     table::KEY,
 };
 
-use super::joined;
-use crate::backup::{PASSPHRASE, back_up, fresh, restore};
+use super::pupil_client;
+use crate::backup::{PASSPHRASE, back_up, fresh_bramble, restore};
 
 /// A class's join code and API path.
 struct Class {
@@ -24,7 +24,7 @@ struct Class {
 
 impl Class {
     fn start(nodes: &mut Nodes, private: bool) -> Self {
-        let started = nodes.ask(
+        let started = nodes.request(
             0,
             "POST",
             "/api/v1/lessons",
@@ -38,8 +38,8 @@ impl Class {
     }
 
     /// Sends a join request from `device`, with `flag` set to true.
-    fn ask(&self, nodes: &mut Nodes, device: &Client, name: &str, flag: &str) -> Answer {
-        nodes.answer(
+    fn request_join(&self, nodes: &mut Nodes, device: &Client, name: &str, flag: &str) -> TestResponse {
+        nodes.request_as(
             device,
             "POST",
             "/api/v1/join",
@@ -50,8 +50,8 @@ impl Class {
     /// Joins from a new device, and returns the signed-in browser.
     fn join(&self, nodes: &mut Nodes, name: &str) -> Client {
         let visitor = nodes.visitor(0);
-        let answer = self.ask(nodes, &visitor, name, "again");
-        joined(nodes, 0, &answer)
+        let response = self.request_join(nodes, &visitor, name, "again");
+        pupil_client(nodes, 0, &response)
     }
 
     fn change(&self, nodes: &mut Nodes, method: &str, path: &str, body: &Value) {
@@ -82,18 +82,28 @@ impl Class {
 }
 
 fn get(nodes: &mut Nodes, path: &str) -> Value {
-    nodes.ask(0, "GET", path, &Value::Null).json()
+    nodes.request(0, "GET", path, &Value::Null).json()
 }
 
-fn accepted(nodes: &mut Nodes, client: &Client, method: &str, path: &str, body: &Value) -> Answer {
-    let answer = nodes.answer(client, method, path, body);
-    assert!(answer.status.is_success(), "{method} {path}: {}", answer.text());
-    answer
+fn assert_accepted(
+    nodes: &mut Nodes,
+    client: &Client,
+    method: &str,
+    path: &str,
+    body: &Value,
+) -> TestResponse {
+    let response = nodes.request_as(client, method, path, body);
+    assert!(
+        response.status.is_success(),
+        "{method} {path}: {}",
+        response.text()
+    );
+    response
 }
 
 /// Returns the device cookie that `response` sets.
-fn device_cookie(answer: &Answer) -> String {
-    let cookies = answer.headers.get_all("set-cookie").iter();
+fn device_cookie(response: &TestResponse) -> String {
+    let cookies = response.headers.get_all("set-cookie").iter();
     let cookie = cookies
         .map(|cookie| cookie.to_str().unwrap())
         .find(|cookie| cookie.contains("_device="));
@@ -105,8 +115,11 @@ fn device_cookie(answer: &Answer) -> String {
     cookie.to_owned()
 }
 
-fn error_id(answer: &Answer) -> (u16, Value) {
-    (answer.status.as_u16(), answer.json()["error_i18n"]["id"].clone())
+fn error_id(response: &TestResponse) -> (u16, Value) {
+    (
+        response.status.as_u16(),
+        response.json()["error_i18n"]["id"].clone(),
+    )
 }
 
 /// Returns the files below `path` whose names or contents contain `word`.
@@ -124,43 +137,49 @@ fn files_with(path: &Path, word: &str) -> Vec<PathBuf> {
 
 #[test]
 fn approved_devices_survive_closing_restart_and_restore() {
-    let mut nodes = fresh();
+    let mut nodes = fresh_bramble();
     let class = Class::start(&mut nodes, true);
     let visitor = nodes.visitor(0);
-    let first = class.ask(&mut nodes, &visitor, "Zoë", "suggest");
-    let (zoe, tablet_cookie) = (joined(&nodes, 0, &first), device_cookie(&first));
+    let first = class.request_join(&mut nodes, &visitor, "Zoë", "suggest");
+    let (zoe, tablet_cookie) = (pupil_client(&nodes, 0, &first), device_cookie(&first));
     let tablet = visitor.clone().with("cookie", &tablet_cookie);
-    accepted(
+    assert_accepted(
         &mut nodes,
         &zoe,
         "POST",
         "/system/functions",
         &python("dice", "zoe", "print(4)"),
     );
-    let token = nodes.answer(&zoe, "POST", "/api/v1/tokens", &json!({"name": "home"}));
+    let token = nodes.request_as(&zoe, "POST", "/api/v1/tokens", &json!({"name": "home"}));
     assert_eq!(error_id(&token), (403, json!("lessons.denied-token")));
     assert_eq!(
-        class.ask(&mut nodes, &tablet, "Ben", "suggest").status,
+        class.request_join(&mut nodes, &tablet, "Ben", "suggest").status,
         200,
         "a tablet can be shared"
     );
-    let similar = class.ask(&mut nodes, &visitor, "Zoe", "suggest");
+    let similar = class.request_join(&mut nodes, &visitor, "Zoe", "suggest");
     assert_eq!(
         (similar.status.as_u16(), &similar.json()["similar"]),
         (409, &json!(["Zoë"]))
     );
 
-    let waiting = class.ask(&mut nodes, &visitor, "zoe\u{308}", "again");
+    let waiting = class.request_join(&mut nodes, &visitor, "zoe\u{308}", "again");
     assert_eq!(
         (waiting.status.as_u16(), waiting.json()),
         (202, json!({"waiting": true}))
     );
     let laptop = visitor.clone().with("cookie", &device_cookie(&waiting));
     assert_eq!(class.decide(&mut nodes, "refuse"), 1);
-    assert_eq!(class.ask(&mut nodes, &laptop, "Zoë", "again").status, 403);
+    assert_eq!(
+        class.request_join(&mut nodes, &laptop, "Zoë", "again").status,
+        403
+    );
     for (status, approved) in [(202, 2), (200, 0)] {
         for name in ["Zoë", "Ben"] {
-            assert_eq!(class.ask(&mut nodes, &laptop, name, "again").status, status);
+            assert_eq!(
+                class.request_join(&mut nodes, &laptop, name, "again").status,
+                status
+            );
         }
         assert_eq!(class.decide(&mut nodes, "approve"), approved);
     }
@@ -179,22 +198,22 @@ fn approved_devices_survive_closing_restart_and_restore() {
     });
     assert_eq!(
         nodes
-            .answer(&zoe, "GET", "/api/v1/functions", &Value::Null)
+            .request_as(&zoe, "GET", "/api/v1/functions", &Value::Null)
             .status,
         401
     );
     assert_eq!(
-        error_id(&class.ask(&mut nodes, &tablet, "Zoë", "again")),
+        error_id(&class.request_join(&mut nodes, &tablet, "Zoë", "again")),
         (403, json!("lessons.closed"))
     );
     assert!(
         nodes
-            .ask(0, "GET", &format!("{}/export", class.path), &Value::Null)
+            .request(0, "GET", &format!("{}/export", class.path), &Value::Null)
             .text()
             .contains("print(4)")
     );
     assert_eq!(
-        nodes.ask(0, "DELETE", &class.path, &Value::Null).status,
+        nodes.request(0, "DELETE", &class.path, &Value::Null).status,
         409,
         "keeping would publish the work"
     );
@@ -213,15 +232,17 @@ fn approved_devices_survive_closing_restart_and_restore() {
                 "/api/v1/join/class",
                 &json!({"code": class.code}),
             );
-            let answer = nodes.answer_to(sent).filter(|answer| answer.status != 503)?;
-            assert_eq!(answer.status, 200, "{}", answer.text());
+            let response = nodes
+                .wait_for_response(sent)
+                .filter(|response| response.status != 503)?;
+            assert_eq!(response.status, 200, "{}", response.text());
             Some(())
         },
     );
     nodes.wait_for_up(0, 1);
     let next_week = |nodes: &mut Nodes| {
         let visitor = nodes.visitor(0);
-        let found = accepted(
+        let found = assert_accepted(
             nodes,
             &visitor,
             "POST",
@@ -233,19 +254,19 @@ fn approved_devices_survive_closing_restart_and_restore() {
             json!({"title": "7b", "closed": true, "joining_closed": true})
         );
         class.change(nodes, "PATCH", "", &json!({"closed": false}));
-        let back = class.ask(
+        let rejoined = class.request_join(
             nodes,
             &visitor.clone().with("cookie", &tablet_cookie),
             "Zoë",
             "again",
         );
         assert_eq!(
-            back.json(),
+            rejoined.json(),
             json!({"namespace": "zoe", "title": "7b", "function": "dice"})
         );
-        assert_eq!(class.ask(nodes, &visitor, "Zoë", "again").status, 202);
+        assert_eq!(class.request_join(nodes, &visitor, "Zoë", "again").status, 202);
         assert_eq!(
-            error_id(&class.ask(nodes, &visitor, "Cleo", "again")),
+            error_id(&class.request_join(nodes, &visitor, "Cleo", "again")),
             (403, json!("lessons.joining-closed"))
         );
         assert_eq!(nodes.replicas(0), 0);
@@ -255,7 +276,7 @@ fn approved_devices_survive_closing_restart_and_restore() {
     };
     next_week(&mut nodes);
     drop(nodes);
-    let mut nodes = fresh();
+    let mut nodes = fresh_bramble();
     let (status, restored) = restore(&mut nodes, file, PASSPHRASE, true);
     assert_eq!(status, 200, "{restored}");
     next_week(&mut nodes);
@@ -263,15 +284,15 @@ fn approved_devices_survive_closing_restart_and_restore() {
 
 #[test]
 fn work_from_an_ended_lesson_can_be_merged_into_a_new_class() {
-    let mut nodes = fresh();
+    let mut nodes = fresh_bramble();
     let old = Class::start(&mut nodes, false);
     let ada = old.join(&mut nodes, "Ada");
     let secret = json!({"name": "key", "namespace": "ada", "value": "s3cret"});
-    accepted(&mut nodes, &ada, "POST", "/system/secrets", &secret);
+    assert_accepted(&mut nodes, &ada, "POST", "/system/secrets", &secret);
     let mut dice = python("dice", "ada", "print('last term')");
     dice["secrets"] = json!(["key"]);
-    accepted(&mut nodes, &ada, "POST", "/system/functions", &dice);
-    let token = accepted(
+    assert_accepted(&mut nodes, &ada, "POST", "/system/functions", &dice);
+    let token = assert_accepted(
         &mut nodes,
         &ada,
         "POST",
@@ -286,7 +307,7 @@ fn work_from_an_ended_lesson_can_be_merged_into_a_new_class() {
         old.change(&mut nodes, "PATCH", "", &json!({"closed": closed}));
         assert_eq!(
             nodes
-                .answer(&at_home, "GET", "/api/v1/functions", &Value::Null)
+                .request_as(&at_home, "GET", "/api/v1/functions", &Value::Null)
                 .status,
             status
         );
@@ -296,7 +317,7 @@ fn work_from_an_ended_lesson_can_be_merged_into_a_new_class() {
     let class = Class::start(&mut nodes, true);
     let ada = class.join(&mut nodes, "Ada");
     class.join(&mut nodes, "Ben");
-    accepted(
+    assert_accepted(
         &mut nodes,
         &ada,
         "POST",
@@ -309,13 +330,13 @@ fn work_from_an_ended_lesson_can_be_merged_into_a_new_class() {
         (&json!("ada"), &json!(["dice"]))
     );
     let pupil = format!("{}/pupils/ada-2", class.path);
-    let mut merge = |from: &str| nodes.ask(0, "POST", &format!("{pupil}/merge"), &json!({"from": from}));
+    let mut merge = |from: &str| nodes.request(0, "POST", &format!("{pupil}/merge"), &json!({"from": from}));
     for from in ["openfaas-fn", "ada-2", "nobody"] {
         assert_eq!(merge(from).status, 400, "{from}");
     }
     assert_eq!(merge("ada").json(), json!({"renamed": {"dice": "dice-2"}}));
     assert_eq!(class.get(&mut nodes, "/leftovers"), json!([]));
-    let source = accepted(
+    let source = assert_accepted(
         &mut nodes,
         &ada,
         "GET",
@@ -329,7 +350,7 @@ fn work_from_an_ended_lesson_can_be_merged_into_a_new_class() {
 
     for (name, status) in [("BEN", 409), (" ", 400), ("Ada L.", 204)] {
         assert_eq!(
-            nodes.ask(0, "PATCH", &pupil, &json!({"name": name})).status,
+            nodes.request(0, "PATCH", &pupil, &json!({"name": name})).status,
             status,
             "{name}"
         );
@@ -344,9 +365,9 @@ fn work_from_an_ended_lesson_can_be_merged_into_a_new_class() {
 #[test]
 fn deleting_a_class_erases_its_data_from_the_api_and_all_cards() {
     // This text matches both the pupil's name and her namespace, and appears in all of her work.
-    const TRACE: &str = "ilhelmina";
+    const MARKER: &str = "ilhelmina";
     const FUNCTION: &str = "/api/v1/functions/wilhelmina/dice";
-    let mut nodes = Nodes::set(3, KEY);
+    let mut nodes = Nodes::new(3, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
     nodes.wait("three voters", |nodes| {
@@ -354,21 +375,21 @@ fn deleting_a_class_erases_its_data_from_the_api_and_all_cards() {
     });
     let class = Class::start(&mut nodes, true);
     let pupil = class.join(&mut nodes, "Wilhelmina");
-    let secret = json!({"name": "key", "namespace": "wilhelmina", "value": TRACE});
-    accepted(&mut nodes, &pupil, "POST", "/system/secrets", &secret);
-    accepted(
+    let secret = json!({"name": "key", "namespace": "wilhelmina", "value": MARKER});
+    assert_accepted(&mut nodes, &pupil, "POST", "/system/secrets", &secret);
+    assert_accepted(
         &mut nodes,
         &pupil,
         "POST",
         "/system/functions",
-        &python("dice", "wilhelmina", TRACE),
+        &python("dice", "wilhelmina", MARKER),
     );
-    accepted(
+    assert_accepted(
         &mut nodes,
         &pupil,
         "PUT",
         &format!("{FUNCTION}/files/diary.db"),
-        &json!(TRACE),
+        &json!(MARKER),
     );
     nodes.wait("the function to run", |nodes| {
         nodes.invoke(0, "dice.wilhelmina").then_some(())
@@ -380,9 +401,9 @@ fn deleting_a_class_erases_its_data_from_the_api_and_all_cards() {
         &json!({"quota": {"functions": 20}}),
     );
     class.change(&mut nodes, "PUT", "/pause", &json!({"paused": true}));
-    nodes.change(0, "POST", "/async-function/dice.wilhelmina", &json!(TRACE));
+    nodes.change(0, "POST", "/async-function/dice.wilhelmina", &json!(MARKER));
     let on_cards =
-        |nodes: &Nodes| Vec::from_iter((0..3).flat_map(|node| files_with(&nodes.folder(node), TRACE)));
+        |nodes: &Nodes| Vec::from_iter((0..3).flat_map(|node| files_with(&nodes.folder(node), MARKER)));
     assert!(on_cards(&nodes).len() >= 3);
 
     // One controller misses the deletion, and later receives a snapshot instead of the command.
@@ -395,7 +416,7 @@ fn deleting_a_class_erases_its_data_from_the_api_and_all_cards() {
     nodes.wait_for_up(0, 2);
     class.change(&mut nodes, "DELETE", "?work=remove&erase=true", &Value::Null);
     nodes.wait("the first card's log to be clean", |nodes| {
-        files_with(&nodes.folder(0).join("raft"), TRACE)
+        files_with(&nodes.folder(0).join("raft"), MARKER)
             .is_empty()
             .then_some(())
     });
@@ -404,7 +425,7 @@ fn deleting_a_class_erases_its_data_from_the_api_and_all_cards() {
     // Cleaning up a data file can take half an hour.
     for _ in 0..200 {
         if !on_cards(&nodes).is_empty() {
-            nodes.pass(std::time::Duration::from_secs(10));
+            nodes.advance(std::time::Duration::from_secs(10));
         }
     }
     assert_eq!(on_cards(&nodes), [] as [PathBuf; 0]);
@@ -416,11 +437,11 @@ fn deleting_a_class_erases_its_data_from_the_api_and_all_cards() {
         is_json && !path.contains('{')
     });
     let mut texts: Vec<_> = lists
-        .map(|(path, _)| (path.as_str(), nodes.ask(0, "GET", path, &Value::Null).text()))
+        .map(|(path, _)| (path.as_str(), nodes.request(0, "GET", path, &Value::Null).text()))
         .collect();
     assert!(texts.iter().any(|(_, text)| text.contains("was deleted")));
     texts.extend((0..3).map(|node| ("/metrics", nodes.metrics(node))));
     for (path, text) in texts {
-        assert!(!text.contains(TRACE), "{path}: {text}");
+        assert!(!text.contains(MARKER), "{path}: {text}");
     }
 }

@@ -11,7 +11,7 @@ use crate::{Identity, NodeKey, verify::public_key_of};
 const KEY: &str = "correct horse battery";
 
 static SECRET: LazyLock<Arc<JoinSecret>> = LazyLock::new(|| Arc::new(JoinSecret::stretch(KEY).unwrap()));
-static OTHER: LazyLock<Arc<JoinSecret>> =
+static OTHER_SECRET: LazyLock<Arc<JoinSecret>> =
     LazyLock::new(|| Arc::new(JoinSecret::stretch("another key altogether").unwrap()));
 
 struct World {
@@ -29,7 +29,7 @@ fn introduction(node: NodeId) -> Introduction {
             ..fixtures::facts()
         },
         serial: None,
-        formerly: None,
+        previous_bramble: None,
     }
 }
 
@@ -52,7 +52,7 @@ impl World {
     }
 
     fn host(&self, channel: u8, secret: Option<&Arc<JoinSecret>>) -> Host {
-        let me = HostSelf {
+        let info = HostInfo {
             announcement: announcement(
                 self.host.id(),
                 Standing::Member {
@@ -67,7 +67,7 @@ impl World {
             secret: secret.cloned(),
         };
         let from = "192.168.1.7:50000".parse().unwrap();
-        Host::new(me, self.channel(channel), self.joiner.id(), from, [channel; 32])
+        Host::new(info, self.channel(channel), self.joiner.id(), from, [channel; 32])
     }
 
     fn joiner(&self, channel: u8, secret: Option<&Arc<JoinSecret>>) -> Joiner {
@@ -80,10 +80,10 @@ impl World {
         )
     }
 
-    fn request(&self, joiner: &Joiner, greeted: &KnownHost) -> Vec<u8> {
+    fn request(&self, joiner: &Joiner, verified: &VerifiedHost) -> Vec<u8> {
         let certificate_request = self.joiner.request().unwrap();
         joiner.request(
-            greeted,
+            verified,
             &introduction(self.joiner.id()),
             true,
             certificate_request,
@@ -91,24 +91,24 @@ impl World {
     }
 }
 
-fn say(turn: HostStep) -> Vec<u8> {
-    match turn {
-        HostStep::Say(message) => message,
+fn expect_send(step: HostStep) -> Vec<u8> {
+    match step {
+        HostStep::Send(message) => message,
         other => panic!("{other:?}"),
     }
 }
 
 /// Runs a complete session, and returns the request that the host received and the joiner's fingerprint.
-fn talk(
+fn run_session(
     world: &World,
     host: Option<&Arc<JoinSecret>>,
     joiner: Option<&Arc<JoinSecret>>,
 ) -> Result<(JoinRequest, Fingerprint), JoinError> {
     let (mut host, joiner) = (world.host(1, host), world.joiner(1, joiner));
-    let greeting = say(host.heard(joiner.hello()));
-    let greeted = joiner.greeted(&greeting)?;
-    match host.heard(&world.request(&joiner, &greeted)) {
-        HostStep::Decide(request) => Ok((*request, greeted.fingerprint)),
+    let greeting = expect_send(host.handle(joiner.hello()));
+    let verified = joiner.verify_greeting(&greeting)?;
+    match host.handle(&world.request(&joiner, &verified)) {
+        HostStep::Decide(request) => Ok((*request, verified.fingerprint)),
         other => panic!("{other:?}"),
     }
 }
@@ -116,7 +116,7 @@ fn talk(
 #[test]
 fn nodes_with_the_same_join_key_authenticate_each_other() {
     let world = World::new();
-    let (request, fingerprint) = talk(&world, Some(&SECRET), Some(&SECRET)).unwrap();
+    let (request, fingerprint) = run_session(&world, Some(&SECRET), Some(&SECRET)).unwrap();
     assert!(request.proved && request.vote);
     assert_eq!(
         (request.node, request.fingerprint),
@@ -130,27 +130,37 @@ fn nodes_with_the_same_join_key_authenticate_each_other() {
 fn joiner_falls_back_to_the_verbatim_key_for_older_hosts() {
     let world = World::new();
     let key = "Mu\u{308}ller\u{a0}Straße fu\u{308}nf";
-    let earlier = Arc::new(JoinSecret::exactly(key).unwrap());
-    let now = Arc::new(JoinSecret::stretch(key).unwrap());
-    let (request, _) = talk(&world, Some(&earlier), Some(&now)).unwrap();
+    let legacy = Arc::new(JoinSecret::stretch_verbatim(key).unwrap());
+    let current = Arc::new(JoinSecret::stretch(key).unwrap());
+    let (request, _) = run_session(&world, Some(&legacy), Some(&current)).unwrap();
     assert!(request.proved);
 
     let mut standing = Standing::Candidate {
-        key: Some(earlier.tag()),
+        key: Some(legacy.tag()),
     };
-    assert_ne!(earlier.tag(), now.tag());
-    now.recognise(&mut standing);
-    assert_eq!(standing, Standing::Candidate { key: Some(now.tag()) });
+    assert_ne!(legacy.tag(), current.tag());
+    current.normalise_tag(&mut standing);
+    assert_eq!(
+        standing,
+        Standing::Candidate {
+            key: Some(current.tag())
+        }
+    );
     // A current host accepts an equivalent spelling of the key.
-    let otherwise = Arc::new(JoinSecret::stretch("Müller Straße fünf").unwrap());
-    assert!(talk(&world, Some(&now), Some(&otherwise)).unwrap().0.proved);
+    let equivalent = Arc::new(JoinSecret::stretch("Müller Straße fünf").unwrap());
+    assert!(
+        run_session(&world, Some(&current), Some(&equivalent))
+            .unwrap()
+            .0
+            .proved
+    );
 }
 
 #[test]
 fn keyless_join_is_unauthenticated_and_fingerprints_match() {
     let world = World::new();
     for host in [None, Some(&*SECRET)] {
-        let (request, fingerprint) = talk(&world, host, None).unwrap();
+        let (request, fingerprint) = run_session(&world, host, None).unwrap();
         assert!(!request.proved);
         assert_eq!(request.fingerprint, fingerprint);
     }
@@ -159,10 +169,10 @@ fn keyless_join_is_unauthenticated_and_fingerprints_match() {
 #[test]
 fn joiner_rejects_host_with_wrong_or_missing_key() {
     let world = World::new();
-    let error = talk(&world, Some(&OTHER), Some(&SECRET)).unwrap_err();
-    assert!(matches!(error, JoinError::WrongKey) && error.is_distrust());
-    let error = talk(&world, None, Some(&SECRET)).unwrap_err();
-    assert!(matches!(error, JoinError::HoldsNoKey));
+    let error = run_session(&world, Some(&OTHER_SECRET), Some(&SECRET)).unwrap_err();
+    assert!(matches!(error, JoinError::WrongKey) && error.is_untrusted_host());
+    let error = run_session(&world, None, Some(&SECRET)).unwrap_err();
+    assert!(matches!(error, JoinError::HostHasNoKey));
 }
 
 #[test]
@@ -176,9 +186,9 @@ fn hello_does_not_reveal_the_key_tag() {
 fn proof_replayed_on_another_channel_is_rejected() {
     let world = World::new();
     let (mut host, joiner) = (world.host(1, Some(&SECRET)), world.joiner(1, Some(&SECRET)));
-    let greeting = say(host.heard(joiner.hello()));
-    let greeted = joiner.greeted(&greeting).unwrap();
-    let request = world.request(&joiner, &greeted);
+    let greeting = expect_send(host.handle(joiner.hello()));
+    let verified = joiner.verify_greeting(&greeting).unwrap();
+    let request = world.request(&joiner, &verified);
 
     // Replays the joiner's part to another host of the bramble, and to the same one with the same nonce.
     for mut host in [world.host(2, Some(&SECRET)), {
@@ -186,28 +196,31 @@ fn proof_replayed_on_another_channel_is_rejected() {
         host.channel.exporter = [2; 32];
         host
     }] {
-        say(host.heard(joiner.hello()));
+        expect_send(host.handle(joiner.hello()));
         assert!(matches!(
-            host.heard(&request),
+            host.handle(&request),
             HostStep::Refuse(Refusal::WrongKey)
         ));
     }
     // Replays the host's part to the same joiner.
-    let again = world.joiner(2, Some(&SECRET));
-    assert!(matches!(again.greeted(&greeting), Err(JoinError::WrongKey)));
+    let reconnected = world.joiner(2, Some(&SECRET));
+    assert!(matches!(
+        reconnected.verify_greeting(&greeting),
+        Err(JoinError::WrongKey)
+    ));
 }
 
 #[test]
 fn reflected_proof_is_rejected() {
     let world = World::new();
     let (mut host, joiner) = (world.host(1, Some(&SECRET)), world.joiner(1, Some(&SECRET)));
-    let greeting = say(host.heard(joiner.hello()));
+    let greeting = expect_send(host.handle(joiner.hello()));
     let Ok(FromHost::Greeting { said, proof }) = decode(&greeting) else {
         panic!("no greeting");
     };
     let reflected = encode(&FromJoiner::Request { said, proof });
     assert!(matches!(
-        host.heard(&reflected),
+        host.handle(&reflected),
         HostStep::Refuse(Refusal::WrongKey)
     ));
 }
@@ -216,17 +229,19 @@ fn reflected_proof_is_rejected() {
 fn closing_message_requires_a_valid_proof() {
     let world = World::new();
     let (mut host, joiner) = (world.host(1, Some(&SECRET)), world.joiner(1, Some(&SECRET)));
-    let greeted = joiner.greeted(&say(host.heard(joiner.hello()))).unwrap();
+    let verified = joiner
+        .verify_greeting(&expect_send(host.handle(joiner.hello())))
+        .unwrap();
     assert!(matches!(
-        host.heard(&joiner.enough(&greeted).unwrap()),
+        host.handle(&joiner.closing_message(&verified).unwrap()),
         HostStep::End
     ));
 
     let mut host = world.host(1, Some(&SECRET));
-    say(host.heard(joiner.hello()));
-    let made_up = encode(&FromJoiner::Enough { proof: Blob([0; 32]) });
+    expect_send(host.handle(joiner.hello()));
+    let forged = encode(&FromJoiner::Enough { proof: Blob([0; 32]) });
     assert!(matches!(
-        host.heard(&made_up),
+        host.handle(&forged),
         HostStep::Refuse(Refusal::WrongKey)
     ));
 }
@@ -243,10 +258,10 @@ fn host_certified_by_another_bramble_is_rejected() {
             host: foreign.host.certificate().clone(),
             ..world.joiner(1, secret)
         };
-        let greeting = say(host.heard(joiner.hello()));
+        let greeting = expect_send(host.handle(joiner.hello()));
         assert!(matches!(
-            joiner.greeted(&greeting),
-            Err(JoinError::NotOfItsBramble)
+            joiner.verify_greeting(&greeting),
+            Err(JoinError::InvalidCertificate)
         ));
     }
 }
@@ -255,7 +270,7 @@ fn host_certified_by_another_bramble_is_rejected() {
 fn bramble_id_must_match_the_authority() {
     let world = World::new();
     let mut host = world.host(1, None);
-    host.me.announcement.standing = Standing::Member {
+    host.info.announcement.standing = Standing::Member {
         bramble: BrambleId::from_number(1),
         key: None,
         role: Role::Controller,
@@ -263,10 +278,10 @@ fn bramble_id_must_match_the_authority() {
         young: None,
     };
     let joiner = world.joiner(1, None);
-    let greeting = say(host.heard(joiner.hello()));
+    let greeting = expect_send(host.handle(joiner.hello()));
     assert!(matches!(
-        joiner.greeted(&greeting),
-        Err(JoinError::NotOfItsBramble)
+        joiner.verify_greeting(&greeting),
+        Err(JoinError::InvalidCertificate)
     ));
 }
 
@@ -274,14 +289,16 @@ fn bramble_id_must_match_the_authority() {
 fn certificate_with_wrong_subject_or_issuer_is_rejected() {
     let (world, foreign) = (World::new(), World::new());
     let (mut host, joiner) = (world.host(1, None), world.joiner(1, None));
-    let greeted = joiner.greeted(&say(host.heard(joiner.hello()))).unwrap();
+    let verified = joiner
+        .verify_greeting(&expect_send(host.handle(joiner.hello())))
+        .unwrap();
     let admitted = |certificate: &CertificateDer<'static>| {
         let grant = super::super::host::Grant {
             certificate: certificate.clone(),
             name: "bramble".to_owned(),
             controllers: Vec::new(),
         };
-        joiner.answered(&greeted, &Host::say(&Decision::Admitted(grant)))
+        joiner.parse_response(&verified, &Host::encode_decision(&Decision::Admitted(grant)))
     };
     let request = world.joiner.request().unwrap();
     assert!(admitted(&world.authority.issue(&request).unwrap().1).is_ok());
@@ -290,18 +307,18 @@ fn certificate_with_wrong_subject_or_issuer_is_rejected() {
         foreign.authority.issue(&request).unwrap().1,
         CertificateDer::from(vec![1, 2, 3]),
     ] {
-        assert!(matches!(admitted(&wrong), Err(JoinError::NotOfItsBramble)));
+        assert!(matches!(admitted(&wrong), Err(JoinError::InvalidCertificate)));
     }
 }
 
 #[test]
 fn certificate_request_must_match_the_connection_key() {
     let world = World::new();
-    let (mut request, _) = talk(&world, Some(&SECRET), Some(&SECRET)).unwrap();
+    let (mut request, _) = run_session(&world, Some(&SECRET), Some(&SECRET)).unwrap();
     request.certificate_request = NodeKey::generate().unwrap().request().unwrap();
     assert!(matches!(
         request.certify(&world.authority),
-        Err(AuthorityError::AnotherKey { .. })
+        Err(AuthorityError::WrongKey { .. })
     ));
 }
 
@@ -309,20 +326,27 @@ fn certificate_request_must_match_the_connection_key() {
 fn request_with_another_nodes_id_is_rejected() {
     let world = World::new();
     let (mut host, joiner) = (world.host(1, None), world.joiner(1, None));
-    let greeted = joiner.greeted(&say(host.heard(joiner.hello()))).unwrap();
-    let lie = introduction(NodeId::from_number(1));
-    let request = joiner.request(&greeted, &lie, false, Vec::new());
-    assert!(matches!(host.heard(&request), HostStep::Refuse(Refusal::Damaged)));
+    let verified = joiner
+        .verify_greeting(&expect_send(host.handle(joiner.hello())))
+        .unwrap();
+    let forged = introduction(NodeId::from_number(1));
+    let request = joiner.request(&verified, &forged, false, Vec::new());
+    assert!(matches!(
+        host.handle(&request),
+        HostStep::Refuse(Refusal::Damaged)
+    ));
 }
 
 #[test]
 fn nonce_must_match_its_commitment() {
     let world = World::new();
     let (mut host, mut joiner) = (world.host(1, None), world.joiner(1, None));
-    let greeted = joiner.greeted(&say(host.heard(joiner.hello()))).unwrap();
+    let verified = joiner
+        .verify_greeting(&expect_send(host.handle(joiner.hello())))
+        .unwrap();
     joiner.nonce = [9; 32];
     assert!(matches!(
-        host.heard(&world.request(&joiner, &greeted)),
+        host.handle(&world.request(&joiner, &verified)),
         HostStep::Refuse(Refusal::Damaged)
     ));
 }
@@ -331,22 +355,25 @@ fn nonce_must_match_its_commitment() {
 fn tampering_with_any_byte_fails_a_keyed_session() {
     let world = World::new();
     let (mut host, joiner) = (world.host(1, Some(&SECRET)), world.joiner(1, Some(&SECRET)));
-    let greeting = say(host.heard(joiner.hello()));
-    for at in 0..greeting.len() {
-        let mut bent = greeting.clone();
-        bent[at] ^= 1;
-        assert!(joiner.greeted(&bent).is_err(), "byte {at} of the greeting");
-    }
-    let greeted = joiner.greeted(&greeting).unwrap();
-    let request = world.request(&joiner, &greeted);
-    for at in 0..request.len() {
-        let mut host = world.host(1, Some(&SECRET));
-        say(host.heard(joiner.hello()));
-        let mut bent = request.clone();
-        bent[at] ^= 1;
+    let greeting = expect_send(host.handle(joiner.hello()));
+    for index in 0..greeting.len() {
+        let mut tampered = greeting.clone();
+        tampered[index] ^= 1;
         assert!(
-            matches!(host.heard(&bent), HostStep::Refuse(_)),
-            "byte {at} of the request"
+            joiner.verify_greeting(&tampered).is_err(),
+            "byte {index} of the greeting"
+        );
+    }
+    let verified = joiner.verify_greeting(&greeting).unwrap();
+    let request = world.request(&joiner, &verified);
+    for index in 0..request.len() {
+        let mut host = world.host(1, Some(&SECRET));
+        expect_send(host.handle(joiner.hello()));
+        let mut tampered = request.clone();
+        tampered[index] ^= 1;
+        assert!(
+            matches!(host.handle(&tampered), HostStep::Refuse(_)),
+            "byte {index} of the request"
         );
     }
 }
@@ -359,13 +386,19 @@ fn unexpected_message_ends_the_session() {
         said: String::new(),
         proof: None,
     });
-    assert!(matches!(host.heard(&request), HostStep::Refuse(Refusal::Damaged)));
+    assert!(matches!(
+        host.handle(&request),
+        HostStep::Refuse(Refusal::Damaged)
+    ));
     assert!(
-        matches!(host.heard(&look()), HostStep::Refuse(Refusal::Damaged)),
-        "and stays so"
+        matches!(
+            host.handle(&announcement_request()),
+            HostStep::Refuse(Refusal::Damaged)
+        ),
+        "later messages are refused too"
     );
     assert!(matches!(
-        world.host(1, None).heard(b"GET / HTTP/1.1"),
+        world.host(1, None).handle(b"GET / HTTP/1.1"),
         HostStep::Refuse(Refusal::Damaged)
     ));
 }

@@ -25,7 +25,7 @@ pub(crate) struct Forger {
 
 /// Accepts any server or client certificate, but still checks handshake signatures.
 #[derive(Debug)]
-pub(crate) struct Gullible;
+pub(crate) struct AcceptAnyCertificate;
 
 macro_rules! signatures {
     () => {
@@ -55,7 +55,7 @@ macro_rules! signatures {
     };
 }
 
-impl ServerCertVerifier for Gullible {
+impl ServerCertVerifier for AcceptAnyCertificate {
     fn verify_server_cert(
         &self,
         _: &CertificateDer<'_>,
@@ -70,7 +70,7 @@ impl ServerCertVerifier for Gullible {
     signatures!();
 }
 
-impl ClientCertVerifier for Gullible {
+impl ClientCertVerifier for AcceptAnyCertificate {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
     }
@@ -105,11 +105,11 @@ impl Forger {
         &self,
         to: SocketAddr,
     ) -> std::io::Result<tokio_rustls::client::TlsStream<TcpStream>> {
-        self.dial_for(to, ALPN).await
+        self.dial_with_protocol(to, ALPN).await
     }
 
     /// Connects with the given ALPN protocol, without verifying the node.
-    pub(crate) async fn dial_for(
+    pub(crate) async fn dial_with_protocol(
         &self,
         to: SocketAddr,
         protocol: &[u8],
@@ -122,7 +122,7 @@ impl Forger {
     }
 
     /// Opens `count` connections that start a TLS handshake and never finish it.
-    pub(crate) async fn asks_to_join(&self, to: SocketAddr, count: usize) -> Vec<TcpStream> {
+    pub(crate) async fn open_stalled_handshakes(&self, to: SocketAddr, count: usize) -> Vec<TcpStream> {
         let name = ServerName::try_from("anyone.bramble").unwrap();
         let mut hello = Vec::new();
         rustls::ClientConnection::new(self.config(ALPN), name)
@@ -146,7 +146,7 @@ impl Forger {
             .with_protocol_versions(&[&rustls::version::TLS13])
             .unwrap()
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(Gullible))
+            .with_custom_certificate_verifier(Arc::new(AcceptAnyCertificate))
             .with_client_auth_cert(vec![self.certificate.clone()], self.key.clone_key())
             .unwrap();
         config.alpn_protocols = vec![protocol.to_vec()];
@@ -161,7 +161,7 @@ impl Forger {
         let mut config = ServerConfig::builder_with_provider(provider)
             .with_protocol_versions(&[&rustls::version::TLS13])
             .unwrap()
-            .with_client_cert_verifier(Arc::new(Gullible))
+            .with_client_cert_verifier(Arc::new(AcceptAnyCertificate))
             .with_single_cert(vec![self.certificate.clone()], self.key.clone_key())
             .unwrap();
         config.alpn_protocols = vec![ALPN.to_vec()];
@@ -177,14 +177,14 @@ impl Forger {
     }
 }
 
-pub(crate) async fn say(stream: &mut (impl tokio::io::AsyncWrite + Unpin), message: &str) {
+pub(crate) async fn send(stream: &mut (impl tokio::io::AsyncWrite + Unpin), message: &str) {
     let length = u32::try_from(message.len()).unwrap();
     _ = stream.write_u32(length).await;
     _ = stream.write_all(message.as_bytes()).await;
     _ = stream.flush().await;
 }
 
-pub(crate) async fn hear(stream: &mut (impl tokio::io::AsyncRead + Unpin)) -> Option<String> {
+pub(crate) async fn receive(stream: &mut (impl tokio::io::AsyncRead + Unpin)) -> Option<String> {
     let attempt = async {
         let length = stream.read_u32().await?;
         let mut message = vec![0; length as usize];

@@ -25,7 +25,7 @@ use tokio_util::sync::CancellationToken;
 use transport::{
     Authority, Hosts, Identity, NodeKey,
     join::{
-        Admission, Attempt, Decision, Grant, HostSelf, Introduction, JoinHost, JoinRequest, JoinSecret,
+        Admission, Attempt, Decision, Grant, HostInfo, Introduction, JoinHost, JoinRequest, JoinSecret,
         Refusal, serve_candidate,
     },
     serve_with,
@@ -46,64 +46,65 @@ pub(crate) fn introduction(node: NodeId) -> Introduction {
             ..fixtures::facts()
         },
         serial: None,
-        formerly: None,
+        previous_bramble: None,
     }
 }
 
 /// Makes admission decisions from in-memory fields instead of the replicated state.
-pub(crate) struct Office {
-    pub(crate) me: HostSelf,
+pub(crate) struct FakeAdmission {
+    pub(crate) info: HostInfo,
     pub(crate) authority: Option<Authority>,
     /// Whether the user has pressed Admit.
-    pub(crate) pressed: AtomicBool,
+    pub(crate) approved: AtomicBool,
     /// When a waiting node should stop identifying itself.
     pub(crate) identify_until: Mutex<Option<tokio::time::Instant>>,
     pub(crate) removed: Mutex<Vec<NodeId>>,
-    pub(crate) asked: Mutex<Vec<JoinRequest>>,
+    pub(crate) requests: Mutex<Vec<JoinRequest>>,
     pub(crate) attempts: Mutex<Vec<Attempt>>,
-    pub(crate) left: AtomicUsize,
+    pub(crate) ended_waits: AtomicUsize,
 }
 
-impl Office {
-    pub(crate) fn last(&self) -> JoinRequest {
-        self.asked.lock().last().unwrap().clone()
+impl FakeAdmission {
+    pub(crate) fn last_request(&self) -> JoinRequest {
+        self.requests.lock().last().unwrap().clone()
     }
 
-    pub(crate) fn told(&self) -> Vec<String> {
+    pub(crate) fn refusal_reasons(&self) -> Vec<String> {
         self.attempts
             .lock()
             .iter()
-            .map(|attempt| attempt.why.to_string())
+            .map(|attempt| attempt.reason.to_string())
             .collect()
     }
 
-    pub(crate) async fn is_told(&self, what: &str) {
-        wait::until_async(&format!("a report with `{what}`"), async || {
-            let told = self.told();
-            told.iter()
-                .any(|why| why.contains(what))
+    pub(crate) async fn wait_for_refusal(&self, expected: &str) {
+        wait::until_async(&format!("a report with `{expected}`"), async || {
+            let reasons = self.refusal_reasons();
+            reasons
+                .iter()
+                .any(|reason| reason.contains(expected))
                 .then_some(())
-                .ok_or(told)
+                .ok_or(reasons)
         })
         .await;
     }
 }
 
-impl Admission for Office {
-    fn host(&self) -> HostSelf {
-        self.me.clone()
+impl Admission for FakeAdmission {
+    fn host(&self) -> HostInfo {
+        self.info.clone()
     }
 
     fn decide<'a>(&'a self, request: &'a JoinRequest) -> BoxFuture<'a, Decision> {
-        self.asked.lock().push(request.clone());
+        self.requests.lock().push(request.clone());
         let decision = if self.removed.lock().contains(&request.node) {
             Decision::Refused(Refusal::Removed)
         } else if let Some(authority) = &self.authority {
-            if request.proved || self.pressed.load(Ordering::Relaxed) {
+            if request.proved || self.approved.load(Ordering::Relaxed) {
                 Decision::Admitted(Grant {
                     certificate: request.certify(authority).unwrap(),
                     name: "bramble".to_owned(),
-                    controllers: vec![(self.me.announcement.node, "192.168.1.20:7443".parse().unwrap())],
+                    controllers: vec![(self.info.announcement.node, "192.168.1.20:7443".parse().unwrap())],
                 })
             } else {
                 Decision::Waiting {
@@ -116,34 +117,34 @@ impl Admission for Office {
         Box::pin(std::future::ready(decision))
     }
 
-    fn refused(&self, attempt: &Attempt) {
+    fn on_refused(&self, attempt: &Attempt) {
         self.attempts.lock().push(attempt.clone());
     }
 
-    fn waits_no_longer(&self, _node: NodeId) {
-        self.left.fetch_add(1, Ordering::Relaxed);
+    fn on_wait_ended(&self, _node: NodeId) {
+        self.ended_waits.fetch_add(1, Ordering::Relaxed);
     }
 }
 
 /// A node that receives join requests.
-pub(crate) struct Door {
-    pub(crate) office: Arc<Office>,
+pub(crate) struct TestHost {
+    pub(crate) admission: Arc<FakeAdmission>,
     pub(crate) id: NodeId,
     pub(crate) address: SocketAddr,
     pub(crate) shutdown: CancellationToken,
 }
 
-impl Drop for Door {
+impl Drop for TestHost {
     fn drop(&mut self) {
         self.shutdown.cancel();
     }
 }
 
-pub(crate) fn office(
+pub(crate) fn fake_admission(
     node: NodeId,
     authority: Option<Authority>,
     secret: Option<&Arc<JoinSecret>>,
-) -> Arc<Office> {
+) -> Arc<FakeAdmission> {
     let key = secret.map(|secret| secret.tag());
     let standing = match &authority {
         Some(authority) => Standing::Member {
@@ -155,8 +156,8 @@ pub(crate) fn office(
         },
         None => Standing::Candidate { key },
     };
-    Arc::new(Office {
-        me: HostSelf {
+    Arc::new(FakeAdmission {
+        info: HostInfo {
             announcement: announcement(node, standing),
             authority: authority
                 .as_ref()
@@ -164,58 +165,58 @@ pub(crate) fn office(
             secret: secret.cloned(),
         },
         authority,
-        pressed: AtomicBool::new(false),
+        approved: AtomicBool::new(false),
         identify_until: Mutex::default(),
         removed: Mutex::default(),
-        asked: Mutex::default(),
+        requests: Mutex::default(),
         attempts: Mutex::default(),
-        left: AtomicUsize::new(0),
+        ended_waits: AtomicUsize::new(0),
     })
 }
 
-pub(crate) async fn answer(_: Request<Incoming>) -> Result<Response<Full<Bytes>>, Infallible> {
+pub(crate) async fn handle_request(_: Request<Incoming>) -> Result<Response<Full<Bytes>>, Infallible> {
     Ok(Response::new(Full::from("hello")))
 }
 
 /// Starts a controller that serves members and joiners on the same port.
-pub(crate) async fn controller(secret: Option<&Arc<JoinSecret>>) -> Door {
+pub(crate) async fn controller(secret: Option<&Arc<JoinSecret>>) -> TestHost {
     let authority = Authority::create().unwrap();
     let identity = Arc::new(Identity::issued_by(&authority).unwrap());
-    let office = office(identity.id(), Some(authority), secret);
+    let admission = fake_admission(identity.id(), Some(authority), secret);
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let door = Door {
+    let test_host = TestHost {
         id: identity.id(),
         address: listener.local_addr().unwrap(),
         shutdown: CancellationToken::new(),
-        office: Arc::clone(&office),
+        admission: Arc::clone(&admission),
     };
-    let join = JoinHost::of_member(&identity, office.clone()).unwrap();
-    let admitted = move |node| !office.removed.lock().contains(&node);
+    let join = JoinHost::for_member(&identity, admission.clone()).unwrap();
+    let admitted = move |node| !admission.removed.lock().contains(&node);
     tokio::spawn(serve_with(
         listener,
         identity,
         admitted,
-        service_fn(answer),
+        service_fn(handle_request),
         Hosts {
             join: Some(join),
             serial: None,
         },
-        door.shutdown.clone(),
+        test_host.shutdown.clone(),
     ));
-    door
+    test_host
 }
 
-pub(crate) async fn candidate(secret: Option<&Arc<JoinSecret>>) -> Door {
+pub(crate) async fn candidate(secret: Option<&Arc<JoinSecret>>) -> TestHost {
     let key = NodeKey::generate().unwrap();
-    let office = office(key.id(), None, secret);
+    let admission = fake_admission(key.id(), None, secret);
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let door = Door {
+    let test_host = TestHost {
         id: key.id(),
         address: listener.local_addr().unwrap(),
         shutdown: CancellationToken::new(),
-        office: Arc::clone(&office),
+        admission: Arc::clone(&admission),
     };
-    let host = JoinHost::of_candidate(&key, office).unwrap();
-    tokio::spawn(serve_candidate(listener, host, door.shutdown.clone()));
-    door
+    let host = JoinHost::for_candidate(&key, admission).unwrap();
+    tokio::spawn(serve_candidate(listener, host, test_host.shutdown.clone()));
+    test_host
 }

@@ -41,7 +41,7 @@ impl Pi {
         self.status()
     }
 
-    fn ask(&self, request: &Request) -> Status {
+    fn send(&self, request: &Request) -> Status {
         let exchange = Exchange::of(self.0.path());
         exchange.send(request).unwrap();
         assert!(exchange.is_pending());
@@ -59,18 +59,18 @@ impl Pi {
         fs::write(&path, file).unwrap();
         let request = Request::Install(Install {
             update: 7,
-            version: Version::of(version),
-            program: Version::of("0.7.1"),
+            version: Version::parse_or_zero(version),
+            program: Version::parse_or_zero("0.7.1"),
             file: path,
         });
-        self.ask(&request).attempt.unwrap()
+        self.send(&request).attempt.unwrap()
     }
 
     /// Installs a valid update, and requests its trial.
     fn prepare(&self, version: &str) {
         let file = UpdateFile::system(version, "arm64", &format!("root {version}"));
         assert_eq!(self.install(version, &file.pack()).phase, Phase::Staged);
-        self.ask(&Request::Try);
+        self.send(&Request::Try);
     }
 
     fn path(&self, path: &str) -> PathBuf {
@@ -110,16 +110,16 @@ fn updates_alternate_slots_and_become_default_on_commit() {
 
     let status = pi.reboot(true);
     let trial = Trial {
-        version: Version::of("0.8.0"),
-        program: Version::of("0.7.1"),
+        version: Version::parse_or_zero("0.8.0"),
+        program: Version::parse_or_zero("0.7.1"),
     };
     assert_eq!(
         (status.version, status.trial),
-        (Version::of("0.7.0"), Some(trial))
+        (Version::parse_or_zero("0.7.0"), Some(trial))
     );
     assert_eq!(pi.slot_a(), before);
 
-    let status = pi.ask(&Request::Commit);
+    let status = pi.send(&Request::Commit);
     assert_eq!(
         (status.version, status.trial, &status.attempt),
         (trial.version, None, &None)
@@ -132,7 +132,7 @@ fn updates_alternate_slots_and_become_default_on_commit() {
 
     pi.prepare("0.9.0");
     pi.reboot(true);
-    assert_eq!(pi.ask(&Request::Commit).version, Version::of("0.9.0"));
+    assert_eq!(pi.send(&Request::Commit).version, Version::parse_or_zero("0.9.0"));
     assert!(pi.read("dev/bramble/system-a").starts_with("root 0.9.0-"));
     assert_eq!(pi.read("boot/firmware/config.txt"), before[2]);
 }
@@ -141,7 +141,10 @@ fn updates_alternate_slots_and_become_default_on_commit() {
 fn rollback_reason_is_reported() {
     let pi = Pi::new();
     let problem = |status: Status| {
-        assert_eq!((status.version, status.trial), (Version::of("0.7.0"), None));
+        assert_eq!(
+            (status.version, status.trial),
+            (Version::parse_or_zero("0.7.0"), None)
+        );
         status.attempt.unwrap().problem().unwrap()
     };
     pi.prepare("0.8.0");
@@ -212,7 +215,7 @@ fn altered_or_truncated_system_is_never_booted() {
         let pi = Pi::new();
         let before = pi.slot_a();
         assert_eq!(pi.install("0.9.0", &file).phase, Phase::Failed);
-        pi.ask(&Request::Try);
+        pi.send(&Request::Try);
         assert!(!pi.path("boot/firmware/tryboot.txt").exists());
         assert_eq!((pi.reboot(true).trial, pi.slot_a()), (None, before));
     }

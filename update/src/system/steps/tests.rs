@@ -23,8 +23,8 @@ struct Pi {
 fn request(version: &str) -> Event {
     Event::Request(Request::Install(Install {
         update: 7,
-        version: Version::of(version),
-        program: Version::of("0.7.0"),
+        version: Version::parse_or_zero(version),
+        program: Version::parse_or_zero("0.7.0"),
         file: "update".into(),
     }))
 }
@@ -34,11 +34,11 @@ impl Pi {
         Self {
             card: Card {
                 running: slot,
-                version: Version::of("0.7.0"),
+                version: Version::parse_or_zero("0.7.0"),
                 default: Some(slot),
                 attempt: None,
             },
-            slots: [Some(Version::of("0.7.0")); 2],
+            slots: [Some(Version::parse_or_zero("0.7.0")); 2],
             // Left by an earlier update.
             tryboot: Some(slot.other()),
             tryboot_requested: false,
@@ -48,7 +48,7 @@ impl Pi {
     }
 
     /// Counts a step, and returns `None` if the power fails after it.
-    fn survive(&mut self) -> Option<()> {
+    fn count_step(&mut self) -> Option<()> {
         self.steps_done += 1;
         (self.steps_until_cut != Some(self.steps_done)).then_some(())
     }
@@ -57,21 +57,21 @@ impl Pi {
         for step in plan(&self.card, event) {
             match step {
                 Step::Record(attempt) => self.card.attempt = Some(attempt),
-                Step::Forget => self.card.attempt = None,
+                Step::DeleteRecord => self.card.attempt = None,
                 Step::Check(_) => {}
                 Step::RemoveTryboot => (self.tryboot, self.tryboot_requested) = (None, false),
                 Step::WriteSlot(slot, install) => {
                     assert!(slot != self.card.running && Some(slot) != self.card.default);
                     assert_eq!(self.tryboot, None);
                     self.slots[slot as usize] = None;
-                    self.survive()?;
+                    self.count_step()?;
                     self.slots[slot as usize] = Some(install.version);
                 }
                 Step::WriteTryboot(slot) => self.tryboot = Some(slot),
                 Step::RequestTryboot => self.tryboot_requested = true,
                 Step::SetDefault(slot) => self.card.default = Some(slot),
             }
-            self.survive()?;
+            self.count_step()?;
         }
         Some(())
     }
@@ -90,7 +90,7 @@ impl Pi {
 
     /// Acts like a node with an order to update, until the update has succeeded or failed.
     fn update(&mut self, outcome: Outcome) -> Option<()> {
-        if self.card.version == Version::of("0.8.0") || self.problem().is_some() {
+        if self.card.version == Version::parse_or_zero("0.8.0") || self.problem().is_some() {
             return Some(());
         }
         self.handle(request("0.8.0"))?;
@@ -131,7 +131,7 @@ fn power_cut_at_any_step_ends_in_success_or_a_reported_rollback() {
                 pi.update(outcome).unwrap();
 
                 assert!(!pi.card.is_on_trial(), "{outcome:?}, step {cut}");
-                assert_eq!(pi.slots[old as usize], Some(Version::of("0.7.0")));
+                assert_eq!(pi.slots[old as usize], Some(Version::parse_or_zero("0.7.0")));
                 assert_eq!(
                     pi.problem().is_some(),
                     pi.card.running == old,

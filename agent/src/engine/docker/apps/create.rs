@@ -22,7 +22,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::{
     super::{
-        create::{Capabilities, NEVER, host_config},
+        create::{Capabilities, DROPPED_CAPABILITIES, host_config},
         devices::{self, DeviceFile},
         labels,
     },
@@ -124,8 +124,8 @@ pub(super) fn body(
     new: &NewContainer<'_>,
     network: &str,
     gateway: Option<IpAddr>,
-    given: &[DeviceFile],
-    can: &Capabilities,
+    device_files: &[DeviceFile],
+    capabilities: &Capabilities,
 ) -> Result<ContainerCreateBody, EngineError> {
     let service = new.service;
     let has_network = new.network_of.is_none() && !service.no_network;
@@ -154,11 +154,11 @@ pub(super) fn body(
         image: Some(new.image.to_owned()),
         cmd: service.command.clone(),
         // Docker takes an empty list to mean the image's entry point.
-        entrypoint: service.entrypoint.clone().map(|words| {
-            if words.is_empty() {
+        entrypoint: service.entrypoint.clone().map(|args| {
+            if args.is_empty() {
                 vec![String::new()]
             } else {
-                words
+                args
             }
         }),
         env: Some(
@@ -196,25 +196,32 @@ pub(super) fn body(
         networking_config: has_network.then(|| NetworkingConfig {
             endpoints_config: Some([(network.to_owned(), endpoint)].into()),
         }),
-        host_config: Some(host(new, &mode, gateway.filter(|_| has_network), can)),
+        host_config: Some(service_host_config(
+            new,
+            &mode,
+            gateway.filter(|_| has_network),
+            capabilities,
+        )),
         ..ContainerCreateBody::default()
     };
-    devices::give(&mut body, given);
+    devices::attach(&mut body, device_files);
     let host = body.host_config.get_or_insert_default();
     host.group_add
         .get_or_insert_default()
         .extend(service.group_add.iter().cloned());
-    for (inside, outside) in &service.device_paths {
-        let device = given.iter().find(|device| device.is_at(Path::new(outside)));
+    for (container_path, host_path) in &service.device_paths {
+        let device = device_files
+            .iter()
+            .find(|device| device.is_at(Path::new(host_path)));
         let missing = || {
             EngineError::Refused(message!(
                 "apps.device-missing",
                 "the device {path} is not connected to this Pi",
-                path = outside
+                path = host_path
             ))
         };
         let mapping = DeviceMapping {
-            path_in_container: Some(inside.clone()),
+            path_in_container: Some(container_path.clone()),
             ..device.ok_or_else(missing)?.mapping()
         };
         let mappings = host.devices.get_or_insert_default();
@@ -224,9 +231,14 @@ pub(super) fn body(
     Ok(body)
 }
 
-fn host(new: &NewContainer<'_>, mode: &str, gateway: Option<IpAddr>, can: &Capabilities) -> HostConfig {
+fn service_host_config(
+    new: &NewContainer<'_>,
+    mode: &str,
+    gateway: Option<IpAddr>,
+    capabilities: &Capabilities,
+) -> HostConfig {
     let service = new.service;
-    let base = host_config(mode, gateway, service.memory_limit, service.cpus, can);
+    let base = host_config(mode, gateway, service.memory_limit, service.cpus, capabilities);
     let own_hosts =
         service
             .extra_hosts
@@ -260,7 +272,7 @@ fn host(new: &NewContainer<'_>, mode: &str, gateway: Option<IpAddr>, can: &Capab
         soft: Some(*soft),
         hard: Some(*hard),
     };
-    let withheld = NEVER
+    let withheld = DROPPED_CAPABILITIES
         .into_iter()
         .filter(|name| *name != NET_RAW || !service.cap_add.contains(NET_RAW));
     let withheld: Vec<_> = withheld.map(str::to_owned).collect();

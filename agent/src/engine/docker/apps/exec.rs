@@ -54,7 +54,7 @@ impl DockerEngine {
         container: &str,
         exec: &Exec,
     ) -> Result<(Process<'_>, Attached), EngineError> {
-        let docker = self.opened()?.docker;
+        let docker = self.connection()?.docker;
         let variables = exec.env.iter().map(|(name, value)| format!("{name}={value}"));
         let config = ExecConfig {
             attach_stdin: Some(exec.stdin),
@@ -72,18 +72,18 @@ impl DockerEngine {
             ..ExecConfig::default()
         };
         let created = docker.create_exec(container, config).await;
-        let id = created.map_err(|error| self.app_failed(error))?.id;
+        let id = created.map_err(|error| self.app_error(error))?.id;
         // Without `tty` here, Docker frames even a terminal's output. The client library would misread some raw bytes.
         let options = StartExecOptions {
             output_capacity: Some(64 << 10),
             ..StartExecOptions::default()
         };
         let started = docker.start_exec(&id, Some(options)).await;
-        let attached = match started.map_err(|error| self.app_failed(error))? {
+        let attached = match started.map_err(|error| self.app_error(error))? {
             StartExecResults::Attached { output, input } => {
                 // Docker resets the connection if the command exits without reading all of its input.
-                let pieces = output.take_while(|piece| ready(piece.is_ok()));
-                let output = pieces.filter_map(|piece| ready(piece.ok().map(frame)));
+                let chunks = output.take_while(|chunk| ready(chunk.is_ok()));
+                let output = chunks.filter_map(|chunk| ready(chunk.ok().map(frame)));
                 Attached {
                     input,
                     output: output.fuse().boxed(),
@@ -99,15 +99,15 @@ impl DockerEngine {
 
     /// Returns the node's files and folders that a container mounts.
     pub(crate) async fn binds_of(&self, container: &str) -> Result<Vec<Bind>, EngineError> {
-        let found = self.opened()?.docker.inspect_container(container, None).await;
-        let host = found.map_err(|error| self.app_failed(error))?.host_config;
+        let found = self.connection()?.docker.inspect_container(container, None).await;
+        let host = found.map_err(|error| self.app_error(error))?.host_config;
         let mounts = host.and_then(|host| host.mounts).unwrap_or_default();
         Ok(mounts.into_iter().filter_map(bind).collect())
     }
 }
 
-fn frame(piece: LogOutput) -> (Kind, Bytes) {
-    match piece {
+fn frame(chunk: LogOutput) -> (Kind, Bytes) {
+    match chunk {
         LogOutput::StdErr { message } => (Kind::Errors, message),
         other => (Kind::Output, other.into_bytes()),
     }
@@ -128,13 +128,13 @@ impl Process<'_> {
             height: size.rows,
             width: size.columns,
         };
-        if let Ok(open) = self.engine.opened() {
-            _ = open.docker.resize_exec(&self.id, options).await;
+        if let Ok(connection) = self.engine.connection() {
+            _ = connection.docker.resize_exec(&self.id, options).await;
         }
     }
 
     async fn inspect(&self) -> Option<ExecInspectResponse> {
-        let docker = self.engine.opened().ok()?.docker;
+        let docker = self.engine.connection().ok()?.docker;
         docker.inspect_exec(&self.id).await.ok()
     }
 

@@ -37,7 +37,7 @@ use super::{
     images::{self, pinned::RequestedImage},
     labels, logs,
 };
-use crate::engine::{EngineError, LogsWanted, Progress, Written};
+use crate::engine::{EngineError, LogSelection, OutputLine, Progress};
 pub(crate) use create::{Bind, NET_RAW, NewContainer};
 pub(crate) use exec::{Attached, Process};
 pub(crate) use tool::Tool;
@@ -96,8 +96,8 @@ pub(crate) enum Health {
 }
 
 impl DockerEngine {
-    fn app_failed(&self, error: Error) -> EngineError {
-        self.failed(
+    fn app_error(&self, error: Error) -> EngineError {
+        self.convert_error(
             message!("apps.docker-failed", "a request to Docker failed"),
             error,
         )
@@ -134,7 +134,7 @@ impl DockerEngine {
         &self,
         copy: Option<Generation>,
     ) -> Result<Vec<AppContainer>, EngineError> {
-        let docker = self.opened()?.docker;
+        let docker = self.connection()?.docker;
         let mut filter = self.app_filter(copy);
         filter
             .entry("label")
@@ -147,13 +147,13 @@ impl DockerEngine {
         let listed = docker
             .list_containers(Some(options))
             .await
-            .map_err(|error| self.app_failed(error))?;
+            .map_err(|error| self.app_error(error))?;
         let mut containers = Vec::new();
         for id in listed.into_iter().filter_map(|container| container.id) {
             match docker.inspect_container(&id, None).await {
-                Ok(found) => containers.push(read(id, found, &self.config.bramble)),
+                Ok(found) => containers.push(parse_container(id, found, &self.config.bramble)),
                 Err(error) if status(&error) == Some(404) => {}
-                Err(error) => return Err(self.app_failed(error)),
+                Err(error) => return Err(self.app_error(error)),
             }
         }
         Ok(containers)
@@ -171,7 +171,7 @@ impl DockerEngine {
             ["die", "destroy", "health_status"].map(str::to_owned).into(),
         );
         let events = self
-            .opened()?
+            .connection()?
             .docker
             .events(Some(EventsOptionsBuilder::new().filters(&filter).build()));
         Ok(events.take_while(|event| ready(event.is_ok())).map(drop).boxed())
@@ -184,41 +184,45 @@ impl DockerEngine {
         image: &str,
         progress: &Progress,
     ) -> Result<(String, Vec<String>), EngineError> {
-        let open = self.opened()?;
+        let connection = self.connection()?;
         let name = match (order.images.get(image), built_in(image)) {
             (Some(facts), _) => {
                 let wanted = RequestedImage {
                     image,
                     function: None,
                     facts,
-                    platforms: &open.platforms,
+                    platforms: &connection.platforms,
                 };
-                self.images.ensure_pinned(&open.docker, &wanted, progress).await?
+                self.images
+                    .ensure_pinned(&connection.docker, &wanted, progress)
+                    .await?
             }
             (None, name) if name == built_in(MOSQUITTO_IMAGE) => {
                 tool::require("/usr/sbin/mosquitto")?;
-                self.ensure_host_image(&open).await?
+                self.ensure_host_image(&connection).await?
             }
             (None, Some(name)) => {
                 self.images
-                    .ensure_built_in(&open.docker, image, name, progress)
+                    .ensure_built_in(&connection.docker, image, name, progress)
                     .await?
             }
             (None, None) => image.to_owned(),
         };
-        let found = images::inspect(&open.docker, &name).await?.unwrap_or_default();
+        let found = images::inspect(&connection.docker, &name)
+            .await?
+            .unwrap_or_default();
         let volumes = found.config.and_then(|config| config.volumes);
         Ok((found.id.unwrap_or(name), volumes.into_iter().flatten().collect()))
     }
 
     /// Creates a service's container, and its app's network if necessary.
     pub(crate) async fn create_service(&self, new: &NewContainer<'_>) -> Result<String, EngineError> {
-        let open = self.opened()?;
+        let connection = self.connection()?;
         let prefix = self.app_network(&new.order.app, &new.copy.to_string());
         self.ensure_app_network(&prefix, new.copy).await?;
         let gateway = self.networks.lock().await.gateway();
         let devices = super::devices::find(&self.config.root, &new.service.devices, &new.order.devices)?;
-        let mut body = create::body(new, &prefix, gateway, &devices, &open.can)?;
+        let mut body = create::body(new, &prefix, gateway, &devices, &connection.capabilities)?;
         body.labels
             .get_or_insert_default()
             .extend(self.copy_labels(new.copy));
@@ -231,8 +235,8 @@ impl DockerEngine {
         }
         let name = format!("{prefix}-{}", new.name);
         self.save_logs(&name).await;
-        let created = self.create_named(&open, &name, body).await;
-        created.map_err(|error| start_failed(&new.service.image, &open.platform, error))
+        let created = self.create_named(&connection, &name, body).await;
+        created.map_err(|error| start_failed(&new.service.image, &connection.platform, error))
     }
 
     /// Returns the name of a copy's network, which is also the prefix of its container names.
@@ -241,7 +245,7 @@ impl DockerEngine {
     }
 
     async fn ensure_app_network(&self, name: &str, copy: Generation) -> Result<(), EngineError> {
-        let docker = self.opened()?.docker;
+        let docker = self.connection()?.docker;
         let ensured = match docker.inspect_network(name, None).await {
             Err(error) if status(&error) == Some(404) => {
                 let request = NetworkCreateRequest {
@@ -253,70 +257,71 @@ impl DockerEngine {
             }
             found => found.map(drop),
         };
-        ensured.map_err(|error| self.app_failed(error))
+        ensured.map_err(|error| self.app_error(error))
     }
 
     /// Starts a container that was created or has exited. If it has `NET_RAW`, its network is confined first.
     pub(crate) async fn start_service(&self, id: &str, image: &str) -> Result<(), EngineError> {
-        let open = self.opened()?;
-        let found = open.docker.inspect_container(id, None).await;
-        let found = found.map_err(|error| self.app_failed(error))?;
+        let connection = self.connection()?;
+        let found = connection.docker.inspect_container(id, None).await;
+        let found = found.map_err(|error| self.app_error(error))?;
         let added = found.host_config.and_then(|host| host.cap_add);
         // Some versions of Docker add the prefix `CAP_`.
         if added.iter().flatten().any(|name| name.ends_with(NET_RAW)) {
-            let all = found.config.and_then(|config| config.labels).unwrap_or_default();
-            let label = |key: &str| all.get(key).cloned().unwrap_or_default();
+            let container_labels = found.config.and_then(|config| config.labels).unwrap_or_default();
+            let label = |key: &str| container_labels.get(key).cloned().unwrap_or_default();
             let network = self.app_network(&label(labels::APP), &label(labels::APP_COPY));
-            self.confine_app_network(&open.docker, &network).await?;
+            self.confine_app_network(&connection.docker, &network).await?;
         }
-        open.docker
+        connection
+            .docker
             .start_container(id, None)
             .await
-            .map_err(|error| start_failed(image, &open.platform, error))
+            .map_err(|error| start_failed(image, &connection.platform, error))
     }
 
     /// Pauses or resumes a container.
     pub(crate) async fn pause_service(&self, id: &str, paused: bool) -> Result<(), EngineError> {
-        let docker = self.opened()?.docker;
-        let done = if paused {
+        let docker = self.connection()?.docker;
+        let result = if paused {
             docker.pause_container(id).await
         } else {
             docker.unpause_container(id).await
         };
         // Status 409 means that the container has exited or is already paused.
-        ignore_statuses(done, &[404, 409]).map_err(|error| self.app_failed(error))
+        ignore_statuses(result, &[404, 409]).map_err(|error| self.app_error(error))
     }
 
     /// Stops a container, and kills it after `grace`.
     pub(crate) async fn stop_service(&self, id: &str, grace: Duration) -> Result<(), EngineError> {
         let docker = self
-            .opened()?
+            .connection()?
             .docker
             .with_timeout(grace.saturating_add(Duration::from_secs(120)));
         let options =
             StopContainerOptionsBuilder::new().t(i32::try_from(grace.as_secs()).unwrap_or(i32::MAX));
         let stopped = docker.stop_container(id, Some(options.build())).await;
-        ignore_statuses(stopped, &[304, 404]).map_err(|error| self.app_failed(error))
+        ignore_statuses(stopped, &[304, 404]).map_err(|error| self.app_error(error))
     }
 
     /// Removes a container, but keeps its volume data and its most recent output.
     pub(crate) async fn remove_service(&self, id: &str) -> Result<(), EngineError> {
         self.save_logs(id).await;
-        let removed = tool::remove(&self.opened()?.docker, id).await;
-        removed.map_err(|error| self.app_failed(error))
+        let removed = tool::remove(&self.connection()?.docker, id).await;
+        removed.map_err(|error| self.app_error(error))
     }
 
     /// Removes the unused networks and Docker volumes of `copy`, or of all copies. No data is deleted, because these
     /// volumes only refer to the copy's directories.
     pub(crate) async fn remove_app_resources(&self, copy: Option<Generation>) -> Result<(), EngineError> {
-        let docker = self.opened()?.docker;
+        let docker = self.connection()?.docker;
         let options = ListNetworksOptionsBuilder::new()
             .filters(&self.app_filter(copy))
             .build();
         let networks = docker
             .list_networks(Some(options))
             .await
-            .map_err(|error| self.app_failed(error))?;
+            .map_err(|error| self.app_error(error))?;
         for id in networks.into_iter().filter_map(|network| network.id) {
             // Docker refuses to remove a network that is in use.
             _ = docker.remove_network(&id).await;
@@ -326,7 +331,7 @@ impl DockerEngine {
             .build();
         let listed = docker.list_volumes(Some(options)).await;
         for volume in listed
-            .map_err(|error| self.app_failed(error))?
+            .map_err(|error| self.app_error(error))?
             .volumes
             .unwrap_or_default()
         {
@@ -341,7 +346,7 @@ impl DockerEngine {
     pub(crate) async fn written_bytes(&self, id: &str) -> Option<u64> {
         let options = StatsOptionsBuilder::new().stream(false).one_shot(true).build();
         let stats = self
-            .opened()
+            .connection()
             .ok()?
             .docker
             .stats(id, Some(options))
@@ -366,9 +371,9 @@ impl DockerEngine {
     pub(crate) fn service_logs(
         &self,
         id: &str,
-        wanted: LogsWanted,
-    ) -> Result<BoxStream<'static, Written>, EngineError> {
-        Ok(logs::of(&self.opened()?.docker, id, None, wanted))
+        selection: LogSelection,
+    ) -> Result<BoxStream<'static, OutputLine>, EngineError> {
+        Ok(logs::of(&self.connection()?.docker, id, None, selection))
     }
 
     /// Ensures that functions' connections to the virtual addresses of apps reach this node.
@@ -391,14 +396,14 @@ fn health(found: models::Health) -> Health {
     }
 }
 
-fn read(id: String, found: ContainerInspectResponse, bramble: &str) -> AppContainer {
-    let config = found.config.unwrap_or_default();
+fn parse_container(id: String, details: ContainerInspectResponse, bramble: &str) -> AppContainer {
+    let config = details.config.unwrap_or_default();
     let labels = config.labels.unwrap_or_default();
     let label = |key: &str| labels.get(key).cloned().unwrap_or_default();
     let list = |key: &str| label(key).split_terminator(',').map(str::to_owned).collect();
-    let state = found.state.unwrap_or_default();
+    let state = details.state.unwrap_or_default();
     let started_at = state.started_at.unwrap_or_default();
-    let networks = found.network_settings.and_then(|settings| settings.networks);
+    let networks = details.network_settings.and_then(|settings| settings.networks);
     AppContainer {
         id,
         copy: label(labels::APP_COPY)

@@ -32,7 +32,7 @@ impl DockerEngine {
         user: Option<&str>,
         paths: &[&str],
     ) -> Result<Vec<Option<Owner>>, EngineError> {
-        let open = self.opened()?;
+        let connection = self.connection()?;
         let mut labels = self.copy_labels(copy);
         labels.insert(labels::TOOL.to_owned(), TOOL.to_owned());
         let body = ContainerCreateBody {
@@ -45,13 +45,13 @@ impl DockerEngine {
         };
         let find = async {
             let id = self
-                .create_named(&open, &self.tool_name(copy, TOOL), body)
+                .create_named(&connection, &self.tool_name(copy, TOOL), body)
                 .await?;
-            let owners = owners_in(&open.docker, &id, paths).await;
-            tool::remove(&open.docker, &id).await?;
+            let owners = owners_in(&connection.docker, &id, paths).await;
+            tool::remove(&connection.docker, &id).await?;
             owners
         };
-        find.await.map_err(|error| self.app_failed(error))
+        find.await.map_err(|error| self.app_error(error))
     }
 }
 
@@ -61,7 +61,7 @@ async fn owners_in(docker: &Docker, id: &str, paths: &[&str]) -> Result<Vec<Opti
     let (_, users) = read(docker, id, "/etc/passwd").await?;
     let (_, groups) = read(docker, id, "/etc/group").await?;
     let is_not_root = |(user, _): &Owner| *user != 0;
-    let user = ids(&user, &users, &groups).filter(is_not_root);
+    let user = resolve_owner(&user, &users, &groups).filter(is_not_root);
     let mut owners = Vec::new();
     for path in paths {
         owners.push(match user {
@@ -75,11 +75,11 @@ async fn owners_in(docker: &Docker, id: &str, paths: &[&str]) -> Result<Vec<Opti
 /// Returns the owner and the start of the text at `path`. A missing path is treated as an empty file owned by root.
 async fn read(docker: &Docker, id: &str, path: &str) -> Result<(Owner, String), Error> {
     let options = DownloadFromContainerOptionsBuilder::default().path(path).build();
-    let mut pieces = pin!(docker.download_from_container(id, Some(options)));
+    let mut chunks = pin!(docker.download_from_container(id, Some(options)));
     let mut archive = Vec::new();
     while archive.len() < MAX_BYTES {
-        match pieces.try_next().await {
-            Ok(Some(piece)) => archive.extend_from_slice(&piece),
+        match chunks.try_next().await {
+            Ok(Some(chunk)) => archive.extend_from_slice(&chunk),
             Err(error) if status(&error) != Some(404) => return Err(error),
             _ => break,
         }
@@ -97,7 +97,7 @@ fn first_entry(archive: &[u8]) -> Option<(Owner, String)> {
 }
 
 /// Resolves `USER[:GROUP]` as Docker does, given the text of `/etc/passwd` and `/etc/group`.
-fn ids(setting: &str, users: &str, groups: &str) -> Option<Owner> {
+fn resolve_owner(setting: &str, users: &str, groups: &str) -> Option<Owner> {
     let field = |table: &str, key: &str, index: usize| -> Option<u32> {
         let mut rows = table.lines().map(|line| Vec::from_iter(line.split(':')));
         let row = rows.find(|row| row.first() == Some(&key) || row.get(2) == Some(&key))?;
@@ -131,7 +131,7 @@ mod tests {
             ("nobody", None),
             ("", None),
         ] {
-            assert_eq!(ids(setting, users, groups), expected, "{setting}");
+            assert_eq!(resolve_owner(setting, users, groups), expected, "{setting}");
         }
     }
 }

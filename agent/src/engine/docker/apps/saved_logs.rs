@@ -18,7 +18,7 @@ use super::{
     super::{DockerEngine, labels},
     AppContainer,
 };
-use crate::engine::LogsWanted;
+use crate::engine::LogSelection;
 
 /// The number of lines that are saved from one container.
 const MAX_LINES: u32 = 1000;
@@ -41,30 +41,34 @@ fn trim(text: &mut String) {
 impl DockerEngine {
     /// Saves a container's output, if it belongs to a service. A failure must not keep the service from being replaced.
     pub(super) async fn save_logs(&self, container: &str) -> Option<()> {
-        let docker = self.opened().ok()?.docker;
+        let docker = self.connection().ok()?.docker;
         let found = docker.inspect_container(container, None).await.ok()?;
-        let (id, its) = (found.id?, found.config?.labels?);
-        let name = format!("{}.{}", its.get(labels::APP)?, its.get(labels::SERVICE)?);
-        if its.get(labels::BRAMBLE) != Some(&self.config.bramble) || name.contains('/') {
+        let (id, container_labels) = (found.id?, found.config?.labels?);
+        let name = format!(
+            "{}.{}",
+            container_labels.get(labels::APP)?,
+            container_labels.get(labels::SERVICE)?
+        );
+        if container_labels.get(labels::BRAMBLE) != Some(&self.config.bramble) || name.contains('/') {
             return None;
         }
-        let (folder, short) = (self.config.app_logs_dir.clone(), id.get(..ID_LENGTH)?);
+        let (folder, short_id) = (self.config.app_logs_dir.clone(), id.get(..ID_LENGTH)?);
         let path = folder.join(name);
         // After a power cut, the same container can be saved twice.
         let before = fs::read_to_string(&path).unwrap_or_default();
         let mut text = String::from_iter(
             before
                 .split_inclusive('\n')
-                .filter(|line| !line.starts_with(short)),
+                .filter(|line| !line.starts_with(short_id)),
         );
-        let wanted = LogsWanted {
+        let wanted = LogSelection {
             tail: Some(MAX_LINES),
-            ..LogsWanted::default()
+            ..LogSelection::default()
         };
         let mut output = self.service_logs(&id, wanted).ok()?;
         while let Some(written) = output.next().await {
             for line in written.text.split('\n') {
-                text += &format!("{short} {} {line}\n", written.time);
+                text += &format!("{short_id} {} {line}\n", written.time);
             }
             trim(&mut text);
         }
@@ -94,9 +98,9 @@ impl DockerEngine {
         request: &LogsRequest,
         containers: &[AppContainer],
     ) -> Vec<LogLine> {
-        let wanted = LogsWanted {
+        let wanted = LogSelection {
             tail: Some(request.tail),
-            ..LogsWanted::default()
+            ..LogSelection::default()
         };
         let (prefix, mut lines) = (format!("{}.", request.app), Vec::new());
         for name in self.saved_log_names() {
@@ -106,10 +110,10 @@ impl DockerEngine {
             let Some(service) = service.filter(is_wanted) else {
                 continue;
             };
-            let mut room = usize::try_from(request.tail).unwrap_or(usize::MAX);
+            let mut remaining = usize::try_from(request.tail).unwrap_or(usize::MAX);
             for container in containers.iter().filter(|container| container.service == service) {
                 if let Ok(output) = self.service_logs(&container.id, wanted) {
-                    room = room.saturating_sub(output.count().await);
+                    remaining = remaining.saturating_sub(output.count().await);
                 }
             }
             let text = fs::read_to_string(self.config.app_logs_dir.join(&name)).unwrap_or_default();
@@ -124,7 +128,7 @@ impl DockerEngine {
                 })
             });
             let start = lines.len();
-            lines.extend(saved.take(room));
+            lines.extend(saved.take(remaining));
             lines[start..].reverse();
         }
         lines

@@ -19,7 +19,7 @@ use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _};
 
 use super::{
-    super::{DockerEngine, Open, client::ignore_statuses, images, labels},
+    super::{Connection, DockerEngine, client::ignore_statuses, images, labels},
     Bind,
 };
 use crate::engine::EngineError;
@@ -28,7 +28,7 @@ use crate::engine::EngineError;
 const HOST_IMAGE: &str = "bramble-internal/empty:1";
 
 /// The folders with the node's programs and libraries.
-const SYSTEM: [&str; 5] = ["/usr", "/bin", "/sbin", "/lib", "/lib64"];
+const SYSTEM_DIRS: [&str; 5] = ["/usr", "/bin", "/sbin", "/lib", "/lib64"];
 
 /// The capabilities for reading and recreating any file, except for device files.
 const CAPABILITIES: [&str; 5] = ["CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "SETFCAP"];
@@ -45,7 +45,9 @@ pub(crate) struct Tool<'a> {
 
 /// Returns the read-only mounts that complete [`HOST_IMAGE`].
 pub(super) fn system_mounts() -> Vec<Mount> {
-    let present = SYSTEM.into_iter().filter(|folder| Path::new(folder).exists());
+    let present = SYSTEM_DIRS
+        .into_iter()
+        .filter(|folder| Path::new(folder).exists());
     present
         .map(|folder| Bind::new(folder, folder, true).mount())
         .collect()
@@ -70,18 +72,20 @@ pub(super) async fn remove(docker: &Docker, id: &str) -> Result<(), Error> {
 }
 
 impl DockerEngine {
-    pub(super) async fn ensure_host_image(&self, open: &Open) -> Result<String, EngineError> {
-        if images::inspect(&open.docker, HOST_IMAGE).await?.is_none() {
+    pub(super) async fn ensure_host_image(&self, connection: &Connection) -> Result<String, EngineError> {
+        if images::inspect(&connection.docker, HOST_IMAGE).await?.is_none() {
             let options = CreateImageOptionsBuilder::new()
                 .from_src("-")
                 .repo(HOST_IMAGE)
                 .build();
             let empty_archive = body_full(Bytes::from_static(&[0; 1024]));
-            let import = open.docker.create_image(Some(options), Some(empty_archive), None);
+            let import = connection
+                .docker
+                .create_image(Some(options), Some(empty_archive), None);
             import
                 .try_collect::<Vec<_>>()
                 .await
-                .map_err(|error| self.app_failed(error))?;
+                .map_err(|error| self.app_error(error))?;
         }
         Ok(HOST_IMAGE.to_owned())
     }
@@ -89,13 +93,13 @@ impl DockerEngine {
     /// Creates a container, in place of any other with this name.
     pub(super) async fn create_named(
         &self,
-        open: &Open,
+        connection: &Connection,
         name: &str,
         body: ContainerCreateBody,
     ) -> Result<String, Error> {
-        remove(&open.docker, name).await?;
+        remove(&connection.docker, name).await?;
         let options = CreateContainerOptionsBuilder::new().name(name).build();
-        Ok(open.docker.create_container(Some(options), body).await?.id)
+        Ok(connection.docker.create_container(Some(options), body).await?.id)
     }
 
     /// Runs a tool, and returns whether it succeeded. If the future is dropped, the tool keeps running until it is replaced
@@ -112,11 +116,11 @@ impl DockerEngine {
         pid_mode: Option<String>,
     ) -> Result<bool, EngineError> {
         let capabilities = [CAPABILITIES.as_slice(), capabilities].concat();
-        let open = self.opened()?;
+        let connection = self.connection()?;
         let mut labels = self.copy_labels(tool.copy);
         labels.insert(labels::TOOL.to_owned(), tool.name.to_owned());
         let body = ContainerCreateBody {
-            image: Some(self.ensure_host_image(&open).await?),
+            image: Some(self.ensure_host_image(&connection).await?),
             entrypoint: Some(["/bin/sh", "-ec", tool.script].map(str::to_owned).into()),
             labels: Some(labels),
             network_disabled: Some(true),
@@ -143,12 +147,12 @@ impl DockerEngine {
         };
         let name = self.tool_name(tool.copy, tool.name);
         let run = async {
-            let id = self.create_named(&open, &name, body).await?;
-            open.docker.start_container(&id, None).await?;
+            let id = self.create_named(&connection, &name, body).await?;
+            connection.docker.start_container(&id, None).await?;
             // The wait request can time out while the tool is still running.
             let state = loop {
-                open.docker.wait_container(&id, None).next().await;
-                let state = open
+                connection.docker.wait_container(&id, None).next().await;
+                let state = connection
                     .docker
                     .inspect_container(&id, None)
                     .await?
@@ -158,10 +162,10 @@ impl DockerEngine {
                     break state;
                 }
             };
-            remove(&open.docker, &id).await?;
+            remove(&connection.docker, &id).await?;
             Ok(state.exit_code == Some(0))
         };
-        run.await.map_err(|error| self.app_failed(error))
+        run.await.map_err(|error| self.app_error(error))
     }
 
     pub(super) fn tool_name(&self, copy: Generation, name: &str) -> String {
@@ -175,7 +179,7 @@ impl DockerEngine {
 
     /// Kills the tools of `copy`, or of all copies if it is `None`.
     pub(crate) async fn remove_tools(&self, copy: Option<Generation>) -> Result<(), EngineError> {
-        let docker = self.opened()?.docker;
+        let docker = self.connection()?.docker;
         let mut filter = self.app_filter(copy);
         filter.entry("label").or_default().push(labels::TOOL.to_owned());
         let options = ListContainersOptionsBuilder::new()
@@ -193,6 +197,6 @@ impl DockerEngine {
             }
             Ok(())
         };
-        remove_all.await.map_err(|error| self.app_failed(error))
+        remove_all.await.map_err(|error| self.app_error(error))
     }
 }

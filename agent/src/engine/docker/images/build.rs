@@ -15,7 +15,7 @@ use api::{
     Memory, Message, ToMessage,
     encoding::versioned::decode,
     functions::{
-        builds::{BuildNews, BuildOrder, MAX_LINE_BYTES},
+        builds::{BuildEvent, BuildOrder, MAX_LINE_BYTES},
         images::{HeldImage, ImageOrigin, built_in},
     },
     message,
@@ -36,7 +36,7 @@ use tokio::{
 use tracing::info;
 
 use super::{
-    super::client::{pull_failed, said},
+    super::client::{docker_message, pull_failed},
     Images,
     image_store::DockerImageStore,
     marks::mark,
@@ -47,7 +47,7 @@ use crate::{
 };
 
 /// The time limit for a build. Some Python packages must be compiled, which is slow on a Pi.
-const LIMIT: Duration = Duration::from_secs(2 * 3600);
+const BUILD_TIMEOUT: Duration = Duration::from_secs(2 * 3600);
 
 /// The maximum size of a build order, including its build arguments.
 const MAX_ORDER_BYTES: usize = 1 << 20;
@@ -59,12 +59,12 @@ const CPU_SHARES: i32 = 256;
 #[derive(Debug)]
 pub(crate) struct DockerImageBuilder {
     images: Images,
-    turn: Mutex<()>,
+    build_lock: Mutex<()>,
 }
 
 impl ImageBuilder for DockerImageBuilder {
-    fn build(&self, request: Bytestream, news: mpsc::Sender<BuildNews>) -> BoxFuture<'_, ()> {
-        Box::pin(self.run(request, news))
+    fn build(&self, request: Bytestream, events: mpsc::Sender<BuildEvent>) -> BoxFuture<'_, ()> {
+        Box::pin(self.run(request, events))
     }
 }
 
@@ -73,40 +73,40 @@ impl DockerImageBuilder {
     pub(crate) fn new(builtin_dir: PathBuf, image_store: DockerImageStore, sources: Sources) -> Self {
         Self {
             images: Images::new(builtin_dir, image_store, sources),
-            turn: Mutex::default(),
+            build_lock: Mutex::default(),
         }
     }
 
-    async fn run(&self, request: Bytestream, news: mpsc::Sender<BuildNews>) {
-        let _turn = self.turn.lock().await;
+    async fn run(&self, request: Bytestream, events: mpsc::Sender<BuildEvent>) {
+        let _guard = self.build_lock.lock().await;
         let images = &self.images;
         let docker = match images.image_store.docker().await {
             Ok(docker) => docker,
             Err(error) => {
-                _ = news.send(BuildNews::Failed(error.message())).await;
+                _ = events.send(BuildEvent::Failed(error.message())).await;
                 return;
             }
         };
         let mut output = Output::default();
         let built = tokio::select! {
-            built = timeout(LIMIT, images.build(&docker, request, &mut output, &news)) => {
-                built.unwrap_or_else(|_| Err(message!("builds.timed-out-on-node", "it took longer than {hours} hours", hours = LIMIT.as_secs() / 3600)))
+            built = timeout(BUILD_TIMEOUT, images.build(&docker, request, &mut output, &events)) => {
+                built.unwrap_or_else(|_| Err(message!("builds.timed-out-on-node", "it took longer than {hours} hours", hours = BUILD_TIMEOUT.as_secs() / 3600)))
             }
             // Docker cancels a build when its connection closes.
-            () = news.closed() => Err(message!("builds.client-disconnected", "the client disconnected")),
+            () = events.closed() => Err(message!("builds.client-disconnected", "the client disconnected")),
         };
         images.mark_used(&docker, &output).await;
         let last = match built {
-            Ok(held) => {
-                info!(image = held.id, names = ?held.names, "built an image");
-                BuildNews::Built(held)
+            Ok(image) => {
+                info!(image = image.id, names = ?image.names, "built an image");
+                BuildEvent::Built(image)
             }
             Err(error) => {
                 info!(%error, "a build failed");
-                BuildNews::Failed(error)
+                BuildEvent::Failed(error)
             }
         };
-        _ = news.send(last).await;
+        _ = events.send(last).await;
     }
 }
 
@@ -116,19 +116,19 @@ impl Images {
         docker: &Docker,
         request: Bytestream,
         output: &mut Output,
-        news: &mpsc::Sender<BuildNews>,
+        events: &mpsc::Sender<BuildEvent>,
     ) -> Result<HeldImage, Message> {
-        let (order, context) = read(request).await?;
+        let (order, context) = split_request(request).await?;
         let progress: Progress = {
-            let news = news.clone();
+            let events = events.clone();
             // Progress messages may be dropped if the channel is full.
-            Arc::new(move |line| _ = news.try_send(BuildNews::Log(line.into())))
+            Arc::new(move |line| _ = events.try_send(BuildEvent::Log(line.into())))
         };
         for image in &order.built_in {
             let name = built_in(image)
                 .ok_or_else(|| message!("builds.not-built-in", "{image} is not a built-in image", image))?;
             self.builtin
-                .make(docker, image, name, &progress)
+                .ensure(docker, image, name, &progress)
                 .await
                 .map_err(|error| error.message())?;
         }
@@ -147,15 +147,15 @@ impl Images {
             };
             for line in lines {
                 // The caller detects a closed channel.
-                _ = news.send(BuildNews::Log(line)).await;
+                _ = events.send(BuildEvent::Log(line)).await;
             }
         }
-        let kept = self
+        let stored = self
             .image_store
-            .keep(docker, &before, [order.name.clone()].into())
+            .protect(docker, &before, [order.name.clone()].into())
             .await;
-        let kept = kept.map_err(failed)?.remove(&order.name);
-        kept.ok_or_else(|| {
+        let stored = stored.map_err(failed)?.remove(&order.name);
+        stored.ok_or_else(|| {
             message!(
                 "builds.image-removed",
                 "{image} was removed right after it was built; try again",
@@ -168,32 +168,32 @@ impl Images {
     /// they only appear older, or remain until they are removed manually.
     async fn mark_used(&self, docker: &Docker, output: &Output) {
         let all = self.image_store.image_index.list_all(docker).await;
-        for held in all.unwrap_or_default() {
-            let id = held.id.trim_start_matches("sha256:");
+        for image in all.unwrap_or_default() {
+            let id = image.id.trim_start_matches("sha256:");
             let is_used = output.images.iter().any(|short| id.starts_with(short));
-            if is_used && (held.brought.is_some() || !output.before.contains(&held.id)) {
-                _ = mark(docker, &held.id, held.brought.unwrap_or(ImageOrigin::Fetched)).await;
+            if is_used && (image.brought.is_some() || !output.before.contains(&image.id)) {
+                _ = mark(docker, &image.id, image.brought.unwrap_or(ImageOrigin::Fetched)).await;
             }
         }
     }
 }
 
 /// Splits `request` into the build order and the build context that follows it.
-async fn read(mut request: Bytestream) -> Result<(BuildOrder, Bytestream), Message> {
+async fn split_request(mut request: Bytestream) -> Result<(BuildOrder, Bytestream), Message> {
     let mut line = Vec::new();
     while line.len() <= MAX_ORDER_BYTES {
-        let piece = request.next().await;
-        let Some(mut piece) = piece.transpose().map_err(|error| error.to_string())? else {
+        let chunk = request.next().await;
+        let Some(mut chunk) = chunk.transpose().map_err(|error| error.to_string())? else {
             break;
         };
-        let Some(end) = piece.iter().position(|byte| *byte == b'\n') else {
-            line.extend_from_slice(&piece);
+        let Some(end) = chunk.iter().position(|byte| *byte == b'\n') else {
+            line.extend_from_slice(&chunk);
             continue;
         };
-        line.extend_from_slice(&piece.split_to(end));
-        piece.advance(1);
+        line.extend_from_slice(&chunk.split_to(end));
+        chunk.advance(1);
         let order = decode(&line).map_err(|error| error.to_string())?;
-        return Ok((order, Box::pin(stream::iter([Ok(piece)]).chain(request))));
+        return Ok((order, Box::pin(stream::iter([Ok(chunk)]).chain(request))));
     }
     Err(message!(
         "builds.order-invalid",
@@ -232,7 +232,7 @@ struct Output {
     /// The instruction that is currently running.
     step: String,
     /// The incomplete last line.
-    rest: String,
+    partial_line: String,
 }
 
 impl Output {
@@ -250,16 +250,16 @@ impl Output {
         }
         // Docker colours standard error red.
         let text = message.stream.as_deref().unwrap_or_default();
-        self.rest += &text.replace("\u{1b}[91m", "").replace("\u{1b}[0m", "");
+        self.partial_line += &text.replace("\u{1b}[91m", "").replace("\u{1b}[0m", "");
         let mut lines = Vec::new();
         loop {
-            let longest = self.rest.floor_char_boundary(MAX_LINE_BYTES);
-            let end = match self.rest[..longest].find('\n') {
+            let limit = self.partial_line.floor_char_boundary(MAX_LINE_BYTES);
+            let end = match self.partial_line[..limit].find('\n') {
                 Some(end) => end + 1,
-                None if longest < self.rest.len() => longest,
+                None if limit < self.partial_line.len() => limit,
                 None => break,
             };
-            let line: String = self.rest.drain(..end).collect();
+            let line: String = self.partial_line.drain(..end).collect();
             // Keeps only the last state of a progress bar.
             let line = line.trim_end().rsplit('\r').next().unwrap_or_default();
             if let Some(step) = line.strip_prefix("Step ") {
@@ -280,7 +280,7 @@ impl Output {
         let base = self.step.split_once(" : FROM ").map(|(_, base)| base);
         match base.and_then(|base| base.split_whitespace().next()) {
             Some(base) => pull_failed(base, &self.architecture, error).message(),
-            None => said(&error).map_or_else(|| error.to_string().into(), Message::from),
+            None => docker_message(&error).map_or_else(|| error.to_string().into(), Message::from),
         }
     }
 }
@@ -296,7 +296,7 @@ mod tests {
 
     use super::*;
 
-    fn says(output: &mut Output, text: &str) -> Vec<String> {
+    fn feed(output: &mut Output, text: &str) -> Vec<String> {
         output.add(&BuildInfo {
             stream: Some(text.to_owned()),
             ..BuildInfo::default()
@@ -306,12 +306,12 @@ mod tests {
     #[test]
     fn output_chunks_are_joined_into_lines() {
         let mut output = Output::default();
-        assert!(says(&mut output, "\u{1b}[91mnpm wa").is_empty());
+        assert!(feed(&mut output, "\u{1b}[91mnpm wa").is_empty());
         assert_eq!(
-            says(&mut output, "rn\u{1b}[0m\n\n10 %\r20 %\n"),
+            feed(&mut output, "rn\u{1b}[0m\n\n10 %\r20 %\n"),
             ["npm warn", "20 %"]
         );
-        let long = says(&mut output, &"é".repeat(MAX_LINE_BYTES));
+        let long = feed(&mut output, &"é".repeat(MAX_LINE_BYTES));
         assert!(long.len() == 1 && long[0].len() <= MAX_LINE_BYTES);
     }
 
@@ -340,7 +340,7 @@ mod tests {
     fn image_ids_are_parsed_from_build_output() {
         let mut output = Output::default();
         let text = "Step 1/2 : FROM x\n ---> 0123456789ab\nStep 2/2 : RUN y\n ---> Running in 0123456789cd\nhi ---> ba9876543210\n";
-        says(&mut output, text);
+        feed(&mut output, text);
         let images: Vec<_> = output.images.iter().map(String::as_str).collect();
         assert_eq!(images, ["0123456789ab", "ba9876543210"]);
     }
@@ -349,7 +349,7 @@ mod tests {
     fn the_error_for_an_unavailable_base_image_includes_the_fix() {
         let failed = |step: &str, error: &str| {
             let mut output = Output::default();
-            says(&mut output, step);
+            feed(&mut output, step);
             output.reason(Error::DockerStreamError {
                 error: error.to_owned(),
             })
@@ -380,17 +380,17 @@ mod tests {
         };
         let whole = [api::encoding::versioned::encode(&order), b"\ncontext\n".to_vec()].concat();
         for size in [1, 7, 1000] {
-            let pieces: Vec<_> = whole
+            let chunks: Vec<_> = whole
                 .chunks(size)
-                .map(|piece| Ok(Bytes::copy_from_slice(piece)))
+                .map(|chunk| Ok(Bytes::copy_from_slice(chunk)))
                 .collect();
-            let (found, context) = read(Box::pin(stream::iter(pieces))).await.unwrap();
+            let (found, context) = split_request(Box::pin(stream::iter(chunks))).await.unwrap();
             let context: Vec<Bytes> = context.try_collect().await.unwrap();
             assert_eq!(
                 (found, context.concat().as_slice()),
                 (order.clone(), &b"context\n"[..])
             );
         }
-        assert!(read(Box::pin(stream::empty())).await.is_err());
+        assert!(split_request(Box::pin(stream::empty())).await.is_err());
     }
 }

@@ -27,7 +27,7 @@ use super::{
 
 /// The properties of an image that never change for a given id.
 #[derive(Clone, Debug)]
-struct Fixed {
+struct ImageProperties {
     platform: Platform,
     content: String,
     health_check: Option<HealthCheckKind>,
@@ -38,7 +38,7 @@ struct Fixed {
 /// Lists Docker's images, and caches the properties that cannot change.
 #[derive(Debug, Default)]
 pub(in super::super) struct ImageIndex {
-    fixed: Mutex<HashMap<String, Fixed>>,
+    properties: Mutex<HashMap<String, ImageProperties>>,
     /// The largest page size that each image's program supports, by image id.
     page_bytes: Mutex<HashMap<String, u32>>,
 }
@@ -46,59 +46,62 @@ pub(in super::super) struct ImageIndex {
 impl ImageIndex {
     /// Lists the images that have a name or were added by Bramble.
     pub(in super::super) async fn list(&self, docker: &Docker) -> Result<Vec<HeldImage>, Error> {
-        let mut held = self.list_all(docker).await?;
-        held.retain(|image| !image.names.is_empty() || !image.digests.is_empty() || image.brought.is_some());
-        Ok(held)
+        let mut images = self.list_all(docker).await?;
+        images
+            .retain(|image| !image.names.is_empty() || !image.digests.is_empty() || image.brought.is_some());
+        Ok(images)
     }
 
     /// Lists all images.
     pub(in super::super) async fn list_all(&self, docker: &Docker) -> Result<Vec<HeldImage>, Error> {
         let all = docker.list_images(None::<ListImagesOptions>).await?;
         let present: BTreeSet<String> = all.iter().map(|image| image.id.clone()).collect();
-        let mut held = Vec::new();
+        let mut images = Vec::new();
         for image in all {
-            if let Some(image) = self.held(docker, image).await? {
-                held.push(image);
+            if let Some(image) = self.describe(docker, image).await? {
+                images.push(image);
             }
         }
-        let gone = |id: &String| present.contains(id);
-        self.fixed.lock().retain(|id, _| gone(id));
-        self.page_bytes.lock().retain(|id, _| gone(id));
-        held.sort_by(|a, b| a.id.cmp(&b.id));
-        Ok(held)
+        let is_present = |id: &String| present.contains(id);
+        self.properties.lock().retain(|id, _| is_present(id));
+        self.page_bytes.lock().retain(|id, _| is_present(id));
+        images.sort_by(|a, b| a.id.cmp(&b.id));
+        Ok(images)
     }
 
-    async fn held(&self, docker: &Docker, image: ImageSummary) -> Result<Option<HeldImage>, Error> {
+    async fn describe(&self, docker: &Docker, image: ImageSummary) -> Result<Option<HeldImage>, Error> {
         let marks = image.repo_tags.iter().filter_map(|tag| Mark::read(tag));
-        let brought = marks.map(|mark| mark.brought).max();
-        let known = self.fixed.lock().get(&image.id).cloned();
-        let fixed = match known {
-            Some(fixed) => fixed,
+        let origin = marks.map(|mark| mark.origin).max();
+        let cached = self.properties.lock().get(&image.id).cloned();
+        let properties = match cached {
+            Some(properties) => properties,
             None => {
-                let fixed = match docker.inspect_image(&image.id).await {
-                    Ok(found) => Fixed::of(&found),
+                let properties = match docker.inspect_image(&image.id).await {
+                    Ok(found) => ImageProperties::of(&found),
                     // The image was removed after it was listed.
                     Err(error) if status(&error) == Some(404) => None,
                     Err(error) => return Err(error),
                 };
-                let Some(fixed) = fixed else { return Ok(None) };
-                let mut all = self.fixed.lock();
-                all.insert(image.id.clone(), fixed.clone());
-                fixed
+                let Some(properties) = properties else {
+                    return Ok(None);
+                };
+                let mut all = self.properties.lock();
+                all.insert(image.id.clone(), properties.clone());
+                properties
             }
         };
-        let (names, digests) = names(&image, &fixed.repositories);
+        let (names, digests) = names(&image, &properties.repositories);
         let page_bytes = self.page_bytes.lock();
         Ok(Some(HeldImage {
-            content: fixed.content,
-            platform: fixed.platform,
+            content: properties.content,
+            platform: properties.platform,
             size_bytes: u64::try_from(image.size).unwrap_or(0),
             created: image.created,
             names,
             digests,
-            brought,
+            brought: origin,
             page_bytes: page_bytes.get(&image.id).copied(),
-            health_check: fixed.health_check,
+            health_check: properties.health_check,
             id: image.id,
         }))
     }
@@ -115,7 +118,7 @@ impl ImageIndex {
     }
 }
 
-impl Fixed {
+impl ImageProperties {
     fn of(image: &ImageInspect) -> Option<Self> {
         Some(Self {
             platform: platform(image)?,
@@ -201,29 +204,29 @@ fn repositories(image: &ImageInspect) -> Vec<String> {
 /// images, including locally built ones. With that store, digests among the tags identify images that were pulled by
 /// digest, and `repositories` identifies the other pulled images.
 fn names(image: &ImageSummary, repositories: &[String]) -> (BTreeSet<String>, BTreeSet<String>) {
-    let familiar = |tag: &String| {
-        let reference = tag.parse::<Reference>().ok().filter(|_| !marks::is_ours(tag));
+    let short_name = |tag: &String| {
+        let reference = tag.parse::<Reference>().ok().filter(|_| !marks::is_mark(tag));
         reference.map(|reference| reference.to_string())
     };
     let (by_digest, names): (BTreeSet<String>, BTreeSet<String>) = image
         .repo_tags
         .iter()
-        .filter_map(familiar)
+        .filter_map(short_name)
         .partition(|name| name.contains('@'));
-    let is_called_by_digest = image
+    let id_is_digest = image
         .repo_digests
         .iter()
         .any(|digest| digest.ends_with(&image.id));
-    let digests = if is_called_by_digest {
+    let digests = if id_is_digest {
         let fetched = repositories
             .iter()
             .map(|repository| format!("{repository}@{}", image.id));
         fetched
-            .filter_map(|name| familiar(&name))
+            .filter_map(|name| short_name(&name))
             .chain(by_digest)
             .collect()
     } else {
-        image.repo_digests.iter().filter_map(familiar).collect()
+        image.repo_digests.iter().filter_map(short_name).collect()
     };
     (names, digests)
 }
@@ -276,7 +279,7 @@ mod tests {
         }
     }
 
-    fn told((names, digests): (BTreeSet<String>, BTreeSet<String>)) -> (String, String) {
+    fn joined((names, digests): (BTreeSet<String>, BTreeSet<String>)) -> (String, String) {
         let text = |all: BTreeSet<String>| all.into_iter().collect::<Vec<_>>().join(" ");
         (text(names), text(digests))
     }
@@ -290,7 +293,7 @@ mod tests {
         ];
         let fetched = format!("ghcr.io/x/y@sha256:{}", "0a".repeat(32));
         let image = listed("sha256:config", &tags, &[&fetched, "<none>@<none>"]);
-        let (names, digests) = told(names(&image, &[]));
+        let (names, digests) = joined(names(&image, &[]));
         assert_eq!(names, "figlet:latest");
         assert_eq!(digests, fetched);
     }
@@ -301,7 +304,7 @@ mod tests {
         // Recorded from Engine 28.5, which lists the digest for only one of an image's names.
         let own = listed(&id, &["hello:1", "other:2"], &[&format!("other@{id}")]);
         assert_eq!(
-            told(names(&own, &[])),
+            joined(names(&own, &[])),
             ("hello:1 other:2".to_owned(), String::new())
         );
         let by_digest = format!("ghcr.io/x/y@{id}");
@@ -310,12 +313,12 @@ mod tests {
             &[&by_digest, "bramble.local/fetched:0a-1"],
             &[&format!("bramble.local/fetched@{id}")],
         );
-        assert_eq!(told(names(&fetched, &[])), (String::new(), by_digest));
+        assert_eq!(joined(names(&fetched, &[])), (String::new(), by_digest));
         // Based on the documentation of Engine API 1.53.
         let by_tag = listed(&id, &["hello:1"], &[&format!("hello@{id}")]);
         let from = ["docker.io/library/hello".to_owned()];
         assert_eq!(
-            told(names(&by_tag, &from)),
+            joined(names(&by_tag, &from)),
             ("hello:1".to_owned(), format!("hello@{id}"))
         );
     }

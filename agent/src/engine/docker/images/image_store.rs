@@ -23,7 +23,7 @@ use tokio::sync::mpsc;
 use transport::BoxError;
 
 use super::{
-    super::client::{connect, said, status},
+    super::client::{connect, docker_message, status},
     image_index::ImageIndex,
     marks::{self, mark, untag},
 };
@@ -31,65 +31,71 @@ use crate::{
     engine::EngineError,
     images::{
         Bytestream, Export, ImageStore, Inventory, LoadError, NeededImage,
-        clean::{Disk, Stored},
+        clean::{Disk, StoredImage},
     },
 };
 
 /// The time limit for Docker to export or load an image. A stalled transfer is detected much earlier.
-const TRANSFER_LIMIT: Duration = Duration::from_secs(6 * 3600);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(6 * 3600);
 
 /// The number of archive chunks buffered for sending.
-const PIECES: usize = 4;
+const BUFFERED_CHUNKS: usize = 4;
 
 /// Transfers and removes Docker's images. Clones share the same state.
 #[derive(Clone, Debug)]
 pub struct DockerImageStore {
-    place: Option<String>,
+    address: Option<String>,
     pub(in super::super) image_index: Arc<ImageIndex>,
 }
 
 impl DockerImageStore {
     /// Creates a store for the Docker daemon at `address`; see [`connect`].
-    pub fn new(place: Option<String>) -> Self {
+    pub fn new(address: Option<String>) -> Self {
         Self {
-            place,
+            address,
             image_index: Arc::default(),
         }
     }
 
     /// Opens a connection for one transfer.
     pub(super) async fn docker(&self) -> Result<Docker, EngineError> {
-        Ok(connect(self.place.as_deref()).await?.with_timeout(TRANSFER_LIMIT))
+        Ok(connect(self.address.as_deref())
+            .await?
+            .with_timeout(TRANSFER_TIMEOUT))
     }
 
     /// Finds the needed image locally.
-    pub(super) async fn find(&self, docker: &Docker, need: &NeededImage) -> Result<Option<HeldImage>, Error> {
+    pub(super) async fn find(
+        &self,
+        docker: &Docker,
+        needed: &NeededImage,
+    ) -> Result<Option<HeldImage>, Error> {
         let all = self.image_index.list_all(docker).await?;
-        Ok(all.into_iter().find(|held| need.is(held)))
+        Ok(all.into_iter().find(|image| needed.matches(image)))
     }
 
     /// Exports the image `id` as an archive without names.
     fn archive(docker: &Docker, id: &str) -> Bytestream {
         // The stream borrows from the connection, so both move into a separate task.
         let (docker, id) = (docker.clone(), id.to_owned());
-        let (give, take) = mpsc::channel::<Result<Bytes, BoxError>>(PIECES);
+        let (sender, receiver) = mpsc::channel::<Result<Bytes, BoxError>>(BUFFERED_CHUNKS);
         tokio::spawn(async move {
             let mut archive = std::pin::pin!(docker.export_image(&id));
-            while let Some(piece) = archive.next().await {
-                if give.send(piece.map_err(Into::into)).await.is_err() {
+            while let Some(chunk) = archive.next().await {
+                if sender.send(chunk.map_err(Into::into)).await.is_err() {
                     return;
                 }
             }
         });
-        Box::pin(stream::unfold(take, |mut take| async move {
-            let piece = take.recv().await?;
-            Some((piece, take))
+        Box::pin(stream::unfold(receiver, |mut receiver| async move {
+            let chunk = receiver.recv().await?;
+            Some((chunk, receiver))
         }))
     }
 
     /// Loads an archive into Docker; returns Docker's messages about it.
     pub(super) async fn load(&self, docker: &Docker, archive: Bytestream) -> Result<Vec<String>, Error> {
-        let docker = docker.clone().with_timeout(TRANSFER_LIMIT);
+        let docker = docker.clone().with_timeout(TRANSFER_TIMEOUT);
         let mut loading = docker.import_image_stream(ImportImageOptions::default(), archive, None);
         let mut lines = Vec::new();
         while let Some(message) = loading.next().await {
@@ -100,11 +106,11 @@ impl DockerImageStore {
 
     /// Loads all named images from an archive that a user uploaded. `length` is its size in bytes, if known.
     async fn load_upload(&self, length: Option<u64>, archive: Bytestream) -> Result<Loaded, LoadError> {
-        let archive = looks_like_an_archive(archive).await?;
+        let archive = check_archive_magic(archive).await?;
         if let (Some(length), Some(disk)) = (length, self.disk().await) {
             let needed = space_to_load(length);
             if disk.free_bytes < needed {
-                return Err(LoadError::NoRoom(message!(
+                return Err(LoadError::NoSpace(message!(
                     "images.load-no-space",
                     "not enough space: unpacking this image needs {needed} MB, but only {free} MB are free",
                     needed = needed / 1_000_000,
@@ -125,7 +131,7 @@ impl DockerImageStore {
             .map_err(|error| LoadError::Engine(error.message()))?;
         let before = self.image_index.list(&docker).await.map_err(engine)?;
         let lines = self.load(&docker, archive).await.map_err(load_failed)?;
-        let (names, ids) = loaded(&lines);
+        let (names, ids) = parse_load_output(&lines);
         if let Some(name) = names.iter().find(|name| built_in(name).is_some()) {
             _ = untag(&docker, name).await;
             return Err(LoadError::Archive(message!(
@@ -144,13 +150,13 @@ impl DockerImageStore {
                 "the image in the archive has no name; save it by name with `docker save NAME:TAG -o FILE`"
             )));
         }
-        let images = self.keep(&docker, &before, names).await.map_err(engine)?;
+        let images = self.protect(&docker, &before, names).await.map_err(engine)?;
         Ok(Loaded { images })
     }
 
     /// Protects the images that now have these `names`, which a user uploaded or built. They stay until they are
     /// removed by name. `before` lists the images from before the upload or build.
-    pub(super) async fn keep(
+    pub(super) async fn protect(
         &self,
         docker: &Docker,
         before: &[HeldImage],
@@ -159,29 +165,29 @@ impl DockerImageStore {
         let after = self.image_index.list(docker).await?;
         let mut images = BTreeMap::new();
         for name in names {
-            let Some(held) = after.iter().find(|held| held.names.contains(&name)) else {
+            let Some(image) = after.iter().find(|image| image.names.contains(&name)) else {
                 continue;
             };
-            mark(docker, &held.id, ImageOrigin::Pushed).await?;
-            images.insert(name, held.clone());
+            mark(docker, &image.id, ImageOrigin::Pushed).await?;
+            images.insert(name, image.clone());
         }
         self.demote(docker, before, &images).await;
         Ok(images)
     }
 
     /// Stops protecting images that lost their last name to a newer one.
-    async fn demote(&self, docker: &Docker, before: &[HeldImage], now: &BTreeMap<String, HeldImage>) {
+    async fn demote(&self, docker: &Docker, before: &[HeldImage], current: &BTreeMap<String, HeldImage>) {
         let old = before
             .iter()
-            .filter(|held| held.brought == Some(ImageOrigin::Pushed) && !held.names.is_empty());
-        for held in old {
-            let lost_all = held.names.iter().all(|name| now.contains_key(name));
-            let is_new = now.values().any(|new| new.id == held.id);
-            if lost_all && !is_new && mark(docker, &held.id, ImageOrigin::Copied).await.is_ok() {
-                let marks = marks::of(docker, &held.id).await.unwrap_or_default();
+            .filter(|image| image.brought == Some(ImageOrigin::Pushed) && !image.names.is_empty());
+        for image in old {
+            let lost_all = image.names.iter().all(|name| current.contains_key(name));
+            let is_new = current.values().any(|new| new.id == image.id);
+            if lost_all && !is_new && mark(docker, &image.id, ImageOrigin::Copied).await.is_ok() {
+                let marks = marks::list(docker, &image.id).await.unwrap_or_default();
                 let pushed = marks
                     .into_iter()
-                    .filter(|(mark, _)| mark.brought == ImageOrigin::Pushed);
+                    .filter(|(mark, _)| mark.origin == ImageOrigin::Pushed);
                 _ = marks::remove(docker, pushed).await;
             }
         }
@@ -198,18 +204,18 @@ impl DockerImageStore {
             _ => error.to_string().into(),
         };
         let all = self.image_index.list_all(&docker).await.map_err(failed)?;
-        let Some(held) = all.into_iter().find(|held| held.id == id) else {
+        let Some(image) = all.into_iter().find(|image| image.id == id) else {
             return Ok(());
         };
-        if held.brought.is_none() {
+        if image.brought.is_none() {
             return Err(message!(
                 "images.not-managed",
                 "Bramble did not add it; remove it on that node with `docker image rm {image}`",
-                image = held.names.first().map_or(id, String::as_str)
+                image = image.names.first().map_or(id, String::as_str)
             ));
         }
-        let marks = marks::of(&docker, id).await.map_err(failed)?;
-        for name in held.names.iter().chain(&held.digests) {
+        let marks = marks::list(&docker, id).await.map_err(failed)?;
+        for name in image.names.iter().chain(&image.digests) {
             untag(&docker, name).await.map_err(failed)?;
         }
         // The marks are removed last, so that the image can still be found after a partial failure.
@@ -224,16 +230,16 @@ impl DockerImageStore {
             source: Box::new(error),
         };
         let mut stored = Vec::new();
-        for held in self.image_index.list_all(&docker).await.map_err(failed)? {
-            let inspected = docker.inspect_image(&held.id).await.map_err(failed)?;
-            stored.push(Stored {
+        for image in self.image_index.list_all(&docker).await.map_err(failed)? {
+            let inspected = docker.inspect_image(&image.id).await.map_err(failed)?;
+            stored.push(StoredImage {
                 last_used: marks::last_used(&inspected),
-                id: held.id,
-                content: held.content,
-                names: held.names,
-                digests: held.digests,
-                brought: held.brought,
-                size_bytes: held.size_bytes,
+                id: image.id,
+                content: image.content,
+                names: image.names,
+                digests: image.digests,
+                origin: image.brought,
+                size_bytes: image.size_bytes,
             });
         }
         let options = ListContainersOptionsBuilder::default().all(true).build();
@@ -275,7 +281,7 @@ impl ImageStore for DockerImageStore {
 
     fn disk(&self) -> BoxFuture<'_, Option<Disk>> {
         Box::pin(async move {
-            let docker = connect(self.place.as_deref()).await.ok()?;
+            let docker = connect(self.address.as_deref()).await.ok()?;
             let root = docker.info().await.ok()?.docker_root_dir?;
             let found = rustix::fs::statvfs(Path::new(&root)).ok()?;
             Some(Disk {
@@ -287,7 +293,7 @@ impl ImageStore for DockerImageStore {
 }
 
 /// Parses Docker's load messages into the short names of the named images and the ids of the unnamed ones.
-fn loaded(lines: &[String]) -> (BTreeSet<String>, Vec<String>) {
+fn parse_load_output(lines: &[String]) -> (BTreeSet<String>, Vec<String>) {
     let mut names = BTreeSet::new();
     let mut ids = Vec::new();
     for line in lines.iter().flat_map(|line| line.lines()) {
@@ -307,21 +313,21 @@ fn loaded(lines: &[String]) -> (BTreeSet<String>, Vec<String>) {
 
 /// Explains why Docker rejected an uploaded archive.
 fn load_failed(error: Error) -> LoadError {
-    let text = said(&error).map_or_else(|| error.to_string(), str::to_owned);
+    let text = docker_message(&error).map_or_else(|| error.to_string(), str::to_owned);
     let lower = text.to_lowercase();
-    let any = |phrases: &[&str]| phrases.iter().any(|phrase| lower.contains(phrase));
-    if any(&["no space left"]) {
-        LoadError::NoRoom(message!(
+    let contains_any = |phrases: &[&str]| phrases.iter().any(|phrase| lower.contains(phrase));
+    if contains_any(&["no space left"]) {
+        LoadError::NoSpace(message!(
             "images.load-disk-full",
             "its disk is full; remove images with `bramble image remove`"
         ))
-    } else if any(&["manifest.json", "unrecognized image format"]) {
+    } else if contains_any(&["manifest.json", "unrecognized image format"]) {
         LoadError::Archive(message!(
             "images.load-no-manifest",
             "the archive has no manifest.json in the `docker save` format; to push an OCI archive, use \
              `bramble image push FILE`"
         ))
-    } else if any(&["unexpected eof", "invalid tar header", "invalid checksum", "body"]) {
+    } else if contains_any(&["unexpected eof", "invalid tar header", "invalid checksum", "body"]) {
         LoadError::Archive(message!(
             "images.load-damaged",
             "the archive is damaged or truncated ({error}); send it again",
@@ -337,39 +343,39 @@ fn load_failed(error: Error) -> LoadError {
 }
 
 /// Checks that the first bytes are those of a tar archive, or of a compression format that Docker supports.
-async fn looks_like_an_archive(mut archive: Bytestream) -> Result<Bytestream, LoadError> {
-    let broken = |error: BoxError| {
+async fn check_archive_magic(mut archive: Bytestream) -> Result<Bytestream, LoadError> {
+    let interrupted = |error: BoxError| {
         LoadError::Archive(message!(
             "images.load-interrupted",
             "the upload of the archive was interrupted ({error})",
             error
         ))
     };
-    let mut first: Vec<u8> = Vec::new();
-    while first.len() < TAR_MAGIC.0 + TAR_MAGIC.1.len() {
+    let mut head: Vec<u8> = Vec::new();
+    while head.len() < TAR_MAGIC.0 + TAR_MAGIC.1.len() {
         match archive.next().await {
             None => break,
-            Some(piece) => first.extend_from_slice(&piece.map_err(broken)?),
+            Some(chunk) => head.extend_from_slice(&chunk.map_err(interrupted)?),
         }
     }
-    let packed = PACKED.iter().any(|magic| first.starts_with(magic));
-    let is_tar = first
+    let is_compressed = COMPRESSION_MAGIC.iter().any(|magic| head.starts_with(magic));
+    let is_tar = head
         .get(TAR_MAGIC.0..)
         .is_some_and(|rest| rest.starts_with(TAR_MAGIC.1));
-    if !packed && !is_tar {
+    if !is_compressed && !is_tar {
         return Err(LoadError::Archive(message!(
             "images.load-not-an-archive",
             "this is not an image archive; create one with `docker save NAME:TAG -o FILE`"
         )));
     }
-    Ok(Box::pin(stream::iter([Ok(Bytes::from(first))]).chain(archive)))
+    Ok(Box::pin(stream::iter([Ok(Bytes::from(head))]).chain(archive)))
 }
 
 /// Offset and value of a tar's magic number.
 const TAR_MAGIC: (usize, &[u8]) = (257, b"ustar");
 
 /// The magic numbers of gzip, bzip2, xz and zstd.
-const PACKED: [&[u8]; 4] = [b"\x1f\x8b", b"BZh", b"\xfd7zXZ", b"\x28\xb5\x2f\xfd"];
+const COMPRESSION_MAGIC: [&[u8]; 4] = [b"\x1f\x8b", b"BZh", b"\xfd7zXZ", b"\x28\xb5\x2f\xfd"];
 
 #[cfg(test)]
 mod tests {
@@ -378,21 +384,21 @@ mod tests {
     #[test]
     fn loaded_images_are_parsed_from_docker_output() {
         let lines = ["Loaded image: figlet:1\n", "Loaded image ID: sha256:0a\n", "{}"].map(str::to_owned);
-        let (names, ids) = loaded(&lines);
+        let (names, ids) = parse_load_output(&lines);
         assert_eq!(names, ["figlet:1".to_owned()].into());
         assert_eq!(ids, ["sha256:0a"]);
     }
 
     #[tokio::test]
     async fn only_archives_are_sent_to_docker() {
-        let of = |bytes: Vec<u8>| -> Bytestream {
-            let pieces: Vec<_> = bytes
+        let chunked = |bytes: Vec<u8>| -> Bytestream {
+            let chunks: Vec<_> = bytes
                 .chunks(100)
-                .map(|piece| Ok(Bytes::copy_from_slice(piece)))
+                .map(|chunk| Ok(Bytes::copy_from_slice(chunk)))
                 .collect();
-            Box::pin(stream::iter(pieces))
+            Box::pin(stream::iter(chunks))
         };
-        let error_text = looks_like_an_archive(of(b"hello".to_vec()))
+        let error_text = check_archive_magic(chunked(b"hello".to_vec()))
             .await
             .err()
             .unwrap()
@@ -401,14 +407,14 @@ mod tests {
         let mut tar = vec![0; 1024];
         tar[257..262].copy_from_slice(b"ustar");
         for good in [tar, b"\x1f\x8b and so on".to_vec()] {
-            let whole: Vec<_> = looks_like_an_archive(of(good.clone()))
+            let whole: Vec<_> = check_archive_magic(chunked(good.clone()))
                 .await
                 .unwrap()
                 .collect()
                 .await;
             let whole: Vec<u8> = whole
                 .into_iter()
-                .flat_map(|piece| piece.unwrap().to_vec())
+                .flat_map(|chunk| chunk.unwrap().to_vec())
                 .collect();
             assert_eq!(whole, good);
         }
@@ -422,7 +428,7 @@ mod tests {
             })
         };
         let full = failed("write /var/lib/docker/tmp/x: no space left on device");
-        assert!(matches!(full, LoadError::NoRoom(_)));
+        assert!(matches!(full, LoadError::NoSpace(_)));
         let oci = failed("open /var/lib/docker/tmp/docker-import-1/manifest.json: no such file or directory");
         assert!(oci.to_string().contains("bramble image push"), "{oci}");
         assert!(failed("unexpected EOF").to_string().contains("send it again"));

@@ -14,42 +14,45 @@ use bollard::{
 use super::super::client::status;
 
 /// Prefix of our tags. No registry has this name.
-const OURS: &str = "bramble.local";
+const TAG_PREFIX: &str = "bramble.local";
 
 /// The precision of the last-use time, in seconds. Writing to the card on every start would wear it out.
-const PRECISION: i64 = 3600;
+const PRECISION_SECONDS: i64 = 3600;
 
 /// The content of one of our tags.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Mark {
     /// The image's origin.
-    pub(super) brought: ImageOrigin,
+    pub(super) origin: ImageOrigin,
     /// The time of last use, in seconds since 1970. `None` if an earlier version set the tag.
-    pub(super) used: Option<i64>,
+    pub(super) last_used: Option<i64>,
 }
 
 impl Mark {
     /// Parses a tag. Returns `None` if it is a name that a user gave the image.
     pub(super) fn read(tag: &str) -> Option<Self> {
-        let (word, which) = tag.strip_prefix(OURS)?.strip_prefix('/')?.split_once(':')?;
-        let brought = [ImageOrigin::Fetched, ImageOrigin::Copied, ImageOrigin::Pushed]
+        let (name, suffix) = tag.strip_prefix(TAG_PREFIX)?.strip_prefix('/')?.split_once(':')?;
+        let origin = [ImageOrigin::Fetched, ImageOrigin::Copied, ImageOrigin::Pushed]
             .into_iter()
-            .find(|brought| self::word(*brought) == word)?;
-        let used = which.split_once('-').and_then(|(_, used)| used.parse().ok());
-        Some(Self { brought, used })
+            .find(|origin| origin_name(*origin) == name)?;
+        let used = suffix.split_once('-').and_then(|(_, used)| used.parse().ok());
+        Some(Self {
+            origin,
+            last_used: used,
+        })
     }
 
     /// Returns whether a new mark would be equivalent.
-    fn is_fresh(self, brought: ImageOrigin, now: i64) -> bool {
-        self.brought == brought
+    fn is_fresh(self, origin: ImageOrigin, now: i64) -> bool {
+        self.origin == origin
             && self
-                .used
-                .is_some_and(|used| (used..used + PRECISION).contains(&now))
+                .last_used
+                .is_some_and(|used| (used..used + PRECISION_SECONDS).contains(&now))
     }
 }
 
-fn word(brought: ImageOrigin) -> &'static str {
-    match brought {
+fn origin_name(origin: ImageOrigin) -> &'static str {
+    match origin {
         ImageOrigin::Fetched => "fetched",
         ImageOrigin::Copied => "copied",
         ImageOrigin::Pushed => "pushed",
@@ -57,12 +60,12 @@ fn word(brought: ImageOrigin) -> &'static str {
 }
 
 /// Returns whether a tag is one of our marks rather than a name.
-pub(super) fn is_ours(tag: &str) -> bool {
-    tag.starts_with(OURS)
+pub(super) fn is_mark(tag: &str) -> bool {
+    tag.starts_with(TAG_PREFIX)
 }
 
 /// Returns our tags on the image `id`, with their parsed contents.
-pub(super) async fn of(docker: &Docker, id: &str) -> Result<Vec<(Mark, String)>, Error> {
+pub(super) async fn list(docker: &Docker, id: &str) -> Result<Vec<(Mark, String)>, Error> {
     let tags = docker.inspect_image(id).await?.repo_tags.unwrap_or_default();
     let marks = tags.into_iter().filter_map(|tag| Some((Mark::read(&tag)?, tag)));
     Ok(marks.collect())
@@ -72,7 +75,7 @@ pub(super) async fn of(docker: &Docker, id: &str) -> Result<Vec<(Mark, String)>,
 /// Docker last tagged the image is used instead.
 pub(super) fn last_used(image: &ImageInspect) -> i64 {
     let tags = image.repo_tags.iter().flatten();
-    let marked = tags.filter_map(|tag| Mark::read(tag)?.used).max();
+    let marked = tags.filter_map(|tag| Mark::read(tag)?.last_used).max();
     let tagged = || {
         let time = image.metadata.as_ref()?.last_tag_time.as_ref()?;
         Some(time.parse::<jiff::Timestamp>().ok()?.as_second())
@@ -81,22 +84,22 @@ pub(super) fn last_used(image: &ImageInspect) -> i64 {
 }
 
 /// Marks the image `id` as added by Bramble and used now.
-pub(super) async fn mark(docker: &Docker, id: &str, brought: ImageOrigin) -> Result<(), Error> {
+pub(super) async fn mark(docker: &Docker, id: &str, origin: ImageOrigin) -> Result<(), Error> {
     let now = jiff::Timestamp::now().as_second();
-    let known = of(docker, id).await?;
-    if known.iter().any(|(mark, _)| mark.is_fresh(brought, now)) {
+    let existing = list(docker, id).await?;
+    if existing.iter().any(|(mark, _)| mark.is_fresh(origin, now)) {
         return Ok(());
     }
     let tag = format!("{}-{now}", id.trim_start_matches("sha256:"));
     let options = TagImageOptionsBuilder::default()
-        .repo(&format!("{OURS}/{}", word(brought)))
+        .repo(&format!("{TAG_PREFIX}/{}", origin_name(origin)))
         .tag(&tag)
         .build();
     docker.tag_image(id, Some(options)).await?;
     // The new mark is set first, because removing an image's last tag deletes it.
     remove(
         docker,
-        known.into_iter().filter(|(mark, _)| mark.brought == brought),
+        existing.into_iter().filter(|(mark, _)| mark.origin == origin),
     )
     .await
 }
@@ -131,7 +134,7 @@ mod tests {
 
     #[test]
     fn a_mark_records_origin_and_last_use() {
-        let read = |tag| Mark::read(tag).map(|mark| (mark.brought, mark.used));
+        let read = |tag| Mark::read(tag).map(|mark| (mark.origin, mark.last_used));
         assert_eq!(
             read("bramble.local/fetched:0a-1800000000"),
             Some((ImageOrigin::Fetched, Some(1_800_000_000)))
@@ -169,8 +172,8 @@ mod tests {
     fn a_mark_is_renewed_after_an_hour_or_a_clock_error() {
         let fresh = |used, now| {
             let mark = Mark {
-                brought: ImageOrigin::Copied,
-                used,
+                origin: ImageOrigin::Copied,
+                last_used: used,
             };
             mark.is_fresh(ImageOrigin::Copied, now)
         };

@@ -16,24 +16,24 @@ const HEAD_BYTES: usize = 64 << 10;
 const TAR_HEADER: usize = 512;
 
 /// Offset of the entry type in a tar header, and its values for a regular file.
-const KIND: (usize, [u8; 2]) = (156, [b'0', 0]);
+const ENTRY_TYPE: (usize, [u8; 2]) = (156, [b'0', 0]);
 
 /// The default search path, for images that do not set one.
-const USUAL_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// Returns the largest page size in bytes that the program of image `id` supports, if it can be determined. `container`
 /// must have been created from that image. The result is cached.
-pub(in super::super) async fn largest(
+pub(in super::super) async fn max_page_size(
     docker: &Docker,
     image_store: &DockerImageStore,
     container: &str,
     id: &str,
 ) -> Option<u32> {
-    if let Some(known) = image_store.image_index.page_bytes(id) {
-        return Some(known);
+    if let Some(cached) = image_store.image_index.page_bytes(id) {
+        return Some(cached);
     }
     let image = docker.inspect_image(id).await.ok()?;
-    for path in places(&image) {
+    for path in entry_point_paths(&image) {
         if let Some(head) = head(docker, container, &path).await {
             let found = elf::page_bytes(&head)?;
             image_store.image_index.set_page_bytes(id, found);
@@ -44,9 +44,9 @@ pub(in super::super) async fn largest(
 }
 
 /// Returns the possible paths of the image's entry point.
-fn places(image: &ImageInspect) -> Vec<String> {
+fn entry_point_paths(image: &ImageInspect) -> Vec<String> {
     let config = image.config.as_ref();
-    let first = |words: Option<&Vec<String>>| words.and_then(|words| words.first()).cloned();
+    let first = |args: Option<&Vec<String>>| args.and_then(|args| args.first()).cloned();
     let program = first(config.and_then(|config| config.entrypoint.as_ref()))
         .or_else(|| first(config.and_then(|config| config.cmd.as_ref())));
     let Some(program) = program else {
@@ -57,7 +57,7 @@ fn places(image: &ImageInspect) -> Vec<String> {
     }
     let env = config.and_then(|config| config.env.as_ref());
     let path = env.and_then(|env| env.iter().find_map(|pair| pair.strip_prefix("PATH=")));
-    path.unwrap_or(USUAL_PATH)
+    path.unwrap_or(DEFAULT_PATH)
         .split(':')
         .map(|folder| format!("{}/{program}", folder.trim_end_matches('/')))
         .collect()
@@ -70,11 +70,13 @@ async fn head(docker: &Docker, container: &str, path: &str) -> Option<Vec<u8>> {
     let mut bytes = Vec::new();
     while bytes.len() < TAR_HEADER + HEAD_BYTES {
         match archive.next().await {
-            Some(piece) => bytes.extend_from_slice(&piece.ok()?),
+            Some(chunk) => bytes.extend_from_slice(&chunk.ok()?),
             None => break,
         }
     }
-    let is_file = bytes.get(KIND.0).is_some_and(|kind| KIND.1.contains(kind));
+    let is_file = bytes
+        .get(ENTRY_TYPE.0)
+        .is_some_and(|kind| ENTRY_TYPE.1.contains(kind));
     (is_file && bytes.len() > TAR_HEADER).then(|| bytes.split_off(TAR_HEADER))
 }
 
@@ -98,12 +100,15 @@ mod tests {
 
     #[test]
     fn the_entry_point_is_resolved_in_the_same_way_as_by_docker() {
-        assert_eq!(places(&image(&["/bin/a", "b"], &["c"], &[])), ["/bin/a"]);
         assert_eq!(
-            places(&image(&[], &["c"], &["A=1", "PATH=/x/:/y"])),
+            entry_point_paths(&image(&["/bin/a", "b"], &["c"], &[])),
+            ["/bin/a"]
+        );
+        assert_eq!(
+            entry_point_paths(&image(&[], &["c"], &["A=1", "PATH=/x/:/y"])),
             ["/x/c", "/y/c"]
         );
-        assert_eq!(places(&image(&["w"], &[], &[])).len(), 6);
-        assert!(places(&image(&[], &[], &[])).is_empty());
+        assert_eq!(entry_point_paths(&image(&["w"], &[], &[])).len(), 6);
+        assert!(entry_point_paths(&image(&[], &[], &[])).is_empty());
     }
 }

@@ -13,8 +13,8 @@ use futures_util::StreamExt;
 use tracing::{info, warn};
 
 use super::{
-    super::client::{is_gone, pull_failed, said},
-    Images, Meter, inspect,
+    super::client::{docker_message, is_unreachable, pull_failed},
+    Images, PullProgress, inspect,
     marks::mark,
 };
 use crate::{
@@ -37,12 +37,12 @@ impl Images {
     pub(in super::super) async fn ensure_pinned(
         &self,
         docker: &Docker,
-        wanted: &RequestedImage<'_>,
+        requested: &RequestedImage<'_>,
         progress: &Progress,
     ) -> Result<String, EngineError> {
-        let image = wanted.image;
-        let Some(need) = NeededImage::of(wanted.facts, wanted.platforms) else {
-            let best = wanted
+        let image = requested.image;
+        let Some(need) = NeededImage::of(requested.facts, requested.platforms) else {
+            let best = requested
                 .platforms
                 .first()
                 .map(ToString::to_string)
@@ -54,21 +54,21 @@ impl Images {
                 platform = best
             )));
         };
-        let here = self.find(docker, &need, wanted).await?;
-        let held = match here {
+        let local = self.find(docker, &need, requested).await?;
+        let held = match local {
             Some(held) => held,
             None => {
                 // Downloads run one at a time, because concurrent ones would only share the same network and card.
-                let _turn = self.bringing.lock().await;
-                match self.find(docker, &need, wanted).await? {
+                let _guard = self.download_lock.lock().await;
+                match self.find(docker, &need, requested).await? {
                     Some(held) => held,
-                    None => self.bring(docker, &need, wanted, progress).await?,
+                    None => self.download(docker, &need, requested, progress).await?,
                 }
             }
         };
-        if let Some(brought) = held.brought {
+        if let Some(origin) = held.brought {
             // The mark records the time of last use. If this fails, the image only appears older.
-            _ = mark(docker, &held.id, brought).await;
+            _ = mark(docker, &held.id, origin).await;
         }
         Ok(held.id)
     }
@@ -77,7 +77,7 @@ impl Images {
         &self,
         docker: &Docker,
         need: &NeededImage,
-        wanted: &RequestedImage<'_>,
+        requested: &RequestedImage<'_>,
     ) -> Result<Option<HeldImage>, EngineError> {
         let found = self.image_store.find(docker, need).await;
         found.map_err(|error| {
@@ -85,26 +85,26 @@ impl Images {
                 message!(
                     "engine.inspect-image",
                     "failed to inspect image `{image}`",
-                    image = wanted.image
+                    image = requested.image
                 ),
                 error,
             )
         })
     }
 
-    async fn bring(
+    async fn download(
         &self,
         docker: &Docker,
         need: &NeededImage,
-        wanted: &RequestedImage<'_>,
+        requested: &RequestedImage<'_>,
         progress: &Progress,
     ) -> Result<HeldImage, EngineError> {
-        let image = wanted.image;
-        let from_registry = wanted.facts.source == ImageSource::Registry;
+        let image = requested.image;
+        let from_registry = requested.facts.source == ImageSource::Registry;
         let holders = self.sources.holders_of(need);
-        let nobody = copy::Holders::now(&holders).is_empty();
+        let has_no_holders = copy::Holders::current(&holders).is_empty();
         let mut copy_error = None;
-        if !nobody || !from_registry {
+        if !has_no_holders || !from_registry {
             progress(message!(
                 "images.copying",
                 "copying {image} from another Pi",
@@ -121,7 +121,7 @@ impl Images {
             }
         }
         let id = self
-            .pull(docker, wanted, progress)
+            .pull(docker, requested, progress)
             .await
             .map_err(|error| match (error, copy_error) {
                 (EngineError::Refused(pull_error), Some(copy_error)) => EngineError::Refused(message!(
@@ -159,11 +159,11 @@ impl Images {
         holders: &impl copy::Holders,
         progress: &Progress,
     ) -> Result<HeldImage, EngineError> {
-        let began = Instant::now();
+        let started = Instant::now();
         let before = self.image_store.image_index.list_all(docker).await;
         let before = before
             .map_err(|error| failed(message!("engine.list-images", "failed to list the images"), error))?;
-        let tell = {
+        let report_progress = {
             let (progress, image) = (Arc::clone(progress), image.to_owned());
             move |node: &str, percent: u64| {
                 progress(message!(
@@ -176,7 +176,7 @@ impl Images {
             }
         };
         let load = |archive| self.image_store.load(docker, archive);
-        let copied = copy::copy(holders, load, &tell).await;
+        let copied = copy::copy(holders, load, &report_progress).await;
         let (_, copied) = copied.map_err(|error| match error {
             copy::CopyError::GaveUp(reason) => EngineError::Refused(message!(
                 "images.copy-failed",
@@ -189,15 +189,15 @@ impl Images {
         let after = self.image_store.image_index.list_all(docker).await;
         let after = after
             .map_err(|error| failed(message!("engine.list-images", "failed to list the images"), error))?;
-        let is_it = |held: &&HeldImage| held.content == copied.content && is_wanted(need, held);
-        match after.iter().find(is_it) {
+        let is_match = |held: &&HeldImage| held.content == copied.content && is_wanted(need, held);
+        match after.iter().find(is_match) {
             Some(held) => {
                 mark(docker, &held.id, ImageOrigin::Copied)
                     .await
                     .map_err(|error| {
                         failed(message!("engine.tag-image", "failed to tag the image"), error)
                     })?;
-                let milliseconds = began.elapsed().as_millis();
+                let milliseconds = started.elapsed().as_millis();
                 info!(image, from = copied.node, milliseconds, "copied an image");
                 self.by_id(docker, &held.id).await
             }
@@ -225,40 +225,42 @@ impl Images {
     async fn pull(
         &self,
         docker: &Docker,
-        wanted: &RequestedImage<'_>,
+        requested: &RequestedImage<'_>,
         progress: &Progress,
     ) -> Result<String, EngineError> {
-        let (image, facts) = (wanted.image, wanted.facts);
+        let (image, facts) = (requested.image, requested.facts);
         let reference: Reference = image
             .parse()
             .map_err(|error: api::functions::images::ReferenceError| EngineError::Refused(error.message()))?;
-        let place = format!("{}@{}", reference.familiar_name(), facts.digest);
+        let pinned_name = format!("{}@{}", reference.familiar_name(), facts.digest);
         progress(message!(
             "images.pulling-from",
             "pulling {image} from {registry}",
             image,
             registry = reference.registry()
         ));
-        info!(image = place, "pulling an image");
-        let best = wanted.platforms.first();
-        let variant = facts.variant_for(wanted.platforms).map(|(platform, _)| platform);
-        let mut options = CreateImageOptionsBuilder::default().from_image(&place);
+        info!(image = pinned_name, "pulling an image");
+        let best = requested.platforms.first();
+        let variant = facts
+            .variant_for(requested.platforms)
+            .map(|(platform, _)| platform);
+        let mut options = CreateImageOptionsBuilder::default().from_image(&pinned_name);
         let text = variant.map(ToString::to_string).unwrap_or_default();
         if variant != best {
             options = options.platform(&text);
         }
         let credentials = self
             .sources
-            .credentials(image, wanted.function)
+            .credentials(image, requested.function)
             .await
-            .map(|known| DockerCredentials {
-                username: Some(known.username),
-                password: Some(known.password),
+            .map(|login| DockerCredentials {
+                username: Some(login.username),
+                password: Some(login.password),
                 serveraddress: Some(reference.registry().to_owned()),
                 ..DockerCredentials::default()
             });
         let mut pulling = docker.create_image(Some(options.build()), None, credentials);
-        let mut meter = Meter::default();
+        let mut meter = PullProgress::default();
         while let Some(message) = pulling.next().await {
             let message = message.map_err(|error| pull_failed(image, &text, error))?;
             if let Some(percent) = meter.add(message, Instant::now()) {
@@ -271,7 +273,7 @@ impl Images {
                 ));
             }
         }
-        let found = inspect(docker, &place).await?;
+        let found = inspect(docker, &pinned_name).await?;
         found.and_then(|image| image.id).ok_or_else(|| {
             EngineError::Refused(message!(
                 "images.removed-after-pull",
@@ -285,7 +287,7 @@ impl Images {
 /// Returns whether a copy is the requested image. Different kinds of image store assign different ids. In that case,
 /// the source node must have matched the id, and the content must be the same on both nodes.
 fn is_wanted(need: &NeededImage, copy: &HeldImage) -> bool {
-    need.is(copy) || (need.content.is_none() && copy.platform == need.platform)
+    need.matches(copy) || (need.content.is_none() && copy.platform == need.platform)
 }
 
 fn failed(what: Message, error: Error) -> EngineError {
@@ -296,7 +298,7 @@ fn failed(what: Message, error: Error) -> EngineError {
 }
 
 fn copy_failed(image: &str, error: Error) -> EngineError {
-    let text = said(&error).unwrap_or_default().to_owned();
+    let text = docker_message(&error).unwrap_or_default().to_owned();
     if text.contains("no space left") {
         return EngineError::Refused(message!(
             "images.card-full",
@@ -304,7 +306,7 @@ fn copy_failed(image: &str, error: Error) -> EngineError {
             image
         ));
     }
-    if is_gone(&error) || text.is_empty() {
+    if is_unreachable(&error) || text.is_empty() {
         return failed(
             message!("engine.load-image", "failed to load image `{image}`", image),
             error,

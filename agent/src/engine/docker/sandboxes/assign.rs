@@ -10,7 +10,7 @@ use super::{Occupant, Sandbox, Vacant, folder, pool::folder_failed, random_key};
 use crate::engine::{
     EngineError,
     docker::{
-        DockerEngine, Open, create,
+        Connection, DockerEngine, create,
         labels::{EARLIER_CPU_TIME, Labels, TAG},
         usage,
     },
@@ -21,12 +21,13 @@ impl DockerEngine {
     /// Starts a replica in a vacant sandbox. Returns `false` if none is available.
     pub(in crate::engine::docker) async fn start_in_sandbox(
         &self,
-        open: &Open,
+        connection: &Connection,
         labels: &Labels,
         desired: &DesiredReplica,
     ) -> Result<bool, EngineError> {
-        let is_urgent = self.turns.is_urgent(labels.replica);
-        let Some(kind) = sandbox_kind(desired).filter(|_| self.sandboxes.supply(desired).offers(is_urgent))
+        let is_urgent = self.start_queue.is_urgent(labels.replica);
+        let Some(kind) =
+            sandbox_kind(desired).filter(|_| self.sandboxes.supply(desired).is_available(is_urgent))
         else {
             return Ok(false);
         };
@@ -43,7 +44,7 @@ impl DockerEngine {
         });
         if let Err(error) = assigned.await.map_err(io::Error::other).flatten() {
             warn!(%error, replica = %labels.replica, "failed to assign a sandbox");
-            self.remove(&open.docker, &sandbox.container).await?;
+            self.remove(&connection.docker, &sandbox.container).await?;
             return Ok(false);
         }
         debug!(replica = %labels.replica, "assigned a sandbox");
@@ -55,7 +56,7 @@ impl DockerEngine {
     /// cannot use a sandbox.
     pub(in crate::engine::docker) async fn start_in_new_sandbox(
         &self,
-        open: &Open,
+        connection: &Connection,
         labels: &Labels,
         desired: &DesiredReplica,
     ) -> Result<bool, EngineError> {
@@ -64,7 +65,7 @@ impl DockerEngine {
         };
         let (key, assignment) = (random_key(), self.assignment(labels, desired));
         let _claim = self.sandboxes.lock().claim(&key);
-        let body = self.prepare_sandbox(open, &kind, &key).await?;
+        let body = self.prepare_sandbox(connection, &kind, &key).await?;
         let occupant = Occupant::new(assignment.labels.clone(), None);
         self.sandboxes.lock().assigned.insert(key.clone(), occupant);
         self.sandboxes.changed.notify_one();
@@ -76,7 +77,7 @@ impl DockerEngine {
             .map_err(io::Error::other)
             .flatten()
             .map_err(folder_failed)?;
-        self.launch(open, &name, body, Some(desired)).await?;
+        self.launch(connection, &name, body, Some(desired)).await?;
         Ok(true)
     }
 
@@ -103,7 +104,10 @@ impl DockerEngine {
         labels: &mut HashMap<String, String>,
     ) -> Option<(Sandbox, File)> {
         let mut inventory = self.sandboxes.lock();
-        if !inventory.supply(kind, function.namespace()).offers(is_urgent) {
+        if !inventory
+            .supply(kind, function.namespace())
+            .is_available(is_urgent)
+        {
             return None;
         }
         let open = |index: usize| {

@@ -22,7 +22,7 @@ use std::{
 
 use rustix::fs::{CWD, Mode, OFlags};
 
-use crate::engine::{docker::labels::TAG, open_folder, publish_file};
+use crate::engine::{create_readable_dir, docker::labels::TAG, publish_file};
 
 pub(super) const SOURCE: &str = "source";
 pub(super) const SECRETS: &str = "secrets";
@@ -45,7 +45,7 @@ pub(super) struct Assignment {
 pub(super) fn create(folder: &Path) -> io::Result<()> {
     create_private(folder)?;
     for part in [SOURCE, SECRETS, CONTROL] {
-        open_folder(&folder.join(part))?;
+        create_readable_dir(&folder.join(part))?;
     }
     for pipe in [START, STOP, VACANT].map(|pipe| folder.join(pipe)) {
         rustix::fs::mkfifoat(CWD, &pipe, Mode::empty())?;
@@ -88,7 +88,7 @@ pub(super) fn assign(home: &Path, key: &str, assignment: &Assignment) -> io::Res
 
 /// Signals the watchdog to stop the function, and undoes [`assign`]. If the agent crashes partway, it removes the
 /// sandbox after restarting.
-pub(super) fn recall(home: &Path, key: &str) -> io::Result<()> {
+pub(super) fn unassign(home: &Path, key: &str) -> io::Result<()> {
     let (_lock, folder) = (lock(home)?, home.join(key));
     fs::remove_file(folder.join("labels"))?;
     drop(open_pipe(&folder, STOP)?);
@@ -172,7 +172,7 @@ fn mirror(from: &Path, to: &Path, scratch: &Path) -> io::Result<()> {
     for entry in entries {
         let (original, copy) = (entry.metadata()?, to.join(entry.file_name()));
         if original.is_dir() {
-            open_folder(&copy)?;
+            create_readable_dir(&copy)?;
             mirror(&entry.path(), &copy, scratch)?;
         } else if !fs::metadata(&copy).is_ok_and(|copy| copy.ino() == original.ino()) {
             let link = scratch.join("link");

@@ -97,7 +97,7 @@ impl Occupant {
         }
     }
 
-    fn is(&self, replica: ReplicaId) -> bool {
+    fn is_replica(&self, replica: ReplicaId) -> bool {
         self.labels
             .get(labels::REPLICA)
             .and_then(|label| label.parse().ok())
@@ -105,8 +105,8 @@ impl Occupant {
     }
 }
 
-/// Returns the [`crate::engine::Seen::run`] of a replica.
-pub(super) fn run(container: &str, tag: Option<&str>) -> String {
+/// Returns the [`crate::engine::Seen::run_id`] of a replica.
+pub(super) fn run_id(container: &str, tag: Option<&str>) -> String {
     tag.map_or_else(|| container.to_owned(), |tag| format!("{container} {tag}"))
 }
 
@@ -120,7 +120,7 @@ pub(super) fn key(container: &ContainerSummary) -> Option<&String> {
 }
 
 impl Inventory {
-    fn wanted(&self, kind: &SandboxKind) -> usize {
+    fn target_size(&self, kind: &SandboxKind) -> usize {
         let pool = self.pools.iter().flatten().find(|pool| pool.kind == *kind);
         pool.map_or(0, |pool| pool.size.into())
     }
@@ -141,7 +141,7 @@ impl Inventory {
         Supply {
             recycled: self.suitable(kind, Some(namespace)).count(),
             unused: self.unused(kind),
-            reserved: self.wanted(kind) / 4,
+            reserved: self.target_size(kind) / 4,
         }
     }
 
@@ -154,7 +154,7 @@ impl Inventory {
 }
 
 impl Supply {
-    fn offers(self, is_urgent: bool) -> bool {
+    fn is_available(self, is_urgent: bool) -> bool {
         self.recycled > 0 || self.unused > if is_urgent { 0 } else { self.reserved }
     }
 }
@@ -217,7 +217,10 @@ impl Sandboxes {
 
     /// Whether `replica` has, or recently had, a sandbox.
     pub(super) fn is_assigned(&self, replica: ReplicaId) -> bool {
-        self.lock().assigned.values().any(|occupant| occupant.is(replica))
+        self.lock()
+            .assigned
+            .values()
+            .any(|occupant| occupant.is_replica(replica))
     }
 
     /// Whether a sandbox has just been assigned or recycled, which is then the likely reason for a listing.
@@ -233,8 +236,8 @@ impl Sandboxes {
     }
 
     /// Whether a vacant sandbox suits `desired`.
-    pub(super) fn has_one_for(&self, desired: &DesiredReplica) -> bool {
-        self.supply(desired).offers(true)
+    pub(super) fn has_vacant_for(&self, desired: &DesiredReplica) -> bool {
+        self.supply(desired).is_available(true)
     }
 
     /// Returns a token that is cancelled when the listed replica leaves `container`, or `None` if it already has.
@@ -263,7 +266,7 @@ impl Sandboxes {
     }
 
     /// Whether a pool needs the network for `egress`.
-    pub(super) fn need_network(&self, egress: &Egress) -> bool {
+    pub(super) fn needs_network(&self, egress: &Egress) -> bool {
         self.lock()
             .pools
             .iter()

@@ -22,7 +22,7 @@ use super::{Inventory, Sandbox, Vacant, folder, key, random_key};
 use crate::engine::{
     EngineError, PACKAGES,
     docker::{
-        DockerEngine, Open,
+        Connection, DockerEngine,
         containers::label,
         create,
         labels::{self, Labels},
@@ -45,16 +45,16 @@ const BUSY_FOR: Duration = Duration::from_secs(2);
 const BUSY_PAUSE: Duration = Duration::from_secs(20);
 
 /// The interval between maintenance rounds while work is pending.
-const RECHECK: Duration = Duration::from_secs(1);
+const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The initial and maximum delay after a failure. Every attempt writes to the card, so the delay doubles each time.
-const RETRY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(1800));
+const RETRY_DELAYS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(1800));
 
 /// The delay after Docker has failed to list or remove containers.
-const RECONNECT: Duration = Duration::from_secs(5);
+const RECONNECT_DELAY: Duration = Duration::from_secs(5);
 
 /// The time limit for removing unwanted sandboxes when the agent stops.
-const CLEANUP_LIMIT: Duration = Duration::from_secs(5);
+const CLEANUP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The path at which a sandbox sees [`folder::CONTROL`].
 const CONTROL: &str = "/run/sandbox";
@@ -66,11 +66,11 @@ struct Backoff(BTreeMap<SandboxKind, (Instant, Duration)>);
 impl Backoff {
     /// Records a failure, and returns whether it is the first in a series.
     fn fail(&mut self, kind: &SandboxKind, now: Instant) -> bool {
-        self.0.retain(|_, (until, _)| now < *until + RETRY.1);
+        self.0.retain(|_, (until, _)| now < *until + RETRY_DELAYS.1);
         let pause = match self.0.get(kind) {
             Some((until, _)) if now < *until => return false,
-            Some((_, pause)) => (*pause * 2).min(RETRY.1),
-            None => RETRY.0,
+            Some((_, pause)) => (*pause * 2).min(RETRY_DELAYS.1),
+            None => RETRY_DELAYS.0,
         };
         self.0.insert(kind.clone(), (now + pause, pause)).is_none()
     }
@@ -105,7 +105,7 @@ impl Inventory {
         self.has_jobs && !self.vacant.is_empty() || self.last_busy.is_some_and(|at| at.elapsed() < BUSY_FOR)
     }
 
-    fn has_loose_ends(&self) -> bool {
+    fn has_pending_work(&self) -> bool {
         !self.claimed.is_empty() || self.vacant.iter().any(|vacant| vacant.used.is_some())
     }
 }
@@ -120,11 +120,11 @@ impl DockerEngine {
                 _ = timeout(next, self.sandboxes.changed.notified()).await;
                 // The reconciler reports when Docker is unavailable.
                 next = self
-                    .tend_pools(&mut backoff, &mut paused_at)
+                    .reconcile_pools(&mut backoff, &mut paused_at)
                     .await
-                    .unwrap_or(RECONNECT);
-                if self.sandboxes.lock().has_loose_ends() {
-                    next = next.min(RECHECK);
+                    .unwrap_or(RECONNECT_DELAY);
+                if self.sandboxes.lock().has_pending_work() {
+                    next = next.min(RECHECK_INTERVAL);
                 }
             }
         })
@@ -136,12 +136,16 @@ impl DockerEngine {
                 && inventory.pools.iter().flatten().all(|pool| pool.size == 0)
         };
         if has_unwanted {
-            _ = timeout(CLEANUP_LIMIT, self.tend_pools(&mut backoff, &mut paused_at)).await;
+            _ = timeout(
+                CLEANUP_TIMEOUT,
+                self.reconcile_pools(&mut backoff, &mut paused_at),
+            )
+            .await;
         }
     }
 
     /// Removes unwanted sandboxes, and creates at most one. Returns the time until the next round.
-    async fn tend_pools(
+    async fn reconcile_pools(
         &self,
         backoff: &mut Backoff,
         paused_at: &mut Option<Instant>,
@@ -149,7 +153,7 @@ impl DockerEngine {
         if self.sandboxes.lock().pools.is_none() {
             return Ok(Duration::MAX);
         }
-        let open = self.opened()?;
+        let connection = self.connection()?;
         if self.is_starting() {
             sleep(HEAD_START).await;
         }
@@ -159,16 +163,16 @@ impl DockerEngine {
             .lock()
             .claimed
             .retain(|_, claim| claim.strong_count() > 0);
-        let containers = self.recent_containers(&open.docker).await?;
+        let containers = self.recent_containers(&connection.docker).await?;
         let listed_at = Instant::now();
-        for container in self.take_stock(&containers).await? {
+        for container in self.update_inventory(&containers).await? {
             if container.state == Some(Shown::EXITED)
                 && key(container).is_some_and(|key| folder::is_unused(&self.sandboxes.home.join(key)))
                 && let Some(kind) = kind_of(container)
             {
                 backoff.fail(&kind, listed_at);
             }
-            self.remove(&open.docker, container.id.as_deref().unwrap_or_default())
+            self.remove(&connection.docker, container.id.as_deref().unwrap_or_default())
                 .await?;
         }
         if self.is_starting() {
@@ -176,25 +180,25 @@ impl DockerEngine {
         }
         let is_busy = self.sandboxes.lock().is_busy();
         if !is_busy {
-            self.rename_used(&open, &containers).await;
+            self.rename_used(&connection, &containers).await;
         } else if paused_at.get_or_insert_with(Instant::now).elapsed() < BUSY_PAUSE {
-            return Ok(RECHECK);
+            return Ok(RECHECK_INTERVAL);
         }
         *paused_at = None;
         let missing = {
             let inventory = self.sandboxes.lock();
             let kinds = inventory.pools.iter().flatten().map(|pool| &pool.kind);
-            let missing = kinds.filter(|kind| inventory.unused(kind) < inventory.wanted(kind));
+            let missing = kinds.filter(|kind| inventory.unused(kind) < inventory.target_size(kind));
             missing.cloned().collect::<Vec<_>>()
         };
         let delays = missing
             .iter()
             .map(|kind| (backoff.remaining(kind, Instant::now()), kind));
         let Some((delay, kind)) = delays.min_by_key(|(delay, _)| *delay) else {
-            return Ok(if is_busy { RECHECK } else { Duration::MAX });
+            return Ok(if is_busy { RECHECK_INTERVAL } else { Duration::MAX });
         };
         if delay.is_zero()
-            && let Err(error) = self.create_sandbox(&open, kind).await
+            && let Err(error) = self.create_sandbox(&connection, kind).await
             && backoff.fail(kind, Instant::now())
         {
             warn!(error = %error.message(), "failed to prepare a sandbox");
@@ -203,7 +207,7 @@ impl DockerEngine {
     }
 
     fn is_starting(&self) -> bool {
-        !self.turns.is_idle()
+        !self.start_queue.is_idle()
             || self
                 .sandboxes
                 .lock()
@@ -212,12 +216,12 @@ impl DockerEngine {
     }
 
     /// Updates the inventory from a listing, and returns the vacant sandboxes that are broken, outdated or surplus.
-    async fn take_stock<'a>(
+    async fn update_inventory<'a>(
         &self,
         containers: &'a [ContainerSummary],
     ) -> Result<Vec<&'a ContainerSummary>, EngineError> {
         let home = self.sandboxes.home.clone();
-        let (mut gone, listed) = (
+        let (mut stale, listed) = (
             folder::keys(&home),
             containers.iter().filter_map(key).collect::<BTreeSet<_>>(),
         );
@@ -227,9 +231,9 @@ impl DockerEngine {
             } = &mut *self.sandboxes.lock();
             let exists = |key: &String| listed.contains(key) || claimed.contains_key(key);
             assigned.retain(|key, _| exists(key));
-            gone.retain(|key| !exists(key));
+            stale.retain(|key| !exists(key));
         }
-        let cleaned = spawn_blocking(move || folder::remove_all(&home, &gone)).await;
+        let cleaned = spawn_blocking(move || folder::remove_all(&home, &stale)).await;
         cleaned
             .map_err(io::Error::other)
             .flatten()
@@ -253,7 +257,7 @@ impl DockerEngine {
                 continue;
             }
             let used = recycled.remove(key);
-            let is_wanted = |sandbox: &Sandbox| match (&used, inventory.wanted(&sandbox.kind)) {
+            let is_wanted = |sandbox: &Sandbox| match (&used, inventory.target_size(&sandbox.kind)) {
                 (Some((_, since)), 0) => since.elapsed() < LINGER.1,
                 (Some((_, since)), _) => since.elapsed() < LINGER.0,
                 (None, wanted) => {
@@ -282,7 +286,7 @@ impl DockerEngine {
         let image = kind.runtime.image();
         let current = match runtimes.entry(image) {
             Entry::Occupied(known) => known.into_mut(),
-            Entry::Vacant(new) => new.insert(self.runtime(image).await),
+            Entry::Vacant(new) => new.insert(self.runtime_label(image).await),
         };
         let is_usable =
             container.state == Some(Shown::RUNNING) && label(container, labels::RUNTIME) == current.as_ref();
@@ -300,22 +304,22 @@ impl DockerEngine {
 
     /// Names sandboxes after their first replica, for people who use `docker ps`. A rename writes to the card, so a
     /// recycled sandbox is renamed only once more, to a generic name.
-    async fn rename_used(&self, open: &Open, containers: &[ContainerSummary]) {
+    async fn rename_used(&self, connection: &Connection, containers: &[ContainerSummary]) {
         for container in containers.iter().filter(|container| !is_unloaded(container)) {
             let Some(key) = key(container) else { continue };
             let labels = container.labels.as_ref();
-            let new = match labels.and_then(|labels| Labels::read(labels, &self.config.bramble)) {
+            let new_name = match labels.and_then(|labels| Labels::read(labels, &self.config.bramble)) {
                 Some(labels) if label(container, labels::TAG).is_none() => {
                     create::container_name(labels.replica, labels.function.name(), self.config.node)
                 }
                 _ if folder::is_unused(&self.sandboxes.home.join(key)) => continue,
                 _ => self.reused_name(key),
             };
-            if name(container) != new {
+            if name(container) != new_name {
                 let _change = self.listing.change();
-                let options = RenameContainerOptionsBuilder::default().name(&new).build();
+                let options = RenameContainerOptionsBuilder::default().name(&new_name).build();
                 // Using the old name makes this fail if the container has since been marked as asleep.
-                _ = open.docker.rename_container(name(container), options).await;
+                _ = connection.docker.rename_container(name(container), options).await;
             }
         }
     }
@@ -324,23 +328,26 @@ impl DockerEngine {
         format!("bramble-reused-{key}-{}", self.config.node.tail())
     }
 
-    async fn create_sandbox(&self, open: &Open, kind: &SandboxKind) -> Result<(), EngineError> {
-        self.images.ensure_runtime(&open.docker, kind.runtime).await?;
-        let _turn = self.turns.take_for_sandbox().await;
+    async fn create_sandbox(&self, connection: &Connection, kind: &SandboxKind) -> Result<(), EngineError> {
+        self.images
+            .ensure_runtime(&connection.docker, kind.runtime)
+            .await?;
+        let _permit = self.start_queue.acquire_for_sandbox().await;
         let key = random_key();
-        let body = self.prepare_sandbox(open, kind, &key).await?;
-        self.launch(open, &self.sandbox_name(&key), body, None).await
+        let body = self.prepare_sandbox(connection, kind, &key).await?;
+        self.launch(connection, &self.sandbox_name(&key), body, None)
+            .await
     }
 
     /// Creates the network and the folder of a sandbox, and returns the configuration of its container.
     pub(super) async fn prepare_sandbox(
         &self,
-        open: &Open,
+        connection: &Connection,
         kind: &SandboxKind,
         key: &str,
     ) -> Result<ContainerCreateBody, EngineError> {
         let image = kind.runtime.image();
-        let gateway = self.ensure_network(&open.docker, &kind.egress).await?;
+        let gateway = self.ensure_network(&connection.docker, &kind.egress).await?;
         let folder = self.sandboxes.home.join(key);
         folder::create(&folder).map_err(folder_failed)?;
 
@@ -351,7 +358,7 @@ impl DockerEngine {
             &kind.egress,
             Some(kind.memory),
             kind.cpu,
-            &open.can,
+            &connection.capabilities,
         );
         // Otherwise, closed connections would stay visible for a minute, and prevent recycling.
         let no_time_wait = ("net.ipv4.tcp_max_tw_buckets".to_owned(), "0".to_owned());
@@ -363,7 +370,10 @@ impl DockerEngine {
             (labels::BRAMBLE, self.config.bramble.clone()),
             (labels::SANDBOX, key.to_owned()),
             (labels::SANDBOX_KIND, serde_json::json!(kind).to_string()),
-            (labels::RUNTIME, self.runtime(image).await.unwrap_or_default()),
+            (
+                labels::RUNTIME,
+                self.runtime_label(image).await.unwrap_or_default(),
+            ),
         ];
         body.labels = Some(HashMap::from(
             labels.map(|(name, value)| (name.to_owned(), value)),
@@ -374,7 +384,7 @@ impl DockerEngine {
         if let Some(packages) = packages_for_image(image, &self.config.packages_dir) {
             create::mount(&mut body, packages, PACKAGES);
         }
-        self.set_image(open, &mut body, image, false).await?;
+        self.set_image(connection, &mut body, image, false).await?;
         Ok(body)
     }
 }
@@ -392,10 +402,13 @@ mod tests {
             ..python.clone()
         };
         assert_eq!(
-            [now, now, now + RETRY.0].map(|at| backoff.fail(&shell, at)),
+            [now, now, now + RETRY_DELAYS.0].map(|at| backoff.fail(&shell, at)),
             [true, false, false]
         );
-        assert_eq!(backoff.remaining(&shell, now + RETRY.0), 2 * RETRY.0);
+        assert_eq!(
+            backoff.remaining(&shell, now + RETRY_DELAYS.0),
+            2 * RETRY_DELAYS.0
+        );
         assert_eq!(backoff.remaining(&python, now), Duration::ZERO);
     }
 }

@@ -15,11 +15,11 @@ use tracing::info;
 use super::{Occupant, Sandbox, Sandboxes, Vacant, folder};
 use crate::engine::{
     EngineError,
-    docker::{DockerEngine, Open, labels, priority, usage},
+    docker::{Connection, DockerEngine, labels, priority, usage},
 };
 
 /// The time limit for cleaning a sandbox, after which it is removed.
-const LIMIT: Duration = Duration::from_secs(5);
+const CLEAN_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Occupant {
     fn recyclable(&self) -> Option<&Sandbox> {
@@ -37,7 +37,7 @@ impl Sandboxes {
     /// Ensures that no other function gets the container of `replica`, which is about to be stopped.
     pub(in crate::engine::docker) fn forbid_recycling(&self, replica: ReplicaId) {
         for occupant in self.lock().assigned.values_mut() {
-            occupant.is_unloading |= occupant.is(replica);
+            occupant.is_unloading |= occupant.is_replica(replica);
         }
     }
 
@@ -48,7 +48,7 @@ impl Sandboxes {
         let occupant = inventory
             .assigned
             .values()
-            .find(|occupant| occupant.is(replica))?;
+            .find(|occupant| occupant.is_replica(replica))?;
         let function = occupant.labels.get(labels::FUNCTION)?.parse().ok()?;
         let sandbox = occupant.recyclable()?.clone();
         inventory.assigned.remove(&sandbox.key)?.vacated.cancel();
@@ -61,7 +61,7 @@ impl DockerEngine {
     /// Stops `replica` and keeps its sandbox if that is safe. Returns `false` if it has to be stopped in the usual way.
     pub(in crate::engine::docker) async fn recycle(
         &self,
-        open: &Open,
+        connection: &Connection,
         replica: ReplicaId,
     ) -> Result<bool, EngineError> {
         let Some((function, sandbox, _claim)) = self.sandboxes.release(replica) else {
@@ -73,7 +73,7 @@ impl DockerEngine {
         self.sandboxes.changed.notify_one();
         if let Err(error) = cleaned {
             info!(%replica, %error, "removing a sandbox that cannot be recycled");
-            self.remove(&open.docker, &sandbox.container).await?;
+            self.remove(&connection.docker, &sandbox.container).await?;
             return Ok(true);
         }
         let used = Some((function.namespace().to_owned(), Instant::now()));
@@ -84,19 +84,19 @@ impl DockerEngine {
     }
 
     async fn clean(&self, sandbox: &Sandbox) -> io::Result<()> {
-        let (id, began) = (&sandbox.container, Instant::now());
+        let (id, started) = (&sandbox.container, Instant::now());
         let (home, key) = (self.sandboxes.home.clone(), sandbox.key.clone());
-        spawn_blocking(move || folder::recall(&home, &key)).await??;
+        spawn_blocking(move || folder::unassign(&home, &key)).await??;
         _ = priority::set(&self.cgroups, id, false);
         let folder = self.sandboxes.home.join(&sandbox.key);
-        while began.elapsed() < LIMIT {
+        while started.elapsed() < CLEAN_TIMEOUT {
             if self.freezer.is_frozen(id) {
                 self.freezer.set(id, false).await?;
             }
             match usage::tasks(&self.cgroups, id) {
                 None | Some(0) => return Err(io::Error::other("its watchdog has exited")),
                 Some(1) if folder::open_pipe(&folder, folder::VACANT).is_ok() => return Ok(()),
-                Some(_) => sleep((began.elapsed() / 16).max(Duration::from_micros(200))).await,
+                Some(_) => sleep((started.elapsed() / 16).max(Duration::from_micros(200))).await,
             }
         }
         Err(io::ErrorKind::TimedOut.into())

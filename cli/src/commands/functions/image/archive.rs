@@ -14,10 +14,10 @@ use serde_json::json;
 use tar::{Builder, Header};
 
 /// Size limit for entries read into memory: manifests and configs are small, and layers are skipped.
-const MAX_SMALL: u64 = 4 << 20;
+const MAX_ENTRY_BYTES: u64 = 4 << 20;
 
 /// Total size limit for the entries read into memory.
-const MAX_KEPT: u64 = 64 << 20;
+const MAX_TOTAL_BYTES: u64 = 64 << 20;
 
 /// The tar block size.
 const BLOCK: u64 = 512;
@@ -99,11 +99,11 @@ impl Archive {
     /// # Errors
     /// If the file is unreadable or is not a valid image archive.
     pub(super) fn read(path: &Path) -> Result<Self, String> {
-        let all = unpacked(path).map_err(|error| error.to_string())?;
-        let (small, end) = contents(all)?;
-        if let Some(table) = small.get("manifest.json") {
+        let reader = open_decompressed(path).map_err(|error| error.to_string())?;
+        let (small_files, end) = read_small_files(reader)?;
+        if let Some(manifest) = small_files.get("manifest.json") {
             let entries: Vec<DockerEntry> =
-                serde_json::from_slice(table).map_err(|_| "its manifest.json is invalid".to_owned())?;
+                serde_json::from_slice(manifest).map_err(|_| "its manifest.json is invalid".to_owned())?;
             let names = entries
                 .into_iter()
                 .flat_map(|entry| entry.tags.unwrap_or_default());
@@ -111,42 +111,43 @@ impl Archive {
                 names: names.collect(),
             });
         }
-        let Some(index) = small.get("index.json") else {
+        let Some(index) = small_files.get("index.json") else {
             return Err(
                 "the archive contains no images: it has neither manifest.json nor index.json".to_owned(),
             );
         };
-        Oci::read(index, &small, end).map(Self::Oci)
+        Oci::read(index, &small_files, end).map(Self::Oci)
     }
 }
 
 impl Oci {
-    fn read(index: &[u8], small: &BTreeMap<String, Vec<u8>>, end: u64) -> Result<Self, String> {
+    fn read(index: &[u8], small_files: &BTreeMap<String, Vec<u8>>, end: u64) -> Result<Self, String> {
         let index: Index =
             serde_json::from_slice(index).map_err(|_| "its index.json is invalid".to_owned())?;
         let name = index.manifests.iter().find_map(|entry| {
-            let said = |key: &str| entry.annotations.get(key);
-            let name = said("io.containerd.image.name").or_else(|| said("org.opencontainers.image.ref.name"));
+            let annotation = |key: &str| entry.annotations.get(key);
+            let name = annotation("io.containerd.image.name")
+                .or_else(|| annotation("org.opencontainers.image.ref.name"));
             // Some tools put only the tag in this annotation.
             name.filter(|name| name.contains([':', '/']) && name.parse::<Reference>().is_ok())
                 .cloned()
         });
         let mut images = Vec::new();
-        let mut left: Vec<Descriptor> = index.manifests;
+        let mut pending: Vec<Descriptor> = index.manifests;
         let mut seen = BTreeSet::new();
-        while let Some(entry) = left.pop() {
+        while let Some(entry) = pending.pop() {
             // An index may refer to itself or to an index that was already visited.
             if !seen.insert(entry.digest.clone()) {
                 continue;
             }
-            let bytes = small
-                .get(&blob(&entry.digest))
+            let bytes = small_files
+                .get(&blob_path(&entry.digest))
                 .ok_or_else(|| format!("{} is missing from the archive", entry.digest))?;
             let manifest: Manifest = serde_json::from_slice(bytes)
                 .map_err(|_| format!("{} is not a valid manifest", entry.digest))?;
-            left.extend(manifest.manifests);
+            pending.extend(manifest.manifests);
             let Some(config) = manifest.config else { continue };
-            let Some(settings) = small.get(&blob(&config.digest)) else {
+            let Some(settings) = small_files.get(&blob_path(&config.digest)) else {
                 continue;
             };
             let Ok(settings) = serde_json::from_slice::<Config>(settings) else {
@@ -159,8 +160,12 @@ impl Oci {
             let platform = Platform::new(&settings.os, &settings.architecture, &settings.variant);
             images.push(Image {
                 platform: platform.to_string(),
-                config: blob(&config.digest),
-                layers: manifest.layers.iter().map(|layer| blob(&layer.digest)).collect(),
+                config: blob_path(&config.digest),
+                layers: manifest
+                    .layers
+                    .iter()
+                    .map(|layer| blob_path(&layer.digest))
+                    .collect(),
             });
         }
         if images.is_empty() {
@@ -172,24 +177,25 @@ impl Oci {
 
     /// Returns the entries to append to the archive so that every engine loads `image` as `name`.
     pub(super) fn tail(&self, image: &Image, name: &str) -> Vec<u8> {
-        let table = json!([{"Config": image.config, "RepoTags": [name], "Layers": image.layers}]).to_string();
+        let manifest =
+            json!([{"Config": image.config, "RepoTags": [name], "Layers": image.layers}]).to_string();
         let mut header = Header::new_gnu();
         header.set_mode(0o644);
-        header.set_size(u64::try_from(table.len()).unwrap_or(0));
+        header.set_size(u64::try_from(manifest.len()).unwrap_or(0));
         let mut tail = Builder::new(Vec::new());
-        tail.append_data(&mut header, "manifest.json", table.as_bytes())
+        tail.append_data(&mut header, "manifest.json", manifest.as_bytes())
             .and_then(|()| tail.into_inner())
             .expect("writing to a Vec cannot fail")
     }
 }
 
 /// Returns a blob's path in the archive.
-fn blob(digest: &str) -> String {
+fn blob_path(digest: &str) -> String {
     format!("blobs/{}", digest.replace(':', "/"))
 }
 
 /// Opens the file, decompressing it if it is gzipped.
-pub(super) fn unpacked(path: &Path) -> io::Result<Box<dyn Read + Send>> {
+pub(super) fn open_decompressed(path: &Path) -> io::Result<Box<dyn Read + Send>> {
     let mut file = File::open(path)?;
     Ok(if super::is_gzip(&mut file)? {
         Box::new(flate2::read::GzDecoder::new(io::BufReader::new(file)))
@@ -199,28 +205,31 @@ pub(super) fn unpacked(path: &Path) -> io::Result<Box<dyn Read + Send>> {
 }
 
 /// Returns the small files in a tar archive, and the offset at which its entries end.
-fn contents(all: impl Read) -> Result<(BTreeMap<String, Vec<u8>>, u64), String> {
-    let no_tar = |error: io::Error| {
+fn read_small_files(reader: impl Read) -> Result<(BTreeMap<String, Vec<u8>>, u64), String> {
+    let invalid_archive = |error: io::Error| {
         format!("it is not an image archive ({error}); create one with: docker save NAME:TAG -o FILE")
     };
-    let mut archive = tar::Archive::new(all);
-    let (mut small, mut kept, mut end) = (BTreeMap::new(), 0, 0);
-    for entry in archive.entries().map_err(no_tar)? {
-        let mut entry = entry.map_err(no_tar)?;
+    let mut archive = tar::Archive::new(reader);
+    let (mut small_files, mut total_bytes, mut end) = (BTreeMap::new(), 0, 0);
+    for entry in archive.entries().map_err(invalid_archive)? {
+        let mut entry = entry.map_err(invalid_archive)?;
         let size = entry.size();
         end = entry.raw_file_position() + size.div_ceil(BLOCK) * BLOCK;
-        if size <= MAX_SMALL && kept + size <= MAX_KEPT && entry.header().entry_type().is_file() {
-            let name = entry.path().map_err(no_tar)?.display().to_string();
+        if size <= MAX_ENTRY_BYTES
+            && total_bytes + size <= MAX_TOTAL_BYTES
+            && entry.header().entry_type().is_file()
+        {
+            let name = entry.path().map_err(invalid_archive)?.display().to_string();
             let mut bytes = Vec::new();
-            entry.read_to_end(&mut bytes).map_err(no_tar)?;
-            kept += size;
-            small.insert(name.trim_start_matches("./").to_owned(), bytes);
+            entry.read_to_end(&mut bytes).map_err(invalid_archive)?;
+            total_bytes += size;
+            small_files.insert(name.trim_start_matches("./").to_owned(), bytes);
         }
     }
     if end == 0 {
         return Err("it is not an image archive; create one with: docker save NAME:TAG -o FILE".to_owned());
     }
-    Ok((small, end))
+    Ok((small_files, end))
 }
 
 #[cfg(test)]
@@ -239,9 +248,9 @@ mod tests {
         let bytes = archive.into_inner().unwrap();
         let mut file = tempfile::NamedTempFile::new().unwrap();
         if gzip {
-            let mut packed = flate2::write::GzEncoder::new(&mut file, flate2::Compression::fast());
-            packed.write_all(&bytes).unwrap();
-            packed.finish().unwrap();
+            let mut encoder = flate2::write::GzEncoder::new(&mut file, flate2::Compression::fast());
+            encoder.write_all(&bytes).unwrap();
+            encoder.finish().unwrap();
         } else {
             file.write_all(&bytes).unwrap();
         }
@@ -250,10 +259,10 @@ mod tests {
 
     #[test]
     fn image_names_are_read_from_plain_and_gzipped_docker_archives() {
-        let table = r#"[{"Config":"c.json","RepoTags":["hello:1","hello:2"],"Layers":[]}]"#.to_owned();
+        let manifest = r#"[{"Config":"c.json","RepoTags":["hello:1","hello:2"],"Layers":[]}]"#.to_owned();
         for gzip in [false, true] {
             let file = file(
-                &[("c.json", "{}".to_owned()), ("manifest.json", table.clone())],
+                &[("c.json", "{}".to_owned()), ("manifest.json", manifest.clone())],
                 gzip,
             );
             match Archive::read(file.path()).unwrap() {
@@ -317,33 +326,33 @@ mod tests {
             let platforms: Vec<_> = oci.images.iter().map(|image| image.platform.as_str()).collect();
             assert_eq!(platforms, ["linux/arm/v7", "linux/arm64"]);
 
-            let mut whole = Vec::new();
-            unpacked(file.path())
+            let mut archive = Vec::new();
+            open_decompressed(file.path())
                 .unwrap()
                 .take(oci.end)
-                .read_to_end(&mut whole)
+                .read_to_end(&mut archive)
                 .unwrap();
-            whole.extend(oci.tail(&oci.images[0], "team/hello:1"));
-            let (small, _) = contents(whole.as_slice()).unwrap();
-            let table: serde_json::Value = serde_json::from_slice(&small["manifest.json"]).unwrap();
-            assert_eq!(table[0]["RepoTags"][0], "team/hello:1");
-            assert_eq!(table[0]["Config"], "blobs/sha256/ca");
-            assert_eq!(table[0]["Layers"][0], "blobs/sha256/layer");
-            assert!(small.contains_key("blobs/sha256/layer"), "nothing was lost");
+            archive.extend(oci.tail(&oci.images[0], "team/hello:1"));
+            let (small_files, _) = read_small_files(archive.as_slice()).unwrap();
+            let manifest: serde_json::Value = serde_json::from_slice(&small_files["manifest.json"]).unwrap();
+            assert_eq!(manifest[0]["RepoTags"][0], "team/hello:1");
+            assert_eq!(manifest[0]["Config"], "blobs/sha256/ca");
+            assert_eq!(manifest[0]["Layers"][0], "blobs/sha256/layer");
+            assert!(small_files.contains_key("blobs/sha256/layer"), "nothing was lost");
         }
     }
 
     #[test]
     fn invalid_archives_are_rejected_with_a_reason() {
-        let refused = |file: &tempfile::NamedTempFile| Archive::read(file.path()).unwrap_err();
+        let read_error = |file: &tempfile::NamedTempFile| Archive::read(file.path()).unwrap_err();
         let mut text = tempfile::NamedTempFile::new().unwrap();
         text.write_all(b"hello").unwrap();
-        assert!(refused(&text).contains("docker save"), "{}", refused(&text));
-        assert!(refused(&tempfile::NamedTempFile::new().unwrap()).contains("docker save"));
+        assert!(read_error(&text).contains("docker save"), "{}", read_error(&text));
+        assert!(read_error(&tempfile::NamedTempFile::new().unwrap()).contains("docker save"));
         let other = file(&[("a.txt", "a".to_owned())], false);
-        assert!(refused(&other).contains("neither manifest.json nor index.json"));
+        assert!(read_error(&other).contains("neither manifest.json nor index.json"));
         let mut damaged = oci();
         damaged.retain(|(name, _)| *name != "blobs/sha256/a");
-        assert!(refused(&file(&damaged, false)).contains("sha256:a is missing from the archive"));
+        assert!(read_error(&file(&damaged, false)).contains("sha256:a is missing from the archive"));
     }
 }

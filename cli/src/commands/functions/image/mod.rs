@@ -34,10 +34,10 @@ use archive::Archive;
 const PATH: &str = "/api/v1/images";
 
 /// Size of each chunk read from a file.
-const PIECE: usize = 64 << 10;
+const CHUNK_BYTES: usize = 64 << 10;
 
 /// Maximum number of chunks waiting to be sent.
-const PIECES: usize = 8;
+const CHANNEL_CAPACITY: usize = 8;
 
 /// Subcommands of `image`.
 #[derive(Debug, Subcommand)]
@@ -140,16 +140,16 @@ async fn remove(args: RemoveArgs, out: &Out) -> Result<(), Failure> {
     let mut query = form_urlencoded::Serializer::new(String::new());
     query.append_pair("name", &args.name);
     let path = format!("{PATH}?{}", query.finish());
-    let answer = api
+    let response = api
         .open(
             Method::DELETE,
             &path,
             HeaderMap::new(),
-            crate::client::whole(Bytes::new()),
+            crate::client::full_body(Bytes::new()),
         )
         .await?;
-    if !answer.status().is_success() {
-        return Err(api.refusal(answer).await);
+    if !response.status().is_success() {
+        return Err(api.refusal(response).await);
     }
     out.line(format!("Removed: {}.", args.name))
 }
@@ -199,16 +199,16 @@ async fn push_from_docker(api: &Api, name: &str, out: &Out) -> Result<(), Failur
         other => no_docker(other),
     })?;
     let size = found.size.and_then(|size| u64::try_from(size).ok());
-    let (give, take) = mpsc::channel(PIECES);
+    let (sender, receiver) = mpsc::channel(CHANNEL_CAPACITY);
     tokio::spawn(async move {
         let mut archive = std::pin::pin!(docker.export_image(&name).map_err(io::Error::other));
-        while let Some(piece) = archive.next().await {
-            if give.send(piece).await.is_err() {
+        while let Some(chunk) = archive.next().await {
+            if sender.send(chunk).await.is_err() {
                 return;
             }
         }
     });
-    send(api, received(take), None, size, out).await
+    send(api, into_stream(receiver), None, size, out).await
 }
 
 /// Uploads an image archive from a file.
@@ -258,10 +258,10 @@ async fn push_file(api: &Api, path: &Path, name: Option<&str>, out: &Out) -> Res
                 .filter(|image| oci.images.len() == 1 || wanted.contains(&image.platform))
                 .collect();
             if images.is_empty() {
-                let made_for: Vec<_> = oci.images.iter().map(|image| image.platform.as_str()).collect();
+                let platforms: Vec<_> = oci.images.iter().map(|image| image.platform.as_str()).collect();
                 return Err(Failure::failed(format!(
                     "no node in this bramble can run {shown}, which is built for {}",
-                    made_for.join(", ")
+                    platforms.join(", ")
                 )));
             }
             for image in images {
@@ -281,42 +281,42 @@ pub(crate) fn file(
     path: PathBuf,
     rest: Option<(u64, Vec<u8>)>,
 ) -> impl Stream<Item = io::Result<Bytes>> + Send + 'static {
-    let (give, take) = mpsc::channel(PIECES);
+    let (sender, receiver) = mpsc::channel(CHANNEL_CAPACITY);
     tokio::task::spawn_blocking(move || {
         let sent = match rest {
-            None => File::open(&path).and_then(|file| pieces(file, &give)),
-            Some((end, tail)) => archive::unpacked(&path)
-                .and_then(|all| pieces(all.take(end), &give))
-                .and_then(|()| pieces(tail.as_slice(), &give)),
+            None => File::open(&path).and_then(|file| send_chunks(file, &sender)),
+            Some((end, tail)) => archive::open_decompressed(&path)
+                .and_then(|all| send_chunks(all.take(end), &sender))
+                .and_then(|()| send_chunks(tail.as_slice(), &sender)),
         };
         if let Err(error) = sent {
             // The receiver is gone if the connection broke.
-            _ = give.blocking_send(Err(error));
+            _ = sender.blocking_send(Err(error));
         }
     });
-    received(take)
+    into_stream(receiver)
 }
 
-fn pieces(mut from: impl Read, give: &mpsc::Sender<io::Result<Bytes>>) -> io::Result<()> {
+fn send_chunks(mut reader: impl Read, sender: &mpsc::Sender<io::Result<Bytes>>) -> io::Result<()> {
     loop {
-        let mut piece = vec![0; PIECE];
-        let read = from.read(&mut piece)?;
+        let mut chunk = vec![0; CHUNK_BYTES];
+        let read = reader.read(&mut chunk)?;
         if read == 0 {
             return Ok(());
         }
-        piece.truncate(read);
-        if give.blocking_send(Ok(piece.into())).is_err() {
+        chunk.truncate(read);
+        if sender.blocking_send(Ok(chunk.into())).is_err() {
             return Ok(());
         }
     }
 }
 
-fn received(
-    take: mpsc::Receiver<io::Result<Bytes>>,
+fn into_stream(
+    receiver: mpsc::Receiver<io::Result<Bytes>>,
 ) -> impl Stream<Item = io::Result<Bytes>> + Send + 'static {
-    stream::unfold(take, |mut take| async move {
-        let piece = take.recv().await?;
-        Some((piece, take))
+    stream::unfold(receiver, |mut receiver| async move {
+        let chunk = receiver.recv().await?;
+        Some((chunk, receiver))
     })
 }
 
@@ -329,8 +329,8 @@ async fn send(
     size: Option<u64>,
     out: &Out,
 ) -> Result<(), Failure> {
-    let answer = upload(api, PATH, archive, length, size, out).await?;
-    let pushed: v1::PushedImages = serde_json::from_slice(&answer)
+    let response = upload(api, PATH, archive, length, size, out).await?;
+    let pushed: v1::PushedImages = serde_json::from_slice(&response)
         .map_err(|error| Failure::failed(format!("the bramble sent an unexpected response: {error}")))?;
     out.line(format!("Sent to {}: {}.", pushed.node, pushed.images.join(", ")))
 }
@@ -352,18 +352,18 @@ pub(crate) async fn upload(
     if let Some(length) = length {
         headers.insert(header::CONTENT_LENGTH, length.into());
     }
-    let (told, mut tell) = tokio::sync::watch::channel(0_u64);
-    let counted = archive.inspect_ok(move |piece| {
-        let length = u64::try_from(piece.len()).unwrap_or(0);
-        told.send_modify(|sent| *sent += length);
+    let (progress_sender, mut progress_receiver) = tokio::sync::watch::channel(0_u64);
+    let counted = archive.inspect_ok(move |chunk| {
+        let length = u64::try_from(chunk.len()).unwrap_or(0);
+        progress_sender.send_modify(|sent| *sent += length);
     });
     let body = StreamBody::new(counted.map_ok(Frame::data)).boxed_unsync();
     let mut opened = std::pin::pin!(api.open(Method::POST, path, headers, body));
-    let answer = loop {
+    let response = loop {
         tokio::select! {
-            answer = &mut opened => break answer,
-            Ok(()) = tell.changed() => {
-                let sent = *tell.borrow_and_update();
+            response = &mut opened => break response,
+            Ok(()) = progress_receiver.changed() => {
+                let sent = *progress_receiver.borrow_and_update();
                 out.progress(&match size {
                     Some(size) if sent < size => {
                         format!("sending: {} of {}", human::bytes(sent), human::bytes(size))
@@ -373,8 +373,8 @@ pub(crate) async fn upload(
             }
         }
     };
-    out.progress_is_over();
-    api.content(answer?).await
+    out.clear_progress();
+    api.content(response?).await
 }
 
 /// Whether a file is compressed with gzip. Rewinds the file.

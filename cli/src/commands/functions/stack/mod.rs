@@ -6,7 +6,7 @@ pub(crate) mod source;
 
 use std::collections::BTreeMap;
 
-pub(crate) use api::functions::stack::{BuildOption, Stack, StackFunction, StackResources, Texts};
+pub(crate) use api::functions::stack::{BuildOption, Stack, StackFunction, StackResources, StringMap};
 use api::{functions::stack::NO_FUNCTIONS, text::glob};
 
 use crate::commands::failure::Failure;
@@ -44,14 +44,14 @@ impl Selection {
     ///
     /// # Errors
     /// [`Failure`] if no function is selected.
-    pub(crate) fn of(&self, stack: Stack) -> Result<BTreeMap<String, StackFunction>, Failure> {
+    pub(crate) fn select(&self, stack: Stack) -> Result<BTreeMap<String, StackFunction>, Failure> {
         let all = stack.functions();
         if all.is_empty() {
             return Err(Failure::usage(NO_FUNCTIONS));
         }
         let names: Vec<String> = all.keys().cloned().collect();
         let mut chosen = all;
-        chosen.retain(|name, _| self.takes(name));
+        chosen.retain(|name, _| self.matches(name));
         if chosen.is_empty() {
             return Err(Failure::not_found(format!(
                 "no function in the stack file matches {self}; the file contains {}",
@@ -61,7 +61,7 @@ impl Selection {
         Ok(chosen)
     }
 
-    fn takes(&self, name: &str) -> bool {
+    fn matches(&self, name: &str) -> bool {
         match self {
             Self::All => true,
             Self::Filter(pattern) => glob::matches(&glob::parse(pattern), name),
@@ -91,36 +91,39 @@ mod tests {
 
     #[test]
     fn functions_are_selected_by_glob_or_regex() {
-        let chosen = |filter: Option<&str>, regex: Option<&str>| {
+        let select = |filter: Option<&str>, regex: Option<&str>| {
             let selection = Selection::new(filter.map(str::to_owned), regex)?;
-            let functions = selection.of(stack("url-ping: {}, gif-maker: {}, fn1_x: {}"))?;
+            let functions = selection.select(stack("url-ping: {}, gif-maker: {}, fn1_x: {}"))?;
             Ok::<_, Failure>(functions.into_keys().collect::<Vec<_>>())
         };
-        assert_eq!(chosen(Some("*gif*"), None).unwrap(), ["gif-maker"]);
-        assert_eq!(chosen(None, Some("fn[0-9]_.*")).unwrap(), ["fn1_x"]);
-        assert_eq!(chosen(None, Some("i")).unwrap(), ["gif-maker", "url-ping"]);
+        assert_eq!(select(Some("*gif*"), None).unwrap(), ["gif-maker"]);
+        assert_eq!(select(None, Some("fn[0-9]_.*")).unwrap(), ["fn1_x"]);
+        assert_eq!(select(None, Some("i")).unwrap(), ["gif-maker", "url-ping"]);
         assert!(
-            chosen(Some("gif"), None)
+            select(Some("gif"), None)
                 .unwrap_err()
-                .words
+                .message
                 .contains("the file contains fn1_x, gif-maker, url-ping")
         );
         assert!(
-            chosen(Some("a"), Some("b"))
+            select(Some("a"), Some("b"))
                 .unwrap_err()
-                .words
+                .message
                 .contains("not both")
         );
         assert!(
-            chosen(None, Some("("))
+            select(None, Some("("))
                 .unwrap_err()
-                .words
+                .message
                 .contains("not a valid regular expression")
         );
     }
 
     #[test]
     fn a_file_without_functions_is_refused() {
-        assert_eq!(Selection::All.of(stack("")).unwrap_err().words, NO_FUNCTIONS);
+        assert_eq!(
+            Selection::All.select(stack("")).unwrap_err().message,
+            NO_FUNCTIONS
+        );
     }
 }

@@ -7,7 +7,7 @@ use std::{
 
 use api::{
     encoding::yaml,
-    functions::stack::{EnvironmentFile, Stack, Template, Texts, unused_keys},
+    functions::stack::{EnvironmentFile, Stack, StringMap, Template, unused_keys},
     text,
 };
 
@@ -17,7 +17,7 @@ use crate::commands::{connection::connect::download, failure::Failure, output::o
 pub(crate) const NAMES: [&str; 2] = ["stack.yaml", "stack.yml"];
 
 /// Returns the first default stack file name that exists in the current folder.
-pub(crate) fn usual() -> Option<&'static str> {
+pub(crate) fn find_default() -> Option<&'static str> {
     NAMES.into_iter().find(|name| Path::new(name).exists())
 }
 
@@ -26,12 +26,16 @@ pub(crate) fn usual() -> Option<&'static str> {
 ///
 /// # Errors
 /// [`Failure`] that names the file and line.
-pub(crate) async fn read(wanted: Option<&str>, envsubst: bool, out: &Out) -> Result<Option<Stack>, Failure> {
-    let Some(name) = wanted.or(usual()) else {
+pub(crate) async fn read(
+    location: Option<&str>,
+    envsubst: bool,
+    out: &Out,
+) -> Result<Option<Stack>, Failure> {
+    let Some(name) = location.or(find_default()) else {
         return Ok(None);
     };
     let text = if name.starts_with("http://") || name.starts_with("https://") {
-        understood(name, &download(name).await?, out)
+        decode_file(name, &download(name).await?, out)
     } else {
         read_file(name, out)?
     };
@@ -40,12 +44,12 @@ pub(crate) async fn read(wanted: Option<&str>, envsubst: bool, out: &Out) -> Res
     }
     let environment = |name: &str| std::env::var(name).unwrap_or_default();
     let environment: Option<&dyn Fn(&str) -> String> = if envsubst { Some(&environment) } else { None };
-    Stack::parse(&text, environment).map(Some).map_err(|why| {
-        let cure = match Stack::parse(&text, None) {
-            Err(same) if same == why => "",
+    Stack::parse(&text, environment).map(Some).map_err(|reason| {
+        let hint = match Stack::parse(&text, None) {
+            Err(same) if same == reason => "",
             _ => ", or use --envsubst=false",
         };
-        Failure::usage(format!("{name}: {why}{cure}"))
+        Failure::usage(format!("{name}: {reason}{hint}"))
     })
 }
 
@@ -53,8 +57,8 @@ pub(crate) async fn read(wanted: Option<&str>, envsubst: bool, out: &Out) -> Res
 ///
 /// # Errors
 /// [`Failure`] that names the file and line.
-pub(crate) fn environment(files: &[String], out: &Out) -> Result<Texts, Failure> {
-    let mut all = Texts::new();
+pub(crate) fn environment(files: &[String], out: &Out) -> Result<StringMap, Failure> {
+    let mut all = StringMap::new();
     for name in files {
         let file: EnvironmentFile =
             yaml::read(&read_file(name, out)?).map_err(|why| Failure::usage(format!("{name}: {why}")))?;
@@ -83,7 +87,7 @@ pub(crate) fn template(lang: &str) -> Option<(PathBuf, Template)> {
 
 fn read_file(name: &str, out: &Out) -> Result<String, Failure> {
     match fs::read(name) {
-        Ok(bytes) => Ok(understood(name, &bytes, out)),
+        Ok(bytes) => Ok(decode_file(name, &bytes, out)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             Err(Failure::not_found(format!("file {name} does not exist")))
         }
@@ -92,8 +96,8 @@ fn read_file(name: &str, out: &Out) -> Result<String, Failure> {
 }
 
 /// Decodes a file in whatever encoding an editor used, and reports any guesses.
-fn understood(name: &str, bytes: &[u8], out: &Out) -> String {
-    let (text, guesses) = yaml::understood(bytes);
+fn decode_file(name: &str, bytes: &[u8], out: &Out) -> String {
+    let (text, guesses) = yaml::decode_leniently(bytes);
     for guess in guesses {
         out.note(format!("{name}: {guess}"));
     }

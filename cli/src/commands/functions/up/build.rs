@@ -21,7 +21,7 @@ use super::{
     source,
 };
 use crate::{
-    client::whole,
+    client::full_body,
     commands::{
         connection::connect::Api,
         failure::{Exit, Failure},
@@ -31,10 +31,10 @@ use crate::{
 };
 
 /// The Dockerfile build argument that lists additional packages.
-const PACKAGES: &str = "ADDITIONAL_PACKAGE";
+const PACKAGES_ARG: &str = "ADDITIONAL_PACKAGE";
 
 /// How long to wait for a response before explaining the delay.
-const SILENCE: Duration = Duration::from_secs(10);
+const WAITING_NOTICE_DELAY: Duration = Duration::from_secs(10);
 
 /// The build context of an image.
 #[derive(Debug)]
@@ -47,7 +47,7 @@ pub(in crate::commands) struct Context {
 #[derive(Debug)]
 enum Content {
     /// A file on this computer.
-    Of(PathBuf),
+    File(PathBuf),
     /// Embedded text.
     Text(&'static str),
     /// Text that was prepared for this build.
@@ -56,7 +56,7 @@ enum Content {
 
 /// A progress message from the builder.
 #[derive(Debug, Deserialize)]
-struct Told {
+struct BuildUpdate {
     #[serde(default)]
     log: Option<Vec<String>>,
     #[serde(default)]
@@ -71,26 +71,31 @@ impl Context {
     ///
     /// # Errors
     /// [`Failure`] that names the missing file or template, and the fix.
-    pub(super) fn new(lang: &str, function: &StackFunction, own: Files, out: &Out) -> Result<Self, Failure> {
+    pub(super) fn new(
+        lang: &str,
+        function: &StackFunction,
+        function_files: Files,
+        out: &Out,
+    ) -> Result<Self, Failure> {
         let mut files = BTreeMap::new();
         let mut options = Vec::new();
-        let place = if lang.eq_ignore_ascii_case("dockerfile") {
-            if !own.contains_key("Dockerfile") {
+        let prefix = if lang.eq_ignore_ascii_case("dockerfile") {
+            if !function_files.contains_key("Dockerfile") {
                 return Err(Failure::not_found("the function's folder contains no Dockerfile"));
             }
             String::new()
         } else if let Some((folder, template)) = stack::source::template(lang) {
-            let of_template = folder::files(&folder, out)?.into_iter();
-            files.extend(of_template.map(|(path, file)| (path, Content::Of(file))));
+            let template_files = folder::files(&folder, out)?.into_iter();
+            files.extend(template_files.map(|(path, file)| (path, Content::File(file))));
             options = template.build_options.unwrap_or_default();
             template.handler_folder.unwrap_or_else(|| "function".to_owned()) + "/"
         } else {
-            let of_template = of_bramble(lang, &own)?.files.iter();
-            files.extend(of_template.map(|(path, text)| ((*path).to_owned(), Content::Text(text))));
+            let template_files = built_in_template(lang, &function_files)?.files.iter();
+            files.extend(template_files.map(|(path, text)| ((*path).to_owned(), Content::Text(text))));
             "function/".to_owned()
         };
-        let own = own.into_iter();
-        files.extend(own.map(|(path, file)| (format!("{place}{path}"), Content::Of(file))));
+        let function_files = function_files.into_iter();
+        files.extend(function_files.map(|(path, file)| (format!("{prefix}{path}"), Content::File(file))));
         Ok(Self {
             files,
             arguments: arguments(function, &options)?,
@@ -99,12 +104,14 @@ impl Context {
 
     /// Combines a folder's files with `dockerfile`, which replaces any existing Dockerfile.
     pub(in crate::commands) fn with_dockerfile(
-        own: Files,
+        folder_files: Files,
         dockerfile: String,
         arguments: BTreeMap<String, String>,
     ) -> Self {
-        let own = own.into_iter().map(|(path, file)| (path, Content::Of(file)));
-        let mut files: BTreeMap<_, _> = own.collect();
+        let folder_files = folder_files
+            .into_iter()
+            .map(|(path, file)| (path, Content::File(file)));
+        let mut files: BTreeMap<_, _> = folder_files.collect();
         files.insert("Dockerfile".to_owned(), Content::Prepared(dockerfile));
         Self { files, arguments }
     }
@@ -131,11 +138,15 @@ impl Context {
             match content {
                 Content::Text(text) => add(&path, 0o644, 0, text.as_bytes())?,
                 Content::Prepared(text) => add(&path, 0o644, 0, text.as_bytes())?,
-                Content::Of(file) => {
-                    let found = fs::metadata(file)?;
-                    let mode = if found.mode() & 0o111 == 0 { 0o644 } else { 0o755 };
+                Content::File(file) => {
+                    let metadata = fs::metadata(file)?;
+                    let mode = if metadata.mode() & 0o111 == 0 {
+                        0o644
+                    } else {
+                        0o755
+                    };
                     // Web servers use the modification time to validate browser caches.
-                    let modified = u64::try_from(found.mtime()).unwrap_or(0);
+                    let modified = u64::try_from(metadata.mtime()).unwrap_or(0);
                     add(&path, mode, modified, &fs::read(file)?)?;
                 }
             }
@@ -156,24 +167,24 @@ impl Context {
         ]);
         let length = u64::try_from(request.len()).unwrap_or(u64::MAX);
         out.note(format!("Building: {image} from {}.", human::bytes(length)));
-        let mut answer = pin!(api.open(Method::POST, "/build", headers, whole(request)));
-        let answer = match timeout(SILENCE, &mut answer).await {
-            Ok(answer) => answer?,
+        let mut response = pin!(api.open(Method::POST, "/build", headers, full_body(request)));
+        let response = match timeout(WAITING_NOTICE_DELAY, &mut response).await {
+            Ok(response) => response?,
             Err(_) => {
                 out.note("Waiting: the network is slow, or another build is ahead in the queue.");
-                answer.await?
+                response.await?
             }
         };
-        if !answer.status().is_success() {
-            return Err(api.refusal(answer).await);
+        if !response.status().is_success() {
+            return Err(api.refusal(response).await);
         }
-        let data = answer.into_body().into_data_stream().map_err(io::Error::other);
+        let data = response.into_body().into_data_stream().map_err(io::Error::other);
         follow(StreamReader::new(data), out).await
     }
 }
 
 /// Returns the built-in template `lang`, if it can build a function from `files`.
-fn of_bramble(lang: &str, own: &Files) -> Result<&'static Template, Failure> {
+fn built_in_template(lang: &str, files: &Files) -> Result<&'static Template, Failure> {
     let template = templates::nearest(lang).ok_or_else(|| {
         let names: Vec<&str> = TEMPLATES.iter().map(|template| template.name).collect();
         Failure::not_found(format!(
@@ -182,7 +193,7 @@ fn of_bramble(lang: &str, own: &Files) -> Result<&'static Template, Failure> {
             names.join(", ")
         ))
     })?;
-    if let Some(list) = source::packages(own) {
+    if let Some(list) = source::packages(files) {
         return Err(Failure::usage(format!(
             "{list} lists packages, which require Internet access and a template from the OpenFaaS store, \
              such as python3-http or node22: fetch one with `faas-cli template store pull NAME`"
@@ -190,7 +201,7 @@ fn of_bramble(lang: &str, own: &Files) -> Result<&'static Template, Failure> {
     }
     // Without a handler, the image would run the template's example.
     let handler = template.runtime.map(|runtime| runtime.handler());
-    if let Some(handler) = handler.filter(|handler| !own.contains_key(*handler)) {
+    if let Some(handler) = handler.filter(|handler| !files.contains_key(*handler)) {
         return Err(Failure::not_found(format!(
             "the function's folder contains no {handler}"
         )));
@@ -199,14 +210,14 @@ fn of_bramble(lang: &str, own: &Files) -> Result<&'static Template, Failure> {
 }
 
 /// Returns the Dockerfile's build arguments. `options` are the package groups that the template defines.
-fn arguments(function: &StackFunction, known: &[BuildOption]) -> Result<BTreeMap<String, String>, Failure> {
-    let written = function.build_args.iter().flatten();
-    let mut arguments: BTreeMap<String, String> = written
+fn arguments(function: &StackFunction, options: &[BuildOption]) -> Result<BTreeMap<String, String>, Failure> {
+    let configured = function.build_args.iter().flatten();
+    let mut arguments: BTreeMap<String, String> = configured
         .map(|(name, value)| (name.clone(), value.clone().unwrap_or_default()))
         .collect();
-    let mut packages: Vec<String> = arguments.remove(PACKAGES).into_iter().collect();
+    let mut packages: Vec<String> = arguments.remove(PACKAGES_ARG).into_iter().collect();
     for option in function.build_options.iter().flatten() {
-        let group = known.iter().find(|group| group.name == *option);
+        let group = options.iter().find(|group| group.name == *option);
         let group = group.ok_or_else(|| {
             Failure::usage(format!(
                 "build_options: the template has no option named `{option}`"
@@ -215,33 +226,35 @@ fn arguments(function: &StackFunction, known: &[BuildOption]) -> Result<BTreeMap
         packages.extend(group.packages.iter().cloned());
     }
     if !packages.is_empty() {
-        arguments.insert(PACKAGES.to_owned(), packages.join(" "));
+        arguments.insert(PACKAGES_ARG.to_owned(), packages.join(" "));
     }
     Ok(arguments)
 }
 
 /// Prints the log of a build until it finishes.
-async fn follow(answer: impl AsyncBufRead + Unpin, out: &Out) -> Result<(), Failure> {
-    let interrupted = |why: String| {
+async fn follow(response: impl AsyncBufRead + Unpin, out: &Out) -> Result<(), Failure> {
+    let interrupted = |reason: String| {
         Failure::new(
             Exit::Unreachable,
-            format!("the build was interrupted{why}. Run the command again."),
+            format!("the build was interrupted{reason}. Run the command again."),
         )
     };
-    let mut lines = answer.lines();
+    let mut lines = response.lines();
     loop {
         let line = lines.next_line().await;
         let line = line.map_err(|error| interrupted(format!(": {error}")))?;
         let line = line.ok_or_else(|| interrupted(String::new()))?;
-        let Ok(told) = serde_json::from_str::<Told>(&line) else {
+        let Ok(update) = serde_json::from_str::<BuildUpdate>(&line) else {
             continue;
         };
-        for text in told.log.iter().flatten() {
+        for text in update.log.iter().flatten() {
             out.note(table::plain(text.trim_end()));
         }
-        match told.status.as_str() {
+        match update.status.as_str() {
             "success" => return Ok(()),
-            "failed" | "failure" => return Err(Failure::failed(format!("the build failed: {}", told.error))),
+            "failed" | "failure" => {
+                return Err(Failure::failed(format!("the build failed: {}", update.error)));
+            }
             _ => {}
         }
     }
@@ -253,7 +266,7 @@ mod tests {
 
     use super::*;
 
-    fn written(folder: &Path, files: &[(&str, u32)]) -> Files {
+    fn write_files(folder: &Path, files: &[(&str, u32)]) -> Files {
         let write = |(name, mode): &(&str, u32)| {
             let path = folder.join(name);
             fs::write(&path, format!("my {name}")).unwrap();
@@ -264,7 +277,7 @@ mod tests {
     }
 
     /// Returns the path, mode and content of each file in the build request.
-    fn unpacked(context: &Context) -> Vec<(String, u32, String)> {
+    fn request_files(context: &Context) -> Vec<(String, u32, String)> {
         let request = context.pack("hello:latest").unwrap();
         let mut archive = tar::Archive::new(request.as_slice());
         let entries = archive.entries().unwrap().map(|entry| {
@@ -280,13 +293,13 @@ mod tests {
     #[test]
     fn handler_replaces_the_template_example() {
         let folder = tempfile::tempdir().unwrap();
-        let own = written(folder.path(), &[("handler.py", 0o600), ("dice.py", 0o600)]);
+        let function_files = write_files(folder.path(), &[("handler.py", 0o600), ("dice.py", 0o600)]);
         let function = StackFunction {
             build_args: Some([("A".to_owned(), Some("1".to_owned()))].into()),
             ..StackFunction::default()
         };
-        let context = Context::new("python3-http", &function, own, &Out::of_process()).unwrap();
-        let files = unpacked(&context);
+        let context = Context::new("python3-http", &function, function_files, &Out::detect()).unwrap();
+        let files = request_files(&context);
         let paths: Vec<&str> = files.iter().map(|(path, ..)| path.as_str()).collect();
         assert_eq!(
             paths,
@@ -310,10 +323,10 @@ mod tests {
     #[test]
     fn dockerfile_context_preserves_executable_bits_and_mtimes() {
         let folder = tempfile::tempdir().unwrap();
-        let own = written(folder.path(), &[("Dockerfile", 0o600), ("run.sh", 0o700)]);
+        let function_files = write_files(folder.path(), &[("Dockerfile", 0o600), ("run.sh", 0o700)]);
         let function = StackFunction::default();
-        let context = Context::new("Dockerfile", &function, own, &Out::of_process()).unwrap();
-        let files = unpacked(&context);
+        let context = Context::new("Dockerfile", &function, function_files, &Out::detect()).unwrap();
+        let files = request_files(&context);
         let modes: Vec<(&str, u32)> = files
             .iter()
             .map(|(path, mode, _)| (path.as_str(), *mode))
@@ -334,35 +347,38 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         fs::write(folder.path().join("packages"), "requests").unwrap();
         let packages = ("requirements.txt".to_owned(), folder.path().join("packages"));
-        for (lang, own, expected) in [
+        for (lang, files, expected) in [
             ("ruby", Files::new(), "faas-cli template store pull ruby"),
             ("dockerfile", Files::new(), "no Dockerfile"),
             ("python3", Files::new(), "no handler.py"),
             ("python3", [packages].into(), "require Internet access"),
         ] {
             let function = StackFunction::default();
-            let failure = Context::new(lang, &function, own, &Out::of_process()).unwrap_err();
-            assert!(failure.words.contains(expected), "{}", failure.words);
+            let failure = Context::new(lang, &function, files, &Out::detect()).unwrap_err();
+            assert!(failure.message.contains(expected), "{}", failure.message);
         }
     }
 
     #[test]
     fn build_options_expand_to_the_template_packages() {
-        let known = [BuildOption {
+        let options = [BuildOption {
             name: "dev".to_owned(),
             packages: vec!["make".to_owned(), "gcc".to_owned()],
         }];
         let mut function = StackFunction {
-            build_args: Some([(PACKAGES.to_owned(), Some("curl".to_owned()))].into()),
+            build_args: Some([(PACKAGES_ARG.to_owned(), Some("curl".to_owned()))].into()),
             build_options: Some(vec!["dev".to_owned()]),
             ..StackFunction::default()
         };
-        assert_eq!(arguments(&function, &known).unwrap()[PACKAGES], "curl make gcc");
+        assert_eq!(
+            arguments(&function, &options).unwrap()[PACKAGES_ARG],
+            "curl make gcc"
+        );
         function.build_options = Some(vec!["debug".to_owned()]);
         assert!(
-            arguments(&function, &known)
+            arguments(&function, &options)
                 .unwrap_err()
-                .words
+                .message
                 .contains("`debug`")
         );
     }
@@ -378,14 +394,14 @@ mod tests {
             ),
             ("", Some("interrupted")),
         ] {
-            let answer = format!("{working}\n{last}");
-            let outcome = follow(answer.as_bytes(), &Out::of_process()).await;
-            let words = outcome.err().map(|failure| failure.words);
-            let is_expected = match (&words, expected) {
-                (Some(words), Some(expected)) => words.contains(expected),
-                (words, expected) => words.is_none() && expected.is_none(),
+            let response = format!("{working}\n{last}");
+            let outcome = follow(response.as_bytes(), &Out::detect()).await;
+            let message = outcome.err().map(|failure| failure.message);
+            let is_expected = match (&message, expected) {
+                (Some(message), Some(expected)) => message.contains(expected),
+                (message, expected) => message.is_none() && expected.is_none(),
             };
-            assert!(is_expected, "{last}: {words:?}");
+            assert!(is_expected, "{last}: {message:?}");
         }
     }
 }

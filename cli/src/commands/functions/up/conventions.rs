@@ -62,7 +62,7 @@ pub(super) async fn report_change(api: &Api, deployment: &FunctionDeployment, ou
     let new = deployment
         .env_vars
         .as_ref()
-        .and_then(|all| all.get(HANDLER_TEMPLATE));
+        .and_then(|variables| variables.get(HANDLER_TEMPLATE));
     if let Some(notice) = notice(old.map_or("", String::as_str), new.map_or("", String::as_str)) {
         out.note(format!("{}: {notice}", deployment.service));
     }

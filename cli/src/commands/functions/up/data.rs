@@ -7,7 +7,7 @@ use http::{HeaderMap, Method};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::{
-    client::whole,
+    client::full_body,
     commands::{
         connection::connect::Api,
         failure::Failure,
@@ -69,14 +69,14 @@ pub(super) async fn upload(api: &Api, name: &FunctionName, data: Data, out: &Out
             utf8_percent_encode(&path, NON_ALPHANUMERIC)
         );
         let response = api
-            .open(Method::PUT, &url, HeaderMap::new(), whole(contents))
+            .open(Method::PUT, &url, HeaderMap::new(), full_body(contents))
             .await?;
         api.content(response).await.map_err(|failure| {
             Failure::new(
                 failure.exit,
                 format!(
                     "the code was deployed, but {path} was not uploaded: {}\nTo put the files into an image instead, add --build.",
-                    failure.words
+                    failure.message
                 ),
             )
         })?;

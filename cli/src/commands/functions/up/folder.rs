@@ -6,7 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use api::text::{self, ignored::Ignored};
+use api::text::{self, ignored::IgnoreRules};
 
 use crate::commands::{failure::Failure, output::out::Out};
 
@@ -14,18 +14,18 @@ use crate::commands::{failure::Failure, output::out::Out};
 const MAX_BYTES: u64 = 64 << 20;
 
 /// Maximum number of skipped files that the notice names.
-const LISTED: usize = 3;
+const MAX_LISTED: usize = 3;
 
 /// Maps each file's `/`-separated relative path to its location on this computer.
 pub(in crate::commands) type Files = BTreeMap<String, PathBuf>;
 
 #[derive(Default)]
 struct Walk {
-    ignored: Ignored,
+    ignored: IgnoreRules,
     files: Files,
     bytes: u64,
     /// Entries that are neither files nor folders, such as links and sockets.
-    others: Vec<String>,
+    skipped: Vec<String>,
 }
 
 /// Returns the files in `folder`, except those in its `.dockerignore`. Links and special files are skipped
@@ -40,10 +40,10 @@ pub(in crate::commands) fn files(folder: &Path, out: &Out) -> Result<Files, Fail
     }
     let ignored = fs::read(folder.join(".dockerignore")).unwrap_or_default();
     let mut walk = Walk {
-        ignored: Ignored::read(&text::decode(&ignored).0),
+        ignored: IgnoreRules::parse(&text::decode(&ignored).0),
         ..Walk::default()
     };
-    walk.through(folder, "")
+    walk.visit(folder, "")
         .map_err(|error| Failure::failed(format!("cannot read {shown}: {error}")))?;
     if walk.bytes > MAX_BYTES {
         return Err(Failure::failed(format!(
@@ -51,40 +51,40 @@ pub(in crate::commands) fn files(folder: &Path, out: &Out) -> Result<Files, Fail
             MAX_BYTES >> 20
         )));
     }
-    if !walk.others.is_empty() {
-        let more = match walk.others.len().saturating_sub(LISTED) {
+    if !walk.skipped.is_empty() {
+        let more = match walk.skipped.len().saturating_sub(MAX_LISTED) {
             0 => String::new(),
             more => format!(" and {more} more"),
         };
-        walk.others.truncate(LISTED);
+        walk.skipped.truncate(MAX_LISTED);
         out.note(format!(
             "{shown}: skipped {}{more}, because links and sockets are not sent",
-            walk.others.join(", ")
+            walk.skipped.join(", ")
         ));
     }
     Ok(walk.files)
 }
 
 impl Walk {
-    fn through(&mut self, folder: &Path, path: &str) -> io::Result<()> {
+    fn visit(&mut self, folder: &Path, path: &str) -> io::Result<()> {
         for entry in fs::read_dir(folder)? {
             let entry = entry?;
             let name = format!("{path}{}", entry.file_name().to_string_lossy());
             let kind = entry.file_type()?;
             if kind.is_dir() {
                 // A later rule may include part of an ignored folder again.
-                let below = self.through(&entry.path(), &format!("{name}/"));
-                if !self.ignored.has(&name) {
-                    below?;
+                let result = self.visit(&entry.path(), &format!("{name}/"));
+                if !self.ignored.is_ignored(&name) {
+                    result?;
                 }
                 continue;
             }
             // The build needs its Dockerfile, regardless of the rules.
-            if self.ignored.has(&name) && name != "Dockerfile" {
+            if self.ignored.is_ignored(&name) && name != "Dockerfile" {
                 continue;
             }
             if !kind.is_file() {
-                self.others.push(name);
+                self.skipped.push(name);
                 continue;
             }
             self.bytes += entry.metadata()?.len();
@@ -111,11 +111,11 @@ mod tests {
         }
         symlink("/etc/passwd", at("link")).unwrap();
         fs::write(at(".dockerignore"), "notes\n*.log\nDockerfile\n").unwrap();
-        let found = files(folder.path(), &Out::of_process()).unwrap();
+        let found = files(folder.path(), &Out::detect()).unwrap();
         let names: Vec<&str> = found.keys().map(String::as_str).collect();
         assert_eq!(names, [".dockerignore", "Dockerfile", "lib/deep/x.py"]);
         assert_eq!(found["lib/deep/x.py"], at("lib/deep/x.py"));
-        let missing = files(&at("nowhere"), &Out::of_process()).unwrap_err();
-        assert!(missing.words.contains("does not exist"), "{}", missing.words);
+        let missing = files(&at("nowhere"), &Out::detect()).unwrap_err();
+        assert!(missing.message.contains("does not exist"), "{}", missing.message);
     }
 }

@@ -31,7 +31,7 @@ use api::{
 use clap::Args;
 
 use super::{
-    deploy::{self, HowFlags},
+    deploy::{self, DeployFlags},
     deployment::SpecFlags,
     stack::{self, Selection, Stack, StackFunction},
     wait,
@@ -109,8 +109,8 @@ struct Plan {
 /// Builds the images that are needed, deploys the functions and waits until they are ready.
 pub(crate) async fn up(mut args: UpArgs, out: &Out) -> Result<(), Failure> {
     // Read the logins before changing directory, because their path may be relative, as it is in CI.
-    let logins = LoginFile::of_user().read()?;
-    let file = enter(&args.path)?;
+    let logins = LoginFile::for_current_user().read()?;
+    let file = enter_project(&args.path)?;
     let stack = stack::source::read(file.as_deref(), true, out).await?;
     let gateway = stack
         .as_ref()
@@ -122,13 +122,13 @@ pub(crate) async fn up(mut args: UpArgs, out: &Out) -> Result<(), Failure> {
         is_bare_folder: stack.is_none(),
     };
     let functions = match stack {
-        Some(stack) => Selection::new(args.filter.clone(), None)?.of(stack)?,
+        Some(stack) => Selection::new(args.filter.clone(), None)?.select(stack)?,
         None if args.filter.is_some() => {
             return Err(Failure::usage(
                 "--filter requires a stack file, but this folder has none",
             ));
         }
-        None => BTreeMap::from([of_folder(&env::current_dir().unwrap_or_default())?]),
+        None => BTreeMap::from([function_from_folder(&env::current_dir().unwrap_or_default())?]),
     };
     // Read and validate every function before deploying any of them.
     let mut plans = Vec::new();
@@ -151,7 +151,7 @@ pub(crate) async fn up(mut args: UpArgs, out: &Out) -> Result<(), Failure> {
         if let Some(context) = &planned.context {
             context.build(&api, &deployment.image, out).await?;
         }
-        deploy::send(&api, deployment, &HowFlags::UPDATE, out).await?;
+        deploy::send(&api, deployment, &DeployFlags::UPDATE, out).await?;
         let name = connect::function(&deployment.service, Some(&deployment.namespace))?;
         data::upload(&api, &name, planned.data, out).await?;
         wait::until_ready(&api, &name, Duration::from_secs(args.timeout.into()), out).await?;
@@ -161,7 +161,7 @@ pub(crate) async fn up(mut args: UpArgs, out: &Out) -> Result<(), Failure> {
 
 /// Changes to the project folder, since paths in a stack file are relative to it. Returns the name of the
 /// stack file, if one was given.
-fn enter(path: &Path) -> Result<Option<String>, Failure> {
+fn enter_project(path: &Path) -> Result<Option<String>, Failure> {
     let shown = path.display();
     let (folder, file) = if path.is_file() {
         (path.parent().unwrap_or(path), path.file_name())
@@ -184,7 +184,7 @@ fn enter(path: &Path) -> Result<Option<String>, Failure> {
 }
 
 /// Derives a function's name and template from a folder without a stack file.
-fn of_folder(folder: &Path) -> Result<(String, StackFunction), Failure> {
+fn function_from_folder(folder: &Path) -> Result<(String, StackFunction), Failure> {
     let has = |file: &str| folder.join(file).is_file();
     let by_handler = || {
         let mut templates = templates::TEMPLATES.iter();
@@ -228,23 +228,28 @@ fn plan(
     let lang = lang.split('@').next().unwrap_or_default();
     if lang.is_empty() || function.skip_build == Some(true) {
         return Ok(Plan {
-            deployment: deploy::of_stack(name, function, &args.spec, out)?,
+            deployment: deploy::from_stack(name, function, &args.spec, out)?,
             context: None,
             data: Data::new(),
             selects_conventions: false,
         });
     }
-    let about = |failure: Failure| Failure::new(failure.exit, format!("{name}: {}", failure.words));
+    let with_name = |failure: Failure| Failure::new(failure.exit, format!("{name}: {}", failure.message));
     let handler = function.handler.as_deref().ok_or_else(|| {
         Failure::usage(format!(
             "{name}: the stack file does not specify the function's folder: add `handler`"
         ))
     })?;
-    let mut files = folder::files(Path::new(handler), out).map_err(about)?;
+    let mut files = folder::files(Path::new(handler), out).map_err(with_name)?;
     if !lang.eq_ignore_ascii_case("dockerfile") {
         let settings = function.environment_file.iter().flatten().map(String::as_str);
-        let settings: Vec<&Path> = settings.chain(project.file.as_deref()).map(within).collect();
-        files.retain(|path, place| !is_of_project(path) && !settings.contains(&within(place)));
+        let settings: Vec<&Path> = settings
+            .chain(project.file.as_deref())
+            .map(strip_dot_prefix)
+            .collect();
+        files.retain(|path, local_path| {
+            !is_project_file(path) && !settings.contains(&strip_dot_prefix(local_path))
+        });
     }
     let copied = project.configuration.copy.as_deref().unwrap_or_default();
     for path in copied {
@@ -260,7 +265,7 @@ fn plan(
         out.note(format!("{name}: {notice}"));
     }
     let chosen = Some(lang).filter(|_| !project.is_bare_folder);
-    let why = match source {
+    let reason = match source {
         Some(Ok((source, data))) => {
             out.line(format!(
                 "Deploying {name} as source code ({}), without a build.",
@@ -269,7 +274,7 @@ fn plan(
             // The template's command applies only to an image built from that template.
             function.lang = None;
             function.image = Some(source.runtime.image().to_owned());
-            let mut deployment = deploy::of_stack(name, function, &args.spec, out)?;
+            let mut deployment = deploy::from_stack(name, function, &args.spec, out)?;
             let selects_conventions = conventions::select(&mut deployment, source.runtime, chosen)?;
             deployment.source = Some(source);
             return Ok(Plan {
@@ -280,8 +285,10 @@ fn plan(
             });
         }
         // Building an image would not fix a typo in the requirements.
-        Some(Err(why)) if why.contains(": invalid requirement `") => return Err(about(Failure::usage(why))),
-        Some(Err(why)) => Some(why),
+        Some(Err(reason)) if reason.contains(": invalid requirement `") => {
+            return Err(with_name(Failure::usage(reason)));
+        }
+        Some(Err(reason)) => Some(reason),
         None => None,
     };
     if function
@@ -293,12 +300,12 @@ fn plan(
             "{name}: builds on the bramble do not support build_secrets"
         )));
     }
-    if let Some(why) = why {
-        out.line(format!("{name} needs an image: {why}."))?;
+    if let Some(reason) = reason {
+        out.line(format!("{name} needs an image: {reason}."))?;
     }
-    let context = Context::new(lang, &function, files, out).map_err(about)?;
+    let context = Context::new(lang, &function, files, out).map_err(with_name)?;
     function.image.get_or_insert_with(|| format!("{name}:latest"));
-    let mut deployment = deploy::of_stack(name, function, &args.spec, out)?;
+    let mut deployment = deploy::from_stack(name, function, &args.spec, out)?;
     let selects_conventions = match conventions::runtime_of_image(lang) {
         Some(runtime) => conventions::select(&mut deployment, runtime, chosen)?,
         None => false,
@@ -343,13 +350,13 @@ fn unused_settings(
 }
 
 /// Whether `path` belongs to the project rather than to the function. With `handler: .`, they share a folder.
-fn is_of_project(path: &str) -> bool {
-    let of_tools = ["build/", "template/", ".secrets/"];
-    of_tools.iter().any(|folder| path.starts_with(folder)) || stack::source::NAMES.contains(&path)
+fn is_project_file(path: &str) -> bool {
+    let tool_folders = ["build/", "template/", ".secrets/"];
+    tool_folders.iter().any(|folder| path.starts_with(folder)) || stack::source::NAMES.contains(&path)
 }
 
 /// Strips a leading `./` from a path.
-fn within(path: &(impl AsRef<Path> + ?Sized)) -> &Path {
+fn strip_dot_prefix(path: &(impl AsRef<Path> + ?Sized)) -> &Path {
     let path = path.as_ref();
     path.strip_prefix(".").unwrap_or(path)
 }
@@ -371,7 +378,7 @@ fn as_source(
         templates::nearest(lang)
     };
     let runtime = template?.runtime.filter(|_| !args.build)?;
-    let for_images = [
+    let image_settings = [
         ("build_args", function.build_args.is_some()),
         ("build_options", function.build_options.is_some()),
         (
@@ -379,7 +386,7 @@ fn as_source(
             function.fprocess.is_some() || args.spec.fprocess.is_some(),
         ),
     ];
-    let set = for_images.iter().find(|(_, is_set)| *is_set);
+    let set = image_settings.iter().find(|(_, is_set)| *is_set);
     let omitted = copied.iter().find(|path| source::omits(path));
     Some(match (set, omitted) {
         (Some((setting, _)), _) => Err(format!("{setting} is set")),
@@ -387,7 +394,7 @@ fn as_source(
         // A fetched template can also compile packages, and install them from URLs.
         (None, None) => match source::packages(files).filter(|_| is_fetched) {
             Some(list) => Err(format!("{list} lists packages")),
-            None => source::of(runtime, files),
+            None => source::collect(runtime, files),
         },
     })
 }
@@ -401,20 +408,20 @@ mod tests {
     use super::*;
 
     #[derive(Debug, clap::Parser)]
-    struct Line {
+    struct TestCli {
         #[command(flatten)]
         args: UpArgs,
     }
 
-    fn planned(folder: &Path, lang: &str, words: &[&str]) -> Plan {
-        let args = Line::parse_from(["up"].iter().chain(words)).args;
+    fn plan_for(folder: &Path, lang: &str, flags: &[&str]) -> Plan {
+        let args = TestCli::parse_from(["up"].iter().chain(flags)).args;
         let function = StackFunction {
             lang: Some(lang.to_owned()),
             handler: Some(folder.display().to_string()),
             image: Some("ghcr.io/me/dice:1".to_owned()),
             ..StackFunction::default()
         };
-        plan("dice", function, &Project::default(), &args, &Out::of_process()).unwrap()
+        plan("dice", function, &Project::default(), &args, &Out::detect()).unwrap()
     }
 
     #[test]
@@ -423,7 +430,7 @@ mod tests {
         fs::write(folder.path().join("handler.js"), "module.exports = 1").unwrap();
         let Plan {
             deployment, context, ..
-        } = planned(folder.path(), "node", &["-e", "SIDES=6"]);
+        } = plan_for(folder.path(), "node", &["-e", "SIDES=6"]);
         assert!(context.is_none());
         assert_eq!(
             serde_json::to_value(&deployment).unwrap(),
@@ -433,10 +440,10 @@ mod tests {
                 "source": {"runtime": "javascript", "files": {"handler.js": "module.exports = 1"}},
             })
         );
-        let built = planned(folder.path(), "node", &["--build"]);
+        let built = plan_for(folder.path(), "node", &["--build"]);
         assert!(built.context.is_some() && built.deployment.source.is_none());
         assert_eq!(built.deployment.image, "ghcr.io/me/dice:1");
-        let built = planned(folder.path(), "node", &["--fprocess", "node x.js"]);
+        let built = plan_for(folder.path(), "node", &["--fprocess", "node x.js"]);
         assert!(built.context.is_some() && built.deployment.source.is_none());
     }
 
@@ -461,7 +468,7 @@ mod tests {
             ("node", &["-e", "handler_template="], Some(""), false),
         ];
         for (lang, flags, value, is_automatic) in rows {
-            let plan = planned(folder.path(), lang, flags);
+            let plan = plan_for(folder.path(), lang, flags);
             assert_eq!(plan.context.is_some(), flags == ["--build"], "{lang}");
             let variables = plan.deployment.env_vars.unwrap();
             let found = variables.get("handler_template").map(String::as_str);
@@ -491,7 +498,7 @@ mod tests {
             environment_file: Some(vec![at("passwords.yml")]),
             ..StackFunction::default()
         };
-        let args = Line::parse_from(["up"]).args;
+        let args = TestCli::parse_from(["up"]).args;
         let plan = plan(
             "dice",
             function,
@@ -500,7 +507,7 @@ mod tests {
                 ..Project::default()
             },
             &args,
-            &Out::of_process(),
+            &Out::detect(),
         )
         .unwrap();
         let files = plan.deployment.source.unwrap().files;
@@ -510,7 +517,7 @@ mod tests {
 
     #[test]
     fn a_hidden_file_that_the_stack_file_copies_needs_an_image() {
-        let args = Line::parse_from(["up"]).args;
+        let args = TestCli::parse_from(["up"]).args;
         let copied = ["./common".to_owned(), "./.env".to_owned()];
         let source = as_source(
             "python3",
@@ -551,15 +558,19 @@ mod tests {
             let folder = root.path().join(folder);
             fs::create_dir(&folder).unwrap();
             fs::write(folder.join(file), "").unwrap();
-            let (name, function) = of_folder(&folder).unwrap();
+            let (name, function) = function_from_folder(&folder).unwrap();
             assert_eq!((name.as_str(), function.lang.as_deref().unwrap()), expected);
         }
-        let empty = of_folder(root.path()).unwrap_err();
-        assert!(empty.words.contains("`bramble new`"), "{}", empty.words);
-        let odd = root.path().join("würfel");
-        fs::create_dir(&odd).unwrap();
-        fs::write(odd.join("handler.py"), "").unwrap();
-        let odd = of_folder(&odd).unwrap_err();
-        assert!(odd.words.contains("Rename the folder"), "{}", odd.words);
+        let empty = function_from_folder(root.path()).unwrap_err();
+        assert!(empty.message.contains("`bramble new`"), "{}", empty.message);
+        let invalid = root.path().join("würfel");
+        fs::create_dir(&invalid).unwrap();
+        fs::write(invalid.join("handler.py"), "").unwrap();
+        let invalid = function_from_folder(&invalid).unwrap_err();
+        assert!(
+            invalid.message.contains("Rename the folder"),
+            "{}",
+            invalid.message
+        );
     }
 }

@@ -24,25 +24,25 @@ pub(super) fn files(project: &Path, path: &str, out: &Out) -> Result<Files, Fail
         ))
     };
     let project = project.canonicalize().map_err(unreadable)?;
-    let is_inside = |place: &Path| place != project && place.starts_with(&project);
-    let place = without_dots(&project.join(path));
+    let is_inside = |target: &Path| target != project && target.starts_with(&project);
+    let target = normalise(&project.join(path));
     // The second check resolves symbolic links.
-    if !is_inside(&place) || !is_inside(&place.canonicalize().map_err(unreadable)?) {
+    if !is_inside(&target) || !is_inside(&target.canonicalize().map_err(unreadable)?) {
         return Err(outside());
     }
-    let name = place.strip_prefix(&project).map_err(|_| outside())?;
+    let name = target.strip_prefix(&project).map_err(|_| outside())?;
     let name = name.to_string_lossy().into_owned();
-    if place.is_file() {
-        return Ok([(name, place)].into());
+    if target.is_file() {
+        return Ok([(name, target)].into());
     }
-    let files = folder::files(&place, out)?.into_iter();
+    let files = folder::files(&target, out)?.into_iter();
     Ok(files
-        .map(|(below, file)| (format!("{name}/{below}"), file))
+        .map(|(relative, file)| (format!("{name}/{relative}"), file))
         .collect())
 }
 
 /// Resolves `.` and `..` in an absolute path, without accessing the file system.
-fn without_dots(path: &Path) -> PathBuf {
+fn normalise(path: &Path) -> PathBuf {
     let mut resolved = PathBuf::new();
     for part in path.components() {
         match part {
@@ -67,7 +67,7 @@ mod tests {
         fs::create_dir(root.path().join("project-2")).unwrap();
         fs::write(project.join("lib/common/util.py"), "").unwrap();
         symlink("../project-2", project.join("link")).unwrap();
-        let files = |path| files(&project, path, &Out::of_process());
+        let files = |path| files(&project, path, &Out::detect());
 
         for path in ["./lib", "lib/common/", "lib/common/util.py", "other/../lib"] {
             let names: Vec<String> = files(path).unwrap().into_keys().collect();
@@ -75,13 +75,13 @@ mod tests {
         }
         let sibling = root.path().join("project-2").display().to_string();
         for path in ["", ".", "lib/..", "..", "../project-2", &sibling, "link"] {
-            let error = files(path).unwrap_err().words;
+            let error = files(path).unwrap_err().message;
             assert!(error.contains("is not inside the project"), "{path}: {error}");
         }
         assert!(
             files("missing")
                 .unwrap_err()
-                .words
+                .message
                 .contains("missing does not exist")
         );
     }

@@ -2,7 +2,7 @@
 
 use super::*;
 
-fn in_sight(number: u128, key: Option<KeyTag>, modified_by_user: bool) -> SeenBramble {
+fn seen_bramble(number: u128, key: Option<KeyTag>, modified_by_user: bool) -> SeenBramble {
     SeenBramble {
         bramble: bramble(number),
         key,
@@ -23,8 +23,8 @@ fn all() -> Vec<SeenBramble> {
     let mut all = Vec::new();
     for number in 1..=3 {
         for key in [None, Some(KEY), Some(OTHER_KEY)] {
-            for work in [false, true] {
-                let established = in_sight(number, key, work);
+            for modified in [false, true] {
+                let established = seen_bramble(number, key, modified);
                 all.extend([established, young(established)]);
             }
         }
@@ -34,16 +34,22 @@ fn all() -> Vec<SeenBramble> {
 
 #[test]
 fn an_unmodified_bramble_dissolves_into_a_modified_one() {
-    let (used, unused) = (in_sight(2, Some(KEY), true), in_sight(1, Some(KEY), false));
+    let (used, unused) = (
+        seen_bramble(2, Some(KEY), true),
+        seen_bramble(1, Some(KEY), false),
+    );
     assert_eq!(meet(unused, used), Meeting::Dissolve);
     assert_eq!(meet(used, unused), Meeting::TheyDissolve);
 }
 
 #[test]
 fn two_modified_brambles_ask_the_user_and_different_keys_are_unrelated() {
-    let one = in_sight(1, Some(KEY), true);
-    assert_eq!(meet(one, in_sight(2, Some(KEY), true)), Meeting::Ask);
-    assert_eq!(meet(one, in_sight(2, Some(OTHER_KEY), false)), Meeting::Unrelated);
+    let one = seen_bramble(1, Some(KEY), true);
+    assert_eq!(meet(one, seen_bramble(2, Some(KEY), true)), Meeting::Ask);
+    assert_eq!(
+        meet(one, seen_bramble(2, Some(OTHER_KEY), false)),
+        Meeting::Unrelated
+    );
     assert_eq!(meet(one, one), Meeting::Unrelated);
 }
 
@@ -70,9 +76,9 @@ fn a_modified_bramble_never_dissolves_and_both_sides_agree() {
 fn an_orphaned_node_switches_after_a_long_silence_unless_its_bramble_is_modified() {
     let timings = BootstrapTimings::usual();
     let silence = timings.orphan_timeout;
-    let theirs = in_sight(2, Some(KEY), true);
+    let theirs = seen_bramble(2, Some(KEY), true);
     assert!(should_switch(
-        in_sight(1, Some(KEY), false),
+        seen_bramble(1, Some(KEY), false),
         silence,
         true,
         theirs,
@@ -80,17 +86,17 @@ fn an_orphaned_node_switches_after_a_long_silence_unless_its_bramble_is_modified
     ));
     let soon = silence.checked_sub(Duration::from_secs(1)).unwrap();
     assert!(!should_switch(
-        in_sight(1, Some(KEY), false),
+        seen_bramble(1, Some(KEY), false),
         soon,
         false,
         theirs,
         &timings
     ));
     for stays in [
-        in_sight(1, Some(KEY), true),
-        in_sight(1, Some(OTHER_KEY), false),
-        in_sight(1, None, false),
-        in_sight(2, Some(KEY), false),
+        seen_bramble(1, Some(KEY), true),
+        seen_bramble(1, Some(OTHER_KEY), false),
+        seen_bramble(1, None, false),
+        seen_bramble(2, Some(KEY), false),
     ] {
         assert!(
             !should_switch(stays, silence * 100, false, theirs, &timings),
@@ -113,13 +119,13 @@ fn brambles_never_dissolve_in_a_cycle() {
 
 #[test]
 fn a_young_bramble_dissolves_into_an_established_one_unless_it_is_modified() {
-    let established = in_sight(2, Some(KEY), false);
+    let established = seen_bramble(2, Some(KEY), false);
     assert_eq!(
-        meet(young(in_sight(1, Some(KEY), false)), established),
+        meet(young(seen_bramble(1, Some(KEY), false)), established),
         Meeting::Dissolve
     );
     assert_eq!(
-        meet(young(in_sight(3, Some(KEY), true)), established),
+        meet(young(seen_bramble(3, Some(KEY), true)), established),
         Meeting::TheyDissolve
     );
 }
@@ -128,14 +134,11 @@ fn a_young_bramble_dissolves_into_an_established_one_unless_it_is_modified() {
 fn age_is_ignored_when_meeting_a_bramble_of_an_older_release() {
     for ours in all() {
         for theirs in all() {
-            let released = |bramble| SeenBramble {
+            let legacy = |bramble| SeenBramble {
                 young: None,
                 ..bramble
             };
-            assert_eq!(
-                meet(ours, released(theirs)),
-                meet(released(ours), released(theirs))
-            );
+            assert_eq!(meet(ours, legacy(theirs)), meet(legacy(ours), legacy(theirs)));
         }
     }
 }
@@ -143,7 +146,7 @@ fn age_is_ignored_when_meeting_a_bramble_of_an_older_release() {
 #[test]
 fn only_a_young_node_without_a_controller_switches_early() {
     let timings = BootstrapTimings::usual();
-    let theirs = in_sight(2, Some(KEY), true);
+    let theirs = seen_bramble(2, Some(KEY), true);
     let switches = |ours, runs_controller| {
         should_switch(
             ours,
@@ -153,19 +156,20 @@ fn only_a_young_node_without_a_controller_switches_early() {
             &timings,
         )
     };
-    let unused = in_sight(1, Some(KEY), false);
+    let unused = seen_bramble(1, Some(KEY), false);
     assert!(switches(young(unused), false));
     assert!(!switches(young(unused), true));
     assert!(!switches(unused, false));
-    assert!(!switches(young(in_sight(1, Some(KEY), true)), false));
+    assert!(!switches(young(seen_bramble(1, Some(KEY), true)), false));
 }
 
 #[test]
 fn a_leader_keeps_searching_until_its_bramble_is_modified_and_established() {
     let interval = |ours, uptime| {
-        search_interval(ours, Duration::from_secs(uptime), &BootstrapTimings::usual()).map(|it| it.as_secs())
+        search_interval(ours, Duration::from_secs(uptime), &BootstrapTimings::usual())
+            .map(|duration| duration.as_secs())
     };
-    let (unused, used) = (in_sight(1, None, false), in_sight(1, None, true));
+    let (unused, used) = (seen_bramble(1, None, false), seen_bramble(1, None, true));
     assert_eq!(interval(young(used), 60), Some(2));
     assert_eq!(interval(unused, 60), Some(2));
     assert_eq!(interval(unused, 600), Some(20));

@@ -11,7 +11,10 @@ use api::{Memory, NodeId};
 use bytes::Bytes;
 use cluster::nodes::autopilot::{ControllerCandidate, ControllerPreference, Membership, step};
 use parking_lot::Mutex;
-use raft::{BoxFuture, Peers, RaftHandle, Store, Timings, begin_alone, begin_successor, log::sim::SimDisk};
+use raft::{
+    BoxFuture, Peers, RaftHandle, StoreCondition, Timings, create_successor, log::sim::SimDisk,
+    recover_as_sole_voter,
+};
 
 use crate::raft_support::Numbers;
 
@@ -72,14 +75,14 @@ pub(crate) struct Bramble {
 
 impl Bramble {
     pub(crate) async fn of_three() -> Self {
-        Self::founded_by(&IDS).await
+        Self::with_members(&IDS).await
     }
 
     /// Starts three controllers, with `first` as the initial members.
-    pub(crate) async fn founded_by(first: &[NodeId]) -> Self {
+    pub(crate) async fn with_members(first: &[NodeId]) -> Self {
         let bramble = Self::on(IDS.map(|id| (id, SimDisk::new()))).await;
         bramble
-            .at(IDS[0])
+            .member(IDS[0])
             .initialize(first.iter().copied())
             .await
             .unwrap();
@@ -109,8 +112,8 @@ impl Bramble {
     }
 
     /// Adds `member` as a learner, and waits until it has caught up.
-    pub(crate) async fn learn(&self, leader: NodeId, member: NodeId) {
-        let raft = self.at(leader);
+    pub(crate) async fn add_learner(&self, leader: NodeId, member: NodeId) {
+        let raft = self.member(leader);
         raft.add_learner(member).await.unwrap();
         wait::until_async("the learner to catch up", async || {
             raft.members().caught_up.contains(&member)
@@ -119,11 +122,11 @@ impl Bramble {
     }
 
     /// Makes `leader` start changing the voters to `voters`, and interrupts it before the second of the two entries.
-    pub(crate) async fn begin_to_change(&self, leader: NodeId, voters: &BTreeSet<NodeId>) {
+    pub(crate) async fn start_voter_change(&self, leader: NodeId, voters: &BTreeSet<NodeId>) {
         let others = || IDS.into_iter().filter(|id| *id != leader);
         // No member confirms the first entry, so that the second one has to wait.
         others().for_each(|id| self.unplug(id));
-        let raft = self.at(leader);
+        let raft = self.member(leader);
         let begun = wait::until_async("the change to begin", async || {
             raft.members().voters_before.is_some()
         });
@@ -132,8 +135,8 @@ impl Bramble {
             () = begun => {}
         }
         others().for_each(|id| self.plug(id));
-        wait::until_async("another member to hear of the change", async || {
-            others().any(|id| self.at(id).members().voters_before.is_some())
+        wait::until_async("another member to receive the change", async || {
+            others().any(|id| self.member(id).members().voters_before.is_some())
         })
         .await;
     }
@@ -152,24 +155,27 @@ impl Bramble {
             fsync_p99: None,
             set_aside: false,
             returned: false,
-            fails: false,
+            is_failing: false,
             preference: ControllerPreference::None,
         });
         wait::until_async("the change to finish", async || {
-            let leads = |id: &NodeId| {
+            let is_leader = |id: &NodeId| {
                 self.lan
                     .running
                     .lock()
                     .get(id)
                     .is_some_and(|raft| raft.leadership().borrow().is_me)
             };
-            let leader = IDS.into_iter().find(leads)?;
-            let members = self.at(leader).members();
+            let leader = IDS.into_iter().find(is_leader)?;
+            let members = self.member(leader).members();
             if members.voters_before.is_none() {
                 return Some(members);
             }
             // A step that is temporarily refused is retried.
-            _ = self.at(leader).take(&step(&nodes, &members, None)).await;
+            _ = self
+                .member(leader)
+                .apply_step(&step(&nodes, &members, None))
+                .await;
             None
         })
         .await
@@ -193,9 +199,9 @@ impl Bramble {
     }
 
     /// Replaces the log of `id`, which is stopped, by its successor.
-    pub(crate) fn begin_next_log(&mut self, id: NodeId, state: Store) {
+    pub(crate) fn replace_log(&mut self, id: NodeId, condition: StoreCondition) {
         let next = SimDisk::new();
-        begin_successor::<Numbers>(id, &self.disks[&id], state, Arc::new(next.clone())).unwrap();
+        create_successor::<Numbers>(id, &self.disks[&id], condition, Arc::new(next.clone())).unwrap();
         self.disks.insert(id, next);
     }
 
@@ -203,11 +209,11 @@ impl Bramble {
     pub(crate) fn recover(&mut self, id: NodeId, era: u64) {
         let next = SimDisk::new();
         let last = Arc::new(self.disks[&id].clone());
-        begin_alone::<Numbers>(id, last, Arc::new(next.clone()), |_| era).unwrap();
+        recover_as_sole_voter::<Numbers>(id, last, Arc::new(next.clone()), |_| era).unwrap();
         self.disks.insert(id, next);
     }
 
-    pub(crate) fn at(&self, id: NodeId) -> RaftHandle<Numbers> {
+    pub(crate) fn member(&self, id: NodeId) -> RaftHandle<Numbers> {
         self.lan.running.lock()[&id].clone()
     }
 
@@ -226,9 +232,9 @@ impl Bramble {
     /// Waits until `member` follows a leader that also considers itself the leader, and returns its id.
     pub(crate) async fn leader_seen_by(&self, member: NodeId) -> NodeId {
         wait::until_async("a leader", async || {
-            let leader = self.at(member).leadership().borrow().leader?;
-            let itself = self.lan.running.lock().get(&leader).cloned()?;
-            itself.leadership().borrow().is_me.then_some(leader)
+            let leader = self.member(member).leadership().borrow().leader?;
+            let handle = self.lan.running.lock().get(&leader).cloned()?;
+            handle.leadership().borrow().is_me.then_some(leader)
         })
         .await
     }
@@ -241,7 +247,7 @@ impl Bramble {
 
     /// Waits until `member` has applied `commands`, and returns its state.
     pub(crate) async fn applied(&self, member: NodeId, commands: u64) -> Arc<Numbers> {
-        let mut watch = self.at(member).watch();
+        let mut watch = self.member(member).watch();
         let wait = watch.wait_for(|state| state.applied >= commands);
         let state = tokio::time::timeout(Duration::from_secs(20), wait).await;
         state

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use raft::{Store, Survey};
+use raft::{StoreCondition, Survey};
 
 use crate::{
     members::bramble::{Bramble, IDS},
-    raft_support::tell,
+    raft_support::increment,
 };
 
 #[tokio::test(start_paused = true)]
@@ -14,7 +14,7 @@ async fn recovered_member_keeps_its_data_and_ignores_the_old_majority() {
     let mut bramble = Bramble::of_three().await;
     let (leader, [survivor, other]) = bramble.leader_and_followers().await;
     for number in 0..20 {
-        bramble.at(leader).propose(tell(number)).await.unwrap();
+        bramble.member(leader).propose(increment(number)).await.unwrap();
     }
     bramble.applied(survivor, 20).await;
     for id in IDS {
@@ -23,17 +23,17 @@ async fn recovered_member_keeps_its_data_and_ignores_the_old_majority() {
     bramble.recover(survivor, 2);
     bramble.start(survivor).await;
     assert_eq!(bramble.leader_seen_by(survivor).await, survivor);
-    bramble.at(survivor).propose(tell(20)).await.unwrap();
-    let leads = *bramble.at(survivor).leadership().borrow();
+    bramble.member(survivor).propose(increment(20)).await.unwrap();
+    let leadership = *bramble.member(survivor).leadership().borrow();
 
     // Two of the three return and elect a leader, because they do not know about the recovery.
     bramble.start(leader).await;
     bramble.start(other).await;
-    let late = bramble.leader_seen_by(other).await;
-    assert_ne!(late, survivor);
-    bramble.at(late).propose(tell(99)).await.unwrap();
+    let stale_leader = bramble.leader_seen_by(other).await;
+    assert_ne!(stale_leader, survivor);
+    bramble.member(stale_leader).propose(increment(99)).await.unwrap();
     tokio::time::sleep(Duration::from_secs(2)).await;
-    assert_eq!(*bramble.at(survivor).leadership().borrow(), leads);
+    assert_eq!(*bramble.member(survivor).leadership().borrow(), leadership);
     let state = bramble.applied(survivor, 21).await;
     assert!(
         state.told.contains_key(&20) && !state.told.contains_key(&99),
@@ -41,17 +41,20 @@ async fn recovered_member_keeps_its_data_and_ignores_the_old_majority() {
     );
 
     // A member that is added again detects that its log is obsolete, and starts a new one.
-    bramble.at(survivor).add_learner(other).await.unwrap();
-    wait::until_async("it to notice", async || bramble.at(other).is_left_behind()).await;
-    assert!(!bramble.at(survivor).is_left_behind());
+    bramble.member(survivor).add_learner(other).await.unwrap();
+    wait::until_async("the member to detect the recovery", async || {
+        bramble.member(other).is_left_behind()
+    })
+    .await;
+    assert!(!bramble.member(survivor).is_left_behind());
     for id in [leader, other] {
         bramble.stop(id).await;
-        bramble.begin_next_log(id, Store::Whole);
+        bramble.replace_log(id, StoreCondition::Intact);
         bramble.start(id).await;
-        bramble.learn(survivor, id).await;
+        bramble.add_learner(survivor, id).await;
     }
-    bramble.at(survivor).set_voters(IDS.into()).await.unwrap();
-    bramble.at(other).propose(tell(21)).await.unwrap();
+    bramble.member(survivor).set_voters(IDS.into()).await.unwrap();
+    bramble.member(other).propose(increment(21)).await.unwrap();
     assert_eq!(
         bramble.applied(leader, 22).await,
         bramble.applied(survivor, 22).await
@@ -59,27 +62,30 @@ async fn recovered_member_keeps_its_data_and_ignores_the_old_majority() {
 
     // The rejoined members elect a new leader when the recovered member stops.
     bramble.stop(survivor).await;
-    wait::until_async("a new leader", async || bramble.at(other).propose(tell(22)).await).await;
+    wait::until_async("a new leader", async || {
+        bramble.member(other).propose(increment(22)).await
+    })
+    .await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_survey_reports_which_members_can_vote_and_which_are_ahead() {
     let bramble = Bramble::of_three().await;
     let (leader, [behind, other]) = bramble.leader_and_followers().await;
-    bramble.at(leader).propose(tell(1)).await.unwrap();
+    bramble.member(leader).propose(increment(1)).await.unwrap();
     bramble.applied(behind, 1).await;
     bramble.unplug(behind);
-    bramble.at(leader).propose(tell(2)).await.unwrap();
+    bramble.member(leader).propose(increment(2)).await.unwrap();
     bramble.applied(other, 2).await;
     let alone = Survey {
-        able: [behind].into(),
+        available: [behind].into(),
         ahead: None,
     };
-    assert_eq!(bramble.at(behind).survey().await, alone);
+    assert_eq!(bramble.member(behind).survey().await, alone);
 
     bramble.stop(leader).await;
     bramble.plug(behind);
-    let survey = bramble.at(behind).survey().await;
-    assert_eq!(survey.able, [behind, other].into());
+    let survey = bramble.member(behind).survey().await;
+    assert_eq!(survey.available, [behind, other].into());
     assert!(survey.ahead.is_none_or(|ahead| ahead == other), "{survey:?}");
 }

@@ -41,8 +41,8 @@ impl Files {
         CertificateDer::from_pem_slice(&self.read("broker.crt")).unwrap()
     }
 
-    fn trusting(&self, name: &str) -> Known {
-        Known::read(&self.read(name), Arc::new(ring::default_provider())).unwrap()
+    fn trusting(&self, name: &str) -> KnownCertVerifier {
+        KnownCertVerifier::read(&self.read(name), Arc::new(ring::default_provider())).unwrap()
     }
 
     /// Whether a client that trusts the file `trusted` accepts a server with the broker's certificate that signs with `key`.
@@ -60,9 +60,9 @@ impl Files {
         let client = client.with_protocol_versions(&[version]).unwrap().dangerous();
         let client = client.with_custom_certificate_verifier(Arc::new(self.trusting(trusted)));
         let client = TlsConnector::from(Arc::new(client.with_no_client_auth()));
-        let (near, far) = tokio::io::duplex(1 << 16);
-        let connects = client.connect("broker".try_into().unwrap(), near);
-        let (connected, _) = tokio::join!(connects, TlsAcceptor::from(Arc::new(server)).accept(far));
+        let (client_io, server_io) = tokio::io::duplex(1 << 16);
+        let connects = client.connect("broker".try_into().unwrap(), client_io);
+        let (connected, _) = tokio::join!(connects, TlsAcceptor::from(Arc::new(server)).accept(server_io));
         connected.is_ok()
     }
 }

@@ -17,8 +17,8 @@ pub(super) enum Decimal {
 /// The kind of a column's values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
-    Nothing,
-    Texts,
+    Empty,
+    Text,
     Numbers(Decimal),
 }
 
@@ -32,12 +32,12 @@ pub(super) struct Ambiguous {
 
 /// A summary of the values in one column.
 #[derive(Default)]
-struct Clues {
-    has_texts: bool,
+struct ColumnStats {
+    has_text: bool,
     has_numbers: bool,
     /// Whether any number is valid only with a decimal point (index 0) or only with a decimal comma (index 1).
-    only: [bool; 2],
-    either: Option<Ambiguous>,
+    requires_mark: [bool; 2],
+    first_ambiguous: Option<Ambiguous>,
 }
 
 /// Returns the kind of each column. `requested` is the decimal mark that the caller chose, and `fallback` applies if no
@@ -45,28 +45,28 @@ struct Clues {
 pub(super) fn kinds(
     rows: &[StringRecord],
     columns: usize,
-    told: Option<Decimal>,
-    usual: Option<Decimal>,
+    requested: Option<Decimal>,
+    fallback: Option<Decimal>,
 ) -> Result<Vec<Kind>, Ambiguous> {
-    let clues: Vec<Clues> = (0..columns).map(|column| clues(rows, column)).collect();
-    let numbers = || clues.iter().filter(|clues| !clues.has_texts);
-    let in_table = match [0, 1].map(|which| numbers().any(|clues| clues.only[which])) {
+    let stats: Vec<ColumnStats> = (0..columns).map(|column| column_stats(rows, column)).collect();
+    let numbers = || stats.iter().filter(|stats| !stats.has_text);
+    let in_table = match [0, 1].map(|which| numbers().any(|stats| stats.requires_mark[which])) {
         [true, false] => Some(Decimal::Point),
         [false, true] => Some(Decimal::Comma),
-        [false, false] => usual,
+        [false, false] => fallback,
         [true, true] => None,
     };
-    let kind = |clues: Clues| {
-        let decimal = match (clues.only, told) {
-            _ if clues.has_texts => return Ok(Kind::Texts),
-            _ if !clues.has_numbers => return Ok(Kind::Nothing),
+    let kind = |stats: ColumnStats| {
+        let decimal = match (stats.requires_mark, requested) {
+            _ if stats.has_text => return Ok(Kind::Text),
+            _ if !stats.has_numbers => return Ok(Kind::Empty),
             ([true, true], _) | ([true, _], Some(Decimal::Comma)) | ([_, true], Some(Decimal::Point)) => {
-                return Ok(Kind::Texts);
+                return Ok(Kind::Text);
             }
-            (_, Some(told)) => told,
+            (_, Some(requested)) => requested,
             ([true, false], None) => Decimal::Point,
             ([false, true], None) => Decimal::Comma,
-            ([false, false], None) => match (in_table, clues.either) {
+            ([false, false], None) => match (in_table, stats.first_ambiguous) {
                 (Some(decimal), _) => decimal,
                 (None, None) => Decimal::Point,
                 (None, Some(ambiguous)) => return Err(ambiguous),
@@ -74,21 +74,21 @@ pub(super) fn kinds(
         };
         Ok(Kind::Numbers(decimal))
     };
-    clues.into_iter().map(kind).collect()
+    stats.into_iter().map(kind).collect()
 }
 
-fn clues(rows: &[StringRecord], column: usize) -> Clues {
-    let mut clues = Clues::default();
-    for (place, row) in rows.iter().enumerate() {
+fn column_stats(rows: &[StringRecord], column: usize) -> ColumnStats {
+    let mut clues = ColumnStats::default();
+    for (index, row) in rows.iter().enumerate() {
         let text = row.get(column).unwrap_or_default();
         match (number(text, Decimal::Point), number(text, Decimal::Comma)) {
             _ if text.is_empty() => continue,
-            (None, None) => clues.has_texts = true,
-            (Some(_), None) => clues.only[0] = true,
-            (None, Some(_)) => clues.only[1] = true,
+            (None, None) => clues.has_text = true,
+            (Some(_), None) => clues.requires_mark[0] = true,
+            (None, Some(_)) => clues.requires_mark[1] = true,
             (Some(one), Some(other)) if one != other => {
-                clues.either.get_or_insert_with(|| Ambiguous {
-                    row: place,
+                clues.first_ambiguous.get_or_insert_with(|| Ambiguous {
+                    row: index,
                     number: text.to_owned(),
                 });
             }
@@ -115,8 +115,8 @@ pub(super) fn number(text: &str, decimal: Decimal) -> Option<String> {
     let first = groups.next()?;
     let mut number = first.to_owned();
     for group in groups {
-        let follows = (1..=3).contains(&first.trim_start_matches('-').len());
-        if !follows || group.len() != 3 || !group.bytes().all(|byte| byte.is_ascii_digit()) {
+        let first_group_is_valid = (1..=3).contains(&first.trim_start_matches('-').len());
+        if !first_group_is_valid || group.len() != 3 || !group.bytes().all(|byte| byte.is_ascii_digit()) {
             return None;
         }
         number += group;

@@ -40,8 +40,8 @@ pub(super) fn add_to(host: &Object<'_>, overlay: Overlay) -> Result<(), Error> {
 }
 
 fn thrown<T>(ctx: &Ctx<'_>, work: impl FnOnce() -> io::Result<T>) -> Result<T, Error> {
-    work().map_err(|why| {
-        let number = why.raw_os_error().unwrap_or(Errno::INVAL.raw_os_error());
+    work().map_err(|error| {
+        let number = error.raw_os_error().unwrap_or(Errno::INVAL.raw_os_error());
         ctx.throw(Value::new_int(ctx.clone(), number))
     })
 }

@@ -17,7 +17,7 @@ use super::tasks::Tasks;
 use crate::builtin::network::exchange;
 
 /// The size limit for fetched responses, both before and after decompression.
-const LARGEST: usize = 16 * 1024 * 1024;
+const MAX_RESPONSE_BYTES: usize = 16 * 1024 * 1024;
 
 /// A response from another server.
 pub(super) struct Fetched {
@@ -91,16 +91,17 @@ async fn fetch(method: &str, address: &str, headers: &[String], body: Vec<u8>) -
     let method: Method = method
         .parse()
         .map_err(|_| format!("`{method}` is not a valid method such as GET or POST"))?;
-    let mut all = HeaderMap::new();
+    let mut header_map = HeaderMap::new();
     for pair in headers.chunks_exact(2) {
         let name = pair[0].parse::<HeaderName>().ok();
         let (name, value) = name
             .zip(pair[1].parse::<HeaderValue>().ok())
             .ok_or_else(|| format!("the header `{}` has an invalid name or value", pair[0]))?;
-        all.append(name, value);
+        header_map.append(name, value);
     }
-    let response = exchange::ask(method, address, &all, body.into(), LARGEST).await;
-    let (head, body) = response.map_err(|refusal| refusal.sentence)?.into_parts();
+    let response =
+        exchange::send_request(method, address, &header_map, body.into(), MAX_RESPONSE_BYTES).await;
+    let (head, body) = response.map_err(|error| error.sentence)?.into_parts();
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let reason = match head.extensions.get::<ReasonPhrase>() {
         Some(reason) => text(reason.as_bytes()),
@@ -124,12 +125,12 @@ async fn fetch(method: &str, address: &str, headers: &[String], body: Vec<u8>) -
 
 fn decompress(decoder: impl Read) -> Result<Vec<u8>, String> {
     let mut body = Vec::new();
-    match decoder.take(LARGEST as u64 + 1).read_to_end(&mut body) {
-        Ok(size) if size <= LARGEST => Ok(body),
+    match decoder.take(MAX_RESPONSE_BYTES as u64 + 1).read_to_end(&mut body) {
+        Ok(size) if size <= MAX_RESPONSE_BYTES => Ok(body),
         Ok(_) => Err(format!(
             "the decompressed response is larger than this function's limit of {} MiB",
-            LARGEST >> 20
+            MAX_RESPONSE_BYTES >> 20
         )),
-        Err(why) => Err(format!("the response cannot be decompressed: {why}")),
+        Err(error) => Err(format!("the response cannot be decompressed: {error}")),
     }
 }

@@ -14,7 +14,7 @@ use super::Content;
 use super::network::Fetched;
 
 /// The longest single wait. timers.js waits again if a timer is not due by then.
-const LONGEST_WAIT: Duration = Duration::from_secs(24 * 60 * 60);
+const MAX_WAIT: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// A task that has finished, as the argument of `settle` in node/pending.js.
 pub(in crate::runtime::javascript) struct Finished {
@@ -29,7 +29,7 @@ impl<'js> IntoJs<'js> for Finished {
         object.set("id", self.id)?;
         match self.outcome {
             None => {}
-            Some(Err(sentence)) => object.set("failure", sentence)?,
+            Some(Err(message)) => object.set("failure", message)?,
             Some(Ok(response)) => {
                 object.set("status", response.status)?;
                 object.set("statusText", response.reason)?;
@@ -58,10 +58,10 @@ impl Tasks {
     pub(super) fn add_to(self: &Rc<Self>, host: &Object<'_>) -> Result<(), Error> {
         let tasks = self.clone();
         let wait = move |id: u32, milliseconds: f64| {
-            let time = Duration::try_from_secs_f64(milliseconds / 1000.0).unwrap_or(LONGEST_WAIT);
+            let time = Duration::try_from_secs_f64(milliseconds / 1000.0).unwrap_or(MAX_WAIT);
             tasks.start(id, async move {
                 if !time.is_zero() {
-                    sleep(time.min(LONGEST_WAIT)).await;
+                    sleep(time.min(MAX_WAIT)).await;
                 }
                 None
             });

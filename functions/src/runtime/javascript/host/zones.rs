@@ -27,7 +27,7 @@ pub(super) fn add_to(host: &Object<'_>) -> Result<(), Error> {
     let offset = move |name: String, second: i64| {
         let mut last = last.borrow_mut();
         if last.as_ref().is_none_or(|(known, _)| *known != name) {
-            let found = zone::of_variable(&name)?;
+            let found = zone::from_tz_variable(&name)?;
             *last = Some((name, found));
         }
         let second = second.clamp(Timestamp::MIN.as_second(), Timestamp::MAX.as_second());

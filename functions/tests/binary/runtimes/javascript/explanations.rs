@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::super::{Written, told};
+use super::super::{UserFunction, outcome};
 
 const ENGLISH: &str = include_str!("../../../../src/runtime/javascript/calls/messages.js");
 const GERMAN: &str = include_str!("../../../../../web/texts/de/runtime/javascript.toml");
@@ -90,14 +90,14 @@ fn english() -> BTreeMap<String, String> {
 
 #[test]
 fn typical_mistakes_are_explained_and_other_errors_are_unchanged() {
-    let function = Written::javascript("");
+    let function = UserFunction::javascript("");
     let english = english();
-    let mut wrong = Vec::new();
+    let mut failures = Vec::new();
     for (version, (code, line, id, part)) in (2..).zip(MISTAKES) {
         function.save(version, &[("handler.js", code)]);
-        let answer = function.running.post("", b"Ada");
-        let (status, place, text) = told(&answer);
-        let header = answer.headers.get("x-function-error-i18n");
+        let response = function.running.post("", b"Ada");
+        let (status, location, text) = outcome(&response);
+        let header = response.headers.get("x-function-error-i18n");
         let sentence = header.map_or(Some((*part).to_owned()).filter(|_| id.is_empty()), |header| {
             assert!(header.is_ascii(), "{header}");
             let message: serde_json::Value = serde_json::from_str(header).unwrap();
@@ -109,14 +109,14 @@ fn typical_mistakes_are_explained_and_other_errors_are_unchanged() {
             Some(sentence)
         });
         let expected = sentence.map(|sentence| format!("handler.js, line {line}: {sentence}\n"));
-        let is_located = status == 500 && place == format!("handler.js:{line}");
+        let is_located = status == 500 && location == format!("handler.js:{line}");
         if !is_located || expected.as_ref() != Some(&text) || !text.contains(part) {
-            wrong.push(format!(
+            failures.push(format!(
                 "{code}\n  expected {id}, found {status} {header:?} {text}"
             ));
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
 #[test]

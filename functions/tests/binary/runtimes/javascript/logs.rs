@@ -2,7 +2,7 @@
 
 use std::thread;
 
-use super::{log_until, start};
+use super::{start, wait_for_log};
 
 /// Returns the lines of a run, without their prefix.
 fn lines_of<'a>(log: &'a str, run: &str) -> Vec<&'a str> {
@@ -33,14 +33,15 @@ module.exports = async ({ body }) => {
         for run in runs {
             let function = &function;
             scope.spawn(move || {
-                let answer = function
-                    .running
-                    .ask("POST", "", &[("X-Function-Run", run)], run.as_bytes());
-                assert_eq!(answer.text(), "done");
+                let response =
+                    function
+                        .running
+                        .request("POST", "", &[("X-Function-Run", run)], run.as_bytes());
+                assert_eq!(response.text(), "done");
             });
         }
     });
-    let log = log_until(&function, "invalid unfinished\n");
+    let log = wait_for_log(&function, "invalid unfinished\n");
     for run in &runs[..2] {
         let mut expected = ["starts", "passed", "then", "timer", "unfinished"]
             .map(|word| format!(" {run} {word}"))
@@ -61,11 +62,15 @@ fn failing_script_logs_its_output_and_error() {
         &[],
         &[("handler.js", "console.log('before');\nif (prompt()) missing();\n")],
     );
-    let call = |run, body| function.running.ask("POST", "", &[("X-Function-Run", run)], body);
+    let call = |run, body| {
+        function
+            .running
+            .request("POST", "", &[("X-Function-Run", run)], body)
+    };
     assert_eq!(call("11111111", b"").text(), "before\n");
     let failed = call("22222222", b"fail");
     assert!(failed.status == 500 && !failed.text().contains("before"));
-    let log = log_until(&function, "[run 22222222]\n");
+    let log = wait_for_log(&function, "[run 22222222]\n");
     assert_eq!(lines_of(&log, "11111111"), [""]);
     let lines = lines_of(&log, "22222222");
     assert_eq!(lines[..2], [" before", " ReferenceError: missing is not defined"]);
@@ -85,9 +90,9 @@ module.exports = async ({ path }) => {
     let function = start(&[], &[("handler.js", handler)]);
     thread::scope(|scope| {
         let other = scope.spawn(|| function.running.get("").text());
-        function.remembers("waits");
+        function.wait_for_key("waits");
         let failed = function.running.get("/fail").text();
-        function.remember("go", "true");
+        function.store_value("go", "true");
         assert_eq!(failed, "handler.js, line 3: mine.\n");
         assert_eq!(other.join().unwrap(), "fine");
     });

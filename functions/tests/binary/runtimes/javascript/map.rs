@@ -7,7 +7,7 @@ use std::thread;
 
 use serde_json::{Value, json};
 
-use super::super::Written;
+use super::super::UserFunction;
 use super::start;
 
 const SETTINGS: (&str, &str) = (
@@ -48,20 +48,20 @@ fn coordinator(work: impl Fn(&str, &str, &str) -> (u16, String) + Send + 'static
     address
 }
 
-fn send_chunk(worker: &Written, job: &str, version: &str, chunk: &str) -> (u16, String) {
+fn send_chunk(worker: &UserFunction, job: &str, version: &str, chunk: &str) -> (u16, String) {
     let headers = [("X-Bramble-Job", job), ("X-Bramble-Task", version)];
-    let response = worker.running.ask("POST", "/", &headers, chunk.as_bytes());
+    let response = worker.running.request("POST", "/", &headers, chunk.as_bytes());
     (response.status, response.text())
 }
 
 /// Two replicas of one function.
-struct Pair {
-    caller: Written,
-    worker: Arc<Written>,
+struct ReplicaPair {
+    caller: UserFunction,
+    worker: Arc<UserFunction>,
     version: u32,
 }
 
-impl Pair {
+impl ReplicaPair {
     fn start(mode: &str) -> Self {
         let variables = [("map_mode", mode), ("exec_timeout", "5m")];
         let worker = Arc::new(start(&variables, &[("handler.js", "")]));
@@ -93,8 +93,8 @@ impl Pair {
 }
 
 fn check_cases(mode: &str) {
-    let mut pair = Pair::start(mode);
-    let mut wrong = Vec::new();
+    let mut pair = ReplicaPair::start(mode);
+    let mut failures = Vec::new();
     for section in include_str!("map.txt").split("\n## ").skip(1) {
         let (heading, cases) = section.split_once('\n').unwrap();
         let (modes, expected) = heading.split_once(": ").unwrap();
@@ -102,11 +102,11 @@ fn check_cases(mode: &str) {
         for case in cases.lines().filter(|_| modes.contains(mode)) {
             let output = pair.run(&format!("{CHECK}\n{}", case.replace('⏎', "\n")));
             if !pattern.is_match(output.trim_end()) {
-                wrong.push(format!("{case}\nexpected {expected}, found {output}"));
+                failures.push(format!("{case}\nexpected {expected}, found {output}"));
             }
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
 #[test]
@@ -122,7 +122,7 @@ fn without_exact_mode_values_are_converted_with_a_notice() {
 #[test]
 fn random_jobs_match_array_map() {
     assert_eq!(
-        Pair::start("exact").run(include_str!("random_maps.js")),
+        ReplicaPair::start("exact").run(include_str!("random_maps.js")),
         "40 jobs agree\n"
     );
 }
@@ -133,19 +133,19 @@ fn worker_accepts_tasks_in_the_0_7_format() {
     let task = json!({"main": main.to_string(), "files": {"handler.js": {"k": "3"}}});
     let chunk = json!({"task": task.to_string(), "items": [1, 2]});
     assert_eq!(
-        send_chunk(&Written::javascript(""), "1", "1", &chunk.to_string()),
+        send_chunk(&UserFunction::javascript(""), "1", "1", &chunk.to_string()),
         (200, r#"{"results":[3,6],"errors":{}}"#.to_owned())
     );
 }
 
 #[test]
 fn caller_runs_items_skipped_by_a_0_7_worker() {
-    let worker = Arc::new(Written::javascript(""));
+    let worker = Arc::new(UserFunction::javascript(""));
     let weak = Arc::downgrade(&worker);
     let address = coordinator(move |job, version, chunk| {
         let chunk: Value = serde_json::from_str(chunk).unwrap();
-        let understood = json!({"task": chunk["task"], "items": chunk["items"]});
-        send_chunk(&weak.upgrade().unwrap(), job, version, &understood.to_string())
+        let legacy_chunk = json!({"task": chunk["task"], "items": chunk["items"]});
+        send_chunk(&weak.upgrade().unwrap(), job, version, &legacy_chunk.to_string())
     });
     let program = format!("{CHECK} check((x) => x * 2)");
     let caller = start(&[("kv_url", &address)], &[("handler.js", &program)]);

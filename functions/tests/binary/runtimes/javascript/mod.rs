@@ -8,17 +8,17 @@ mod templates;
 
 use std::fs;
 
-use super::Written;
+use super::UserFunction;
 
 /// Starts a function with these environment variables. Its log goes to a file.
-fn start(variables: &[(&str, &str)], files: &[(&str, &str)]) -> Written {
+fn start(variables: &[(&str, &str)], files: &[(&str, &str)]) -> UserFunction {
     let logged = "logged functions runtime javascript";
     let variables = [variables, &[("fprocess", logged)]].concat();
-    Written::start_with("javascript", "60s", &variables, files)
+    UserFunction::start_with("javascript", "60s", &variables, files)
 }
 
 /// Returns the log as soon as it contains `text`.
-fn log_until(function: &Written, text: &str) -> String {
+fn wait_for_log(function: &UserFunction, text: &str) -> String {
     wait::until(&format!("`{text}` in the log"), || {
         let log = fs::read_to_string(function.folder.path().join("log")).unwrap_or_default();
         if log.contains(text) { Ok(log) } else { Err(log) }

@@ -2,13 +2,13 @@
 
 use std::thread;
 
-use super::super::{Written, told};
-use super::{log_until, start};
+use super::super::{UserFunction, outcome};
+use super::{start, wait_for_log};
 
 #[test]
 fn script_output_becomes_the_response() {
-    let function = Written::javascript("");
-    assert_eq!(told(&function.running.get("")), (200, "", String::new()));
+    let function = UserFunction::javascript("");
+    assert_eq!(outcome(&function.running.get("")), (200, "", String::new()));
     let cases = [
         ("console.log('Hello')", "Hello\n"),
         (
@@ -79,19 +79,19 @@ fn script_output_becomes_the_response() {
             "Ada\n12\nend\n",
         ),
     ];
-    for (version, (text, printed)) in (2..).zip(cases) {
+    for (version, (code, expected)) in (2..).zip(cases) {
         function.save(
             version,
-            &[("handler.js", text), ("dice.js", "exports.sides = 6;")],
+            &[("handler.js", code), ("dice.js", "exports.sides = 6;")],
         );
-        let answer = function.running.post("/?a=1", b"Ada\r\n12");
-        assert_eq!(told(&answer), (200, "", printed.to_owned()), "{text}");
+        let response = function.running.post("/?a=1", b"Ada\r\n12");
+        assert_eq!(outcome(&response), (200, "", expected.to_owned()), "{code}");
     }
 }
 
 #[test]
 fn script_runs_once_per_call_and_not_at_load_time() {
-    let function = Written::javascript("kv.add('runs').then(console.log)");
+    let function = UserFunction::javascript("kv.add('runs').then(console.log)");
     for runs in ["1\n", "2\n"] {
         assert_eq!(function.running.get("").text(), runs);
     }
@@ -119,9 +119,9 @@ console.log(all.join(), seen.join(), input());
             let function = &function;
             scope.spawn(move || {
                 let body = format!("a{number}\nb{number}\nc{number}\n");
-                let answer = function.running.post(&format!("/?{number}"), body.as_bytes());
+                let response = function.running.post(&format!("/?{number}"), body.as_bytes());
                 assert_eq!(
-                    answer.text(),
+                    response.text(),
                     format!("b{number}\na{number} {number} c{number}\n")
                 );
             });
@@ -138,19 +138,23 @@ if (task === "print") while (true) try { console.log("x".repeat(1 << 20)); } cat
 if (task === "loop") while (true) Math.abs(1);
 "#;
     let function = start(&[], &[("handler.js", script)]);
-    for (task, limit, status, line, sentence) in [
+    for (task, timeout, status, line, message) in [
         ("wait", "2s", 504, 3, "the function was still waiting after 2s"),
         ("print", "60s", 500, 4, "the script printed more than 16 MiB"),
         ("loop", "2s", 504, 5, "this was still running after 2s"),
     ] {
         assert_eq!(function.running.post("", b"nothing").text(), "started nothing\n");
-        let answer = function
+        let response = function
             .running
-            .ask("POST", "", &[("X-Timeout", limit)], task.as_bytes());
-        let (found, place, text) = told(&answer);
-        assert_eq!((found, place), (status, &*format!("handler.js:{line}")), "{text}");
-        assert!(text.contains(sentence), "{text}");
+            .request("POST", "", &[("X-Timeout", timeout)], task.as_bytes());
+        let (actual_status, location, text) = outcome(&response);
+        assert_eq!(
+            (actual_status, location),
+            (status, &*format!("handler.js:{line}")),
+            "{text}"
+        );
+        assert!(text.contains(message), "{text}");
     }
-    let log = log_until(&function, "started loop");
+    let log = wait_for_log(&function, "started loop");
     assert!(log.contains("started wait") && !log.contains("started nothing"));
 }

@@ -1,6 +1,6 @@
 //! Tests how `handler_template` affects requests and responses.
 
-use super::super::{Written, told};
+use super::super::{UserFunction, outcome};
 use super::start;
 
 const FORM: &str = "application/x-www-form-urlencoded";
@@ -10,23 +10,26 @@ const JSON: &str = "application/json";
 const BYTES: &str = "application/octet-stream";
 const SVG: &str = "image/svg+xml";
 
-fn with(template: &str, handler: &str) -> Written {
+fn with_template(template: &str, handler: &str) -> UserFunction {
     start(&[("handler_template", template)], &[("handler.js", handler)])
 }
 
-fn post(function: &Written, kind: &str, body: &[u8]) -> String {
+fn post(function: &UserFunction, content_type: &str, body: &[u8]) -> String {
     function
         .running
-        .ask("POST", "", &[("Content-Type", kind)], body)
+        .request("POST", "", &[("Content-Type", content_type)], body)
         .text()
 }
 
 #[test]
 fn the_template_decides_how_a_body_is_parsed() {
     let handler = "module.exports = async (event) => [event.body]";
-    let functions = [Written::javascript(handler), with("node22", handler)];
+    let functions = [
+        UserFunction::javascript(handler),
+        with_template("node22", handler),
+    ];
     let (cats, lines) = (r#"{"pet":["cat","dog"]}"#, r#""1\n2""#);
-    for (kind, body, expected) in [
+    for (content_type, body, expected) in [
         (FORM, &b"pet=cat&pet=dog"[..], [cats, cats]),
         (
             FORM,
@@ -46,16 +49,20 @@ fn the_template_decides_how_a_body_is_parsed() {
         ),
     ] {
         for (function, expected) in functions.iter().zip(expected) {
-            assert_eq!(post(function, kind, body), format!("[{expected}]"), "{kind}");
+            assert_eq!(
+                post(function, content_type, body),
+                format!("[{expected}]"),
+                "{content_type}"
+            );
         }
     }
     for function in &functions {
-        let answer = function
+        let response = function
             .running
-            .ask("POST", "", &[("Content-Type", JSON)], b"{oops");
-        let (status, place, text) = told(&answer);
+            .request("POST", "", &[("Content-Type", JSON)], b"{oops");
+        let (status, location, text) = outcome(&response);
         assert!(
-            (status, place) == (400, "") && text.contains("not valid JSON"),
+            (status, location) == (400, "") && text.contains("not valid JSON"),
             "{text}"
         );
     }
@@ -67,14 +74,15 @@ fn raw_body_is_passed_unchanged() {
     let function = start(&[("RAW_BODY", "true")], &[("handler.js", handler)]);
     assert_eq!(post(&function, JSON, b"{oops"), "e29vcHM=");
     assert_eq!(
-        post(&Written::javascript(handler), "image/jpeg", b"\xff\xd8\xff"),
+        post(&UserFunction::javascript(handler), "image/jpeg", b"\xff\xd8\xff"),
         "/9j/"
     );
 }
 
 #[test]
 fn a_handler_gets_the_fields_and_files_of_a_form() {
-    let function = Written::javascript("module.exports = (event) => [event.form, Object.keys(event).length]");
+    let function =
+        UserFunction::javascript("module.exports = (event) => [event.form, Object.keys(event).length]");
     assert_eq!(
         post(&function, FORM, b"a=%C3%BC+1&b"),
         r#"[{"a":"ü 1","b":""},5]"#
@@ -95,14 +103,14 @@ fn a_handler_gets_the_fields_and_files_of_a_form() {
 fn content_type_detection_depends_on_the_template() {
     let handler = "module.exports = async (event, context) => eval(event.body)";
     let functions = [
-        Written::javascript(handler),
-        with("bramble", handler),
-        with("node22", handler),
+        UserFunction::javascript(handler),
+        with_template("bramble", handler),
+        with_template("node22", handler),
     ];
-    let script = Written::javascript("process.stdout.write(eval(input()))");
+    let script = UserFunction::javascript("process.stdout.write(eval(input()))");
     let png = "Buffer.from('89504e470d0a1a0a', 'hex')";
     let typed = "context.headers({ 'Content-Type': 'a/b' }); Buffer.from('<svg/>')";
-    for (code, kinds) in [
+    for (code, expected) in [
         ("'<h1>Hi</h1>'", [TEXT, HTML, HTML]),
         ("'<!DOCTYPE html>'", [HTML, HTML, HTML]),
         ("'<3 and <b>'", [TEXT, TEXT, HTML]),
@@ -115,28 +123,29 @@ fn content_type_detection_depends_on_the_template() {
         ("Buffer.from([255, 0])", [BYTES, BYTES, BYTES]),
         (typed, ["a/b", "a/b", "a/b"]),
     ] {
-        let kind =
-            |function: &Written| function.running.post("", code.as_bytes()).headers["content-type"].clone();
-        assert_eq!(functions.each_ref().map(kind), kinds, "{code}");
-        assert!(code == typed || kind(&script) == kinds[1], "{code}");
+        let content_type = |function: &UserFunction| {
+            function.running.post("", code.as_bytes()).headers["content-type"].clone()
+        };
+        assert_eq!(functions.each_ref().map(content_type), expected, "{code}");
+        assert!(code == typed || content_type(&script) == expected[1], "{code}");
     }
 }
 
 #[test]
 fn a_failure_keeps_the_status_that_the_handler_set() {
     let handler = "module.exports = async (event, context) => context.status(400).fail(new Error('no name'))";
-    let answer = Written::javascript(handler).running.get("");
+    let response = UserFunction::javascript(handler).running.get("");
     assert_eq!(
-        told(&answer),
+        outcome(&response),
         (400, "handler.js:1", "handler.js, line 1: no name.\n".to_owned())
     );
-    let answer = with("node22", handler).running.get("");
-    assert_eq!(told(&answer), (400, "", "Error: no name".to_owned()));
+    let response = with_template("node22", handler).running.get("");
+    assert_eq!(outcome(&response), (400, "", "Error: no name".to_owned()));
 }
 
 #[test]
 fn classic_handlers_receive_the_body_and_others_the_event() {
-    let functions = [Written::javascript(""), with("node", "")];
+    let functions = [UserFunction::javascript(""), with_template("node", "")];
     let cases = [
         (
             "(input, callback) => callback(null, input + process.env.Http_Query)",
@@ -182,7 +191,7 @@ fn classic_handlers_receive_the_body_and_others_the_event() {
 
 #[test]
 fn handler_keeps_state_between_calls_with_any_export_style() {
-    let function = Written::javascript("");
+    let function = UserFunction::javascript("");
     let forms = [
         "module['exports'] = count",
         "exports = module.exports = count",
@@ -206,7 +215,7 @@ fn handler_keeps_state_between_calls_with_any_export_style() {
 
 #[test]
 fn second_parameter_is_the_context_unless_used_as_a_callback() {
-    let function = Written::javascript("");
+    let function = UserFunction::javascript("");
     let cases = [
         ("(event, callback) => {}", ""),
         ("(request, cb) => reply(request, cb)", "Ada"),
@@ -217,7 +226,7 @@ fn second_parameter_is_the_context_unless_used_as_a_callback() {
             format!("const reply = (one, other) => other.succeed(one.body);\nmodule.exports = {handler}");
         function.save(version, &[("handler.js", &text)]);
         let response = function.running.post("", b"Ada");
-        assert_eq!(told(&response), (200, "", expected.to_owned()), "{handler}");
+        assert_eq!(outcome(&response), (200, "", expected.to_owned()), "{handler}");
     }
 }
 
@@ -232,7 +241,7 @@ fn byte_arrays_keep_legacy_behaviour_without_a_template() {
         ("", r#"[255,{"0":109},"A B"]"#, r#"{"0":65}"#),
         ("bramble", r#"[1,{"type":"Buffer","data":[109]},"65 66"]"#, "A"),
     ] {
-        let function = with(template, handler);
+        let function = with_template(template, handler);
         assert_eq!(post(&function, BYTES, b"\xff\x01"), methods);
         assert_eq!(function.running.get("").text(), numbers);
     }
@@ -240,8 +249,8 @@ fn byte_arrays_keep_legacy_behaviour_without_a_template() {
 
 #[test]
 fn a_template_for_another_language_is_an_error() {
-    let answer = with("python3", "console.log(1)").running.get("");
-    assert!(answer.status == 500 && answer.text().contains("`handler_template` is `python3`"));
+    let response = with_template("python3", "console.log(1)").running.get("");
+    assert!(response.status == 500 && response.text().contains("`handler_template` is `python3`"));
 }
 
 #[test]

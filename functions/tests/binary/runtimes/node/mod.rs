@@ -11,7 +11,7 @@ use flate2::write::GzEncoder;
 use serde_json::json;
 use tempfile::TempDir;
 
-use super::{Written, save, told};
+use super::{UserFunction, outcome, save};
 use crate::programs::{Programs, Running};
 use crate::servers;
 
@@ -20,7 +20,7 @@ fn start(runtime: &str, variables: &[(&str, &str)], files: &[(&str, &str)]) -> (
     let folder = TempDir::new().unwrap();
     save(&folder, 1, files);
     let programs = Programs::find();
-    let mut function = programs.described(runtime);
+    let mut function = programs.catalogue_entry(runtime);
     let path = folder.path().to_str().unwrap();
     let common = [
         ("function_path", path),
@@ -65,13 +65,13 @@ fn snippets_give_the_same_results_as_on_node_js() {
     let expected: Vec<(String, String)> = serde_json::from_slice(&fs::read(results).unwrap()).unwrap();
 
     let response = running.get("");
-    let found: Vec<(String, String)> =
+    let actual: Vec<(String, String)> =
         serde_json::from_slice(&response.body).unwrap_or_else(|_| panic!("{}", response.text()));
-    assert!(expected.len() > 80 && found.len() == expected.len());
-    let differences: Vec<_> = (expected.iter().zip(&found))
-        .filter(|((_, expected), (_, found))| expected != found || expected.starts_with("UNEXPECTED"))
-        .map(|((snippet, expected), (_, found))| {
-            format!("{snippet}\nNode.js: {expected}\nBramble: {found}\n")
+    assert!(expected.len() > 80 && actual.len() == expected.len());
+    let differences: Vec<_> = (expected.iter().zip(&actual))
+        .filter(|((_, expected), (_, actual))| expected != actual || expected.starts_with("UNEXPECTED"))
+        .map(|((snippet, expected), (_, actual))| {
+            format!("{snippet}\nNode.js: {expected}\nBramble: {actual}\n")
         })
         .collect();
     assert!(differences.is_empty(), "{}", differences.join("\n"));
@@ -84,7 +84,7 @@ fn locales_whose_date_format_has_changed_use_the_newer_one() {
 const date = new Date(2024, 6, 3, 11, 46, 40);
 module.exports = () => ["it", "nl", "en-CA"].map((locale) => date.toLocaleString(locale).replace(/\s/g, " "));
 "#;
-    let function = Written::start("javascript", "60s", &[("handler.js", handler)]);
+    let function = UserFunction::start("javascript", "60s", &[("handler.js", handler)]);
     assert_eq!(
         function.running.get("").text(),
         r#"["03/07/2024, 11:46:40","3-7-2024, 11:46:40","2024-07-03, 11:46:40 a.m."]"#
@@ -107,7 +107,7 @@ export default async () => [twice(data.n), half(data.n), import.meta.dirname ===
             "export const twice = (n) => n * 2, half = (n) => n / 2",
         ),
     ];
-    let function = Written::start("javascript", "60s", &files);
+    let function = UserFunction::start("javascript", "60s", &files);
     assert_eq!(function.running.get("").text(), "[8,2,true]");
 
     let mixed = "import { sep } from 'path'\nmodule.exports = () => sep";
@@ -143,15 +143,15 @@ fn errors_in_modules_name_the_line_and_the_cause() {
         ),
     ];
     let other = "export function\na() {\n  throw new Error('broken')\n}";
-    let function = Written::javascript("module.exports = () => 1");
+    let function = UserFunction::javascript("module.exports = () => 1");
     for (version, (text, line, cause)) in (2..).zip(cases) {
         let text = format!("{text}\nmodule.exports = () => 1");
         function.save(version, &[("handler.js", &text), ("b.js", other)]);
         let response = function.running.get("");
-        let (status, place, body) = told(&response);
+        let (status, location, body) = outcome(&response);
         assert!(
-            (status, place) == (500, line) && body.contains(cause),
-            "{text}: {place} {body}"
+            (status, location) == (500, line) && body.contains(cause),
+            "{text}: {location} {body}"
         );
     }
 }
@@ -162,7 +162,7 @@ fn openfaas_template_paths_resolve_to_the_function_folder() {
 const paths = ["./function/page.html", "function/page.html", `${process.cwd()}/function/page.html`, "/home/app/function/page.html"];
 module.exports = () => paths.map((path) => require("fs").readFileSync(path, "utf8")).join("");
 "#;
-    let function = Written::start(
+    let function = UserFunction::start(
         "javascript",
         "60s",
         &[("handler.js", handler), ("page.html", "p")],
@@ -192,17 +192,17 @@ fn tz_variable_selects_the_time_zone() {
             "Thu Jan  1 00:00:00 UTC 1970\n1970-01-01T00:00:00+00:00\n00\n",
         ),
     ];
-    for (zone, of_javascript, of_shell) in cases {
+    for (zone, expected_javascript, expected_shell) in cases {
         let function = start("javascript", &[("TZ", zone)], &[("handler.js", javascript)]);
-        assert_eq!(function.0.get("").text(), of_javascript);
+        assert_eq!(function.0.get("").text(), expected_javascript);
         let function = start("shell", &[("TZ", zone)], &[("handler.sh", shell)]);
-        assert_eq!(function.0.get("").text(), of_shell);
+        assert_eq!(function.0.get("").text(), expected_shell);
     }
 }
 
 #[test]
 fn fetch_allows_url_credentials_get_bodies_and_repeated_reads() {
-    let function = Written::javascript(&format!(
+    let function = UserFunction::javascript(&format!(
         "module.exports = async () => {{
           const response = await fetch('http://ada:p%40ss@127.0.0.1:{}/echo', {{ body: 'sent with GET' }});
           await response.text();
@@ -237,7 +237,7 @@ fn fetch_decompresses_a_response_up_to_its_size_limit() {
             _ = stream.read_to_end(&mut Vec::new());
         }
     });
-    let function = Written::javascript(&format!(
+    let function = UserFunction::javascript(&format!(
         "module.exports = () => fetch('{address}').then((r) => r.text()).then((text) => text.length, (error) => error.message)"
     ));
     assert_eq!(function.running.get("").text(), "1048576");

@@ -30,7 +30,7 @@ fn byte_code_is_used_only_for_a_matching_python_version() {
         (Vec::new(), "True!"),
     ] {
         fs::write(&path, bytes).unwrap();
-        let mut function = Runtime::with(&[("handler.py", CODE)], &env);
+        let mut function = Runtime::with_files(&[("handler.py", CODE)], &env);
         assert_eq!(function.post("!").body, expected);
         assert!(function.post("").body.contains("the index is out of range"));
     }

@@ -22,7 +22,7 @@ fn check(program: &str, assertions: Option<&str>) -> (String, String) {
     fs::write(&check, json!(assertions).to_string()).unwrap();
     let listener = UnixListener::bind(&socket).unwrap();
     listener.set_nonblocking(true).unwrap();
-    let ended = functions()
+    let result = functions()
         .args(["runtime", "python"])
         .arg(code)
         .env("TMPDIR", folder.path())
@@ -38,9 +38,9 @@ fn check(program: &str, assertions: Option<&str>) -> (String, String) {
         connection.read_to_string(&mut line).unwrap();
     }
     let event: Value = serde_json::from_str(&line).unwrap_or_default();
-    assert_eq!(ended.status.success(), event["type"] != "failure", "{program}");
+    assert_eq!(result.status.success(), event["type"] != "failure", "{program}");
     let verdict = event["proof"].as_str().or(event["body"].as_str());
-    let output = String::from_utf8(ended.stdout).unwrap();
+    let output = String::from_utf8(result.stdout).unwrap();
     (verdict.unwrap_or("no proof").to_owned(), output)
 }
 

@@ -22,10 +22,10 @@ pub(super) struct Console {
 
 impl Console {
     pub(super) fn new(code: &str) -> Self {
-        Self::with(functions(), &[("handler.py", code)])
+        Self::with_files(functions(), &[("handler.py", code)])
     }
 
-    pub(super) fn with(mut command: Command, files: &[(&str, &str)]) -> Self {
+    pub(super) fn with_files(mut command: Command, files: &[(&str, &str)]) -> Self {
         let folder = TempDir::new().unwrap();
         let [code, socket, output] = ["code", "socket", "output"].map(|name| folder.path().join(name));
         fs::create_dir(&code).unwrap();
@@ -59,7 +59,7 @@ impl Console {
         fs::read_to_string(self.folder.path().join(name)).unwrap()
     }
 
-    pub(super) fn shows(&self, text: &str) {
+    pub(super) fn wait_for_output(&self, text: &str) {
         wait::until(&format!("the output {text:?}"), || {
             let output = self.read("output");
             output.contains(text).then_some(()).ok_or(output)
@@ -78,7 +78,7 @@ impl Console {
         })
     }
 
-    pub(super) fn event(&mut self) -> Value {
+    pub(super) fn next_event(&mut self) -> Value {
         let mut line = String::new();
         _ = self.events().read_line(&mut line);
         assert!(line.len() < 200 << 10);
@@ -95,7 +95,7 @@ impl Console {
     }
 
     /// Closes stdin, checks the exit code and returns the output.
-    pub(super) fn exits_with(&mut self, code: i32) -> String {
+    pub(super) fn expect_exit(&mut self, code: i32) -> String {
         self.child.stdin = None;
         let status = wait::until("the program to exit", || self.child.try_wait().unwrap());
         let output = self.read("output");
@@ -123,12 +123,12 @@ exit(3)
 ";
     let mut command = functions();
     command.env("BRAMBLE_CONSOLE_ARGS", r#"["a b","ü"]"#);
-    let mut console = Console::with(command, &[("handler.py", code), ("scores.txt", "Bo1 ")]);
-    console.shows("__main__ ['a b', 'ü'] ");
+    let mut console = Console::with_files(command, &[("handler.py", code), ("scores.txt", "Bo1 ")]);
+    console.wait_for_output("__main__ ['a b', 'ü'] ");
     console.enter("Ada");
-    console.shows("Score? ");
+    console.wait_for_output("Score? ");
     console.enter("7");
-    console.exits_with(3);
+    console.expect_exit(3);
     assert_eq!(console.read("code/scores.txt"), "Bo1 Ada7");
 }
 
@@ -146,14 +146,14 @@ print('Bye')
         .args(["-c", "import pty, sys; pty.spawn(sys.argv[1:])"])
         .arg(runtime.get_program())
         .args(runtime.get_args());
-    let mut console = Console::with(terminal, &[("handler.py", code)]);
-    console.shows("Password: ");
+    let mut console = Console::with_files(terminal, &[("handler.py", code)]);
+    console.wait_for_output("Password: ");
     console.enter("secret");
-    console.shows(&format!(
+    console.wait_for_output(&format!(
         "Password: \r\n{}6 0 0 0\r\nHelp on class str",
         "\x1b[H\x1b[2J".repeat(3)
     ));
-    console.shows("Bye");
+    console.wait_for_output("Bye");
 }
 
 #[test]
@@ -169,13 +169,14 @@ fn an_error_has_a_short_traceback_and_an_explanation() {
         ),
     ] {
         let mut console = Console::new(code);
-        let output = console.exits_with(1);
+        let output = console.expect_exit(1);
         assert!(
             output.contains("File \"handler.py\", line 2") && output.contains(exception),
             "{output}"
         );
         assert_eq!(output.matches("File ").count(), 1, "{output}");
-        let failure = std::iter::repeat_with(|| console.event()).find(|event| event["type"] == "failure");
+        let failure =
+            std::iter::repeat_with(|| console.next_event()).find(|event| event["type"] == "failure");
         let headers = &failure.unwrap()["headers"];
         assert_eq!(headers["x-function-error"], "handler.py:2");
         assert!(
@@ -189,15 +190,15 @@ fn an_error_has_a_short_traceback_and_an_explanation() {
 fn an_interrupt_ends_a_program_quietly_and_closes_its_files() {
     let mut console =
         Console::new("log = open('log', 'w')\nlog.write('kept')\nprint('on')\nwhile True:\n  pass");
-    console.shows("on\n");
+    console.wait_for_output("on\n");
     console.interrupt();
-    assert_eq!(console.exits_with(130), "on\n");
+    assert_eq!(console.expect_exit(130), "on\n");
     assert_eq!(console.read("code/log"), "kept");
 }
 
 #[test]
 fn a_program_that_only_defines_functions_gets_a_hint() {
-    let output = |code| Console::new(code).exits_with(0);
+    let output = |code| Console::new(code).expect_exit(0);
     assert!(output("def handle(req):\n  return 1").contains("send the function a request"));
     assert!(output("def main():\n  print(1)").contains("`main` is defined but never called"));
     assert_eq!(output("def handle(req):\n  print(req)\nhandle(1)"), "1\n");

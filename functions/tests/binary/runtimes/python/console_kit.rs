@@ -7,10 +7,10 @@ use super::console::Console;
 use super::functions;
 
 /// Reads the next picture and returns its final event and its content.
-fn picture(console: &mut Console) -> (Value, String) {
+fn next_picture(console: &mut Console) -> (Value, String) {
     let mut data = String::new();
     loop {
-        let event = console.event();
+        let event = console.next_event();
         data += event["data"].as_str().unwrap_or_else(|| panic!("{event}"));
         if event["more"] == false {
             return (
@@ -22,12 +22,12 @@ fn picture(console: &mut Console) -> (Value, String) {
 }
 
 /// Waits for a picture that contains this text.
-fn draws(console: &mut Console, text: &str) -> Value {
-    let mut pictures = std::iter::repeat_with(|| picture(console));
+fn wait_for_picture(console: &mut Console, text: &str) -> Value {
+    let mut pictures = std::iter::repeat_with(|| next_picture(console));
     pictures.find(|(_, svg)| svg.contains(text)).unwrap().0
 }
 
-fn tap(console: &mut Console, key: &str) {
+fn press_key(console: &mut Console, key: &str) {
     for down in [true, false] {
         console.send(&json!({"type": "key", "key": key, "down": down}));
     }
@@ -37,15 +37,15 @@ fn tap(console: &mut Console, key: &str) {
 fn drawing_is_shown_before_each_prompt_and_at_exit() {
     let mut console =
         Console::new("from turtle import *\nfd(30)\nsety(numinput('', 'Height?', maxval=50))\nexitonclick()");
-    assert_eq!(draws(&mut console, "\"0,0 30,0\"")["listens"], false);
+    assert_eq!(wait_for_picture(&mut console, "\"0,0 30,0\"")["listens"], false);
     console.enter("tall\n99\n40");
-    draws(&mut console, "\"0,0 30,0 30,-40\"");
-    assert_eq!(console.exits_with(0).matches("Height? ").count(), 3);
+    wait_for_picture(&mut console, "\"0,0 30,0 30,-40\"");
+    assert_eq!(console.expect_exit(0).matches("Height? ").count(), 3);
 }
 
 #[test]
 fn a_line_is_shown_while_it_is_being_drawn() {
-    draws(
+    wait_for_picture(
         &mut Console::new("import turtle\nturtle.forward(1e9)"),
         "<polyline",
     );
@@ -64,7 +64,7 @@ for frame in range(10 ** 9):
 ";
     let mut console = Console::new(code);
     for _ in 0..3 {
-        assert!(picture(&mut console).1.contains("<text"));
+        assert!(next_picture(&mut console).1.contains("<text"));
     }
 }
 
@@ -90,19 +90,19 @@ listen(); mainloop()
 print('over')
 ";
     let mut console = Console::new(code);
-    assert_eq!(draws(&mut console, "ready")["listens"], true);
+    assert_eq!(wait_for_picture(&mut console, "ready")["listens"], true);
     console.send(&json!({"type": "click", "x": "left"}));
     console.send(&json!({"type": "click", "x": 0.75, "y": 0.25}));
-    draws(&mut console, "<use href=\"#image-0\" x=\"-20\" y=\"-10\"/>");
+    wait_for_picture(&mut console, "<use href=\"#image-0\" x=\"-20\" y=\"-10\"/>");
     console.send(&json!({"type": "click", "x": 0.525, "y": 0.5}));
-    draws(&mut console, "\"0,0 100,-50 10,0\"");
-    tap(&mut console, "x");
-    tap(&mut console, " ");
-    draws(&mut console, "playing");
-    tap(&mut console, "ArrowUp");
-    draws(&mut console, "10,-70\"");
-    tap(&mut console, "q");
-    let output = console.exits_with(0);
+    wait_for_picture(&mut console, "\"0,0 100,-50 10,0\"");
+    press_key(&mut console, "x");
+    press_key(&mut console, " ");
+    wait_for_picture(&mut console, "playing");
+    press_key(&mut console, "ArrowUp");
+    wait_for_picture(&mut console, "10,-70\"");
+    press_key(&mut console, "q");
+    let output = console.expect_exit(0);
     assert!(
         output.starts_with("cat 10.0 0.0\nTraceback") && output.ends_with("by zero\nover\n"),
         "{output}"
@@ -126,10 +126,10 @@ Image.frombytes('RGB', (800, 800), os.urandom(800 * 800 * 3)).show()
         ("chart-2", "image/svg+xml"),
         ("chart-3", "image/jpeg"),
     ] {
-        let (event, _) = picture(&mut console);
+        let (event, _) = next_picture(&mut console);
         assert_eq!([&event["id"], &event["media"]], [id, media]);
     }
-    console.exits_with(0);
+    console.expect_exit(0);
 }
 
 #[test]
@@ -145,8 +145,8 @@ print('ready')
 signal.pause()
 ";
     let mut console = Console::new(code);
-    console.shows("the pins are simulated");
-    console.shows("ready");
+    console.wait_for_output("the pins are simulated");
+    console.wait_for_output("ready");
     for (pressed, value) in [(true, 1.0), (false, 0.0)] {
         console.send(&json!({"type": "press", "pin": 99, "pressed": pressed}));
         console.send(&json!({"type": "press", "pin": 2, "pressed": pressed}));
@@ -154,10 +154,10 @@ signal.pause()
             {"pin": 2, "mode": "input", "value": value, "device": "Button"},
             {"pin": 17, "mode": "output", "value": value, "device": "LED"},
         ]);
-        while console.event()["pins"] != expected {}
+        while console.next_event()["pins"] != expected {}
     }
     console.interrupt();
-    console.exits_with(130);
+    console.expect_exit(130);
 }
 
 #[test]
@@ -184,10 +184,10 @@ except KeyboardInterrupt:
         ("handler.py", code),
         ("gpiod.py", include_str!("../kit/fake_gpiod.py")),
     ];
-    let mut console = Console::with(functions(), &files);
-    console.shows("on\n");
+    let mut console = Console::with_files(functions(), &files);
+    console.wait_for_output("on\n");
     console.interrupt();
-    console.shows("INPUT\nOUTPUT\n");
+    console.wait_for_output("INPUT\nOUTPUT\n");
     console.interrupt();
-    assert!(console.exits_with(130).contains("held []"));
+    assert!(console.expect_exit(130).contains("held []"));
 }

@@ -1,12 +1,12 @@
 //! Tests the requests, responses and logs of handlers. The differential test compares the templates with Flask.
 
-use super::{HTML, RUN, Runtime, TEXT};
+use super::{HTML, RUN_HEADER, Runtime, TEXT};
 
 const JSON: &str = "application/json";
 const SVG: &str = "image/svg+xml";
 const DRAWING: &str = r#"<svg xmlns="http://www.w3.org/2000/svg"/>"#;
 
-const EVALUATES: &str = "
+const EVAL_HANDLER: &str = "
 import os
 
 class Chart:
@@ -18,12 +18,12 @@ def handle(event, context):
 ";
 
 fn with_template(template: &str, code: &str) -> Runtime {
-    Runtime::with(&[("handler.py", code)], &[("handler_template", template)])
+    Runtime::with_files(&[("handler.py", code)], &[("handler_template", template)])
 }
 
 #[test]
-fn results_become_responses() {
-    let mut function = Runtime::new(EVALUATES);
+fn return_values_are_converted_to_responses() {
+    let mut function = Runtime::new(EVAL_HANDLER);
     for (result, expected) in [
         ("'made', '201 Created'", ("201", TEXT, "made")),
         ("'a,b', {'Content-Type': 'text/csv'}", ("200", "text/csv", "a,b")),
@@ -51,9 +51,9 @@ fn results_become_responses() {
 
 #[test]
 fn content_type_detection_depends_on_the_template() {
-    let (mut plain, mut detecting) = (Runtime::new(EVALUATES), with_template("bramble", EVALUATES));
+    let (mut plain, mut detecting) = (Runtime::new(EVAL_HANDLER), with_template("bramble", EVAL_HANDLER));
     let bytes = "application/octet-stream";
-    for (result, before, detected) in [
+    for (result, default_type, detected_type) in [
         ("'<h1>Hi</h1>'", TEXT, HTML),
         ("'<!DOCTYPE html><p>'", HTML, HTML),
         ("'<?xml version=\"1.0\"?><!-- a --><svg></svg>'", TEXT, SVG),
@@ -64,14 +64,14 @@ fn content_type_detection_depends_on_the_template() {
         (r"b'\xff\xd8\xff'", bytes, "image/jpeg"),
         ("b'GIF89a'", bytes, "image/gif"),
     ] {
-        assert_eq!(plain.post(result).summary().1, before, "{result}");
-        assert_eq!(detecting.post(result).summary().1, detected, "{result}");
+        assert_eq!(plain.post(result).summary().1, default_type, "{result}");
+        assert_eq!(detecting.post(result).summary().1, detected_type, "{result}");
     }
 }
 
 #[test]
 fn the_http_template_passes_a_new_context_to_each_call() {
-    let mut function = with_template("python3-http", EVALUATES);
+    let mut function = with_template("python3-http", EVAL_HANDLER);
     function.post("setattr(context, 'user', 'ada')");
     assert_eq!(function.post("' '.join(vars(context))").body, "hostname");
 }
@@ -82,10 +82,10 @@ fn queries_and_forms_are_parsed() {
         "def handle(event, context):\n  files = [(f.filename, f.read().decode()) for f in event.files.values()]\n  \
          return [event.query, event.form.to_dict(flat=False), files]",
     );
-    let kind = "content-type: application/x-www-form-urlencoded";
+    let content_type = "content-type: application/x-www-form-urlencoded";
     assert_eq!(
         function
-            .request("/?a=100%&b=%++c", &[kind], "pet=cat&pet=Gr%C3%BC+n")
+            .request("/?a=100%&b=%++c", &[content_type], "pet=cat&pet=Gr%C3%BC+n")
             .body,
         r#"[{"a": "100%", "b": "%  c"}, {"pet": ["cat", "Grü n"]}, []]"#
     );
@@ -115,8 +115,8 @@ def handle(req):
     return pool.submit(os.getenv, 'Http_Query').result()
 ",
     );
-    function.begin("/?1", &[RUN], "one");
-    function.begin("/?2", &["x-function-run: not-hexadecimal"], "two");
+    function.start_call("/?1", &[RUN_HEADER], "one");
+    function.start_call("/?2", &["x-function-run: not-hexadecimal"], "two");
     for response in [function.receive(), function.receive()] {
         assert_eq!(response.body, response.call.to_string());
     }
@@ -147,7 +147,7 @@ fn templates_pass_the_body_as_they_do_in_openfaas() {
         "Ada a=1\n1\n"
     );
     assert_eq!(
-        with_template("python3", EVALUATES).post("event.method").body,
+        with_template("python3", EVAL_HANDLER).post("event.method").body,
         "POST"
     );
     let code = "def handle(req):\n  return {'body': repr(req)}";
@@ -155,7 +155,7 @@ fn templates_pass_the_body_as_they_do_in_openfaas() {
         with_template("python3-flask", code).post("a").body,
         "{\"body\":\"'a'\"}\n"
     );
-    let mut raw = Runtime::with(&[("handler.py", code)], &[("RAW_BODY", "true")]);
+    let mut raw = Runtime::with_files(&[("handler.py", code)], &[("RAW_BODY", "true")]);
     assert_eq!(raw.post("a").body, "b'a'");
 }
 
@@ -174,8 +174,11 @@ def handle(req):
         ("secrets.py", "KEY = 2"),
         ("data.txt", "a"),
     ];
-    assert_eq!(Runtime::with(&files, &[]).post("").body, r#"[1, 2, "a", "a"]"#);
-    let mut function = Runtime::with(&files, &[("handler_template", "python3-http")]);
+    assert_eq!(
+        Runtime::with_files(&files, &[]).post("").body,
+        r#"[1, 2, "a", "a"]"#
+    );
+    let mut function = Runtime::with_files(&files, &[("handler_template", "python3-http")]);
     assert_eq!(function.post("").body, "[1,0,\"a\",\"a\"]\n");
 }
 
@@ -189,12 +192,12 @@ fn an_idle_replica_imports_no_large_module() {
 
 #[test]
 fn pillow_images_and_pygal_charts_become_image_responses() {
-    let start =
+    let prelude =
         "from PIL import Image\nimport pygal\nimage = Image.new('RGB', (2, 2))\nchart = pygal.Bar()\n";
     let kit = [("BRAMBLE_PYTHON_KIT", "/usr/lib/python3/dist-packages")];
-    let run = |rest: &str| Runtime::with(&[("handler.py", &format!("{start}{rest}"))], &kit);
+    let run = |rest: &str| Runtime::with_files(&[("handler.py", &format!("{prelude}{rest}"))], &kit);
     let (mut script, mut handler) = (run("exec(input())"), run("def handle(req):\n  return eval(req)"));
-    for (statement, result, kind) in [
+    for (statement, result, content_type) in [
         ("image.show()", "image.show()", "image/png"),
         ("print(image)", "image.convert('CMYK')", "image/png"),
         ("print(chart.render())", "chart", SVG),
@@ -204,7 +207,7 @@ fn pillow_images_and_pygal_charts_become_image_responses() {
         for response in [script.post(statement), handler.post(result)] {
             assert_eq!(
                 (response.status(), response.summary().1),
-                ("200", kind),
+                ("200", content_type),
                 "{statement}: {response:?}"
             );
         }

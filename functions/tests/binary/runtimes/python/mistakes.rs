@@ -33,7 +33,7 @@ fn beginners_mistakes_are_explained() {
     let english = placeholders(ENGLISH, ": ");
     let cases: Vec<_> = include_str!("mistakes.txt").split("\n== ").skip(1).collect();
     assert!(cases.len() >= 40);
-    let mut wrong = Vec::new();
+    let mut failures = Vec::new();
     for case in cases {
         let (expected, code) = case.split_once('\n').unwrap();
         let [line, id, text] = expected.splitn(3, ' ').collect::<Vec<_>>()[..] else {
@@ -49,21 +49,21 @@ fn beginners_mistakes_are_explained() {
                 names.collect::<BTreeSet<_>>(),
             )
         });
-        let is_right = response.status() == "500"
+        let is_expected = response.status() == "500"
             && response.header("x-function-error") == [format!("handler.py:{line}")]
             && response.body.starts_with(&format!("handler.py, line {line}: "))
             && response.body.contains(text)
             && translation == (id != "-").then(|| (format!("python.{id}"), english[id].clone()));
-        if !is_right {
-            wrong.push(format!("{case}\n{response:?}"));
+        if !is_expected {
+            failures.push(format!("{case}\n{response:?}"));
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
+    assert!(failures.is_empty(), "{}", failures.join("\n\n"));
 }
 
 #[test]
 fn an_unknown_template_is_reported() {
-    let mut function = Runtime::with(&[("handler.py", "print(1)")], &[("handler_template", "node22")]);
+    let mut function = Runtime::with_files(&[("handler.py", "print(1)")], &[("handler_template", "node22")]);
     let response = function.post("");
     assert_eq!(response.status(), "500");
     assert!(

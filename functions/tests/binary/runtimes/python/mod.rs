@@ -27,7 +27,7 @@ const STOP: u32 = 2;
 
 const TEXT: &str = "text/plain; charset=utf-8";
 const HTML: &str = "text/html; charset=utf-8";
-const RUN: &str = "x-function-run: 0123abcd";
+const RUN_HEADER: &str = "x-function-run: 0123abcd";
 const KIT: (&str, &str) = ("BRAMBLE_PYTHON_KIT", "/usr/lib/python3/dist-packages");
 
 fn functions() -> Command {
@@ -73,10 +73,10 @@ impl Response {
 
 impl Runtime {
     fn new(code: &str) -> Self {
-        Self::with(&[("handler.py", code)], &[])
+        Self::with_files(&[("handler.py", code)], &[])
     }
 
-    fn with(files: &[(&str, &str)], env: &[(&str, &str)]) -> Self {
+    fn with_files(files: &[(&str, &str)], env: &[(&str, &str)]) -> Self {
         let folder = TempDir::new().unwrap();
         let code = folder.path().join("code");
         for (name, text) in files {
@@ -89,14 +89,14 @@ impl Runtime {
             .append(true)
             .open(folder.path().join("log"))
             .unwrap();
-        let (socket, theirs) = UnixStream::pair().unwrap();
+        let (socket, child_socket) = UnixStream::pair().unwrap();
         socket.set_read_timeout(Some(wait::LIMIT)).unwrap();
         let child = functions()
             .args(["runtime", "python"])
             .arg(code)
             .env("TMPDIR", folder.path())
             .envs(env.iter().copied())
-            .stdin(OwnedFd::from(theirs))
+            .stdin(OwnedFd::from(child_socket))
             .stdout(log.try_clone().unwrap())
             .stderr(log)
             .process_group(0)
@@ -138,7 +138,7 @@ impl Runtime {
     }
 
     /// Starts a call and returns its number. Header names must be in lower case.
-    fn begin(&mut self, target: &str, headers: &[&str], body: &str) -> u32 {
+    fn start_call(&mut self, target: &str, headers: &[&str], body: &str) -> u32 {
         self.last_call += 1;
         let head = [&["POST", target], headers].concat().join("\n");
         self.send(CALL, self.last_call, &head, body);
@@ -146,7 +146,7 @@ impl Runtime {
     }
 
     fn request(&mut self, target: &str, headers: &[&str], body: &str) -> Response {
-        self.begin(target, headers, body);
+        self.start_call(target, headers, body);
         self.receive()
     }
 

@@ -2,12 +2,12 @@
 
 use std::fs;
 
-use super::{HTML, RUN, Runtime, STOP, TEXT};
+use super::{HTML, RUN_HEADER, Runtime, STOP, TEXT};
 
 #[test]
 fn a_script_reads_the_request_and_prints_the_response() {
     let svg = "<svg xmlns=\"http://www.w3.org/2000/svg\"></svg>\n";
-    for (code, input, kind, output) in [
+    for (code, input, content_type, output) in [
         ("print('Hello')", "", TEXT, "Hello\n"),
         ("", "", TEXT, ""),
         (
@@ -74,7 +74,7 @@ fn a_script_reads_the_request_and_prints_the_response() {
     ] {
         assert_eq!(
             Runtime::new(code).post(input).summary(),
-            ("200", kind, output),
+            ("200", content_type, output),
             "{code}"
         );
     }
@@ -93,7 +93,7 @@ fn a_script_runs_exactly_once_for_each_call() {
 }
 
 #[test]
-fn concurrent_calls_share_nothing() {
+fn concurrent_calls_share_no_state() {
     let code = "
 import os, random, time
 import shared
@@ -106,13 +106,17 @@ while len(os.listdir(meeting)) < 2:
 print(shared.names, input())
 print(random.random())
 ";
-    let mut function = Runtime::with(&[("handler.py", code), ("shared.py", "names = []")], &[]);
-    function.begin("/", &[], "1\n1");
-    function.begin("/", &[], "2\n2");
+    let mut function = Runtime::with_files(&[("handler.py", code), ("shared.py", "names = []")], &[]);
+    function.start_call("/", &[], "1\n1");
+    function.start_call("/", &[], "2\n2");
     let [first, second] = [(); 2].map(|()| {
         let response = function.receive();
-        let own = format!("['{0}']\n['{0}'] {0}\n", response.call);
-        response.body.strip_prefix(&own).expect(&response.body).to_owned()
+        let expected_prefix = format!("['{0}']\n['{0}'] {0}\n", response.call);
+        response
+            .body
+            .strip_prefix(&expected_prefix)
+            .expect(&response.body)
+            .to_owned()
     });
     assert_ne!(first, second, "each call has its own random numbers");
 }
@@ -121,7 +125,7 @@ print(random.random())
 fn calls_beyond_the_concurrency_limit_are_queued() {
     let mut function = Runtime::new("print(input())");
     for number in 1..=50 {
-        function.begin("/", &[], &number.to_string());
+        function.start_call("/", &[], &number.to_string());
     }
     for _ in 0..50 {
         let response = function.receive();
@@ -132,9 +136,9 @@ fn calls_beyond_the_concurrency_limit_are_queued() {
 #[test]
 fn output_is_logged_only_when_the_script_fails() {
     let mut function = Runtime::new("print('so far', end='')\n1 / int(input())");
-    assert_eq!(function.request("/", &[RUN], "1").body, "so far");
+    assert_eq!(function.request("/", &[RUN_HEADER], "1").body, "so far");
     assert_eq!(function.log(), "[run 0123abcd]\n");
-    assert!(!function.request("/", &[RUN], "0").body.contains("so far"));
+    assert!(!function.request("/", &[RUN_HEADER], "0").body.contains("so far"));
     let log = function.log();
     assert!(
         log.contains("[run 0123abcd] so far\n[run 0123abcd] Traceback"),
@@ -154,7 +158,7 @@ fn time_and_output_limits_stop_a_script_and_report_the_line() {
     );
 
     let mut function = Runtime::new("import sys\nprint('started', file=sys.stderr); sum(range(10 ** 12))");
-    let call = function.begin("/", &[], "");
+    let call = function.start_call("/", &[], "");
     wait::until("the script to start", || function.log().contains("started"));
     function.send(STOP, call, "", "3s");
     let response = function.receive();
@@ -176,7 +180,7 @@ fn a_handler_can_be_assigned_imported_or_decorated() {
         "import app\nclass App:\n  def run(self, req):\n    return app.handle(req)\nhandle = App().run",
         "import app, functools\n@functools.cache\ndef handle(req):\n  return app.handle(req)",
     ] {
-        let mut function = Runtime::with(&[("handler.py", code), ("app.py", app)], &[]);
+        let mut function = Runtime::with_files(&[("handler.py", code), ("app.py", app)], &[]);
         assert_eq!(
             [function.post("a").body, function.post("b").body],
             ["1", "2"],

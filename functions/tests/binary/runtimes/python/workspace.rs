@@ -9,7 +9,7 @@ fn start(code: &str) -> Runtime {
         "import os, shutil, subprocess, sys\nfrom pathlib import Path\nhere = Path(__file__).resolve().parent\n{code}"
     );
     let large = "x".repeat(100_000);
-    Runtime::with(
+    Runtime::with_files(
         &[
             ("handler.py", &code),
             ("a", "old"),
@@ -20,7 +20,7 @@ fn start(code: &str) -> Runtime {
     )
 }
 
-fn count(function: &Runtime, folder: &str) -> usize {
+fn count_entries(function: &Runtime, folder: &str) -> usize {
     fs::read_dir(function.folder.path().join(folder)).map_or(0, Iterator::count)
 }
 
@@ -92,7 +92,8 @@ fn each_call_writes_to_its_own_copy_of_the_files() {
         let mut function = start(code);
         for _ in 0..2 {
             assert_eq!(function.post("").body.trim_end(), expected, "{code}");
-            let counts = [".bramble/calls", "code", "code/data"].map(|folder| count(&function, folder));
+            let counts =
+                [".bramble/calls", "code", "code/data"].map(|folder| count_entries(&function, folder));
             assert_eq!(counts, [0, 4, 1], "{code}");
         }
     }
@@ -116,17 +117,17 @@ fn workspace_is_private_and_removed_when_its_call_is_killed() {
     );
     // No process can have this ID.
     fs::create_dir_all(function.folder.path().join(".bramble/calls/99999999-1/files")).unwrap();
-    let waiting = function.begin("/", &[], "wait");
+    let waiting = function.start_call("/", &[], "wait");
     wait::until("the file to be written", || function.log().contains("written"));
     assert!(function.post("kill").body.contains("signal 9"));
-    assert_eq!(count(&function, ".bramble/calls"), 1);
+    assert_eq!(count_entries(&function, ".bramble/calls"), 1);
     function.send(STOP, waiting, "", "3s");
     let body = function.receive().body;
     assert!(
         body.contains("`bramble run`") && body.contains("`exec_timeout`"),
         "{body}"
     );
-    assert_eq!(count(&function, ".bramble/calls"), 0);
+    assert_eq!(count_entries(&function, ".bramble/calls"), 0);
 }
 
 fn is_running(pid: &str) -> bool {
@@ -152,7 +153,7 @@ fn finished_call_does_not_kill_processes_of_other_calls() {
     let mut function = start(
         "child = subprocess.Popen(['sleep', '600'])\nif input() == 'wait':\n  print(child.pid, file=sys.stderr)\n  child.wait()",
     );
-    function.begin("/", &[], "wait");
+    function.start_call("/", &[], "wait");
     wait::until("the process to start", || function.log().ends_with('\n'));
     for call in [2, 3] {
         assert_eq!(function.post("end").call, call);

@@ -5,16 +5,16 @@
 use std::fmt::{self, Write as _};
 use std::io;
 
-use super::frame::{Frame, MOST, MOST_HEAD};
-use super::interpreter::Place;
-use crate::children::Ended;
+use super::frame::{Frame, MAX_BODY_BYTES, MAX_HEAD_BYTES};
+use super::interpreter::Location;
+use crate::children::ExitStatus;
 use crate::duration::GoDuration;
 
 /// The maximum length of an argument in `x-function-error-i18n`, in characters.
-const LONGEST_ARGUMENT: usize = 200;
+const MAX_ARGUMENT_LENGTH: usize = 200;
 
 /// The maximum length of the `x-function-error-i18n` value, in bytes.
-const LONGEST_HEADER: usize = 2 << 10;
+const MAX_HEADER_LENGTH: usize = 2 << 10;
 
 #[derive(Debug)]
 pub(super) enum Failure {
@@ -26,19 +26,19 @@ pub(super) enum Failure {
     ResponseTooLarge(usize),
     /// The size in bytes.
     HeadersTooLarge(usize),
-    TooSlow(GoDuration, Option<Place>),
+    TimedOut(GoDuration, Option<Location>),
     CallerTimedOut,
     /// The job's version of the code has not arrived yet, or too many other jobs are running.
     NotReadyForItem,
     /// The job's version of the code was replaced, and this Pi does not have it.
     VersionGone,
-    Ended(Ended, Option<Place>),
+    Exited(ExitStatus, Option<Location>),
     InvalidStatus(String),
     InvalidHeader(String),
 }
 
 /// An id, an English text with placeholders, and their values.
-struct Sentence(&'static str, &'static str, Vec<(&'static str, String)>);
+struct Message(&'static str, &'static str, Vec<(&'static str, String)>);
 
 impl Failure {
     fn status(&self) -> u16 {
@@ -48,89 +48,89 @@ impl Failure {
             Self::RequestTooLarge => 413,
             Self::VersionGone => 410,
             Self::NotReadyForItem => 429,
-            Self::TooSlow(..) | Self::CallerTimedOut => 504,
+            Self::TimedOut(..) | Self::CallerTimedOut => 504,
             _ => 500,
         }
     }
 
-    fn place(&self) -> Option<&Place> {
+    fn location(&self) -> Option<&Location> {
         match self {
-            Self::TooSlow(_, place) | Self::Ended(_, place) => place.as_ref(),
+            Self::TimedOut(_, place) | Self::Exited(_, place) => place.as_ref(),
             _ => None,
         }
     }
 
-    fn sentence(&self) -> Sentence {
+    fn message(&self) -> Message {
         let mib = |bytes: usize| bytes.div_ceil(1 << 20).to_string();
         match self {
-            Self::NoCode(error) => Sentence(
+            Self::NoCode(error) => Message(
                 "watchdog.no-code",
                 "This function's source code is not available yet: {error}.",
                 vec![("error", error.to_string())],
             ),
-            Self::NotStarted(error) => Sentence(
+            Self::NotStarted(error) => Message(
                 "watchdog.not-started",
                 "The function cannot be started: {error}.",
                 vec![("error", error.to_string())],
             ),
-            Self::IncompleteRequest => Sentence(
+            Self::IncompleteRequest => Message(
                 "watchdog.incomplete-request",
                 "The request is incomplete.",
                 vec![],
             ),
-            Self::RequestTooLarge => Sentence(
+            Self::RequestTooLarge => Message(
                 "watchdog.request-too-large",
                 "The request is too large: functions accept up to {limit} MiB.",
-                vec![("limit", mib(MOST))],
+                vec![("limit", mib(MAX_BODY_BYTES))],
             ),
-            Self::ResponseTooLarge(size) => Sentence(
+            Self::ResponseTooLarge(size) => Message(
                 "watchdog.response-too-large",
                 "The response is {size} MiB, but the limit is {limit} MiB.",
-                vec![("size", mib(*size)), ("limit", mib(MOST))],
+                vec![("size", mib(*size)), ("limit", mib(MAX_BODY_BYTES))],
             ),
-            Self::HeadersTooLarge(size) => Sentence(
+            Self::HeadersTooLarge(size) => Message(
                 "watchdog.headers-too-large",
                 "The response headers are {size} MiB, but the limit is {limit} MiB.",
-                vec![("size", mib(*size)), ("limit", mib(MOST_HEAD))],
+                vec![("size", mib(*size)), ("limit", mib(MAX_HEAD_BYTES))],
             ),
-            Self::TooSlow(limit, None) => Sentence(
+            Self::TimedOut(limit, None) => Message(
                 "watchdog.timeout",
                 "The function was still running after {limit} and was stopped.",
                 vec![("limit", limit.to_string())],
             ),
-            Self::TooSlow(limit, Some(_)) => Sentence(
+            Self::TimedOut(limit, Some(_)) => Message(
                 "watchdog.timeout-here",
                 "this was still running after {limit} and was stopped.",
                 vec![("limit", limit.to_string())],
             ),
-            Self::CallerTimedOut => Sentence(
+            Self::CallerTimedOut => Message(
                 "watchdog.caller-timed-out",
                 "The function was not started, because its caller has run out of time.",
                 vec![],
             ),
-            Self::NotReadyForItem | Self::VersionGone => Sentence(
+            Self::NotReadyForItem | Self::VersionGone => Message(
                 "watchdog.item-refused",
                 "This replica cannot run the job's item at the moment.",
                 vec![],
             ),
-            Self::Ended(reason, None) => Sentence(
+            Self::Exited(reason, None) => Message(
                 "watchdog.exited",
                 "The function exited during this call ({reason}). This can happen when it exceeds its memory limit; \
                  check its log for details.",
                 vec![("reason", reason.to_string())],
             ),
-            Self::Ended(reason, Some(_)) => Sentence(
+            Self::Exited(reason, Some(_)) => Message(
                 "watchdog.exited-here",
                 "the interpreter exited here ({reason}).",
                 vec![("reason", reason.to_string())],
             ),
-            Self::InvalidStatus(status) => Sentence(
+            Self::InvalidStatus(status) => Message(
                 "watchdog.invalid-status",
                 "The function returned `{status}` as its status, but a status must be a number such as 200 or 404. \
                  To respond with several values, join them into one string.",
                 vec![("status", status.clone())],
             ),
-            Self::InvalidHeader(header) => Sentence(
+            Self::InvalidHeader(header) => Message(
                 "watchdog.invalid-header",
                 "The function returned `{header}`, which is not a valid header. Use only letters, digits and \
                  hyphens in its name, and no control characters in its value.",
@@ -147,28 +147,31 @@ impl Failure {
             head.push_str("\nx-openfaas-internal: faas-middleware");
         }
         // A header cannot contain control characters, but a file name can.
-        if let Some((file, line)) = self.place().filter(|(file, _)| !file.contains(char::is_control)) {
+        if let Some((file, line)) = self
+            .location()
+            .filter(|(file, _)| !file.contains(char::is_control))
+        {
             _ = write!(head, "\nx-function-error: {file}:{line}");
         }
-        let Sentence(id, _, arguments) = self.sentence();
+        let Message(id, _, arguments) = self.message();
         let arguments: Vec<String> = arguments
             .iter()
             .map(|(name, value)| format!(r#""{name}":"{}""#, escaped(value)))
             .collect();
         let json = format!(r#"{{"id":"{id}","args":{{{}}}}}"#, arguments.join(","));
-        if json.len() <= LONGEST_HEADER {
+        if json.len() <= MAX_HEADER_LENGTH {
             _ = write!(head, "\nx-function-error-i18n: {json}");
         }
-        Frame::answer(head, format!("{self}\n"))
+        Frame::response(head, format!("{self}\n"))
     }
 }
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Some((file, line)) = self.place() {
+        if let Some((file, line)) = self.location() {
             write!(f, "{file}, line {line}: ")?;
         }
-        let Sentence(_, text, arguments) = self.sentence();
+        let Message(_, text, arguments) = self.message();
         let fill = |text: String, (name, value): &(&str, String)| text.replace(&format!("{{{name}}}"), value);
         f.write_str(&arguments.iter().fold(text.to_owned(), fill))
     }
@@ -177,7 +180,7 @@ impl fmt::Display for Failure {
 /// Truncates `text` and escapes it for an ASCII-only JSON string.
 fn escaped(text: &str) -> String {
     let mut json = String::new();
-    for letter in text.chars().take(LONGEST_ARGUMENT) {
+    for letter in text.chars().take(MAX_ARGUMENT_LENGTH) {
         if matches!(letter, ' '..='~') && !matches!(letter, '"' | '\\') {
             json.push(letter);
         } else {
@@ -205,7 +208,7 @@ mod tests {
 
     #[test]
     fn every_message_is_translated_with_the_same_placeholders() {
-        let place = || Some(("handler.py".to_owned(), "3".to_owned()));
+        let location = || Some(("handler.py".to_owned(), "3".to_owned()));
         let failures = [
             Failure::NoCode(io::ErrorKind::NotFound.into()),
             Failure::NotStarted(io::ErrorKind::NotFound.into()),
@@ -215,15 +218,15 @@ mod tests {
             Failure::NotReadyForItem,
             Failure::ResponseTooLarge(1),
             Failure::HeadersTooLarge(1),
-            Failure::TooSlow(GoDuration(Duration::ZERO), None),
-            Failure::TooSlow(GoDuration(Duration::ZERO), place()),
-            Failure::Ended(Ended::Exited(1), None),
-            Failure::Ended(Ended::Exited(1), place()),
+            Failure::TimedOut(GoDuration(Duration::ZERO), None),
+            Failure::TimedOut(GoDuration(Duration::ZERO), location()),
+            Failure::Exited(ExitStatus::Exited(1), None),
+            Failure::Exited(ExitStatus::Exited(1), location()),
             Failure::InvalidStatus(String::new()),
             Failure::InvalidHeader(String::new()),
         ];
         let mut english = BTreeMap::new();
-        for Sentence(id, text, arguments) in failures.iter().map(Failure::sentence) {
+        for Message(id, text, arguments) in failures.iter().map(Failure::message) {
             assert_eq!(
                 placeholders(text),
                 arguments.iter().map(|(name, _)| *name).collect(),

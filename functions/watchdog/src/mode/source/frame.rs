@@ -31,13 +31,13 @@ pub(super) const JOB: u32 = 2;
 const CRASH: u32 = u32::MAX;
 
 /// The size of the four numbers at the start of a frame, in bytes.
-const NUMBERS: usize = 16;
+const PREFIX_BYTES: usize = 16;
 
 /// The maximum size of a request or response body, which both sides hold in memory.
-pub(super) const MOST: usize = 16 << 20;
+pub(super) const MAX_BODY_BYTES: usize = 16 << 20;
 
 /// The maximum size of a response head or a crash report.
-pub(super) const MOST_HEAD: usize = 1 << 20;
+pub(super) const MAX_HEAD_BYTES: usize = 1 << 20;
 
 /// A message to or from an interpreter.
 #[derive(Debug, Default)]
@@ -51,7 +51,7 @@ pub(super) struct Frame {
 
 impl Frame {
     /// Whether this frame is the response to a call.
-    pub(super) fn is_answer(&self) -> bool {
+    pub(super) fn is_response(&self) -> bool {
         self.kind == ANSWER
     }
 
@@ -61,7 +61,7 @@ impl Frame {
     }
 
     /// Creates a response on behalf of an interpreter.
-    pub(super) fn answer(head: String, body: String) -> Self {
+    pub(super) fn response(head: String, body: String) -> Self {
         Self {
             kind: ANSWER,
             call: 0,
@@ -74,37 +74,37 @@ impl Frame {
     ///
     /// # Errors
     /// If the stream is closed.
-    pub(super) async fn read(from: &mut (impl AsyncRead + Unpin)) -> io::Result<Self> {
-        let mut bytes = [0; NUMBERS];
-        from.read_exact(&mut bytes).await?;
-        let mut numbers = bytes.as_chunks().0.iter().map(|four| u32::from_ne_bytes(*four));
+    pub(super) async fn read(reader: &mut (impl AsyncRead + Unpin)) -> io::Result<Self> {
+        let mut bytes = [0; PREFIX_BYTES];
+        reader.read_exact(&mut bytes).await?;
+        let mut numbers = bytes.as_chunks().0.iter().map(|word| u32::from_ne_bytes(*word));
         let mut next = || numbers.next().unwrap_or_default();
         let (kind, call, head_length, body_length) = (next(), next(), next() as usize, next() as usize);
         if kind > JOB {
             let mut text = bytes.to_vec();
             // Ignore the reset that occurs if the interpreter exits with unread input.
-            _ = from.take(MOST_HEAD as u64).read_to_end(&mut text).await;
+            _ = reader.take(MAX_HEAD_BYTES as u64).read_to_end(&mut text).await;
             return Ok(Self {
                 kind: CRASH,
                 body: text.into(),
                 ..Self::default()
             });
         }
-        let failure = (head_length > MOST_HEAD).then_some(Failure::HeadersTooLarge(head_length));
+        let failure = (head_length > MAX_HEAD_BYTES).then_some(Failure::HeadersTooLarge(head_length));
         if let Some(failure) =
-            failure.or((body_length > MOST).then_some(Failure::ResponseTooLarge(body_length)))
+            failure.or((body_length > MAX_BODY_BYTES).then_some(Failure::ResponseTooLarge(body_length)))
         {
             let rest = head_length as u64 + body_length as u64;
-            tokio::io::copy(&mut from.take(rest), &mut tokio::io::sink()).await?;
+            tokio::io::copy(&mut reader.take(rest), &mut tokio::io::sink()).await?;
             return Ok(Self {
                 call,
                 ..failure.frame()
             });
         }
         let mut head = vec![0; head_length];
-        from.read_exact(&mut head).await?;
+        reader.read_exact(&mut head).await?;
         let mut body = vec![0; body_length];
-        from.read_exact(&mut body).await?;
+        reader.read_exact(&mut body).await?;
         Ok(Self {
             kind,
             call,
@@ -117,7 +117,7 @@ impl Frame {
     ///
     /// # Errors
     /// If the interpreter has exited.
-    pub(super) async fn write(&self, to: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
+    pub(super) async fn write(&self, writer: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
         let length = |length: usize| u32::try_from(length).map_err(io::Error::other);
         let numbers = [
             self.kind,
@@ -125,10 +125,12 @@ impl Frame {
             length(self.head.len())?,
             length(self.body.len())?,
         ];
-        to.write_all(numbers.map(u32::to_ne_bytes).as_flattened()).await?;
-        to.write_all(&self.head).await?;
-        to.write_all(&self.body).await?;
-        to.flush().await
+        writer
+            .write_all(numbers.map(u32::to_ne_bytes).as_flattened())
+            .await?;
+        writer.write_all(&self.head).await?;
+        writer.write_all(&self.body).await?;
+        writer.flush().await
     }
 }
 
@@ -136,48 +138,52 @@ impl Frame {
 mod tests {
     use super::*;
 
-    fn answer(body: usize) -> Frame {
+    fn response_frame(body_length: usize) -> Frame {
         Frame {
             kind: ANSWER,
             call: 7,
             head: b"200".to_vec(),
-            body: vec![1; body].into(),
+            body: vec![1; body_length].into(),
         }
     }
 
-    async fn there_and_back(frame: Frame) -> Frame {
+    async fn round_trip(frame: Frame) -> Frame {
         let mut bytes = Vec::new();
         frame.write(&mut bytes).await.unwrap();
         Frame::default().write(&mut bytes).await.unwrap();
-        let mut from = bytes.as_slice();
-        let back = Frame::read(&mut from).await.unwrap();
-        assert!(!Frame::read(&mut from).await.unwrap().is_answer());
-        assert!(Frame::read(&mut from).await.is_err(), "the end");
-        back
+        let mut reader = bytes.as_slice();
+        let decoded = Frame::read(&mut reader).await.unwrap();
+        assert!(!Frame::read(&mut reader).await.unwrap().is_response());
+        assert!(Frame::read(&mut reader).await.is_err(), "expected end of stream");
+        decoded
     }
 
     #[tokio::test(flavor = "current_thread")]
     async fn frame_round_trips() {
-        let back = there_and_back(answer(3)).await;
-        assert!(back.is_answer());
+        let decoded = round_trip(response_frame(3)).await;
+        assert!(decoded.is_response());
         assert_eq!(
-            (back.call, back.head.as_slice(), &back.body[..]),
+            (decoded.call, decoded.head.as_slice(), &decoded.body[..]),
             (7, &b"200"[..], &[1; 3][..])
         );
     }
 
     #[tokio::test(flavor = "current_thread")]
     async fn oversized_response_is_skipped_and_becomes_an_error() {
-        let back = there_and_back(answer(MOST + 1)).await;
-        assert!(back.head.starts_with(b"500\n"));
+        let decoded = round_trip(response_frame(MAX_BODY_BYTES + 1)).await;
+        assert!(decoded.head.starts_with(b"500\n"));
         assert_eq!(
-            &back.body[..],
+            &decoded.body[..],
             b"The response is 17 MiB, but the limit is 16 MiB.\n"
         );
-        let head = vec![b'x'; MOST_HEAD + 1];
-        let back = there_and_back(Frame { head, ..answer(3) }).await;
+        let head = vec![b'x'; MAX_HEAD_BYTES + 1];
+        let decoded = round_trip(Frame {
+            head,
+            ..response_frame(3)
+        })
+        .await;
         assert_eq!(
-            &back.body[..],
+            &decoded.body[..],
             b"The response headers are 2 MiB, but the limit is 1 MiB.\n"
         );
     }
@@ -186,17 +192,17 @@ mod tests {
     async fn pythons_crash_output_is_read_to_the_end() {
         let text = "Fatal Python error: Aborted\n\nThread 1 (most recent call first):\n";
         let crash = Frame::read(&mut text.as_bytes()).await.unwrap();
-        assert!(crash.is_crash() && !crash.is_answer());
+        assert!(crash.is_crash() && !crash.is_response());
         assert_eq!(crash.body, text);
     }
 
     #[tokio::test(flavor = "current_thread")]
     async fn a_crash_is_reported_even_if_the_interpreter_left_input_unread() {
-        let (mut ours, mut theirs) = tokio::net::UnixStream::pair().unwrap();
-        ours.write_all(b"never read").await.unwrap();
+        let (mut watchdog, mut interpreter) = tokio::net::UnixStream::pair().unwrap();
+        watchdog.write_all(b"never read").await.unwrap();
         let text = "Fatal Python error: Aborted";
-        theirs.write_all(text.as_bytes()).await.unwrap();
-        drop(theirs);
-        assert_eq!(Frame::read(&mut ours).await.unwrap().body, text);
+        interpreter.write_all(text.as_bytes()).await.unwrap();
+        drop(interpreter);
+        assert_eq!(Frame::read(&mut watchdog).await.unwrap().body, text);
     }
 }

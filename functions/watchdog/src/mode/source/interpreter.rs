@@ -19,20 +19,20 @@ use tokio::task::spawn_local;
 use tokio::time::timeout;
 
 use super::frame::{ASK, Frame, JOB};
-use crate::children::{Children, Ended, Group};
+use crate::children::{Children, ExitStatus, Group};
 use crate::config::{Fprocess, LogFormat};
 use crate::log::log;
 use crate::mode::http::Forked;
 
 /// How long a process may take to exit after closing its socket.
-const LAST_MOMENTS: Duration = Duration::from_secs(1);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A file name and line number in the function's code.
-pub(super) type Place = (String, String);
+pub(super) type Location = (String, String);
 
 /// A call that is waiting for its response.
-struct Waiting {
-    answer: oneshot::Sender<Frame>,
+struct PendingCall {
+    response: oneshot::Sender<Frame>,
     /// The number of jobs that the call is running.
     jobs: watch::Sender<u32>,
 }
@@ -44,19 +44,19 @@ pub(super) struct Interpreter {
     /// Whether the interpreter can accept a call, because it is idle or has sent `FREE`.
     is_free: Cell<bool>,
     /// Whether an `ASK` frame is awaiting its reply.
-    asked: Cell<bool>,
+    probe_pending: Cell<bool>,
     /// A wrapping count of the frames received after startup. It is 0 only before the first frame.
-    heard: Cell<u32>,
-    ended: Cell<Option<Ended>>,
-    crashed_in: RefCell<Option<Place>>,
+    frames_received: Cell<u32>,
+    exit_status: Cell<Option<ExitStatus>>,
+    crash_location: RefCell<Option<Location>>,
     /// The folder that contains the code.
     folder: String,
     /// The in-flight calls, by id.
-    calls: RefCell<HashMap<u32, Waiting>>,
+    calls: RefCell<HashMap<u32, PendingCall>>,
     last_call: Cell<u32>,
     outbox: mpsc::UnboundedSender<Frame>,
     /// Gets a permit whenever an interpreter becomes free.
-    turns: Rc<Semaphore>,
+    available: Rc<Semaphore>,
     /// `None` after the process exits, because its pid may then be reused.
     group: RefCell<Option<Group>>,
 }
@@ -69,34 +69,35 @@ impl Interpreter {
     pub(super) fn start(
         fprocess: &Fprocess,
         folder: &str,
-        relaying: LogFormat,
+        log_format: LogFormat,
         children: &Rc<Children>,
-        turns: &Rc<Semaphore>,
+        available: &Rc<Semaphore>,
     ) -> io::Result<Rc<Self>> {
-        let (ours, theirs) = Pair::pair()?;
-        ours.set_nonblocking(true)?;
-        let (read, write) = UnixStream::from_std(ours)?.into_split();
-        let theirs = OwnedFd::from(theirs).into();
-        let Forked { group, when_ended } = Forked::start(fprocess, Some(folder), theirs, relaying, children)?;
+        let (socket, child_socket) = Pair::pair()?;
+        socket.set_nonblocking(true)?;
+        let (reader, writer) = UnixStream::from_std(socket)?.into_split();
+        let child_socket = OwnedFd::from(child_socket).into();
+        let Forked { group, exit_receiver } =
+            Forked::start(fprocess, Some(folder), child_socket, log_format, children)?;
         let (outbox, messages) = mpsc::unbounded_channel();
         let interpreter = Rc::new(Self {
             started: SetOnce::new(),
             is_free: Cell::new(false),
-            asked: Cell::new(false),
-            heard: Cell::new(0),
-            ended: Cell::new(None),
-            crashed_in: RefCell::default(),
+            probe_pending: Cell::new(false),
+            frames_received: Cell::new(0),
+            exit_status: Cell::new(None),
+            crash_location: RefCell::default(),
             folder: folder.to_owned(),
             calls: RefCell::default(),
             last_call: Cell::new(0),
             outbox,
-            turns: turns.clone(),
+            available: available.clone(),
             group: RefCell::new(Some(group)),
         });
-        spawn_local(send(messages, write));
-        spawn_local(listen(Rc::downgrade(&interpreter), read, when_ended));
+        spawn_local(write_frames(messages, writer));
+        spawn_local(read_frames(Rc::downgrade(&interpreter), reader, exit_receiver));
         // The reply to this frame shows that the interpreter has started.
-        interpreter.tell(Frame {
+        interpreter.send(Frame {
             kind: ASK,
             ..Frame::default()
         });
@@ -107,7 +108,7 @@ impl Interpreter {
 
     /// Whether the interpreter has started and not yet exited.
     pub(super) fn is_up(&self) -> bool {
-        self.started.initialized() && self.ended().is_none()
+        self.started.initialized() && self.exit_status().is_none()
     }
 
     /// Waits until the interpreter has started.
@@ -116,44 +117,44 @@ impl Interpreter {
     }
 
     /// Reserves the interpreter for a call. Returns false if it is busy.
-    pub(super) fn take(&self) -> bool {
+    pub(super) fn try_reserve(&self) -> bool {
         self.is_free.replace(false)
     }
 
     pub(super) fn set_free(&self) {
         if !self.is_free.replace(true) {
-            self.turns.add_permits(1);
+            self.available.add_permits(1);
         }
     }
 
     /// Sends `ASK` to find out when the interpreter can accept another call. A hung interpreter does not reply.
-    pub(super) fn ask(&self) {
-        if !self.is_free.get() && !self.asked.replace(true) {
-            self.tell(Frame {
+    pub(super) fn probe(&self) {
+        if !self.is_free.get() && !self.probe_pending.replace(true) {
+            self.send(Frame {
                 kind: ASK,
                 ..Frame::default()
             });
         }
     }
 
-    pub(super) fn calls_under_way(&self) -> usize {
+    pub(super) fn calls_in_flight(&self) -> usize {
         self.calls.borrow().len()
     }
 
     /// Returns a counter of received frames, which stops changing if the interpreter hangs. Returns `None` while it is
     /// starting and loading the code.
-    pub(super) fn heard(&self) -> Option<u32> {
-        Some(self.heard.get()).filter(|heard| *heard != 0)
+    pub(super) fn frames_received(&self) -> Option<u32> {
+        Some(self.frames_received.get()).filter(|heard| *heard != 0)
     }
 
     /// Returns the exit status, if the process has exited.
-    pub(super) fn ended(&self) -> Option<Ended> {
-        self.ended.get()
+    pub(super) fn exit_status(&self) -> Option<ExitStatus> {
+        self.exit_status.get()
     }
 
     /// Returns the location of the crash, if the interpreter reported it.
-    pub(super) fn crashed_in(&self) -> Option<Place> {
-        self.crashed_in.borrow().clone()
+    pub(super) fn crash_location(&self) -> Option<Location> {
+        self.crash_location.borrow().clone()
     }
 
     /// Aborts an unresponsive process, which makes Python print a traceback.
@@ -165,7 +166,7 @@ impl Interpreter {
 
     /// Starts a call, and returns its id and receivers for its response and job count. The response channel closes if
     /// the process exits.
-    pub(super) fn begin(
+    pub(super) fn start_call(
         &self,
         kind: u32,
         head: Vec<u8>,
@@ -174,38 +175,42 @@ impl Interpreter {
         // Skip 0, which marks frames that belong to no call.
         let call = self.last_call.get().checked_add(1).unwrap_or(1);
         self.last_call.set(call);
-        let (sender, answer) = oneshot::channel();
+        let (sender, response) = oneshot::channel();
         let (jobs, running_jobs) = watch::channel(0);
-        if self.ended.get().is_none() {
-            self.calls
-                .borrow_mut()
-                .insert(call, Waiting { answer: sender, jobs });
+        if self.exit_status.get().is_none() {
+            self.calls.borrow_mut().insert(
+                call,
+                PendingCall {
+                    response: sender,
+                    jobs,
+                },
+            );
         }
-        self.tell(Frame {
+        self.send(Frame {
             kind,
             call,
             head,
             body,
         });
-        (call, answer, running_jobs)
+        (call, response, running_jobs)
     }
 
     /// Queues a frame. Errors are ignored, because `read_frames` detects when the process exits.
-    pub(super) fn tell(&self, frame: Frame) {
+    pub(super) fn send(&self, frame: Frame) {
         _ = self.outbox.send(frame);
     }
 
-    fn hear(&self, frame: Frame) {
+    fn handle_frame(&self, frame: Frame) {
         if frame.is_crash() {
             let text = String::from_utf8_lossy(&frame.body);
             log!("{text}");
-            self.crashed_in.replace(place(&text, &self.folder));
+            self.crash_location.replace(find_location(&text, &self.folder));
             return;
         }
         if frame.kind == JOB {
-            if let Some(waiting) = self.calls.borrow().get(&frame.call) {
+            if let Some(pending) = self.calls.borrow().get(&frame.call) {
                 let change = if frame.body == "+" { 1 } else { -1 };
-                waiting
+                pending
                     .jobs
                     .send_modify(|jobs| *jobs = jobs.saturating_add_signed(change));
             }
@@ -214,17 +219,18 @@ impl Interpreter {
         if self.started.set(()).is_ok() {
             return;
         }
-        self.heard.set(self.heard.get().wrapping_add(1).max(1));
-        if frame.is_answer() {
-            let waiting = self.calls.borrow_mut().remove(&frame.call);
+        self.frames_received
+            .set(self.frames_received.get().wrapping_add(1).max(1));
+        if frame.is_response() {
+            let pending = self.calls.borrow_mut().remove(&frame.call);
             // The caller may have stopped waiting.
-            _ = waiting.map(|waiting| waiting.answer.send(frame));
+            _ = pending.map(|pending| pending.response.send(frame));
             // Do not mark the interpreter as free yet, because another call may be blocking it.
-            if self.calls_under_way() > 0 {
+            if self.calls_in_flight() > 0 {
                 return;
             }
         } else {
-            self.asked.set(false);
+            self.probe_pending.set(false);
         }
         self.set_free();
     }
@@ -232,7 +238,7 @@ impl Interpreter {
 
 /// Returns the first location inside `folder` in a Python traceback, such as `File "FOLDER/handler.py", line 3 in
 /// handle`.
-fn place(trace: &str, folder: &str) -> Option<Place> {
+fn find_location(trace: &str, folder: &str) -> Option<Location> {
     let (_, found) = trace.split_once(&format!("\"{folder}/"))?;
     let (file, rest) = found.split_once("\", line ")?;
     let line = rest.split(|letter: char| !letter.is_ascii_digit()).next()?;
@@ -240,44 +246,46 @@ fn place(trace: &str, folder: &str) -> Option<Place> {
 }
 
 /// Writes each queued frame in full, even if its caller stops waiting.
-async fn send(mut messages: mpsc::UnboundedReceiver<Frame>, write: OwnedWriteHalf) {
-    let mut to = BufWriter::new(write);
+async fn write_frames(mut messages: mpsc::UnboundedReceiver<Frame>, socket: OwnedWriteHalf) {
+    let mut writer = BufWriter::new(socket);
     while let Some(frame) = messages.recv().await {
-        if frame.write(&mut to).await.is_err() {
+        if frame.write(&mut writer).await.is_err() {
             return;
         }
     }
 }
 
 /// Handles the interpreter's frames until it exits.
-async fn listen(
+async fn read_frames(
     interpreter: Weak<Interpreter>,
-    read: OwnedReadHalf,
-    mut when_ended: oneshot::Receiver<Ended>,
+    socket: OwnedReadHalf,
+    mut exit_receiver: oneshot::Receiver<ExitStatus>,
 ) {
-    let mut hears = pin!(async {
-        let mut from = BufReader::new(read);
-        while let Ok(frame) = Frame::read(&mut from).await {
+    let mut reading = pin!(async {
+        let mut reader = BufReader::new(socket);
+        while let Ok(frame) = Frame::read(&mut reader).await {
             let Some(interpreter) = interpreter.upgrade() else {
                 return;
             };
-            interpreter.hear(frame);
+            interpreter.handle_frame(frame);
         }
     });
-    let kill_rest = || drop(interpreter.upgrade().map(|interpreter| interpreter.group.take()));
-    let ended = tokio::select! {
-        () = &mut hears => timeout(LAST_MOMENTS, when_ended).await.ok(),
-        ended = &mut when_ended => {
+    let kill_group = || drop(interpreter.upgrade().map(|interpreter| interpreter.group.take()));
+    let status = tokio::select! {
+        () = &mut reading => timeout(EXIT_TIMEOUT, exit_receiver).await.ok(),
+        status = &mut exit_receiver => {
             // Leftover child processes may hold the socket open.
-            kill_rest();
-            _ = timeout(LAST_MOMENTS, hears).await;
-            Some(ended)
+            kill_group();
+            _ = timeout(EXIT_TIMEOUT, reading).await;
+            Some(status)
         }
     };
-    kill_rest();
+    kill_group();
     if let Some(interpreter) = interpreter.upgrade() {
-        let ended = ended.and_then(Result::ok);
-        interpreter.ended.set(Some(ended.unwrap_or(Ended::Exited(0))));
+        let status = status.and_then(Result::ok);
+        interpreter
+            .exit_status
+            .set(Some(status.unwrap_or(ExitStatus::Exited(0))));
         // Dropping the senders fails all pending calls.
         drop(interpreter.calls.take());
     }
@@ -292,8 +300,8 @@ mod tests {
         let trace = "Thread 0x1 (most recent call first):\n  File \"serve.py\", line 98 in receive\n\n\
              Thread 0x2 (most recent call first):\n  File \"/usr/lib/python3/json.py\", line 5 in dumps\n  \
              File \"/home/app/function/7/lib/dice.py\", line 31 in roll\n  File \"/home/app/function/7/handler.py\", line 2 in handle\n";
-        let found = place(trace, "/home/app/function/7");
+        let found = find_location(trace, "/home/app/function/7");
         assert_eq!(found, Some(("lib/dice.py".to_owned(), "31".to_owned())));
-        assert_eq!(place("Segmentation fault", "/home/app/function/7"), None);
+        assert_eq!(find_location("Segmentation fault", "/home/app/function/7"), None);
     }
 }

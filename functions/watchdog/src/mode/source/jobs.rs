@@ -21,13 +21,13 @@ use crate::request::Head;
 const MAX_JOBS: usize = 4;
 
 /// How long an item waits for one of the [`MAX_JOBS`] slots before its coordinator has to retry.
-const PATIENCE: Duration = Duration::from_secs(5);
+const SLOT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How often unused interpreters are stopped. Polling is needed because replicas are not notified when a job ends.
-const IDLE: Duration = Duration::from_secs(10);
+const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The number of job ids that are remembered, which exceeds the number of jobs that can run at once.
-const REMEMBERED: usize = 64;
+const MAX_SEEN_JOBS: usize = 64;
 
 /// The id of an item's job. Gateways remove it from other calls.
 pub(super) const JOB: Name = Name::new("x-bramble-job");
@@ -40,10 +40,10 @@ const START_TIME: Name = Name::new("x-start-time");
 
 /// The node's address on this container's network.
 static NODE: LazyLock<Option<IpAddr>> =
-    LazyLock::new(|| router(&fs::read_to_string("/proc/net/route").ok()?));
+    LazyLock::new(|| default_gateway(&fs::read_to_string("/proc/net/route").ok()?));
 
 /// Returns the gateway of the default route.
-fn router(routes: &str) -> Option<IpAddr> {
+fn default_gateway(routes: &str) -> Option<IpAddr> {
     let mut rows = routes
         .lines()
         .map(|line| line.split_whitespace().collect::<Vec<_>>());
@@ -84,7 +84,7 @@ impl Worker {
 pub(super) struct Workers {
     all: RefCell<Vec<Worker>>,
     seen: RefCell<VecDeque<String>>,
-    places: Arc<Semaphore>,
+    slots: Arc<Semaphore>,
 }
 
 impl Workers {
@@ -92,7 +92,7 @@ impl Workers {
         Rc::new(Self {
             all: RefCell::default(),
             seen: RefCell::default(),
-            places: Arc::new(Semaphore::new(MAX_JOBS)),
+            slots: Arc::new(Semaphore::new(MAX_JOBS)),
         })
     }
 
@@ -103,12 +103,12 @@ impl Workers {
         job: &str,
         version: &str,
     ) -> Result<(Rc<Pool>, OwnedSemaphorePermit), Failure> {
-        let place = timeout(PATIENCE, self.places.clone().acquire_owned()).await;
-        let place = place.ok().and_then(Result::ok).ok_or(Failure::NotReadyForItem)?;
+        let permit = timeout(SLOT_TIMEOUT, self.slots.clone().acquire_owned()).await;
+        let permit = permit.ok().and_then(Result::ok).ok_or(Failure::NotReadyForItem)?;
         let (mut all, mut seen) = (self.all.borrow_mut(), self.seen.borrow_mut());
         if let Some(worker) = all.iter_mut().find(|worker| worker.job == job) {
             worker.had_item = true;
-            return Ok((worker.pool.clone(), place));
+            return Ok((worker.pool.clone(), permit));
         }
         if !launcher.folder.join(version).is_dir() {
             return Err(Failure::VersionGone);
@@ -118,7 +118,7 @@ impl Workers {
         let is_new = !seen.iter().any(|other| other == job);
         if is_new {
             seen.push_front(job.to_owned());
-            seen.truncate(REMEMBERED);
+            seen.truncate(MAX_SEEN_JOBS);
         }
         if is_new || all.len() >= MAX_JOBS {
             all.retain(Worker::is_busy);
@@ -129,13 +129,13 @@ impl Workers {
             pool: pool.clone(),
             had_item: true,
         });
-        spawn_local(self.clone().end_when_idle(Rc::downgrade(&pool)));
-        Ok((pool, place))
+        spawn_local(self.clone().stop_when_idle(Rc::downgrade(&pool)));
+        Ok((pool, permit))
     }
 
-    async fn end_when_idle(self: Rc<Self>, pool: Weak<Pool>) {
+    async fn stop_when_idle(self: Rc<Self>, pool: Weak<Pool>) {
         while pool.strong_count() > 0 {
-            sleep(IDLE).await;
+            sleep(IDLE_CHECK_INTERVAL).await;
             self.all.borrow_mut().retain_mut(|worker| {
                 Rc::as_ptr(&worker.pool) != pool.as_ptr()
                     || worker.is_busy()

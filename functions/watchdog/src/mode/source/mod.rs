@@ -36,13 +36,13 @@ use tokio::task::spawn_local;
 use tokio::time::sleep;
 
 use self::failure::Failure;
-use self::frame::{CALL, Frame, LOAD, MOST};
+use self::frame::{CALL, Frame, LOAD, MAX_BODY_BYTES};
 use self::jobs::{JOB, TASK, Workers};
 use self::pool::{Launcher, Pool};
 use self::time_limits::Client;
-use super::http::{START_PATIENCE, keep_end_to_end, time_limit};
-use super::{failed_with, set_duration};
-use crate::children::{Children, Ended};
+use super::http::{START_TIMEOUT, keep_end_to_end, time_limit};
+use super::{error_response, set_duration};
+use crate::children::{Children, ExitStatus};
 use crate::config::{Config, Fprocess};
 use crate::deadline::Deadline;
 use crate::log::log;
@@ -62,7 +62,7 @@ const VERSION: Name = Name::new("x-function-version");
 const RUN: Name = Name::new("x-function-run");
 
 /// How long a caller waits for the version in [`VERSION`].
-const VERSION_PATIENCE: Duration = Duration::from_secs(5);
+const VERSION_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) struct Source {
     launcher: Rc<Launcher>,
@@ -87,7 +87,7 @@ impl Source {
         let launcher = Rc::new(Launcher {
             fprocess: fprocess.clone(),
             folder,
-            relaying: config.relaying,
+            log_format: config.log_format,
             children,
         });
         Rc::new(Self {
@@ -103,11 +103,11 @@ impl Source {
 
     /// Waits for the code to load, for at most [`START_TIMEOUT`]. If loading fails, the first call reports the error.
     pub(crate) async fn started(&self) {
-        _ = self.look();
+        _ = self.refresh();
         let pool = self.current.borrow().clone();
         if !pool.version.is_empty() {
             _ = pool
-                .exchange(LOAD, Vec::new(), Bytes::new(), START_PATIENCE, None)
+                .exchange(LOAD, Vec::new(), Bytes::new(), START_TIMEOUT, None)
                 .await;
         }
     }
@@ -115,11 +115,11 @@ impl Source {
     /// Switches to the newest version for a console run, or returns `None` if the requested version has not arrived.
     /// The returned guard protects the run's temporary files and its version from deletion.
     pub(crate) fn begin_run(&self, run: &Head) -> Option<impl Sized + use<>> {
-        let wanted = run.text(TASK).and_then(|version| version.parse::<u64>().ok());
+        let requested = run.text(TASK).and_then(|version| version.parse::<u64>().ok());
         let pool = self
-            .look()
+            .refresh()
             .ok()
-            .filter(|pool| pool.version.parse().ok() >= wanted)?;
+            .filter(|pool| pool.version.parse().ok() >= requested)?;
         Some((self.running.clone(), Pool::new(&self.launcher, &pool.version)))
     }
 
@@ -137,22 +137,23 @@ impl Source {
             .filter(is_run)
             .map(|id| format!("[run {id}]\n"));
         let mut response = self
-            .answer(request, deadline.clone())
+            .try_call(request, deadline.clone())
             .await
-            .unwrap_or_else(|why| {
-                log!("Function failed: {why}");
+            .unwrap_or_else(|error| {
+                log!("Function failed: {error}");
                 // The interpreter logs the end of a call itself, unless it gave no response.
-                let has_responded = matches!(why, Failure::InvalidStatus(_) | Failure::InvalidHeader(_));
+                let has_responded = matches!(error, Failure::InvalidStatus(_) | Failure::InvalidHeader(_));
                 if let Some(line) = last_line.filter(|_| !has_responded) {
                     log_sink::write(Stream::Stderr, line.as_bytes());
                 }
-                response(why.frame()).unwrap_or_else(|_| failed_with(StatusCode::INTERNAL_SERVER_ERROR, why))
+                parse_response(error.frame())
+                    .unwrap_or_else(|_| error_response(StatusCode::INTERNAL_SERVER_ERROR, error))
             });
         set_duration(&mut response.headers, started);
         response
     }
 
-    async fn answer(
+    async fn try_call(
         self: &Rc<Self>,
         request: Request,
         deadline: Rc<Deadline>,
@@ -164,51 +165,52 @@ impl Source {
         let limit = time_limit(&head, self.exec_timeout).unwrap_or(Duration::MAX);
         let (presence, _until_dropped) = oneshot::channel();
         let client = Client::new(&mut head, presence, deadline);
-        let body = Limited::new(body, MOST).collect().await;
-        let body = body.map_err(|why| {
-            if why.is::<LengthLimitError>() {
+        let body = Limited::new(body, MAX_BODY_BYTES).collect().await;
+        let body = body.map_err(|error| {
+            if error.is::<LengthLimitError>() {
                 Failure::RequestTooLarge
             } else {
                 Failure::IncompleteRequest
             }
         })?;
         let is_task = jobs::verify_item(&mut head, peer);
-        let (pool, place) = self.choose(&head, is_task).await?;
+        let (pool, permit) = self.select_pool(&head, is_task).await?;
         let (source, running) = (self.clone(), self.running.clone());
         let exchange = async move {
-            let _held = (place, running);
-            let answer = pool
-                .exchange(CALL, described(head), body.to_bytes(), limit, Some(client))
+            let _guards = (permit, running);
+            let result = pool
+                .exchange(CALL, encode_head(head), body.to_bytes(), limit, Some(client))
                 .await;
             // The kernel kills an interpreter when the replica is out of memory, and temporary files count towards that.
-            if matches!(answer, Err(Failure::Ended(Ended::Killed(9), _)))
+            if matches!(result, Err(Failure::Exited(ExitStatus::Killed(9), _)))
                 && pool.version == source.current.borrow().version
             {
                 source.needs_cleaning.set(true);
             }
-            answer
+            result
         };
         // Use a separate task, so that an infinite loop is stopped even if the caller disconnects.
         let frame = spawn_local(exchange).await;
-        response(frame.expect("the task does not panic and is never aborted")?)
+        parse_response(frame.expect("the task does not panic and is never aborted")?)
     }
 
     /// Selects the interpreter pool for a request. Waits briefly for the requested version, which may never arrive.
-    async fn choose(
+    async fn select_pool(
         &self,
         head: &Head,
         is_task: bool,
     ) -> Result<(Rc<Pool>, Option<OwnedSemaphorePermit>), Failure> {
-        let wanted = head.text(if is_task { TASK } else { VERSION });
-        let wanted: Option<u64> = wanted.and_then(|value| value.parse().ok());
+        let requested = head.text(if is_task { TASK } else { VERSION });
+        let requested: Option<u64> = requested.and_then(|value| value.parse().ok());
         let is_older = |pool: &Pool| {
-            wanted.is_some_and(|wanted| pool.version.parse().is_ok_and(|known: u64| known < wanted))
+            requested
+                .is_some_and(|requested| pool.version.parse().is_ok_and(|current: u64| current < requested))
         };
-        let mut pool = self.look().map_err(Failure::NoCode)?;
-        let began = Instant::now();
-        while is_older(&pool) && began.elapsed() < VERSION_PATIENCE {
+        let mut pool = self.refresh().map_err(Failure::NoCode)?;
+        let started = Instant::now();
+        while is_older(&pool) && started.elapsed() < VERSION_TIMEOUT {
             sleep(Duration::from_millis(10)).await;
-            pool = self.look().map_err(Failure::NoCode)?;
+            pool = self.refresh().map_err(Failure::NoCode)?;
         }
         let Some(job) = head.text(JOB).or(is_task.then_some("")) else {
             return Ok((pool, None));
@@ -216,7 +218,7 @@ impl Source {
         if is_older(&pool) {
             return Err(Failure::NotReadyForItem);
         }
-        let version = wanted.map_or_else(|| pool.version.clone(), |wanted| wanted.to_string());
+        let version = requested.map_or_else(|| pool.version.clone(), |requested| requested.to_string());
         if version != pool.version {
             if self.changes_language(&pool.version, &version) {
                 return Err(Failure::VersionGone);
@@ -224,17 +226,17 @@ impl Source {
         } else if !is_task {
             return Ok((pool, None));
         }
-        let (pool, place) = Box::pin(self.workers.admit(&self.launcher, job, &version)).await?;
-        Ok((pool, Some(place)))
+        let (pool, permit) = Box::pin(self.workers.admit(&self.launcher, job, &version)).await?;
+        Ok((pool, Some(permit)))
     }
 
     fn changes_language(&self, from: &str, to: &str) -> bool {
-        is_translated(&self.launcher.folder.join(from), &self.launcher.folder.join(to))
+        languages_differ(&self.launcher.folder.join(from), &self.launcher.folder.join(to))
     }
 
     /// Switches to the version named in `current` and returns its pool. The file is read every time, because
     /// modification times are unreliable on an offline Pi, which has no clock.
-    fn look(&self) -> io::Result<Rc<Pool>> {
+    fn refresh(&self) -> io::Result<Rc<Pool>> {
         let version = fs::read_to_string(self.launcher.folder.join("current"))?;
         let (version, mut current) = (version.trim(), self.current.borrow_mut());
         let is_new = version != current.version && !self.changes_language(&current.version, version);
@@ -268,7 +270,7 @@ impl Source {
 }
 
 /// Whether the folders `old` and `new` contain code in different languages.
-fn is_translated(old: &Path, new: &Path) -> bool {
+fn languages_differ(old: &Path, new: &Path) -> bool {
     let handlers = |folder: &Path| HANDLERS.map(|name| folder.join(name).exists());
     let (old, new) = (handlers(old), handlers(new));
     let in_both = old.iter().zip(new).any(|(old, new)| *old && new);
@@ -276,7 +278,7 @@ fn is_translated(old: &Path, new: &Path) -> bool {
 }
 
 /// Encodes a request's method, target and headers as a frame head, one per line.
-fn described(head: Head) -> Vec<u8> {
+fn encode_head(head: Head) -> Vec<u8> {
     let mut text = format!("{}\n{}", head.method, head.path_and_query()).into_bytes();
     for (name, value) in &HeaderMap::from(head.headers) {
         text.push(b'\n');
@@ -288,7 +290,7 @@ fn described(head: Head) -> Vec<u8> {
 }
 
 /// Converts a frame to a response. Its head contains the status and headers, one per line.
-fn response(frame: Frame) -> Result<Response<Content>, Failure> {
+fn parse_response(frame: Frame) -> Result<Response<Content>, Failure> {
     let mut lines = frame.head.split(|byte| *byte == b'\n');
     let text = |line: &[u8]| String::from_utf8_lossy(line).into_owned();
     let status = lines.next().unwrap_or_default();
@@ -298,7 +300,7 @@ fn response(frame: Frame) -> Result<Response<Content>, Failure> {
         .ok_or_else(|| Failure::InvalidStatus(text(status)))?;
     let mut headers = HeaderMap::new();
     for line in lines {
-        let (name, value) = header(line).ok_or_else(|| Failure::InvalidHeader(text(line)))?;
+        let (name, value) = parse_header(line).ok_or_else(|| Failure::InvalidHeader(text(line)))?;
         headers.append(name, value);
     }
     let mut response = Response::new(status, Content::Whole(frame.body));
@@ -308,7 +310,7 @@ fn response(frame: Frame) -> Result<Response<Content>, Failure> {
     Ok(response)
 }
 
-fn header(line: &[u8]) -> Option<(HeaderName, HeaderValue)> {
+fn parse_header(line: &[u8]) -> Option<(HeaderName, HeaderValue)> {
     let colon = line.iter().position(|byte| *byte == b':')?;
     let name = HeaderName::from_bytes(&line[..colon]).ok()?;
     let value = HeaderValue::from_bytes(line[colon + 1..].trim_ascii()).ok()?;
@@ -319,8 +321,8 @@ fn header(line: &[u8]) -> Option<(HeaderName, HeaderValue)> {
 mod tests {
     use super::*;
 
-    fn answer(head: &str) -> Result<Response<Content>, Failure> {
-        response(Frame {
+    fn parse_head(head: &str) -> Result<Response<Content>, Failure> {
+        parse_response(Frame {
             head: head.into(),
             ..Frame::default()
         })
@@ -328,30 +330,31 @@ mod tests {
 
     #[test]
     fn response_status_and_headers_are_parsed() {
-        let answer =
-            answer("201\nContent-Type: a/b\nx-a: 1\nX-A: 2\ncontent-length: 7\nconnection: close").unwrap();
-        let answer = hyper::Response::from(answer);
-        assert_eq!(answer.status(), 201);
-        assert_eq!(answer.headers()["content-type"], "a/b");
-        assert_eq!(answer.headers().get_all("x-a").iter().count(), 2);
+        let response =
+            parse_head("201\nContent-Type: a/b\nx-a: 1\nX-A: 2\ncontent-length: 7\nconnection: close")
+                .unwrap();
+        let response = hyper::Response::from(response);
+        assert_eq!(response.status(), 201);
+        assert_eq!(response.headers()["content-type"], "a/b");
+        assert_eq!(response.headers().get_all("x-a").iter().count(), 2);
         assert_eq!(
-            answer.headers().len(),
+            response.headers().len(),
             3,
-            "the connection is the watchdog's affair"
+            "connection and framing headers should be removed"
         );
     }
 
     #[test]
     fn invalid_status_or_header_is_quoted_in_the_error() {
-        for (head, line) in [
+        for (head, expected) in [
             ("fine", "`fine`"),
             ("100", "`100` as its status"),
             ("6", "join them into one string"),
             ("", "``"),
             ("200\nmy header: x", "`my header: x`"),
         ] {
-            let why = answer(head).err().unwrap().to_string();
-            assert!(why.contains(line), "{why}");
+            let message = parse_head(head).err().unwrap().to_string();
+            assert!(message.contains(expected), "{message}");
         }
     }
 
@@ -365,10 +368,13 @@ mod tests {
             version
         };
         let python = version("7", "handler.py");
-        assert!(is_translated(&python, &version("8", "handler.js")));
-        assert!(!is_translated(&python, &version("9", "handler.py")));
+        assert!(languages_differ(&python, &version("8", "handler.js")));
+        assert!(!languages_differ(&python, &version("9", "handler.py")));
         let first = folder.path().join("");
-        assert!(!is_translated(&first, &python), "there was none before");
+        assert!(
+            !languages_differ(&first, &python),
+            "the first version is not a language change"
+        );
     }
 
     #[test]
@@ -378,7 +384,7 @@ mod tests {
             .body(())
             .unwrap();
         assert_eq!(
-            described(request.into_parts().0.into()),
+            encode_head(request.into_parts().0.into()),
             b"POST\n/a%20b?c=d\nx-a: 1"
         );
     }

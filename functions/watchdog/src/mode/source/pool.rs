@@ -20,26 +20,26 @@ use super::failure::Failure;
 use super::frame::{Frame, STOP};
 use super::interpreter::Interpreter;
 use super::time_limits::Client;
-use crate::children::{Children, Ended};
+use crate::children::{Children, ExitStatus};
 use crate::config::{Fprocess, LogFormat};
 use crate::duration::GoDuration;
-use crate::mode::http::START_PATIENCE;
+use crate::mode::http::START_TIMEOUT;
 
 /// How long all interpreters may be unresponsive while a call is waiting, before another one is started.
-const SILENCE: Duration = Duration::from_millis(100);
+const HANG_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The maximum number of interpreters, excluding retired ones.
-const MOST_INTERPRETERS: usize = 4;
+const MAX_INTERPRETERS: usize = 4;
 
 /// How long an interpreter may take to report the location of a call that has timed out.
-const LAST_WORDS: Duration = Duration::from_secs(1);
+const STOP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The settings for starting an interpreter, shared by all pools.
 pub(super) struct Launcher {
     pub(super) fprocess: Fprocess,
     /// The folder that contains all versions.
     pub(super) folder: PathBuf,
-    pub(super) relaying: LogFormat,
+    pub(super) log_format: LogFormat,
     pub(super) children: Rc<Children>,
 }
 
@@ -49,9 +49,9 @@ pub(super) struct Pool {
     interpreters: RefCell<Vec<Rc<Interpreter>>>,
     /// One permit per free interpreter. A permit can outlive its interpreter, so a call that finds none free waits
     /// again.
-    turns: Rc<Semaphore>,
+    available: Rc<Semaphore>,
     /// Cloned by each call that is waiting for an interpreter, so the reference count shows whether there are any.
-    line: Rc<()>,
+    waiters: Rc<()>,
     /// A shared lock on the handler file, which signals to the node that this version is in use.
     _lock: Option<File>,
 }
@@ -64,8 +64,8 @@ impl Pool {
             launcher: launcher.clone(),
             version: version.to_owned(),
             interpreters: RefCell::default(),
-            turns: Rc::new(Semaphore::new(0)),
-            line: Rc::default(),
+            available: Rc::new(Semaphore::new(0)),
+            waiters: Rc::default(),
             _lock: handlers.find(|handler| handler.try_lock_shared().is_ok()),
         })
     }
@@ -85,54 +85,58 @@ impl Pool {
         client: Option<Client>,
     ) -> Result<Frame, Failure> {
         // Starting an interpreter does not count towards the time limit of any call that waits for it.
-        let is_starting = !self.interpreters.borrow().iter().any(|one| one.is_up());
-        let patience = if is_starting {
-            START_PATIENCE
+        let is_starting = !self
+            .interpreters
+            .borrow()
+            .iter()
+            .any(|candidate| candidate.is_up());
+        let startup_allowance = if is_starting {
+            START_TIMEOUT
         } else {
             Duration::ZERO
         };
-        let mut late = pin!(sleep(limit.saturating_add(patience)));
+        let mut timer = pin!(sleep(limit.saturating_add(startup_allowance)));
         let interpreter = tokio::select! {
-            found = self.interpreter() => found?,
-            () = &mut late => return Err(Failure::TooSlow(GoDuration(limit), None)),
+            found = self.acquire() => found?,
+            () = &mut timer => return Err(Failure::TimedOut(GoDuration(limit), None)),
         };
         let is_starting = is_starting || !interpreter.is_up();
         if let Some(client) = &client {
-            if client.is_too_late() {
+            if client.has_timed_out() {
                 interpreter.set_free();
                 return Err(Failure::CallerTimedOut);
             }
-            let own = if is_starting {
-                limit.saturating_add(START_PATIENCE)
+            let remaining = if is_starting {
+                limit.saturating_add(START_TIMEOUT)
             } else {
-                late.deadline() - Instant::now()
+                timer.deadline() - Instant::now()
             };
-            client.stamp(&mut head, own);
+            client.append_deadline(&mut head, remaining);
         }
-        let (call, mut answer, jobs) = interpreter.begin(kind, head, body);
-        let late = async {
+        let (call, mut response, jobs) = interpreter.start_call(kind, head, body);
+        let timer = async {
             if is_starting {
-                _ = timeout(START_PATIENCE, interpreter.started()).await;
-                late.set(sleep(limit));
+                _ = timeout(START_TIMEOUT, interpreter.started()).await;
+                timer.set(sleep(limit));
             }
             match client {
-                Some(client) => client.outwait(late, limit, jobs).await,
+                Some(client) => client.wait_for_timeout(timer, limit, jobs).await,
                 None => {
-                    late.await;
+                    timer.await;
                     limit
                 }
             }
         };
-        if Rc::strong_count(&self.line) > 1 {
-            interpreter.ask();
+        if Rc::strong_count(&self.waiters) > 1 {
+            interpreter.probe();
         }
-        let answer = tokio::select! {
-            answer = &mut answer => answer,
-            limit = late => return self.stop(&interpreter, call, answer, GoDuration(limit)).await,
+        let response = tokio::select! {
+            response = &mut response => response,
+            limit = timer => return self.stop(&interpreter, call, response, GoDuration(limit)).await,
         };
-        self.release();
-        let ended = || interpreter.ended().unwrap_or(Ended::Exited(0));
-        answer.map_err(|_| Failure::Ended(ended(), interpreter.crashed_in()))
+        self.shrink();
+        let exit_status = || interpreter.exit_status().unwrap_or(ExitStatus::Exited(0));
+        response.map_err(|_| Failure::Exited(exit_status(), interpreter.crash_location()))
     }
 
     /// Stops a call that has timed out, and reports the line that it was running. The interpreter gets no new calls and
@@ -141,39 +145,41 @@ impl Pool {
         &self,
         interpreter: &Rc<Interpreter>,
         call: u32,
-        mut answer: oneshot::Receiver<Frame>,
+        mut response: oneshot::Receiver<Frame>,
         limit: GoDuration,
     ) -> Result<Frame, Failure> {
         self.interpreters
             .borrow_mut()
             .retain(|other| !Rc::ptr_eq(other, interpreter));
-        interpreter.tell(Frame {
+        interpreter.send(Frame {
             kind: STOP,
             call,
             body: limit.to_string().into(),
             ..Frame::default()
         });
-        if let Ok(Ok(answer)) = timeout(LAST_WORDS, &mut answer).await {
-            return Ok(answer);
+        if let Ok(Ok(response)) = timeout(STOP_TIMEOUT, &mut response).await {
+            return Ok(response);
         }
-        if interpreter.calls_under_way() == 1 {
+        if interpreter.calls_in_flight() == 1 {
             // The interpreter is not responding, and no other call needs it.
             interpreter.abort();
-            _ = timeout(LAST_WORDS, answer).await;
+            _ = timeout(STOP_TIMEOUT, response).await;
         }
-        Err(Failure::TooSlow(limit, interpreter.crashed_in()))
+        Err(Failure::TimedOut(limit, interpreter.crash_location()))
     }
 
     /// Waits for a free interpreter and reserves it.
-    async fn interpreter(&self) -> Result<Rc<Interpreter>, Failure> {
+    async fn acquire(&self) -> Result<Rc<Interpreter>, Failure> {
         loop {
-            match self.turns.try_acquire() {
-                Ok(turn) => turn.forget(),
+            match self.available.try_acquire() {
+                Ok(permit) => permit.forget(),
                 Err(_) => self.wait().await.map_err(Failure::NotStarted)?,
             }
             let interpreters = self.interpreters.borrow();
-            let mut living = interpreters.iter().filter(|one| one.ended().is_none());
-            if let Some(free) = living.find(|one| one.take()) {
+            let mut running = interpreters
+                .iter()
+                .filter(|candidate| candidate.exit_status().is_none());
+            if let Some(free) = running.find(|candidate| candidate.try_reserve()) {
                 return Ok(free.clone());
             }
         }
@@ -182,19 +188,19 @@ impl Pool {
     /// Waits until an interpreter may be free. Starts another if there is none or all of them hang.
     async fn wait(&self) -> io::Result<()> {
         // Reuse one `acquire` future across timeouts, so that the call keeps its place in the queue.
-        let _waits = self.line.clone();
-        let mut turn = pin!(self.turns.acquire());
+        let _waiter = self.waiters.clone();
+        let mut permit = pin!(self.available.acquire());
         loop {
-            let heard = self.ask();
-            if heard.is_empty() {
+            let frame_counts = self.probe_all();
+            if frame_counts.is_empty() {
                 self.start()?;
             }
-            if let Ok(turn) = timeout(SILENCE, turn.as_mut()).await {
-                turn.expect("the semaphore is never closed").forget();
+            if let Ok(permit) = timeout(HANG_TIMEOUT, permit.as_mut()).await {
+                permit.expect("the semaphore is never closed").forget();
                 return Ok(());
             }
-            let all_hang = heard.iter().all(Option::is_some) && heard == self.ask();
-            if all_hang && (1..MOST_INTERPRETERS).contains(&heard.len()) {
+            let all_hung = frame_counts.iter().all(Option::is_some) && frame_counts == self.probe_all();
+            if all_hung && (1..MAX_INTERPRETERS).contains(&frame_counts.len()) {
                 // If another interpreter cannot be started, keep waiting for the existing ones.
                 _ = self.start();
             }
@@ -205,31 +211,35 @@ impl Pool {
         let Launcher {
             fprocess,
             folder,
-            relaying,
+            log_format,
             children,
         } = &*self.launcher;
         let folder = folder.join(&self.version);
         let folder = folder.to_str().ok_or(io::ErrorKind::InvalidFilename)?;
-        let interpreter = Interpreter::start(fprocess, folder, *relaying, children, &self.turns)?;
+        let interpreter = Interpreter::start(fprocess, folder, *log_format, children, &self.available)?;
         self.interpreters.borrow_mut().push(interpreter);
         Ok(())
     }
 
     /// Probes each running interpreter, and returns the number of frames received from each.
-    fn ask(&self) -> Vec<Option<u32>> {
+    fn probe_all(&self) -> Vec<Option<u32>> {
         let mut interpreters = self.interpreters.borrow_mut();
-        interpreters.retain(|interpreter| interpreter.ended().is_none());
-        interpreters.iter().for_each(|interpreter| interpreter.ask());
+        interpreters.retain(|interpreter| interpreter.exit_status().is_none());
+        interpreters.iter().for_each(|interpreter| interpreter.probe());
         interpreters
             .iter()
-            .map(|interpreter| interpreter.heard())
+            .map(|interpreter| interpreter.frames_received())
             .collect()
     }
 
     /// Shrinks the pool to one interpreter once all of them are idle.
-    fn release(&self) {
+    fn shrink(&self) {
         let mut interpreters = self.interpreters.borrow_mut();
-        if interpreters.len() > 1 && interpreters.iter().all(|one| one.calls_under_way() == 0) {
+        if interpreters.len() > 1
+            && interpreters
+                .iter()
+                .all(|interpreter| interpreter.calls_in_flight() == 0)
+        {
             interpreters.truncate(1);
         }
     }

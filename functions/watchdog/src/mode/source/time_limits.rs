@@ -61,73 +61,80 @@ impl Client {
         client
     }
 
-    fn left(&self) -> Option<Duration> {
+    fn inherited_remaining(&self) -> Option<Duration> {
         Some(self.inherited?.saturating_sub(self.arrived.elapsed()))
     }
 
     /// Whether the calling function has run out of time.
-    pub(super) fn is_too_late(&self) -> bool {
-        self.left() == Some(Duration::ZERO)
+    pub(super) fn has_timed_out(&self) -> bool {
+        self.inherited_remaining() == Some(Duration::ZERO)
     }
 
     /// Adds [`DEADLINE`] to the head of a call whose own timer expires after `remaining`.
-    pub(super) fn stamp(&self, head: &mut Vec<u8>, own: Duration) {
+    pub(super) fn append_deadline(&self, head: &mut Vec<u8>, remaining: Duration) {
         let Some(now) = self.has_node.then(uptime_ms).flatten() else {
             return;
         };
-        let (own, left) = (own.saturating_add(GRACE), self.left().unwrap_or(Duration::MAX));
+        let (remaining, inherited) = (
+            remaining.saturating_add(GRACE),
+            self.inherited_remaining().unwrap_or(Duration::MAX),
+        );
         for part in ["\n", DEADLINE.as_str(), ":"] {
             head.extend_from_slice(part.as_bytes());
         }
-        for time in [Duration::ZERO, own, own.saturating_add(self.job_limit)] {
-            let ms = u64::try_from(time.min(left).as_millis()).unwrap_or(u64::MAX);
+        for time in [
+            Duration::ZERO,
+            remaining,
+            remaining.saturating_add(self.job_limit),
+        ] {
+            let ms = u64::try_from(time.min(inherited).as_millis()).unwrap_or(u64::MAX);
             head.push(b' ');
             head.extend_from_slice(itoa::Buffer::new().format(now.saturating_add(ms)).as_bytes());
         }
     }
 
     /// Waits until the call must be stopped, and returns the limit that it exceeded. `timer` is the call's own timeout.
-    pub(super) async fn outwait(
+    pub(super) async fn wait_for_timeout(
         self,
-        late: Pin<&mut Sleep>,
+        timer: Pin<&mut Sleep>,
         limit: Duration,
         jobs: watch::Receiver<u32>,
     ) -> Duration {
-        let inherited = self.left().zip(self.inherited);
-        let own = self.run_clock(late, limit, jobs);
+        let inherited = self.inherited_remaining().zip(self.inherited);
+        let own_timeout = self.run_timer(timer, limit, jobs);
         match inherited {
-            Some((left, whole)) => Box::pin(timeout(left, own)).await.unwrap_or(whole),
-            None => own.await,
+            Some((remaining, total)) => Box::pin(timeout(remaining, own_timeout)).await.unwrap_or(total),
+            None => own_timeout.await,
         }
     }
 
     /// Waits for `timer`, pausing it while the call has running `jobs`. Returns early if the client disconnects during
     /// a job.
-    async fn run_clock(
+    async fn run_timer(
         mut self,
-        mut late: Pin<&mut Sleep>,
+        mut timer: Pin<&mut Sleep>,
         limit: Duration,
         mut jobs: watch::Receiver<u32>,
     ) -> Duration {
-        let mut unused = self.job_limit;
+        let mut job_budget = self.job_limit;
         loop {
             tokio::select! {
-                () = &mut late => break,
+                () = &mut timer => break,
                 Ok(_) = jobs.wait_for(|jobs| *jobs > 0) => self.connection.clear(),
             }
-            let began = Instant::now();
-            let remaining = late.deadline() - began;
-            late.set(sleep(remaining.saturating_add(unused)));
+            let started = Instant::now();
+            let remaining = timer.deadline() - started;
+            timer.set(sleep(remaining.saturating_add(job_budget)));
             tokio::select! {
                 () = self.presence.closed() => return limit,
-                () = &mut late => return limit.saturating_add(self.job_limit),
+                () = &mut timer => return limit.saturating_add(self.job_limit),
                 Ok(_) = jobs.wait_for(|jobs| *jobs == 0) => {}
             }
-            let waited = began.elapsed();
-            late.set(sleep(remaining.saturating_sub(waited.saturating_sub(unused))));
-            unused = unused.saturating_sub(waited);
+            let waited = started.elapsed();
+            timer.set(sleep(remaining.saturating_sub(waited.saturating_sub(job_budget))));
+            job_budget = job_budget.saturating_sub(waited);
         }
-        if unused.is_zero() {
+        if job_budget.is_zero() {
             limit.saturating_add(self.job_limit)
         } else {
             limit

@@ -5,58 +5,58 @@ use api::{
     nodes::join::{BrambleId, Sighting},
 };
 use cluster::nodes::bootstrap::{
-    Answer, Bootstrap, BootstrapStep, BootstrapTimings, Meeting, SeenBramble, meet, search_interval,
+    Bootstrap, BootstrapStep, BootstrapTimings, JoinResult, Meeting, SeenBramble, meet, search_interval,
 };
 
-use super::{super::FoundingBug, Event, KEY, KNOCK_LIMIT_MS, Life, QUERIES_MS, World, address};
+use super::{super::FoundingBug, CardState, Event, JOIN_TIMEOUT_MS, KEY, QUERIES_MS, World, address};
 
 impl World {
     /// Multicasts a card's announcement twice, as mDNS does. Either copy may be lost.
-    pub(super) fn announces(&mut self, card: usize) {
+    pub(super) fn announce(&mut self, card: usize) {
         let Some(about) = self.sighting(card) else { return };
         for repeat in [0, 1_000] {
             for other in 0..self.cards.len() {
-                if other != card && self.connected(card, other) && !self.lost() {
-                    let at = self.now + repeat + self.luck.u64(1..100);
+                if other != card && self.connected(card, other) && !self.drops_packet() {
+                    let at = self.now + repeat + self.rng.u64(1..100);
                     let about = about.clone();
-                    self.at(at, Event::Hears { card: other, about });
+                    self.at(at, Event::Announcement { card: other, about });
                 }
             }
         }
     }
 
-    pub(super) fn begins(&mut self, card: usize) {
-        let key = self.scene.keyed.then_some(KEY);
+    pub(super) fn become_candidate(&mut self, card: usize) {
+        let key = self.scenario.keyed.then_some(KEY);
         let mut timings = BootstrapTimings::usual();
-        if self.scene.bug == Some(FoundingBug::NoPatience) {
+        if self.scenario.bug == Some(FoundingBug::NoWaitForVotes) {
             timings.solo_founding_delay = timings.discovery;
-            timings.promised = timings.discovery;
+            timings.voted_candidate_timeout = timings.discovery;
         }
         let now = self.moment();
         let this = &mut self.cards[card];
         let mut candidate = Bootstrap::new(this.id, key, timings);
         candidate.link(
-            this.link || self.scene.bug == Some(FoundingBug::LinkIsNotAsked),
+            this.link || self.scenario.bug == Some(FoundingBug::LinkIsIgnored),
             now,
         );
-        if matches!(this.life, Life::Member(_)) {
+        if matches!(this.state, CardState::Member(_)) {
             candidate.left_bramble(now);
         }
-        this.life = Life::Candidate(Box::new(candidate));
+        this.state = CardState::Candidate(Box::new(candidate));
         this.number += 1;
-        this.heard.clear();
+        this.peers.clear();
         self.wake(card);
         if self.cards[card].link {
-            self.announces(card);
+            self.announce(card);
             self.at(self.now, Event::Query { card, nth: 0 });
         }
     }
 
-    pub(super) fn becomes(&mut self, card: usize, bramble: BrambleId) {
-        self.cards[card].life = Life::Member(bramble);
+    pub(super) fn become_member(&mut self, card: usize, bramble: BrambleId) {
+        self.cards[card].state = CardState::Member(bramble);
         self.cards[card].joined = self.now;
         self.cards[card].number += 1;
-        self.announces(card);
+        self.announce(card);
     }
 
     /// Schedules a candidate's next decision for now, unless one is already due.
@@ -68,22 +68,22 @@ impl World {
         if at < self.cards[card].next_decision || self.cards[card].next_decision < self.now {
             self.cards[card].next_decision = at;
             let number = self.cards[card].number;
-            self.at(at, Event::Decides { card, number });
+            self.at(at, Event::Decide { card, number });
         }
     }
 
     /// Sends one mDNS query.
-    fn queries(&mut self, card: usize) {
+    fn query(&mut self, card: usize) {
         for other in 0..self.cards.len() {
-            let there = other != card && self.connected(card, other) && !self.lost();
-            if let (true, Some(about)) = (there, self.sighting(other)) {
-                self.soon(Event::Hears { card, about });
+            let is_reachable = other != card && self.connected(card, other) && !self.drops_packet();
+            if let (true, Some(about)) = (is_reachable, self.sighting(other)) {
+                self.schedule_soon(Event::Announcement { card, about });
             }
         }
     }
 
-    pub(super) fn asks(&mut self, card: usize, nth: usize) {
-        self.queries(card);
+    pub(super) fn query_and_reschedule(&mut self, card: usize, nth: usize) {
+        self.query(card);
         let next = match (QUERIES_MS.get(nth), QUERIES_MS.get(nth + 1)) {
             (Some(this), Some(next)) => next - this,
             _ => 60_000,
@@ -91,34 +91,34 @@ impl World {
         self.at(self.now + next, Event::Query { card, nth: nth + 1 });
     }
 
-    pub(super) fn hears(&mut self, card: usize, about: &Sighting) {
+    pub(super) fn receive_announcement(&mut self, card: usize, about: &Sighting) {
         let now = self.moment();
-        if let Some(other) = self.place(about.announcement.node) {
-            self.cards[card].heard.insert(other, about.announcement.standing);
+        if let Some(other) = self.index_of(about.announcement.node) {
+            self.cards[card].peers.insert(other, about.announcement.standing);
         }
-        if let Life::Candidate(candidate) = &mut self.cards[card].life {
-            candidate.sighted(about, now);
+        if let CardState::Candidate(candidate) = &mut self.cards[card].state {
+            candidate.record_sighting(about, now);
             self.wake(card);
         }
     }
 
-    pub(super) fn decides(&mut self, card: usize) {
+    pub(super) fn decide(&mut self, card: usize) {
         let now = self.moment();
         // A card without a key sends several join requests at once, so keep deciding until it is idle, as a real node
         // does.
         for _ in 0..1_000 {
-            let Life::Candidate(candidate) = &mut self.cards[card].life else {
+            let CardState::Candidate(candidate) = &mut self.cards[card].state else {
                 return;
             };
             let decision = candidate.decide(now);
             match decision.step {
-                BootstrapStep::Join { node, vote, .. } => self.asks_to_join(card, node, vote),
+                BootstrapStep::Join { node, vote, .. } => self.request_join(card, node, vote),
                 BootstrapStep::Found => {
                     self.check_founding(card);
                     let bramble = BrambleId::from_number(u128::from(u64::MAX) - self.founders.len() as u128);
                     self.founders.insert(bramble, card);
                     self.first_founded.get_or_insert(self.now);
-                    self.becomes(card, bramble);
+                    self.become_member(card, bramble);
                     return;
                 }
                 BootstrapStep::Wait { at } => {
@@ -127,7 +127,7 @@ impl World {
                         let number = self.cards[card].number;
                         self.at(
                             self.now + 3_000,
-                            Event::LetIn {
+                            Event::Admitted {
                                 card,
                                 number,
                                 bramble,
@@ -149,155 +149,157 @@ impl World {
 
     /// Records a violation if this card must not found a bramble now.
     fn check_founding(&mut self, card: usize) {
-        let is_undisturbed = self.scene.splits == 0 && self.scene.blocked_ms.1 == 0;
+        let is_undisturbed = self.scenario.splits == 0 && self.scenario.blocked_ms.1 == 0;
         let this = &self.cards[card];
         if !this.link {
             self.violation = Some(format!("card {card} founded a bramble without a link"));
         } else if is_undisturbed
-            && !this.heard.is_empty()
+            && !this.peers.is_empty()
             && !this.had_vote
             && self.now < this.port_opens + 30_000
         {
             self.violation = Some(format!(
                 "card {card} did not wait for the votes of the cards that it knew of"
             ));
-        } else if is_undisturbed && !self.founders.is_empty() && !this.heard.is_empty() {
+        } else if is_undisturbed && !self.founders.is_empty() && !this.peers.is_empty() {
             self.violation = Some(format!(
                 "card {card} founded a second bramble although it knew of other cards"
             ));
         }
     }
 
-    pub(super) fn asks_to_join(&mut self, card: usize, node: NodeId, vote: bool) {
+    pub(super) fn request_join(&mut self, card: usize, node: NodeId, vote: bool) {
         let number = self.cards[card].number;
-        match self.place(node) {
-            Some(at) if self.connected(card, at) && !self.lost() => self.soon(Event::KnockArrives {
-                from: card,
-                number,
-                at,
-                vote,
-            }),
+        match self.index_of(node) {
+            Some(at) if self.connected(card, at) && !self.drops_packet() => {
+                self.schedule_soon(Event::JoinRequest {
+                    from: card,
+                    number,
+                    at,
+                    vote,
+                })
+            }
             Some(_) => self.at(
-                self.now + KNOCK_LIMIT_MS,
-                Event::Answered {
+                self.now + JOIN_TIMEOUT_MS,
+                Event::JoinResponse {
                     card,
                     number,
                     from: node,
-                    answer: Answer::Unreachable,
+                    response: JoinResult::Unreachable,
                 },
             ),
             // A forged candidate responds, but cannot prove that it has the key.
-            None => self.soon(Event::Answered {
+            None => self.schedule_soon(Event::JoinResponse {
                 card,
                 number,
                 from: node,
-                answer: Answer::Distrusted,
+                response: JoinResult::Distrusted,
             }),
         }
     }
 
     pub(super) fn join_requested(&mut self, from: usize, number: u64, at: usize, vote: bool) {
         let now = self.moment();
-        let door = self.cards[at].id;
-        let Some(visitor) = self.sighting(from).filter(|_| self.cards[from].number == number) else {
+        let host = self.cards[at].id;
+        let Some(joiner) = self.sighting(from).filter(|_| self.cards[from].number == number) else {
             return;
         };
-        let founder = match self.cards[at].life {
-            Life::Member(bramble) => Some((bramble, self.founders[&bramble])),
+        let founder = match self.cards[at].state {
+            CardState::Member(bramble) => Some((bramble, self.founders[&bramble])),
             _ => None,
         };
-        let answer = match (&mut self.cards[at].life, founder) {
-            (Life::Off, _) => Answer::Unreachable,
-            (Life::Candidate(candidate), _) => {
-                candidate.join_requested(&visitor, vote, now);
+        let response = match (&mut self.cards[at].state, founder) {
+            (CardState::Off, _) => JoinResult::Unreachable,
+            (CardState::Candidate(candidate), _) => {
+                candidate.join_requested(&joiner, vote, now);
                 self.cards[at].had_vote |= vote;
                 self.wake(at);
-                Answer::NotYet
+                JoinResult::NotYet
             }
-            (Life::Member(_), Some((bramble, founder))) if founder == at => {
-                if self.scene.keyed {
-                    self.soon(Event::LetIn {
+            (CardState::Member(_), Some((bramble, founder))) if founder == at => {
+                if self.scenario.keyed {
+                    self.schedule_soon(Event::Admitted {
                         card: from,
                         number,
                         bramble,
                     });
                     return;
                 }
-                Answer::Waiting { bramble }
+                JoinResult::Waiting { bramble }
             }
-            (Life::Member(_), founder) => Answer::Elsewhere(
+            (CardState::Member(_), founder) => JoinResult::Elsewhere(
                 founder
                     .map(|(_, founder)| (self.cards[founder].id, address()))
                     .into_iter()
                     .collect(),
             ),
         };
-        if self.lost() {
-            let at = self.now + KNOCK_LIMIT_MS;
-            let answer = Answer::Unreachable;
+        if self.drops_packet() {
+            let at = self.now + JOIN_TIMEOUT_MS;
+            let response = JoinResult::Unreachable;
             self.at(
                 at,
-                Event::Answered {
+                Event::JoinResponse {
                     card: from,
                     number,
-                    from: door,
-                    answer,
+                    from: host,
+                    response,
                 },
             );
         } else {
-            self.soon(Event::Answered {
+            self.schedule_soon(Event::JoinResponse {
                 card: from,
                 number,
-                from: door,
-                answer,
+                from: host,
+                response,
             });
         }
     }
 
-    pub(super) fn syncs(&mut self, card: usize) {
-        self.at(self.now + 1_000, Event::Syncs(card));
-        let Life::Member(bramble) = self.cards[card].life else {
+    pub(super) fn sync(&mut self, card: usize) {
+        self.at(self.now + 1_000, Event::Sync(card));
+        let CardState::Member(bramble) = self.cards[card].state else {
             return;
         };
         let founder = self.founders[&bramble];
         if founder == card && !self.dissolved.contains(&bramble) {
-            let ours = self.in_sight(bramble);
-            if let Some(pause) = search_interval(ours, self.age(card), &BootstrapTimings::usual())
+            let own_bramble = self.seen_bramble(bramble);
+            if let Some(pause) = search_interval(own_bramble, self.age(card), &BootstrapTimings::usual())
                 && u128::from(self.now - self.cards[card].searched) >= pause.as_millis()
-                && self.scene.bug != Some(FoundingBug::NoSearch)
+                && self.scenario.bug != Some(FoundingBug::NoSearch)
             {
                 self.cards[card].searched = self.now;
-                self.queries(card);
-                self.announces(card);
+                self.query(card);
+                self.announce(card);
             }
             let met: Vec<(usize, BrambleId)> = self.cards[card]
-                .heard
+                .peers
                 .iter()
                 .filter_map(|(other, standing)| Some((*other, SeenBramble::of(standing)?.bramble)))
                 .collect();
             let dissolves = met.into_iter().any(|(other, bramble)| {
                 // The other bramble must prove its identity before this one dissolves.
-                let there = self.connected(card, other)
-                    && matches!(self.cards[other].life, Life::Member(now) if now == bramble);
-                there
+                let is_verified = self.connected(card, other)
+                    && matches!(self.cards[other].state, CardState::Member(now) if now == bramble);
+                is_verified
                     && !self.dissolved.contains(&bramble)
-                    && meet(ours, self.in_sight(bramble)) == Meeting::Dissolve
+                    && meet(own_bramble, self.seen_bramble(bramble)) == Meeting::Dissolve
             });
             if dissolves {
                 self.dissolved.insert(bramble);
             }
         }
         if self.dissolved.contains(&bramble) && (founder == card || self.connected(card, founder)) {
-            self.begins(card);
+            self.become_candidate(card);
         }
     }
 
-    pub(super) fn in_sight(&self, bramble: BrambleId) -> SeenBramble {
+    pub(super) fn seen_bramble(&self, bramble: BrambleId) -> SeenBramble {
         SeenBramble {
             bramble,
-            key: self.scene.keyed.then_some(KEY),
+            key: self.scenario.keyed.then_some(KEY),
             modified_by_user: self.used.contains(&bramble)
-                && self.scene.bug != Some(FoundingBug::WorkIsNotAsked),
+                && self.scenario.bug != Some(FoundingBug::UserChangesAreIgnored),
             young: self.young(self.founders[&bramble]),
         }
     }

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use tests::apps::Bramble;
 
 use super::{
-    NOTES, Operator, PASSPHRASE, deploy, lend, plug_in, remove_app, restore, sign_in, start_with_disk,
+    NOTES, Operator, PASSPHRASE, deploy, plug_in, poll_stick, remove_app, restore, sign_in, start_with_disk,
 };
 
 const WIKI: &str = "services:
@@ -33,7 +33,7 @@ fn single_app_restores_as_a_copy_and_usb_backup_skips_failing_apps() {
     let Some(bramble) = start_with_disk() else { return };
     let operator = Operator::new();
     sign_in(&operator, &bramble, 0);
-    operator.file("passphrase", PASSPHRASE);
+    operator.write_file("passphrase", PASSPHRASE);
     deploy(&bramble, "notes", NOTES, 0);
     deploy(&bramble, "wiki", WIKI, 0);
     operator.succeeds("app allow wiki openfaas-fn");
@@ -50,7 +50,7 @@ fn single_app_restores_as_a_copy_and_usb_backup_skips_failing_apps() {
 
 /// Returns the names of a complete backup, and of one without `wiki/media`.
 fn back_up_twice(bramble: &Bramble, operator: &Operator) -> [String; 2] {
-    let back_up = |options: &str| operator.does(&format!("backup {options} --passphrase-file passphrase"));
+    let back_up = |options: &str| operator.run(&format!("backup {options} --passphrase-file passphrase"));
     let mistyped = back_up(". --exclude wiki/medai");
     assert!(
         mistyped.code != 0 && mistyped.err.contains("no volume named medai"),
@@ -58,16 +58,16 @@ fn back_up_twice(bramble: &Bramble, operator: &Operator) -> [String; 2] {
     );
     operator.succeeds("backup --always-exclude wiki/media");
     let names = [(". --all-volumes", false), (".", true)].map(|(options, excludes)| {
-        let done = back_up(options);
+        let result = back_up(options);
         assert_eq!(
-            done.err.contains("excludes these volumes: wiki/media."),
+            result.err.contains("excludes these volumes: wiki/media."),
             excludes,
-            "{done:?}"
+            "{result:?}"
         );
-        done.out.split(' ').nth(1).unwrap().to_owned()
+        result.out.split(' ').nth(1).unwrap().to_owned()
     });
     assert_ne!(names[0], names[1]);
-    operator.file("named.bramble", "an earlier backup");
+    operator.write_file("named.bramble", "an earlier backup");
     let named = back_up("named.bramble --exclude notes/data");
     assert!(
         named.code == 0 && named.err.contains("replaces named.bramble"),
@@ -88,7 +88,7 @@ fn restore_beside_the_original(bramble: &Bramble, operator: &Operator, file: &st
         ("--app wiki --as gateway", "reserved"),
         ("--app wiki --as copy --node nowhere", "nowhere"),
     ] {
-        let refused = operator.does(&line(options));
+        let refused = operator.run(&line(options));
         assert!(refused.code != 0 && refused.err.contains(reason), "{refused:?}");
     }
     let output = operator.succeeds(&line("--app wiki --as copy"));
@@ -107,7 +107,7 @@ fn restore_beside_the_original(bramble: &Bramble, operator: &Operator, file: &st
         404
     );
     operator.succeeds("app remove copy");
-    let refused = operator.does(&line("--app wiki --as copy"));
+    let refused = operator.run(&line("--app wiki --as copy"));
     assert!(refused.err.contains("has left its volumes"), "{refused:?}");
 }
 
@@ -125,7 +125,7 @@ fn restore_without_a_volume(bramble: &Bramble, operator: &Operator, file: &str) 
             .to_string()
             .contains("restored empty")
     );
-    let unconfirmed = operator.does("app start wiki");
+    let unconfirmed = operator.run("app start wiki");
     assert!(
         unconfirmed.code != 0 && unconfirmed.err.contains("restored empty"),
         "{unconfirmed:?}"
@@ -136,7 +136,7 @@ fn restore_without_a_volume(bramble: &Bramble, operator: &Operator, file: &str) 
         "{}",
         deployed.text()
     );
-    assert!(operator.does("app remove wiki").err.contains("restored empty"));
+    assert!(operator.run("app remove wiki").err.contains("restored empty"));
     operator.succeeds("app start wiki --yes");
     assert!(bramble.exec("wiki", DESCRIBE).starts_with("old "));
     assert_eq!(bramble.exec("wiki", "ls -A /media").trim(), "");
@@ -157,7 +157,7 @@ fn back_up_to_a_stick_while_an_app_fails(bramble: &Bramble, operator: &Operator)
         !paused.unwrap().trim().is_empty()
     });
     operator.succeeds("app stop notes");
-    let file = bramble.wait("the stick to have a backup", || lend(&root, "sdb"));
+    let file = bramble.wait("the stick to have a backup", || poll_stick(&root, "sdb"));
     bramble.wait("the report", || {
         activity(bramble).contains("but without these apps: notes.")
     });

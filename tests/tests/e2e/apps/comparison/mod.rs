@@ -26,19 +26,19 @@ use wait::Wait;
 
 use super::{Operator, start_with_operator};
 
-const HERE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/e2e/apps/comparison");
+const PROJECTS_FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/e2e/apps/comparison");
 
 const PROJECTS: [&str; 3] = ["mounts", "processes", "exits"];
 
 /// The labels in which Docker Compose and Bramble record a container's project and service.
-const COMPOSE: [&str; 2] = ["com.docker.compose.project", "com.docker.compose.service"];
-const BRAMBLE: [&str; 2] = ["bramble.app", "bramble.service"];
+const COMPOSE_LABELS: [&str; 2] = ["com.docker.compose.project", "com.docker.compose.service"];
+const BRAMBLE_LABELS: [&str; 2] = ["bramble.app", "bramble.service"];
 
 /// Values by `SERVICE FACT`.
 type Facts = BTreeMap<String, String>;
 
 fn read(path: &str) -> String {
-    fs::read_to_string(Path::new(HERE).join(path)).unwrap()
+    fs::read_to_string(Path::new(PROJECTS_FOLDER).join(path)).unwrap()
 }
 
 fn run(command: &mut Command) {
@@ -66,12 +66,12 @@ fn expected(project: &str, kind: &str) -> Vec<(String, String)> {
         .collect()
 }
 
-struct Bench {
+struct Comparison {
     bramble: Bramble,
     operator: Operator,
 }
 
-impl Bench {
+impl Comparison {
     fn docker(&self, args: &[&str]) -> Result<String, String> {
         self.bramble.engine(0).docker(args)
     }
@@ -88,7 +88,7 @@ impl Bench {
             fs::create_dir_all(&folder).unwrap();
             run(Command::new("sh")
                 .args(["-ec", &format!("umask 022; {script}")])
-                .env("SOURCE", Path::new(HERE).join(project))
+                .env("SOURCE", Path::new(PROJECTS_FOLDER).join(project))
                 .current_dir(folder));
         }
     }
@@ -98,7 +98,7 @@ impl Bench {
             Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/tool"))
                 .arg("docker-compose")
                 .args(args.split(' '))
-                .env("DOCKER_HOST", self.bramble.engine(0).place())
+                .env("DOCKER_HOST", self.bramble.engine(0).address())
                 .env("DOCKER_CONFIG", self.operator.home.path())
                 .current_dir(self.folder("compose", project)),
         );
@@ -107,8 +107,16 @@ impl Bench {
     fn build_images(&self) {
         for stage in ["numbered", "named", "root"] {
             let tag = format!("{stage}:test");
-            self.docker(&["build", "--network=none", "--target", stage, "--tag", &tag, HERE])
-                .unwrap();
+            self.docker(&[
+                "build",
+                "--network=none",
+                "--target",
+                stage,
+                "--tag",
+                &tag,
+                PROJECTS_FOLDER,
+            ])
+            .unwrap();
         }
         self.bramble.wait("the leader to notice the images", || {
             self.operator.succeeds("image list").contains("root:test")
@@ -119,13 +127,18 @@ impl Bench {
     fn containers(
         &self,
         project: &str,
-        [of_project, of_service]: [&str; 2],
+        [project_label, service_label]: [&str; 2],
     ) -> Result<Vec<(String, Value)>, String> {
-        let ids = self.docker(&["ps", "-aq", "--filter", &format!("label={of_project}={project}")])?;
+        let ids = self.docker(&[
+            "ps",
+            "-aq",
+            "--filter",
+            &format!("label={project_label}={project}"),
+        ])?;
         let found = self.docker(&Vec::from_iter(["inspect"].into_iter().chain(ids.lines())))?;
         let found: Vec<Value> = serde_json::from_str(&found).unwrap();
         let service = |container: &Value| {
-            container["Config"]["Labels"][of_service]
+            container["Config"]["Labels"][service_label]
                 .as_str()
                 .unwrap()
                 .to_owned()
@@ -174,31 +187,33 @@ impl Bench {
         let allowed = [expected(project, "differs"), expected(project, "may-differ")].concat();
         let wait = Wait::up_to(wait::LIMIT).every(Duration::from_secs(2));
         wait.until(&format!("{project} to match after {step}"), || {
-            let theirs = self.facts(project, COMPOSE);
-            let ours = self.facts(project, BRAMBLE);
-            let (theirs, ours) = theirs
-                .and_then(|theirs| Ok((theirs, ours?)))
+            let compose_facts = self.facts(project, COMPOSE_LABELS);
+            let bramble_facts = self.facts(project, BRAMBLE_LABELS);
+            let (compose_facts, bramble_facts) = compose_facts
+                .and_then(|compose_facts| Ok((compose_facts, bramble_facts?)))
                 .map_err(|error| vec![error])?;
-            let keys = theirs.keys().chain(ours.keys());
+            let keys = compose_facts.keys().chain(bramble_facts.keys());
             let different: BTreeSet<_> = keys
-                .filter(|key| theirs.get(*key) != ours.get(*key))
+                .filter(|key| compose_facts.get(*key) != bramble_facts.get(*key))
                 .cloned()
                 .collect();
             let unreported = different
                 .iter()
                 .filter(|key| !allowed.iter().any(|(pattern, _)| covers(pattern, key)));
-            let untrue = required
-                .iter()
-                .filter(|(key, value)| [&theirs, &ours].iter().any(|facts| facts.get(key) != Some(value)));
+            let unmet = required.iter().filter(|(key, value)| {
+                [&compose_facts, &bramble_facts]
+                    .iter()
+                    .any(|facts| facts.get(key) != Some(value))
+            });
             let show =
                 |facts: &Facts, key: &str| facts.get(key).cloned().unwrap_or_else(|| "nothing".to_owned());
             let problems: Vec<_> = unreported
-                .chain(untrue.map(|(key, _)| key))
+                .chain(unmet.map(|(key, _)| key))
                 .map(|key| {
                     format!(
                         "{key}: {} with Compose, {} with Bramble",
-                        show(&theirs, key),
-                        show(&ours, key)
+                        show(&compose_facts, key),
+                        show(&bramble_facts, key)
                     )
                 })
                 .collect();
@@ -232,7 +247,7 @@ impl Bench {
     }
 
     /// Returns whether the service `raw` can send the node a datagram with a spoofed source address.
-    fn can_use_a_foreign_address(&self, labels: [&str; 2]) -> bool {
+    fn can_spoof_address(&self, labels: [&str; 2]) -> bool {
         let host = &self.bramble.lan.hosts[0];
         host.run("sysctl -w net.ipv4.conf.all.rp_filter=2");
         let socket = host.inside(|| UdpSocket::bind("0.0.0.0:0").unwrap());
@@ -260,35 +275,37 @@ fn apps_behave_as_with_docker_compose_and_cannot_forge_addresses() {
     let Some((bramble, operator)) = start_with_operator() else {
         return;
     };
-    let bench = Bench { bramble, operator };
-    bench.build_images();
+    let comparison = Comparison { bramble, operator };
+    comparison.build_images();
     let mut different = PROJECTS.map(|_| BTreeSet::new());
     for step in ["up", "edit", "start"] {
         for project in PROJECTS {
-            bench.take_step(project, step);
+            comparison.take_step(project, step);
         }
         for (project, different) in PROJECTS.into_iter().zip(&mut different) {
-            different.extend(bench.compare(project, step));
+            different.extend(comparison.compare(project, step));
         }
     }
     for (project, different) in PROJECTS.into_iter().zip(different) {
-        let report = bench.operator.succeeds(&format!("app check bramble/{project}"));
+        let report = comparison
+            .operator
+            .succeeds(&format!("app check bramble/{project}"));
         for kind in ["differs", "may-differ"] {
-            for (pattern, words) in expected(project, kind) {
+            for (pattern, message) in expected(project, kind) {
                 let occurs = different.iter().any(|key| covers(&pattern, key));
                 assert!(
                     occurs || kind == "may-differ",
                     "{project}: {pattern} no longer differs"
                 );
                 assert!(
-                    report.contains(&words),
+                    report.contains(&message),
                     "{project}: {pattern} is not reported:\n{report}"
                 );
             }
         }
     }
 
-    bench
+    comparison
         .docker(&[
             "network",
             "create",
@@ -297,6 +314,6 @@ fn apps_behave_as_with_docker_compose_and_cannot_forge_addresses() {
             "other",
         ])
         .unwrap();
-    assert!(bench.can_use_a_foreign_address(COMPOSE));
-    assert!(!bench.can_use_a_foreign_address(BRAMBLE));
+    assert!(comparison.can_spoof_address(COMPOSE_LABELS));
+    assert!(!comparison.can_spoof_address(BRAMBLE_LABELS));
 }

@@ -27,14 +27,14 @@ impl Broker {
     pub(super) fn start(certificates: &[(String, String)]) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let passwords = folder.path().join("passwords");
-        let made = Command::new("mosquitto_passwd")
+        let status = Command::new("mosquitto_passwd")
             .args(["-c", "-b"])
             .arg(&passwords)
             .args(["garden", "s3cret"])
             .status();
-        assert!(made.unwrap().success());
+        assert!(status.unwrap().success());
         let access = format!("allow_anonymous false\npassword_file {}", passwords.display());
-        Self::with(folder, &access, certificates)
+        Self::spawn(folder, &access, certificates)
     }
 
     /// Starts a broker that allows anonymous clients but denies subscriptions to `#`.
@@ -58,15 +58,18 @@ impl Broker {
         fs::write(&file, rules.to_string()).unwrap();
         let (plugin, file) = (plugin.display(), file.display());
         let access = format!("allow_anonymous true\nplugin {plugin}\nplugin_opt_config_file {file}");
-        let mut broker = Self::with(folder, &access, &[]);
+        let mut broker = Self::spawn(folder, &access, &[]);
         broker.login = &[];
         broker
     }
 
-    fn with(folder: tempfile::TempDir, access: &str, certificates: &[(String, String)]) -> Self {
+    fn spawn(folder: tempfile::TempDir, access: &str, certificates: &[(String, String)]) -> Self {
         let file = |name: &str| folder.path().join(name);
         let reserved: Vec<_> = (0..=certificates.len()).map(|_| Reserved::new()).collect();
-        let ports: Vec<_> = reserved.iter().map(|one| one.address.port()).collect();
+        let ports: Vec<_> = reserved
+            .iter()
+            .map(|reservation| reservation.address.port())
+            .collect();
         let mut settings = format!(
             "listener {} 127.0.0.1\n{access}\nuser root\nallow_duplicate_messages true\nlog_timestamp false\n\
              log_type subscribe\nlog_type unsubscribe\n",
@@ -111,8 +114,11 @@ impl Broker {
         });
     }
 
-    pub(super) fn publish(&self, topic: &str, message: &str, more: &[&str]) {
-        self.run("mosquitto_pub", &[&["-t", topic, "-m", message], more].concat());
+    pub(super) fn publish(&self, topic: &str, message: &str, extra_arguments: &[&str]) {
+        self.run(
+            "mosquitto_pub",
+            &[&["-t", topic, "-m", message], extra_arguments].concat(),
+        );
     }
 
     /// Returns the log, which has a `CLIENT QOS FILTER` line per subscription and a `CLIENT FILTER` line per
@@ -131,22 +137,22 @@ impl Drop for Broker {
 
 /// Starts a proxy that rejects MQTT 5 clients, like an old broker. Returns its port and a receiver that is notified of
 /// each accepted client.
-pub(super) fn grow_old(broker: u16) -> (u16, mpsc::Receiver<()>) {
+pub(super) fn start_mqtt3_proxy(broker: u16) -> (u16, mpsc::Receiver<()>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();
-    let (tell, told) = mpsc::channel();
+    let (sender, receiver) = mpsc::channel();
     thread::spawn(move || {
         for client in listener.incoming() {
             let mut client = client.unwrap();
             // Type, length, the name `MQTT` with its own length, and the version.
-            let mut begins = [0; 9];
-            client.read_exact(&mut begins).unwrap();
-            if begins[8] != 4 {
+            let mut header = [0; 9];
+            client.read_exact(&mut header).unwrap();
+            if header[8] != 4 {
                 _ = client.write_all(&[0x20, 2, 0, 1]);
                 continue;
             }
             let mut server = TcpStream::connect(("127.0.0.1", broker)).unwrap();
-            server.write_all(&begins).unwrap();
+            server.write_all(&header).unwrap();
             let (mut from, mut to) = (client.try_clone().unwrap(), server.try_clone().unwrap());
             thread::spawn(move || {
                 _ = io::copy(&mut from, &mut to);
@@ -157,8 +163,8 @@ pub(super) fn grow_old(broker: u16) -> (u16, mpsc::Receiver<()>) {
                 _ = client.shutdown(Shutdown::Both);
             });
             // The test may have ended.
-            _ = tell.send(());
+            _ = sender.send(());
         }
     });
-    (port, told)
+    (port, receiver)
 }

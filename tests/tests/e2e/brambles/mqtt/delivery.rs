@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use serde_json::json;
 use tests::demo::Demo;
 
-use super::{Broker, grow_old, set_secret, trigger};
+use super::{Broker, set_secret, start_mqtt3_proxy, trigger};
 
 /// Counts each message in the key-value store, which survives deployments and leader changes.
 const HANDLER: &str = r#"
@@ -22,34 +22,38 @@ def handle(event, context):
 type Counts = BTreeMap<String, usize>;
 
 /// A bramble whose functions count their messages.
-struct Home {
+struct Fixture {
     demo: Demo,
     broker: Broker,
-    is_old: bool,
+    is_mqtt3: bool,
     /// The counts of each function when it was last checked.
     checked: Mutex<BTreeMap<String, Counts>>,
 }
 
-impl Home {
-    fn start(nodes: u8, is_old: bool) -> Self {
-        let home = Self {
+impl Fixture {
+    fn start(nodes: u8, is_mqtt3: bool) -> Self {
+        let fixture = Self {
             demo: Demo::builder()
                 .nodes(nodes.into())
                 .controllers(nodes)
                 .engine("process")
                 .start(),
             broker: Broker::with_denied_wildcard(),
-            is_old,
+            is_mqtt3,
             checked: Mutex::default(),
         };
-        home.set_broker("POST");
-        home.deploy("POST", "marker", "marker");
-        home
+        fixture.set_broker("POST");
+        fixture.deploy("POST", "marker", "marker");
+        fixture
     }
 
     fn set_broker(&self, method: &str) {
         let port = self.broker.ports[0];
-        let port = if self.is_old { grow_old(port).0 } else { port };
+        let port = if self.is_mqtt3 {
+            start_mqtt3_proxy(port).0
+        } else {
+            port
+        };
         let address = format!("127.0.0.1:{port}");
         set_secret(&self.demo.client(), method, "mqtt-broker", &address);
     }
@@ -57,11 +61,11 @@ impl Home {
     fn send(&self, method: &str, name: &str, annotations: &serde_json::Value) {
         let source = json!({"runtime": "python", "files": {"handler.py": HANDLER}});
         let function = json!({"service": name, "source": source, "annotations": annotations});
-        let answer = self
+        let response = self
             .demo
             .client()
             .send(method, "/system/functions", function.to_string());
-        assert_eq!(answer.status, 202, "{}", answer.text());
+        assert_eq!(response.status, 202, "{}", response.text());
     }
 
     fn deploy(&self, method: &str, name: &str, topic: &str) {
@@ -89,10 +93,10 @@ impl Home {
 
     fn counts(&self, name: &str) -> Counts {
         self.demo.wait(&format!("the counts of {name}"), || {
-            let answer = self.demo.client().get(&format!("/function/{name}"));
-            serde_json::from_str(&answer.text())
+            let response = self.demo.client().get(&format!("/function/{name}"));
+            serde_json::from_str(&response.text())
                 .ok()
-                .filter(|_| answer.status == 200)
+                .filter(|_| response.status == 200)
         })
     }
 
@@ -130,7 +134,7 @@ impl Home {
         }
     }
 
-    fn overlapping_and_shared_filters(&self) {
+    fn check_overlapping_and_shared_filters(&self) {
         self.deploy("POST", "kind", "home/+/power");
         self.deploy("POST", "device", "home/plug/+, home/plug/power");
         self.deploy("POST", "worker", "$share/g/jobs/a");
@@ -144,7 +148,7 @@ impl Home {
             ("worker", &["job"]),
         ]);
         self.deploy("PUT", "kind", "jobs/#");
-        self.wait_until_removed(if self.is_old {
+        self.wait_until_removed(if self.is_mqtt3 {
             "$share/g/jobs/a"
         } else {
             "home/+/power"
@@ -164,7 +168,7 @@ impl Home {
             });
     }
 
-    fn retained_messages(&self) {
+    fn check_retained_messages(&self) {
         self.broker.publish("barn/door/state", "open", &["-r"]);
         self.deploy("POST", "door", "barn/door/state");
         self.expect(&[("door", &["open"])]);
@@ -178,7 +182,7 @@ impl Home {
         self.expect(&[("door", &[])]);
     }
 
-    fn a_denied_filter(&self) {
+    fn check_denied_filter(&self) {
         self.send("POST", "all", &json!({"topic": "#"}));
         self.demo.wait("the denial", || {
             let problem = trigger(&self.demo.client(), "all")["problem"].clone();
@@ -190,13 +194,13 @@ impl Home {
         self.remove("all");
     }
 
-    fn a_message_that_is_too_long(&self) {
+    fn check_oversized_message(&self) {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("long");
         // With MQTT 5, the broker itself discards a message that is much too long.
         fs::write(
             &file,
-            vec![b'x'; if self.is_old { 17 << 20 } else { (1 << 20) + 1 }],
+            vec![b'x'; if self.is_mqtt3 { 17 << 20 } else { (1 << 20) + 1 }],
         )
         .unwrap();
         let file = file.to_str().unwrap();
@@ -213,7 +217,7 @@ impl Home {
         });
     }
 
-    fn a_new_leader(&self) {
+    fn check_leader_change(&self) {
         self.deploy("POST", "water", "garden/+/moisture");
         self.wait_for_voters();
         let leader = self.demo.leader();
@@ -229,12 +233,12 @@ impl Home {
 
     /// Switches to a broker with a session left by version 0.6, which has a stale subscription that the bramble has no
     /// record of.
-    fn an_inherited_session(&mut self) {
+    fn check_inherited_session(&mut self) {
         let log = self.broker.log();
         let mut words = log.split_whitespace();
         let id = words.find(|word| word.starts_with("bramble-")).unwrap();
         let broker = Broker::with_denied_wildcard();
-        let version = if self.is_old { "mqttv311" } else { "mqttv5" };
+        let version = if self.is_mqtt3 { "mqttv311" } else { "mqttv5" };
         let filters = ["-t", "home/plug/+", "-t", "+/plug/power"];
         broker.run(
             "mosquitto_sub",
@@ -252,14 +256,14 @@ impl Home {
     }
 }
 
-fn check_delivery(is_old: bool) {
-    let mut home = Home::start(3, is_old);
-    home.overlapping_and_shared_filters();
-    home.retained_messages();
-    home.a_denied_filter();
-    home.a_message_that_is_too_long();
-    home.an_inherited_session();
-    home.a_new_leader();
+fn check_delivery(is_mqtt3: bool) {
+    let mut fixture = Fixture::start(3, is_mqtt3);
+    fixture.check_overlapping_and_shared_filters();
+    fixture.check_retained_messages();
+    fixture.check_denied_filter();
+    fixture.check_oversized_message();
+    fixture.check_inherited_session();
+    fixture.check_leader_change();
 }
 
 #[test]
@@ -274,39 +278,41 @@ fn each_function_runs_exactly_once_with_mqtt_3() {
 
 #[test]
 fn messages_survive_deployments_and_do_not_delay_scheduled_runs() {
-    let home = Home::start(1, false);
-    home.deploy("POST", "other", "meter/+/power");
-    home.send(
+    let fixture = Fixture::start(1, false);
+    fixture.deploy("POST", "other", "meter/+/power");
+    fixture.send(
         "POST",
         "timed",
         &json!({"topic": "meter/1/+", "schedule": "@every 2s"}),
     );
-    home.wait_for_subscription("timed");
+    fixture.wait_for_subscription("timed");
     let mut sent = Vec::new();
     thread::scope(|scope| {
         let changes = scope.spawn(|| {
-            home.deploy("PUT", "other", "meter/#");
-            home.deploy("PUT", "other", "$share/g/meter/1/power");
-            home.demo.wait("two scheduled runs", || {
-                (home.counts("timed").get("tick") >= Some(&2)).then_some(())
+            fixture.deploy("PUT", "other", "meter/#");
+            fixture.deploy("PUT", "other", "$share/g/meter/1/power");
+            fixture.demo.wait("two scheduled runs", || {
+                (fixture.counts("timed").get("tick") >= Some(&2)).then_some(())
             });
         });
         while !changes.is_finished() {
             sent.push(format!("{:05}", sent.len()));
-            home.broker.publish("meter/1/power", &sent[sent.len() - 1], &[]);
+            fixture
+                .broker
+                .publish("meter/1/power", &sent[sent.len() - 1], &[]);
             thread::sleep(Duration::from_millis(50));
         }
     });
-    home.expect(&[("timed", &sent.iter().map(String::as_str).collect::<Vec<_>>())]);
+    fixture.expect(&[("timed", &sent.iter().map(String::as_str).collect::<Vec<_>>())]);
 }
 
 #[test]
 fn exhausted_queue_share_drops_runs_only_in_its_namespace() {
-    let home = Home::start(1, false);
-    let client = home.demo.client();
+    let fixture = Fixture::start(1, false);
+    let client = fixture.demo.client();
     let change = |method: &str, path: &str, body: serde_json::Value| {
-        let answer = client.send(method, path, body.to_string());
-        assert!(answer.status.is_success(), "{}", answer.text());
+        let response = client.send(method, path, body.to_string());
+        assert!(response.status.is_success(), "{}", response.text());
     };
     // Status 200 triggers a retry, so the first call stays in the queue.
     let deploy = |name: &str, key: &str, trigger: &str| {
@@ -326,10 +332,10 @@ fn exhausted_queue_share_drops_runs_only_in_its_namespace() {
         json!({"shares": {"queued_calls": 1}}),
     );
     deploy("stuck", "topic", "door");
-    home.deploy("POST", "bell", "door");
+    fixture.deploy("POST", "bell", "door");
     // Publish more messages than the broker delivers without an acknowledgement.
-    home.broker.publish("door", "ring", &["--repeat", "70"]);
-    home.demo.wait("69 dropped messages", || {
+    fixture.broker.publish("door", "ring", &["--repeat", "70"]);
+    fixture.demo.wait("69 dropped messages", || {
         (dropped("stuck")["count"] == 69).then_some(())
     });
     let reason = dropped("stuck")["reason"].to_string();
@@ -338,10 +344,10 @@ fn exhausted_queue_share_drops_runs_only_in_its_namespace() {
         "{reason}"
     );
     deploy("timed", "schedule", "@every 1s");
-    home.demo.wait("two dropped runs", || {
+    fixture.demo.wait("two dropped runs", || {
         (dropped("timed")["count"].as_u64() >= Some(2)).then_some(())
     });
     change("DELETE", "/system/namespace/lab", json!({"name": "lab"}));
-    home.expect(&[("bell", &["ring"; 70])]);
+    fixture.expect(&[("bell", &["ring"; 70])]);
     assert!(trigger(&client, "bell")["dropped"].is_null());
 }

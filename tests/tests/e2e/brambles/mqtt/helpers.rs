@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use tests::demo::Demo;
 
-use super::{Broker, grow_old, set_secret, trigger};
+use super::{Broker, set_secret, start_mqtt3_proxy, trigger};
 
 /// Calls the function named in the query, or publishes the body to the topic in the query. When triggered by a message,
 /// it republishes to the same topic.
@@ -43,10 +43,10 @@ fn deploy(demo: &Demo, name: &str, (runtime, file, code): (&str, &str, &str), an
         "service": service, "namespace": namespace, "annotations": annotations,
         "source": {"runtime": runtime, "files": {file: code}}, "labels": {"com.openfaas.scale.min": "2"},
     });
-    let answer = demo
+    let response = demo
         .client()
         .send("POST", "/system/functions", function.to_string());
-    assert_eq!(answer.status, 202, "{}", answer.text());
+    assert_eq!(response.status, 202, "{}", response.text());
 }
 
 #[test]
@@ -74,10 +74,10 @@ fn functions_can_call_each_other_up_to_a_depth_limit() {
             ),
         ] {
             demo.wait(&format!("the call of {name} through {node}"), || {
-                let answer = demo
+                let response = demo
                     .node_visitor(&node)
                     .get(&format!("/function/caller.lab?call={name}"));
-                answer.text().starts_with(expected).then_some(())
+                response.text().starts_with(expected).then_some(())
             });
         }
     }
@@ -100,7 +100,7 @@ fn functions_publish_once_their_namespace_has_a_prefix() {
         let path = format!("/function/sender.lab?topic={topic}");
         client.send("POST", &path, message.to_owned()).text()
     };
-    let gives = |topic: &str, expected: &str| {
+    let expect_result = |topic: &str, expected: &str| {
         demo.wait(expected, || {
             publish(topic, "on").starts_with(expected).then_some(())
         });
@@ -109,22 +109,22 @@ fn functions_publish_once_their_namespace_has_a_prefix() {
         let path = format!("/api/v1/namespaces/{namespace}");
         client.send("PUT", &path, change.to_string()).status
     };
-    gives("garden/pump", "403 namespace lab is not allowed to publish");
+    expect_result("garden/pump", "403 namespace lab is not allowed to publish");
     assert_eq!(change("lab", json!({"publish_prefixes": ["garden/#"]})), 400);
     for namespace in ["lab", "openfaas-fn"] {
         assert_eq!(change(namespace, json!({"publish_prefixes": ["garden"]})), 204);
     }
-    gives("garden/pump", "503 no MQTT broker is configured");
-    gives("gardens", "403 namespace lab can publish only");
-    gives("garden/%23", "400 invalid topic");
+    expect_result("garden/pump", "503 no MQTT broker is configured");
+    expect_result("gardens", "403 namespace lab can publish only");
+    expect_result("garden/%23", "400 invalid topic");
     assert!(publish("garden", &"x".repeat(300 << 10)).starts_with("413 "));
     assert_eq!(
         client.send("POST", "/system/publish?topic=garden", "on").status,
         403
     );
 
-    let at = |port: u16| format!("mqtt://garden:s3cret@127.0.0.1:{port}");
-    set_secret(&client, "POST", "mqtt-broker", &at(broker.ports[0]));
+    let url = |port: u16| format!("mqtt://garden:s3cret@127.0.0.1:{port}");
+    set_secret(&client, "POST", "mqtt-broker", &url(broker.ports[0]));
     demo.wait("the subscription", || {
         trigger(&client, "echo")["problem"].is_null().then_some(())
     });
@@ -145,13 +145,18 @@ fn functions_publish_once_their_namespace_has_a_prefix() {
     assert_eq!(counted[1], 508);
     assert_eq!(client.get("/function/echo").json(), json!([10, 508]));
 
-    set_secret(&client, "PUT", "mqtt-broker", &at(grow_old(broker.ports[0]).0));
+    set_secret(
+        &client,
+        "PUT",
+        "mqtt-broker",
+        &url(start_mqtt3_proxy(broker.ports[0]).0),
+    );
     assert_eq!(publish("garden/pump", "with MQTT 3.1.1"), "published");
-    set_secret(&client, "PUT", "mqtt-broker", &at(broker.ports[0]));
+    set_secret(&client, "PUT", "mqtt-broker", &url(broker.ports[0]));
     drop(broker);
-    gives("garden/pump", "503 the MQTT broker is not available");
+    expect_result("garden/pump", "503 the MQTT broker is not available");
     assert_eq!(change("lab", json!({"shares": {"mqtt_messages": 0}})), 204);
-    gives("garden/pump", "429 ");
+    expect_result("garden/pump", "429 ");
     assert_eq!(change("lab", json!({"publish_prefixes": []})), 204);
-    gives("garden/pump", "403 ");
+    expect_result("garden/pump", "403 ");
 }

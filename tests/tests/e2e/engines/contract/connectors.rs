@@ -5,7 +5,7 @@ use tests::demo::Client;
 
 #[test]
 fn connectors_find_functions_by_their_topics_and_call_them() {
-    let demo = super::bramble();
+    let demo = super::start_with_env();
     let client = demo.client();
     // A connector lists the functions every second, with credentials.
     let namespaces = client.get("/system/namespaces").json();
@@ -15,17 +15,17 @@ fn connectors_find_functions_by_their_topics_and_call_them() {
         let functions = client.get(&format!("/system/functions?namespace={namespace}"));
         functions.json().as_array().cloned().expect("a list")
     });
-    let wanting = functions.filter(|function: &Value| {
+    let subscribers = functions.filter(|function: &Value| {
         let topics = function["annotations"]["topic"].as_str().unwrap_or_default();
         topics.split(',').any(|topic| topic == "y")
     });
-    let wanting: Vec<_> = wanting
+    let subscribers: Vec<_> = subscribers
         .map(|function| {
             let part = |name: &str| function[name].as_str().unwrap_or_default().to_owned();
             format!("{}.{}", part("name"), part("namespace"))
         })
         .collect();
-    assert_eq!(wanting, ["env.openfaas-fn"]);
+    assert_eq!(subscribers, ["env.openfaas-fn"]);
 
     // A connector calls the function for each message, without credentials.
     let connector = Client::new(&demo.portal)
@@ -33,11 +33,11 @@ fn connectors_find_functions_by_their_topics_and_call_them() {
         .with("x-connector", "connector-sdk")
         .with("x-connector", "mqtt-connector")
         .with("x-topic", "y");
-    let answer = connector.post(&format!("/function/{}", wanting[0]), r#"{"moist":12}"#);
-    assert_eq!(answer.status, 200);
-    assert!(answer.text().contains("Http_X_Topic=y"), "{}", answer.text());
-    let answer = connector.post(&format!("/async-function/{}", wanting[0]), "");
-    assert_eq!(answer.status, 202);
+    let response = connector.post(&format!("/function/{}", subscribers[0]), r#"{"moist":12}"#);
+    assert_eq!(response.status, 200);
+    assert!(response.text().contains("Http_X_Topic=y"), "{}", response.text());
+    let response = connector.post(&format!("/async-function/{}", subscribers[0]), "");
+    assert_eq!(response.status, 202);
     demo.wait("both calls", || {
         let calls = client.get("/system/function/env").json()["invocationCount"].as_f64();
         (calls == Some(2.0)).then_some(())
@@ -47,7 +47,7 @@ fn connectors_find_functions_by_their_topics_and_call_them() {
 
 #[test]
 fn a_function_does_not_run_twice_because_of_a_cron_connector() {
-    let demo = super::bramble();
+    let demo = super::start_with_env();
     let client = demo.client();
     let annotations = json!({"topic": "cron-function", "schedule": "@yearly"});
     demo.deploy(json!({"service": "bell", "image": "bramble/env:latest", "annotations": annotations}));
@@ -58,9 +58,9 @@ fn a_function_does_not_run_twice_because_of_a_cron_connector() {
         ("/function/bell.openfaas-fn", 200),
         ("/async-function/bell.openfaas-fn", 202),
     ] {
-        let answer = connector.post(path, "");
-        assert_eq!(answer.status, status);
-        assert!(answer.text().starts_with("not invoked"), "{}", answer.text());
+        let response = connector.post(path, "");
+        assert_eq!(response.status, status);
+        assert!(response.text().starts_with("not invoked"), "{}", response.text());
     }
     assert_eq!(client.post("/function/bell", "").status, 200);
     demo.wait("the call to be counted", || {

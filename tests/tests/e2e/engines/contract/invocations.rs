@@ -9,22 +9,22 @@ use std::{
 use serde_json::{Value, json};
 use tests::demo::{Client, Demo};
 
-use super::bramble;
+use super::start_with_env;
 
 #[test]
 fn a_function_and_its_caller_see_the_same_call_id_and_start_time() {
-    let demo = bramble();
+    let demo = start_with_env();
     let client = Client::new(&demo.portal);
     for path in ["/function/env", "/function/env.openfaas-fn/a%20b/%2Fc?x=%20y"] {
-        let answer = client.post(path, "hello");
-        let time = answer.header("x-start-time");
+        let response = client.post(path, "hello");
+        let time = response.header("x-start-time");
         assert!(
             time.parse::<u64>().unwrap() > 1_600_000_000_000_000_000,
             "nanoseconds"
         );
-        let id = answer.header("x-call-id");
+        let id = response.header("x-call-id");
         assert_eq!(id.len(), 36, "{path}");
-        let env = answer.text();
+        let env = response.text();
         for variable in [
             format!("Http_X_Call_Id={id}"),
             format!("Http_X_Start_Time={time}"),
@@ -54,7 +54,7 @@ fn an_invocation_may_have_a_megabyte_of_headers() {
 
 #[test]
 fn invocations_and_other_requests_can_be_pipelined() {
-    let demo = bramble();
+    let demo = start_with_env();
     let address = fs::read_to_string(demo.node_file(&demo.node_names()[0], "http")).unwrap();
     let mut connection = TcpStream::connect(address.trim().trim_start_matches("http://")).unwrap();
     let requests = [
@@ -66,17 +66,19 @@ fn invocations_and_other_requests_can_be_pipelined() {
     ];
     let all = requests.concat().replace('|', "\r\n");
     connection.write_all(all.as_bytes()).unwrap();
-    let mut answers = String::new();
-    connection.read_to_string(&mut answers).unwrap();
-    assert_eq!(answers.matches("HTTP/1.1 200 OK").count(), 5, "{answers}");
-    let paths = answers.lines().filter_map(|line| line.split_once("Http_Path=/"));
+    let mut responses = String::new();
+    connection.read_to_string(&mut responses).unwrap();
+    assert_eq!(responses.matches("HTTP/1.1 200 OK").count(), 5, "{responses}");
+    let paths = responses
+        .lines()
+        .filter_map(|line| line.split_once("Http_Path=/"));
     let paths: Vec<_> = paths.map(|(_, path)| path).collect();
     assert_eq!(paths, ["first", "second", "third", "fourth"]);
 }
 
 #[test]
 fn invocations_are_counted() {
-    let demo = bramble();
+    let demo = start_with_env();
     let client = demo.client();
     for _ in 0..7 {
         client.get("/function/env");
@@ -110,7 +112,7 @@ fn a_functions_page_cannot_act_as_the_signed_in_user() {
     let sandbox = policies
         .iter()
         .find(|policy| policy.contains("sandbox"))
-        .expect("the answer is sandboxed");
+        .expect("the response is sandboxed");
     assert!(!sandbox.contains("allow-same-origin"), "{sandbox}");
 
     // Even with the session cookie, requests from other origins are rejected.
@@ -141,7 +143,11 @@ fn a_functions_page_cannot_act_as_the_signed_in_user() {
     assert_eq!(
         demo.client().get("/system/function/page").status,
         200,
-        "it is still there"
+        "the function still exists"
     );
-    assert_eq!(delete(&demo.portal).status, 202, "the portal's own pages may");
+    assert_eq!(
+        delete(&demo.portal).status,
+        202,
+        "the portal's origin is accepted"
+    );
 }

@@ -26,6 +26,6 @@ fn guestbook_replicas_share_their_entries() {
             (page.header("x-bramble-node") == node).then_some(())
         });
     }
-    let kept = visitor.get("/api/v1/functions/openfaas-fn/guestbook/kv").json();
-    assert_eq!(kept[0]["key"], "guestbook", "{kept}");
+    let stored = visitor.get("/api/v1/functions/openfaas-fn/guestbook/kv").json();
+    assert_eq!(stored[0]["key"], "guestbook", "{stored}");
 }

@@ -13,7 +13,7 @@ use serde_json::json;
 use tests::demo::{Client, Demo};
 
 /// Starts a two-node bramble and deploys the function `env`.
-fn bramble() -> Demo {
+fn start_with_env() -> Demo {
     let demo = Demo::builder().nodes(2).start();
     demo.deploy(json!({
         "service": "env", "image": "bramble/env:latest",
@@ -33,8 +33,8 @@ fn deployment_keys_are_case_insensitive_and_the_size_is_limited() {
 
     // Go matches JSON keys case-insensitively, and some clients rely on that.
     let body = r#"{"Service":"hello","Image":"bramble/sh:latest","EnvProcess":"cat","EnvVars":{"Greeting":"hi","exec_timeout":"1 s"}}"#;
-    let answer = client.post(functions, body.to_owned());
-    assert_eq!(answer.status, 202, "{}", answer.text());
+    let response = client.post(functions, body.to_owned());
+    assert_eq!(response.status, 202, "{}", response.text());
     let deployed = client.get("/system/function/hello").json();
     assert_eq!(deployed["envProcess"], "cat");
     assert_eq!(
@@ -45,7 +45,7 @@ fn deployment_keys_are_case_insensitive_and_the_size_is_limited() {
 
 #[test]
 fn a_function_responds_throughout_an_update() {
-    let demo = bramble();
+    let demo = start_with_env();
     let client = demo.client();
     for round in 0..3 {
         let update =
@@ -54,17 +54,17 @@ fn a_function_responds_throughout_an_update() {
             client.send("PUT", "/system/functions", update.to_string()).status,
             202
         );
-        demo.wait("the new version to answer", || {
-            let answer = client.get("/function/env");
-            assert_eq!(answer.status, 200, "{}", answer.text());
-            answer.text().contains(&format!("ROUND={round}")).then_some(())
+        demo.wait("the new version to respond", || {
+            let response = client.get("/function/env");
+            assert_eq!(response.status, 200, "{}", response.text());
+            response.text().contains(&format!("ROUND={round}")).then_some(())
         });
     }
 }
 
 #[test]
 fn managing_requires_signing_in_and_invoking_does_not() {
-    let demo = bramble();
+    let demo = start_with_env();
     let anonymous = Client::new(&demo.portal);
     for path in [
         "/system/functions",
@@ -86,10 +86,10 @@ fn managing_requires_signing_in_and_invoking_does_not() {
             anonymous.clone().signed_in("nobody", &demo.password),
             anonymous.clone().with("cookie", "bramble_session=made-up"),
         ] {
-            let answer = client.get(path);
-            assert_eq!(answer.status, 401, "{path}");
-            assert_eq!(answer.text(), "invalid credentials");
-            assert_eq!(answer.header("www-authenticate"), "Basic realm=\"Restricted\"");
+            let response = client.get(path);
+            assert_eq!(response.status, 401, "{path}");
+            assert_eq!(response.text(), "invalid credentials");
+            assert_eq!(response.header("www-authenticate"), "Basic realm=\"Restricted\"");
         }
         let browser = anonymous.clone().with("user-agent", "Mozilla/5.0").get(path);
         assert_eq!(

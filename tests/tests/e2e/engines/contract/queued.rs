@@ -10,11 +10,11 @@ fn a_dead_letter_can_be_read_retried_and_deleted() {
     // With this policy, status 200 counts as a failure.
     let annotations = json!({"com.openfaas.retry.codes": "200", "com.openfaas.retry.attempts": "1"});
     demo.deploy(json!({"service": "env", "image": "bramble/env:latest", "annotations": annotations}));
-    let anybody = client.clone().with("x-call-id", "mine");
-    assert_eq!(anybody.post("/async-function/env/path?q=1", "text").status, 202);
+    let caller = client.clone().with("x-call-id", "mine");
+    assert_eq!(caller.post("/async-function/env/path?q=1", "text").status, 202);
     let failed = || client.get("/api/v1/calls?function=env&state=failed").json();
     let wait_for = |times: f64| {
-        demo.wait("the call to be given up", || {
+        demo.wait("the call to become a dead letter", || {
             let calls = failed();
             let invocations = client.get("/system/function/env").json()["invocationCount"].as_f64();
             (calls[0]["state"] == "failed" && invocations == Some(times)).then_some(calls)
@@ -45,17 +45,17 @@ fn a_dead_letter_can_be_read_retried_and_deleted() {
 fn a_call_that_cannot_be_queued_is_refused_with_the_reason() {
     let demo = Demo::builder().nodes(1).start();
     let client = demo.client();
-    let refused = |answer: tests::http_client::Answer| (answer.status.as_u16(), answer.text());
-    let (status, words) = refused(client.post("/async-function/env", vec![b'x'; (1 << 20) + 1]));
+    let refused = |response: tests::http_client::TestResponse| (response.status.as_u16(), response.text());
+    let (status, message) = refused(client.post("/async-function/env", vec![b'x'; (1 << 20) + 1]));
     assert!(
-        status == 413 && words.contains("1048576 bytes"),
-        "{status} {words}"
+        status == 413 && message.contains("1048576 bytes"),
+        "{status} {message}"
     );
-    let nowhere = client.clone().with("x-callback-url", "/function/env");
-    let (status, words) = refused(nowhere.post("/async-function/env", ""));
+    let relative_callback = client.clone().with("x-callback-url", "/function/env");
+    let (status, message) = refused(relative_callback.post("/async-function/env", ""));
     assert!(
-        status == 400 && words.contains("X-Callback-Url"),
-        "{status} {words}"
+        status == 400 && message.contains("X-Callback-Url"),
+        "{status} {message}"
     );
     let too_long = client
         .clone()
@@ -85,18 +85,18 @@ fn a_function_with_a_schedule_runs_automatically() {
         })
     };
     demo.deploy(function("@every 1s"));
-    demo.wait("three rings", || {
-        let rings = client.get("/system/function/bell").json()["invocationCount"].as_f64();
-        (rings >= Some(3.0)).then_some(())
+    demo.wait("three scheduled runs", || {
+        let calls = client.get("/system/function/bell").json()["invocationCount"].as_f64();
+        (calls >= Some(3.0)).then_some(())
     });
-    let runs = client.get("/api/v1/functions/openfaas-fn/bell").json()["trigger"].clone();
-    assert_eq!(runs["by"], "the schedule @every 1s");
-    assert!(runs["last"].as_str() < runs["next"].as_str(), "{runs}");
-    let answer = client.send("PUT", "/system/functions", function("at noon").to_string());
-    assert_eq!(answer.status, 400);
+    let trigger = client.get("/api/v1/functions/openfaas-fn/bell").json()["trigger"].clone();
+    assert_eq!(trigger["by"], "the schedule @every 1s");
+    assert!(trigger["last"].as_str() < trigger["next"].as_str(), "{trigger}");
+    let response = client.send("PUT", "/system/functions", function("at noon").to_string());
+    assert_eq!(response.status, 400);
     assert!(
-        answer.text().contains("`at noon` is not a valid schedule"),
+        response.text().contains("`at noon` is not a valid schedule"),
         "{}",
-        answer.text()
+        response.text()
     );
 }

@@ -6,18 +6,18 @@ use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
 use serde_json::{Value, json};
 use tests::demo::{Client, Demo};
 
-use super::bramble;
+use super::start_with_env;
 
 #[test]
 fn store_is_public_and_compatible_with_official_clients() {
     let demo = Demo::builder().nodes(2).start();
     for name in demo.node_names() {
-        let address = std::fs::read_to_string(demo.node_file(&name, "http")).expect("it runs");
-        let anybody = Client::new(address.trim());
-        let answer = anybody.get("/store.json");
-        assert_eq!(answer.status, 200);
-        assert_eq!(answer.header("content-type"), "application/json");
-        let store = answer.json();
+        let address = std::fs::read_to_string(demo.node_file(&name, "http")).expect("the node is running");
+        let anonymous = Client::new(address.trim());
+        let response = anonymous.get("/store.json");
+        assert_eq!(response.status, 200);
+        assert_eq!(response.header("content-type"), "application/json");
+        let store = response.json();
         assert_eq!(store["version"], "0.2.1");
         let functions = store["functions"].as_array().expect("a list");
         assert!(functions.len() >= 20, "{}", functions.len());
@@ -44,27 +44,27 @@ fn store_is_public_and_compatible_with_official_clients() {
             let icon = function["icon"].as_str().expect("a picture");
             let path = icon
                 .strip_prefix(address.trim())
-                .expect("from where it was asked");
-            let picture = anybody.get(path);
+                .expect("the icon is on the same node");
+            let picture = anonymous.get(path);
             assert_eq!(
                 (picture.status.as_u16(), picture.header("content-type")),
                 (200, "image/svg+xml")
             );
             assert!(picture.text().starts_with("<svg"), "{name}");
         }
-        assert_eq!(anybody.get("/store/icons/nobody.svg").status, 404);
-        assert_eq!(anybody.get("/store/icons/env").status, 404);
-        templates_can_be_pulled(address.trim());
+        assert_eq!(anonymous.get("/store/icons/nobody.svg").status, 404);
+        assert_eq!(anonymous.get("/store/icons/env").status, 404);
+        assert_templates_can_be_pulled(address.trim());
     }
 }
 
 /// Imitates `faas-cli template store pull python3-http --url ADDRESS/templates.json`, with Git protocol versions 0 and
 /// 2.
-fn templates_can_be_pulled(address: &str) {
+fn assert_templates_can_be_pulled(address: &str) {
     let list = Client::new(address).get("/templates.json").json();
     let mut list = list.as_array().expect("a list").iter();
     let template = list.find(|template| template["template"] == "python3-http");
-    let repository = template.expect("it is there")["repo"]
+    let repository = template.expect("the template is listed")["repo"]
         .as_str()
         .expect("an address");
     assert!(repository.starts_with(address), "{repository}");
@@ -76,8 +76,8 @@ fn templates_can_be_pulled(address: &str) {
                 .args(line.split(' '))
                 .current_dir(folder.path())
                 .env("no_proxy", "*");
-            let done = command.output().expect("git is installed");
-            assert!(done.status.success(), "git {line}: {done:?}");
+            let output = command.output().expect("git is installed");
+            assert!(output.status.success(), "git {line}: {output:?}");
         };
         git(&format!(
             "-c {version} clone {repository} here --depth=1 --config core.autocrlf=false"
@@ -92,18 +92,18 @@ fn templates_can_be_pulled(address: &str) {
 }
 
 /// Functions that need the internet, which may be unavailable.
-const ASK_OUTSIDE: [&str; 2] = ["certinfo", "nslookup"];
+const NEED_INTERNET: [&str; 2] = ["certinfo", "nslookup"];
 
 #[test]
 fn every_store_function_responds_to_its_example_as_described() {
-    let demo = bramble();
+    let demo = start_with_env();
     let store = demo.client().get("/store.json").json();
     let functions = store["functions"].as_array().expect("a list");
     assert!(functions.len() >= 20, "{} functions", functions.len());
-    let mut wrong = Vec::new();
+    let mut failures = Vec::new();
     for entry in functions {
         let name = entry["name"].as_str().expect("a name");
-        if ASK_OUTSIDE.contains(&name) {
+        if NEED_INTERNET.contains(&name) {
             continue;
         }
         // The request that official clients send for a store entry, with another name because other tests run here too.
@@ -118,8 +118,10 @@ fn every_store_function_responds_to_its_example_as_described() {
             "envVars": entry["environment"], "labels": entry["labels"], "annotations": annotations,
             "readOnlyRootFilesystem": entry["readOnlyRootFilesystem"],
         }));
-        wrong
-            .extend(differs(&demo.client(), &service, &entry["example"]).map(|why| format!("{name}: {why}")));
+        failures.extend(
+            example_mismatch(&demo.client(), &service, &entry["example"])
+                .map(|reason| format!("{name}: {reason}")),
+        );
         let removed = demo.client().send(
             "DELETE",
             "/system/functions",
@@ -127,11 +129,11 @@ fn every_store_function_responds_to_its_example_as_described() {
         );
         assert_eq!(removed.status, 202, "{}", removed.text());
     }
-    assert!(wrong.is_empty(), "{wrong:#?}");
+    assert!(failures.is_empty(), "{failures:#?}");
 }
 
 /// Sends a function its example and describes how the response differs from the documented one.
-fn differs(client: &Client, service: &str, example: &Value) -> Option<String> {
+fn example_mismatch(client: &Client, service: &str, example: &Value) -> Option<String> {
     let text = |field: &str| example[field].as_str().unwrap_or_default();
     let query = match text("query") {
         "" => String::new(),
@@ -149,16 +151,16 @@ fn differs(client: &Client, service: &str, example: &Value) -> Option<String> {
     for (header, value) in example["headers"].as_object().into_iter().flatten() {
         client = client.with(header, value.as_str().expect("text"));
     }
-    let answer = client.send(text("method"), &path, body);
-    let told = &example["answer"];
-    if told["status"] != answer.status.as_u16() {
-        return Some(format!("{}: {}", answer.status, answer.text()));
+    let response = client.send(text("method"), &path, body);
+    let expected = &example["answer"];
+    if expected["status"] != response.status.as_u16() {
+        return Some(format!("{}: {}", response.status, response.text()));
     }
-    let same = match (&told["body"], &told["contains"]) {
-        (Value::String(body), _) => *body == answer.text(),
-        (_, Value::String(part)) => answer.text().contains(part),
+    let same = match (&expected["body"], &expected["contains"]) {
+        (Value::String(body), _) => *body == response.text(),
+        (_, Value::String(part)) => response.text().contains(part),
         // Images and audio are compared in each function's own tests.
-        _ => !answer.body.is_empty(),
+        _ => !response.body.is_empty(),
     };
-    (!same).then(|| answer.text())
+    (!same).then(|| response.text())
 }

@@ -3,7 +3,7 @@
 use std::{fs, time::Duration};
 
 use serde_json::Value;
-use tests::demo::{Answer, Client, Demo, PATIENCE, engine};
+use tests::demo::{Client, Demo, STEP_TIMEOUT, TestResponse, engine};
 
 /// Sections 1, 2, 4 and 6 of the contract.
 const TABLE: &str = include_str!("table.txt");
@@ -13,12 +13,12 @@ const CONFORMANCE: &str = include_str!("conformance.txt");
 
 #[test]
 fn every_row_of_the_contract_gets_the_expected_response() {
-    walk(&Demo::builder().nodes(3).start(), TABLE);
+    run_table(&Demo::builder().nodes(3).start(), TABLE);
 }
 
 #[test]
 fn the_conformance_suite_passes_in_the_default_namespace() {
-    walk(
+    run_table(
         &Demo::builder().nodes(3).start(),
         &CONFORMANCE.replace("$NS", "openfaas-fn"),
     );
@@ -28,7 +28,7 @@ fn the_conformance_suite_passes_in_the_default_namespace() {
 pub(crate) fn assert_conformance(namespace: &str, visitor: &Client, password: &str, limit: Duration) {
     let admin = visitor.clone().signed_in("admin", password);
     send_rows(&CONFORMANCE.replace("$NS", namespace), limit, |row| {
-        if row.by_anybody {
+        if row.is_anonymous {
             visitor.clone()
         } else {
             admin.clone()
@@ -37,12 +37,12 @@ pub(crate) fn assert_conformance(namespace: &str, visitor: &Client, password: &s
 }
 
 /// Sends the requests in `table`, rotating through the nodes.
-fn walk(demo: &Demo, table: &str) {
+fn run_table(demo: &Demo, table: &str) {
     let names = demo.node_names();
     let mut nodes = names.iter().cycle();
-    send_rows(table, PATIENCE, |row| {
+    send_rows(table, STEP_TIMEOUT, |row| {
         let node = nodes.next().expect("a bramble has nodes");
-        match (row.for_metrics, row.by_anybody) {
+        match (row.for_metrics, row.is_anonymous) {
             (true, _) => Client::new(&metrics_address(demo, node)),
             (false, true) => demo.node_visitor(node),
             (false, false) => demo.node_client(node),
@@ -52,33 +52,33 @@ fn walk(demo: &Demo, table: &str) {
 
 /// Sends the requests of `table`, and reports all wrong responses.
 fn send_rows(table: &str, limit: Duration, mut client_for: impl FnMut(&Row<'_>) -> Client) {
-    let mut wrong = Vec::new();
-    for row in read(table) {
-        if row.on_docker && engine() != "docker" {
+    let mut failures = Vec::new();
+    for row in parse_rows(table) {
+        if row.needs_docker && engine() != "docker" {
             continue;
         }
-        let mut differs = || row.differs_at(client_for(&row));
-        if row.is_soon {
-            let check = || differs().map_or(Ok(()), Err);
+        let mut mismatch = || row.send_and_compare(client_for(&row));
+        if row.is_retried {
+            let check = || mismatch().map_or(Ok(()), Err);
             wait::Wait::up_to(limit).every(limit / 600).until_or_explain(
                 "the expected response",
                 check,
-                || wrong.join("\n\n"),
+                || failures.join("\n\n"),
             );
         } else {
-            wrong.extend(differs());
+            failures.extend(mismatch());
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
+    assert!(failures.is_empty(), "{}", failures.join("\n\n"));
 }
 
 /// A request and its expected response.
 #[derive(Debug, Default)]
 struct Row<'a> {
     line: usize,
-    is_soon: bool,
-    by_anybody: bool,
-    on_docker: bool,
+    is_retried: bool,
+    is_anonymous: bool,
+    needs_docker: bool,
     for_metrics: bool,
     method: &'a str,
     path: &'a str,
@@ -86,10 +86,10 @@ struct Row<'a> {
     headers: Vec<(&'a str, &'a str)>,
     status: u16,
     texts: Vec<&'a str>,
-    answer_headers: Vec<(&'a str, &'a str)>,
+    response_headers: Vec<(&'a str, &'a str)>,
 }
 
-fn read(table: &str) -> Vec<Row<'_>> {
+fn parse_rows(table: &str) -> Vec<Row<'_>> {
     let mut rows: Vec<Row<'_>> = Vec::new();
     for (number, line) in table.lines().enumerate() {
         if line.is_empty() || line.starts_with('#') {
@@ -102,12 +102,12 @@ fn read(table: &str) -> Vec<Row<'_>> {
         }
         let row = rows.last_mut().expect("a table begins with a request");
         match line.split_at(1) {
-            (">", rest) => row.headers.push(header(rest)),
-            ("<", rest) => row.answer_headers.push(header(rest)),
+            (">", rest) => row.headers.push(parse_header(rest)),
+            ("<", rest) => row.response_headers.push(parse_header(rest)),
             (" ", rest) => row.texts.push(rest.trim()),
             _ => {
                 let (status, text) = line.split_once(' ').unwrap_or((line, ""));
-                row.status = status.parse().expect("an answer begins with its status");
+                row.status = status.parse().expect("a response begins with its status");
                 row.texts.push(text);
             }
         }
@@ -115,7 +115,7 @@ fn read(table: &str) -> Vec<Row<'_>> {
     rows
 }
 
-fn header(text: &str) -> (&str, &str) {
+fn parse_header(text: &str) -> (&str, &str) {
     let (name, value) = text.split_once(':').expect("a header is NAME: VALUE");
     (name.trim(), value.trim())
 }
@@ -129,9 +129,9 @@ impl<'a> Row<'a> {
         loop {
             let (word, rest) = text.split_once(' ').expect("a request is METHOD PATH");
             match word {
-                "soon" => row.is_soon = true,
-                "anybody" => row.by_anybody = true,
-                "docker" => row.on_docker = true,
+                "soon" => row.is_retried = true,
+                "anybody" => row.is_anonymous = true,
+                "docker" => row.needs_docker = true,
                 "metrics" => row.for_metrics = true,
                 method => {
                     row.method = method;
@@ -144,44 +144,47 @@ impl<'a> Row<'a> {
     }
 
     /// Sends the request and describes how the response differs from the expected one.
-    fn differs_at(&self, client: Client) -> Option<String> {
+    fn send_and_compare(&self, client: Client) -> Option<String> {
         let headers = self.headers.iter();
         let client = headers.fold(client, |client, (name, value)| client.with(name, value));
-        let answer = client.send(self.method, self.path, self.body.to_owned());
-        let difference = self.differs(&answer)?;
+        let response = client.send(self.method, self.path, self.body.to_owned());
+        let difference = self.mismatch(&response)?;
         Some(format!(
             "line {}: {} {}: {difference}\n{} {}",
             self.line,
             self.method,
             self.path,
-            answer.status,
-            answer.text()
+            response.status,
+            response.text()
         ))
     }
 
-    fn differs(&self, answer: &Answer) -> Option<String> {
-        if answer.status != self.status {
-            return Some(format!("it should be {}", self.status));
+    fn mismatch(&self, response: &TestResponse) -> Option<String> {
+        if response.status != self.status {
+            return Some(format!("expected status {}", self.status));
         }
-        let is_there = |text: &str| {
+        let body_contains = |text: &str| {
             if text.starts_with(['{', '[']) {
-                has(
-                    &answer.json(),
-                    &serde_json::from_str(text).expect("it begins as JSON"),
+                includes(
+                    &response.json(),
+                    &serde_json::from_str(text).expect("the expected body is valid JSON"),
                 )
             } else {
-                answer.text().contains(text)
+                response.text().contains(text)
             }
         };
-        if let Some(text) = self.texts.iter().find(|text| !is_there(text)) {
-            return Some(format!("it lacks {text}"));
+        if let Some(text) = self.texts.iter().find(|text| !body_contains(text)) {
+            return Some(format!("the body lacks {text}"));
         }
-        let begins = |name: &str, value: &str| {
-            answer.headers.contains_key(name) && answer.header(name).starts_with(value)
+        let header_starts_with = |name: &str, value: &str| {
+            response.headers.contains_key(name) && response.header(name).starts_with(value)
         };
-        let mut headers = self.answer_headers.iter();
-        let (name, value) = headers.find(|(name, value)| !begins(name, value))?;
-        Some(format!("its {name} is `{}`, not {value}", answer.header(name)))
+        let mut headers = self.response_headers.iter();
+        let (name, value) = headers.find(|(name, value)| !header_starts_with(name, value))?;
+        Some(format!(
+            "header {name} is `{}`, not {value}",
+            response.header(name)
+        ))
     }
 }
 
@@ -190,20 +193,23 @@ fn metrics_address(demo: &Demo, node: &str) -> String {
     let addresses = fs::read_to_string(demo.node_file(node, "addresses.toml")).unwrap();
     let mut lines = addresses.lines();
     let address = lines.find_map(|line| line.strip_prefix("metrics = "));
-    format!("http://{}", address.expect("it has one").trim_matches('"'))
+    format!("http://{}", address.expect("a metrics address").trim_matches('"'))
 }
 
 /// Returns whether `actual` includes everything in `expected`, where `"…"` matches any value except null.
-fn has(found: &Value, expected: &Value) -> bool {
-    match (found, expected) {
-        (found, Value::String(any)) if any == "…" => !found.is_null(),
-        (Value::Object(found), Value::Object(expected)) => expected
+fn includes(actual: &Value, expected: &Value) -> bool {
+    match (actual, expected) {
+        (actual, Value::String(any)) if any == "…" => !actual.is_null(),
+        (Value::Object(actual), Value::Object(expected)) => expected
             .iter()
-            .all(|(key, value)| has(found.get(key).unwrap_or(&Value::Null), value)),
-        (Value::Array(found), Value::Array(expected)) => {
-            found.len() == expected.len()
-                && found.iter().zip(expected).all(|(found, value)| has(found, value))
+            .all(|(key, value)| includes(actual.get(key).unwrap_or(&Value::Null), value)),
+        (Value::Array(actual), Value::Array(expected)) => {
+            actual.len() == expected.len()
+                && actual
+                    .iter()
+                    .zip(expected)
+                    .all(|(actual, value)| includes(actual, value))
         }
-        _ => found == expected,
+        _ => actual == expected,
     }
 }

@@ -18,7 +18,7 @@ fn exact_editor() -> Editor {
 /// Runs the programs whose mode starts with `mode`, once with each `map`.
 fn compare(editor: &Editor, mode: &str) {
     let programs = include_str!("programs.txt").split("\n== ").skip(1);
-    let mut wrong = Vec::new();
+    let mut failures = Vec::new();
     for program in programs.filter(|program| program.starts_with(mode)) {
         let mut sections = program.split("\n-- ").map(|text| text.split_once('\n').unwrap());
         let (title, code) = sections.next().unwrap();
@@ -31,10 +31,10 @@ fn compare(editor: &Editor, mode: &str) {
             None => actual == expected,
         };
         if !agrees || !expected.ends_with("notices:\n") {
-            wrong.push(format!("{title}\nexpected: {expected}got: {actual}"));
+            failures.push(format!("{title}\nexpected: {expected}got: {actual}"));
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
 #[test]

@@ -4,8 +4,8 @@ use std::{thread, time::Duration};
 
 use tests::hosts::{Host, Lan, Software, recovery};
 
-use super::{put, wait_for_owner, wait_for_warning};
-use crate::hosts::{CARD, FOUNDING, SOON, bramble};
+use super::{set_name, wait_for_owner, wait_for_warning};
+use crate::hosts::{CARD, FOUNDING_TIMEOUT, TIMEOUT, start_bramble};
 
 const OTHER_CARD: &str = "engine = \"process\"\njoin_key = \"maple river candle stone\"\n";
 
@@ -37,7 +37,7 @@ recovers! {
 
 #[test]
 fn a_second_bramble_takes_the_next_name_and_keeps_it() {
-    let Some(mut lan) = bramble(1) else { return };
+    let Some(mut lan) = start_bramble(1) else { return };
     wait_for_owner(&lan, "bramble.local", 0);
     lan.add(1, OTHER_CARD);
     lan.hosts[1].power_on_alone();
@@ -60,40 +60,40 @@ fn a_second_bramble_takes_the_next_name_and_keeps_it() {
     lan.hosts.iter_mut().for_each(Host::unplug);
     lan.hosts[1].power_on();
     wait_for_owner(&lan, "bramble-2.local", 1);
-    assert!(lan.ask("bramble.local").is_empty());
+    assert!(lan.resolve("bramble.local").is_empty());
 }
 
 #[test]
 fn name_conflict_between_two_new_brambles_renames_exactly_one() {
-    let Some(mut lan) = bramble(1) else { return };
+    let Some(mut lan) = start_bramble(1) else { return };
     lan.add(1, OTHER_CARD);
     lan.block_port(1, true);
     lan.hosts[1].power_on_alone();
-    lan.wait("both to publish the name", FOUNDING, |lan| {
+    lan.wait("both to publish the name", FOUNDING_TIMEOUT, |lan| {
         lan.hosts
             .iter()
             .all(|host| host.log().contains("publishing the bramble's name"))
     });
     lan.block_port(1, false);
-    let renamed = lan.wait("a new name", SOON, |lan| {
+    let renamed = lan.wait("a new name", TIMEOUT, |lan| {
         lan.hosts
             .iter()
             .position(|host| host.name_on_screen().starts_with("bramble-2\n"))
     });
     wait_for_owner(&lan, "bramble-2.local", renamed);
     wait_for_owner(&lan, "bramble.local", 1 - renamed);
-    lan.wait("the other one to report no conflict", SOON, |lan| {
+    lan.wait("the other one to report no conflict", TIMEOUT, |lan| {
         lan.hosts[1 - renamed].name_on_screen() == "bramble\n"
     });
 }
 
 #[test]
 fn a_computer_called_bramble_keeps_its_name() {
-    let Some(mut lan) = Lan::lay() else { return };
+    let Some(mut lan) = Lan::create() else { return };
     let computer = lan.resolver(Software::Avahi, "bramble");
     lan.add(1, CARD);
     lan.hosts[0].power_on_alone();
-    let address = lan.wait("bramble-2.local to open", SOON, |_| {
+    let address = lan.wait("bramble-2.local to open", TIMEOUT, |_| {
         computer.visit("bramble-2.local")
     });
     assert_eq!(address, lan.hosts[0].address());
@@ -102,8 +102,8 @@ fn a_computer_called_bramble_keeps_its_name() {
 
 #[test]
 fn configured_bramble_reports_a_name_conflict_until_renamed() {
-    let Some(mut lan) = bramble(1) else { return };
-    put(&lan, 0, "/api/v1/name", "Class 4b");
+    let Some(mut lan) = start_bramble(1) else { return };
+    set_name(&lan, 0, "/api/v1/name", "Class 4b");
     lan.hosts[0].unplug();
     let computer = lan.resolver(Software::Avahi, "bramble");
     lan.hosts[0].power_on();
@@ -115,8 +115,10 @@ fn configured_bramble_reports_a_name_conflict_until_renamed() {
             .starts_with(&format!("bramble\n{warning}"))
     );
 
-    put(&lan, 0, "/api/v1/local-name", "class-4b");
-    lan.wait("the new name to open", SOON, |_| computer.visit("class-4b.local"));
+    set_name(&lan, 0, "/api/v1/local-name", "class-4b");
+    lan.wait("the new name to open", TIMEOUT, |_| {
+        computer.visit("class-4b.local")
+    });
     assert_eq!(lan.hosts[0].name_on_screen(), "class-4b\n");
     assert!(!lan.hosts[0].log().contains("bramble-2"));
     assert!(!computer.log().contains("conflict"), "{}", computer.log());
@@ -124,7 +126,7 @@ fn configured_bramble_reports_a_name_conflict_until_renamed() {
 
 #[test]
 fn local_avahi_and_mdns_reflectors_cause_no_name_conflict() {
-    let Some(mut lan) = Lan::lay() else { return };
+    let Some(mut lan) = Lan::create() else { return };
     lan.add(3, CARD);
     lan.use_private_switch();
     [0, 2].into_iter().for_each(|host| lan.add_wifi(host));
@@ -132,7 +134,7 @@ fn local_avahi_and_mdns_reflectors_cause_no_name_conflict() {
     let _reflector = lan.hosts[2].resolver(Software::AvahiReflector, "router");
     let _own = lan.hosts[0].resolver(Software::Avahi, "bramble");
     lan.hosts[0].power_on_alone();
-    lan.wait("the name on both networks", FOUNDING, |lan| {
+    lan.wait("the name on both networks", FOUNDING_TIMEOUT, |lan| {
         lan.hosts[0]
             .log()
             .matches("publishing the bramble's name name=bramble.local")
@@ -140,7 +142,7 @@ fn local_avahi_and_mdns_reflectors_cause_no_name_conflict() {
             >= 2
     });
     lan.hosts[1].power_on();
-    lan.wait("the second Pi to join", FOUNDING, |lan| {
+    lan.wait("the second Pi to join", FOUNDING_TIMEOUT, |lan| {
         !lan.hosts[1].name_on_screen().is_empty()
     });
     // No event shows that a node has found no conflict. Confirming one takes about four seconds.
@@ -153,7 +155,7 @@ fn local_avahi_and_mdns_reflectors_cause_no_name_conflict() {
 
 #[test]
 fn the_node_list_and_qr_codes_prefer_the_lan_to_a_vpn() {
-    let Some(mut lan) = Lan::lay() else { return };
+    let Some(mut lan) = Lan::create() else { return };
     lan.add(1, CARD);
     // A tun device has a carrier only while a program holds it open.
     lan.hosts[0].run(
@@ -162,15 +164,15 @@ fn the_node_list_and_qr_codes_prefer_the_lan_to_a_vpn() {
         && (python3 -c 'import fcntl, signal, struct; tun = open("/dev/net/tun", "r+b", 0); \
         fcntl.ioctl(tun, 0x400454CA, struct.pack("16sH", b"tailscale0", 0x1001)); signal.pause()' >/dev/null 2>&1 &)"#,
     );
-    lan.wait("the VPN", SOON, |lan| {
+    lan.wait("the VPN", TIMEOUT, |lan| {
         lan.hosts[0].run("ip link show tailscale0").contains("LOWER_UP")
     });
     lan.hosts[0].power_on_alone();
     // This compares the addresses in the node list with those on the LAN.
-    lan.wait_for_one_bramble(FOUNDING);
+    lan.wait_for_one_bramble(FOUNDING_TIMEOUT);
     let laptop = lan.resolver(Software::Avahi, "laptop");
     let url = "http://bramble.local:8080/ui/address.json";
-    let response = lan.wait("the address", SOON, |_| {
+    let response = lan.wait("the address", TIMEOUT, |_| {
         laptop.run("curl", &["--silent", "--noproxy", "*", url])
     });
     assert_eq!(response, format!(r#"{{"host":"{}"}}"#, lan.hosts[0].address()));

@@ -7,12 +7,12 @@ use std::{collections::BTreeSet, net::Ipv4Addr};
 use serde_json::json;
 use tests::hosts::{Lan, Software, recovery};
 
-use super::{CARD, SOON, bramble};
+use super::{CARD, TIMEOUT, start_bramble};
 
 /// Waits until this host, and no other, responds to `name`.
 fn wait_for_owner(lan: &Lan, name: &str, host: usize) {
-    lan.wait(&format!("host {host} to respond to {name}"), SOON, |lan| {
-        let addresses: Vec<Ipv4Addr> = lan.ask(name).iter().map(|answer| answer.address).collect();
+    lan.wait(&format!("host {host} to respond to {name}"), TIMEOUT, |lan| {
+        let addresses: Vec<Ipv4Addr> = lan.resolve(name).iter().map(|answer| answer.address).collect();
         if addresses == [lan.hosts[host].address()] {
             Ok(())
         } else {
@@ -23,7 +23,7 @@ fn wait_for_owner(lan: &Lan, name: &str, host: usize) {
 
 /// Waits until the node list of `host` has a warning with this text.
 fn wait_for_warning(lan: &Lan, host: usize, text: &str) {
-    lan.wait(text, SOON, |lan| {
+    lan.wait(text, TIMEOUT, |lan| {
         let warnings: String = lan.hosts[host]
             .nodes()
             .iter()
@@ -38,8 +38,8 @@ fn wait_for_warning(lan: &Lan, host: usize, text: &str) {
 }
 
 /// Sets the name at `path`, retrying until the bramble accepts the change.
-fn put(lan: &Lan, host: usize, path: &str, name: &str) {
-    lan.wait(path, SOON, |lan| {
+fn set_name(lan: &Lan, host: usize, path: &str, name: &str) {
+    lan.wait(path, TIMEOUT, |lan| {
         let response = lan.hosts[host]
             .client()
             .try_send("PUT", path, json!({"name": name}).to_string());
@@ -58,7 +58,7 @@ fn avahi_resolves_the_name_after_the_leader_is_unplugged() {
 
 #[test]
 fn the_interfaces_setting_limits_where_the_name_is_published() {
-    let Some(mut lan) = Lan::lay() else { return };
+    let Some(mut lan) = Lan::create() else { return };
     lan.add(1, &format!("{CARD}interfaces = [\"eth0\"]\n"));
     lan.add_wifi(0);
     lan.hosts[0].power_on_alone();
@@ -68,16 +68,16 @@ fn the_interfaces_setting_limits_where_the_name_is_published() {
 
 #[test]
 fn changed_names_survive_a_restart_without_a_leader() {
-    let Some(mut lan) = bramble(2) else { return };
+    let Some(mut lan) = start_bramble(2) else { return };
     wait_for_owner(&lan, "bramble.local", 0);
     let old = lan.hosts[1].name().unwrap();
     wait_for_owner(&lan, &format!("{old}.local"), 1);
 
-    put(&lan, 0, &format!("/api/v1/nodes/{old}/name"), "window");
-    put(&lan, 0, "/api/v1/local-name", "lab");
+    set_name(&lan, 0, &format!("/api/v1/nodes/{old}/name"), "window");
+    set_name(&lan, 0, "/api/v1/local-name", "lab");
     wait_for_owner(&lan, "window.local", 1);
     wait_for_owner(&lan, "lab.local", 0);
-    lan.wait("the screen to show it", SOON, |lan| {
+    lan.wait("the screen to show the new name", TIMEOUT, |lan| {
         lan.hosts[1].name_on_screen() == "lab\n"
     });
 
@@ -88,7 +88,7 @@ fn changed_names_survive_a_restart_without_a_leader() {
     wait_for_owner(&lan, "window.local", 1);
     wait_for_owner(&lan, "lab.local", 1);
     for old in [format!("{old}.local"), "bramble.local".to_owned()] {
-        assert_eq!(lan.ask(&old), BTreeSet::new());
+        assert_eq!(lan.resolve(&old), BTreeSet::new());
     }
 
     lan.hosts[0].power_on();

@@ -6,9 +6,9 @@ use serde_json::json;
 fn a_volume_is_excluded_and_its_app_is_restored_under_another_name() {
     let visit = super::start(1);
     let (browser, admin) = (&visit.browser, visit.demo.client());
-    let says = |element: &str, words: &str| {
-        let expression = format!("document.querySelector('{element}')?.textContent.includes('{words}')");
-        browser.wait(words, &expression);
+    let wait_for_text = |element: &str, text: &str| {
+        let expression = format!("document.querySelector('{element}')?.textContent.includes('{text}')");
+        browser.wait(text, &expression);
     };
     let compose = "services: {keeper: {image: 'bramble/mosquitto:latest', command: [/bin/sleep, infinity], \
                    stop_signal: SIGKILL, volumes: ['data:/data']}}\nvolumes: {data: {}}";
@@ -22,14 +22,14 @@ fn a_volume_is_excluded_and_its_app_is_restored_under_another_name() {
         admin.get("/api/v1/apps/wiki").json()["status"] == "running"
     });
     visit.open("/ui/settings");
-    says("#backup-volumes", "wiki/data");
+    wait_for_text("#backup-volumes", "wiki/data");
     browser.wait("the form", "!document.querySelector('#backup fieldset:disabled')");
     browser.click("#backup-volumes [name=always]");
     browser.wait(
         "the exclusion",
         "document.querySelector('[name=exclude]').checked",
     );
-    assert_eq!(browser.barriers(), [""; 0]);
+    assert_eq!(browser.accessibility_violations(), [""; 0]);
 
     let downloads = tempfile::tempdir().unwrap();
     browser.cdp(
@@ -40,7 +40,7 @@ fn a_volume_is_excluded_and_its_app_is_restored_under_another_name() {
         browser.fill(&format!("#back-up [name={field}]"), "green otter paper violet");
     }
     browser.click("#back-up button");
-    says("#skipped", "excludes these volumes: wiki/data");
+    wait_for_text("#skipped", "excludes these volumes: wiki/data");
     let file = visit.demo.wait("the download", || {
         let file = downloads.path().read_dir().ok()?.next()?.ok()?.path();
         (file.extension()? == "bramble").then_some(file)
@@ -58,13 +58,13 @@ fn a_volume_is_excluded_and_its_app_is_restored_under_another_name() {
         browser.fill(&format!("#restore [name={field}]"), value);
     }
     browser.click("#restore button");
-    says("#restored", "App copy is stopped");
+    wait_for_text("#restored", "App copy is stopped");
     visit.open("/ui/apps/copy");
-    says("#warnings", "restored empty: data");
-    says("#status", "Stopped");
+    wait_for_text("#warnings", "restored empty: data");
+    wait_for_text("#status", "Stopped");
     browser.click("#power");
-    says("dialog", "restored empty: data");
+    wait_for_text("dialog", "restored empty: data");
     browser.click("dialog .bad");
-    says("#status", "Running");
-    visit.no_complaints("restoring one app", &["status of 428", "/logs?"]);
+    wait_for_text("#status", "Running");
+    visit.assert_no_errors("restoring one app", &["status of 428", "/logs?"]);
 }
