@@ -9,7 +9,7 @@ use http::Version;
 use http1::{
     Headers, Response,
     name::HOST,
-    server::{self, Escaping, Request, Rewound, Service},
+    server::{self, Escaping, Request, Service},
 };
 use tokio::{io::AsyncWriteExt as _, time::timeout};
 use tokio_util::task::AbortOnDropHandle;
@@ -24,7 +24,7 @@ use crate::{
 pub const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A client connection, rewound to the start of a request that hyper must serve.
-type Unserved = Escaping<Rewound<Box<dyn Stream>>>;
+type Unserved = Escaping<Box<dyn Stream>>;
 
 /// A listener's policy for one client connection.
 pub trait Admission: Sync {
@@ -66,9 +66,7 @@ impl Gateway {
                 admission,
                 recognise: &recognise,
             };
-            server::serve(stream, service, Some(IDLE_TIMEOUT), admission.wait_for_shutdown())
-                .await
-                .map(Escaping::new)
+            server::serve(stream, service, Some(IDLE_TIMEOUT), admission.wait_for_shutdown()).await
         })
     }
 

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use http1::Response;
 use http1::name::CONNECTION;
-use http1::server::{Escaping, Rewound};
+use http1::server::Escaping;
 use hyper::StatusCode;
 use hyper::server::conn::http1::Builder;
 use hyper::service::service_fn;
@@ -161,7 +161,7 @@ impl Connection {
     }
 
     /// Serves the connection's remaining requests with hyper.
-    async fn serve_with_hyper(&self, stream: Rewound<TcpStream>) {
+    async fn serve_with_hyper(&self, stream: Escaping<TcpStream>) {
         let service = service_fn(|request| async {
             let request = Request::from_hyper(request, self.read_timeout, self.peer);
             let mut response = self
@@ -180,7 +180,7 @@ impl Connection {
                 .max_headers(MAX_HEADERS)
                 .max_header_size(MAX_HEADER_BYTES)
                 .max_buf_size(MAX_HEADER_BYTES)
-                .serve_connection(TokioIo::new(Escaping::new(stream)), service)
+                .serve_connection(TokioIo::new(stream), service)
                 .with_upgrades()
         );
         tokio::select! {

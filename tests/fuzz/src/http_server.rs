@@ -14,7 +14,7 @@ use http_body_util::{BodyExt as _, Full};
 use http1::{
     Headers, Response,
     name::{DATE, ESCAPES},
-    server::{Escaping, Request, Service, serve},
+    server::{Request, Service, serve},
     target::restore,
 };
 use hyper::{body::Incoming, server::conn::http1::Builder, service::service_fn};
@@ -37,7 +37,7 @@ pub(crate) fn run(input: &[u8]) {
     let (actual, wire) = (Recorder::default(), Wire::from_client(bytes, cuts.clone()));
     let ended = until_idle(async {
         if let Some(rest) = serve(wire.clone(), &actual, None, pending()).await {
-            serve_with_hyper(Escaping::new(rest), &actual).await;
+            serve_with_hyper(rest, &actual).await;
         }
     });
     let (expected, hyper_wire) = (Recorder::default(), Wire::from_client(bytes, cuts));

@@ -15,7 +15,7 @@ use tokio::{
 };
 
 use super::{
-    Rewound,
+    Escaping,
     request::{MAX_REQUEST_BYTES, Parsed, Request, parse},
 };
 
@@ -144,7 +144,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Client<S> {
     }
 
     /// Returns the connection, rewound to the start of the current request.
-    pub(super) fn rewind(self) -> Rewound<S> {
-        Rewound::new(self.unread.into(), self.stream)
+    pub(super) fn rewind(self) -> Escaping<S> {
+        Escaping::with_unread(self.stream, self.unread[..].into())
     }
 }

@@ -14,7 +14,7 @@ use bytes::{Buf as _, BytesMut};
 use httparse::Status;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::{MAX_REQUEST_BYTES, Rewound};
+use super::MAX_REQUEST_BYTES;
 use crate::{
     Headers,
     client::{Framing, Step, may_be_complete},
@@ -104,12 +104,22 @@ impl Position {
 impl<S> Escaping<S> {
     /// Wraps a stream whose next byte is the first one of a request.
     pub fn new(stream: S) -> Self {
+        Self::with_unread(stream, BytesMut::new())
+    }
+
+    /// Wraps a stream from which the start of a request has already been read into `buffered`.
+    pub(super) fn with_unread(stream: S, buffered: BytesMut) -> Self {
         Self {
             stream,
             position: Position::Head(0),
-            buffered: BytesMut::new(),
+            buffered,
             examined: 0,
         }
+    }
+
+    /// Returns the underlying stream. Do not read from it directly.
+    pub fn get_mut(&mut self) -> &mut S {
+        &mut self.stream
     }
 
     /// Examines the buffered bytes. Returns how many can be passed on, which is 0 while a head is incomplete.
@@ -164,13 +174,6 @@ fn escape_head(bytes: &[u8], target: &str) -> Option<BytesMut> {
     let header = format!("{}: {marks}\r\n", ESCAPES.as_str());
     let parts = [method, escaped.as_bytes(), version, header.as_bytes(), rest];
     Some(parts.into_iter().flatten().collect())
-}
-
-impl<S> Escaping<Rewound<S>> {
-    /// Returns the underlying stream. Do not read from it directly.
-    pub fn get_mut(&mut self) -> &mut S {
-        self.stream.get_mut()
-    }
 }
 
 impl<S> std::fmt::Debug for Escaping<S> {

@@ -10,7 +10,6 @@ mod escaping;
 mod host;
 mod request;
 mod response;
-mod rewound;
 #[cfg(test)]
 mod tests;
 
@@ -34,7 +33,6 @@ pub use escaping::Escaping;
 pub use host::check_host;
 pub use request::Request;
 pub(crate) use request::{MAX_HEADERS, MAX_REQUEST_BYTES};
-pub use rewound::Rewound;
 
 /// Handles the ordinary requests of one connection.
 pub trait Service {
@@ -67,7 +65,7 @@ pub async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
     service: impl Service,
     idle_timeout: Option<Duration>,
     shutdown: impl Future<Output = Duration>,
-) -> Option<Rewound<S>> {
+) -> Option<Escaping<S>> {
     let mut client = Client::new(stream, idle_timeout);
     let mut shutdown = pin!(shutdown);
     let is_shutting_down = AtomicBool::new(false);
