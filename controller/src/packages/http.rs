@@ -90,7 +90,7 @@ async fn upload(
         .into());
     }
     let wheel = Wheel {
-        unpacked_bytes: store::check(&incoming.path.0, &file).await?,
+        unpacked_bytes: store::check(&incoming.path, &file).await?,
         file,
         bytes: incoming.bytes,
         downloaded_for: None,

@@ -18,12 +18,13 @@ use hyper::body::Body as _;
 use rustix::process::{Pid, Signal, kill_process_group};
 use serde::Deserialize;
 use serde_json::{Value, json};
+use tempfile::TempPath;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use url::Url;
 
 use super::{
     index::{self, Indexes},
-    store::{self, Store, Temporary},
+    store::{self, Store},
 };
 use crate::http::ApiError;
 
@@ -79,7 +80,7 @@ pub(super) struct Run<'a> {
     pub(super) downloaded: u64,
     /// The wheels in the state and the wheels downloaded by this run, by SHA-256.
     pub(super) wheels: BTreeMap<String, Arc<Wheel>>,
-    pages: Vec<Temporary>,
+    pages: Vec<TempPath>,
     /// The servers that failed and are skipped for the rest of the run. Their errors are reported only if the other
     /// sources are not enough.
     failed: BTreeMap<String, Message>,
@@ -122,10 +123,9 @@ impl<'a> Run<'a> {
         let locked: Vec<&str> = locked.map(|wheel| wheel.file.as_str()).collect();
         let mut reply = json!({"requirements": requirements.lines(), "targets": targets, "stored": stored, "locked": locked});
 
-        let folder = self.store.temporary()?;
-        fs::create_dir(&folder.0).map_err(store::unwritable)?;
+        let folder = self.store.temporary_folder()?;
         let mut command = store::python(include_str!("resolve.py"));
-        command.current_dir(&folder.0).process_group(0);
+        command.current_dir(&folder).process_group(0);
         let child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
         let mut child = child.map_err(|_| store::no_pip())?;
         let _group = ProcessGroupGuard(child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)));
@@ -173,7 +173,7 @@ impl<'a> Run<'a> {
             };
             let page = self.download(&url, body, MAX_PAGE_BYTES).await?;
             let page = page.ok_or_else(|| bad_gateway(index::bad_link(&url)))?.path;
-            found.push(json!({"url": url.as_str(), "path": page.0.to_string_lossy()}));
+            found.push(json!({"url": url.as_str(), "path": page.to_string_lossy()}));
             self.pages.push(page);
         }
         Ok(found.into())
@@ -188,7 +188,7 @@ impl<'a> Run<'a> {
             return Ok(None);
         };
         let file = self.download(&url, body, MAX_METADATA_BYTES).await?;
-        let bytes = file.and_then(|file| fs::read(&file.path.0).ok());
+        let bytes = file.and_then(|file| fs::read(&file.path).ok());
         Ok(bytes.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
     }
 
@@ -229,7 +229,7 @@ impl<'a> Run<'a> {
                         file
                     )));
                 }
-                let unpacked_bytes = store::check(&incoming.path.0, file).await?;
+                let unpacked_bytes = store::check(&incoming.path, file).await?;
                 self.store.persist(incoming).await?;
                 (sha256, bytes, unpacked_bytes)
             }

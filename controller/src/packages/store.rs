@@ -24,6 +24,7 @@ use http::StatusCode;
 use parking_lot::Mutex;
 use serde::Deserialize;
 use sha2::{Digest as _, Sha256};
+use tempfile::{NamedTempFile, TempDir, TempPath};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     process::Command,
@@ -53,20 +54,10 @@ pub(super) struct Store {
     renewed: Arc<Mutex<BTreeSet<String>>>,
 }
 
-/// A temporary file or folder, which is removed when this is dropped.
-#[derive(Debug)]
-pub(super) struct Temporary(pub(super) PathBuf);
-
-impl Drop for Temporary {
-    fn drop(&mut self) {
-        _ = fs::remove_file(&self.0).or_else(|_| fs::remove_dir_all(&self.0));
-    }
-}
-
 /// A file that is being received.
 #[derive(Debug)]
 pub(crate) struct Incoming {
-    pub(super) path: Temporary,
+    pub(super) path: TempPath,
     pub(super) bytes: u64,
     file: tokio::fs::File,
     hasher: Sha256,
@@ -144,8 +135,8 @@ impl Store {
         std::mem::take(&mut *self.renewed.lock())
     }
 
-    /// Returns an unused path, if the card has room.
-    pub(super) fn temporary(&self) -> Result<Temporary, ApiError> {
+    /// Creates the folder, and checks that the card has room for another file.
+    fn ensure_space(&self) -> Result<(), ApiError> {
         fs::create_dir_all(&self.dir).map_err(unwritable)?;
         let stats = rustix::fs::statvfs(&*self.dir).map_err(|error| unwritable(error.into()))?;
         if stats.f_bavail.saturating_mul(stats.f_frsize) < RESERVE + MAX_WHEEL_BYTES {
@@ -155,17 +146,29 @@ impl Store {
             );
             return Err(ApiError::with_status(StatusCode::INSUFFICIENT_STORAGE, reason));
         }
-        Ok(Temporary(self.dir.join(format!(".{:016x}", fastrand::u64(..)))))
+        Ok(())
+    }
+
+    /// Creates a folder that is removed when the result is dropped.
+    pub(super) fn temporary_folder(&self) -> Result<TempDir, ApiError> {
+        self.ensure_space()?;
+        TempDir::new_in(&self.dir).map_err(unwritable)
     }
 
     /// Starts to receive a file.
     pub(super) async fn begin(&self) -> Result<Incoming, ApiError> {
-        let path = self.temporary()?;
-        let file = tokio::fs::File::create_new(&path.0).await.map_err(unwritable)?;
+        self.ensure_space()?;
+        let dir = Arc::clone(&self.dir);
+        let created = spawn_blocking(|| NamedTempFile::new_in(dir)).await;
+        let (file, path) = created
+            .map_err(io::Error::from)
+            .flatten()
+            .map_err(unwritable)?
+            .into_parts();
         Ok(Incoming {
             path,
             bytes: 0,
-            file,
+            file: file.into(),
             hasher: Sha256::new(),
         })
     }
@@ -175,7 +178,7 @@ impl Store {
         self.renew(&incoming.sha256());
         let keep = async {
             incoming.file.sync_all().await?;
-            tokio::fs::rename(&incoming.path.0, self.path(&incoming.sha256())).await?;
+            tokio::fs::rename(&incoming.path, self.path(&incoming.sha256())).await?;
             self.changed.store(true, Relaxed);
             tokio::fs::File::open(&*self.dir).await?.sync_all().await
         };
@@ -208,8 +211,11 @@ impl Store {
 
     /// Removes entries that [`Self::list`] returned.
     pub(super) async fn remove(&self, names: Vec<String>) {
-        let paths: Vec<_> = names.iter().map(|name| Temporary(self.dir.join(name))).collect();
-        _ = spawn_blocking(move || drop(paths)).await;
+        for path in names.iter().map(|name| self.dir.join(name)) {
+            if tokio::fs::remove_file(&path).await.is_err() {
+                _ = tokio::fs::remove_dir_all(&path).await;
+            }
+        }
         self.changed.store(true, Relaxed);
     }
 }
