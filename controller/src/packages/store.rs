@@ -271,11 +271,20 @@ pub(super) async fn check(path: &Path, file: &str) -> Result<u64, ApiError> {
     let (name, version) = wheel_name(file).map_err(ApiError::bad_request)?;
     let mut command = python(WHEEL_SCRIPT);
     command.arg("check").arg(path).args([name.as_str(), version]);
-    let checked = match timeout(CHECK_TIMEOUT, command.output()).await {
-        Ok(output) => serde_json::from_slice(&output.map_err(|_| no_pip())?.stdout).ok(),
-        Err(_) => Some(CheckResult::Refused("size".to_owned())),
+    run_check(command, file).await
+}
+
+/// Runs the `command` that checks the wheel `file`, and interprets its output.
+async fn run_check(mut command: Command, file: &str) -> Result<u64, ApiError> {
+    let Ok(output) = timeout(CHECK_TIMEOUT, command.output()).await else {
+        return Err(ApiError::bad_request(message!(
+            "packages.wheel-check-timeout",
+            "checking {file} took longer than {seconds} seconds; try again when the leader is less busy",
+            file,
+            seconds = CHECK_TIMEOUT.as_secs()
+        )));
     };
-    let reason = match checked {
+    let reason = match serde_json::from_slice(&output.map_err(|_| no_pip())?.stdout).ok() {
         Some(CheckResult::Unpacked(bytes)) => return Ok(bytes),
         Some(CheckResult::Refused(reason)) => reason,
         None => String::new(),
@@ -302,4 +311,20 @@ pub(super) async fn check(path: &Path, file: &str) -> Result<u64, ApiError> {
             file
         ),
     }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn slow_check_is_reported_as_a_timeout() {
+        let mut command = Command::new("sleep");
+        command.arg("3600").kill_on_drop(true);
+        let (_, reason) = run_check(command, "slow.whl").await.unwrap_err().into_parts();
+        assert!(
+            reason.starts_with("checking slow.whl took longer than 120 seconds"),
+            "{reason}"
+        );
+    }
 }
