@@ -1,11 +1,12 @@
 //! The runtime's side of the framed channel to the watchdog. functions/watchdog/src/mode/source/frame.rs defines the
 //! format.
 
-use parking_lot::Mutex;
 use std::fs::File;
 use std::io::{self, BufReader, Read, Write};
 use std::os::fd::AsFd;
 use std::process;
+
+use parking_lot::Mutex;
 
 /// Requests that the code be loaded. The response is empty.
 pub(super) const LOAD: u32 = 0;

@@ -13,11 +13,10 @@ use std::io::{self, Read, Write};
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
-
-use parking_lot::{Mutex, MutexGuard};
 use std::thread::{self, Builder};
 use std::{env, fs, mem};
 
+use parking_lot::{Mutex, MutexGuard};
 use percent_encoding::percent_decode_str;
 
 use self::explain::Response;

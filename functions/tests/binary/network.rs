@@ -1,6 +1,6 @@
 //! Tests the functions that make network requests, against local test servers.
 
-use crate::programs::{Programs, free_port};
+use crate::programs::Programs;
 use crate::servers;
 
 #[test]
@@ -71,7 +71,7 @@ fn curl_reports_errors() {
     let server = format!("http://127.0.0.1:{}", servers::http());
     let big = curl.post("", format!("{server}/big").as_bytes());
     assert_eq!((big.status, big.text().contains("limit of 1 MiB")), (502, true));
-    let unreachable = curl.post("", format!("http://127.0.0.1:{}/", free_port()).as_bytes());
+    let unreachable = curl.post("", format!("http://127.0.0.1:{}/", wait::free_port()).as_bytes());
     assert!(
         unreachable.text().contains("cannot be reached"),
         "{}",
@@ -146,7 +146,7 @@ fn hey_counts_responses_by_status_and_node() {
         .post("", format!("-z 1 -c 2 {server}/nothing").as_bytes())
         .text();
     assert!(report.contains("[404] "), "{report}");
-    let unreachable = hey.post("", format!("http://127.0.0.1:{}/", free_port()).as_bytes());
+    let unreachable = hey.post("", format!("http://127.0.0.1:{}/", wait::free_port()).as_bytes());
     assert_eq!(unreachable.status, 502);
 }
 
@@ -174,7 +174,7 @@ fn load_page_reports_status_and_node_of_called_function() {
 fn load_page_returns_502_with_cors_if_gateway_is_down() {
     let programs = Programs::find();
     let mut page = programs.catalogue_entry("load-page");
-    page["env"]["gateway_url"] = format!("http://127.0.0.1:{}", free_port()).into();
+    page["env"]["gateway_url"] = format!("http://127.0.0.1:{}", wait::free_port()).into();
 
     let response = programs.start(&page).get("/?call=echo");
 

@@ -10,7 +10,6 @@ use percent_encoding::percent_decode_str;
 use tempfile::TempDir;
 
 use crate::client::{self, Outcome};
-use crate::programs::free_port;
 use crate::table::{Case, Function, path};
 use crate::{support, write_files};
 
@@ -76,7 +75,7 @@ impl Frameworks {
 }
 
 fn serve(command: &mut Command, function: &Function) -> Vec<Outcome> {
-    let port = free_port();
+    let port = wait::free_port();
     command
         .arg(port.to_string())
         .stdout(Stdio::null())

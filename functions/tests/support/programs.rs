@@ -5,11 +5,10 @@
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
-use std::net::{TcpListener, TcpStream, UdpSocket};
+use std::net::TcpStream;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use std::{env, fs, thread};
 
@@ -120,7 +119,7 @@ impl Programs {
 
     /// Starts a function as its image would.
     pub fn start(&self, function: &serde_json::Value) -> Running {
-        let port = free_port();
+        let port = wait::free_port();
         let text = |name: &str| function[name].as_str().unwrap_or_default().to_owned();
         let env: BTreeMap<String, String> = serde_json::from_value(function["env"].clone()).unwrap();
         let mut command = match text("mode").as_str() {
@@ -169,22 +168,6 @@ impl Programs {
     /// Starts the named function.
     pub fn start_named(&self, name: &str) -> Running {
         self.start(&self.catalogue_entry(name))
-    }
-}
-
-/// Returns a free TCP port that no other running test gets, below the range that the kernel assigns.
-pub fn free_port() -> u16 {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    loop {
-        let offset = std::process::id().wrapping_mul(97) % 16_000 + NEXT.fetch_add(1, Ordering::Relaxed);
-        let port = u16::try_from(16_000 + offset % 16_000).unwrap();
-        // The UDP port with the same number marks it as taken for other test processes until this one exits.
-        if let Ok(claim) = UdpSocket::bind(("127.0.0.1", port))
-            && TcpListener::bind(("127.0.0.1", port)).is_ok()
-        {
-            std::mem::forget(claim);
-            return port;
-        }
     }
 }
 

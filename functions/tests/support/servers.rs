@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream, UdpSocket};
 use std::sync::Arc;
-
-use parking_lot::Mutex;
 use std::thread;
 
+use parking_lot::Mutex;
 use percent_encoding::percent_decode_str;
 
 use rustls::crypto::ring;

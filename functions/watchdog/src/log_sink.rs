@@ -13,11 +13,10 @@ use std::future::poll_fn;
 use std::io::IoSlice;
 use std::os::fd::BorrowedFd;
 use std::sync::OnceLock;
-
-use parking_lot::{Condvar, Mutex};
 use std::task::{Poll, Waker};
 use std::time::{Duration, Instant};
 
+use parking_lot::{Condvar, Mutex};
 use rustix::event::{PollFd, PollFlags};
 use rustix::io::{Errno, ReadWriteFlags};
 use rustix::stdio::{stderr, stdout};

@@ -208,7 +208,7 @@ fn the_watchdog_responds_in_every_mode() {
         }
 
         // The upstream server inherits the watchdog's environment, but needs a different port.
-        let upstream = free_port();
+        let upstream = wait::free_port();
         let script = tempfile::NamedTempFile::new().unwrap();
         fs::write(
             script.path(),
@@ -235,11 +235,6 @@ fn the_watchdog_responds_in_every_mode() {
         let response = watchdog.client.get("/");
         assert_eq!(response.text(), "<p>a page</p>", "{} static", arch.name);
     }
-}
-
-fn free_port() -> u16 {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    listener.local_addr().unwrap().port()
 }
 
 #[test]

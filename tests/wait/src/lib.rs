@@ -5,9 +5,13 @@
 //!
 //! The time limit only stops a test that hangs. It is not an assertion about speed.
 
+mod port;
+
 use std::{fmt::Debug, time::Duration};
 
 use tokio::time::Instant;
+
+pub use port::free_port;
 
 /// The default time limit. It is generous, because tests share a busy machine.
 pub const LIMIT: Duration = Duration::from_secs(120);

@@ -1,11 +1,12 @@
 //! Lends working folders to calls. A folder that a call leaves unchanged is used again, so reading costs no further copies.
 
-use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 use std::{fs, io, thread};
+
+use parking_lot::Mutex;
 
 use super::small_thread;
 use crate::runtime::working_folder::WorkingFolder;

@@ -1,8 +1,9 @@
 //! The supervisor's connection to the node, which carries the frames of `api::streams`.
 
-use parking_lot::Mutex;
 use std::io::{self, Read, Write};
 use std::os::unix::net::UnixStream;
+
+use parking_lot::Mutex;
 
 pub(super) const INPUT: u8 = 0;
 pub(super) const OUTPUT: u8 = 1;

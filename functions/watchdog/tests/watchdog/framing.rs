@@ -1,8 +1,9 @@
 //! Tests http mode with a function that violates HTTP framing, and with unusual request syntax.
 
-use parking_lot::Mutex;
 use std::collections::HashSet;
 use std::io::Write;
+
+use parking_lot::Mutex;
 
 use crate::support::{Response, Upstream, Watchdog, respond};
 

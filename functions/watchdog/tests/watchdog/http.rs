@@ -4,14 +4,14 @@
 use std::io::{BufReader, Read, Write};
 use std::net::TcpStream;
 use std::sync::mpsc;
-
-use parking_lot::Mutex;
 use std::thread;
 use std::time::Duration;
 
+use parking_lot::Mutex;
+
 use crate::support::{
-    BLOCKING_SCRIPT, ReceivedRequest, Response, SHORT_TIMEOUT, Upstream, Watchdog, binary_body, free_port,
-    is_running, read_head, respond, send,
+    BLOCKING_SCRIPT, ReceivedRequest, Response, SHORT_TIMEOUT, Upstream, Watchdog, binary_body, is_running,
+    read_head, respond, send,
 };
 
 fn watchdog(upstream: &Upstream, variables: &[(&str, &str)]) -> Watchdog {
@@ -253,7 +253,7 @@ fn response_is_truncated_on_timeout() {
 #[test]
 fn unreachable_or_disconnecting_function_returns_500() {
     let broken = Upstream::start(|_, stream| stream.shutdown(std::net::Shutdown::Both).unwrap());
-    let unused_port = free_port();
+    let unused_port = wait::free_port();
     for url in [broken.url, format!("http://127.0.0.1:{unused_port}")] {
         let variables = [
             ("mode", "http"),

@@ -355,7 +355,7 @@ fn watchdog_reaps_orphans_as_pid_1() {
         &folder,
         &format!("({BLOCKING_SCRIPT}) >/dev/null 2>&1 & echo started"),
     );
-    let port = support::free_port();
+    let port = wait::free_port();
     let mut child = Command::new("unshare")
         .args(unshare)
         .arg(env!("CARGO_BIN_EXE_fwatchdog"))

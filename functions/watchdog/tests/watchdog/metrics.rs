@@ -2,7 +2,7 @@
 
 use std::net::{TcpListener, TcpStream};
 
-use crate::support::{Response, Watchdog, free_port, send};
+use crate::support::{Response, Watchdog, send};
 
 fn request(port: u16, method: &str, path: &str) -> Response {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
@@ -12,7 +12,7 @@ fn request(port: u16, method: &str, path: &str) -> Response {
 
 /// Starts a watchdog with metrics enabled, and returns it with the metrics port.
 fn start_with_metrics(variables: &[(&str, &str)]) -> (Watchdog, u16) {
-    let port = free_port();
+    let port = wait::free_port();
     let defaults = [("bramble_metrics_port", port.to_string())];
     let defaults = defaults.each_ref().map(|(name, value)| (*name, value.as_str()));
     (Watchdog::start(&[&defaults, variables].concat()), port)

@@ -4,14 +4,14 @@ use std::net::TcpStream;
 use std::thread;
 use std::time::Duration;
 
-use crate::support::{self, Response, SHORT_TIMEOUT, Upstream, Watchdog, free_port, read_rest, send};
+use crate::support::{self, Response, SHORT_TIMEOUT, Upstream, Watchdog, read_rest, send};
 
 /// Larger than all the buffers between the caller and the function.
 const RESPONSE_SIZE: usize = 300_000_000;
 
 /// Starts a watchdog with metrics enabled, and returns it with the metrics port.
 fn start_with_metrics(variables: &[(&str, &str)]) -> (Watchdog, u16) {
-    let port = free_port();
+    let port = wait::free_port();
     let text = port.to_string();
     let defaults = [("bramble_metrics_port", text.as_str())];
     (Watchdog::start(&[&defaults, variables].concat()), port)

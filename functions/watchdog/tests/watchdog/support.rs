@@ -2,16 +2,15 @@
 
 use std::fs;
 use std::io::{self, BufRead, BufReader, Read, Write};
-use std::net::{TcpListener, TcpStream, UdpSocket};
+use std::net::{TcpListener, TcpStream};
 use std::path::PathBuf;
 use std::process::{Child, ChildStdin, Command, ExitStatus, Stdio};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU16, AtomicUsize, Ordering};
-
-use parking_lot::Mutex;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rustix::process::{Pid, Signal};
 use tempfile::TempDir;
 
@@ -23,25 +22,6 @@ pub const SHORT_TIMEOUT: &str = "3s";
 
 /// A script that runs until [`Watchdog::release`].
 pub const BLOCKING_SCRIPT: &str = "until [ -e $TMPDIR/go ]; do sleep 0.05; done";
-
-/// Returns a free TCP port that no other running test gets, below the range that the kernel assigns.
-pub fn free_port() -> u16 {
-    static NEXT_OFFSET: AtomicU16 = AtomicU16::new(0);
-    let ports = 10_000..30_000;
-    // Concurrent test processes start at different offsets in the range.
-    let first = u64::from(std::process::id()) * 64;
-    loop {
-        let next = first + u64::from(NEXT_OFFSET.fetch_add(1, Ordering::Relaxed));
-        let port = ports.start + u16::try_from(next % ports.len() as u64).unwrap();
-        // The UDP port with the same number marks it as taken for other test processes until this one exits.
-        if let Ok(claim) = UdpSocket::bind(("127.0.0.1", port))
-            && TcpListener::bind(("0.0.0.0", port)).is_ok()
-        {
-            std::mem::forget(claim);
-            return port;
-        }
-    }
-}
 
 /// A running `fwatchdog` with its own temporary directory.
 pub struct Watchdog {
