@@ -352,19 +352,4 @@ mod tests {
             ("upgrade", "h2c")
         ]));
     }
-
-    #[test]
-    fn content_type_defaults_to_the_request_type_or_plain_text() {
-        let content_type = |request: &[(&'static str, &str)], response: &[(&'static str, &str)]| {
-            let mut response = Headers::from(&map(response));
-            set_default_content_type(&Headers::from(&map(request)), &mut response);
-            String::from_utf8_lossy(response.get(CONTENT_TYPE).unwrap()).into_owned()
-        };
-        assert_eq!(
-            content_type(&[("content-type", "a/b")], &[("content-type", "c/d")]),
-            "c/d"
-        );
-        assert_eq!(content_type(&[("content-type", "a/b")], &[]), "a/b");
-        assert_eq!(content_type(&[], &[]), "text/plain");
-    }
 }

@@ -87,18 +87,6 @@ mod tests {
     }
 
     #[test]
-    fn function_receives_the_path_after_its_name() {
-        assert_eq!(parts("/function/env"), Some(("env", "/".into())));
-        assert_eq!(parts("/function/env/"), Some(("env", "/".into())));
-        assert_eq!(parts("/function/env/a/b"), Some(("env", "/a/b".into())));
-        assert_eq!(
-            parts("/function/env.class-4b/a?x=1&y"),
-            Some(("env.class-4b", "/a?x=1&y".into()))
-        );
-        assert_eq!(parts("/function/env?x=/1"), Some(("env", "/?x=/1".into())));
-    }
-
-    #[test]
     fn the_path_after_the_name_is_neither_decoded_nor_normalised() {
         assert_eq!(
             parts("/function/env/a%2Fb//../%25%zz?q=%2f"),

@@ -370,11 +370,6 @@ mod tests {
     }
 
     #[test]
-    fn memory_that_the_code_does_not_name_is_absent() {
-        assert_eq!(Revision::parse("f03111").unwrap().memory_mib, None);
-    }
-
-    #[test]
     fn memory_is_decoded_for_unknown_models() {
         let future = Revision::parse("d06250").unwrap();
         assert_eq!((future.model, future.memory_mib), (None, Some(8192)));

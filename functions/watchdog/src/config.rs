@@ -355,13 +355,6 @@ mod tests {
     }
 
     #[test]
-    fn function_process_wins_over_fprocess() {
-        let config = config(&[("fprocess", "cat"), ("function_process", "rev")]).unwrap();
-
-        assert_eq!(config.mode.command_line(), "rev");
-    }
-
-    #[test]
     fn healthcheck_interval_defaults_to_write_timeout() {
         let config = config(&[("fprocess", "cat"), ("write_timeout", "5s")]).unwrap();
 

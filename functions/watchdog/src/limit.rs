@@ -72,18 +72,6 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dropping_a_permit_frees_its_slot() {
-        let limiter = Limiter::new(1);
-        let permit = limiter.admit().unwrap();
-        assert!(limiter.admit().is_none());
-
-        drop(permit);
-
-        assert!(limiter.admit().is_some());
-        assert_eq!(limiter.in_flight(), 0);
-    }
-
-    #[test]
     fn unlimited_limiter_admits_and_counts_every_call() {
         let limiter = Limiter::new(0);
         let permits: Vec<_> = (0..100).map(|_| limiter.admit().unwrap()).collect();

@@ -38,7 +38,7 @@ async fn path_after_the_function_name_is_forwarded_unchanged() {
             ("/function/env/", "/"),
             ("/function/env/a/b", "/a/b"),
             ("/function/env.openfaas-fn/a?x=1&y=%20", "/a?x=1&y=%20"),
-            ("/function/env?x=1", "/?x=1"),
+            ("/function/env?x=/1", "/?x=/1"),
             ("/function/env/a%2Fb/%25/../c", "/a%2Fb/%25/../c"),
         ] {
             let response = bramble.get(node, path).await;

@@ -57,11 +57,9 @@ impl History {
                 assert!(new > old, "a changed set has a later generation");
             }
         }
-        let (mut old, new) = (routes(before), routes(&self.state));
+        let (old, new) = (routes(before), routes(&self.state));
         assert!(old.revision <= new.revision);
-        if old.revision != new.revision {
-            old.revision = new.revision;
-        } else {
+        if old.revision == new.revision {
             assert_eq!(old, new, "changed routes have a later revision");
         }
     }
