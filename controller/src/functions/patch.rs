@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::{FunctionSpec, functions::spec::FunctionPatch, protection};
+use api::{FunctionSpec, functions::spec::FunctionPatch};
 use axum::{
     Extension,
     body::Bytes,
@@ -54,8 +54,7 @@ async fn change(
         if base.has_dormant_schedule() && !patch.changes_schedule() {
             spec.standalone_schedule = false;
         }
-        spec.pin_changes(&base);
-        spec.pinned.extend(rules_set_by(&patch, &base));
+        spec.pin_changes(&base, &patch);
         let spec = Arc::new(spec);
         let action = FunctionAction::PutFunction {
             spec: Arc::clone(&spec),
@@ -69,15 +68,6 @@ async fn change(
             return Ok(StatusCode::NO_CONTENT);
         }
     }
-}
-
-/// Returns the protection annotations that `patch` sets, even to the values that they already have.
-fn rules_set_by(patch: &FunctionPatch, spec: &FunctionSpec) -> Vec<String> {
-    let mut bare = spec.clone();
-    bare.annotations.clear();
-    let keys = patch.apply(&bare).annotations.unwrap_or_default().into_keys();
-    keys.filter(|key| protection::ANNOTATIONS.contains(&key.as_str()))
-        .collect()
 }
 
 /// A deployment resets the number of replicas to the minimum, if there is one. This restores a number that was set

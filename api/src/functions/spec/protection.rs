@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use super::FunctionSpec;
+use super::{FunctionPatch, FunctionSpec};
 use crate::protection::{ALLOW, ALLOW_FROM, ANNOTATIONS, AUTH, Identity, Policy, REQUIRED, grant, items};
 
 impl FunctionSpec {
@@ -43,11 +43,15 @@ impl FunctionSpec {
         }
     }
 
-    /// Pins the annotations that a patch has changed, and those that were pinned `before`.
-    pub fn pin_changes(&mut self, before: &Self) {
+    /// Pins the annotations that `patch` sets, even to their current values, and those that were pinned `before`.
+    pub fn pin_changes(&mut self, before: &Self, patch: &FunctionPatch) {
+        let mut bare = before.clone();
+        bare.annotations.clear();
+        let patched = patch.apply(&bare).annotations.unwrap_or_default();
         for key in ANNOTATIONS {
-            let value = self.annotations.get(key);
-            if value.is_some() && (value != before.annotations.get(key) || before.pinned.contains(key)) {
+            if self.annotations.contains_key(key)
+                && (patched.contains_key(key) || before.pinned.contains(key))
+            {
                 self.pinned.insert(key.to_owned());
             }
         }
