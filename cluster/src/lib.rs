@@ -7,7 +7,7 @@
 //! ```
 //!
 //! This crate is pure: it has no I/O, clock, randomness or threads. Callers pass the time in as a [`Moment`] or a
-//! timestamp, and carry out the decisions (docs/internals/decisions/0001-pure-core.md). The `raft` crate replicates
+//! timestamp, and carry out the decisions (docs/internals/architecture.md#the-core-idea). The `raft` crate replicates
 //! commands, and the agent runs replicas.
 //!
 //! Each feature has one folder with its data types, its actions (`action.rs`) and their transitions (`apply.rs`).

@@ -1,4 +1,4 @@
-//! The frame in which the portal previews a function's HTML response (decision 15).
+//! The frame in which the portal previews a function's HTML response.
 //!
 //! It has its own content security policy, because the portal's would block the page's styles and scripts. The document contains
 //! no data: `static/preview.js` sends it the response.

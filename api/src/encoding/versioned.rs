@@ -10,7 +10,7 @@
 //! docs/internals/decisions/0023-versions-side-by-side.md explains when controllers may write something new.
 //!
 //! One codec, JSON, for everything: it is human-readable, needs no schema to skip a field, and the values are small
-//! (docs/internals/decisions/0004-one-codec.md).
+//! (docs/internals/architecture.md#the-core-idea).
 
 use serde::{
     Deserialize, Serialize,

@@ -1,4 +1,4 @@
-//! Python packages from `requirements.txt` (docs/internals/decisions/0040-python-packages.md).
+//! Python packages from `requirements.txt` (docs/internals/architecture.md#runtimes).
 //!
 //! The leader locks a function's [`Requirements`] to a set of wheels for each kind of Python in the bramble
 //! ([`PythonFacts`]). Nodes receive that lock with the source code, and fetch the wheels from a controller by their hash.

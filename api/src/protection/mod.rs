@@ -1,7 +1,7 @@
 //! Protected functions: the rules for calling them, and the callers that the rules apply to.
 //!
 //! Gateways check direct calls, and controllers check queued calls and jobs. Both use [`Policy::check`]
-//! (docs/internals/decisions/0055-protected-functions.md).
+//! (docs/internals/architecture.md#access).
 
 mod denial;
 mod identity;

@@ -4,7 +4,7 @@
 //! pool is full, a namespace can still use a small reserve.
 //!
 //! The leader checks shares before it proposes a change, and `apply` does not. Old log entries therefore replay with their original
-//! result, and data that exceeds a share stays: only growth is refused (docs/internals/decisions/0033-shares.md).
+//! result, and data that exceeds a share stays: only growth is refused (docs/internals/architecture.md#access).
 
 #[cfg(test)]
 mod tests;

@@ -1,4 +1,4 @@
-//! Decides how a function's data files may change (docs/internals/decisions/0052-data-files.md).
+//! Decides how a function's data files may change (docs/internals/architecture.md#runtimes).
 //!
 //! The state lists the files by hash, and the controller stores their contents. As with other
 //! [shares](crate::access::shares), `openfaas-fn` has a pool to itself, and all other namespaces draw on a second one.

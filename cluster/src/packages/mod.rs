@@ -3,7 +3,7 @@
 //! A lock is found by the key of a function's `requirements.txt`, so functions with the same requirements share it, and
 //! source code is stored as before. A function whose requirements have no lock runs without packages, as it did in 0.6.
 //!
-//! The controller runs pip and stores the files (docs/internals/decisions/0040-python-packages.md).
+//! The controller runs pip and stores the files (docs/internals/architecture.md#runtimes).
 
 mod action;
 pub mod limits;

@@ -1,7 +1,7 @@
 //! Plans the next changes that bring the replicas to the desired state.
 //!
 //! The planner is level-triggered: it compares the whole state on every call, until nothing is left to do. Each plan
-//! carries its preconditions, so a stale one is refused (docs/internals/decisions/0007-decisions-in-the-log.md).
+//! carries its preconditions, so a stale one is refused (docs/internals/architecture.md#the-core-idea).
 //!
 //! [`crate::placement::schedule`] chooses nodes, `rollout` handles one function, and `rebalance` evens out the nodes.
 

@@ -1,4 +1,4 @@
-//! MQTT subscriptions and message routing (docs/internals/decisions/0034-mqtt-subscriptions.md).
+//! MQTT subscriptions and message routing (docs/internals/architecture.md#triggers-and-timelines).
 //!
 //! A function lists its topics in the annotation `topic`, as for OpenFaaS connectors. If no secret holds a broker's
 //! address, the topics are left to an external connector.

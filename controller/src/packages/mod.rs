@@ -1,4 +1,4 @@
-//! Turns a function's `requirements.txt` into wheels, and stores them (docs/internals/decisions/0040-python-packages.md).
+//! Turns a function's `requirements.txt` into wheels, and stores them (docs/internals/architecture.md#runtimes).
 //!
 //! ```text
 //! save ─► locking ─► pip ─► index ─► store ─► the other controllers (copies)

@@ -1,4 +1,4 @@
-//! Records the timeline of a call that asks for one with `traceparent`, and returns it in `Server-Timing` (decision 43).
+//! Records the timeline of a call that asks for one with `traceparent`, and returns it in `Server-Timing`.
 //!
 //! Each gateway on the path measures its own part, and gives the function a `traceparent` with a new parent id. A
 //! function sends its own requests to its own node, which uses that id to add them to the call's timeline.

@@ -1,5 +1,5 @@
 //! Resolves host names without the C library, which in a static program would load plug-ins from the surrounding
-//! container image (docs/internals/decisions/0021-names-without-the-c-library.md).
+//! container image (docs/internals/architecture.md#runtimes).
 //!
 //! A look-up checks `/etc/hosts` first, and then queries the servers in `/etc/resolv.conf` using its search list. Both
 //! files are read for every look-up, because container engines rewrite them and look-ups are rare.

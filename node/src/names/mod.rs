@@ -1,4 +1,4 @@
-//! The `.local` names of the bramble and its apps (docs/internals/decisions/0046-the-name.md).
+//! The `.local` names of the bramble and its apps (docs/internals/architecture.md#the-local-name).
 //!
 //! ```text
 //! routes, card ──► current name ─┐                  ┌─► claim ──► other members

@@ -8,7 +8,7 @@ import { translate } from "../messages.js";
 import { t } from "../texts.js";
 
 /**
- * @typedef {object} StoreOption See `StoreOption` in api/src/store.rs.
+ * @typedef {object} StoreOption See `StoreOption` in api/src/functions/store.rs.
  * @property {string} name
  * @property {string} label
  * @property {string} type

@@ -1,5 +1,5 @@
 //! Reads and writes container labels, which the agent uses instead of storing its own records
-//! (docs/internals/decisions/0008-docker-is-the-agents-memory.md).
+//! (docs/internals/architecture.md#containers-and-images).
 
 use std::{collections::HashMap, str::FromStr, time::Duration};
 

@@ -3,7 +3,7 @@
 //!
 //! Unrestricted replicas share the open network. The others are on *closed* networks, one per [`Egress`]. Rules depend
 //! only on the network, so they apply from the moment a container starts, regardless of which container had its address
-//! before (docs/internals/decisions/0027-closed-networks.md).
+//! before (docs/internals/architecture.md#containers-and-images).
 
 use std::{
     collections::{BTreeMap, HashMap},

@@ -1,4 +1,4 @@
-//! Turns the bramble's events into queued calls (docs/internals/decisions/0056-event-triggers.md).
+//! Turns the bramble's events into queued calls (docs/internals/architecture.md#triggers-and-timelines).
 //!
 //! ```text
 //! a transition ─► the outbox, if a function subscribes ─► the leader's plan ─► queued calls

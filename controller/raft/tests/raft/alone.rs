@@ -286,7 +286,7 @@ const SENTINEL: u64 = 99_999;
 
 /// Not a real test, but the controller process that the next test starts and kills.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn victim_of_the_next_test() {
+async fn child_process_for_the_kill_test() {
     let Some(dir) = std::env::var_os(VICTIM) else {
         return;
     };
@@ -320,7 +320,7 @@ fn acknowledged_commands_survive_a_kill_at_any_moment() {
     let (mut acknowledged, mut from) = (Vec::new(), 0);
     for round in 0..40 {
         let mut victim = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", "alone::victim_of_the_next_test", "--nocapture"])
+            .args(["--exact", "alone::child_process_for_the_kill_test", "--nocapture"])
             .env(VICTIM, dir.path())
             .env(VICTIM_FROM, from.to_string())
             .stdout(Stdio::piped())

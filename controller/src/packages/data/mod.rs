@@ -1,4 +1,4 @@
-//! Stores functions' data files (docs/internals/decisions/0052-data-files.md).
+//! Stores functions' data files (docs/internals/architecture.md#runtimes).
 //!
 //! A change is checked, its contents are written to two controllers' cards, and only then does it reach the log.
 //! [`http`] serves users, and [`node`] serves the nodes that run the function.

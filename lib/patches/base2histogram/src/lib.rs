@@ -4,7 +4,7 @@
 //! real crate builds 26 MB of lookup tables on first use, which is more than the rest of a controller needs. This stub
 //! implements only the API that openraft uses, and records nothing.
 //!
-//! See docs/internals/decisions/0006-base2histogram-stand-in.md for when it can be removed.
+//! See docs/internals/decisions/0003-openraft-0.10.md#upgrading for when it can be removed.
 
 #![warn(missing_docs)]
 
