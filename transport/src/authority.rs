@@ -27,12 +27,12 @@ pub enum AuthorityError {
     /// The certificate request is corrupt, or not signed by the key that it names.
     #[error("failed to read a node's certificate request")]
     Request(#[source] rcgen::Error),
-    /// The requested key is not the key that the sender authenticated with.
+    /// The key in the certificate request is not the key that the sender authenticated with.
     #[error("node {sender} requested a certificate for the key of {key_owner}")]
     WrongKey {
         /// The sender.
         sender: NodeId,
-        /// The node that owns the requested key.
+        /// The node that owns the key in the certificate request.
         key_owner: NodeId,
     },
     /// Signing failed.
@@ -106,11 +106,11 @@ impl Authority {
         })
     }
 
-    /// Certifies the node that signed this request ([`NodeKey::request`](crate::NodeKey::request), DER), and returns
-    /// its id. The caller decides whether to admit it.
+    /// Issues a certificate to the node that signed `request` ([`NodeKey::request`](crate::NodeKey::request), DER).
+    /// Returns the node's id and the certificate. The caller decides whether to admit the node.
     ///
     /// # Errors
-    /// [`AuthorityError::Request`] if the request is corrupt or not signed by its own key.
+    /// [`AuthorityError::Request`] if the request is corrupt or not signed by the key that it contains.
     pub fn issue(&self, request: &[u8]) -> Result<(NodeId, CertificateDer<'static>), AuthorityError> {
         let request = CertificateSigningRequestParams::from_der(&CertificateSigningRequestDer::from(request))
             .map_err(AuthorityError::Request)?;

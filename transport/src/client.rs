@@ -41,7 +41,7 @@ const MAX_DISCOVERED_ADDRESSES: usize = 8;
 /// The timeout for checking that a peer is alive.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(1500);
 
-/// A path that no node serves. Any response proves that the peer is alive.
+/// The path for liveness probes. No node serves it, but even an error response proves that the peer is alive.
 const PROBE_PATH: &str = "/v1/there";
 
 /// The number of HTTP/2 connections per peer for small calls. Each runs as one task at either end, so two connections
@@ -53,7 +53,7 @@ const CALL_CONNECTIONS: usize = 2;
 pub struct Peer {
     /// The expected node id. The connection is refused if the peer presents a different key.
     pub id: NodeId,
-    /// The address of its node-to-node port.
+    /// The address of the peer's node-to-node port.
     pub address: SocketAddr,
 }
 
@@ -133,7 +133,7 @@ impl ToMessage for ClientError {
 }
 
 impl ClientError {
-    /// Whether the peer certainly did not process the request, so that it may be sent elsewhere.
+    /// Whether the request can safely be sent elsewhere, because the peer certainly did not process it.
     pub fn is_safe_to_retry(&self) -> bool {
         !matches!(self, Self::Broken { .. })
     }
@@ -147,14 +147,14 @@ pub struct Client {
     pools: Arc<RwLock<Pools>>,
     connections_per_peer: usize,
     runtime: Option<Handle>,
-    /// Limits the number of serial connections.
+    /// Limits the number of serial connections, which carry one request at a time.
     serial_permits: Arc<Semaphore>,
 }
 
 #[derive(Debug, Default)]
 struct Pools {
     open: HashMap<NodeId, Arc<PeerPool>>,
-    /// Blocked nodes. None of them has an open pool.
+    /// The nodes that this client refuses to contact. None of them has an open connection pool.
     blocked: BTreeSet<NodeId>,
     /// The addresses at which this node discovered each peer, best first.
     discovered: HashMap<NodeId, Vec<SocketAddr>>,
@@ -165,8 +165,8 @@ impl Pools {
         self.discovered.get(&node).map_or(&[], Vec::as_slice)
     }
 
-    /// Replaces the peer's address with the locally discovered address, if there is one. That is more reliable, because
-    /// a node on two networks is reported with only one address.
+    /// Replaces the peer's address with the locally discovered address, if there is one. The reported address is less
+    /// reliable, because a node on two networks is reported with only one of its addresses.
     fn with_best_address(&self, peer: Peer) -> Peer {
         let address = self.discovered(peer.id).first().copied().unwrap_or(peer.address);
         Peer { address, ..peer }
@@ -174,7 +174,7 @@ impl Pools {
 }
 
 impl Client {
-    /// Creates a client for calls, with a separate connection pool.
+    /// Creates a client for calls and other small requests. The client has its own connection pool.
     pub fn new(identity: Arc<Identity>) -> Self {
         Self {
             identity,
@@ -239,7 +239,8 @@ impl Client {
         pools.blocked.remove(&node);
     }
 
-    /// Sets the addresses at which `node` was discovered. The first takes priority over the address in a request.
+    /// Sets the addresses at which `node` was discovered. The first one takes priority over the address that callers
+    /// pass with a request.
     pub fn set_discovered_addresses(&self, node: NodeId, addresses: &[SocketAddr]) {
         let addresses = &addresses[..addresses.len().min(MAX_DISCOVERED_ADDRESSES)];
         let mut pools = self.pools.write();
@@ -278,8 +279,9 @@ impl Client {
         matches!(timeout(PROBE_TIMEOUT, response).await, Ok(Ok(_)))
     }
 
-    /// Opens a serial connection to `peer`. Returns `None` if the peer does not accept serial connections, or if either
-    /// node has reached its limit. Reads fail within seconds if the peer dies, and immediately if it is blocked.
+    /// Opens a serial (one request at a time) connection to `peer`. Returns `None` if the peer does not accept serial
+    /// connections, or if either node already has the maximum number. Reads fail within seconds if the peer dies, and
+    /// immediately if this node blocks the peer.
     pub async fn open_serial(&self, peer: Peer) -> Option<Box<dyn Stream>> {
         let permit = self.serial_permits.clone().try_acquire_owned().ok()?;
         let opened = self.pool(peer).ok()?.open_serial(&self.identity, permit).await;
@@ -360,7 +362,8 @@ impl Client {
         }
         let cancel = match pools.open.get(&peer.id) {
             Some(pool) if pool.peer == peer => return Ok(pool.clone()),
-            // Share the token, so that blocking the peer also aborts requests to its old address.
+            // Reuse the old pool's cancellation token, so that blocking the peer also aborts requests to its old
+            // address.
             Some(pool) => pool.cancel.clone(),
             None => CancellationToken::new(),
         };

@@ -29,7 +29,8 @@ pub(crate) enum ExchangeError {
     Broken(BoxError),
 }
 
-/// Sends a request and returns the head of the response. If dropped, the exchange is cancelled at the peer too.
+/// Sends a request and returns once the response headers arrive. Dropping the future also cancels the request at the
+/// peer.
 pub(crate) async fn exchange(
     mut sender: SendRequest<Bytes>,
     mut request: Request<Body>,
@@ -105,7 +106,8 @@ impl Upload {
                 return Poll::Ready(Ok(()));
             }
             if let Some((chunk, is_last)) = self.pending_chunk.take() {
-                // A new stream has no capacity until its headers are sent, so waiting would cost a second packet.
+                // A new stream has no flow-control capacity until its headers are sent. A small final chunk does not
+                // wait for capacity, so that it can share a packet with the headers.
                 let is_small_end = is_last && chunk.len() <= SMALL_CHUNK_BYTES;
                 while !is_small_end && self.send.capacity() == 0 {
                     match self.send.poll_capacity(context) {
@@ -156,7 +158,7 @@ impl Upload {
 pub(crate) struct Download {
     receive: RecvStream,
     data_ended: bool,
-    /// Bytes left, if the peer sent the length.
+    /// The number of body bytes still to come, if the peer sent the length.
     remaining: Option<u64>,
     upload: Option<Upload>,
 }
@@ -176,7 +178,7 @@ impl Download {
             match ready!(self.receive.poll_data(context)) {
                 Some(Ok(data)) => {
                     let length = data.len();
-                    // Fails only if more is released than was received.
+                    // This call fails only if it releases more bytes than were received.
                     _ = self.receive.flow_control().release_capacity(length);
                     self.remaining = self.remaining.map(|bytes| bytes.saturating_sub(length as u64));
                     return Poll::Ready(Some(Ok(Frame::data(data))));

@@ -13,7 +13,7 @@ use tokio_util::codec::{Decoder, FramedRead};
 /// The buffer size for each direction of a forwarded stream.
 const BUFFER_BYTES: usize = 32 << 10;
 
-/// Returns the headers of a request for a stream, and of the response that accepts it.
+/// Returns the HTTP upgrade headers that open a stream. The request and the response use the same headers.
 pub fn upgrade_headers() -> HeaderMap {
     HeaderMap::from_iter([
         (header::CONNECTION, HeaderValue::from_static("upgrade")),
@@ -21,14 +21,14 @@ pub fn upgrade_headers() -> HeaderMap {
     ])
 }
 
-/// Whether these are the headers of a request for a stream.
+/// Whether `headers` ask to upgrade the connection to a stream.
 pub fn is_requested(headers: &HeaderMap) -> bool {
     headers
         .get(header::UPGRADE)
         .is_some_and(|value| value == PROTOCOL)
 }
 
-/// Returns the response that accepts a request for a stream.
+/// Returns the 101 response that upgrades the connection to a stream.
 pub fn accept<B>(empty: B) -> Response<B> {
     let mut response = Response::new(empty);
     *response.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
@@ -36,7 +36,7 @@ pub fn accept<B>(empty: B) -> Response<B> {
     response
 }
 
-/// Connects two upgraded connections until both directions have ended, or either fails.
+/// Copies data between two upgraded connections until both directions have ended, or either connection fails.
 pub async fn splice(client: OnUpgrade, process: OnUpgrade) {
     if let (Ok(client), Ok(process)) = (client.await, process.await) {
         let (mut client, mut process) = (TokioIo::new(client), TokioIo::new(process));

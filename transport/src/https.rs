@@ -1,7 +1,7 @@
 //! TLS for browsers and API clients: the certificate authority, uploaded certificates, and the server configuration
 //! (docs/operating/https.md).
 //!
-//! No keys are shared with node-to-node TLS, so a certificate for one is never valid for the other.
+//! HTTPS and node-to-node TLS use separate keys, so a certificate for one is never valid for the other.
 
 mod authority;
 mod server;

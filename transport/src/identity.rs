@@ -72,7 +72,7 @@ pub enum IdentityError {
     },
 }
 
-/// A node's private key (P-256), before or after a bramble certified it.
+/// A node's private key (P-256), which may not have a certificate yet.
 pub struct NodeKey {
     key: KeyPair,
     id: NodeId,

@@ -3,13 +3,14 @@
 //! ```text
 //!   Authority ── issues ──► Identity ──┬──► serve()   every request carries its PeerId
 //!  (the bramble's CA)    (a node's key │
-//!                      and certificate)└──► Client    pooled HTTP/2; HTTP/1.1 for upgrades and busy hops
+//!                      and certificate)└──► Client    pooled HTTP/2; HTTP/1.1 for upgrades and heavy traffic
 //! ```
 //!
 //! A node is identified by its key. Its [`NodeId`](api::NodeId) is the hash of the public key, and its certificate
-//! names that id. Both ends of every connection check that the key, the name and the bramble's authority match
-//! (`verify.rs`). Certificate dates are ignored, because a Pi has no clock when it boots (`tls.rs`). A callback checks
-//! that an authenticated node is still a member, for each connection and each request.
+//! names that id. Both ends of every connection check that the peer's key matches the name in its certificate, and that
+//! the bramble's authority signed the certificate (`verify.rs`). Certificate dates are ignored, because a Pi has no
+//! clock when it boots (`tls.rs`). For each connection and each request, a callback checks that the authenticated node
+//! is still a member.
 //!
 //! A node without a certificate gets one through the [`join`] protocol, on the same port. [`https`] provides TLS for
 //! browsers and other clients, and [`frames`] carries streams to a process on any node.

@@ -2,7 +2,7 @@
 //!
 //! A peer that loses power does not close its connections, so a silent connection is pinged and then closed if it stays
 //! silent. Any incoming data counts as a reply, because on a slow network the pong may be queued behind megabytes of
-//! body data. Serial connections have no pings, so each is linked to an HTTP/2 connection.
+//! body data. Serial (HTTP/1.1) connections have no pings, so each relies on the pings of a linked HTTP/2 connection.
 
 use std::{
     future::poll_fn,
@@ -42,14 +42,14 @@ pub(crate) struct MonitoredSocket {
     network: Network,
     peer: SocketAddr,
     activity: Arc<AtomicBool>,
-    /// The link to an HTTP/2 connection, and the task that waits for its cancellation.
+    /// The link to an HTTP/2 connection, and the task that aborts this socket when the link is cancelled.
     link: Option<(Arc<Link>, AbortOnDropHandle<()>)>,
 }
 
 /// The state that an HTTP/2 connection shares with its linked serial connections.
 #[derive(Debug)]
 pub(crate) struct Liveness {
-    /// Set when data arrives on any of the connections.
+    /// Set when data arrives on the HTTP/2 connection or on any linked serial connection.
     pub(crate) activity: Arc<AtomicBool>,
     /// Whether the HTTP/2 connection has closed. Its serial connections can then no longer send, but may still receive
     /// pending responses.

@@ -1,8 +1,8 @@
 //! The pool of HTTP/2 connections to one peer.
 //!
-//! Each slot holds at most one connection. A request uses the least busy connection, and another is opened only when
-//! all are busy. Concurrent requests share a single connection attempt, so with an unplugged peer they time out
-//! together instead of one after another.
+//! The pool has a fixed number of slots, each holding at most one connection. A request uses the least busy connection,
+//! and a new connection is opened only when all are busy. Concurrent requests share a single connection attempt, so if
+//! the peer is unplugged, they time out together instead of one after another.
 
 use std::{
     net::SocketAddr,
@@ -36,7 +36,7 @@ use crate::{
     verify::san_of,
 };
 
-/// The number of pending requests on a connection at which another connection is opened.
+/// The pool opens another connection once every open connection has this many pending requests.
 const BUSY_THRESHOLD: u32 = 8;
 
 /// Idle connections are closed after this long, because each uses about 50 kB at both ends.
@@ -73,9 +73,9 @@ struct Connection {
     sender: SendRequest<Bytes>,
     /// The number of requests that are waiting for response headers.
     busy: AtomicU32,
-    /// Whether a request was made since the last check.
+    /// Whether this connection has carried a request since the last idle check.
     used: AtomicBool,
-    /// Shared with serial connections. Also records whether this connection has closed.
+    /// The liveness state shared with linked serial connections. It also records whether this connection has closed.
     liveness: Arc<Liveness>,
 }
 
@@ -124,7 +124,7 @@ impl PeerPool {
         }
     }
 
-    /// Stores the address reported by another node.
+    /// Stores the peer's address as reported by another node.
     pub(crate) fn set_reported(&self, address: SocketAddr) {
         if address != self.peer.address {
             *self.reported.lock() = Some(address);
@@ -135,8 +135,8 @@ impl PeerPool {
         *self.discovered.lock() = addresses.to_vec();
     }
 
-    /// Returns the other addresses where the peer may be. The reported one comes first, so that forged discoveries cannot
-    /// delay it.
+    /// Returns the peer's other possible addresses. The address reported by other nodes comes first, so that forged
+    /// discovery announcements cannot delay connecting to it.
     pub(crate) fn alternatives(&self) -> Vec<SocketAddr> {
         let reported = *self.reported.lock();
         let discovered = self.discovered.lock();
@@ -239,14 +239,15 @@ impl PeerPool {
             (Some(best), Some(_)) if best.busy.load(Ordering::Relaxed) < BUSY_THRESHOLD => Ok(best),
             // Another request is opening the second connection, so use the first instead of waiting.
             (Some(best), Some(slot)) if slot.opening.try_lock().is_err() => Ok(best),
-            // Boxed, because it is rare and would make every request's future four times as large.
+            // The `open` future is boxed, because it is rarely needed and would otherwise make every request's future
+            // four times as large.
             (Some(best), Some(slot)) => Ok(Box::pin(self.open(slot, identity)).await.unwrap_or(best)),
             (None, Some(slot)) => Box::pin(self.open(slot, identity)).await,
             (None, None) => unreachable!("a slot is open or vacant"),
         }
     }
 
-    /// Opens `slot`, or waits for the attempt that is already in progress.
+    /// Opens a connection in `slot`, or waits for the connection attempt that is already in progress.
     async fn open(
         self: &Arc<Self>,
         slot: &Slot,

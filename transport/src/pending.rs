@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn slots_are_limited_per_address_and_freed_on_drop() {
+    async fn pending_connections_are_limited_per_address() {
         let pending = Pending::new();
         let (one, other) = (
             Ipv4Addr::new(10, 0, 0, 1).into(),

@@ -1,5 +1,5 @@
 //! Opens TCP connections to peers. An IPv6 link-local address reported by another node has no scope, because interface
-//! numbers differ between machines, so it is tried on every interface.
+//! numbers differ between machines. Such an address is therefore tried on every local interface.
 
 use std::{
     fs, io,

@@ -15,7 +15,7 @@ use tokio_util::io::poll_read_buf;
 
 use crate::Stream;
 
-/// The read size while more data is arriving than is requested.
+/// How many bytes to read at once while data arrives faster than the caller reads it.
 const READ_AHEAD_BYTES: usize = 64 << 10;
 
 /// A socket that allocates a read buffer only while traffic is heavy.
@@ -119,7 +119,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn data_arrives_in_order_and_the_buffer_is_freed_when_traffic_is_low() {
+    async fn read_buffer_is_allocated_only_during_heavy_traffic() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let mut sender = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let mut socket = ReadAhead::from(listener.accept().await.unwrap().0);

@@ -12,7 +12,7 @@ use hyper::body::Incoming;
 
 use crate::{BoxError, exchange::Download};
 
-/// The streaming body of another node's response. Dropping it cancels the rest.
+/// The streaming body of another node's response. Dropping the body cancels the rest of the download.
 pub struct ResponseBody(Kind);
 
 enum Kind {

@@ -1,7 +1,7 @@
 //! The server side of serial connections, which carry one call at a time over HTTP/1.1 at half the cost of HTTP/2.
 //!
-//! Serial connections have no pings. Instead, both ends keep one open only while there is a live HTTP/2 connection
-//! between the same two nodes. See [`Client::open_serial`](crate::Client::open_serial) for the client side.
+//! Serial connections have no pings. Instead, both ends keep a serial connection open only while there is a live HTTP/2
+//! connection between the same two nodes. See [`Client::open_serial`](crate::Client::open_serial) for the client side.
 
 use std::{
     collections::HashMap,
@@ -27,8 +27,8 @@ pub(crate) const MAX_CONNECTIONS: usize = 256;
 /// Serves a serial connection until it ends, or the future is dropped.
 pub type SerialHost = Arc<dyn Fn(Box<dyn Stream>, SerialPeer) -> BoxFuture<'static, ()> + Send + Sync>;
 
-/// The node at the other end of a serial connection. It was a member when the connection opened, and the host must
-/// check again for each request.
+/// The node at the other end of a serial connection. The node was a member when the connection opened, but the
+/// [`SerialHost`] must check its membership again for each request.
 #[derive(Debug)]
 pub struct SerialPeer {
     /// The peer's id, verified by the handshake.
@@ -75,7 +75,7 @@ impl ConnectedPeers {
         connected
     }
 
-    /// Runs `host` on a serial connection for as long as the peer also has an HTTP/2 connection.
+    /// Runs the handler `host` on a serial connection for as long as the peer also has an HTTP/2 connection.
     pub(crate) async fn serve(&self, mut stream: Box<dyn Stream>, peer: SerialPeer, host: &SerialHost) {
         let disconnected = {
             let peers = self.0.lock();

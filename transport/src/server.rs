@@ -40,15 +40,15 @@ use crate::{
     verify::node_of,
 };
 
-/// The TLS handshake timeout. A Pi 2 that is starting 20 functions needs most of a second.
+/// The TLS handshake timeout. A handshake takes almost a second on a Pi 2 that is starting 20 functions.
 pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The timeout for the ClientHello. It is short so that silent connections cannot occupy the limited slots for new
 /// connections.
 pub(crate) const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The maximum number of concurrent handshakes. The rest are queued. Each uses about 10 kB and several milliseconds of
-/// a Pi's CPU, and all nodes reconnect together after a power cut.
+/// The maximum number of concurrent handshakes. Further handshakes are queued. The limit matters because all nodes
+/// reconnect together after a power cut, and each handshake uses about 10 kB and several milliseconds of a Pi's CPU.
 const MAX_HANDSHAKES: usize = 128;
 
 /// How often an open connection checks that its peer is still a member, so that a removed node is disconnected within a
@@ -78,11 +78,11 @@ pub(crate) const MAX_FRAME_BYTES: u32 = 64 << 10;
 /// How many bytes a stream buffers before the sender must wait.
 pub(crate) const SEND_BUFFER: usize = 128 << 10;
 
-/// The status returned for every request from a removed node. It can be trusted, because mutual TLS ensures that it
-/// comes from a member.
+/// The status returned for every request from a removed node. That node can trust the response, because mutual TLS
+/// proves that a member sent it.
 pub const REMOVED: StatusCode = StatusCode::GONE;
 
-/// Whether a node that holds a certificate of the bramble is admitted.
+/// The membership status of a peer that has a valid certificate from this bramble.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PeerStatus {
     /// The peer is a member.
@@ -103,7 +103,7 @@ impl From<bool> for PeerStatus {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PeerId(pub NodeId);
 
-/// The handlers for the other protocols on the node-to-node port. A protocol without a handler is refused.
+/// The handlers for the join and serial protocols on the node-to-node port. A protocol without a handler is refused.
 #[derive(Default)]
 pub struct Hosts {
     /// Handles join requests from nodes outside the bramble.

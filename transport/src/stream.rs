@@ -13,8 +13,8 @@ pub trait Stream: AsyncRead + AsyncWrite + Debug + Send + Unpin {
     /// Returns the underlying socket. Do not read from it or write to it directly.
     fn socket(&mut self) -> &mut TcpStream;
 
-    /// Registers the socket with the current runtime. While another runtime watches it, each event wakes two threads.
-    /// If no spare file descriptor is available, the socket stays where it is.
+    /// Registers the socket with the current runtime. If the socket stayed with another runtime, each I/O event would
+    /// wake two threads. Does nothing if no spare file descriptor is available.
     fn move_to_current_runtime(&mut self) {
         let socket = self.socket();
         let copy = socket.as_fd().try_clone_to_owned();
@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn moved_connection_keeps_its_data_and_outlives_its_old_runtime() {
+    fn moved_connection_is_readable_after_its_old_runtime_stops() {
         let [old, new] = [(); 2].map(|()| Builder::new_current_thread().enable_io().build().unwrap());
         let mut stream = old.block_on(async {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -1,4 +1,4 @@
-//! The authorities that this system trusts, for connections to hosts outside the bramble.
+//! The certificate authorities that the operating system trusts, for connections to hosts outside the bramble.
 
 use rustls::RootCertStore;
 

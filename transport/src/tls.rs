@@ -45,7 +45,8 @@ fn has_aes(cpuinfo: &str) -> bool {
 static CPU_HAS_AES: LazyLock<bool> =
     LazyLock::new(|| has_aes(&std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default()));
 
-/// Returns whether this CPU is slow at AES. If so, its cipher preference should win whichever side connects.
+/// Returns whether this CPU lacks AES instructions. If so, this node's preferred cipher should be used, regardless of
+/// which side connects.
 pub(crate) fn lacks_aes() -> bool {
     !*CPU_HAS_AES
 }
@@ -100,7 +101,8 @@ impl Configs {
             .with_single_cert(vec![certificate.clone()], key.clone_key())?;
         server.alpn_protocols = vec![H2.to_vec(), HTTP_1_1.to_vec(), SERIAL.to_vec()];
         server.send_tls13_tickets = 0;
-        // The slower end limits the connection, so a server without AES enforces its own cipher order.
+        // The slower end limits the connection's speed, so a server without AES instructions enforces its own cipher
+        // order.
         server.ignore_client_order = lacks_aes();
 
         let mut client = ClientConfig::builder_with_details(provider, Arc::new(FixedClock))

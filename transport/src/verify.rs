@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_identifies_the_owner_of_its_key() {
+    fn node_id_is_derived_from_the_certificate() {
         let identity = Identity::issued_by(&Authority::create().unwrap()).unwrap();
         assert_eq!(node_of(identity.certificate()).unwrap(), identity.id());
     }

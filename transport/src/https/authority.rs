@@ -1,7 +1,7 @@
-//! The authority that certifies nodes to browsers.
+//! The certificate authority that issues the nodes' HTTPS certificates.
 //!
-//! Users install it on their devices, so it is restricted to server certificates for local names and addresses. A
-//! stolen key cannot be used to impersonate a public website.
+//! Users install this authority on their devices, so it is restricted to server certificates for local names and
+//! addresses. A stolen key cannot be used to impersonate a public website.
 
 use std::net::IpAddr;
 
@@ -50,8 +50,9 @@ pub fn can_certify(name: &str) -> bool {
 
 /// Returns the parameters that all HTTPS certificates share.
 ///
-/// The dates are fixed, because an offline Pi has no reliable clock. Apple's 825-day limit applies only to certificates
-/// issued after 1 July 2019, and its 398-day limit only to public authorities.
+/// The dates are fixed, because an offline Pi has no reliable clock. Apple devices accept the long validity period,
+/// because their 825-day limit applies only to certificates issued after 1 July 2019, and their 398-day limit only to
+/// public authorities.
 fn params(names: Vec<String>, subject: &str) -> Result<CertificateParams, rcgen::Error> {
     let mut params = CertificateParams::new(names)?;
     params.not_before = date_time_ymd(2019, 6, 1);
@@ -67,13 +68,14 @@ fn keyed_chain(chain: String, key: &KeyPair) -> KeyedChain {
     KeyedChain { chain, key }
 }
 
-/// Creates an authority. Its name includes `bramble`, so that users can recognise it on their devices.
+/// Creates a certificate authority named after the bramble, so that users can recognise the authority on their devices.
 ///
 /// # Errors
 /// If the system provides no random numbers.
 pub fn new_authority(bramble: &str) -> Result<KeyedChain, rcgen::Error> {
     let key = KeyPair::generate()?;
-    // Many brambles have the same name, and a common name has at most 64 characters.
+    // Add a suffix, because many brambles have the same name. Truncate the bramble's name, because a certificate's
+    // common name is limited to 64 characters.
     let suffix = api::text::hex(&Sha256::digest(key.public_key_raw())[..4]);
     let mut params = params(Vec::new(), &format!("Bramble authority {bramble:.32} {suffix}"))?;
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));

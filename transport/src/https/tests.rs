@@ -122,7 +122,7 @@ fn site_certificate(name: &str, year: i32) -> NewCertificate {
 }
 
 #[test]
-fn only_the_certificate_of_a_combined_file_is_stored_unencrypted() {
+fn private_key_is_stripped_from_uploaded_certificate_chain() {
     let NewCertificate { chain, key } = site_certificate("pi.example.org", 2030);
     let combined = format!("Bag Attributes\n{key}{chain}").replace('\n', "\r\n");
     let uploaded = NewCertificate {

@@ -13,7 +13,8 @@ use x509_parser::{certificate::X509Certificate, extensions::GeneralName, parse_x
 
 use super::server::certified_key;
 
-/// The maximum size of the chain and of the key, in bytes. Typical ones are a tenth of this.
+/// The size limit in bytes, applied separately to the certificate chain and the key. Typical files are a tenth of this
+/// size.
 const MAX_BYTES: usize = 32 << 10;
 
 /// Why a certificate cannot be served.
@@ -22,9 +23,9 @@ const MAX_BYTES: usize = 32 << 10;
 pub enum UploadError {
     /// The chain or the key exceeds the size limit.
     TooLarge,
-    /// The text has no certificate.
+    /// The uploaded text contains no certificate.
     NoCertificate,
-    /// The text has no key.
+    /// The uploaded text contains no private key.
     NoKey,
     /// The key is encrypted.
     Encrypted,

@@ -27,7 +27,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout for each message from the host.
 const MESSAGE_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// A waiting connection is considered dead after this long, which equals three missed keep-alive messages.
+/// While a joiner waits for admission, it considers the connection dead after this much silence (three missed
+/// keep-alive messages).
 const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Why a join request failed.
@@ -50,7 +51,8 @@ pub enum JoinError {
     Refused(#[source] Refusal),
     /// The host does not hold a join key.
     HostHasNoKey,
-    /// The host's proof of the join key is invalid. It has a different key, or there is a man in the middle.
+    /// The host's proof of the join key is invalid. Either the host has a different key, or there is a man in the
+    /// middle.
     WrongKey,
     /// The host's certificate is not from the bramble that it announced, or the host issued a certificate for a
     /// different node.
@@ -138,7 +140,8 @@ pub struct JoinAttempt<'a> {
     pub secret: Option<Arc<JoinSecret>>,
     /// This node's description of itself.
     pub introduction: &'a Introduction,
-    /// Whether this node votes for the host to found the bramble, if the host is a candidate.
+    /// Whether this node votes for the host as the founder of a new bramble. Applies only if the host is not in a
+    /// bramble yet.
     pub vote: bool,
 }
 
@@ -149,7 +152,7 @@ pub enum JoinOutcome {
     Admitted(Box<Admitted>),
     /// A user has to admit this node.
     Waiting(Box<PendingJoin>),
-    /// The host has not joined a bramble either. Holds its announcement.
+    /// The host is not in a bramble yet. Holds the host's announcement.
     NotYet(Announcement),
     /// The host is not a controller. Holds the controllers to try instead.
     Elsewhere(Vec<(NodeId, SocketAddr)>),
@@ -157,14 +160,14 @@ pub enum JoinOutcome {
     Refused(Refusal),
 }
 
-/// The data that an admitted node receives. Together with its key, this forms an [`Identity`](crate::Identity).
+/// The data that an admitted node receives. Together with the node's key, it forms an [`Identity`](crate::Identity).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Admitted {
     /// The bramble's id.
     pub bramble: BrambleId,
     /// The bramble's name.
     pub name: String,
-    /// The node's certificate, DER; checked against its key and the authority.
+    /// The node's certificate as DER, already checked against the node's key and the authority.
     pub certificate: CertificateDer<'static>,
     /// The certificate of the bramble's authority, DER.
     pub authority: CertificateDer<'static>,
@@ -230,8 +233,8 @@ pub async fn request_join(attempt: JoinAttempt<'_>) -> Result<JoinOutcome, JoinE
     connection.into_outcome(host, response)
 }
 
-/// Verifies that the node at `to` holds the join key, and returns its announcement. Reveals no details of this node. A
-/// bramble uses this to verify another bramble before merging into it.
+/// Verifies that the node at `to` holds the join key, and returns that node's announcement. Reveals no details of the
+/// local node. A bramble uses this to verify another bramble before merging into it.
 ///
 /// # Errors
 /// [`JoinError`]; see [`JoinError::is_untrusted_host`].

@@ -46,7 +46,7 @@ pub struct Parties {
     host: HostInfo,
     joiner: Joiner,
     joiner_id: NodeId,
-    /// The host as verified from a valid greeting, and the hash of that greeting.
+    /// The joiner's result from verifying a valid greeting, and the hash of that greeting.
     verified: (VerifiedHost, Bytes32),
 }
 

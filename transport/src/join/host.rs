@@ -36,20 +36,20 @@ use crate::{
     server::{HANDSHAKE_TIMEOUT, HELLO_TIMEOUT, Hello},
 };
 
-/// The timeout for each message from a joiner. Joiners stretch their key before connecting, so that needs no extra
-/// time.
+/// The timeout for each message from a joiner. It need not allow for slow key stretching, which joiners do before they
+/// connect.
 const MESSAGE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The timeout for a decision. It allows for a leader election and one round of Raft.
+/// The timeout for deciding on a join request. It allows for a leader election and one round of Raft.
 const DECISION_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// The maximum number of open join sessions, excluding nodes that are waiting for a user.
+/// The maximum number of open join sessions, excluding nodes that are waiting for a user to admit them.
 const MAX_SESSIONS: usize = 64;
 
-/// The maximum number of nodes waiting for a user. Each uses a connection and about 40 kB.
+/// The maximum number of nodes waiting for a user to admit them. Each uses a connection and about 40 kB.
 const MAX_WAITING: usize = 128;
 
-/// How often to check for a decision on a waiting node.
+/// How often to check whether a waiting node has been admitted or refused.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How often to send a keep-alive message to a waiting node.
@@ -60,7 +60,7 @@ const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);
 pub struct HostInfo {
     /// The host's announcement.
     pub announcement: Announcement,
-    /// The authority's certificate as DER, or `None` for a candidate.
+    /// The authority's certificate as DER, or `None` if the host is not in a bramble yet.
     pub authority: Option<CertificateDer<'static>>,
     /// The join key, if the host has one.
     pub secret: Option<Arc<JoinSecret>>,
@@ -76,7 +76,7 @@ pub enum Decision {
         /// When the node should stop identifying itself.
         identify_until: Option<Instant>,
     },
-    /// This host has not joined a bramble either.
+    /// This host is not in a bramble yet.
     NotYet,
     /// This host is not a controller. Holds the controllers to try instead.
     Elsewhere(Vec<(NodeId, SocketAddr)>),
@@ -95,7 +95,7 @@ pub struct Grant {
     pub controllers: Vec<(NodeId, SocketAddr)>,
 }
 
-/// A rejected attempt, for the activity list.
+/// A rejected connection or join attempt, as shown in the activity list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Attempt {
     /// The sender's address.
@@ -104,11 +104,11 @@ pub struct Attempt {
     pub node: Option<NodeId>,
     /// Whether the sender has a certificate from this bramble but is not a member, according to this node.
     pub certified: bool,
-    /// The reason, as a clause.
+    /// Why the attempt was rejected, worded to fit inside a longer sentence.
     pub reason: Message,
 }
 
-/// Decides on join requests. Both controllers and candidates implement it.
+/// Decides on join requests. Implemented by controllers and by candidates (nodes that are not in a bramble yet).
 pub trait Admission: Send + Sync + 'static {
     /// Returns this node's current state.
     fn host(&self) -> HostInfo;
@@ -118,8 +118,8 @@ pub trait Admission: Send + Sync + 'static {
     /// then it may be a removed node.
     fn decide<'a>(&'a self, request: &'a JoinRequest) -> BoxFuture<'a, Decision>;
 
-    /// Records an attempt that was refused, or that disconnected before sending its proof. Calls are bounded by the
-    /// session limits. Must not block.
+    /// Records that a joiner was refused, or disconnected before sending its proof. The limits on join sessions bound
+    /// how often this is called. Must not block.
     fn on_refused(&self, attempt: &Attempt);
 
     /// Called when a waiting node disconnects or receives its decision.
@@ -264,8 +264,8 @@ impl JoinHost {
             let message = match timeout(MESSAGE_TIMEOUT, frame::read(stream, max_bytes)).await {
                 Ok(Ok(message)) => message,
                 failure => {
-                    // A joiner that disconnects after the greeting either has a different join key or is collecting
-                    // proofs.
+                    // A joiner that disconnects after the greeting either has a different join key, or is an attacker
+                    // collecting the host's proofs of the key.
                     if max_bytes == frame::MAX_MESSAGE_BYTES {
                         let reason = match failure {
                             Ok(_) => {

@@ -1,4 +1,4 @@
-//! Derives secrets from the join key that the cards of a bramble share.
+//! Derives secrets from the join key, which is the same on all SD cards of a bramble.
 
 use std::{iter, sync::Arc};
 
@@ -9,12 +9,12 @@ use icu_normalizer::ComposingNormalizerBorrowed;
 use sha2::Sha256;
 use zeroize::Zeroizing;
 
-/// The minimum length of a join key. Length alone does not make a key safe, because anyone who sees the tag or connects
-/// to a controller can test guesses offline, at the cost of one Argon2 hash each. A random key withstands that, but a
-/// phrase chosen by a person may not.
+/// The minimum length of a join key. Length alone does not make a key safe, because anyone who sees the key's announced
+/// tag or connects to a controller can test guesses offline, at the cost of one Argon2 hash each. A random key
+/// withstands such guessing, but a phrase chosen by a person may not.
 const MIN_LENGTH: usize = api::settings::file::MIN_JOIN_KEY_CHARS;
 
-/// A longer key is probably a file that was pasted by mistake.
+/// The maximum length of a join key. Anything longer is probably a file that was pasted by mistake.
 const MAX_LENGTH: usize = api::settings::file::MAX_JOIN_KEY_CHARS;
 
 /// The memory and pass count are OWASP's minimum for Argon2id. Stretching runs once at startup and takes about 250 ms
@@ -22,8 +22,9 @@ const MAX_LENGTH: usize = api::settings::file::MAX_JOIN_KEY_CHARS;
 const MEMORY_KIB: u32 = 19 * 1024;
 const PASSES: u32 = 2;
 
-/// The salt is fixed, because nodes of any version that share only the key must derive the same tag. It defeats tables
-/// computed for other programs, but a table computed for this salt works against every bramble (decision 10).
+/// The salt is fixed, because nodes of any version must derive the same tag from the join key alone. A fixed salt
+/// defeats lookup tables precomputed for other programs, but a table computed for this salt works against every bramble
+/// (decision 10).
 const SALT: &[u8] = b"bramble join key 1";
 
 /// Why a join key cannot be used.
@@ -42,12 +43,13 @@ pub enum JoinKeyError {
     Stretch(String),
 }
 
-/// A stretched join key. The original text is not stored.
+/// The secret derived from a join key by key stretching. The key's original text is not stored.
 #[derive(Clone)]
 pub struct JoinSecret {
     mac_key: Zeroizing<[u8; 32]>,
     tag: KeyTag,
-    /// The secret for the key before normalisation, if that differs. Version 0.1.0 does not normalise keys.
+    /// The secret derived from the key exactly as typed, if normalising changes the key. It is needed because version
+    /// 0.1.0 does not normalise keys.
     verbatim: Option<Arc<Self>>,
 }
 
@@ -105,7 +107,8 @@ impl JoinSecret {
         iter::once(self).chain(&self.verbatim)
     }
 
-    /// Replaces the tag in `standing` with the normalised key's tag, if the other node announced the verbatim key.
+    /// If another node's `standing` contains the tag of the key as typed, replaces that tag with the tag of the
+    /// normalised key.
     pub fn normalise_tag(&self, standing: &mut Standing) {
         let (Standing::Candidate { key } | Standing::Member { key, .. }) = standing;
         if let Some(verbatim) = &self.verbatim

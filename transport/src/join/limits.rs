@@ -1,8 +1,8 @@
 //! Rate limits for join sessions with unknown nodes. The caller passes in the time.
 //!
-//! A handshake takes several milliseconds on a Pi, and anyone on the network can start one. Each address gets a small
-//! burst and then three per second. The global limit is enough to found a bramble of a hundred nodes, and uses at most
-//! a third of a core.
+//! A handshake takes several milliseconds on a Pi, and anyone on the network can start one. Each address may start a
+//! small burst of sessions, and then three per second. The global limit is high enough to set up a bramble of a hundred
+//! nodes, yet restricts handshakes to a third of a core.
 
 use std::{collections::BTreeMap, net::IpAddr, time::Duration};
 
@@ -14,7 +14,7 @@ const ADDRESS_PER_SECOND: u32 = 3;
 const GLOBAL_BURST: u32 = 200;
 const GLOBAL_PER_SECOND: u32 = 100;
 
-/// The maximum number of tracked addresses. Idle addresses are evicted when it is reached.
+/// The maximum number of tracked addresses. At this limit, idle addresses are evicted.
 const MAX_ADDRESSES: usize = 1024;
 
 const MAX_SESSIONS_PER_ADDRESS: u32 = 8;
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hundred_nodes_can_join_simultaneously() {
+    fn one_hundred_nodes_can_join_simultaneously() {
         let mut limits = Limits::new(Duration::ZERO);
         for node in 0..100 {
             assert_eq!(allowed(&mut limits, address(node), 0, 2), 2);

@@ -54,11 +54,11 @@ pub(super) enum FromJoiner {
     Hello {
         /// Whether the joiner requires the host to prove that it holds the join key.
         keyed: bool,
-        /// Commitment to the nonce that comes with the request.
+        /// A hash that commits the joiner to the nonce that it will send in its request.
         commitment: Blob<Bytes32>,
     },
-    /// Ends the session after the host is verified. It includes a proof of the join key, so that an attacker cannot
-    /// collect the host's proofs unnoticed.
+    /// Ends the session once the joiner has verified the host. This message includes the joiner's proof of the join
+    /// key, so that an attacker cannot collect the host's proofs unnoticed.
     Enough {
         /// The proof.
         proof: Blob<Bytes32>,
@@ -67,7 +67,7 @@ pub(super) enum FromJoiner {
     Request {
         /// A [`Request`] as text.
         said: String,
-        /// Proof of the join key, from a joiner that has one.
+        /// Proof that the joiner holds the join key. Absent if the joiner has no key.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         proof: Option<Blob<Bytes32>>,
     },
@@ -88,7 +88,7 @@ pub(super) enum FromHost {
     Greeting {
         /// A [`Greeting`] as text.
         said: String,
-        /// Proof of the join key, if the joiner has one too.
+        /// Proof that the host holds the join key. Sent only if the joiner also has a key.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         proof: Option<Blob<Bytes32>>,
     },
@@ -103,12 +103,13 @@ pub(super) enum FromHost {
     },
     /// A user has to admit the joiner. Repeated as a keep-alive until there is a decision.
     Waiting,
-    /// The joiner must keep waiting, and identify itself for this many seconds. 0 stops identifying.
+    /// The joiner must keep waiting, and identify itself to the user for this many seconds. A value of 0 tells it to
+    /// stop identifying itself.
     Identify {
         /// The duration.
         seconds: u32,
     },
-    /// The host has not joined a bramble either.
+    /// The host is not in a bramble yet.
     NotYet,
     /// The host is not a controller, so the joiner should try one of the listed nodes.
     Elsewhere {
@@ -131,7 +132,7 @@ impl Versioned for FromHost {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Greeting {
     pub(super) announcement: Announcement,
-    /// The certificate of the bramble's authority, DER; a candidate has none.
+    /// The certificate of the bramble's authority as DER, or `None` if the host is not in a bramble yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) authority: Option<Blob<Vec<u8>>>,
     pub(super) nonce: Blob<Bytes32>,
@@ -146,7 +147,8 @@ impl Versioned for Greeting {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Request {
     pub(super) nonce: Blob<Bytes32>,
-    /// Whether the joiner votes for the host to found the bramble, if the host is a candidate.
+    /// Whether the joiner votes for the host as the founder of a new bramble. Applies only if the host is not in a
+    /// bramble yet.
     pub(super) vote: bool,
     pub(super) announcement: Announcement,
     /// The joiner's node-to-node port.
@@ -158,7 +160,7 @@ pub(super) struct Request {
     /// The joiner's previous bramble.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) formerly: Option<BrambleId>,
-    /// PKCS #10, DER.
+    /// The joiner's certificate request (PKCS #10, DER).
     pub(super) certificate_request: Blob<Vec<u8>>,
 }
 
@@ -345,7 +347,7 @@ mod tests {
         assert_matches_golden("join-here-young.json", &FromHost::Here(announcement));
     }
 
-    /// Returns a message that a released version wrote, by name.
+    /// Returns the message called `name`, as encoded by an earlier release.
     fn released(name: &str) -> Value {
         let messages: Value =
             serde_json::from_str(include_str!("../../tests/released/4e2c220.json")).unwrap();

@@ -8,7 +8,7 @@ use super::key::JoinSecret;
 /// A 32-byte proof, hash or nonce.
 pub(super) type Bytes32 = [u8; 32];
 
-/// The values that bind a proof to one TLS connection and its two keys.
+/// The values that bind a proof to one TLS connection and to the public keys of both ends.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Channel {
     /// A value that only the two ends of this connection know (RFC 9266, `tls-exporter`).

@@ -47,7 +47,8 @@ pub struct JoinRequest {
     pub proved: bool,
     /// The fingerprint that a user compares with the one shown by the joining node.
     pub fingerprint: Fingerprint,
-    /// Whether the sender votes for this node to found the bramble, if this node is a candidate.
+    /// Whether the sender votes for this node as the founder of a new bramble. Applies only if this node is not in a
+    /// bramble yet.
     pub vote: bool,
     /// The sender's announcement, with the likely address of its node-to-node port.
     pub sighting: Sighting,
@@ -265,7 +266,7 @@ impl Host {
         })
     }
 
-    /// Encodes a request for a waiting joiner to identify itself for `duration`.
+    /// Encodes the message that asks a waiting joiner to identify itself for `duration`.
     pub(super) fn encode_identify(duration: Duration) -> Vec<u8> {
         // Rounded up, so that the last second is not lost.
         let partial_second = u64::from(duration.subsec_nanos() > 0);
@@ -280,7 +281,8 @@ fn with_port(mut from: SocketAddr, port: u16) -> SocketAddr {
     from
 }
 
-/// Hashes the authority's certificate. Returns zeros for a candidate, which has no authority and shows no fingerprint.
+/// Hashes the authority's certificate. Returns zeros if the host is not in a bramble yet, because such a host has no
+/// authority and shows no fingerprint.
 fn authority_hash(authority: Option<&CertificateDer<'_>>) -> Bytes32 {
     authority.map_or([0; 32], |authority| hash(authority))
 }
@@ -303,9 +305,9 @@ pub(super) struct VerifiedHost {
     pub(super) announcement: Announcement,
     pub(super) authority: Option<CertificateDer<'static>>,
     pub(super) fingerprint: Fingerprint,
-    /// Hash of the text covered by the proof.
+    /// The hash of the greeting text that the host's proof covers.
     greeting_hash: Bytes32,
-    /// The join key in the form that the host holds.
+    /// The form of the join key (normalised or as typed) that the host uses.
     secret: Option<Arc<JoinSecret>>,
 }
 

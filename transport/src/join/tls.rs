@@ -28,7 +28,7 @@ pub(crate) const JOIN: &[u8] = b"bramble-join/1";
 #[derive(Debug)]
 struct AnyNodeVerifier {
     provider: Arc<CryptoProvider>,
-    /// The only accepted node, if known.
+    /// If set, the verifier accepts only this node.
     expected: Option<NodeId>,
 }
 
@@ -105,12 +105,12 @@ pub(super) fn joiner_config(
     Ok(Arc::new(config))
 }
 
-/// Builds the TLS server configuration for a candidate.
+/// Builds the TLS server configuration for a node that is not in a bramble yet.
 pub(super) fn candidate_config(key: &NodeKey) -> Result<Arc<ServerConfig>, IdentityError> {
     host_config(key.id(), key.self_signed()?, key.private_key())
 }
 
-/// Builds the TLS server configuration for a member.
+/// Builds the TLS server configuration for a node that is already in a bramble.
 pub(super) fn member_config(identity: &Identity) -> Result<Arc<ServerConfig>, IdentityError> {
     host_config(
         identity.id(),

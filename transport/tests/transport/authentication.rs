@@ -59,7 +59,7 @@ fn client_config(authority: &Authority) -> ClientConfigBuilder {
 }
 
 #[tokio::test]
-async fn a_client_without_a_certificate_is_refused() {
+async fn client_without_a_certificate_is_refused() {
     let authority = Authority::create().unwrap();
     let listener = listen(node(&authority)).await;
     let config = client_config(&authority).with_no_client_auth();
@@ -87,7 +87,7 @@ fn forge_certificate(
 }
 
 #[tokio::test]
-async fn a_certificate_that_names_another_nodes_id_is_refused() {
+async fn client_certificate_with_wrong_node_id_is_refused() {
     let authority = Authority::create().unwrap();
     let listener = listen(node(&authority)).await;
     let victim = node(&authority).id();
@@ -103,7 +103,7 @@ async fn a_certificate_that_names_another_nodes_id_is_refused() {
 }
 
 #[tokio::test]
-async fn a_listener_whose_certificate_names_another_nodes_id_is_refused() {
+async fn server_certificate_with_wrong_node_id_is_refused() {
     let authority = Authority::create().unwrap();
     let victim = node(&authority).id();
     let (certificate, key) = forge_certificate(&authority, format!("{victim}.bramble"));
@@ -148,12 +148,12 @@ async fn tls_1_2_is_refused() {
     socket.write_all(&hello).await.unwrap();
     let mut response = Vec::new();
     socket.read_to_end(&mut response).await.unwrap();
-    // A fatal alert: protocol version.
+    // The response is the fatal TLS alert `protocol_version`.
     assert_eq!(response, [0x15, 3, 3, 0, 2, 2, 70]);
 }
 
 #[tokio::test]
-async fn the_wrong_node_at_the_right_address_is_refused() {
+async fn client_refuses_a_server_with_an_unexpected_node_id() {
     let authority = Authority::create().unwrap();
     let listener = listen(node(&authority)).await;
     let expected = Peer {

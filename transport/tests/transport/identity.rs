@@ -79,7 +79,7 @@ fn loading_an_invalid_identity_reports_the_cause() {
 }
 
 #[test]
-fn a_reloaded_authority_still_issues_certificates() {
+fn reloaded_authority_still_issues_certificates() {
     let original = Authority::create().unwrap();
     let reloaded = Authority::from_pem(original.certificate_pem(), &original.key_pem()).unwrap();
     let key = NodeKey::generate().unwrap();

@@ -46,7 +46,7 @@ async fn former_member_is_refused_and_disconnected() {
 }
 
 #[tokio::test]
-async fn removed_peer_gets_an_empty_410() {
+async fn removed_peer_gets_status_410_with_an_empty_body() {
     let authority = Authority::create().unwrap();
     let identity = node(&authority);
     let socket = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -143,7 +143,7 @@ async fn blocking_a_peer_aborts_requests_to_its_old_address() {
         let (client, peer) = (client.clone(), old.peer);
         async move { client.request(peer, get("/hang")).await }
     });
-    // This shares the connection of the call that hangs.
+    // This request uses the same connection as the hanging request.
     client.request(old.peer, get("/who")).await.unwrap();
     client.request(new.peer, get("/who")).await.unwrap();
     client.block(&[new.peer.id].into());

@@ -62,7 +62,7 @@ async fn request_to_a_closed_port_is_safe_to_retry() {
 }
 
 #[tokio::test]
-async fn a_peer_that_moved_is_found_at_its_new_address() {
+async fn client_reaches_peer_after_its_address_changes() {
     let authority = Authority::create().unwrap();
     let identity = node(&authority);
     let client = Client::new(node(&authority));
@@ -109,7 +109,7 @@ async fn every_discovered_address_of_a_peer_is_tried() {
 }
 
 #[tokio::test]
-async fn impersonating_a_node_does_not_make_it_unreachable() {
+async fn forged_discovered_address_does_not_make_peer_unreachable() {
     let authority = Authority::create().unwrap();
     let client = Client::new(node(&authority));
     let listener = listen(node(&authority)).await;
@@ -161,7 +161,7 @@ async fn client_reconnects_after_the_peer_restarts() {
 #[tokio::test]
 async fn requests_to_a_dead_peer_share_one_connection_attempt() {
     let authority = Authority::create().unwrap();
-    // Accepts connections and stays silent.
+    // This listener accepts connections but never responds.
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let peer = Peer {
         id: node(&authority).id(),

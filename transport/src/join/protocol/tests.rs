@@ -157,7 +157,7 @@ fn joiner_falls_back_to_the_verbatim_key_for_older_hosts() {
 }
 
 #[test]
-fn keyless_join_is_unauthenticated_and_fingerprints_match() {
+fn both_sides_compute_same_fingerprint_without_a_join_key() {
     let world = World::new();
     for host in [None, Some(&*SECRET)] {
         let (request, fingerprint) = run_session(&world, host, None).unwrap();
@@ -176,21 +176,21 @@ fn joiner_rejects_host_with_wrong_or_missing_key() {
 }
 
 #[test]
-fn hello_does_not_reveal_the_key_tag() {
+fn hello_message_does_not_reveal_the_join_key_tag() {
     let world = World::new();
     let hello = String::from_utf8(world.joiner(1, Some(&SECRET)).hello().to_vec()).unwrap();
     assert!(!hello.contains(&SECRET.tag().to_string()), "{hello}");
 }
 
 #[test]
-fn proof_replayed_on_another_channel_is_rejected() {
+fn proof_replayed_on_another_connection_is_rejected() {
     let world = World::new();
     let (mut host, joiner) = (world.host(1, Some(&SECRET)), world.joiner(1, Some(&SECRET)));
     let greeting = expect_send(host.handle(joiner.hello()));
     let verified = joiner.verify_greeting(&greeting).unwrap();
     let request = world.request(&joiner, &verified);
 
-    // Replays the joiner's part to another host of the bramble, and to the same one with the same nonce.
+    // Replay the joiner's messages to another host of the bramble, and to the original host with its original nonce.
     for mut host in [world.host(2, Some(&SECRET)), {
         let mut host = world.host(1, Some(&SECRET));
         host.channel.exporter = [2; 32];
@@ -202,7 +202,7 @@ fn proof_replayed_on_another_channel_is_rejected() {
             HostStep::Refuse(Refusal::WrongKey)
         ));
     }
-    // Replays the host's part to the same joiner.
+    // Replay the host's greeting to the same joiner on a new connection.
     let reconnected = world.joiner(2, Some(&SECRET));
     assert!(matches!(
         reconnected.verify_greeting(&greeting),
@@ -211,7 +211,7 @@ fn proof_replayed_on_another_channel_is_rejected() {
 }
 
 #[test]
-fn reflected_proof_is_rejected() {
+fn host_rejects_its_own_proof_echoed_by_the_joiner() {
     let world = World::new();
     let (mut host, joiner) = (world.host(1, Some(&SECRET)), world.joiner(1, Some(&SECRET)));
     let greeting = expect_send(host.handle(joiner.hello()));
@@ -352,7 +352,7 @@ fn nonce_must_match_its_commitment() {
 }
 
 #[test]
-fn tampering_with_any_byte_fails_a_keyed_session() {
+fn tampering_with_any_byte_is_detected_when_using_a_join_key() {
     let world = World::new();
     let (mut host, joiner) = (world.host(1, Some(&SECRET)), world.joiner(1, Some(&SECRET)));
     let greeting = expect_send(host.handle(joiner.hello()));

@@ -16,7 +16,7 @@ use tokio::{
     time::timeout,
 };
 
-/// An attacker with a self-signed certificate, which accepts any peer.
+/// An attacker that presents a self-signed certificate and accepts any peer.
 pub(crate) struct Forger {
     pub(crate) certificate: CertificateDer<'static>,
     pub(crate) key: PrivateKeyDer<'static>,

@@ -1,4 +1,4 @@
-//! Tests nodes that join over real sockets, and unauthorised attempts.
+//! Tests joining a bramble over real sockets, including unauthorised attempts.
 
 mod forger;
 mod test_host;
@@ -73,7 +73,7 @@ async fn call(identity: Arc<Identity>, host: &TestHost) -> Result<StatusCode, tr
 }
 
 #[tokio::test]
-async fn node_joins_with_the_key_and_makes_calls_on_the_same_port() {
+async fn node_can_make_calls_after_joining_with_the_join_key() {
     let host = controller(Some(&KEY)).await;
     let identity = join_as_member(NodeKey::generate().unwrap(), &host, &KEY).await;
     assert!(host.admission.last_request().proved);
@@ -81,7 +81,7 @@ async fn node_joins_with_the_key_and_makes_calls_on_the_same_port() {
 }
 
 #[tokio::test]
-async fn keyless_node_waits_for_approval_with_a_matching_fingerprint() {
+async fn node_without_join_key_is_admitted_after_user_approval() {
     for secret in [None, Some(&*KEY)] {
         let host = controller(secret).await;
         let key = NodeKey::generate().unwrap();
@@ -103,7 +103,7 @@ async fn keyless_node_waits_for_approval_with_a_matching_fingerprint() {
 }
 
 #[tokio::test]
-async fn waiting_node_receives_identify_start_and_stop() {
+async fn waiting_node_is_told_to_start_and_stop_identifying_itself() {
     let host = controller(None).await;
     let key = NodeKey::generate().unwrap();
     let Ok(JoinOutcome::Waiting(pending)) = try_join(&key, host.address, None, None).await else {
@@ -144,7 +144,7 @@ async fn disconnected_node_is_removed_from_the_waiting_list() {
 }
 
 #[tokio::test]
-async fn candidate_responds_to_a_join_request_with_not_yet() {
+async fn host_not_yet_in_a_bramble_defers_join_requests() {
     let host = candidate(Some(&KEY)).await;
     let key = NodeKey::generate().unwrap();
     let response = try_join(&key, host.address, Some(host.id), Some(&KEY))
@@ -281,7 +281,7 @@ async fn man_in_the_middle_cannot_relay_a_proof() {
 }
 
 #[tokio::test]
-async fn keyless_node_rejects_a_relays_certificate() {
+async fn node_without_join_key_rejects_man_in_the_middle_certificate() {
     let host = controller(None).await;
     let relay = Forger::new().relay(host.address).await;
     let error = try_join(&NodeKey::generate().unwrap(), relay, None, None)
@@ -290,8 +290,8 @@ async fn keyless_node_rejects_a_relays_certificate() {
     assert!(matches!(error, JoinError::InvalidCertificate), "{error}");
 }
 
-/// An attacker can pose as the bramble to a keyless node and as a node to the real bramble, but the two fingerprints
-/// then differ.
+/// If a node has no join key, an attacker can pose as the bramble to that node, and as a joining node to the real
+/// bramble. The node and the bramble then show different fingerprints.
 #[tokio::test]
 async fn man_in_the_middle_causes_a_fingerprint_mismatch() {
     let (real, fake) = (controller(None).await, controller(None).await);
@@ -336,7 +336,7 @@ async fn forged_proof_is_refused_and_recorded() {
 }
 
 #[tokio::test]
-async fn a_certificate_that_names_another_node_is_refused_by_tls() {
+async fn joiner_certificate_with_wrong_node_id_fails_the_handshake() {
     let host = controller(Some(&KEY)).await;
     let mut forger = Forger::new();
     let key = rcgen::KeyPair::generate().unwrap();
@@ -365,7 +365,7 @@ async fn oversized_or_malformed_message_ends_the_session() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn flood_does_not_block_members_or_later_joins() {
+async fn connection_flood_does_not_block_members_or_later_joins() {
     let host = Arc::new(controller(Some(&KEY)).await);
     let member = Arc::new(join_as_member(NodeKey::generate().unwrap(), &host, &KEY).await);
     // The attackers stall at different stages: after connecting, during the handshake, or after the greeting. All of
