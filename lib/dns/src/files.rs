@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use simple_dns::Name;
 
-/// The C library uses the same limit.
+/// The maximum number of name servers to use. The C library has the same limit.
 const MAX_SERVERS: usize = 3;
 
 /// The settings in `resolv.conf`.
@@ -13,7 +13,7 @@ const MAX_SERVERS: usize = 3;
 pub(super) struct Settings {
     pub(super) servers: Vec<IpAddr>,
     search: Vec<String>,
-    /// A name with at least this many dots is tried unchanged before the search list.
+    /// A name with at least this many dots is looked up unchanged first, before any search domain is appended.
     ndots: usize,
     /// The timeout for one query to one server.
     pub(super) timeout: Duration,
@@ -77,7 +77,7 @@ impl Settings {
         let qualified = domains
             .filter(|domain| !domain.is_empty())
             .map(|domain| format!("{name}.{domain}"))
-            // An invalid name would fail the whole look-up.
+            // Skip invalid names, because even one would fail the whole look-up.
             .filter(|qualified| Name::new(qualified).is_ok());
         let mut candidates: Vec<String> = qualified.collect();
         let dots = name.matches('.').count();

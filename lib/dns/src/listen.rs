@@ -7,8 +7,8 @@ use std::{
 
 use tokio::net::{TcpListener, TcpSocket};
 
-/// The length of the accept queue. With the default of 128, a burst overflows it and the dropped clients retry a second
-/// later.
+/// The length of the accept queue. A burst of connections overflows the default length of 128, and the dropped clients
+/// then wait a second before retrying.
 const BACKLOG: u32 = 1024;
 
 /// Listens on `address`, or on `port` on all interfaces if `address` is `None`.

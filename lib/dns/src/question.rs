@@ -9,7 +9,7 @@ use simple_dns::{CLASS, Name, Packet, PacketFlag, Question, RCODE, SimpleDnsErro
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket};
 
-/// This is well above the 512 bytes that RFC 1035 allows for a UDP response.
+/// The size of the receive buffer, which is well above the 512 bytes that RFC 1035 allows for a UDP response.
 const MAX_DATAGRAM_BYTES: usize = 4096;
 
 /// The data of a response's answer records. Empty if the name does not exist or has no records of the requested type.
@@ -37,8 +37,8 @@ pub enum QueryError {
 
 /// Queries `server` for the records of the fully qualified `name`.
 pub(super) async fn send_query(server: SocketAddr, name: &str, kind: TYPE) -> Result<Records, QueryError> {
-    // Together with the random source port, the standard library's hash seed is enough to stop a remote attacker from
-    // guessing the id.
+    // The query id comes from the standard library's random hash seed. Together with the random source port, that is
+    // unpredictable enough to stop a remote attacker from forging a response.
     let random = RandomState::new().build_hasher().finish().to_ne_bytes();
     let id = u16::from_ne_bytes([random[0], random[1]]);
     let query = Query::new(id, name, kind)?;
@@ -130,7 +130,7 @@ impl<'a> Query<'a> {
     fn matches_response(&self, packet: &Packet<'_>) -> bool {
         packet.id() == self.id
             && packet.has_flags(PacketFlag::RESPONSE)
-            // Some servers do not repeat the question in an error.
+            // Some servers omit the question section from error responses.
             && (!packet.questions.is_empty() || packet.answers.is_empty())
             && packet.questions.iter().all(|question| {
                 question.qtype == self.question.qtype

@@ -17,11 +17,11 @@ use super::*;
 #[derive(Clone)]
 enum Behaviour {
     Addresses(Vec<IpAddr>),
-    /// This many IPv4 addresses, which do not fit into a UDP packet.
+    /// Responds with this many IPv4 addresses, which is too many for a UDP packet.
     Many(u8),
     /// A forged response, followed by the real response with this address.
     AfterForgery(IpAddr),
-    /// An alias, and its target's address.
+    /// Responds with an alias (CNAME) whose target has this address.
     Alias(IpAddr),
     NoSuchName,
     Failure,
@@ -196,7 +196,7 @@ fn lookup_queries_both_a_and_aaaa_records() {
 }
 
 #[test]
-fn a_name_in_the_hosts_file_needs_no_query() {
+fn name_in_hosts_file_resolves_without_a_query() {
     let server = Server::start(Ipv4Addr::LOCALHOST, 0, |_, _| Behaviour::Failure);
     let (_folder, resolver) = resolver(server.port, "10.1.1.1 db", LOCAL_SETTINGS);
 
@@ -217,7 +217,7 @@ fn resolver_queries_localhost_if_config_files_are_missing() {
 }
 
 #[test]
-fn the_search_list_is_tried_until_a_name_resolves() {
+fn search_domains_are_tried_until_a_name_resolves() {
     let server = Server::start(Ipv4Addr::LOCALHOST, 0, |name, _| match name {
         "db.school.example" => Behaviour::Addresses(vec![ip("10.0.0.7")]),
         _ => Behaviour::NoSuchName,
@@ -253,7 +253,7 @@ fn truncated_response_is_retried_over_tcp() {
 }
 
 #[test]
-fn only_a_response_that_matches_the_question_is_accepted() {
+fn forged_response_is_ignored() {
     let server = Server::start(Ipv4Addr::LOCALHOST, 0, |_, _| {
         Behaviour::AfterForgery(ip("10.0.0.7"))
     });
@@ -263,7 +263,7 @@ fn only_a_response_that_matches_the_question_is_accepted() {
 }
 
 #[test]
-fn cname_resolves_to_its_targets_addresses() {
+fn cname_resolves_to_the_addresses_of_its_target() {
     let server = Server::start(Ipv4Addr::LOCALHOST, 0, |_, _| Behaviour::Alias(ip("10.0.0.7")));
     let (_folder, resolver) = resolver(server.port, "", LOCAL_SETTINGS);
 
@@ -286,7 +286,7 @@ fn next_server_is_tried_after_an_error_or_timeout() {
 }
 
 #[test]
-fn the_last_servers_error_is_reported_if_none_responds() {
+fn lookup_reports_the_last_error_if_all_servers_fail() {
     let failing = Server::start(Ipv4Addr::LOCALHOST, 0, |_, _| Behaviour::Failure);
     let (_folder, resolver) = resolver(failing.port, "", LOCAL_SETTINGS);
     let error = look_up(&resolver, "db").unwrap_err().to_string();

@@ -7,8 +7,9 @@
 //!                └── anything unusual ──► hyper
 //! ```
 //!
-//! [`Headers`] are stored in their wire format, and a single task handles a request and its response. The [`server`]
-//! handles only *ordinary* requests, and hands the connection to hyper unchanged for anything else.
+//! [`Headers`] are stored in their wire format, and a single task handles a request and its response. The [`server`] is
+//! a fast path for small, simple requests, which the code calls *ordinary*. For any other request, it hands the
+//! connection to hyper unchanged.
 //!
 //! The caller is responsible for opening connections, pooling, TLS and routing.
 

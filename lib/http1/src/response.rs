@@ -11,7 +11,7 @@ pub struct Response<B> {
     pub status: StatusCode,
     /// The headers. `Content-Length` is used only if the body has no exact size hint.
     pub headers: Headers,
-    /// Used by hyper for an unusual reason phrase, or for the connection after an upgrade.
+    /// Extra data from hyper, such as a non-standard reason phrase or the upgraded connection.
     pub extensions: Extensions,
     /// The response body.
     pub body: B,

@@ -1,9 +1,9 @@
 //! Escapes and restores request targets that `http::Uri` rejects, such as `/?q={"a":1}`.
 //!
 //! Such a target is percent-encoded on arrival, and restored when it is passed to the function. In between, the
-//! [`ESCAPES`] header records which escapes to undo, with a `1` or a `0` for each `%` in the target. The header is read
-//! from the end, so path prefixes can be added or removed along the way. A node that does not support the header
-//! forwards the encoded target, which has the same meaning.
+//! [`ESCAPES`] header records which escapes to undo, with a `1` or a `0` for each `%` in the target. The digits are
+//! matched to the target from right to left, so path prefixes can be added or removed along the way. A node that does
+//! not support the header forwards the encoded target, which has the same meaning.
 
 use std::borrow::Cow;
 
@@ -37,7 +37,8 @@ pub(crate) fn escape(target: &str) -> Option<(String, String)> {
 
 /// Returns `target` as the client sent it, given the request's `headers`.
 ///
-/// Forging the header is harmless, because it can only restore characters that the client could have sent directly.
+/// A forged [`ESCAPES`] header is harmless, because it can only restore characters that the client could have sent
+/// directly.
 #[inline]
 pub fn restore<'a>(target: &'a str, headers: &Headers) -> Cow<'a, str> {
     match headers.get(ESCAPES) {

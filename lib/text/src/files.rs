@@ -65,8 +65,8 @@ pub fn decode_verbatim(bytes: &[u8]) -> (Cow<'_, str>, Option<&'static str>) {
     }
 }
 
-/// Returns the text without its byte order mark, if `bytes` has one and is certainly text. Safe for data that might be
-/// a picture or a key, which must not be altered.
+/// Decodes `bytes` only if they start with a byte order mark and are certainly text, and strips the mark. This is safe
+/// to call on data that must not be altered, such as a picture or a key.
 pub fn decode_with_bom(bytes: &[u8]) -> Option<String> {
     let text = match bytes {
         [0xef, 0xbb, 0xbf, ..] => str::from_utf8(bytes).ok()?.to_owned(),
@@ -78,8 +78,8 @@ pub fn decode_with_bom(bytes: &[u8]) -> Option<String> {
     Some(text.trim_start_matches(BOM).to_owned())
 }
 
-/// Whether `bytes` is UTF-16 text without a byte order mark, which most programs would misread. Fewer than four
-/// characters could be binary data and do not qualify.
+/// Whether `bytes` is UTF-16 text without a byte order mark, which most programs would misread. Returns `false` for
+/// fewer than four characters, because such short input could be binary data.
 pub fn is_utf16_without_bom(bytes: &[u8]) -> bool {
     let has_bom = matches!(bytes, [0xff, 0xfe, ..] | [0xfe, 0xff, ..]);
     let is_candidate = bytes.len() >= 8 && bytes.len().is_multiple_of(2) && !has_bom;
@@ -201,21 +201,21 @@ mod tests {
     }
 
     #[test]
-    fn a_legacy_windows_encoding_is_guessed_and_reported() {
+    fn windows_1252_is_decoded_with_a_warning() {
         let (text, warning) = decode(b"ssid = \"K\xe4se \x80\"");
         assert_eq!(text, "ssid = \"Käse €\"");
         assert!(warning.unwrap().contains("save it as UTF-8"));
     }
 
     #[test]
-    fn a_truncated_last_character_does_not_affect_the_others() {
+    fn text_before_a_truncated_last_character_is_decoded() {
         let (text, warning) = decode("ssid = \"Käse\"\n# ä".as_bytes().split_last().unwrap().1);
         assert!(text.starts_with("ssid = \"Käse\"\n"), "{text}");
         assert!(warning.unwrap().contains("save the file again"));
     }
 
     #[test]
-    fn a_file_of_only_zeros_is_reported() {
+    fn file_filled_with_nul_bytes_produces_a_warning() {
         assert!(decode(&[0; 300]).1.unwrap().contains("save the file again"));
         assert_eq!(decode(&[]), (String::new(), None));
     }
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn no_break_spaces_become_plain_except_in_values() {
+    fn non_breaking_spaces_are_normalised_outside_values() {
         let copied =
             "a:\n\u{a0}\u{a0}b:\u{a0}x\u{a0}y\u{a0}\n\u{a0} -\u{a0}z\nkey\u{a0}=\u{a0}\"a:\u{a0}b\"\n";
         assert_eq!(

@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn wildcards_classes_and_escapes_match() {
+    fn patterns_support_wildcards_character_classes_and_escapes() {
         let rows = [
             ("", "", true),
             ("*", "", true),
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pattern_with_many_stars_finishes_quickly() {
+    fn matching_is_fast_even_with_many_wildcards() {
         assert!(!matches(&parse(&"*a".repeat(50)), &"b".repeat(5000)));
     }
 }

@@ -1,5 +1,5 @@
-//! Applies `.dockerignore` rules to a build context. This is needed because Docker's classic builder expects the client
-//! to apply them, while `faas-cli` expects the builder to.
+//! Applies `.dockerignore` rules to a build context. Bramble has to do this, because Docker's classic builder leaves
+//! the rules to the client, and `faas-cli` leaves them to the builder.
 
 use std::collections::BTreeSet;
 
@@ -48,7 +48,7 @@ impl IgnoreRules {
 impl Rule {
     /// Returns whether the rule matches the path or one of its parent directories.
     fn matches(&self, components: &[&str]) -> bool {
-        // The lengths of the path prefixes that match the parts so far.
+        // The lengths, in components, of the path prefixes that match the rule's parts so far.
         let mut matched = BTreeSet::from([0]);
         for part in &self.parts {
             let Some(shortest) = matched.first().copied() else {
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn rules_with_many_stars_finish_quickly() {
+    fn matching_is_fast_even_with_many_wildcards() {
         let rules = IgnoreRules::parse(&"**/a/".repeat(40));
         assert!(!rules.is_ignored(&format!("{}b", "a/".repeat(39))));
     }

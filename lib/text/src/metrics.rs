@@ -61,7 +61,7 @@ pub fn quantile(counts: &[u64], fraction: f64) -> Option<Duration> {
 #[derive(Debug, Default)]
 pub struct Metrics {
     text: String,
-    /// A label, and the values for which samples are left out.
+    /// A label name and a set of values. Samples whose label has one of these values are left out.
     omitted: (&'static str, BTreeSet<String>),
 }
 

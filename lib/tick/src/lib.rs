@@ -1,9 +1,9 @@
 //! Periodic timers that fire together.
 //!
-//! Waking a thread costs more than most periodic checks do. These timers count their periods from one origin for the
-//! whole process, so loops whose periods are multiples of each other share their wake-ups.
+//! Waking a thread costs more than most periodic checks do. All of these timers count their periods from the same
+//! instant, so loops whose periods are multiples of each other wake up together.
 //!
-//! The next tick may be due at once. Use an ordinary sleep for a pause that needs a minimum length.
+//! The next tick may be due immediately. Use a normal sleep for a pause that needs a minimum length.
 
 use std::{sync::LazyLock, time::Duration};
 
@@ -16,7 +16,8 @@ pub fn next(period: Duration) -> Sleep {
     sleep_until(round_down(Instant::now(), period) + period)
 }
 
-/// Returns a timer that fires immediately, and then at every tick. Several missed ticks fire only once.
+/// Returns a timer that fires immediately, and then at every tick. If the timer misses several ticks, it fires only
+/// once for all of them.
 pub fn every(period: Duration) -> Interval {
     let mut ticks = interval_at(round_down(Instant::now(), period), period);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
@@ -26,7 +27,7 @@ pub fn every(period: Duration) -> Interval {
 /// Returns the last tick that is not after `time`.
 pub fn round_down(time: Instant, period: Duration) -> Instant {
     let nanos = |duration: Duration| duration.as_nanos().cast_signed();
-    // One of the two differences saturates at zero.
+    // This computes a signed offset, because whichever subtraction would be negative saturates at zero.
     let offset = nanos(time - *ORIGIN) - nanos(*ORIGIN - time);
     let excess = offset.rem_euclid(nanos(period).max(1));
     time - u64::try_from(excess).map_or(Duration::ZERO, Duration::from_nanos)

@@ -17,9 +17,10 @@ pub(crate) enum Framing {
     UntilClosed,
     /// A chunk-size line comes next.
     ChunkSize,
-    /// This many bytes of a chunk, followed by a line ending.
+    /// This many bytes of chunk data come next, followed by a line ending.
     Chunk(u64),
-    /// Trailers, which are discarded, and an empty line. Holds the number of bytes read so far.
+    /// The trailers and a final empty line come next. The trailers are discarded. Holds the number of trailer bytes
+    /// read so far.
     Trailers(usize),
 }
 
@@ -47,8 +48,8 @@ impl Framing {
                 buffer.split_to(bytes)
             }
         };
-        // Look ahead, so that the last chunk can be sent together with the end of the body. Any error recurs in the
-        // next step.
+        // Look ahead, so that the last chunk can be sent together with the end of the body. An error can be ignored
+        // here, because the next step reports it again.
         _ = self.skip_to_data(buffer);
         Ok(Step::Data(chunk.freeze()))
     }

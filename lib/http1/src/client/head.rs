@@ -42,7 +42,8 @@ pub struct RequestHead<'a> {
 }
 
 impl RequestHead<'_> {
-    /// Returns whether [`server`] would treat this request as ordinary, given a body of `body_bytes`.
+    /// Returns whether this request, with a body of `body_bytes`, is small and simple enough for the fast path in
+    /// [`server`].
     pub fn is_ordinary(&self, body_bytes: usize) -> bool {
         // Covers the rest of the request line, the `Host` and `Content-Length` lines, and the blank line.
         const OVERHEAD: usize = 64;
@@ -53,8 +54,8 @@ impl RequestHead<'_> {
             && !self.headers.contains(ESCAPES)
     }
 
-    /// Appends the head to `out`, for a body of `length` bytes or a chunked body if that is `None`. Any existing
-    /// framing headers are replaced.
+    /// Appends the request head to `out`. `length` is the body's size in bytes, or `None` for a chunked body. Any
+    /// existing framing headers are replaced.
     pub(super) fn write(&self, length: Option<u64>, out: &mut Vec<u8>) {
         out.extend_from_slice(self.method.as_str().as_bytes());
         out.extend_from_slice(b" /");
@@ -81,14 +82,14 @@ pub(super) struct ResponseHead {
     pub(super) response: Response<()>,
     pub(super) framing: Framing,
     pub(super) keep_alive: bool,
-    /// Whether HTTP forbids a body here.
+    /// Whether HTTP forbids a body in this response.
     pub(super) has_no_body: bool,
     /// Whether the response had the [`FRAMED`] header.
     pub(super) is_framed: bool,
 }
 
-/// Returns whether `buffer` may hold a complete head, given that its first `seen` bytes did not. This avoids reparsing
-/// a head that arrives byte by byte.
+/// Returns whether `buffer` may now hold a complete message head. Its first `seen` bytes are already known to be
+/// incomplete. This check avoids reparsing a head that arrives byte by byte.
 pub(crate) fn may_be_complete(buffer: &[u8], seen: usize, max_bytes: usize) -> bool {
     let new = &buffer[seen.saturating_sub(2)..];
     let has_empty_line = || {

@@ -1,8 +1,9 @@
 //! The HTTP/1.1 client.
 //!
-//! A connection has no task or channels of its own. The response future drives it first, and then the response body.
-//! Both also keep sending the request body, because a function may respond while it is still reading. An unread
-//! response therefore applies back-pressure, and dropping a response aborts it.
+//! A connection has no task or channels of its own. It makes progress only while the caller polls the response future
+//! or, later, the response body. Polling either one also continues to send the request body, because a function may
+//! respond while it is still reading. An unread response therefore applies back-pressure, and dropping a response
+//! aborts the exchange.
 
 mod framing;
 mod head;
@@ -40,8 +41,9 @@ use upload::Upload;
 const INITIAL_READ_BYTES: usize = 4 << 10;
 const MAX_READ_BYTES: usize = 64 << 10;
 
-/// For this many exchanges on a connection, each response is acknowledged before the next request is sent. That costs a packet per
-/// call, which matters only under sustained load, and only then does a connection live this long.
+/// During this many initial exchanges on a connection, the client sends a TCP ACK for each response before it sends the
+/// next request. The extra packet per call matters only under sustained load, which is also the only time that a
+/// connection exceeds this count.
 const ACKNOWLEDGED_EXCHANGES: u32 = 1000;
 
 /// Why an exchange failed.
@@ -50,7 +52,8 @@ pub enum Error {
     /// The connection was closed before anything was sent.
     #[error("the connection was already closed")]
     NotSent,
-    /// The server closed the connection without responding. Only TLS guarantees that the close was deliberate.
+    /// The server closed the connection without responding. Without TLS, the client cannot tell whether the close was
+    /// deliberate.
     #[error("the connection was closed before a response arrived")]
     Closed,
     /// The connection failed before any of the response arrived.
@@ -158,7 +161,7 @@ where
         if !head.is_framed {
             self.trust.record_foreign_response();
         }
-        // Many servers send a body anyway, and it may arrive at any time.
+        // Many servers send a body even where HTTP forbids one, and that body may arrive at any time.
         let may_have_surplus = head.has_no_body && !self.trust.is_fully_trusted();
         let may_have_leftover =
             self.upload.has_body && !head.is_framed && trust::leaves_bodies_unread(&head.response.headers);
@@ -184,7 +187,8 @@ where
         }
     }
 
-    /// Continues sending the request body without reading the response. Ready when all is sent or the peer accepts no more.
+    /// Continues sending the request body without reading the response. Returns `Ready` once the whole body is sent, or
+    /// the server stops accepting data.
     pub fn poll_sent(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Error>> {
         self.upload.send_available(&mut self.stream, context)?;
         let is_over = self.remaining() == Some(0) && !self.keep_alive;
@@ -216,8 +220,9 @@ where
         is_complete && !self.trust.is_lost() && (self.trust.is_fully_trusted() || !self.upload.may_forge())
     }
 
-    /// Returns whether an idle connection should stay in the pool. The server must not have closed it or sent surplus
-    /// bytes on any connection. This only considers events that the runtime has already seen.
+    /// Returns whether an idle connection should stay in the pool. Returns `false` if the server has closed this
+    /// connection, or has sent extra bytes after a response on any connection. Only I/O events that the runtime has
+    /// already seen are considered.
     pub fn is_healthy(&mut self) -> bool {
         let read = self.poll_read(&mut Context::from_waker(Waker::noop()));
         if matches!(read, Poll::Ready(Ok(1..))) {
@@ -226,8 +231,8 @@ where
         read.is_pending() && !self.trust.is_lost()
     }
 
-    /// Returns whether an idle connection can take another request. Unlike [`Self::is_healthy`], this also peeks at the
-    /// stream's `socket`, unless the server is Bramble's own.
+    /// Returns whether an idle connection can take another request. Unlike [`Self::is_healthy`], this also checks the
+    /// stream's `socket` for unread bytes, unless the server is part of Bramble.
     pub fn is_reusable(&mut self, socket: impl FnOnce(&mut S) -> &mut TcpStream) -> bool {
         let is_healthy = self.is_healthy();
         if !is_healthy || self.trust.is_fully_trusted() {
@@ -235,8 +240,9 @@ where
         }
         let socket = &*socket(&mut self.stream);
         if self.exchanges <= ACKNOWLEDGED_EXCHANGES {
-            // Nagle's algorithm holds back a server's last write until the previous one is acknowledged, which would otherwise happen
-            // with the next request. From a server on this machine, the held bytes arrive during this call.
+            // Send the TCP ACK now instead of with the next request, because Nagle's algorithm holds back a server's
+            // last write until its previous write is acknowledged. If the server is on this machine, any held bytes
+            // arrive before this call returns.
             _ = socket.set_quickack(true);
         }
         let peeked = SockRef::from(socket).peek(&mut [MaybeUninit::uninit()]);

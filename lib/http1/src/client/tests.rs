@@ -51,8 +51,8 @@ async fn call(
     Ok(response.map(|()| received))
 }
 
-/// Returns the status, body and keep-alive state, or the error, for a server that sends `text` and closes. The result must be
-/// the same however the text is split.
+/// Calls a server that sends `text` and then closes the connection. Returns the status, body and keep-alive state, or
+/// the error. Asserts that the result is the same however `text` is split across reads.
 async fn outcome(method: Method, text: &str) -> String {
     let mut outcomes = Vec::new();
     for pipe_size in [1, 2, 3, 7, 1 << 20] {
@@ -162,7 +162,7 @@ fn empty_post_has_content_length_but_empty_get_does_not() {
 }
 
 #[tokio::test]
-async fn a_connection_with_surplus_bytes_is_not_reused() {
+async fn connection_is_not_reused_if_extra_bytes_follow_the_response() {
     let (client, mut server) = duplex(1 << 10);
     let mut connection = Connection::new(client, LIMIT);
     server.write_all(EMPTY_RESPONSE).await.unwrap();
@@ -176,7 +176,7 @@ async fn a_connection_with_surplus_bytes_is_not_reused() {
 }
 
 #[tokio::test]
-async fn surplus_bytes_disable_all_connection_reuse_for_the_server() {
+async fn extra_response_bytes_stop_reuse_of_all_connections_to_the_server() {
     let trust = Arc::<Trust>::default();
     let connect = async |sent: &[u8]| {
         let (client, mut server) = duplex(1 << 10);
@@ -196,7 +196,7 @@ async fn surplus_bytes_disable_all_connection_reuse_for_the_server() {
 }
 
 #[tokio::test]
-async fn a_connection_is_not_reused_after_a_request_that_could_forge_a_message() {
+async fn connection_is_not_reused_after_possible_request_smuggling() {
     for (chunks, is_reusable) in [
         (&["GET / HTTP/1.1"][..], false),
         (&["GET / HT", "TP/1.1"], false),
@@ -215,7 +215,7 @@ async fn a_connection_is_not_reused_after_a_request_that_could_forge_a_message()
 }
 
 #[tokio::test]
-async fn surplus_bytes_still_buffered_in_the_kernel_are_detected() {
+async fn extra_response_bytes_buffered_in_the_kernel_are_detected() {
     use std::io::{Read as _, Write as _};
 
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
@@ -283,7 +283,7 @@ async fn bodies_round_trip_through_hyper_despite_wrong_framing_headers() {
 }
 
 #[test]
-fn is_ordinary_agrees_with_the_server_limits() {
+fn client_and_server_agree_on_fast_path_request_limits() {
     let mut headers = Headers::default();
     headers.append(crate::name::USER_AGENT, "a");
     let head = RequestHead {

@@ -19,7 +19,8 @@ pub struct Trust {
 }
 
 impl Trust {
-    /// Creates the trust state for another node's gateway, which frames every response itself.
+    /// Creates the trust state for another node's gateway. A gateway is always trusted, because it writes the framing
+    /// of every response itself.
     pub fn node() -> Self {
         Self {
             is_node: true,
@@ -27,12 +28,13 @@ impl Trust {
         }
     }
 
-    /// Whether all responses so far were framed by Bramble's own code. Connections to such a server need no precautions.
+    /// Whether Bramble's own code wrote the framing of every response so far. Connections to such a server need no
+    /// precautions against extra bytes.
     pub(super) fn is_fully_trusted(&self) -> bool {
         !self.is_foreign.load(Relaxed)
     }
 
-    /// Whether the server has sent surplus bytes. None of its connections is reused after that.
+    /// Whether the server has ever sent extra bytes after a response. If so, no connection to that server is reused.
     pub(super) fn is_lost(&self) -> bool {
         self.has_sent_surplus.load(Relaxed)
     }
@@ -50,20 +52,20 @@ impl Trust {
     }
 }
 
-/// Returns whether a response comes from Python's `http.server`. Unlike other servers, it neither skips an unread
-/// request body nor closes the connection. It parses the body as the next request, and quotes it in an error to the
-/// next caller.
+/// Returns whether a response comes from Python's `http.server`. Unlike other servers, that server neither skips an
+/// unread request body nor closes the connection. It parses the body as the next request, so the next caller receives
+/// an error that quotes the body.
 pub(super) fn leaves_bodies_unread(response: &Headers) -> bool {
     const SERVER: Name = Name::new("server");
     let server = response.get(SERVER).unwrap_or_default();
     server.starts_with(b"BaseHTTP/") || server.starts_with(b"SimpleHTTP/")
 }
 
-/// Searches a streamed request for the string `HTTP`.
+/// Detects possible request smuggling by searching a streamed request for the string `HTTP`.
 ///
-/// This is a heuristic. Unless the function decodes its input, a caller needs that string to forge a message. The
-/// forgery could be a second request, if the server leaves the body unread, or a second response, if the server echoes
-/// its input with the wrong length.
+/// This is a heuristic. A forged HTTP message must contain that string, unless the function decodes its input. The
+/// forged message could be read as a second request, if the server leaves the body unread, or as a second response, if
+/// the server echoes its input with the wrong length.
 #[derive(Debug, Default)]
 pub(super) struct ForgeryScan {
     last_bytes: [u8; 3],

@@ -13,7 +13,7 @@ use tokio::io::AsyncWrite;
 use super::{Error, RequestHead, trust::ForgeryScan};
 use crate::BoxError;
 
-/// The largest head buffer that an idle connection retains.
+/// The maximum capacity of the request head buffer that an idle connection keeps.
 const MAX_IDLE_CAPACITY: usize = 2 << 10;
 
 /// The unsent part of a request.
@@ -108,7 +108,7 @@ impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Upload<B> {
                 self.queue_next_chunk(context).map_err(Error::Body)?;
             }
             if !self.has_unsent() {
-                // A flush error surfaces when the response is read.
+                // A flush error can be ignored here, because it also shows up when the response is read.
                 self.needs_flush = self.needs_flush && Pin::new(stream).poll_flush(context).is_pending();
                 return Ok(());
             }
@@ -179,7 +179,7 @@ impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Upload<B> {
             self.written = 0;
         }
         if self.chunk.is_empty() {
-            // Release the chunk, because it shares a buffer with the client's next data.
+            // Drop the sent chunk, because it points into the buffer that will receive the client's next data.
             self.chunk = Bytes::new();
         }
     }

@@ -1,7 +1,8 @@
 //! The headers of one message, stored in their wire format.
 //!
-//! A proxy looks up about thirty names per message, almost all of them absent, and forwards the other headers. Each
-//! name therefore hashes to one bit of a 64-bit filter, and the lines are searched only if that bit is set.
+//! A proxy looks up about thirty header names per message, almost all of which are absent, and just forwards the other
+//! headers. To make those look-ups fast, each name hashes to one bit of a 64-bit filter, and the header lines are
+//! searched only if that bit is set.
 
 pub mod name;
 #[cfg(test)]
@@ -18,7 +19,7 @@ use name::{CONNECTION, CONTENT_LENGTH, HOP_BY_HOP};
 const SPARE_LINES: usize = 6;
 const SPARE_BYTES: usize = 256;
 
-/// A static header name, with its precomputed filter bit.
+/// A static header name, with its precomputed bit in the look-up filter of [`Headers`].
 #[derive(Clone, Copy, Debug)]
 pub struct Name {
     text: &'static str,
@@ -53,7 +54,7 @@ pub struct Headers {
     /// The `name: value\r\n` text of every line, including lines that were removed or replaced.
     text: Vec<u8>,
     lines: Vec<Line>,
-    /// The filter bits of all names. Removing a header does not clear its bit.
+    /// The look-up filter, in which each header name sets one bit. Removing a header does not clear its bit.
     bits: u64,
 }
 
@@ -154,7 +155,7 @@ impl Headers {
         });
     }
 
-    /// Adds a line with this name, whose value is what `write` appends to the text.
+    /// Adds a header called `name`. The `write` callback appends the header's value to the text buffer.
     #[inline(always)]
     fn add(&mut self, name: Name, write: impl FnOnce(&mut Vec<u8>)) {
         let start = self.text.len();
@@ -191,7 +192,7 @@ impl Headers {
         self.append(name, value);
     }
 
-    /// Adds a header `to` with the first value of `from`; returns `false` if there is none.
+    /// Copies the first value of the header `from` into a new header `to`. Returns `false` if `from` is absent.
     pub fn copy(&mut self, from: Name, to: Name) -> bool {
         let value = self.lines(from).next().map(Line::value);
         let copied = value.map(|value| self.add(to, |text| text.extend_from_within(value)));

@@ -14,11 +14,12 @@ pub const TRANSFER_ENCODING: Name = Name::new("transfer-encoding");
 pub const UPGRADE: Name = Name::new("upgrade");
 pub const USER_AGENT: Name = Name::new("user-agent");
 
-/// Records which percent-escapes in the request [target](crate::target) were added after the client sent it.
+/// The header that records which percent-escapes in the request [target](crate::target) were added by Bramble instead
+/// of the client.
 pub const ESCAPES: Name = Name::new("x-bramble-escapes");
 
-/// Guarantees that no surplus bytes follow the response. Bramble's watchdog and built-in servers send it, because they
-/// frame every response themselves.
+/// The header that guarantees that no extra bytes follow the response. Bramble's watchdog and built-in servers send
+/// this header, because they write the framing of every response themselves.
 pub const FRAMED: Name = Name::new("x-bramble-framed");
 
 /// The headers that apply to a single connection and must not be forwarded.

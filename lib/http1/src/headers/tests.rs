@@ -15,7 +15,7 @@ fn serialise(headers: &Headers, except: &[Name]) -> String {
 }
 
 #[test]
-fn names_are_lower_cased_and_order_and_values_are_preserved() {
+fn parsing_lowercases_header_names_but_keeps_order_and_values() {
     let headers = parse("B: Ä 1|Host: h|X-A_LONG^NAME-OF-21ST: A|B: 2|");
     assert_eq!(
         serialise(&headers, &[HOST]),

@@ -19,8 +19,8 @@ use super::{
     request::{MAX_REQUEST_BYTES, Parsed, Request, parse},
 };
 
-/// An ordinary request must arrive completely within this time. A client that writes the head and body separately may
-/// wait 40 ms for a delayed ACK in between.
+/// A request must arrive completely within this time to stay on the fast path. The limit allows for clients that write
+/// the head and body separately, and wait 40 ms for a delayed ACK in between.
 const REQUEST_READ_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The timeout for sending the TLS `close_notify`, which blocks if the client is not reading.
@@ -39,7 +39,7 @@ pub(super) struct Client<S> {
     /// Received bytes that are not part of an accepted request.
     unread: Vec<u8>,
     idle_timeout: Option<Duration>,
-    /// Reused across requests, because resetting is cheap.
+    /// The timer is reused across requests, because resetting it is cheap.
     timer: Pin<Box<Sleep>>,
 }
 
@@ -53,7 +53,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Client<S> {
         }
     }
 
-    /// Waits for the next request. It is ordinary only if `accepts` returns `true` for it.
+    /// Waits for the next request. The request takes the fast path only if `accepts` returns `true` for it.
     pub(super) async fn next(&mut self, accepts: impl Fn(&str, &crate::Headers) -> bool) -> Next {
         // How many bytes were parsed, and the time limit that the timer was set to.
         let (mut seen, mut limit) = (0, None);
@@ -101,7 +101,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Client<S> {
         !self.unread.is_empty()
     }
 
-    /// Reads more data, up to the size limit for an ordinary request. Returns `false` if the connection has closed.
+    /// Reads more data, up to the size limit for a fast-path request. Returns `false` if the connection has closed.
     fn poll_more(&mut self, context: &mut Context<'_>) -> Poll<bool> {
         let mut buffer = [MaybeUninit::uninit(); MAX_REQUEST_BYTES];
         let mut read = ReadBuf::uninit(&mut buffer[self.unread.len()..]);

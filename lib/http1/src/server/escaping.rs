@@ -1,7 +1,7 @@
 //! A stream wrapper that [escapes](crate::target) request targets that hyper would reject.
 //!
-//! It parses requests only to find where each one starts, and never rejects any. If it loses track after an upgrade, a
-//! very long head or a malformed request, the rest of the stream passes through unchanged.
+//! The wrapper parses requests only to find where each one starts, and never rejects any. After an upgrade, a very long
+//! head or a malformed request, it cannot find the next request, so the rest of the stream passes through unchanged.
 
 use std::{
     io,
@@ -22,7 +22,7 @@ use crate::{
     target,
 };
 
-/// Tracking stops at a request with more headers than this.
+/// After a request with more headers than this, the rest of the stream passes through unescaped.
 const MAX_HEADERS: usize = 128;
 
 /// A client connection whose request targets are escaped as they are read.
@@ -41,13 +41,13 @@ enum Position {
     Head(usize),
     /// In a body with this many bytes left.
     Body(u64),
-    /// In a chunked body, with the start of an incomplete line.
+    /// In a chunked body. Holds the decoder's state and any partly received framing line.
     Chunks(Framing, BytesMut),
     Unknown,
 }
 
 impl Position {
-    /// The position after a head with these headers.
+    /// Returns the parser's position just after a request head with these headers.
     fn after(headers: &Headers) -> Self {
         if headers.contains(UPGRADE) {
             Self::Unknown
@@ -60,7 +60,7 @@ impl Position {
         }
     }
 
-    /// Advances over the start of `bytes`, up to the next head. Returns the number of bytes skipped.
+    /// Skips the body data at the start of `bytes`, up to the next request head. Returns the number of bytes skipped.
     fn skip_body(&mut self, bytes: &[u8]) -> usize {
         match self {
             Self::Head(_) => 0,
@@ -102,7 +102,7 @@ impl Position {
 }
 
 impl<S> Escaping<S> {
-    /// Wraps a stream whose next byte is the first one of a request.
+    /// Wraps a stream that is positioned at the start of a request.
     pub fn new(stream: S) -> Self {
         Self::with_unread(stream, BytesMut::new())
     }
@@ -164,8 +164,8 @@ impl<S> Escaping<S> {
     }
 }
 
-/// Returns a copy of `bytes` with `target`, which must be a subslice, escaped. Returns `None` if nothing needs escaping
-/// or the request line is incomplete.
+/// Copies the request head `bytes` and escapes its `target`, which must be a subslice of `bytes`. Returns `None` if
+/// nothing needs escaping or the request line is incomplete.
 fn escape_head(bytes: &[u8], target: &str) -> Option<BytesMut> {
     let (escaped, marks) = target::escape(target)?;
     let (method, rest) = bytes.split_at(target.as_ptr().addr() - bytes.as_ptr().addr());
@@ -258,7 +258,8 @@ mod tests {
 
     use super::*;
 
-    /// Returns what hyper would read if a client sent `text`, in which `|` ends a line. It must not depend on how `text` is split.
+    /// Returns what hyper would read if a client sent `text`, in which `|` ends a line. Asserts that the result is the
+    /// same however `text` is split across reads.
     async fn read(text: &str) -> String {
         let mut results = Vec::new();
         for pipe_size in [1, 2, 7, 50, 1 << 20] {
@@ -311,7 +312,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_target_of_a_very_long_head_is_escaped() {
+    async fn request_target_is_escaped_even_with_very_long_headers() {
         let rest = format!("a: {}||", "b".repeat(MAX_REQUEST_BYTES));
         let escaped = format!("GET /?%3C HTTP/1.1|x-bramble-escapes: 1|{rest}");
         assert_eq!(read(&format!("GET /?< HTTP/1.1|{rest}")).await, escaped);

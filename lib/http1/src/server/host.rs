@@ -31,7 +31,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_needs_one_valid_host_unless_it_is_http_1_0() {
+    fn http_1_1_request_needs_exactly_one_valid_host_header() {
         let is_valid =
             |version, hosts: &[&str]| check_host(version, hosts.iter().map(|host| host.as_bytes())).is_ok();
         for host in ["bramble.local", "my_pi-1:8080", "[fe80::1%25eth0]:80", ""] {

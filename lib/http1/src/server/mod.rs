@@ -1,9 +1,9 @@
-//! A fast HTTP/1.1 server for ordinary requests.
+//! An HTTP/1.1 server that acts as a fast path for ordinary requests.
 //!
 //! A request is *ordinary* if it uses HTTP/1.1 with a common method and a path as its target, fits in 16 KiB including
 //! its body, and arrives completely within 100 ms. It may have up to 64 headers, but not `Expect`, `Upgrade` or
 //! `Transfer-Encoding`. This server never rejects a request. At the first request that is not ordinary, even a
-//! malformed one, [`serve`] returns the connection with that request unread.
+//! malformed one, [`serve`] returns the connection to its caller with that request unread.
 
 mod client;
 mod escaping;
@@ -34,12 +34,12 @@ pub use host::check_host;
 pub use request::Request;
 pub(crate) use request::{MAX_HEADERS, MAX_REQUEST_BYTES};
 
-/// Handles the ordinary requests of one connection.
+/// Handles the fast-path (ordinary) requests of one connection.
 pub trait Service {
     /// The response body type. A body error closes the connection.
     type Body: Body<Data = Bytes> + Unpin;
 
-    /// Returns whether the service handles `path`. Requests for other paths are treated as not ordinary.
+    /// Returns whether the service handles `path`. Requests for other paths fall back to hyper.
     fn accepts_path(&self, path: &str) -> bool;
 
     /// Returns whether the service handles a request with these headers.
@@ -47,19 +47,20 @@ pub trait Service {
         true
     }
 
-    /// Responds to an accepted request. The future or the body is dropped if the client disconnects.
+    /// Responds to an accepted request. If the client disconnects, the server drops the returned future or the response
+    /// body.
     fn respond(&self, request: Request) -> impl Future<Output = Response<Self::Body>>;
 
     /// Returns whether the connection should close after the next response.
     fn should_close(&self) -> bool;
 }
 
-/// Serves ordinary requests on `stream`, and returns the stream if any other request arrives.
+/// Serves fast-path (ordinary) requests on `stream`, and returns the stream if any other request arrives.
 ///
 /// The connection closes after `idle_timeout` without a request, or when `shutdown` completes. A request in progress
-/// then gets the grace period that `shutdown` returns. If that request is not ordinary, the caller must close the
-/// connection. The stream is shut down cleanly (with `close_notify` for TLS) only if every request passed to the
-/// service received its complete response.
+/// then gets the grace period that `shutdown` returns. If the fast path cannot handle that request, the caller must
+/// close the connection. The stream is shut down cleanly (with `close_notify` for TLS) only if every request passed to
+/// the service received its complete response.
 pub async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
     stream: S,
     service: impl Service,
@@ -105,7 +106,7 @@ pub async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
     None
 }
 
-/// Responds to one request. Returns whether the connection should now close, or `None` if it failed.
+/// Responds to one request. Returns whether the connection should now close, or `None` if the connection failed.
 async fn exchange<S: AsyncRead + AsyncWrite + Unpin>(
     client: &mut Client<S>,
     service: &impl Service,

@@ -1,4 +1,4 @@
-//! Parses ordinary requests and detects all others, without I/O.
+//! Parses fast-path (ordinary) requests, and detects the requests that must fall back to hyper. Does no I/O.
 
 use std::mem::MaybeUninit;
 
@@ -11,13 +11,13 @@ use crate::{
     name::{CONTENT_LENGTH, EXPECT, TRANSFER_ENCODING, UPGRADE},
 };
 
-/// The maximum size of an ordinary request, including its body.
+/// The maximum size of a fast-path request, including its body.
 pub(crate) const MAX_REQUEST_BYTES: usize = 16 << 10;
 
-/// The maximum number of headers in an ordinary request.
+/// The maximum number of headers in a fast-path request.
 pub(crate) const MAX_HEADERS: usize = 64;
 
-/// A fully received ordinary request.
+/// A fully received fast-path request.
 #[derive(Debug)]
 pub struct Request {
     /// The request method.
@@ -33,15 +33,15 @@ pub struct Request {
 /// The result of parsing the bytes received so far.
 #[derive(Debug)]
 pub(super) enum Parsed {
-    /// An ordinary request of this many bytes.
+    /// A complete fast-path request, and its length in bytes.
     Complete(Request, usize),
-    /// An incomplete request that may still turn out to be ordinary.
+    /// An incomplete request that may still qualify for the fast path.
     Partial,
     Other,
 }
 
-/// Parses the request at the start of `buffer`. It is ordinary only if `accepts` returns `true` for its path and
-/// headers.
+/// Parses the request at the start of `buffer`. The request takes the fast path only if `accepts` returns `true` for
+/// its path and headers.
 pub(super) fn parse(buffer: &[u8], accepts: impl Fn(&str, &Headers) -> bool) -> Parsed {
     let mut slots = [MaybeUninit::uninit(); MAX_HEADERS];
     let mut parsed = httparse::Request::new(&mut []);
@@ -54,8 +54,8 @@ pub(super) fn parse(buffer: &[u8], accepts: impl Fn(&str, &Headers) -> bool) -> 
     }
 }
 
-/// Builds a request from the head that was parsed from the first `head_len` bytes of `buffer`. Returns `None` if it is
-/// not ordinary.
+/// Builds a request from the head that was parsed from the first `head_len` bytes of `buffer`. Returns `None` if the
+/// request does not qualify for the fast path.
 fn build_request(
     parsed: &httparse::Request<'_, '_>,
     head_len: usize,

@@ -88,7 +88,8 @@ where
             }
         }
     }
-    // Drop the body first, so that the work it represents is finished before the client sees the end.
+    // Drop the body before the last write, so that any clean-up on drop is finished before the client sees the end of
+    // the response.
     drop(body);
     if !large_chunk.is_empty() {
         client.send(&std::mem::take(&mut out), &large_chunk).await?;
@@ -114,7 +115,7 @@ fn poll_chunk<B: Body<Data = Bytes> + Unpin>(body: &mut B, context: &mut Context
     })
 }
 
-/// Serialises the response head. Returns it with the body's framing and the body itself.
+/// Serialises the response head. Returns the head's bytes, the body's framing and the body.
 fn encode_head<B: Body>(response: Response<B>, is_head: bool, is_last: bool) -> (Vec<u8>, Remaining, B) {
     let Response {
         status,

@@ -136,8 +136,8 @@ fn connect(pipe_size: usize, shutdown: Duration) -> (DuplexStream, JoinHandle<bo
     (client_stream, tokio::spawn(server))
 }
 
-/// Sends `text`, in which `|` ends a line. Returns everything received until a timeout or until the connection closes,
-/// which appends `END`.
+/// Sends `text`, in which `|` ends a line. Returns everything received before a timeout, followed by `END` if the
+/// server closed the connection.
 async fn send_and_receive(stream: DuplexStream, text: &str) -> String {
     let (mut reader, mut writer) = tokio::io::split(stream);
     let (text, mut received) = (text.replace('|', "\r\n"), Vec::new());
@@ -151,7 +151,8 @@ async fn send_and_receive(stream: DuplexStream, text: &str) -> String {
     String::from_utf8_lossy(&received).replace("\r\n", "|") + end
 }
 
-/// Returns the result for `text` and whether hyper had to take over. Both must be the same however the text is split.
+/// Sends `text`, and returns the response and whether hyper had to take over. Asserts that both are the same however
+/// `text` is split across reads.
 async fn outcome(text: &str) -> (String, bool) {
     let mut outcomes = Vec::new();
     for pipe_size in [13, 1000, 1 << 20] {
@@ -187,7 +188,7 @@ async fn response_framing_depends_on_body_status_and_method() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn long_body_arrives_intact_with_either_framing() {
+async fn long_body_arrives_intact_whether_chunked_or_fixed_length() {
     let sent = String::from_utf8(random_chunks().concat()).unwrap();
     let (with_length, _) = outcome(&format!("GET /long HTTP/1.1|length: {}||", sent.len())).await;
     assert!(with_length.ends_with(&format!("||{sent}")));
@@ -198,7 +199,7 @@ async fn long_body_arrives_intact_with_either_framing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn unusual_request_falls_back_to_hyper_after_earlier_responses() {
+async fn requests_unsupported_by_the_fast_path_fall_back_to_hyper() {
     let post = |length: usize| format!("POST / HTTP/1.1|content-length: {length}||{}", "a".repeat(length));
     let with_headers = |count| format!("GET / HTTP/1.1|{}|", "a: b|".repeat(count));
     for ordinary in [post(MAX_REQUEST_BYTES - 42), with_headers(MAX_HEADERS)] {
