@@ -1,7 +1,8 @@
-//! Handles calls to a function that is not in the route table, because its route may still be on the way after a
-//! deployment.
+//! Handles calls to a function that is not in the route table. The function may just have been deployed, so its route
+//! may still be on the way.
 //!
-//! A function is unknown only if the leader confirms, after the call has arrived, that this node's routes are current.
+//! A function is reported as unknown only if the leader confirms, after the call has arrived, that this node's routes
+//! are current.
 
 use std::{
     pin::pin,
@@ -30,39 +31,42 @@ use crate::{
     waiting::RESPONSE_TIMEOUT,
 };
 
-/// How long a call waits for the leader to report its revision: enough for an election, or for an overloaded Pi.
+/// How long a call waits for the leader to report the latest route revision. This allows for an election or an
+/// overloaded Pi.
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long a call waits in total if the leader has newer routes.
 const NEWER_ROUTES_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// How long a call waits for the first routes of a node that has just started.
+/// How long a call waits for a newly started node to receive its first routes.
 const FIRST_ROUTES_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How long a call waits if the routes list no controller to query.
 const PROPAGATION_DELAY: Duration = Duration::from_millis(400);
 
-/// The last known leader's head start over the other controllers, and the delay between retries.
+/// How long to wait for the last known leader before also querying the other controllers. Also the delay between
+/// retries.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 
 /// The size limit for the leader's response to a revision query.
 const MAX_REVISION_BYTES: usize = 1024;
 
-/// The revision of the leader's routes. Each request costs the leader a round of heartbeats, so a node
-/// sends one at a time, and the response serves all calls that arrived before it was sent.
+/// The latest route revision fetched from the leader. Each query costs the leader a round of heartbeats, so a node
+/// sends one query at a time. All calls that arrived before a query was sent share its result.
 #[derive(Debug, Default)]
 pub(crate) struct LatestRevision {
-    /// How many requests have been sent.
+    /// How many revision queries have been sent to the leader.
     requests: AtomicU64,
-    /// The number of the last successful request, and its result.
+    /// The sequence number of the last successful query, and the revision that it returned.
     last: Mutex<Option<(u64, Generation)>>,
 }
 
 impl Inner {
-    /// Waits for a function called `name` that satisfies `predicate`. Returns `None` if it does not exist.
+    /// Waits for the routes to contain a function called `name` that satisfies `predicate`. Returns `None` if there is
+    /// no such function.
     ///
     /// # Errors
-    /// Returns the response for the client if this node cannot confirm that its routes are current.
+    /// Returns the error response for the client if this node cannot confirm that its routes are current.
     pub(crate) async fn wait_for_function(
         &self,
         name: &str,
@@ -82,7 +86,8 @@ impl Inner {
             let (limit, failure): (_, Option<fn() -> BoxedResponse>) = if latest.is_some() {
                 (NEWER_ROUTES_TIMEOUT, Some(responses::routes_unconfirmed))
             } else if routes.nodes.is_empty() {
-                // No routes have arrived yet, because they always include at least this node.
+                // Real routes always list at least this node, so an empty node list means that no routes have arrived
+                // yet.
                 (FIRST_ROUTES_TIMEOUT, Some(responses::routes_not_loaded))
             } else if routes.leader.is_none() && routes.controllers.is_empty() {
                 (PROPAGATION_DELAY, None)
@@ -98,7 +103,8 @@ impl Inner {
         }
     }
 
-    /// Returns a revision that the leader's routes had after this call started. Waits while there is no leader.
+    /// Returns the leader's route revision, as of some time after this method was called. Waits while there is no
+    /// leader.
     async fn latest_revision(&self) -> Generation {
         let LatestRevision { requests, last } = &self.latest_revision;
         let earlier = requests.load(SeqCst);
@@ -118,8 +124,8 @@ impl Inner {
         }
     }
 
-    /// Queries all controllers for the latest revision. Only the leader returns one, but the leader in `routes` may be
-    /// out of date.
+    /// Fetches the latest route revision. Only the leader can provide it, but all controllers are queried because
+    /// `routes` may name a former leader.
     async fn query_controllers(&self, routes: &Routes) -> Option<Generation> {
         let mut queries = FuturesUnordered::new();
         let others = routes.controllers.iter().filter(|id| Some(**id) != routes.leader);

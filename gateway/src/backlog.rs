@@ -15,22 +15,23 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-/// The number of functions that may always wait. It covers a whole class, and any slow image pulls.
+/// The number of functions that can wait to start before any call is refused. This allows for a whole class of pupils,
+/// and for slow image pulls.
 const FLOOR: usize = 32;
 
-/// The namespaces that are waiting share [`FLOOR`], but each gets at least this much.
+/// Each namespace's minimum share of [`FLOOR`], which is divided among the namespaces that have waiting functions.
 const MIN_SHARE: usize = 4;
 
 /// The period over which the start rate is measured. A backlog must last this long before it refuses calls, so bursts
 /// and elections cause no refusals.
 const WINDOW: Duration = Duration::from_secs(15);
 
-/// The number of waiting functions that counts as overload. Below this, all of them are reported to the leader
-/// immediately.
+/// The node counts as overloaded when more than this many functions are waiting to start. Until then, every waiting
+/// function is reported to the leader immediately.
 const OVERLOAD_THRESHOLD: usize = 64;
 
-/// The number of functions that the leader is asked to start at once during overload. Namespaces share it, and each
-/// gets at least one, so a newcomer never waits behind another namespace's backlog.
+/// The number of functions that the leader is asked to start at once during overload. The number is divided among the
+/// namespaces, and each gets at least one start, so no namespace waits behind another's backlog.
 const MAX_CONCURRENT_STARTS: usize = 8;
 
 /// A namespace's permits for requesting replicas from the leader.
@@ -43,11 +44,11 @@ impl Default for StartPermits {
     }
 }
 
-/// A waiting function.
+/// A function that is waiting to start.
 #[derive(Debug)]
 struct Waiting {
     calls: usize,
-    /// Increases in order of arrival.
+    /// The function's position in the order of arrival.
     sequence: u64,
 }
 
@@ -59,11 +60,12 @@ struct Backlog {
     /// The number of functions that have started since the backlog began.
     started: u64,
     permits: StartPermits,
-    /// When functions started, oldest first.
+    /// The times of recent function starts, oldest first.
     starts: VecDeque<Instant>,
-    /// When the backlog reached its `floor`, unless it has since dropped to half of that.
+    /// When the number of waiting functions reached `floor`. Reset once the number drops to half of `floor`.
     congested_since: Option<Instant>,
-    /// This namespace's share of [`FLOOR`] as of the last call.
+    /// The number of functions that can wait before any call is refused. It is this namespace's share of [`FLOOR`],
+    /// recomputed for each call.
     floor: usize,
 }
 
@@ -75,7 +77,7 @@ impl Backlog {
             .drain(..self.starts.partition_point(|at| now - *at > WINDOW));
         if self.waiting.len() >= self.floor && !self.waiting.contains_key(function) {
             let is_measured = now - *self.congested_since.get_or_insert(now) >= WINDOW;
-            // A quarter of the limit is held in reserve, because the start rate varies.
+            // Count on only three quarters of the call's time limit, because the start rate varies.
             let expected_starts =
                 self.starts.len() as u128 * (limit * 3 / 4).as_millis() / WINDOW.as_millis();
             if is_measured && self.waiting.len() as u128 >= expected_starts {
@@ -97,7 +99,8 @@ impl Backlog {
         self.waiting.values().filter(|other| other.sequence < own).count()
     }
 
-    /// Removes a call. `started` is when its function started, if it did.
+    /// Removes a call from the backlog. `started` is the time when the function started, or `None` if it has not
+    /// started.
     fn leave(&mut self, function: &str, started: Option<Instant>) {
         if let Some(Waiting {
             calls: calls @ 2.., ..
@@ -140,7 +143,7 @@ impl Backlogs {
     }
 }
 
-/// Keeps a call in its backlog until it is dropped.
+/// A guard for a waiting call. Dropping the guard removes the call from its namespace's backlog.
 pub(crate) struct Waiter<'a> {
     backlogs: &'a Backlogs,
     function: &'a FunctionName,
@@ -168,9 +171,9 @@ impl Waiter<'_> {
             .expect("the semaphore is never closed")
     }
 
-    /// Checks progress after each of the first three quarters of the call's time limit. Returns `true` as soon as the
-    /// functions ahead are starting too slowly for the call to be served. This catches a sudden flood, which is
-    /// admitted before the start rate is known.
+    /// Returns `true` if the functions ahead in the backlog are starting too slowly for this call to be served in time.
+    /// Checks at 25%, 50% and 75% of the call's time limit. This catches a sudden flood of calls, which the backlog
+    /// admits before it knows the start rate.
     pub(crate) async fn falls_behind(&self) -> bool {
         let namespace = self.function.namespace();
         let mut before = self.backlogs.lock()[namespace].started;
@@ -214,8 +217,8 @@ mod tests {
 
     const LIMIT: Duration = Duration::from_secs(60);
 
-    /// Simulates five minutes, given the number of new functions and starts in each second. Returns the number of
-    /// refusals and the longest wait.
+    /// Simulates five minutes of load. For each second, `calls` gives the number of newly called functions and `starts`
+    /// the number that start. Returns the number of refused calls and the longest wait.
     fn simulate(calls: fn(u64) -> usize, starts: fn(u64) -> usize) -> (usize, Duration) {
         let (mut backlog, mut queue, started) = (Backlog::default(), VecDeque::new(), Instant::now());
         let (mut refusals, mut longest) = (0, Duration::ZERO);
@@ -244,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn slow_pulls_bursts_and_elections_cause_no_refusals() {
+    fn calls_are_not_refused_during_image_pulls_bursts_or_elections() {
         let pulls = simulate(|second| usize::from(second < 30), |_| 0);
         let bursts = simulate(|second| if second % 100 == 0 { 200 } else { 0 }, |_| 5);
         let elections = simulate(|_| 20, |second| if second % 100 < 10 { 0 } else { 25 });
@@ -263,7 +266,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_waiting_call_is_refused_if_starts_are_slow_but_not_after_a_short_stall() {
+    async fn waiting_call_is_refused_only_if_functions_keep_starting_slowly() {
         for (stall_s, start_ms, is_refused) in [(0, 1000, true), (0, 400, false), (20, 100, false)] {
             let backlogs = Backlogs::default();
             let functions: Vec<FunctionName> = (0..100)

@@ -16,8 +16,8 @@ use crate::{
     pool::PooledBody,
 };
 
-/// A response body: a short message, or a replica's streamed data. The invocation is in flight as long as the body
-/// exists. Dropping it finishes the invocation and discards any unread data.
+/// A response body: a short message, or a replica's streamed data. The call is in flight as long as the body exists.
+/// Dropping the body finishes the call and discards any unread data.
 #[derive(Debug, Default)]
 pub struct Body {
     kind: Kind,

@@ -1,9 +1,9 @@
-//! Chooses a replica for each call by picking the less busy of two at random.
+//! Chooses a replica for each call by picking two at random and using the less busy one.
 //!
-//! This is nearly as good as comparing all replicas, and avoids sending every gateway to the same one. The load
-//! includes this gateway's own calls and all calls to local replicas. Remote load is not used, because it would arrive
-//! from the leader a second late and steer all gateways to the same replica. On a tie, a running local replica wins,
-//! which saves a hop.
+//! This is nearly as good as comparing all replicas, and stops every gateway from choosing the same one. A replica's
+//! load consists of this gateway's calls and, for a local replica, other gateways' calls too. The load that other nodes
+//! report is not used, because it would arrive from the leader a second late and steer all gateways to the same
+//! replica. On a tie, a running local replica wins, because the call then stays on this node.
 
 use api::ReplicaId;
 
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn the_less_busy_of_two_replicas_gets_the_call() {
+    fn less_busy_replica_gets_the_call() {
         let targets = [remote_target(1), remote_target(2)];
         let _call = start_call(&targets[0].load);
         for _ in 0..50 {
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn the_local_replica_wins_a_tie() {
+    fn local_replica_is_preferred_at_equal_load() {
         let targets = [remote_target(1), local_target(2)];
         for _ in 0..50 {
             assert_eq!(chosen(&targets, None, 0), Some(2));
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stopped_replica_gets_a_call_only_while_the_other_is_busy() {
+    fn stopped_replica_is_chosen_only_if_running_replica_is_busy() {
         let stopped = Target {
             location: ReplicaLocation::Local(None),
             ..remote_target(1)
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_replica_gets_a_call_only_if_all_others_are_full_too() {
+    fn replica_at_its_concurrency_limit_is_chosen_last() {
         let targets = [remote_target(1), remote_target(2)];
         targets[0].load.set_limit(1);
         targets[1].load.set_limit(3);
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_is_not_tried_twice() {
+    fn excluded_replica_is_never_chosen() {
         assert_eq!(chosen(&[remote_target(1)], Some(1), 0), None);
         assert_eq!(chosen(&[remote_target(1), remote_target(2)], Some(1), 0), Some(2));
     }

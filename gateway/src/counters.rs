@@ -1,7 +1,8 @@
-//! Counts invocations with guards.
+//! Counts calls using drop guards.
 //!
 //! A call starts when its guard is created, and finishes when the guard is dropped for any reason: a response, a
-//! failure or a disconnect. Therefore `started = finished + in flight + waiting` holds, apart from any [`Demand`].
+//! failure or a disconnect. Therefore `started = finished + in flight + waiting`, except that a [`Demand`] counts as
+//! waiting without having started.
 
 use std::{
     collections::BTreeMap,
@@ -31,7 +32,8 @@ use crate::{
 /// The status recorded when a client disconnects before the response, as in nginx.
 pub(crate) const CLIENT_DISCONNECTED: u16 = 499;
 
-/// One function's counts since the gateway started, and the state that its waiting calls share.
+/// One function's call counts since the gateway started, and the state shared by calls that are waiting for the
+/// function.
 #[derive(Debug, Default)]
 pub(crate) struct FunctionCounts {
     started: AtomicU64,
@@ -42,7 +44,7 @@ pub(crate) struct FunctionCounts {
     ok: StatusCounts,
     /// The counts for other statuses. A write lock is needed only when a status first occurs.
     others: RwLock<BTreeMap<u16, StatusCounts>>,
-    /// The queue for calls while all replicas are at their limit.
+    /// The queue in which calls wait while all replicas are at their concurrency limit.
     pub(crate) limiter: Arc<Limiter>,
     /// Notified when the function's route changes.
     pub(crate) route_changed: Arc<Notify>,
@@ -112,7 +114,7 @@ impl FunctionCounts {
         self.ok.count() + others.sum::<u64>()
     }
 
-    /// Returns whether the function has had no calls or demand on this gateway.
+    /// Returns whether this gateway has never called the function, nor requested a replica of it for a console run.
     pub(crate) fn is_unused(&self) -> bool {
         self.started.load(Relaxed) == 0 && !self.was_demanded.load(Relaxed)
     }
@@ -181,7 +183,7 @@ pub(crate) struct ReplicaLoad {
     own_in_flight: AtomicU32,
     /// The number of calls in flight from any gateway. Always 0 for a remote replica.
     local_in_flight: AtomicU32,
-    /// The number of calls that have started on this node.
+    /// The number of calls to this replica that have started on this node.
     started: AtomicU64,
     /// Holds calls while the replica sleeps. Always open for remote replicas.
     pub(crate) gate: Gate,
@@ -191,11 +193,11 @@ pub(crate) struct ReplicaLoad {
     avoid_until_ms: AtomicU64,
     /// The maximum number of concurrent calls; 0 means no limit.
     limit: AtomicU32,
-    /// The queue for calls on this node while the replica is at its limit.
+    /// The queue in which calls on this node wait while the replica is at its concurrency limit.
     limiter: Arc<Limiter>,
 }
 
-/// How long to prefer other replicas after one was busy or refused a connection. This gives the leader time to react.
+/// How long to avoid a replica after it was busy or refused a connection. This gives the leader time to react.
 const AVOID_MS: u64 = 5_000;
 
 impl ReplicaLoad {
@@ -265,7 +267,8 @@ impl LocalCall {
         Self { load, turn: None }
     }
 
-    /// Waits for a free slot at a replica with a concurrency limit. Returns `false` after `max_wait`.
+    /// Waits until the replica's concurrency limit lets this call run. Returns `false` if that takes longer than
+    /// `max_wait`.
     pub(crate) async fn wait_for_turn(&mut self, max_wait: Duration) -> bool {
         if self.turn.is_none() {
             self.turn = timeout(max_wait, self.load.limiter.clone().turn()).await.ok();
@@ -280,8 +283,8 @@ impl Drop for LocalCall {
     }
 }
 
-/// A guard that reports a console run as waiting for a replica. It does not count as a call, because another gateway
-/// may count that.
+/// A guard that reports a console run as waiting for a replica. The guard does not count the run as a call, because
+/// another gateway may do so.
 #[derive(Debug)]
 pub struct Demand(Arc<FunctionCounts>);
 
@@ -340,7 +343,8 @@ impl Call {
         self.counts.in_flight.load(Relaxed).saturating_add(waiting)
     }
 
-    /// Waits for a free slot at a function with a concurrency limit. Returns `false` after `max_wait`.
+    /// Waits until the function's concurrency limit lets this call run. Returns `false` if that takes longer than
+    /// `max_wait`.
     pub(crate) async fn wait_for_turn(&mut self, max_wait: Duration) -> bool {
         let turn = timeout(max_wait, self.counts.limiter.clone().turn()).await;
         self.turn = turn.ok();

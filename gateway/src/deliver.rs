@@ -22,14 +22,14 @@ use crate::{
     timeline::Step,
 };
 
-/// How long a call waits at a full replica before trying another. This can happen because a gateway cannot see the
-/// calls that other gateways send.
+/// How long a call waits for a replica that is at its concurrency limit, before trying another replica. A gateway can
+/// pick such a replica because it cannot see the calls that other gateways send.
 const QUEUE_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// How long a call waits at a full replica if it cannot be resent.
+/// How long a call that cannot be resent waits for a replica that is at its concurrency limit.
 const LONG_QUEUE_TIMEOUT: Duration = Duration::from_secs(50);
 
-/// The delay after a watchdog reports that its function is still processing an abandoned call.
+/// The delay before retrying when a watchdog reports that its function is still processing an abandoned call.
 const BUSY_PAUSE: Duration = Duration::from_millis(50);
 
 impl Inner {

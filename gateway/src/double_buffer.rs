@@ -1,7 +1,7 @@
 //! Publishes snapshots of a large value without copying it for each change.
 //!
-//! There are two copies. A change goes to the spare one, which then becomes the snapshot. The other gets the same
-//! change later, and is cloned only if a reader still holds it.
+//! There are two copies of the value, the published snapshot and a spare. A change is applied to the spare, and then
+//! the two swap roles. The old snapshot gets the same change later, and is cloned only if a reader still holds it.
 
 use std::{mem, sync::Arc};
 
@@ -47,7 +47,7 @@ impl<T: Patch> DoubleBuffer<T> {
         self.missed = Some(change);
     }
 
-    /// Updates the spare copy, which drops whatever the last change replaced.
+    /// Applies the last change to the spare copy too, which frees any data that the change replaced.
     pub(crate) fn catch_up(&mut self) {
         if let Some(change) = self.missed.take() {
             Arc::make_mut(&mut self.spare).patch(change);
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_never_changes() {
+    fn held_snapshot_is_unaffected_by_later_changes() {
         let mut buffer = DoubleBuffer::new(vec![0]);
         buffer.patch(1);
         let held = buffer.current().clone();
@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn a_released_snapshot_is_reused() {
+    fn memory_of_a_dropped_snapshot_is_reused() {
         let mut buffer = DoubleBuffer::new(vec![0]);
         let [first, _, third] = [1, 2, 3].map(|number| {
             let _published = buffer.current().clone();

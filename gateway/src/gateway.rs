@@ -45,10 +45,10 @@ pub struct GatewayConfig {
     /// The default timeout between sending the last chunk of a request and the start of the response. The response body
     /// has no time limit.
     pub invoke_limit: Duration,
-    /// The default time that a request waits for a ready replica, or for its turn at one.
+    /// The default time that a request waits for a replica to become ready, or to have spare capacity.
     pub wait_limit: Duration,
-    /// The maximum number of active and waiting calls per function on this node. Each uses about 30 kB and two
-    /// connections, which other functions and the portal also need.
+    /// The maximum number of active and waiting calls per function on this node. Each call uses about 30 kB and two
+    /// connections, so the limit leaves resources for other functions and the portal.
     pub max_calls: u32,
 }
 
@@ -152,15 +152,17 @@ impl Gateway {
         });
     }
 
-    /// Updates the routes. Returns `false` and keeps them as they are if `changes` are based on another revision.
+    /// Applies `changes` to the routes. Does nothing and returns `false` if `changes` are not based on the current
+    /// revision.
     pub fn change_routes(&self, changes: RouteChanges) -> bool {
         self.change(|builder| builder.change_routes(changes))
     }
 
-    /// Sets the HTTP addresses of local replicas. An unloaded replica has `None`, and calls to it wait for an address.
+    /// Sets the HTTP addresses of local replicas. A stopped replica has `None`, and calls to it wait for an address.
     ///
-    /// Once this returns, no call gets a connection to a replica's old address. Calls that already have one continue,
-    /// so take a [`Self::hold`] first or close their connections before giving the address to another function.
+    /// Once this returns, no call gets a connection to a replica's old address, but calls that are already connected
+    /// continue. Before giving the address to another function, either use [`Self::hold`] to ensure that there are no
+    /// such calls, or close their connections.
     pub fn set_local(&self, addresses: &BTreeMap<ReplicaId, Option<SocketAddr>>) {
         self.change(|builder| builder.set_local(addresses));
     }
@@ -196,7 +198,8 @@ impl Gateway {
         self.filtered_counters(|_| true)
     }
 
-    /// Like [`Self::counters`], but only for functions with waiting calls, and up to [`BRIEF_COUNTERS`] other busy ones.
+    /// Like [`Self::counters`], but returns only the functions with waiting calls, plus up to [`BRIEF_COUNTERS`] other
+    /// functions with calls in flight.
     pub fn busy_counters(&self) -> Vec<FunctionCounters> {
         let mut slots = 0..BRIEF_COUNTERS;
         self.filtered_counters(|counts| counts.is_demanded() || counts.is_busy() && slots.next().is_some())
@@ -237,8 +240,8 @@ impl Gateway {
         builder.load(replica).cloned()
     }
 
-    /// Completes when a call has started waiting for a replica since this method last completed. The agent then
-    /// requests a replica from the leader.
+    /// Waits until a call needs a replica, so that the agent can request one from the leader. Returns immediately if
+    /// that has happened since this method last returned.
     pub async fn woken(&self) {
         self.0.wake.notified().await;
     }

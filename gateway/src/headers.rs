@@ -29,13 +29,14 @@ pub(crate) const INTERNAL: Name = Name::new("x-openfaas-internal");
 pub(crate) const I18N: Name = Name::new(api::message::HEADER);
 /// The W3C Trace Context header, which a client sends to request a timeline.
 pub(crate) const TRACEPARENT: Name = Name::new("traceparent");
-/// Requests and returns the timeline of a hop between gateways. Clients and functions cannot set it.
+/// The header with which one gateway requests, and another returns, the timeline of a forwarded call. Clients and
+/// functions cannot set it.
 pub(crate) const TIMELINE: Name = Name::new("x-bramble-timeline");
 
-/// These mark the items of a job. Clients cannot set them.
+/// The headers that mark a request as one item of a job. Clients cannot set them.
 pub(crate) const JOB: Name = Name::new(api::jobs::JOB_HEADER);
 pub(crate) const TASK: Name = Name::new(api::jobs::TASK_HEADER);
-/// The version of the source code that an item must use.
+/// The header that names the source code version that must process a job item.
 pub(crate) const VERSION: Name = Name::new("x-function-version");
 /// Passes a non-default job time limit to the watchdog. Clients cannot set it.
 pub(crate) const JOB_LIMIT: Name = Name::new("x-bramble-job-limit");
@@ -43,7 +44,7 @@ pub(crate) const TIME_LEFT: Name = Name::new(api::jobs::TIME_LEFT_HEADER);
 /// The name of the OpenFaaS connector that sent the request.
 const CONNECTOR: Name = Name::new("x-connector");
 
-/// The value of [`INTERNAL`] on a watchdog's 429.
+/// The value of the [`INTERNAL`] header when a watchdog responds with status 429.
 const LIMITER: &[u8] = b"faas-middleware";
 
 pub(crate) const FORWARDED_FOR: Name = Name::new("x-forwarded-for");
@@ -66,8 +67,8 @@ pub fn remove_hop_by_hop(map: &mut HeaderMap) {
     *map = headers.into();
 }
 
-/// Returns whether the request comes from OpenFaaS's cron connector. Such calls would duplicate the leader's own
-/// schedule.
+/// Returns whether the request comes from OpenFaaS's cron connector. Such calls would duplicate the scheduled calls
+/// that the leader makes.
 pub fn is_cron_connector(headers: &HeaderMap) -> bool {
     is_from_cron_connector(&headers.into())
 }
@@ -104,7 +105,7 @@ pub(crate) fn mark_busy(response: &mut BoxedResponse) {
     response.headers.insert(INTERNAL, LIMITER);
 }
 
-/// Returns whether a watchdog rejected an item because it lacks the job's version of the code.
+/// Returns whether a watchdog rejected a job item because the replica lacks the source code version that the job needs.
 pub(crate) fn lacks_version(response: &BoxedResponse) -> bool {
     response.status == StatusCode::GONE && response.headers.get(INTERNAL) == Some(LIMITER)
 }
@@ -126,7 +127,8 @@ pub(crate) fn set_default_content_type(request: &Headers, response: &mut Headers
     }
 }
 
-/// Adds the standard response headers for a prepared `request`. `served_by` identifies this program.
+/// Adds the standard response headers. `request` must have been through [`prepare`], and `served_by` identifies this
+/// program.
 pub(crate) fn add_response_headers(request: &Headers, response: &mut Headers, served_by: &HeaderValue) {
     response.remove(&[CALL_ID, START_TIME, SERVED_BY]);
     response.append(CALL_ID, request.get(CALL_ID).unwrap_or_default());
@@ -164,8 +166,8 @@ pub struct Caller {
     /// `ip:port`.
     address: String,
     is_https: bool,
-    /// Whether the client used the port for public functions. Such clients get no timelines, which would reveal private
-    /// functions.
+    /// Whether the client used the port for public functions. Such clients get no timelines, because a timeline would
+    /// reveal private functions.
     pub(crate) is_outside: bool,
     /// The caller's namespace, if the caller is a function.
     pub(crate) namespace: Option<Box<str>>,
@@ -190,8 +192,8 @@ impl Caller {
     }
 }
 
-/// Converts a client's headers into those for the function. `now` is the Unix time, and `call_id` is used if the call
-/// has no id. Forwarding headers are trusted only if `is_proxy` is set.
+/// Converts a client's request headers into the headers that the function receives. `now` is the Unix time, and
+/// `call_id` is used if the call has no id. Forwarding headers are trusted only if `is_proxy` is set.
 pub(crate) fn prepare(
     headers: &mut Headers,
     caller: &Caller,
@@ -229,8 +231,8 @@ pub(crate) fn prepare(
     headers.append(START_TIME, itoa::Buffer::new().format(nanoseconds));
 }
 
-/// Marks the values that differ in every call as sensitive, so that HTTP/2 does not waste time adding them to its
-/// header tables.
+/// Marks the call id and start time as sensitive, so that HTTP/2 does not add them to its compression tables. Indexing
+/// them would waste time, because they differ in every call.
 pub(crate) fn never_index(headers: &mut HeaderMap) {
     for (name, value) in headers {
         value.set_sensitive(name == CALL_ID.as_str() || name == START_TIME.as_str());
@@ -290,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn the_clients_own_headers_are_kept() {
+    fn client_supplied_headers_are_preserved() {
         let mut headers = map(&[
             ("user-agent", "mine"),
             ("x-call-id", "my own"),
@@ -339,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn an_upgrade_requires_the_connection_header() {
+    fn upgrade_requires_the_connection_header() {
         let is_upgrade = |headers| upgrade_protocol(&Headers::from(&map(headers))).is_some();
         assert!(is_upgrade(&[
             ("connection", "keep-alive, Upgrade"),

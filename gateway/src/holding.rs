@@ -1,5 +1,5 @@
-//! Holds calls to a sleeping local replica. Calls to a frozen replica wait at its gate, and calls to a stopped replica
-//! wait until it has an address again.
+//! Makes calls to a sleeping local replica wait. If the replica is frozen, calls wait until its [`Gate`] opens. If it
+//! is stopped, they wait until it has an address again.
 
 use std::{
     fmt::Display,
@@ -40,7 +40,8 @@ impl Gate {
         self.is_closed.load(SeqCst)
     }
 
-    /// Reports a call, and returns once the gate is open.
+    /// Waits until the gate is open. If it is closed, also signals that a call has arrived, so that the replica gets
+    /// woken.
     pub(crate) async fn pass(&self) {
         loop {
             // Subscribe before checking, so that no notification is missed.
@@ -94,7 +95,8 @@ impl Gateway {
     pub fn hold(&self, replica: ReplicaId) -> Option<Hold> {
         let load = self.local_load(replica)?;
         load.gate.close();
-        // A call increments the counter before checking the gate, so it is either counted here or blocked there.
+        // A call increments the in-flight counter before checking the gate, so either the check below sees the call or
+        // the closed gate blocks it.
         let wakes = Arc::clone(&self.0.wakes);
         let hold = Hold { load, wakes };
         (hold.load.local_in_flight() == 0).then_some(hold)
@@ -124,7 +126,7 @@ impl Gateway {
 }
 
 impl Inner {
-    /// Waits until `target`, which is on this node, is awake. Returns `None` if it is gone.
+    /// Waits until the local replica `target` is awake. Returns `None` if the replica no longer exists.
     pub(crate) async fn wait_until_awake(&self, target: &Target) -> Option<Arc<Local>> {
         target.load.gate.pass().await;
         loop {
@@ -172,7 +174,8 @@ impl Inner {
             let location = table.local_replica(target.replica).map(|target| &target.location);
             (max_wait, matches!(location, Some(ReplicaLocation::Local(None))))
         };
-        // A frozen replica does not wait for other functions to start.
+        // Only a stopped replica joins the backlog of functions that are waiting to start. A frozen replica can resume
+        // without queuing.
         let waiter = is_unloaded.then(|| self.waking.join(&function, max_wait));
         let mut refusal = match waiter {
             Some(None) => responses::too_many_starts(&function),
@@ -216,7 +219,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn calls_wait_while_a_replica_is_held_and_resume_afterwards() {
+    async fn calls_wait_until_the_hold_on_a_replica_is_released() {
         let (load, wakes) = (Arc::<ReplicaLoad>::default(), Arc::default());
         load.gate.close();
         let hold = Hold {
@@ -247,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_counts_its_calls() {
+    fn replica_load_counts_started_and_in_flight_calls() {
         let load = Arc::<ReplicaLoad>::default();
         let _first = LocalCall::start(load.clone());
         drop(LocalCall::start(load.clone()));

@@ -1,7 +1,9 @@
-//! Implements both sides of a hop between gateways. An invocation takes at most one hop.
+//! Sends and receives hops. A hop is a call that one node's gateway forwards to another, and each call takes at most
+//! one.
 //!
-//! The path is `/v1/invoke/{replica}/{name.namespace}{path and query for the function}`, and the headers are those for
-//! the function. The receiving gateway uses a local replica or refuses the call, and never forwards it again.
+//! The path is `/v1/invoke/{replica}/{name.namespace}{path and query for the function}`, and the headers are already
+//! prepared for the function. The receiving gateway uses a local replica or refuses the call, and never forwards it
+//! again.
 
 use std::sync::Arc;
 
@@ -26,13 +28,14 @@ use crate::{
     tunnel,
 };
 
-/// Reason for refusing a hop when this node has no replica of the function.
+/// The reason for refusing a forwarded call when this node has no replica of the function.
 const REPLICA_GONE: &str = "replica-gone";
 
-/// Reason for refusing a hop when the replica is at its concurrency limit.
+/// The reason for refusing a forwarded call when the replica is at its concurrency limit.
 const REPLICA_BUSY: &str = "replica-busy";
 
-/// Reason for refusing a hop when the function is protected but the sender has not checked the caller.
+/// The reason for refusing a forwarded call when the function is protected but the sending gateway has not checked the
+/// caller.
 const CALLER_UNCHECKED: &str = "caller-unchecked";
 
 impl Gateway {
@@ -46,7 +49,7 @@ impl Gateway {
 }
 
 impl Inner {
-    /// Implements [`Gateway::invoke_hop`] for requests from either HTTP parser.
+    /// Implements [`Gateway::invoke_hop`] for requests from both hyper and the fast path.
     pub(crate) async fn invoke_hop(&self, peer: NodeId, mut outgoing: Outgoing) -> BoxedResponse {
         outgoing.headers.remove_hop_by_hop();
         self.job_limit.set_header(&mut outgoing.headers);
@@ -140,7 +143,7 @@ impl Inner {
         response
     }
 
-    /// Forwards a client's request to `target`, which is on `remote`.
+    /// Forwards a client's request to the replica `target` on the node `remote`.
     pub(crate) async fn forward_to_node(
         &self,
         remote: &Arc<Remote>,
@@ -156,7 +159,8 @@ impl Inner {
             // Boxed, so that other calls do not pay for the size of this future.
             None => Box::pin(self.request(remote.peer, path, outgoing)).await?,
         };
-        // A response without a node name is not from a gateway, which means that the peer no longer accepts this node.
+        // Gateways always add their node's name. A response without it means that the peer no longer accepts this node,
+        // and rejected the request before it reached the gateway.
         match response.headers.get(REFUSED) {
             Some(reason) if reason == REPLICA_BUSY.as_bytes() => return Err(AttemptError::Busy),
             None if response.headers.contains(NODE) => {}
@@ -171,7 +175,7 @@ impl Inner {
         Ok(response)
     }
 
-    /// Sends a hop over HTTP/2, or on a dedicated connection if it is an upgrade.
+    /// Forwards a call to `peer` over HTTP/2, or on a dedicated connection if the call is a protocol upgrade.
     async fn request(
         &self,
         peer: Peer,

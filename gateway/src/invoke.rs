@@ -33,12 +33,12 @@ use crate::{
     waiting::RouteChanges,
 };
 
-/// How long a call waits for new replicas after all of them have refused it. The leader marks a node as down after 4.5
-/// s, and a replica starts within a few seconds.
+/// How long a call waits for new replicas after every existing replica has refused it. This allows 4.5 s for the leader
+/// to mark a node as down, and a few seconds for a replica to start.
 const REFUSED_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The delay before retrying a replica that refused, even without new routes. It may have restarted before the leader
-/// noticed.
+/// The delay before retrying a replica that refused a call, even if the routes have not changed. The replica may have
+/// restarted before the leader noticed the failure.
 const REFUSED_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 impl Gateway {
@@ -49,7 +49,8 @@ impl Gateway {
         self.invoke_from(request, client, &|| None).await
     }
 
-    /// Like [`Self::invoke`], for a client that may be a local function. Only protected functions use `recognise`.
+    /// Like [`Self::invoke`], for a client that may itself be a function on this node. `recognise` identifies that
+    /// calling function, and is used only if the called function is protected.
     pub async fn invoke_from(
         &self,
         request: Request<Incoming>,
@@ -96,8 +97,8 @@ impl Gateway {
         }
     }
 
-    /// Prepares the headers of a request for [`Gateway::invoke_queued`], and returns the headers for the response that
-    /// confirms the queuing. The forwarding headers must already have been checked.
+    /// Prepares a request's headers for [`Gateway::invoke_queued`]. Returns the response headers that confirm to the
+    /// client that the call was queued. The caller must already have checked the forwarding headers.
     pub fn sign_queued(&self, headers: &mut HeaderMap, client: SocketAddr) -> HeaderMap {
         let (mut request, mut response) = (Headers::from(&*headers), Headers::default());
         self.0.prepare(&mut request, &Caller::new(client, false), true);
@@ -111,7 +112,7 @@ impl Gateway {
     pub async fn invoke_queued(&self, request: Request<Bytes>, min_timeout: Duration) -> Response<Body> {
         let (parts, body) = request.into_parts();
         let mut outgoing = Outgoing::new(&parts, Source::Whole(body));
-        // A queued call outlives the call that queued it.
+        // A queued call outlives the call that queued it, so it does not inherit that call's deadline.
         outgoing.headers.remove(&[headers::TIME_LEFT]);
         let origin = Origin::Queue(
             parts
@@ -127,7 +128,7 @@ impl Gateway {
 }
 
 impl Inner {
-    /// Implements [`Gateway::invoke`] for requests from either HTTP parser.
+    /// Implements [`Gateway::invoke`] for requests from both hyper and the fast path.
     pub(crate) async fn invoke(
         &self,
         mut outgoing: Outgoing,
@@ -135,7 +136,8 @@ impl Inner {
         recognise: Recognise<'_>,
     ) -> BoxedResponse {
         let service_worker = sandbox::wants_service_worker(&outgoing.headers);
-        // The connector sends no body, so most requests skip the header check.
+        // The cron connector sends only empty POST requests. Checking for that first spares most requests the header
+        // look-up.
         let cron_connector = outgoing.method == Method::POST
             && matches!(outgoing.source, Source::Empty)
             && headers::is_from_cron_connector(&outgoing.headers);
@@ -242,14 +244,14 @@ impl Inner {
         response
     }
 
-    /// Returns how long a call waits for its turn. This equals the wait for a replica, regardless of the function's own
-    /// time limit.
+    /// Returns how long a call may wait while the function is at its concurrency limit. This is the same timeout as for
+    /// waiting for a replica, regardless of the function's own time limit.
     fn turn_timeout(&self, entry: &Entry, min_timeout: Duration) -> Duration {
         entry.wait_limit(self.config.wait_limit).max(min_timeout)
     }
 
-    /// Sends the call to replicas until one accepts it or [`Retry`] gives up. The function's own part of the target starts
-    /// at `rest_at`.
+    /// Sends the call to replicas until one accepts it or [`Retry`] gives up. `rest_at` is the offset in the request
+    /// target just after the function's name.
     async fn send_with_retries(
         &self,
         call: &mut Call,
@@ -350,10 +352,11 @@ impl Inner {
         }
     }
 
-    /// Carries out `wait`, then returns the function's current route.
+    /// Waits for the event that `wait` describes, then returns the function's current route.
     ///
     /// # Errors
-    /// Returns the response for the client if the wait times out, the client disconnects or the function was removed.
+    /// Returns the error response for the client if the wait times out, the client disconnects or the function was
+    /// removed.
     async fn wait_for(
         &self,
         wait: Wait,
@@ -452,7 +455,8 @@ mod tests {
         fn gateway() -> &'static Gateway {
             unreachable!("only the type is used")
         }
-        // Each call in flight has one of these futures, and moves it several times. Box the rare cases.
+        // Each call in flight has one of these futures, and moves it several times. If a future grows too large, box
+        // its rarely used branches.
         let sizes = [
             size_of_result(|| gateway().0.invoke(unreachable!(), unreachable!(), unreachable!())),
             size_of_result(|| gateway().0.invoke_hop(unreachable!(), unreachable!())),

@@ -1,4 +1,5 @@
-//! Sends a job's item to the worker that its coordinator chose, and extends the calls that wait for jobs.
+//! Sends each job item to the worker replica that the job's coordinator chose. Also extends the timeouts of calls that
+//! are waiting for a job.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -26,8 +27,8 @@ use crate::{
     table::ReplicaLocation,
 };
 
-/// How long a call's timeout stays suspended after its job ends. This covers a change of leader and the rest of the
-/// handler.
+/// How long a call's timeout stays suspended after its job ends. This allows time for a change of leader, and for the
+/// function's handler to finish.
 const JOB_GRACE_PERIOD: Duration = Duration::from_secs(15);
 
 /// The functions that recently had a job running.
@@ -47,7 +48,7 @@ impl JobCallers {
 pub(crate) struct JobLimit(AtomicU32);
 
 impl JobLimit {
-    /// Sets the limit header on a request, replacing any value from the client.
+    /// Sets the header with the job time limit on a request, replacing any value from the client.
     pub(crate) fn set_header(&self, headers: &mut Headers) {
         headers.remove(&[JOB_LIMIT]);
         if let seconds @ 1.. = self.0.load(Ordering::Relaxed) {
@@ -56,7 +57,7 @@ impl JobLimit {
     }
 }
 
-/// The parts that all calls of one job share.
+/// The settings that all calls of one job share.
 #[derive(Debug)]
 pub struct JobCalls {
     /// The function, as `name.namespace`.
@@ -67,7 +68,7 @@ pub struct JobCalls {
     pub id: String,
     /// The part of the function's source code to run, for `bramble.map`.
     pub task: Option<Vec<u8>>,
-    /// The version of the source code for items without a task.
+    /// The source code version that must process the items. Used only if `task` is `None`.
     pub source: Option<u64>,
     /// The deadline of the call that started the job.
     pub deadline: Option<Instant>,
@@ -75,16 +76,16 @@ pub struct JobCalls {
     pub headers: HeaderMap,
     /// Whether the function's errors must be hidden from the client.
     pub hides_errors: bool,
-    /// The caller that the leader admitted, if the function was protected.
+    /// The name of the caller that the leader authorised, if the function was protected.
     pub admitted: Option<String>,
 }
 
-/// A function's response to an item.
+/// A function's response to one job item.
 #[derive(Debug)]
 pub struct ItemResponse {
     /// The HTTP status code.
     pub status: u16,
-    /// The content type, which defaults to the item's.
+    /// The response's content type, which defaults to the content type of the job item.
     pub content_type: String,
     /// The response body.
     pub body: Bytes,
@@ -102,7 +103,7 @@ pub enum NoResponse {
 }
 
 impl Gateway {
-    /// Records the functions that are waiting for jobs. Calls to them do not time out here.
+    /// Records which functions are waiting for jobs. This gateway does not time out calls to those functions.
     pub fn record_job_callers(&self, functions: BTreeSet<FunctionName>) {
         let mut seen = self.0.job_callers.0.lock();
         seen.retain(|_, at| at.elapsed() < JOB_GRACE_PERIOD);
@@ -153,8 +154,8 @@ impl Gateway {
         outgoing.headers.append(JOB, &job.id);
         if let Some(task) = &job.task {
             outgoing.headers.append(TASK, task);
-            // Omitting this header proves to the watchdog that this is not a client request forwarded by an older
-            // gateway.
+            // Older gateways would forward a task header from a client, but they always add a start time. Omitting the
+            // start time therefore proves to the watchdog that this request is a real job item.
             outgoing.headers.remove(&[headers::START_TIME]);
         } else if let Some(version) = job.source {
             outgoing.headers.append(VERSION, version.to_string());
@@ -209,7 +210,7 @@ impl Gateway {
 }
 
 impl ItemResponse {
-    /// Creates a 502 response to replace an unusable one.
+    /// Creates a 502 response to return in place of a worker's unusable response.
     pub fn bad_gateway(message: &api::Message) -> Self {
         Self {
             status: StatusCode::BAD_GATEWAY.as_u16(),
@@ -226,7 +227,8 @@ async fn read(response: responses::BoxedResponse, item_type: &str) -> Result<Ite
     if headers::lacks_version(&response) {
         return Err(NoResponse::OtherVersion);
     }
-    // Only gateways can set this header, so the worker's node is reporting a broken connection.
+    // Only gateways can set the `I18N` header, so this 502 comes from the worker's node and reports a broken
+    // connection.
     if response.status == StatusCode::BAD_GATEWAY && response.headers.contains(I18N) {
         return Err(NoResponse::Lost);
     }

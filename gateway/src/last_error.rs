@@ -22,16 +22,16 @@ use crate::{Body, Gateway, counters::FunctionCounts, headers::I18N, responses::B
 /// The header that gives the file and line of an error in a function's source code.
 pub(crate) const FUNCTION_ERROR: Name = Name::new("x-function-error");
 
-/// The message id of a runtime's or watchdog's explanation.
+/// The header with the message id of an error explanation from a runtime or watchdog.
 pub(crate) const FUNCTION_ERROR_I18N: Name = Name::new("x-function-error-i18n");
 
 /// The maximum stored length of an error, in bytes.
 const MAX_TEXT_BYTES: usize = 300;
 
-/// The maximum length of a message id, in bytes. An error with a longer one stays in English.
+/// The maximum length of a message id, in bytes. An error with a longer id is not translated.
 const MAX_ID_BYTES: usize = 512;
 
-/// The last error of one function, with the number of calls that had succeeded before.
+/// A function's last error, and the count of successful calls at the time of that error.
 #[derive(Debug, Default)]
 pub(crate) struct LastError(Mutex<Option<(CallError, u64)>>);
 
@@ -43,7 +43,7 @@ impl LastError {
         *last = Some((CallError { in_a_row, ..error }, succeeded));
     }
 
-    /// Returns the error, unless more calls have succeeded since it occurred.
+    /// Returns the last error, unless a call has succeeded since then.
     pub(crate) fn report(&self, succeeded: u64) -> Option<CallError> {
         let last = self.0.lock();
         let (error, before) = last.as_ref()?;
@@ -65,7 +65,8 @@ impl Head {
     fn new(status: StatusCode, headers: &Headers) -> Self {
         let id = headers.get(I18N).or_else(|| headers.get(FUNCTION_ERROR_I18N));
         let location = headers.get(FUNCTION_ERROR);
-        // A function can send any id, and a deeply nested one would make this node's reports unreadable.
+        // Accept only message ids without nested arguments. A function can send any id, and deep nesting would make
+        // this node's reports impossible to parse.
         let is_flat = |id: &MessageId| id.args.values().all(|value| matches!(value, Argument::Text(_)));
         Self {
             status,
@@ -142,7 +143,8 @@ pub(crate) fn capture(response: &mut BoxedResponse, counts: &Arc<FunctionCounts>
     }
 }
 
-/// A response body that records its first bytes, or only the status if it is dropped without any.
+/// A response body that records its first bytes as the function's last error. If the body is dropped before any bytes
+/// arrive, only the status is recorded.
 struct CapturedBody {
     body: Body,
     /// `None` once the error has been recorded.
@@ -222,7 +224,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_code_error_is_reported_until_a_call_succeeds() {
+    async fn error_in_function_code_is_reported_until_a_call_succeeds() {
         let counts = Arc::<FunctionCounts>::default();
         let sentence = "handler.py, line 3: there is nothing called `nmae`.";
         let headers = [
@@ -271,7 +273,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn gateway_message_ids_are_preserved_and_nested_ids_are_dropped() {
+    async fn message_id_is_kept_unless_it_has_nested_arguments() {
         let counts = Arc::<FunctionCounts>::default();
         let timed_out = responses::timed_out("env", Duration::from_secs(5));
         let error = reported_error(&counts, timed_out).await.unwrap();

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
-/// The highest limit, which exceeds the number of concurrent calls that any gateway allows.
+/// The largest supported concurrency limit. No gateway allows this many concurrent calls.
 const MAX_LIMIT: usize = 1 << 20;
 
 /// A resizable concurrency limit that admits waiting calls in order of arrival.
@@ -22,7 +22,7 @@ pub(crate) struct Limiter {
 struct Size {
     /// The limit on concurrent calls.
     limit: usize,
-    /// The number of running calls above the limit, after it was lowered.
+    /// The number of running calls in excess of the limit. This is non-zero only after the limit has been lowered.
     excess: usize,
 }
 
@@ -53,7 +53,7 @@ impl Limiter {
         }
     }
 
-    /// Waits for a turn.
+    /// Waits until the concurrency limit lets another call run.
     pub(crate) async fn turn(self: Arc<Self>) -> Turn {
         let turn = self.turns.acquire().await;
         turn.expect("it is never closed").forget();

@@ -67,7 +67,8 @@ impl Local {
         }
     }
 
-    /// Stops sending calls to this address, because it may be reassigned to another function. Calls in flight continue.
+    /// Stops sending calls to this address, because the address may be reassigned to another function. Calls in flight
+    /// continue.
     pub(crate) fn retire(&self) {
         self.idle.close();
     }
@@ -76,7 +77,7 @@ impl Local {
         self.idle.is_closed()
     }
 
-    /// Opens a connection, provided that the replica still has this address once it is established.
+    /// Opens a connection to the replica. Fails if the replica loses this address before the connection is established.
     pub(crate) async fn connect(&self) -> Result<TcpStream, LocalError> {
         if self.is_retired() {
             return Err(LocalError::Retired);
@@ -136,7 +137,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn connect_fails_if_the_replica_is_retired_while_connecting() {
+    async fn connecting_fails_if_the_replica_loses_its_address_meanwhile() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let local = Local::new(listener.local_addr().unwrap());
         let mut connecting = pin!(local.connect());

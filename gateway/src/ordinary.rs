@@ -1,5 +1,5 @@
-//! Serves client connections and serial connections from other nodes with `http1::server`, bypassing hyper, as long as
-//! they carry only ordinary invocations.
+//! The fast path, which serves small, simple (ordinary) calls with `http1::server` instead of hyper. It handles client
+//! connections and serial connections from other nodes, until any other kind of request arrives.
 
 use std::{future::ready, sync::Arc, time::Duration};
 
@@ -49,7 +49,8 @@ pub trait Admission: Sync {
 }
 
 impl Gateway {
-    /// Serves the ordinary invocations of `caller`, and returns the connection if any other kind of request arrives.
+    /// Serves `caller`'s calls on the fast path. Returns the connection if a request arrives that the fast path cannot
+    /// handle.
     ///
     /// The future is boxed so that it is compiled in this crate, which is optimised for speed.
     pub fn serve<'a>(
@@ -70,7 +71,7 @@ impl Gateway {
         })
     }
 
-    /// Returns a handler that serves hops from serial connections on `threads`.
+    /// Returns the handler for calls that other nodes forward over serial connections. The calls run on `threads`.
     pub fn serial_host(&self, threads: Threads) -> SerialHost {
         let gateway = self.0.clone();
         Arc::new(move |stream, peer| {

@@ -12,8 +12,9 @@ pub(crate) const PUBLIC_PREFIX: &str = "/function/";
 /// query for the function}`.
 pub const HOP_PREFIX: &str = "/v1/invoke/";
 
-/// Replaces [`HOP_PREFIX`] once the caller of a protected function has been checked. A header could not prove that,
-/// because older gateways forward any header that a client sends.
+/// The prefix that is used instead of [`HOP_PREFIX`] once the sending gateway has checked the caller of a protected
+/// function. A header could not prove that the check happened, because older gateways forward any header that a client
+/// sends.
 pub(crate) const CHECKED_HOP_PREFIX: &str = "/v1/invoke/checked/";
 
 /// The parts of an invocation's path.
@@ -25,12 +26,12 @@ pub(crate) struct InvocationPath<'a> {
     pub(crate) rest: &'a str,
 }
 
-/// Parses the path (and query) of a client's invocation. `None` if no function can have that name.
+/// Parses the path and query of a client's call. Returns `None` if the path contains no valid function name.
 pub(crate) fn parse_public(path: &str) -> Option<InvocationPath<'_>> {
     split_function(path.strip_prefix(PUBLIC_PREFIX)?)
 }
 
-/// Parses the path (and query) of another gateway's invocation.
+/// Parses the path and query of a call that another gateway forwarded.
 pub(crate) fn parse_hop(path: &str) -> Option<(ReplicaId, InvocationPath<'_>)> {
     let (replica, rest) = path
         .strip_prefix(CHECKED_HOP_PREFIX)
@@ -39,10 +40,11 @@ pub(crate) fn parse_hop(path: &str) -> Option<(ReplicaId, InvocationPath<'_>)> {
     Some((replica.parse().ok()?, split_function(rest)?))
 }
 
-/// Returns the path for a hop to `replica` of `function`.
+/// Returns the path for forwarding a call to `replica` of `function` on another node.
 pub(crate) fn to_hop(replica: ReplicaId, function: &FunctionName, rest: &str, is_checked: bool) -> String {
     let mut number = itoa::Buffer::new();
-    // This matches the `Display` output of both values, but is five times faster.
+    // Concatenating gives the same text as formatting `replica` and `function` with `Display`, but is five times
+    // faster.
     let (replica, name) = (number.format(replica.0), function.name());
     [
         if is_checked {
@@ -61,7 +63,7 @@ pub(crate) fn to_hop(replica: ReplicaId, function: &FunctionName, rest: &str, is
     .concat()
 }
 
-/// Returns the path for the function, which always starts with `/`.
+/// Returns the path that the function receives. It always starts with `/`.
 pub(crate) fn to_replica(rest: &str) -> PathAndQuery {
     let parsed = match rest.as_bytes().first() {
         None => return PathAndQuery::from_static("/"),
@@ -87,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn the_path_after_the_name_is_neither_decoded_nor_normalised() {
+    fn path_after_the_function_name_is_left_unchanged() {
         assert_eq!(
             parts("/function/env/a%2Fb//../%25%zz?q=%2f"),
             Some(("env", "/a%2Fb//../%25%zz?q=%2f".into()))
@@ -95,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_with_invalid_characters_is_not_a_function() {
+    fn path_without_a_valid_function_name_is_rejected() {
         for path in [
             "/function/",
             "/function",
@@ -109,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn hop_path_round_trips() {
+    fn forwarded_call_path_round_trips() {
         let function: FunctionName = "env".parse().unwrap();
         for rest in ["", "/", "/a%2Fb?x=1", "?x=1"] {
             let path = to_hop(ReplicaId(7), &function, rest, false);

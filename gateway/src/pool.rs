@@ -30,14 +30,15 @@ use crate::{request_body::RequestBody, responses::BoxedResponse};
 /// 12 kB in a replica.
 const BASE_IDLE_CONNECTIONS: usize = 64;
 
-/// The idle time for which additional connections are retained. Calls tend to arrive in waves, and each wave would
-/// otherwise have to reopen them.
+/// The shorter idle timeout for connections beyond [`BASE_IDLE_CONNECTIONS`]. They are kept briefly because calls tend
+/// to arrive in waves, and each wave would otherwise have to reopen them.
 const SURPLUS_IDLE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Maximum number of idle connections.
 const MAX_IDLE_CONNECTIONS: usize = 1024;
 
-/// Idle time after which another runtime may take a connection. Moving a connection costs more than a call.
+/// How long a connection must be idle before another Tokio runtime may take it over. The delay exists because moving a
+/// connection costs more than a call.
 const STEAL_AFTER: Duration = Duration::from_millis(100);
 
 #[derive(Debug)]
@@ -50,7 +51,7 @@ pub(crate) struct Pool {
     idle: Mutex<VecDeque<Idle>>,
     sweeping: AtomicBool,
     is_closed: AtomicBool,
-    /// The strong count is the number of connections, idle or busy, plus one.
+    /// Counts connections by reference. The `Arc`'s strong count is the number of connections, idle or busy, plus one.
     connection_count: Arc<()>,
 }
 
@@ -70,8 +71,8 @@ struct Idle {
 }
 
 impl Link {
-    /// Moves the connection to the current runtime. Returns `false` if the socket is closed or has unread data, which
-    /// the previous runtime may have been too busy to notice.
+    /// Moves the connection to the current runtime. Returns `false` if the socket is closed or has unread data. The
+    /// check is needed because the previous runtime may have been too busy to notice either.
     fn move_to(&mut self, current_runtime: runtime::Id) -> bool {
         let stream = self.connection.get_mut();
         let socket = stream.socket().as_fd().try_clone_to_owned();
@@ -115,13 +116,15 @@ impl Pool {
         let steal_cutoff = now.checked_sub(STEAL_AFTER);
         loop {
             let mut idle = self.idle.lock();
-            // A server that has one connection may be unable to serve a second one.
+            // Any runtime may take the pool's only connection, because the server may be unable to serve two
+            // connections at once.
             let is_only = Arc::strong_count(&self.connection_count) == 2;
             let may_move = |entry: &Idle| is_only || Some(entry.since) <= steal_cutoff;
             let index = idle
                 .iter()
                 .rposition(|entry| entry.link.runtime == current_runtime || may_move(entry));
-            // Earlier connections have been idle even longer, but may still suit another call.
+            // If this connection has been idle too long, so have all earlier ones. Leave them in the pool for calls
+            // with a larger `max_idle`.
             let index = index.filter(|index| now - idle[*index].since <= max_idle)?;
             let mut link = idle.remove(index)?.link;
             drop(idle);
@@ -166,8 +169,8 @@ impl Pool {
             return;
         }
         if idle.len() >= MAX_IDLE_CONNECTIONS {
-            // Drops the oldest. Rejecting the new one would fill the pool with stale connections, and force every call
-            // to open a new one.
+            // Drop the oldest connection. Dropping the returned one instead would leave the pool full of stale
+            // connections, and force every call to reconnect.
             idle.pop_front();
         }
         idle.push_back(Idle { link, since });
@@ -178,7 +181,7 @@ impl Pool {
     }
 }
 
-/// Closes expired connections, until there are none left.
+/// Periodically closes expired idle connections, until the pool is empty.
 async fn sweep(pool: Weak<Pool>) {
     loop {
         sleep(SURPLUS_IDLE_TIMEOUT).await;
@@ -207,7 +210,7 @@ async fn sweep(pool: Weak<Pool>) {
 /// A response body that drives its pooled connection.
 #[derive(Debug)]
 pub(crate) struct PooledBody {
-    /// `None` only during `drop`.
+    /// The connection. It is `None` only during `drop`.
     link: Option<Box<Link>>,
     pool: Arc<Pool>,
 }
@@ -260,7 +263,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn surplus_idle_connections_are_closed_before_the_rest() {
+    async fn idle_connections_beyond_the_base_count_expire_sooner() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let limit = 5 * SURPLUS_IDLE_TIMEOUT;
         let pool = Pool::new(limit, crate::local::HEAD_LIMIT, Trust::default());

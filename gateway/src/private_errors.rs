@@ -27,7 +27,8 @@ const ERROR_KEY: Name = Name::new("x-bramble-error-key");
 /// The maximum length of an error key, in bytes.
 const MAX_KEY_BYTES: usize = 64;
 
-/// How much of a hidden response is read, and for how long, so that it is recorded as the function's last error.
+/// The size and time limits for reading a response that is hidden from the caller. The response is read so that it is
+/// recorded as the function's last error.
 const READ_LIMIT: (usize, Duration) = (64 << 10, Duration::from_secs(1));
 
 /// Removes the error key from a request, and returns it if it is well formed.
@@ -42,8 +43,8 @@ pub(crate) fn take_key(request: &mut Headers) -> Option<Box<str>> {
 
 /// Returns whether a response may contain a function's code or error text.
 ///
-/// Gateway responses never do, and a status such as 404 is an ordinary result unless the runtime has added error
-/// headers.
+/// The gateway's own responses never do. A status such as 404 counts as a normal result, unless the runtime has added
+/// error headers.
 pub(crate) fn reveals_error(status: StatusCode, headers: &Headers) -> bool {
     let is_explained = || headers.contains(FUNCTION_ERROR) || headers.contains(FUNCTION_ERROR_I18N);
     (status.is_server_error() || status.is_client_error() && is_explained()) && !headers.contains(I18N)
@@ -59,14 +60,15 @@ pub(crate) fn replacement(function: &FunctionName) -> Message {
 }
 
 impl Gateway {
-    /// Returns the text that must replace this response of the private `function` for anyone but its owners.
+    /// If this response reveals an error of the private `function`, returns the text that non-owners must see instead.
     pub fn hidden_error(function: &FunctionName, status: StatusCode, headers: &HeaderMap) -> Option<Message> {
         reveals_error(status, &headers.into()).then(|| replacement(function))
     }
 }
 
 impl Inner {
-    /// Replaces the failed response to a call of `target`, unless its function is not private or `caller` owns it.
+    /// Replaces a failed response with a generic error, if the path `target` names a private function that `caller`
+    /// does not own.
     pub(crate) async fn hide_error(
         &self,
         response: BoxedResponse,
@@ -119,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_functions_own_errors_are_hidden() {
+    fn only_errors_from_function_code_are_hidden() {
         let (plain, explained) = (Headers::default(), headers_with(FUNCTION_ERROR, "handler.py:3"));
         assert!(reveals_error(StatusCode::INTERNAL_SERVER_ERROR, &plain));
         assert!(reveals_error(StatusCode::BAD_REQUEST, &explained));
@@ -132,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn every_key_is_removed_and_malformed_ones_are_ignored() {
+    fn error_key_is_removed_from_the_request_even_if_malformed() {
         let long = "a".repeat(MAX_KEY_BYTES + 1);
         for (key, is_valid) in [("aB3+/x", true), ("a?b", false), ("../x", false), (&long, false)] {
             let mut request = headers_with(ERROR_KEY, key);

@@ -1,6 +1,7 @@
-//! Checks the caller of a protected function, before the call is counted or wakes anything.
+//! Checks the caller of a protected function, before the call is counted or wakes a replica.
 //!
-//! Tokens are checked against the routes, so they need no leader. Only a controller can check a password or a call key.
+//! Tokens are checked against the local route table, which works without a leader. Only a controller can check a
+//! password or a call key.
 
 use std::{
     net::IpAddr,
@@ -37,7 +38,8 @@ const CALLER: Name = Name::new(CALLER_HEADER);
 const CALL_KEY: Name = Name::new(CALL_KEY_HEADER);
 const WWW_AUTHENTICATE: Name = Name::new("www-authenticate");
 
-/// The headers that no function receives from a client. CGI and WSGI do not distinguish `_` from `-`.
+/// The headers that clients cannot pass to a function. The list includes spellings with `_`, because CGI and WSGI do
+/// not distinguish `_` from `-`.
 pub(crate) const RESERVED: [Name; 5] = [
     CALLER,
     CALL_KEY,
@@ -46,17 +48,18 @@ pub(crate) const RESERVED: [Name; 5] = [
     Name::new("x-bramble_caller"),
 ];
 
-/// The maximum number of concurrent password and call key lookups per gateway.
+/// The maximum number of credential lookups (passwords and call keys) that a gateway runs at once.
 pub(crate) const MAX_LOOKUPS: usize = 8;
 
-/// How long a lookup waits for its turn, and then for each controller. Verifying a password takes half a second on a
-/// Pi.
+/// How long a credential lookup waits to start, and then how long it waits for each controller. Verifying a password
+/// takes half a second on a Pi.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The maximum size of a password or call key that is sent to a controller.
 const MAX_CREDENTIAL_BYTES: usize = 8 << 10;
 
-/// The maximum size of an identity, which is enough for a deployer of every namespace.
+/// The size limit for the caller identity that a controller returns. It is enough for a user who may deploy to every
+/// namespace.
 const MAX_IDENTITY_BYTES: usize = 64 << 10;
 
 /// How long to wait for newer routes before refusing a call, so that a new token or grant works immediately.
@@ -68,7 +71,8 @@ const RECOGNITION: (Duration, Duration) = (Duration::from_secs(2), Duration::fro
 /// Returns the local function at the other end of a connection, if there is one.
 pub type Recognise<'a> = &'a (dyn Fn() -> Option<FunctionName> + Sync);
 
-/// The extension of a queued request whose caller was checked when it was accepted.
+/// A request extension that names the caller of a queued request. That caller was authorised when the request was
+/// queued.
 #[derive(Clone, Debug)]
 pub struct Admitted(pub String);
 
@@ -76,7 +80,7 @@ pub struct Admitted(pub String);
 #[derive(Clone, Copy)]
 pub(crate) enum Origin<'a> {
     Client(&'a Caller, Recognise<'a>),
-    /// The queue, with the caller that it admitted.
+    /// The call queue. Holds the name of the caller that was authorised when the call was queued.
     Queue(Option<&'a str>),
 }
 
@@ -89,7 +93,8 @@ pub(crate) fn refuse(function: &FunctionName, denial: &Denial) -> BoxedResponse 
     let status = StatusCode::from_u16(denial.status()).unwrap_or(StatusCode::FORBIDDEN);
     let mut response = responses::platform_error(status, &denial.explain(function));
     if status == StatusCode::UNAUTHORIZED {
-        // Never Basic, because a browser would remember the password and send it for any page that asks.
+        // Never offer Basic authentication, because a browser would remember the password and send it for any page that
+        // asks.
         response
             .headers
             .append(WWW_AUTHENTICATE, "Bearer realm=\"bramble\"");
@@ -97,8 +102,8 @@ pub(crate) fn refuse(function: &FunctionName, denial: &Denial) -> BoxedResponse 
     response
 }
 
-/// Returns the `Authorization` header if it is meant for the gateway. A function that only limits networks may use the
-/// header for its own bearer tokens.
+/// Returns the `Authorization` header if it is meant for the gateway. A function that restricts callers only by network
+/// may use the header for its own bearer tokens.
 fn authorization<'a>(policy: &Policy, headers: &'a Headers) -> Option<&'a [u8]> {
     headers
         .get(AUTHORIZATION)
@@ -114,7 +119,8 @@ pub(crate) fn set_caller(policy: &Policy, headers: &mut Headers, caller: &str) {
     headers.append(CALLER, caller);
 }
 
-/// Returns the address of the original client, or `None` for a callback.
+/// Returns the address of the original client. Returns `None` for a callback, because anyone can have a callback sent
+/// from the leader's address.
 fn address(routes: &Routes, caller: &Caller, headers: &Headers) -> Option<IpAddr> {
     if headers.contains(CALLBACK) {
         return None;
@@ -133,9 +139,10 @@ fn now() -> Timestamp {
     Timestamp::default().after(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default())
 }
 
-/// Returns the function that makes a call, if any.
+/// Returns the identity of the calling function, or `None` if the caller is not a function.
 async fn calling_function(headers: &Headers, recognise: Recognise<'_>) -> Option<Identity> {
-    // Only containers use this name, so other clients do not wait.
+    // Only containers use these host names, so there is no point in waiting to recognise any other client as a
+    // function.
     let is_inside = headers
         .get(FORWARDED_HOST)
         .is_some_and(|host| host == b"gateway:8080" || host.starts_with(b"gateway.openfaas"));
@@ -156,10 +163,10 @@ impl Inner {
         matches!(origin, Origin::Client(caller, _) if headers.contains(AUTHORIZATION) && self.check(entry, caller, None, headers).is_ok())
     }
 
-    /// Admits a call of a protected function, and returns the route whose rules it satisfies.
+    /// Authorises a call to a protected function. Returns the route entry whose access rules allowed the call.
     ///
     /// # Errors
-    /// Returns the response for a caller who is refused.
+    /// Returns the error response for a caller who is refused.
     pub(crate) async fn admit(
         &self,
         entry: Arc<Entry>,
@@ -196,7 +203,8 @@ impl Inner {
         }
     }
 
-    /// Applies the rules to `identity`, or else to the request's token. The headers change only if the call is allowed.
+    /// Checks the function's access rules against `identity`, or against the request's token if `identity` is `None`.
+    /// The headers change only if the call is allowed.
     fn check(
         &self,
         entry: &Entry,
@@ -239,7 +247,7 @@ impl Inner {
         let credential = match (headers.get(CALL_KEY), authorization(policy, headers)) {
             (Some(key), _) => (CALL_KEY, key),
             (None, Some(value)) => {
-                // Other networks must not be able to test passwords.
+                // Check the address first, so that clients outside the allowed networks cannot test passwords.
                 policy.check_address(address(&routes, caller, headers))?;
                 if token_in(value).is_some() {
                     return Ok(None);

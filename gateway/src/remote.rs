@@ -1,7 +1,7 @@
-//! Manages the serial connections to another node (`transport::open_serial`).
+//! Manages the serial (one call at a time) connections to another node (`transport::open_serial`).
 //!
-//! Calls never wait for one. If none is idle, they use HTTP/2, and after enough such calls another serial connection is
-//! opened in the background.
+//! A call never waits for a serial connection. If none is idle, the call uses HTTP/2. After enough such calls, another
+//! serial connection is opened in the background.
 
 use std::{sync::Arc, time::Duration};
 
@@ -18,7 +18,8 @@ use crate::{
     responses::BoxedResponse,
 };
 
-/// The number of calls within [`IDLE_TIMEOUT`] for which a serial connection saves as much as its handshake costs.
+/// Another serial connection is opened once this many calls within [`IDLE_TIMEOUT`] have found none idle. At that
+/// point, the connection saves as much as its handshake costs.
 const BREAK_EVEN_CALLS: u32 = 32;
 
 /// The maximum number of concurrent handshakes.
@@ -47,7 +48,7 @@ pub(crate) struct Remote {
 /// Decides when to open another connection, without doing any I/O.
 #[derive(Debug, Default)]
 struct Demand {
-    /// The number of calls that found no idle connection, and the time of the first.
+    /// The number of calls that found no idle connection, and the time of the first such call.
     missed: Option<(u32, Instant)>,
     opening: u32,
     paused_until: Option<Instant>,
@@ -139,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn only_frequent_calls_open_connections_and_only_a_few_at_a_time() {
+    fn serial_connections_open_only_when_calls_are_frequent() {
         let (mut demand, start) = (Demand::default(), Instant::now());
         assert_eq!(count_opened(&mut demand, start, 1000), 0);
         assert_eq!(count_opened(&mut demand, start + 20 * BACKOFF, 10), 4);
@@ -148,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_refused_a_connection_is_avoided_for_a_while() {
+    fn connection_attempts_pause_after_a_failure() {
         let (mut demand, start) = (Demand::default(), Instant::now());
         count_opened(&mut demand, start, 0);
         demand.record_attempt(false, start);

@@ -1,4 +1,4 @@
-//! Holds a request in flight, from which each attempt is built.
+//! Stores a request while it is in flight, so that it can be rebuilt for each delivery attempt.
 
 use http::{HeaderValue, Method, Request, Uri, header::HOST, request::Parts, uri::PathAndQuery};
 use http1::{Headers, client::RequestHead, name::ESCAPES, server};
@@ -30,7 +30,7 @@ pub(crate) struct Upgrade {
     pub(crate) client: OnUpgrade,
 }
 
-/// A request for a replica. Once it is prepared, its headers are those for the function, except for the Host.
+/// A request for a replica. After preparation, it has all the headers that the function will receive, except `Host`.
 #[derive(Debug)]
 pub(crate) struct Outgoing {
     pub(crate) method: Method,

@@ -1,8 +1,8 @@
 //! Wraps a client's request body so that it can be resent, as long as only a little of it has been sent.
 //!
-//! A replica or controller that refuses a request may already have received the first chunks. These are retained by
-//! reference until the response starts or they exceed a limit. Until then, another receiver can read the body from the
-//! start.
+//! A replica or controller that refuses a request may already have received the first chunks. Those chunks are
+//! retained, without copying, until the response starts or they exceed a size limit. Until then, another attempt can
+//! read the body from the start.
 
 use std::{
     collections::VecDeque,
@@ -40,9 +40,9 @@ pub struct State {
     incoming: DrainedBody,
     retained: VecDeque<Bytes>,
     retained_bytes: usize,
-    /// Whether there will be no further attempt, so that chunks are no longer retained.
+    /// Whether the current attempt is the last one. If so, chunks are no longer retained for resending.
     settled: bool,
-    /// The number of the newest reader, which is the only valid one.
+    /// The sequence number of the newest reader. All older readers are invalid.
     reader: u32,
     /// Whether something was read since the last check.
     progressed: bool,
@@ -111,7 +111,8 @@ impl Source {
         }
     }
 
-    /// Returns whether the whole body can be resent until the response starts.
+    /// Returns whether the body is short enough to be retained in full, so that it can be resent at any time before the
+    /// response starts.
     pub(crate) fn is_short(&self) -> bool {
         match self {
             Self::Empty | Self::Whole(_) => true,
@@ -172,8 +173,8 @@ impl From<RequestBody> for transport::Body {
 }
 
 impl State {
-    /// Buffers the body, and returns `Ready` if the client disconnects before sending all of it. After that point,
-    /// hyper drops the call on a disconnect.
+    /// Buffers the body, and returns `Ready` if the client disconnects before sending all of it. Once the body is
+    /// complete, hyper notices a disconnect itself and drops the call.
     fn read_ahead(&mut self, context: &mut Context<'_>) -> Poll<()> {
         while !self.settled && self.retained_bytes < MAX_RETAINED_BYTES {
             match ready!(Pin::new(&mut self.incoming).poll_frame(context)) {

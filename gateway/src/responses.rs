@@ -59,7 +59,7 @@ fn plain(status: StatusCode, text: Bytes) -> BoxedResponse {
     response
 }
 
-/// Returns a plain-text response with a header that shows that it comes from the gateway, not the function.
+/// Returns a plain-text response, marked by a header as coming from the gateway instead of the function.
 fn platform_response(status: StatusCode, text: impl Into<Bytes>) -> BoxedResponse {
     let mut response = plain(status, text.into());
     response.headers.append(INTERNAL, "gateway");
@@ -147,7 +147,7 @@ pub(crate) fn method_not_allowed() -> BoxedResponse {
     response
 }
 
-/// Returns 414 when adding the hop prefix would make the path too long.
+/// Returns 414 when the prefix for forwarding the call to another node would make the path too long.
 pub(crate) fn path_too_long() -> BoxedResponse {
     platform_error(
         StatusCode::URI_TOO_LONG,
@@ -306,7 +306,7 @@ pub(crate) fn timed_out(function: &str, limit: Duration) -> BoxedResponse {
     platform_error(StatusCode::GATEWAY_TIMEOUT, &text)
 }
 
-/// Returns a 503 that signals to another gateway that the request was not processed and can be retried elsewhere.
+/// Returns 503 to tell another gateway that the request was not processed and can be retried elsewhere.
 pub(crate) fn refused(reason: &'static str) -> BoxedResponse {
     let mut response = platform_response(StatusCode::SERVICE_UNAVAILABLE, Bytes::new());
     response.headers.append(REFUSED, reason);

@@ -43,14 +43,14 @@ pub(crate) enum Next<T> {
 pub(crate) enum Wait {
     /// Reload the routes without waiting.
     Nothing,
-    /// A free slot in a function that limits its concurrent calls.
+    /// Wait until the function's concurrency limit lets this call run.
     Turn,
     /// Subscribe to route changes without waiting yet. Reloading the routes between subscribing and waiting ensures
     /// that no change is missed.
     Subscribe { was_refused: bool },
-    /// A replica, because the function has none that is ready.
+    /// Wait for a replica to become ready, because the function has none.
     Replica,
-    /// New routes or the end of a short pause, because the replicas refused the call.
+    /// Wait for new routes or for a short delay, because the replicas refused the call.
     AfterRefusal,
 }
 
@@ -89,7 +89,7 @@ pub(crate) enum Verdict {
 }
 
 impl Retry {
-    /// Decides the next step. `choose` picks a replica other than its argument, if there is one.
+    /// Decides the next step. `choose` receives the replica to skip, and returns a different replica if there is one.
     pub(crate) fn next<T>(
         &mut self,
         has_turn: bool,
@@ -123,7 +123,7 @@ impl Retry {
     /// Records that the routes were loaded again, and now list this many `replicas`.
     pub(crate) fn routes_loaded(&mut self, replicas: usize) {
         match (self.refusals, replicas) {
-            // The skipped replica was only busy, and no other one is left.
+            // Stop skipping the replica, because it was merely busy and is now the only one.
             (0, 1) => self.skip = None,
             // The leader has noticed the failure too, so the call now waits for a new replica like any other call.
             (1.., 0) => (self.refusals, self.is_subscribed) = (0, false),

@@ -15,10 +15,10 @@ use crate::{
     local::LocalError,
 };
 
-/// The protocol that a watchdog switches to for a run.
+/// The HTTP upgrade protocol that a watchdog switches to for a console run.
 const PROTOCOL: &str = "bramble-run";
 
-/// A run in progress.
+/// A console run in progress.
 #[derive(Debug)]
 pub struct RunCall {
     call: Call,
@@ -70,7 +70,8 @@ impl Gateway {
         };
         let (mut sender, connection) = handshake(TokioIo::new(stream)).await.ok()?;
         tokio::spawn(connection.with_upgrades());
-        // Clients cannot send the task header. An older watchdog responds to this path without running any code.
+        // Clients cannot forge this request, because they cannot send the task header. The health path is used so that
+        // an older watchdog responds without running any code.
         let request = Request::get("/_/health")
             .header(header::HOST, &local.host)
             .header(header::CONNECTION, "upgrade")

@@ -57,7 +57,8 @@ pub(crate) fn confine(response: &mut Headers) {
     response.remove_if(SET_COOKIE, sets_reserved);
 }
 
-/// Sandboxes a response from Bramble that may contain a function's data, unless it already has a policy.
+/// Sandboxes one of Bramble's own responses that may contain a function's data. An existing Content-Security-Policy is
+/// left unchanged.
 pub fn sandbox_data(response: &mut HeaderMap) {
     let policy = response.entry(header::CONTENT_SECURITY_POLICY);
     policy.or_insert(HeaderValue::from_static("sandbox allow-downloads"));
@@ -100,8 +101,8 @@ fn is_session(cookie: &[u8]) -> bool {
     name.eq_ignore_ascii_case(SESSION_COOKIE.as_bytes())
 }
 
-/// Removes the portal's session from a request's cookies, and leaves the others unchanged. HTTP/2 clients may send
-/// several Cookie headers; functions, which use HTTP/1.1, get one.
+/// Removes the portal's session cookie from a request, and leaves the other cookies unchanged. Also merges multiple
+/// `Cookie` headers, which HTTP/2 clients may send, because functions use HTTP/1.1.
 pub(crate) fn hide_session(request: &mut Headers) {
     let mut cookies = request.get_all(COOKIE);
     let Some(first) = cookies.next() else { return };
@@ -144,13 +145,13 @@ mod tests {
     }
 
     #[test]
-    fn the_sandbox_never_grants_the_portals_origin() {
+    fn sandbox_forbids_same_origin_access_and_top_navigation() {
         assert!(!SANDBOX.contains("allow-same-origin"));
         assert!(!SANDBOX.contains("allow-top-navigation"));
     }
 
     #[test]
-    fn sandbox_is_added_to_the_functions_own_policy() {
+    fn sandbox_is_added_alongside_an_existing_content_security_policy() {
         let map = confined(&[
             ("content-type", "text/html"),
             ("content-security-policy", "default-src 'self'"),

@@ -1,7 +1,7 @@
 //! The route table, which maps functions to their ready replicas and is replaced atomically.
 //!
-//! It is built from the leader's routes and the local replica addresses, both of which the agent provides. Counts
-//! belong to functions and replicas, and carry over from one table to the next. So do the entries that have not changed.
+//! The table is built from the leader's routes and the local replica addresses, both of which the agent provides. The
+//! call counts of functions and replicas carry over from one table to the next, as do unchanged entries.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -39,13 +39,14 @@ pub(crate) struct Entry {
     pub(crate) is_public: bool,
     /// The access rules, if the function is protected.
     pub(crate) policy: Option<Arc<Policy>>,
-    /// The bramble's time limit, which applies first to waiting for a replica and then to its response.
+    /// The bramble-wide timeout setting. It applies separately to waiting for a replica and to waiting for that
+    /// replica's response.
     timeout: Option<Duration>,
-    /// The minimum time limit for responses, derived from the function's own limit.
+    /// The minimum response timeout, derived from the function's own time limit.
     own_limit: Duration,
 }
 
-/// The extra time after a function's own limit, during which its watchdog can report what happened.
+/// How long the gateway waits beyond a function's own time limit, so that the watchdog can report what happened.
 const WATCHDOG_GRACE_PERIOD: Duration = Duration::from_secs(5);
 
 impl Entry {
@@ -71,7 +72,7 @@ pub(crate) struct Target {
 /// The location of a replica.
 #[derive(Clone, Debug)]
 pub(crate) enum ReplicaLocation {
-    /// On this node; `None` while the replica is unloaded.
+    /// On this node. Holds `None` while the replica is stopped.
     Local(Option<Arc<Local>>),
     /// On another node.
     Remote(Arc<Remote>),
@@ -114,7 +115,7 @@ impl Table {
     /// Looks up a function by `name` or `name.namespace`.
     pub(crate) fn find(&self, name: &str) -> Option<&Arc<Entry>> {
         self.by_name.get(name).or_else(|| {
-            // Unusual forms such as `env.`.
+            // Fall back to parsing the name, to handle unusual forms such as `env.`.
             let name: FunctionName = name.parse().ok()?;
             self.by_name.get(name.to_string().as_str())
         })
@@ -126,7 +127,7 @@ impl Table {
     }
 }
 
-/// Builds tables, and holds the state that outlives them.
+/// Builds route tables, and holds the state that carries over from one table to the next.
 #[derive(Debug, Default)]
 pub(crate) struct TableBuilder {
     routes: DoubleBuffer<Routes>,
@@ -140,7 +141,8 @@ pub(crate) struct TableBuilder {
     entries: DoubleBuffer<Entries>,
     /// The functions whose entries are out of date.
     stale: BTreeSet<FunctionName>,
-    /// Wakes the calls that the next table affects. Waking all waiting calls would slow down the others.
+    /// Notifiers for the waiting calls that the next table affects. Only those calls are woken, because waking every
+    /// waiting call would slow down other traffic.
     affected: Vec<Arc<Notify>>,
 }
 
@@ -171,8 +173,8 @@ impl TableBuilder {
         applies
     }
 
-    /// Sets the addresses of local replicas, with `None` for stopped ones. Connections to unchanged addresses are
-    /// retained, and the other addresses are retired.
+    /// Sets the addresses of local replicas, with `None` for stopped ones. Connections to unchanged addresses are kept,
+    /// and outdated addresses receive no further calls.
     pub(crate) fn set_local(&mut self, addresses: &BTreeMap<ReplicaId, Option<SocketAddr>>) {
         let mut changed = BTreeSet::new();
         self.local.retain(|id, local| {
@@ -240,7 +242,8 @@ impl TableBuilder {
         Arc::new(table)
     }
 
-    /// Drops the entries that the last table replaced, with their connections, and wakes the affected calls.
+    /// Drops the entries that the newly published table replaced, together with their connections, and wakes the
+    /// affected calls.
     pub(crate) fn table_published(&mut self) {
         self.entries.catch_up();
         for calls in std::mem::take(&mut self.affected) {
@@ -288,7 +291,8 @@ impl TableBuilder {
             .filter(|replica| !route.ready.contains_key(*replica));
         let leaving = leaving.map(in_flight).sum();
         if leaving > 0 {
-            // Recompute this extra allowance for the next table.
+            // Rebuild this entry for the next table, so that the extra allowance for those calls shrinks as they
+            // finish.
             self.stale.insert(function.clone());
         }
         called.extend(targets.iter().map(|target| target.replica));
@@ -393,7 +397,7 @@ mod tests {
     }
 
     #[test]
-    fn a_function_is_found_by_each_form_of_its_name() {
+    fn function_is_found_with_or_without_the_default_namespace() {
         let mut builder = TableBuilder::default();
         builder.set_routes(routes(1, &[]));
         let table = builder.table(LOCAL_NODE);
@@ -442,14 +446,14 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_on_an_unknown_node_is_left_out() {
+    fn route_table_omits_replicas_on_unknown_nodes() {
         let mut builder = TableBuilder::default();
         builder.set_routes(routes(1, &[(1, NodeId::from_number(3))]));
         assert_eq!(replicas(&builder.table(LOCAL_NODE)), [0u64; 0]);
     }
 
     #[test]
-    fn counts_survive_table_rebuilds_until_the_function_is_removed() {
+    fn call_counts_survive_table_rebuilds_until_the_function_is_removed() {
         let created_at = |number, ms| {
             let mut routes = routes(number, &[(2, REMOTE_NODE)]);
             for route in routes.functions.values_mut() {
@@ -470,7 +474,7 @@ mod tests {
                 .collect()
         };
         assert_eq!(started(&builder), [2]);
-        // Removed and deployed again, with or without a table in between.
+        // Removing and redeploying the function resets its counts, whether or not a table is built in between.
         builder.set_routes(created_at(3, 20));
         drop(call(&builder.table(LOCAL_NODE)));
         drop(late);

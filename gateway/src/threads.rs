@@ -1,7 +1,7 @@
-//! Provides the threads for ordinary invocations.
+//! Provides the threads that serve fast-path calls.
 //!
-//! An invocation only waits and copies. Each thread has its own runtime and a connection stays on one thread, so a
-//! request wakes no other thread, and neither delays Raft nor waits for a portal page.
+//! Forwarding a call involves only waiting and copying data. Each thread has its own runtime, and a connection stays on
+//! one thread. A request therefore wakes no other thread, does not delay Raft, and is not delayed by portal pages.
 
 use std::{future::pending, io, sync::Arc, thread};
 
@@ -10,10 +10,10 @@ use tokio::{
     task::JoinHandle,
 };
 
-/// Two threads can saturate a Pi's network, and leave two cores for functions.
+/// The number of threads. Two are enough to saturate a Pi's network, and they leave two cores for functions.
 const COUNT: usize = 2;
 
-/// The runtimes that serve ordinary invocations. Clones share them.
+/// The runtimes that serve fast-path calls. Clones share the same runtimes.
 #[derive(Clone, Debug)]
 pub struct Threads(Arc<[Arc<Handle>]>);
 
@@ -38,7 +38,8 @@ impl Threads {
         Self([Arc::new(Handle::current())].into())
     }
 
-    /// Returns the runtime for listeners. It also serves a new connection unless another runtime has fewer.
+    /// Returns the runtime that listeners run on. It also serves each new connection, unless another runtime has fewer
+    /// connections.
     pub fn first(&self) -> &Handle {
         &self.0[0]
     }
@@ -46,7 +47,7 @@ impl Threads {
     /// Spawns a connection's task on the thread with the fewest connections. The task must move its stream to that
     /// runtime.
     pub fn spawn(&self, connection: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> {
-        // Each connection holds a reference to its thread.
+        // Each connection holds a reference to its thread, so the reference count shows the thread's load.
         let least_loaded = self.0.iter().min_by_key(|thread| Arc::strong_count(thread));
         let thread = least_loaded.expect("there is at least one");
         let (guard, connection) = (thread.clone(), Box::pin(connection));
@@ -64,7 +65,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn connections_go_to_the_first_least_loaded_thread() {
+    async fn new_connection_goes_to_the_least_loaded_thread() {
         let threads = Threads::start().unwrap();
         let connect = async || {
             let (sender, receiver) = oneshot::channel();

@@ -31,7 +31,8 @@ pub(crate) fn open<G: Send + 'static>(
     let replica = response.extensions.remove::<OnUpgrade>()?;
     let body = std::mem::take(&mut response.body);
     tokio::spawn(async move {
-        // The replica has already confirmed; the client's side is ready once it has received the response.
+        // The replica has already confirmed the upgrade. The client's connection is ready once the client has received
+        // the response.
         if let (Ok(client), Ok(replica)) = (client.await, replica.await) {
             // The connection is over either way, so an error cannot be reported.
             _ = copy_bidirectional(&mut TokioIo::new(client), &mut TokioIo::new(replica)).await;

@@ -19,14 +19,14 @@ use crate::{
     table::Entry,
 };
 
-/// A start that takes longer than this no longer holds up the other functions of its namespace.
+/// A function that takes longer than this to start no longer holds up the other functions in its namespace.
 const SLOW_START: Duration = Duration::from_secs(2);
 
-/// The delay before asking the leader. Most replicas are ready sooner.
+/// The delay before asking the leader whether the function can run. Most replicas are ready sooner.
 const FIRST_QUERY_DELAY: Duration = Duration::from_millis(250);
 
-/// The initial and maximum delay before asking the leader again. The first response may arrive before the leader has
-/// tried to place a replica.
+/// The initial and maximum delay before asking the leader again whether the function can run. Asking again is
+/// necessary, because the leader may respond before it has tried to place a replica.
 const QUERY_BACKOFF: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(5));
 
 /// The time limit for the leader's response.
@@ -65,8 +65,8 @@ impl RouteChanges {
 }
 
 impl Inner {
-    /// Counts `call` as waiting, so that the leader starts its function. Returns `false` if another call is already
-    /// waiting.
+    /// Counts `call` as waiting, so that the leader starts the called function. Returns `false` if another call is
+    /// already waiting.
     pub(crate) fn request_replica(&self, call: &mut Call) -> bool {
         let is_first = call.start_waiting();
         if is_first {

@@ -57,7 +57,8 @@ pub(crate) fn run(all: &Setups) -> Result<()> {
         "{:<12}{:<13}{:>8}{:>10}{:>20}{:>11}",
         "", "way", "MB/s", "of nginx", "small ones, p99 ms", "memory kB"
     );
-    // The first downloads run without a serial connection. The concurrent small requests then open one.
+    // The first downloads run over HTTP/2. The concurrent small requests then cause the gateway to open a serial
+    // (HTTP/1.1) connection.
     for (direction, file) in [("down", None), ("up", Some(file.path())), ("down, busy", None)] {
         let mut runs = setups.map(|_| Vec::new());
         for _ in 0..setting("BENCH_ROUNDS", 9) {

@@ -77,7 +77,7 @@ fn print_rows(pi: &Pi, programs: &Path) -> Result<()> {
 
     let log = folder("log");
     let counted = |program| pi.command(programs, program, Some(&log));
-    // QEMU has no 64-bit CPU without AES, but ChaCha20 is chosen if either side lacks it.
+    // QEMU has no 64-bit CPU without AES, so the other end runs on a Pi 2. TLS uses ChaCha20 if either end lacks AES.
     let other_end = || PI_2.command(programs, "proxy", None);
     let gateway = |mut command: Command, home: &str, replica: String| {
         Process::spawn(command.arg("gateway").arg(folder(home)).args([&replica, "0"]))
@@ -145,7 +145,7 @@ fn watchdog(mut command: Command, upstream: SocketAddr, folder: &Path) -> Result
     Ok((watchdog, address))
 }
 
-/// Warms up a connection, and then counts the instructions that are logged during further requests on it.
+/// Warms up a connection, sends more requests on it, and counts the instructions that QEMU logs for those requests.
 fn count(address: SocketAddr, path: &str, log: &Path) -> Result<InstructionCounts> {
     let mut connection = TcpStream::connect(address)?;
     (0..WARM_UP_REQUESTS).try_for_each(|_| send_request(&mut connection, path))?;
@@ -199,7 +199,7 @@ impl InstructionCounts {
                     Err(error) => return Err(error),
                 }
             } else if offset >= bytes.start && line.starts_with("Trace ") {
-                // Trace 0: 0x7f… [base/address/flags/flags] function
+                // The line's format is `Trace 0: 0x7f… [base/address/flags/flags] function`.
                 let length = lengths.get(&parse_address(line.split('/').nth(1), &line)?);
                 let function = line.split_once(']').map_or("", |(_, name)| name);
                 *functions.entry(function.to_owned()).or_default() +=

@@ -54,7 +54,7 @@ fn main() -> Result<()> {
         _ => PARTS
             .iter()
             .filter(|(name, _)| args.len() == 1 || args.contains(name))
-            // Each part gets fresh processes.
+            // Each part of the benchmark gets fresh processes.
             .try_for_each(|(_, part)| part(&Setups::start()?)),
     }
 }

@@ -9,7 +9,8 @@ use std::{
 
 use anyhow::{Context as _, Result};
 
-/// The node's systemd unit, whose allocator settings affect large bodies.
+/// The node's systemd unit. The benchmark copies its allocator settings, because they affect performance with large
+/// bodies.
 const NODE_UNIT: &str = include_str!("../../../appliance/files/usr/lib/systemd/system/bramble.service");
 
 /// A child process that is killed when dropped.
@@ -18,7 +19,7 @@ pub(crate) struct Process(pub(crate) Child);
 impl Drop for Process {
     fn drop(&mut self) {
         if let Ok(None) = self.0.try_wait() {
-            // SIGTERM makes nginx stop its workers. An error means that it has already exited.
+            // SIGTERM makes nginx stop its workers. If `kill` fails, the process has already exited.
             _ = Command::new("kill").arg(self.0.id().to_string()).status();
         }
         _ = self.0.wait();
@@ -26,7 +27,8 @@ impl Drop for Process {
 }
 
 impl Process {
-    /// Starts this executable in another role; returns its listening addresses.
+    /// Starts this executable as a function or a gateway, depending on `role`. Returns the process and its listening
+    /// addresses.
     pub(crate) fn start(role: &[&str]) -> Result<(Self, Vec<SocketAddr>)> {
         let mut command = Command::new(std::env::current_exe()?);
         let lines = NODE_UNIT

@@ -15,7 +15,7 @@ use crate::{
 /// The function's root path on a gateway.
 pub(crate) const HELLO: &str = "/function/hello/";
 
-/// The same function under a protected name, and the token that may call it.
+/// The path of a protected copy of the function, and a token that is allowed to call it.
 pub(crate) const PROTECTED: &str = "/function/guard/";
 pub(crate) const TOKEN: &str = "bramble_0123456789012345678901234567890123456789012";
 

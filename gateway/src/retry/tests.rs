@@ -4,9 +4,9 @@ use Step::*;
 /// One step of a test scenario, with the expected decision.
 #[derive(Clone, Copy, Debug)]
 enum Step {
-    /// The route now lists replicas 1 to this number.
+    /// Changes the route to list this many replicas, numbered from 1.
     Replicas(usize),
-    /// Sets whether the call has its turn from now on.
+    /// Sets whether the function's concurrency limit lets the call run from now on.
     HasTurn(bool),
     /// The call waits for this event, then reloads the routes.
     Waits(Wait),
@@ -39,7 +39,7 @@ fn run_scenario(name: &str, (is_short, is_repeatable): Request, steps: &[Step]) 
             HasTurn(value) => has_turn = value,
             Waits(wait) => {
                 assert_eq!(retry.next(has_turn, choose), Next::Wait(wait), "{context}");
-                // A change that directly follows a wait happened during that wait.
+                // If the next step changes the replicas, treat that change as happening during this wait.
                 if let Some(Replicas(count)) = steps.get(index + 1) {
                     replicas = *count;
                 }

@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn a_child_keeps_the_trace_id_and_the_known_flags() {
+    fn child_span_keeps_the_trace_id_and_known_flags() {
         for (value, flags) in [
             (format!("00-{IDS}-01"), "01"),
             (format!("00-{IDS}-ff"), "03"),
@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_and_unsampled_values_are_ignored() {
+    fn invalid_or_unsampled_traceparent_is_ignored() {
         let valid = format!("00-{IDS}-01");
         for value in [
             String::new(),

@@ -1,9 +1,9 @@
-//! Records the timeline of a call that asks for one with `traceparent`, and returns it in `Server-Timing`.
+//! Records a call's timeline if the `traceparent` header requests it, and returns the timeline in `Server-Timing`.
 //!
-//! Each gateway on the path measures its own part, and gives the function a `traceparent` with a new parent id. A
-//! function sends its own requests to its own node, which uses that id to add them to the call's timeline.
+//! Each gateway on the path measures its own part, and gives the function a `traceparent` with a new parent id. When
+//! the function makes requests, its node uses that id to add them to the call's timeline.
 //!
-//! Other calls have no [`Trace`], so they neither allocate nor read the clock here.
+//! Untraced calls have no [`Trace`], so they neither allocate nor read the clock here.
 
 mod context;
 mod recording;
@@ -37,7 +37,7 @@ const SERVER_TIMING: Name = Name::new("server-timing");
 /// The maximum number of calls per node whose nested steps are recorded at once. Each takes up to about 10 kB.
 const MAX_OPEN: usize = 512;
 
-/// The traced calls in progress on this node, by the id that their function received.
+/// The traced calls in progress on this node, keyed by the span id that was passed to the function.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct OpenTraces(Arc<Mutex<HashMap<SpanId, Arc<Recorder>>>>);
 
@@ -54,7 +54,7 @@ impl OpenTraces {
     }
 }
 
-/// A recording with its clock.
+/// A call's recorded steps, and the instant from which their times are measured.
 #[derive(Debug)]
 struct Recorder {
     started: Instant,
@@ -82,7 +82,8 @@ impl Slot {
     }
 }
 
-/// Records one call on this node. Dropping it ends the call in its caller's timeline, even if it was cancelled.
+/// Records the timeline of one call on this node. Dropping the trace marks the call as ended in the calling function's
+/// timeline, even if the call was cancelled.
 #[derive(Debug)]
 pub(crate) struct Trace {
     id: SpanId,
@@ -102,13 +103,13 @@ impl Trace {
         if !state.is_empty() {
             request.insert(TRACESTATE, state);
         }
-        // Asks the next node for its part, if the call takes a hop.
+        // If the call is forwarded to another node, this header asks that node for its part of the timeline.
         request.append(TIMELINE, "1");
         let caller = gateway.traces.begin_nested(parent, Step::Call);
         Some(Self::begin(gateway, request, parent, caller))
     }
 
-    /// Starts a trace for a hop whose sender has asked for one.
+    /// Starts a trace for a call that another gateway forwarded, if that gateway requested one.
     #[cold]
     pub(crate) fn for_hop(gateway: &Inner, request: &mut Headers) -> Option<Box<Self>> {
         let parent = TraceParent::sampled(request.get_all(TRACEPARENT))?;
@@ -155,7 +156,7 @@ impl Trace {
             .record(|recording, _| recording.discard_attempt(step));
     }
 
-    /// Takes another node's timeline out of its response.
+    /// Records the timeline that another node returned, and removes its header from `response`.
     pub(crate) fn take_remote(&self, response: &mut Headers) {
         self.recorder.record(|recording, _| {
             recording.remote_node = response.get(NODE).and_then(safe_name);
@@ -164,8 +165,8 @@ impl Trace {
         response.remove(&[TIMELINE]);
     }
 
-    /// Adds the timeline to the response for a client. It comes first, so that a function's malformed metrics cannot
-    /// affect it.
+    /// Adds the timeline to the response for a client. The timeline precedes the function's own metrics in
+    /// `Server-Timing`, so that malformed metrics cannot corrupt it.
     #[cold]
     pub(crate) fn report_to_client(&self, response: &mut BoxedResponse) {
         self.recorder
@@ -206,7 +207,8 @@ fn joined(headers: &Headers, name: Name) -> Vec<u8> {
     headers.get_all(name).collect::<Vec<_>>().join(&b',')
 }
 
-/// A function's request to one of its node's services, as a step in a timeline. Dropping it ends the step.
+/// A timeline step for a function's request to a node service, such as the key-value store. Dropping this value ends
+/// the step.
 #[derive(Debug)]
 pub struct HelperStep {
     slot: Slot,
@@ -229,7 +231,7 @@ impl Drop for HelperStep {
 }
 
 impl Gateway {
-    /// Starts a step in the timeline of the call that sent `request`, if that call has one.
+    /// Starts a step in the timeline of the call that sent `request`. Returns `None` if that call is not being traced.
     pub fn helper_step(&self, request: &HeaderMap, step: Step) -> Option<HelperStep> {
         let values = request.get_all(TRACEPARENT.as_str()).iter();
         let parent = TraceParent::sampled(values.map(|value| value.as_bytes()))?;

@@ -9,10 +9,11 @@ use super::span::{MAX_SPANS, Span, Step, Timeline};
 /// The maximum number of phases. Beyond it, the earliest phases are merged.
 const MAX_PHASES: usize = 6;
 
-/// The maximum number of helper requests other than calls, so that a loop over the store leaves room for calls.
+/// The maximum number of recorded requests to node services, such as the key-value store. The limit stops a loop of
+/// such requests from crowding function calls out of the timeline.
 const MAX_HELPERS: usize = 8;
 
-/// Shorter waits are omitted from the timeline.
+/// Waits shorter than this are omitted from the timeline.
 const MIN_WAIT: Duration = Duration::from_millis(1);
 
 /// The data recorded for a call so far.
@@ -20,7 +21,7 @@ const MIN_WAIT: Duration = Duration::from_millis(1);
 pub(super) struct Recording {
     pub(super) function: Option<String>,
     pub(super) status: Option<u16>,
-    /// The node that responded to a hop, and the timeline that it reported.
+    /// The node that responded to the forwarded call, and the timeline that it reported.
     pub(super) remote_node: Option<String>,
     pub(super) remote: Option<Timeline>,
     /// The call's own steps and their start times. Each lasts until the next one starts.
@@ -51,7 +52,8 @@ impl Recording {
         }
     }
 
-    /// Adds an unfinished step of the function, and returns its index unless there is no room.
+    /// Adds an unfinished step for a request that the function made. Returns the step's index, or `None` if the
+    /// recording is full.
     pub(super) fn begin_nested(&mut self, step: Step, now: Duration) -> Option<usize> {
         self.helpers += usize::from(step != Step::Call);
         if self.nested.len() == MAX_SPANS || (step != Step::Call && self.helpers > MAX_HELPERS) {
@@ -72,7 +74,7 @@ impl Recording {
         &mut self.nested[index].1.spans[0]
     }
 
-    /// Replaces a nested call with its complete timeline.
+    /// Replaces the unfinished step at `index` with the nested call's complete timeline.
     pub(super) fn end_nested(&mut self, index: usize, timeline: Timeline) {
         let used: usize = self.nested.iter().map(|(_, nested)| nested.spans.len()).sum();
         let mut timeline = timeline.into_nested();
@@ -103,7 +105,8 @@ impl Recording {
                 _ => {}
             }
             match self.remote.as_ref().filter(|_| step == Step::Remote) {
-                // The nodes' clocks differ, so the hop time is the round trip minus the other node's total.
+                // The nodes' clocks differ, so the network time is computed as the round trip minus the time spent on
+                // the other node.
                 Some(remote) => {
                     span.step = Step::Hop;
                     span.duration = span.duration.saturating_sub(remote.spans[0].duration);
@@ -189,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_is_marked_on_the_function_but_not_on_the_hop() {
+    fn error_status_appears_on_the_function_span_not_the_network_span() {
         let mut entry = recording(&[(Step::Remote, 0)]);
         entry.remote = Some(recording(&[(Step::Function, 0)]).timeline(None, ms(5)));
         entry.status = Some(500);
@@ -198,13 +201,13 @@ mod tests {
     }
 
     #[test]
-    fn hop_without_a_remote_timeline_is_a_single_span() {
+    fn forwarded_call_without_a_remote_timeline_is_a_single_span() {
         let timeline = recording(&[(Step::Remote, 1)]).timeline(None, ms(9));
         assert_eq!(outline(&timeline)[1..], [(Step::Remote, 0, 1, 8)]);
     }
 
     #[test]
-    fn retries_and_nested_steps_are_bounded() {
+    fn timeline_limits_the_number_of_retry_and_nested_spans() {
         let mut recording = Recording::default();
         for round in 0..100 {
             recording.enter(Step::Wait, ms(10 * round));

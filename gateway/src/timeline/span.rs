@@ -14,7 +14,8 @@ pub(super) const MAX_SPANS: usize = 32;
 /// The maximum size of a timeline's header. By default, nginx accepts 4 KiB for all headers of a response.
 const MAX_BYTES: usize = 3 << 10;
 
-/// The maximum depth of a span. This covers the longest chain of `bramble.call`, and the call that is then refused.
+/// The maximum depth of a span. This covers the longest allowed chain of `bramble.call` calls, plus the refused call
+/// that exceeds it.
 const MAX_DEPTH: u8 = 11;
 
 /// The maximum length of a node's name, or of a function's name with its namespace.
@@ -112,7 +113,7 @@ impl fmt::Display for Span {
         let found = STEPS.iter().find(|(step, ..)| *step == self.step);
         let (_, name, description) = found.expect("all steps are listed");
         let ms = |time: Duration| time.as_secs_f64() * 1000.0;
-        // Browsers show only the duration and the description, so the latter repeats the names.
+        // Browsers show only the duration and the description, so the description repeats the function and node names.
         write!(
             f,
             "{PREFIX}{name};dur={:.2};desc=\"{description}",
@@ -150,7 +151,7 @@ pub(super) fn safe_name(name: &[u8]) -> Option<String> {
     is_safe.then(|| String::from_utf8_lossy(name).into_owned())
 }
 
-/// The spans of a call. The first one covers all others.
+/// The spans of a call. The first span covers the whole call.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Timeline {
     pub(super) spans: Vec<Span>,
@@ -176,8 +177,8 @@ impl Timeline {
         })
     }
 
-    /// Converts a call's timeline for embedding in its caller's. The result is one span that names the node that ran
-    /// the call, followed by the call's waits and nested requests.
+    /// Converts a call's timeline so that it can be embedded in the calling function's timeline. The result starts with
+    /// one span for the call, labelled with the node that ran it. The call's waits and nested requests follow.
     pub(super) fn into_nested(mut self) -> Self {
         let is_run = |span: &Span| matches!(span.step, Step::Function | Step::Remote);
         let node = self
@@ -210,7 +211,7 @@ impl Timeline {
         }
     }
 
-    /// Returns the value for a header, shortened to fit.
+    /// Formats the timeline as a header value, omitting spans as needed to fit the size limit.
     pub(super) fn into_header(mut self) -> String {
         self.shorten(MAX_SPANS);
         loop {
@@ -246,7 +247,8 @@ pub(super) fn own_metrics(header: &[u8]) -> Vec<u8> {
 mod tests {
     use super::*;
 
-    /// Nodes send this to each other, so later releases must still read it.
+    /// A sample timeline header. Nodes send this format to each other, so later releases must still be able to parse
+    /// it.
     const HEADER: &str = "bramble-total;dur=9.00;desc=\"total on pi-1\";start=0.00;fn=a.ada;node=pi-1;status=200, \
         bramble-function;dur=8.50;desc=\"function on pi-1\";start=0.50;node=pi-1, \
         bramble-call;dur=2.00;desc=\"call b.ada on pi-2\";start=1.00;depth=1;fn=b.ada;node=pi-2;status=500, \

@@ -29,7 +29,7 @@ impl Admission for AcceptAll {
     }
 }
 
-/// Serves ordinary invocations on `threads`, and all other requests with hyper on `hyper_runtime`.
+/// Serves fast-path calls on `threads`, and all other requests with hyper on `hyper_runtime`.
 pub(crate) async fn serve(listener: TcpListener, gateway: Gateway, threads: Threads, hyper_runtime: Handle) {
     while let Ok((socket, client)) = listener.accept().await {
         _ = socket.set_nodelay(true);

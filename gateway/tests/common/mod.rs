@@ -156,7 +156,7 @@ impl Bramble {
         self.latest.store(Some(Arc::new(self.routes.revision)));
     }
 
-    /// Makes the last node the leader, while the routes still name an unresponsive earlier one.
+    /// Makes the last node the leader, while the routes still name a former leader that does not respond.
     pub(crate) fn elect_unnoticed(&mut self) {
         self.routes.controllers = self.nodes.last().iter().map(|node| node.id).collect();
         self.routes.leader = Some(NodeId::from_number(1));
@@ -169,7 +169,7 @@ impl Bramble {
         self.latest.store(None);
     }
 
-    /// Gives the leader newer routes, which the others have not received yet.
+    /// Gives the leader newer routes, which the other nodes have not received yet.
     pub(crate) fn advance_leader_routes(&self) {
         let number = self.routes.revision.number + 1;
         self.latest.store(Some(Arc::new(Generation { epoch: 1, number })));

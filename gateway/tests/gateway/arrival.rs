@@ -30,7 +30,7 @@ async fn call_waits_for_a_late_route_with_or_without_a_leader() {
 }
 
 #[tokio::test]
-async fn without_a_leader_no_function_is_reported_as_unknown() {
+async fn unknown_function_returns_503_instead_of_404_without_a_leader() {
     let mut bramble = Bramble::start(2).await;
     bramble.elect();
     assert_eq!(
@@ -51,7 +51,7 @@ async fn without_a_leader_no_function_is_reported_as_unknown() {
 }
 
 #[tokio::test]
-async fn a_new_leader_is_found_among_the_controllers() {
+async fn gateway_finds_a_new_leader_by_querying_the_controllers() {
     let mut bramble = Bramble::start(2).await;
     bramble.elect_unnoticed();
     assert_eq!(
@@ -61,7 +61,7 @@ async fn a_new_leader_is_found_among_the_controllers() {
 }
 
 #[tokio::test]
-async fn concurrent_calls_share_leader_requests() {
+async fn concurrent_calls_share_route_queries_to_the_leader() {
     let mut bramble = Bramble::start(2).await;
     bramble.elect();
     let calls = (0..100).map(|_| bramble.nodes[0].gateway.confirm_public("/function/env"));

@@ -123,7 +123,7 @@ async fn function_cannot_send_origin_wide_headers() {
 }
 
 #[tokio::test]
-async fn a_function_cannot_become_a_service_worker() {
+async fn function_cannot_be_registered_as_a_service_worker() {
     let (bramble, replica) = setup().await;
     let request = Request::get("/function/evil/worker.js")
         .header("service-worker", "script")
@@ -134,7 +134,7 @@ async fn a_function_cannot_become_a_service_worker() {
 }
 
 #[tokio::test]
-async fn a_function_never_sees_the_portals_session() {
+async fn function_never_receives_the_portal_session_cookie() {
     let (bramble, _replica) = setup().await;
     for node in [0, 1] {
         let request = Request::get("/function/evil/x")
@@ -150,7 +150,7 @@ async fn a_function_never_sees_the_portals_session() {
 }
 
 #[tokio::test]
-async fn only_the_platform_can_set_a_message_id() {
+async fn function_cannot_set_the_message_id_header() {
     let (bramble, _replica) = setup().await;
     for node in [0, 1] {
         let forged = bramble.get(node, "/function/evil?h=x-bramble-i18n:forged").await;

@@ -66,7 +66,7 @@ async fn all_connections_eventually_close_after_a_burst() {
     burst(&bramble, 200, 1, Method::POST, "/function/env/together/200").await;
 
     assert_eq!(replica.connections.load(Ordering::SeqCst), 200);
-    // The pool's own tests check when connections are closed, on a paused clock.
+    // The exact timing is not checked here, because the pool's unit tests check it with a paused clock.
     wait::until_async("all connections to close", async || {
         replica.open.load(Ordering::SeqCst) == 0
     })

@@ -45,7 +45,8 @@ async fn concurrent_calls_are_each_counted_once() {
         .await;
         let counters = bramble.counters(node, "env").unwrap();
         assert_eq!(counters.started, 400);
-        // 8 clients made 50 calls each: 13 of them for the first two of the four statuses, 12 for the others.
+        // 8 clients made 50 calls each. Each client got 200 and 201 thirteen times each, and 404 and 500 twelve times
+        // each.
         assert_eq!(
             counters.finished,
             [(200, 104), (201, 104), (404, 96), (500, 96)].into()
@@ -56,7 +57,7 @@ async fn concurrent_calls_are_each_counted_once() {
 }
 
 #[tokio::test]
-async fn both_gateways_track_a_call_in_flight() {
+async fn forwarded_call_is_tracked_on_both_nodes() {
     let mut bramble = Bramble::start(2).await;
     let replica = Replica::start("r1").await;
     bramble.place("env", 1, 1, replica.address);
@@ -87,7 +88,7 @@ async fn both_gateways_track_a_call_in_flight() {
 }
 
 #[tokio::test]
-async fn disconnect_before_the_response_cancels_the_call_and_counts_as_499() {
+async fn client_disconnect_before_the_response_is_counted_as_status_499() {
     let mut bramble = Bramble::start(2).await;
     let replica = Replica::start("r1").await;
     bramble.place("env", 1, 1, replica.address);

@@ -64,7 +64,7 @@ async fn refused_call_is_retried_on_another_replica_with_its_body() {
 }
 
 #[tokio::test]
-async fn a_call_to_a_stopped_replica_waits_for_its_next_address() {
+async fn call_waits_for_a_stopped_replica_to_restart() {
     for node in [0, 1] {
         let mut bramble = Bramble::start(2).await;
         let replica = Replica::start("awake").await;
@@ -80,7 +80,7 @@ async fn a_call_to_a_stopped_replica_waits_for_its_next_address() {
 }
 
 #[tokio::test]
-async fn wait_for_a_stopped_replica_uses_the_configured_timeout() {
+async fn configured_timeout_applies_while_waiting_for_a_stopped_replica() {
     let mut bramble = Bramble::with_config(1, short_timeouts()).await;
     let replica = Replica::start("awake").await;
     bramble.place("env", 1, 0, unused_address().await);
@@ -115,7 +115,7 @@ async fn calls_fail_over_from_a_stopped_node() {
 }
 
 #[tokio::test]
-async fn hop_to_an_unknown_replica_is_retried_on_another_node() {
+async fn call_forwarded_to_a_missing_replica_is_retried_on_another_node() {
     let mut bramble = Bramble::start(3).await;
     let replica = Replica::start("alive").await;
     // Node 1 has stopped replica 1, but node 0 still has a route to it.
@@ -130,7 +130,7 @@ async fn hop_to_an_unknown_replica_is_retried_on_another_node() {
 }
 
 #[tokio::test]
-async fn hop_to_a_missing_replica_falls_back_only_to_local_replicas() {
+async fn forwarded_call_falls_back_only_to_replicas_on_the_receiving_node() {
     let mut bramble = Bramble::start(3).await;
     let (neighbour, elsewhere) = (
         Replica::start("neighbour").await,
@@ -153,7 +153,8 @@ async fn hop_to_a_missing_replica_falls_back_only_to_local_replicas() {
     assert_eq!(elsewhere.calls(), 0);
 }
 
-/// Sends a hop directly to `node`, through a plain HTTP/1.1 listener in front of `invoke_hop`.
+/// Sends `request` to `node` as if another gateway had forwarded it, using a plain HTTP/1.1 listener in front of
+/// `invoke_hop`.
 pub(crate) async fn hop_to(bramble: &Bramble, node: usize, request: Request<Bytes>) -> (StatusCode, String) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -174,7 +175,7 @@ pub(crate) async fn hop_to(bramble: &Bramble, node: usize, request: Request<Byte
 }
 
 #[tokio::test]
-async fn broken_post_returns_502_and_is_not_retried() {
+async fn post_returns_502_without_a_retry_if_the_connection_breaks() {
     let mut bramble = Bramble::start(2).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     bramble.place("env", 1, 1, listener.local_addr().unwrap());
@@ -204,11 +205,11 @@ async fn broken_post_returns_502_and_is_not_retried() {
 }
 
 #[tokio::test]
-async fn a_connection_that_the_replica_has_closed_causes_no_error() {
+async fn calls_succeed_when_the_replica_closes_pooled_connections() {
     let mut bramble = Bramble::start(1).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     bramble.place("env", 1, 0, listener.local_addr().unwrap());
-    // The replica implies keep-alive, but closes each connection 0 to 3 ms after its first response.
+    // The replica's responses allow keep-alive, but it closes each connection 0 to 3 ms after the first response.
     tokio::spawn(async move {
         for wait_ms in (0..4).cycle() {
             let (mut socket, _) = listener.accept().await.unwrap();
@@ -255,7 +256,8 @@ async fn replica_connections_are_reused() {
             bramble.get(node, "/function/env/redirect").await.status,
             StatusCode::FOUND
         );
-        // Bramble's watchdog sends this header. Without it, a connection is closed after a 204.
+        // Bramble's watchdog sends the `x-bramble-framed` header. Without it, the gateway closes the connection after a
+        // 204 response.
         let framed = bramble
             .get(node, "/function/framed/status/204?h=x-bramble-framed:1")
             .await;
@@ -330,7 +332,7 @@ async fn spawn_waiting_call(bramble: &Bramble, request: Request<Bytes>) -> JoinH
 }
 
 #[tokio::test]
-async fn waiting_calls_wake_the_agent_and_resume_when_a_replica_is_ready() {
+async fn waiting_calls_resume_when_a_replica_is_ready() {
     let mut bramble = Bramble::start(2).await;
     let replica = Replica::start("r1").await;
     bramble.deploy("env");
@@ -372,7 +374,7 @@ async fn call_waits_for_the_address_of_a_local_replica() {
 }
 
 #[tokio::test]
-async fn replica_wait_timeout_returns_503_with_a_message() {
+async fn call_returns_503_if_no_replica_is_ready_in_time() {
     let mut bramble = Bramble::with_config(1, short_timeouts()).await;
     bramble.deploy("env");
     let response = bramble.get(0, "/function/env").await;
@@ -418,7 +420,7 @@ async fn refused_call_reaches_a_restarted_replica_without_new_routes() {
 }
 
 #[tokio::test]
-async fn disconnect_while_waiting_cancels_the_call_and_counts_as_499() {
+async fn client_disconnect_while_waiting_is_counted_as_status_499() {
     let mut bramble = Bramble::start(1).await;
     bramble.deploy("env");
     let call = spawn_waiting_call(&bramble, post("/function/env", "")).await;
@@ -513,7 +515,8 @@ async fn call_waits_briefly_for_a_pending_route() {
             bramble.advance_leader_routes();
         }
         let replica = Replica::start("r1").await;
-        // The gateway waits on the test's runtime, so the route arrives first even if both timers are late.
+        // Run the gateway on the test's own runtime, so that the route arrives before the gateway times out even if
+        // both timers fire late.
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (address, gateway) = (listener.local_addr().unwrap(), bramble.nodes[0].gateway.clone());
         tokio::spawn(async move {
@@ -535,10 +538,11 @@ async fn call_waits_briefly_for_a_pending_route() {
 }
 
 #[tokio::test]
-async fn an_unknown_function_is_reported_immediately_if_no_route_is_pending() {
+async fn unknown_function_returns_404_immediately_if_routes_are_current() {
     let mut bramble = Bramble::start(2).await;
     bramble.elect();
-    // A busy machine can delay any call, but a gateway that waits for routes delays every call.
+    // One fast call is enough proof. A busy machine can delay some calls, but a gateway that waited for routes would
+    // delay all of them.
     wait::until_async("a call that is not delayed", async || {
         let started = Instant::now();
         assert_eq!(
@@ -612,7 +616,7 @@ async fn start_flaky_replica() -> SocketAddr {
 }
 
 #[tokio::test]
-async fn only_a_safe_request_is_retried_after_a_connection_broke() {
+async fn broken_connection_causes_a_retry_for_get_but_not_for_post() {
     for (method, expected) in [("GET", StatusCode::OK), ("POST", StatusCode::BAD_GATEWAY)] {
         let mut bramble = Bramble::start(1).await;
         let address = start_flaky_replica().await;

@@ -14,7 +14,7 @@ use crate::{common::Bramble, serial::open_serial_connection};
 
 const FORGED: &str = "HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\nforged";
 
-/// The complete response for each of these paths. [`FORGED`] follows it.
+/// Each test path and its complete response. The replica sends [`FORGED`] after the response.
 const RESPONSES: [(&str, &str); 8] = [
     ("/head", "200 OK|Content-Length: 44||"),
     ("/204", "204 No Content||"),
@@ -26,9 +26,9 @@ const RESPONSES: [(&str, &str); 8] = [
     ("/gzip", "200 OK|Transfer-Encoding: gzip, chunked||2|hi|0||"),
 ];
 
-/// A replica that never reads a request body. For a path that is not in [`RESPONSES`], it returns the head of the
-/// request. The query specifies when it sends the surplus: `now`, on a signal from the test (`says`), or `late`, after
-/// the next request on that connection.
+/// A replica that sends extra bytes after its responses, and never reads a request body. For a path that is not in
+/// [`RESPONSES`], it echoes the request head. The query string selects when the extra bytes are sent: immediately
+/// (`now`), on a signal from the test (`says`), or after the next request on that connection (`late`).
 struct MisbehavingReplica {
     address: SocketAddr,
     send: Arc<Notify>,
@@ -79,8 +79,8 @@ impl MisbehavingReplica {
     }
 }
 
-/// Starts three nodes with a replica on the second. The first node reaches it over a serial connection, and the third
-/// over HTTP/2.
+/// Starts three nodes with a replica on the second. The first node reaches the replica over a serial connection, and
+/// the third node over HTTP/2.
 async fn bramble() -> (Bramble, MisbehavingReplica) {
     let (mut bramble, replica) = (Bramble::start(3).await, MisbehavingReplica::start().await);
     bramble.place("env", 1, 1, replica.address);
@@ -121,12 +121,13 @@ async fn assert_responses_match_requests(bramble: &Bramble, node: usize, case: &
 }
 
 #[tokio::test]
-async fn no_response_reaches_the_wrong_caller_when_a_function_sends_too_much() {
+async fn extra_bytes_after_a_response_never_reach_the_next_caller() {
     let (mut bramble, _replica) = bramble().await;
     for node in 0..3 {
         for (path, response) in &RESPONSES[..7] {
             let body = if response.contains("hi") { "hi" } else { "" };
-            // After a body, late surplus is detected only if the caller provoked it, or if the function has sent surplus before.
+            // If the response has a body, the gateway guards against late extra bytes only if the request contains
+            // `HTTP`, or if the function has sent extra bytes before.
             let late = if body.is_empty() { "late" } else { "late=HTTP/1.1" };
             for when in ["now", "says", late] {
                 let (replica, target) = (replace(&mut bramble).await, format!("{path}?{when}"));
@@ -156,7 +157,7 @@ async fn connections_are_not_reused_after_a_replica_sends_surplus_data() {
 }
 
 #[tokio::test]
-async fn unread_body_cannot_capture_the_next_request() {
+async fn request_smuggled_in_an_unread_body_cannot_affect_the_next_call() {
     let mut bramble = Bramble::start(2).await;
     let _replica = replace(&mut bramble).await;
     call(&bramble, 1, "/first", "POST /smuggled HTTP/1.1\r\nx-captured: ").await;
@@ -194,7 +195,7 @@ async fn unsupported_transfer_coding_returns_502() {
 }
 
 #[tokio::test]
-async fn a_path_and_query_reach_the_function_exactly_as_sent() {
+async fn path_and_query_reach_the_function_exactly_as_sent() {
     let (bramble, _replica) = bramble().await;
     let targets = [
         "/ordinary",

@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use crate::common::{Bramble, ChannelBody, FullResponse, Replica, fetch, send};
 
-/// Starts two nodes with one replica on node 1, so only calls to node 0 take a hop.
+/// Starts two nodes with one replica on node 1, so only calls to node 0 are forwarded between nodes.
 async fn setup() -> (Bramble, Replica) {
     let mut bramble = Bramble::start(2).await;
     let replica = Replica::start("r1").await;
@@ -76,7 +76,7 @@ async fn only_openfaas_methods_are_forwarded() {
 }
 
 #[tokio::test]
-async fn head_has_the_headers_of_get_and_no_body() {
+async fn head_request_returns_headers_without_a_body() {
     let (bramble, _replica) = setup().await;
     for node in BOTH {
         let response = bramble
@@ -132,7 +132,7 @@ async fn function_receives_the_documented_headers() {
 }
 
 #[tokio::test]
-async fn every_response_identifies_its_call_and_its_responder() {
+async fn response_headers_include_the_call_id_and_node_name() {
     let (bramble, _replica) = setup().await;
     for node in BOTH {
         let response = bramble.get(node, "/function/env").await;
@@ -152,7 +152,7 @@ async fn every_response_identifies_its_call_and_its_responder() {
 }
 
 #[tokio::test]
-async fn a_node_without_routes_does_not_report_a_function_as_unknown() {
+async fn node_without_routes_returns_503_instead_of_404() {
     let bramble = Bramble::without_routes(1, GatewayConfig::default()).await;
     let response = bramble.get(0, "/function/env").await;
     assert_eq!(response.status, StatusCode::SERVICE_UNAVAILABLE);
@@ -164,12 +164,12 @@ async fn a_node_without_routes_does_not_report_a_function_as_unknown() {
 }
 
 #[tokio::test]
-async fn a_call_to_a_node_that_has_just_started_waits_for_its_first_routes() {
+async fn call_waits_for_a_newly_started_node_to_receive_routes() {
     let mut bramble = Bramble::without_routes(1, GatewayConfig::default()).await;
     let replica = Replica::start("r1").await;
     let call = fetch(bramble.nodes[0].public, request(Method::GET, "/function/env", ""));
     let call = tokio::spawn(call);
-    // Exceed the usual wait for a pending route.
+    // Sleep for longer than a call normally waits for a new route to arrive.
     tokio::time::sleep(std::time::Duration::from_millis(600)).await;
     bramble.place("env", 1, 0, replica.address);
     assert_eq!(call.await.unwrap().status, StatusCode::OK);
@@ -205,7 +205,7 @@ async fn unknown_function_returns_404_with_a_message_and_a_call_id() {
 }
 
 #[tokio::test]
-async fn the_functions_response_is_forwarded() {
+async fn function_status_and_headers_reach_the_client() {
     let (bramble, _replica) = setup().await;
     for node in BOTH {
         for status in [201, 204, 400, 404, 418, 429, 500, 502, 503, 504] {
@@ -232,7 +232,7 @@ async fn the_functions_response_is_forwarded() {
 }
 
 #[tokio::test]
-async fn content_type_defaults_to_the_request_type_then_plain_text() {
+async fn response_content_type_defaults_to_request_type_or_plain_text() {
     let (bramble, _replica) = setup().await;
     for node in BOTH {
         let content_type = async |path: &str, sent: Option<&str>| {
@@ -293,7 +293,7 @@ async fn response_chunks_are_forwarded_as_they_arrive() {
 }
 
 #[tokio::test]
-async fn a_client_that_expects_100_continue_gets_it() {
+async fn gateway_sends_100_continue_when_requested() {
     let (bramble, _replica) = setup().await;
     for node in BOTH {
         let mut socket = tokio::net::TcpStream::connect(bramble.nodes[node].public)
@@ -332,7 +332,7 @@ async fn request_with_trailers_is_accepted() {
 }
 
 #[tokio::test]
-async fn websocket_works_locally_and_over_a_hop() {
+async fn websocket_works_with_local_and_remote_replicas() {
     let (bramble, _replica) = setup().await;
     for node in BOTH {
         let request = Request::get("/function/env/socket")
@@ -364,7 +364,7 @@ async fn websocket_works_locally_and_over_a_hop() {
 }
 
 #[tokio::test]
-async fn an_upgrade_that_the_function_ignores_is_an_ordinary_call() {
+async fn ignored_upgrade_request_gets_a_normal_response() {
     let (bramble, _replica) = setup().await;
     for node in BOTH {
         let request = Request::get("/function/env/name")

@@ -85,7 +85,7 @@ async fn waiting_call_is_dropped_if_its_client_disconnects() {
 }
 
 #[tokio::test]
-async fn replica_busy_with_another_gateway_is_skipped_if_possible() {
+async fn call_avoids_a_replica_that_another_gateway_keeps_busy() {
     let mut bramble = Bramble::start(3).await;
     let (busy, free) = (Replica::start("busy").await, Replica::start("free").await);
     bramble.place("env", 1, 1, busy.address);
@@ -95,7 +95,7 @@ async fn replica_busy_with_another_gateway_is_skipped_if_possible() {
 
     let waiting = call(&bramble, 0, "/function/env/name");
     until_in_flight(&bramble, 0, 1).await;
-    // Longer than a call waits for its turn at one replica.
+    // Sleep for longer than a call queues at one busy replica.
     sleep(Duration::from_millis(400)).await;
     assert_eq!(busy.calls(), 1);
     bramble.place("env", 2, 2, free.address);

@@ -12,7 +12,7 @@ use crate::{
 };
 
 #[tokio::test]
-async fn a_hop_from_a_gateway_that_did_not_check_the_caller_is_refused() {
+async fn forwarded_call_is_refused_if_the_caller_was_not_checked() {
     let (mut bramble, replica) = (Bramble::start(2).await, Replica::start("door").await);
     bramble.place("door", 1, 1, replica.address);
     let gateway = &bramble.nodes[1].gateway;

@@ -1,4 +1,4 @@
-//! Tests that frequent hops use serial connections, with the same guarantees as HTTP/2.
+//! Tests that frequent calls between nodes use serial (HTTP/1.1) connections, with the same guarantees as HTTP/2.
 
 use std::{collections::BTreeSet, sync::atomic::Ordering::SeqCst, time::Duration};
 
@@ -26,8 +26,8 @@ fn post(path: &str, body: impl Into<Bytes>) -> Request<Bytes> {
         .unwrap()
 }
 
-/// Waits until any of the first node's threads may take an idle connection, then returns the second node's HTTP/2
-/// request count.
+/// Returns the second node's HTTP/2 request count. Sleeps first, until the first node's serial connections have been
+/// idle long enough for any of its threads to use them.
 async fn http2_request_count(bramble: &Bramble) -> u32 {
     sleep(Duration::from_millis(150)).await;
     bramble.nodes[1].hyper_requests.load(SeqCst)
@@ -47,7 +47,7 @@ async fn busy_bramble() -> (Bramble, Replica) {
     (bramble, replica)
 }
 
-/// Calls `env` at the first node until it has an idle serial connection to the second.
+/// Calls `env` through the first node until that node has an idle serial connection to the second node.
 pub(crate) async fn open_serial_connection(bramble: &Bramble) {
     wait::until_async("a serial connection", async || {
         let calls = (0..40).map(|_| bramble.get(0, "/function/env/name"));
@@ -68,7 +68,7 @@ async fn spawn_serial_call(bramble: &Bramble, replica: &Replica, path: &str) -> 
 }
 
 #[tokio::test]
-async fn serial_and_http2_hops_are_equivalent() {
+async fn serial_and_http2_connections_give_identical_responses() {
     let requests = || {
         let head = Request::head("/function/env/name").body(Bytes::new()).unwrap();
         let mut all = vec![
@@ -139,7 +139,7 @@ async fn serial_connection_carries_the_maximum_number_of_headers() {
 }
 
 #[tokio::test]
-async fn a_path_that_is_too_long_for_the_hop_is_refused_with_a_message() {
+async fn path_too_long_to_forward_returns_414() {
     let (bramble, _replica) = bramble().await;
     let response = bramble
         .fetch(0, post(&format!("/{}", "a".repeat(65_515)), ""))
@@ -156,7 +156,7 @@ async fn client_disconnect_cancels_the_remote_call() {
 }
 
 #[tokio::test]
-async fn stopping_node_finishes_calls_in_flight() {
+async fn node_finishes_calls_in_flight_during_shutdown() {
     let (bramble, replica) = busy_bramble().await;
     let call = spawn_serial_call(&bramble, &replica, "/held").await;
     bramble.nodes[1].stop.cancel();
@@ -166,7 +166,7 @@ async fn stopping_node_finishes_calls_in_flight() {
 }
 
 #[tokio::test]
-async fn rejected_serial_post_falls_back_to_http2_and_runs_once() {
+async fn post_rejected_on_a_serial_connection_is_resent_over_http2() {
     let (bramble, replica) = busy_bramble().await;
     let mut routes = (*bramble.nodes[1].gateway.routes()).clone();
     routes.nodes.remove(&bramble.nodes[0].id);
@@ -205,7 +205,7 @@ async fn download_is_aborted_when_either_node_blocks_the_other() {
         }
         let mut body = response.into_body();
         let cut = async { while body.frame().await.unwrap().is_ok() {} };
-        // This is shorter than the first node's own time limit.
+        // This timeout is shorter than the first node's own time limit, so only the block can end the download in time.
         timeout(Duration::from_secs(4), cut).await.unwrap();
     }
 }

@@ -42,7 +42,7 @@ fn steps(response: &FullResponse) -> Vec<&str> {
 }
 
 #[tokio::test]
-async fn unsampled_calls_get_no_timeline_and_keep_their_headers() {
+async fn calls_without_a_sampled_traceparent_get_no_timeline() {
     let (bramble, _replica) = setup(GatewayConfig::default()).await;
     let unsampled = SAMPLED.replace("-01", "-00");
     for node in [LOCAL, HOP] {
@@ -61,7 +61,7 @@ async fn unsampled_calls_get_no_timeline_and_keep_their_headers() {
 }
 
 #[tokio::test]
-async fn a_timeline_shows_the_hop_and_the_function_joins_the_trace() {
+async fn timeline_lists_the_steps_of_local_and_forwarded_calls() {
     let (bramble, _replica) = setup(GatewayConfig::default()).await;
     for (node, expected) in [
         (LOCAL, &["total", "function"][..]),

@@ -1,4 +1,4 @@
-//! Tests unloaded replicas, whose addresses may be reassigned and which may be slow to wake.
+//! Tests unloaded (stopped) replicas. Such a replica may be slow to wake, and its address may be reassigned.
 
 use std::{sync::atomic::Ordering, time::Duration};
 
@@ -44,7 +44,7 @@ async fn waiting_call_is_not_sent_to_a_reassigned_address() {
 }
 
 #[tokio::test]
-async fn job_items_and_console_runs_count_as_calls_and_wake_a_replica() {
+async fn job_items_and_console_runs_wake_a_stopped_replica() {
     for is_run in [false, true] {
         let mut bramble = Bramble::start(1).await;
         let replica = Replica::start("awake").await;
@@ -83,7 +83,7 @@ async fn job_items_and_console_runs_count_as_calls_and_wake_a_replica() {
 }
 
 #[tokio::test]
-async fn wake_timeout_reports_overload_unless_another_replica_responds() {
+async fn call_returns_429_if_no_replica_wakes_in_time() {
     for node in [0, 1] {
         let config = GatewayConfig {
             wait_limit: Duration::from_millis(100),
@@ -108,7 +108,7 @@ async fn wake_timeout_reports_overload_unless_another_replica_responds() {
 }
 
 #[tokio::test]
-async fn sustained_backlog_rejects_cold_calls_but_serves_warm_calls() {
+async fn overloaded_gateway_rejects_only_calls_that_need_a_cold_start() {
     for is_placed in [false, true] {
         let mut bramble = Bramble::start(2).await;
         bramble.set_timeout(3600);
@@ -194,13 +194,13 @@ async fn cold_starts_are_throttled_per_namespace() {
     });
     tokio::time::sleep(Duration::from_millis(1)).await;
     assert_eq!(bramble.counters(0, "first.other").unwrap().waiting, 1);
-    // Slow starts give up their turns.
+    // After two seconds, functions that are slow to start stop holding up the next functions in the backlog.
     tokio::time::sleep(Duration::from_secs(2)).await;
     assert_eq!(requested(), 64 + 1 + 8);
 }
 
 #[tokio::test]
-async fn excess_stalled_cold_starts_return_429_after_half_the_timeout() {
+async fn excess_calls_get_429_early_when_cold_starts_stall() {
     for is_placed in [false, true] {
         let mut bramble = Bramble::start(1).await;
         tokio::time::pause();
