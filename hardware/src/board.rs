@@ -35,7 +35,7 @@ pub fn read(root: &Path) -> Board {
     let tree = root.join("proc/device-tree");
     let cpuinfo = fs::read_to_string(root.join("proc/cpuinfo")).unwrap_or_default();
     let compatible = files::text(&tree.join("compatible")).unwrap_or_default();
-    // Other manufacturers use these fields for their own numbers.
+    // Trust the revision code only on a Pi, because other manufacturers put their own numbers in the same fields.
     let may_be_pi = compatible.is_empty() || compatible.contains("raspberrypi,");
     let revision = tree_revision(&tree).or_else(|| {
         let code = cpuinfo_value(&cpuinfo, "Revision").filter(|_| may_be_pi)?;
@@ -83,8 +83,8 @@ pub fn read(root: &Path) -> Board {
 }
 
 impl Board {
-    /// Returns whether the board can detect undervoltage. Zeros and boards older than the B+ cannot, so their firmware
-    /// never reports it.
+    /// Returns whether the board can detect undervoltage. Pi Zero models and boards older than the B+ cannot, so their
+    /// firmware never reports it.
     pub fn measures_voltage(&self) -> bool {
         !matches!(
             self.short.as_str(),
@@ -107,8 +107,8 @@ impl Board {
             "i386" | "i486" | "i586" | "i686" => &["linux/386"],
             "riscv64" => &["linux/riscv64"],
             "aarch64" => match self.processor {
-                // The device tree may not distinguish the two versions of the 2 B, but only the later one runs a 64-bit
-                // kernel.
+                // The device tree may not distinguish the two versions of the Pi 2 B. A 64-bit kernel means that this
+                // is the later version, which has a BCM2837.
                 Some(Processor::Bcm2836) => Processor::Bcm2837.platforms(),
                 Some(processor) => processor.platforms(),
                 None => &["linux/arm64"],
@@ -345,7 +345,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn only_the_later_pi_2b_runs_64_bit_images() {
+    fn only_the_later_pi_2b_revision_runs_64_bit_images() {
         let board = |code: &str| read(tree(&[("proc/cpuinfo", &format!("Revision : {code}\n"))]).path());
         assert_eq!(
             board("a01041").platforms(&system("armv7l", 4096)),
@@ -362,7 +362,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn large_pages_exclude_32_bit_images() {
+    fn kernel_with_16_kib_pages_cannot_run_32_bit_images() {
         let board = read(tree(&[("proc/cpuinfo", "Revision : c04170\n")]).path());
         assert_eq!(board.platforms(&system("aarch64", 16_384)), ["linux/arm64"]);
         assert_eq!(board.platforms(&system("aarch64", 4096)).len(), 3);
@@ -411,7 +411,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn other_machines_are_reported_as_pc_or_unknown_board() {
+    fn non_pi_machines_are_reported_as_pc_or_unknown_board() {
         let named = tree(&[("sys/class/dmi/id/product_name", "ThinkPad X220\n")]);
         let board = read(named.path());
         assert_eq!(

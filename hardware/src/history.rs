@@ -29,7 +29,8 @@ pub struct Event {
 }
 
 impl History {
-    /// Rebuilds the history of voltage dips from a node's report. Also returns the current time on its clock.
+    /// Rebuilds the history of voltage dips from a node's report. Also returns the current time, measured from the same
+    /// origin as the history's times.
     pub(crate) fn resume(sensors: &Sensors) -> (Self, Duration) {
         let low_power = Event {
             last: sensors.under_voltage_ago_s.map(|_| Duration::ZERO),

@@ -43,7 +43,7 @@ fn pi_5(temperature: &str, extra_files: &[(&str, &str)]) -> (Board, Readings, Ve
 }
 
 #[test]
-fn a_healthy_pi_5_is_recognised_and_has_no_warnings() {
+fn healthy_pi_5_has_no_warnings() {
     let (board, readings, found) = pi_5("62000\n", &[]);
     assert_eq!((board.short.as_str(), board.memory_mib), ("pi-5", Some(8192)));
     assert_eq!(readings.temperature_c, Some(62.0));
@@ -64,7 +64,7 @@ fn heat_warning_reflects_firmware_throttling() {
 }
 
 #[test]
-fn a_hot_pi_5_explains_its_fan_only_if_there_is_no_driver() {
+fn heat_warning_mentions_a_missing_fan_driver() {
     for (extra_file, is_explained) in [
         (("sys/class/hwmon/hwmon0/name", "rpi_volt\n"), true),
         (("sys/class/hwmon/hwmon0/name", "pwmfan\n"), false),

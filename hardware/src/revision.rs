@@ -187,7 +187,7 @@ impl Revision {
     /// Decodes `code`. Returns `None` if it is not a Pi revision code.
     pub fn decode(code: u32) -> Option<Self> {
         if code & NEW_STYLE == 0 {
-            // Leading digits mark a void warranty, and do not belong to the code.
+            // Ignore the leading digits, which only indicate that the warranty is void.
             let (_, type_code, version, mib, maker) = OLD_STYLE_CODES
                 .iter()
                 .find(|(old, ..)| *old == code & 0xffff)
@@ -234,7 +234,8 @@ impl Revision {
 mod tests {
     use super::*;
 
-    /// Code, short name, version, MiB, maker, processor.
+    /// A test case: the revision code, then the expected short name, version, memory in MiB, manufacturer and
+    /// processor.
     type Vector<'a> = (&'a str, &'static str, (u8, u8), Option<u32>, Maker, Processor);
 
     #[test]

@@ -1,7 +1,7 @@
 //! Measures the latency of synced writes to a card.
 //!
-//! A controller syncs its card for every change, and cards differ a hundredfold. The caller measures once, at first
-//! start, and stores the result.
+//! A controller syncs to its card for every change, and some cards take a hundred times as long as others. The caller
+//! measures once, at first start, and stores the result.
 
 use std::{
     fs::{self, File},
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn a_real_directory_is_measured_and_left_clean() {
+    fn measurement_leaves_no_files_behind() {
         let directory = tempfile::tempdir().unwrap();
         let started = Instant::now();
         let speed = measure(directory.path(), || started.elapsed()).unwrap();

@@ -19,7 +19,7 @@ pub struct System {
     pub os: String,
     /// Cores that this process may use.
     pub cores: u16,
-    /// Size of a memory page, in bytes: 4096, or 16384 on a Pi 5 with its own kernel.
+    /// The size of a memory page, in bytes. It is 4096, or 16384 with Raspberry Pi's kernel for the Pi 5.
     pub page_bytes: u32,
     /// The total memory that the kernel reports, in bytes, or zero if unknown.
     pub memory_bytes: u64,

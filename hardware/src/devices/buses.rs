@@ -9,21 +9,24 @@ use std::path::Path;
 use super::is_numbered;
 use crate::files;
 
-/// The I²C controllers on GPIO 2 and 3: up to the Pi 4, and on the Pi 5's RP1.
+/// The addresses of the I²C controller on GPIO 2 and 3. The first is for models up to the Pi 4, and the second for the
+/// Pi 5's RP1 chip.
 const MAIN_I2C: [u32; 2] = [0x80_4000, 0x07_4000];
 
-/// The other I²C controllers that reach the header: four on the Pi 4, and three on the RP1.
+/// The addresses of the other I²C controllers on the pin header: four on the Pi 4, and three on the Pi 5's RP1 chip.
 const OTHER_I2C: [u32; 7] = [
     0x20_5600, 0x20_5800, 0x20_5a00, 0x20_5c00, 0x07_0000, 0x07_8000, 0x07_c000,
 ];
 
-/// The SPI controllers that reach the header: two on all Pis up to the 4, four more on the Pi 4, and six on the RP1.
+/// The addresses of the SPI controllers on the pin header: two on all models up to the Pi 4, four more on the Pi 4, and
+/// six on the Pi 5's RP1 chip.
 const SPI: [u32; 12] = [
     0x20_4000, 0x21_5080, 0x20_4600, 0x20_4800, 0x20_4a00, 0x20_4c00, 0x05_0000, 0x05_4000, 0x05_8000,
     0x05_c000, 0x06_0000, 0x06_4000,
 ];
 
-/// The UARTs that reach the header: two on all Pis up to the 4, four more on the Pi 4, and five on the RP1.
+/// The addresses of the UARTs on the pin header: two on all models up to the Pi 4, four more on the Pi 4, and five on
+/// the Pi 5's RP1 chip.
 const SERIAL: [u32; 11] = [
     0x20_1000, 0x21_5040, 0x20_1400, 0x20_1600, 0x20_1800, 0x20_1a00, 0x03_0000, 0x03_4000, 0x03_8000,
     0x03_c000, 0x04_0000,
@@ -32,7 +35,7 @@ const SERIAL: [u32; 11] = [
 /// The bus controller that a device is attached to.
 #[derive(Default)]
 struct Controller {
-    /// Whether the controller is a USB adapter, or a bus that an overlay drives in software.
+    /// Whether the controller is a USB adapter, or a software-driven bus from a device tree overlay.
     is_add_on: bool,
     /// The addresses of the controller and of the buses above it.
     addresses: Vec<u32>,
@@ -91,7 +94,7 @@ fn parse_address(hexadecimal: &str) -> Option<u32> {
     u32::try_from(u64::from_str_radix(hexadecimal, 16).ok()? & 0xff_ffff).ok()
 }
 
-/// Returns whether `name` is a bus or serial port of a Pi that functions must not use.
+/// Returns whether `name` is one of a Pi's internal buses or serial ports. Functions must not use those.
 pub(super) fn is_internal(root: &Path, name: &str) -> bool {
     // Raspberry Pi's kernels number the internal devices from 10.
     let is_below_ten = |prefix: &str| {
@@ -105,7 +108,7 @@ pub(super) fn is_internal(root: &Path, name: &str) -> bool {
         !Controller::for_device(root, "spidev", name).is_external(&SPI, is_below_ten("spidev"))
     } else if is_numbered(name, "ttyAMA") || is_numbered(name, "ttyS") {
         let uart = Controller::for_device(root, "tty", name);
-        // In Raspberry Pi's trees, this alias names the UART that is not on the header.
+        // In Raspberry Pi's device trees, the `serial1` alias names the Bluetooth UART, which is not on the pin header.
         let bluetooth = files::text(&root.join("proc/device-tree/aliases/serial1"));
         let is_bluetooth = uart.is_among(bluetooth.as_deref().and_then(node_address).as_slice());
         is_bluetooth || is_console(root, name) || !uart.is_external(&SERIAL, is_below_ten("ttyAMA"))

@@ -1,6 +1,6 @@
 //! Detects which kinds of device this machine has, and lists their files in `/dev`.
 //!
-//! Functions have no access until an admin grants it, which is handled elsewhere. For status lights, see
+//! A function cannot use a device until an admin grants access. Grants are handled elsewhere. For status lights, see
 //! [`crate::light`].
 
 mod buses;
@@ -22,8 +22,8 @@ const NON_CAMERAS: &[&str] = &[
     "pispbe",
 ];
 
-/// The device tree's names for the GPIO chips behind the header. The other chips control the board itself, including
-/// the power of its SD card.
+/// The device tree's names for the GPIO chips that drive the pin header. The other GPIO chips control the board itself,
+/// including the SD card's power.
 const HEADER_CHIPS: &[&str] = &["brcm,bcm2835-gpio", "brcm,bcm2711-gpio", "raspberrypi,rp1-gpio"];
 
 /// Returns the device kinds available under `root`, in the order of [`KINDS`].
@@ -60,7 +60,8 @@ pub fn usual_name(root: &Path, name: &str) -> Option<&'static str> {
     (buses::is_main_i2c(root, name) && is_free()).then_some(USUAL)
 }
 
-/// Returns the names below `/dev`, without the devices that are internal to a Pi. The header of other boards is unknown.
+/// Returns the device names in `/dev`, excluding a Pi's internal devices. On other boards, it is not known which
+/// devices are internal.
 fn names(root: &Path) -> Vec<String> {
     let is_pi = board::read(root).processor.is_some();
     let all = files::entries(&root.join("dev"));
@@ -70,19 +71,19 @@ fn names(root: &Path) -> Vec<String> {
             if is_pi {
                 !is_internal_chip(root, name) && !buses::is_internal(root, name)
             } else {
-                // These ports exist even without any hardware behind them.
+                // Skip `ttyS` ports, because they exist even without any hardware behind them.
                 !is_numbered(name, "ttyS")
             }
         })
         .collect()
 }
 
-/// Whether `name` is a GPIO chip other than the header's.
+/// Whether `name` is a GPIO chip that is not connected to the pin header.
 fn is_internal_chip(root: &Path, name: &str) -> bool {
     if !is_numbered(name, "gpiochip") {
         return false;
     }
-    // Raspberry Pi OS links `gpiochip4` to the header's chip.
+    // Follow symlinks, because Raspberry Pi OS links `gpiochip4` to the pin header's chip.
     let file = root.join("dev").join(name);
     let file = file.read_link().unwrap_or(file);
     let chip = root
@@ -125,7 +126,7 @@ mod tests {
     use crate::board::tests::tree;
 
     #[test]
-    fn gpio_and_enabled_buses_are_offered_but_codecs_are_not() {
+    fn available_devices_include_gpio_and_buses_but_not_video_codecs() {
         let root = tree(&[
             ("dev/gpiochip0", ""),
             ("dev/gpiochip1", ""),
@@ -172,14 +173,14 @@ mod tests {
     }
 
     #[test]
-    fn a_microcontroller_on_usb_is_a_serial_port() {
+    fn usb_microcontroller_is_listed_as_a_serial_port() {
         let root = tree(&[("dev/ttyACM0", ""), ("dev/ttyAMA0", ""), ("dev/ttyUSB", "")]);
         assert_eq!(offered(root.path()), ["serial"]);
         assert_eq!(names_of(root.path(), "serial"), ["ttyACM0", "ttyAMA0"]);
     }
 
     #[test]
-    fn the_debug_connector_of_a_pi_5_is_not_a_serial_port() {
+    fn pi_5_debug_connector_is_not_listed_as_a_serial_port() {
         let root = tree(&[PI_5, ("dev/ttyAMA10", ""), ("dev/ttyS0", "")]);
         assert!(offered(root.path()).is_empty());
         assert!(names_of(root.path(), "serial").is_empty());
@@ -199,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn gpio_grants_only_the_header_of_a_pi_5() {
+    fn pi_5_gpio_access_is_limited_to_the_pin_header() {
         let root = tree(&[
             PI_5,
             ("dev/gpiomem0", ""),
@@ -215,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pi_offers_gpio_only_if_the_header_has_a_driver() {
+    fn gpio_is_available_only_if_the_pin_header_has_a_driver() {
         let root = tree(&[PI_5, ("dev/null", "")]);
         let root = root.path();
         add_chip(root, "gpiochip0", "brcm,bcm7445-gpio\0brcm,brcmstb-gpio\0");
@@ -226,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn gpio_does_not_grant_the_firmware_expander_of_a_pi_4() {
+    fn pi_4_gpio_access_excludes_the_internal_firmware_chip() {
         let root = tree(&[("proc/cpuinfo", "Revision : b03114\n"), ("dev/gpiomem", "")]);
         let root = root.path();
         add_chip(root, "gpiochip0", "brcm,bcm2711-gpio\0");
@@ -234,7 +235,8 @@ mod tests {
         assert_eq!(names_of(root, "gpio"), ["gpiochip0", "gpiomem"]);
     }
 
-    /// Adds a device of a sysfs class below its controller, whose path is relative to the platform bus.
+    /// Creates the sysfs entries for the device `name` of `class`. `controller` is the path of the device's bus
+    /// controller, relative to the platform bus.
     fn add_device(root: &Path, class: &str, name: &str, controller: &str) {
         let device = root
             .join("sys/devices/platform")
@@ -250,10 +252,10 @@ mod tests {
     }
 
     #[test]
-    fn only_buses_on_the_header_or_on_usb_are_offered() {
+    fn only_pin_header_and_usb_buses_are_available() {
         let usb = "scb/fd500000.pcie/pci0000:00/0000:01:00.0/usb1/1-1/1-1.3/1-1.3:1.0";
         for (class, name, controller, is_offered) in [
-            // The Pi 5's bootloader flash, under two numbers.
+            // The Pi 5's bootloader flash, under two different device numbers.
             ("spidev", "spidev10.0", "soc@107c000000/107d004000.spi", false),
             ("spidev", "spidev0.0", "soc@107c000000/107d004000.spi", false),
             ("spidev", "spidev0.0", "axi/1000120000.pcie/1f00050000.spi", true),
@@ -285,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn spi_that_is_driven_in_software_is_offered() {
+    fn software_driven_spi_bus_is_available() {
         let compatible = ("sys/devices/platform/spi/of_node/compatible", "spi-gpio\0");
         let root = tree(&[PI_5, compatible, ("dev/spidev10.0", "")]);
         add_device(root.path(), "spidev", "spidev12.0", "spi");
@@ -293,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn the_console_and_bluetooth_are_not_offered_as_serial_ports() {
+    fn serial_ports_used_by_the_console_or_bluetooth_are_excluded() {
         for (user, is_offered) in [
             (("sys/class/tty/console/active", "tty1\n"), true),
             (("sys/class/tty/console/active", "ttyAMA0 tty1\n"), false),
@@ -314,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn the_i2c_bus_on_gpio_2_and_3_is_also_known_as_bus_1() {
+    fn main_i2c_bus_gets_the_alias_i2c_1() {
         let root = tree(&[("proc/cpuinfo", "Revision : b03114\n"), ("dev/null", "")]);
         let root = root.path();
         add_device(root, "i2c-dev", "i2c-1", "soc/fef04500.i2c");
@@ -325,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn machine_without_devices_offers_nothing() {
+    fn machine_without_devices_lists_no_device_kinds() {
         assert!(offered(tree(&[("dev/null", "")]).path()).is_empty());
         assert!(offered(tree(&[]).path()).is_empty());
     }

@@ -57,21 +57,21 @@ pub struct Machine {
     pub kernel: String,
     /// The version of the system image, from `bramble.system=` on the kernel's command line.
     pub system_version: Option<String>,
-    /// The system slot that holds the root file system.
+    /// The A/B system slot (partition) that holds the root file system.
     pub system_slot: Option<&'static str>,
     /// The sensors.
     pub readings: Readings,
     /// Earlier problems with the power supply.
     pub history: History,
-    /// The current time on the clock of `history`.
+    /// The current time, measured from the same origin as the times in `history`.
     pub now: Duration,
     /// The hardware watchdog, if there is one.
     pub watchdog: Option<Watchdog>,
 }
 
 impl Machine {
-    /// Reads the machine whose files are below `root`. `disk` is the node's directory, and `earlier` is the running
-    /// node's record of its sensors.
+    /// Reads the machine's state from the files below `root`. `disk` is the node's directory, and `earlier` is the
+    /// running node's last sensor report.
     pub fn read(root: &Path, disk: &Path, earlier: &Sensors) -> Self {
         let readings = crate::sensors::read(root, disk);
         let (mut history, now) = History::resume(earlier);
@@ -112,7 +112,8 @@ impl Machine {
         self.board.measures_voltage() && (power.alarm.is_some() || power.throttled.is_some())
     }
 
-    /// Returns whether a load test is both useful and safe. It could crash a Pi whose supply is known to be weak.
+    /// Returns whether a load test is both useful and safe. The test could crash a Pi whose power supply is known to be
+    /// weak.
     pub fn may_be_stressed(&self) -> bool {
         let dips = self.history.low_power;
         let has_dipped = dips.ago(self.now).is_some() || dips.only_before();
@@ -126,14 +127,15 @@ impl Machine {
 pub struct Watchdog {
     /// The name that the driver reports.
     pub name: String,
-    /// Whether it is armed, or `None` if the kernel does not report that.
+    /// Whether the watchdog is armed, or `None` if the kernel does not report that.
     pub armed: Option<bool>,
-    /// The time after which it resets a machine that hangs, in seconds.
+    /// The time after which the watchdog resets a hung machine, in seconds.
     pub timeout_s: Option<u32>,
 }
 
 impl Watchdog {
-    /// Reads sysfs, preferring a watchdog that is armed. The device itself is never opened, because that would arm it.
+    /// Reads the watchdog's details from sysfs, preferring an armed watchdog if there are several. The device file is
+    /// never opened, because that would arm the watchdog.
     fn read(root: &Path) -> Option<Self> {
         let all = files::entries(&root.join("sys/class/watchdog")).into_iter();
         let all = all.map(|(device, path)| Self {
@@ -172,7 +174,7 @@ pub struct PeerTest {
     pub name: String,
     /// Whether the peer is the leader.
     pub is_leader: bool,
-    /// The shortest round trip, or `None` if it did not respond.
+    /// The shortest round-trip time, or `None` if the peer did not respond.
     pub round_trip: Option<Duration>,
     /// How far this node's clock is ahead of the other node's, in milliseconds. Negative if it is behind.
     pub ahead_ms: Option<i64>,
@@ -222,13 +224,13 @@ pub enum LimitTest {
 /// The state of the status lights during the test.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LightTest {
-    /// The lights belong to a running node, and the test ran in another process.
+    /// The lights could not be tested, because a running node controls them and the test ran in a separate process.
     InUse,
     /// The lights were set to blink.
     Blinked {
-        /// The setting of each light, such as `onboard`, and its error if it does not work.
+        /// Each light's name from the settings, such as `onboard`, and an error if that light does not work.
         lamps: Vec<(String, Option<RedactedText>)>,
-        /// Whether the user saw them blink, once the user has answered.
+        /// Whether the user saw the lights blink, or `None` until the user answers.
         seen: Option<bool>,
     },
 }

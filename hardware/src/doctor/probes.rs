@@ -22,7 +22,7 @@ pub const CARD_TEST_MIB: usize = 4;
 /// The size of each write and read.
 const CHUNK: usize = 64 << 10;
 
-/// The free space below which the card is not tested, so that the node's own writes still fit.
+/// The minimum free space for testing the card. It leaves room for the node's own writes.
 const MIN_FREE_BYTES: u64 = 32 << 20;
 
 /// The folder for the test's files, in the node's directory.
@@ -42,7 +42,7 @@ pub fn card(machine: &Machine, directory: &Path) -> CardTest {
         return CardTest::Skipped;
     }
     let folder = directory.join(FOLDER);
-    // This also reuses and removes the files of a test that lost power.
+    // If a power cut interrupted an earlier test, this reuses that test's folder and then removes it.
     let result = fs::create_dir_all(&folder).and_then(|()| write_and_read(&folder));
     _ = fs::remove_dir_all(&folder);
     result.unwrap_or_else(|error| CardTest::Failed(RedactedText::new(&error.to_string())))

@@ -108,7 +108,7 @@ fn not_passed(facts: &Facts) -> Vec<(Part, Verdict)> {
 }
 
 #[test]
-fn a_healthy_pi_passes_and_its_report_names_the_system() {
+fn healthy_pi_passes_the_self_test() {
     assert_eq!(not_passed(&healthy()), []);
     let text = report(&healthy()).to_string();
     for expected in [
@@ -126,7 +126,7 @@ fn a_healthy_pi_passes_and_its_report_names_the_system() {
 }
 
 #[test]
-fn each_fault_affects_only_its_own_part() {
+fn each_fault_affects_only_the_related_check() {
     type Case = (fn(&mut Facts), &'static [(Part, Verdict)]);
     let cases: &[Case] = &[
         (
@@ -211,7 +211,7 @@ fn each_fault_affects_only_its_own_part() {
 }
 
 #[test]
-fn hardware_that_a_machine_lacks_is_not_a_problem() {
+fn missing_hardware_is_reported_as_not_applicable() {
     let mut facts = healthy();
     facts.machine = machine(&[], &Sensors::default());
     facts.light = light(Some(error()), None);
@@ -228,20 +228,20 @@ fn hardware_that_a_machine_lacks_is_not_a_problem() {
 }
 
 #[test]
-fn the_user_is_asked_only_about_a_working_light_and_only_once() {
+fn user_is_asked_only_about_working_unconfirmed_lights() {
     let asks = |light| report(&Facts { light, ..healthy() }).light_unconfirmed;
     assert!(asks(light(None, None)));
     assert!(!asks(light(None, Some(false))) && !asks(light(Some(error()), None)) && !asks(LightTest::InUse));
 }
 
 #[test]
-fn advice_about_settings_is_not_filtered() {
+fn redaction_leaves_settings_advice_intact() {
     let advice = "use `led:NAME`, `gpio:17` or `rgb:17,27,22` (expected `=`)";
     assert_eq!(RedactedText::new(advice).to_string(), advice);
 }
 
 #[test]
-fn a_mistake_in_the_settings_is_a_warning_without_addresses() {
+fn settings_error_is_reported_with_ip_addresses_redacted() {
     let problem = "bramble.toml, line 2: peers: `192.168.7.20:0` is not a valid address";
     let report = report(&Facts {
         settings_problems: vec![RedactedText::new(problem)],
@@ -256,7 +256,7 @@ fn a_mistake_in_the_settings_is_a_warning_without_addresses() {
 }
 
 #[test]
-fn an_earlier_voltage_dip_is_reported_and_prevents_the_load_test() {
+fn earlier_voltage_dip_prevents_the_load_test() {
     let mut facts = healthy();
     assert!(facts.machine.may_be_stressed());
     let earlier = Sensors {
@@ -270,7 +270,7 @@ fn an_earlier_voltage_dip_is_reported_and_prevents_the_load_test() {
 }
 
 #[test]
-fn the_load_test_stops_when_the_voltage_drops() {
+fn load_test_stops_when_the_voltage_drops() {
     let (mut facts, root) = (healthy(), tree(PI));
     fs::write(root.path().join(ALARM), "1\n").unwrap();
     probes::stress(&mut facts.machine, root.path(), Duration::MAX);
@@ -299,7 +299,7 @@ fn card_test_leaves_no_files_and_skips_a_full_card() {
 }
 
 #[test]
-fn a_report_omits_serial_numbers_kernel_arguments_and_credentials_in_errors() {
+fn self_test_report_omits_private_data() {
     let error = "proxyconnect http://anna:hunter2@proxy.example:3128 failed: dial tcp 192.168.7.9:3128, \
                  via (192.168.7.1) [fe80::7] with TOKEN=hunter2 anna:hunter2\x1b: connection refused";
     let docker = Some(DockerTest::Unreachable(RedactedText::new(error)));

@@ -32,9 +32,10 @@ impl Rgb {
         Self { red, green, blue }
     }
 
-    /// Returns the colour for a function name, which is the same on every node and in every version.
+    /// Returns the colour for a function name. A name gets the same colour on every node and in every version.
     pub fn for_function(name: &str) -> Self {
-        // FNV-1a with an extra mixing step. It is short and will never change.
+        // This hash is FNV-1a with an extra mixing step. It is written out here so that its results can never change
+        // between versions.
         let hash = name.bytes().fold(0x811c_9dc5_u32, |hash, byte| {
             (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193)
         });
@@ -81,14 +82,14 @@ mod tests {
     use std::collections::BTreeSet;
 
     #[test]
-    fn a_functions_colour_never_changes() {
+    fn function_names_map_to_fixed_colours() {
         assert_eq!(Rgb::for_function("figlet").hex(), "#00c8ff");
         assert_eq!(Rgb::for_function("hello").hex(), "#ffbeff");
         assert_eq!(Rgb::for_function("").hex(), "#ff7800");
     }
 
     #[test]
-    fn names_spread_over_all_colours() {
+    fn function_names_use_every_palette_colour() {
         let used: BTreeSet<String> = (0..100)
             .map(|n| Rgb::for_function(&format!("function-{n}")).hex())
             .collect();
@@ -96,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn palette_colours_differ_by_more_than_red_and_green() {
+    fn palette_is_distinguishable_with_red_green_colour_blindness() {
         for (n, one) in PALETTE.iter().enumerate() {
             for other in &PALETTE[n + 1..] {
                 // Users who cannot distinguish red from green can rely on brightness or blue.
@@ -112,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn dimming_keeps_channels_lit_above_zero_percent() {
+    fn dimming_turns_a_lit_channel_off_only_at_zero_percent() {
         assert_eq!(Rgb::new(200, 1, 0).dimmed(10), Rgb::new(20, 1, 0));
         assert_eq!(Rgb::new(200, 1, 0).dimmed(0), Rgb::OFF);
         assert_eq!(Rgb::new(200, 1, 0).dimmed(255), Rgb::new(200, 1, 0));

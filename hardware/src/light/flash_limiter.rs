@@ -1,7 +1,8 @@
-//! Limits lights to three flashes per second, even across signal changes, because more can harm people with epilepsy.
+//! Limits lights to three flashes per second, even across signal changes, because faster flashing can harm people with
+//! epilepsy.
 //!
-//! A flash is a clear rise in brightness after a clear fall. Each LED is tracked separately, and so is the strip as a
-//! whole. The caller supplies the time.
+//! A flash is a clear rise in brightness after a clear fall. Each LED is tracked separately, and so is the LED strip as
+//! a whole. The caller supplies the time.
 
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use super::Frame;
 const PARTS: usize = 3 + PIXELS;
 const SECOND: Duration = Duration::from_secs(1);
 
-/// The recent flashes of each part.
+/// The recent flashes of each LED, each pixel and the strip as a whole.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct FlashLimiter([Part; PARTS]);
 
@@ -69,7 +70,8 @@ impl Part {
     }
 }
 
-/// Returns whether `value` exceeds `baseline` by more than 25%. Perceived brightness depends on ratios.
+/// Returns whether `value` exceeds `baseline` by more than 25%. The threshold is relative, because the eye perceives
+/// brightness as ratios.
 fn is_clearly_brighter(value: u32, baseline: u32) -> bool {
     value * 4 > baseline * 5
 }
@@ -129,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn flashes_on_different_pixels_add_up_but_movement_does_not() {
+    fn flashes_on_different_pixels_count_towards_one_limit() {
         let mut limiter = FlashLimiter::default();
         let lit = |pixel: usize| {
             let mut strip = [Rgb::OFF; PIXELS];

@@ -33,16 +33,17 @@ impl Frame {
     };
 }
 
-/// The minimum brightness of *Identify*, in percent. It must be visible, because a user requested it.
+/// The minimum brightness of the *Identify* signal, in percent. That signal must always be visible, because a user
+/// requested it.
 const MIN_IDENTIFY_BRIGHTNESS: u8 = 30;
-/// How long each step of a moving strip lasts.
+/// How long each step of a moving pattern on the LED strip lasts.
 const STEP_MS: u64 = 250;
 /// The number of steps to the end of the strip and back.
 const SWEEP_STEPS: usize = 2 * (PIXELS - 1);
 /// The blink pattern for the pixel of a starting replica.
 const REPLICA_STARTING: Pattern = Pattern(&[500, 500]);
 
-/// Returns the frame for `status`, `elapsed` after its signal started.
+/// Returns the frame to show for `status`. `elapsed` is the time since its signal started.
 pub fn frame(status: &Light, elapsed: Duration) -> Frame {
     let brightness = brightness(status);
     if brightness == 0 {
@@ -90,8 +91,8 @@ fn strength(status: &Light) -> u8 {
         Strength::Full => 100,
         Strength::Rest => REST,
         Strength::Work => {
-            // Perceived brightness is logarithmic, so each tenfold increase adds the same step, up to 1,000 calls per
-            // second.
+            // Perceived brightness is logarithmic, so each tenfold increase in the call rate adds the same amount of
+            // brightness, up to 1,000 calls per second.
             let decades = (1.0 + status.calls_per_second.max(0.0)).log10().min(3.0);
             #[expect(
                 clippy::cast_possible_truncation,

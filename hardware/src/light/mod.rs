@@ -4,13 +4,19 @@
 //! Light ──► frame(light, time): pure ──► Lamp: one LED, three colours, eight pixels, a terminal
 //! ```
 //!
-//! The pattern alone identifies each signal, so one LED is enough and colour vision is not required: mostly off with
-//! short flashes for a node outside the bramble, mostly on with short gaps for a member, long and short flashes for a
-//! warning, and even blinking during boot. Colours and pixels only add detail. No signal flashes more than three times
-//! a second, resembles the Pi firmware's boot error codes (groups of short flashes after two seconds off), or stays
-//! unchanged for more than two seconds, so a frozen light means a dead node.
+//! The blink pattern alone identifies each signal, so one LED is enough and colour vision is not required. Colours and
+//! pixels only add detail.
 //!
-//! The leader chooses the signal, except for local states, for which the agent does.
+//! - Outside the bramble: mostly off, with short flashes.
+//! - Member: mostly on, with short gaps.
+//! - Warning: long and short flashes.
+//! - Booting: steady blinking.
+//!
+//! No signal flashes more than three times a second, or resembles the Pi firmware's boot error codes (groups of short
+//! flashes after two seconds off). Every signal changes at least every two seconds, so a frozen light means a dead
+//! node.
+//!
+//! The agent chooses the signal for the node's local states, and the leader chooses it otherwise.
 
 mod colour;
 mod flash_limiter;

@@ -1,7 +1,7 @@
 //! Animates a node's status on a lamp.
 //!
-//! The player has a dedicated thread, because drivers block. The caller must keep setting the status. If it stops, for
-//! example because the program hangs, the light turns off.
+//! The player has a dedicated thread, because lamp drivers block. The caller must keep refreshing the status. If the
+//! refreshes stop, for example because the program hangs, the light turns off.
 
 use std::{
     io,
@@ -45,10 +45,10 @@ struct Shared {
 #[derive(Debug, Default)]
 struct Inbox {
     status: Option<(Light, Instant)>,
-    /// Whether a new status is pending. It may arrive while the thread is writing to the lamp.
+    /// Whether a new status is waiting to be shown. A status may arrive while the thread is writing to the lamp.
     unread: bool,
     stop: bool,
-    /// The error, while the lamp does not work.
+    /// The lamp's current error, or `None` if the lamp works.
     problem: Option<String>,
 }
 
@@ -108,7 +108,7 @@ impl Player {
         self.shared.wake.notify_one();
     }
 
-    /// Returns the lamp's error, while it does not work.
+    /// Returns the lamp's current error, or `None` if the lamp works.
     pub fn problem(&self) -> Option<String> {
         self.shared.lock().problem.clone()
     }
@@ -217,7 +217,7 @@ impl OpenLamp {
         }
     }
 
-    /// Shows `frame` if it differs from the last one. Returns only the first of consecutive errors.
+    /// Shows `frame` if it differs from the last one. If the lamp keeps failing, only the first error is returned.
     fn show(&mut self, frame: &Frame, now: Duration) -> Option<LightError> {
         if self.retry_at.is_some_and(|at| now >= at) {
             self.retry_at = None;
@@ -396,7 +396,7 @@ mod tests {
     }
 
     #[test]
-    fn wait_ends_at_the_next_frame_or_when_the_status_expires() {
+    fn animator_sleeps_until_the_next_frame_or_status_expiry() {
         let status = Light::of(LightSignal::Booting);
         let mut animator = Animator::default();
         assert_eq!(animator.at(None, ms(0)).1, IDLE_WAIT);
@@ -448,7 +448,7 @@ mod tests {
     }
 
     #[test]
-    fn player_shows_a_status_and_then_turns_off() {
+    fn light_turns_off_if_the_status_is_not_refreshed() {
         let memory = Memory::default();
         let player = Player::with_lamp(Box::new(memory.clone()), |error| panic!("{error}")).unwrap();
         player.set(Light::of(LightSignal::Identify));
@@ -487,7 +487,7 @@ mod tests {
     }
 
     #[test]
-    fn player_with_a_missing_led_reports_it_once_and_stops_cleanly() {
+    fn player_reports_a_missing_led_only_once() {
         let (sender, receiver) = mpsc::channel();
         let root = crate::board::tests::tree(&[]);
         let player = Player::start(LightConfig::Onboard, root.path().to_owned(), move |error| {

@@ -16,7 +16,7 @@ pub enum Clock {
     Set,
     /// Restored from the last shutdown. Events are in the right order, but the time is wrong.
     Restored,
-    /// Obviously wrong.
+    /// The clock was never set, so its time is obviously wrong.
     #[default]
     NotSet,
 }
@@ -39,7 +39,7 @@ fn is_plausible(wall: SystemTime) -> bool {
         .is_ok_and(|since| since >= EARLIEST)
 }
 
-/// Returns the source of `wall`, the time on the machine whose files are below `root`.
+/// Returns what set the clock of the machine whose files are below `root`. `wall` is that machine's wall-clock time.
 pub fn clock_source(root: &Path, wall: SystemTime) -> ClockSource {
     let service = root.join("run/systemd/timesync");
     // A hardware clock that also lost power restarts at 1970.
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_an_admin_set_is_trusted_until_a_time_server_takes_over() {
+    fn clock_source_is_admin_until_a_time_server_synchronises() {
         let today = SystemTime::UNIX_EPOCH + EARLIEST * 2;
         for (timesyncd, source) in [
             ("run/systemd/timesync/x", ClockSource::Admin),

@@ -22,7 +22,7 @@ pub struct UsbDisk {
     pub model: String,
     /// The size in bytes.
     pub bytes: u64,
-    /// The UUID of its file system, if it was formatted for volumes.
+    /// The UUID of the disk's file system, if the disk was formatted for app volumes.
     pub uuid: Option<String>,
     /// The mount points of the disk and its partitions.
     pub mount_points: Vec<PathBuf>,
@@ -68,7 +68,8 @@ fn usb_disk(root: &Path, mounts: &[Mount], name: String, device: &Path) -> Optio
     })
 }
 
-/// Returns the UUID of the file system on `device`, if udev has found that it was formatted for volumes.
+/// Returns the UUID of the file system on `device`, if udev's records show that the device was formatted for app
+/// volumes.
 pub(super) fn volumes_uuid(root: &Path, device: &Path) -> Option<String> {
     let number = files::text(&device.join("dev"))?;
     let properties = files::text(&root.join(format!("run/udev/data/b{number}")))?;

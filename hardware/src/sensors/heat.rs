@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn the_frequency_is_in_mhz() {
+    fn cpu_frequency_is_reported_in_mhz() {
         let root = tree(&[
             ("sys/devices/system/cpu/cpu0/cpufreq/scaling_cur_freq", "600000\n"),
             (

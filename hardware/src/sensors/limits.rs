@@ -1,5 +1,5 @@
-//! Checks whether the kernel enforces memory limits. Raspberry Pi's kernels start with that switched off, and Docker
-//! then ignores the limits silently.
+//! Checks whether the kernel enforces memory limits. Raspberry Pi's kernels disable them by default, and Docker then
+//! silently ignores the limits.
 
 use std::{fs, path::Path};
 

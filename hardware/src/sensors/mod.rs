@@ -62,7 +62,7 @@ pub struct Readings {
     pub storage: Option<Storage>,
     /// Temperature of the processor, in degrees Celsius.
     pub temperature_c: Option<f64>,
-    /// The first core's frequency. It does not reflect firmware throttling, for which see [`Power::throttled`].
+    /// The first core's frequency. It does not reflect firmware throttling, which [`Power::throttled`] reports instead.
     pub frequency: Option<Frequency>,
     /// Whether the kernel can drive a fan, even if none is connected.
     pub has_fan_driver: bool,
@@ -70,9 +70,9 @@ pub struct Readings {
     pub power: Power,
     /// The physical network interfaces, sorted by name.
     pub links: Vec<Link>,
-    /// The number of connected devices, if the card makes this machine an access point.
+    /// The number of connected Wi-Fi clients, if the SD card's settings make this machine an access point.
     pub wifi_clients: Option<usize>,
-    /// The card's fixed address, if another device is using it.
+    /// The fixed IP address from the SD card's settings, if another device is already using that address.
     pub address_in_use: Option<Ipv4Addr>,
     /// Whether the time of day is known.
     pub clock: Clock,
@@ -133,7 +133,8 @@ impl Readings {
     }
 }
 
-/// Whether a file system has stopped working after `errors`. Linux 6.12 to 6.14 still list it as writable, but refuse to `sync` it.
+/// Whether a file system has stopped working after recording `errors`. This tries `sync`, because Linux 6.12 to 6.14
+/// still list a failed file system as writable, but refuse to sync it.
 fn has_failed(errors: u64, sync: impl FnOnce() -> io::Result<()>) -> bool {
     let is_refusal = |error| matches!(Errno::from_io_error(&error), Some(Errno::IO | Errno::ROFS));
     errors > 0 && sync().is_err_and(is_refusal)
@@ -196,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn implausible_values_are_ignored_or_saturated() {
+    fn implausible_sensor_values_are_ignored_or_clamped() {
         let root = tree(&[
             ("proc/loadavg", "nan inf 0.59 2/345 6789\n"),
             ("proc/meminfo", "MemTotal: 18446744073709551615 kB\n"),
@@ -223,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn read_only_mount_of_a_writable_root_is_not_reported() {
+    fn writable_root_mounted_read_only_still_counts_as_writable() {
         let root_read_only = |system: &str| {
             let line = format!("1 0 179:2 / / ro,relatime - ext4 /dev/root {system}\n");
             let root = tree(&[("proc/self/mountinfo", &line)]);
@@ -234,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn file_system_with_errors_has_failed_only_if_sync_is_refused() {
+    fn file_system_counts_as_failed_only_if_sync_is_refused() {
         for (error, expected) in [(Errno::IO, true), (Errno::ROFS, true), (Errno::MFILE, false)] {
             assert_eq!(has_failed(1, || Err(error.into())), expected, "{error}");
         }

@@ -49,7 +49,7 @@ fn mount(line: &str) -> Option<Mount> {
     let (mount, system) = line.split_once(" - ")?;
     let mut fields = mount.split(' ').skip(2);
     let (device, _, point, options) = (fields.next()?, fields.next()?, fields.next()?, fields.next()?);
-    // Newer kernels use special options for ext4 after an error.
+    // After an ext4 error, newer kernels show `emergency_ro` or `shutdown` instead of `ro`.
     let is_read_only = |options: &str| {
         options
             .split(',')
@@ -64,7 +64,7 @@ fn mount(line: &str) -> Option<Mount> {
     })
 }
 
-/// The kernel escapes special characters in names, such as a space as `\040`.
+/// Decodes the kernel's escapes in a mount point, such as `\040` for a space.
 fn unescaped(point: &str) -> String {
     [("\\040", " "), ("\\011", "\t"), ("\\012", "\n"), ("\\134", "\\")]
         .into_iter()
@@ -100,7 +100,8 @@ mod tests {
 
     #[test]
     fn read_only_mount_does_not_imply_a_read_only_file_system() {
-        // The mount is always read-only, as with `ProtectSystem=strict`, but the first file system is writable.
+        // The mount is read-only in every case, as with `ProtectSystem=strict`. Only in the first case is the
+        // underlying file system writable.
         for (system, read_only) in [
             ("rw,errors=remount-ro", false),
             ("ro", true),

@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_in_an_unknown_state_is_connected_if_it_has_a_carrier() {
+    fn link_in_unknown_state_is_connected_if_carrier_is_detected() {
         assert!(is_connected(Some("unknown"), Some("1")));
         assert!(!is_connected(Some("unknown"), Some("0")));
         assert!(!is_connected(Some("dormant"), Some("1")));

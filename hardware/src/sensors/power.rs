@@ -43,7 +43,7 @@ impl Throttled {
         self.0 & 0x6 != 0
     }
 
-    /// Returns whether the soft temperature limit of a 3 B+ or 3 A+ is active, which causes a slight, harmless
+    /// Returns whether a Pi 3 B+ or 3 A+ has reached its soft temperature limit. That limit causes a slight, harmless
     /// slowdown.
     pub const fn soft_limit(self) -> bool {
         self.0 & 0x8 != 0

@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn the_inactive_slot_of_a_usb_boot_disk_is_not_a_stick() {
+    fn unmounted_partition_on_a_usb_boot_disk_is_skipped() {
         let mut files = STICK.to_vec();
         files.extend([
             ("sys/block/sda/sda3/partition", "3\n"),

@@ -1,6 +1,6 @@
 //! Reads the type, write counters and wear of the card or disk that holds a file system.
 //!
-//! SD cards do not report wear, so file system errors and the amount written serve as early indicators.
+//! SD cards do not report wear, so file system errors and the number of bytes written serve as early signs of it.
 
 use std::path::Path;
 

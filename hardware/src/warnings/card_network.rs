@@ -1,4 +1,4 @@
-//! The rules for the access point and the fixed address that an SD card configures.
+//! The warning rules for the Wi-Fi access point and the fixed IP address in an SD card's settings.
 
 use api::{message, nodes::sensors::ACCESS_POINT_LIMIT};
 

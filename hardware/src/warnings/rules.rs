@@ -76,7 +76,7 @@ fn power(readings: &Readings, context: &WarningContext<'_>) -> Option<Finding> {
 
 fn heat(readings: &Readings, context: &WarningContext<'_>) -> Option<Finding> {
     let celsius = readings.temperature_c?;
-    // A temperature that slows a Pi down is normal for a laptop.
+    // Use higher thresholds on other machines, because a temperature that slows a Pi down is normal for a laptop.
     let (hot, too_hot) = match context.board.processor {
         Some(_) => (80.0, 85.0),
         None => (95.0, 100.0),
@@ -118,7 +118,7 @@ fn heat(readings: &Readings, context: &WarningContext<'_>) -> Option<Finding> {
     Some((code, sentence, fix))
 }
 
-/// The boards with a soft limit at 60 °C.
+/// The boards that slow down slightly at a soft temperature limit of 60 °C.
 const SOFT_LIMIT_BOARDS: &[&str] = &["pi-3b-plus", "pi-3a-plus"];
 
 fn slowed(readings: &Readings, context: &WarningContext<'_>) -> Option<Finding> {
@@ -267,8 +267,8 @@ fn card_worn(readings: &Readings, _: &WarningContext<'_>) -> Option<Finding> {
     ))
 }
 
-/// These thresholds match those for choosing controllers, so that the warning explains why a Pi was not chosen.
-/// `tests/tests/e2e/brambles/lights.rs` checks that they agree.
+/// The write latencies above which a card counts as slow. They match the thresholds for choosing controllers, so that
+/// the warning explains why a Pi was not chosen. `tests/tests/e2e/brambles/lights.rs` checks that the two sets agree.
 const SLOW_P50: Duration = Duration::from_millis(50);
 const SLOW_P99: Duration = Duration::from_millis(200);
 

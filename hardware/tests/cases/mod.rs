@@ -14,7 +14,7 @@ pub(crate) enum Fault {
     MissingFile(&'static str),
     /// Sets the free bytes on a 30 GB card. This cannot be faked with a file, because it comes from `statvfs`.
     FreeSpace(#[allow(dead_code, reason = "tests of whole brambles cannot fill a card")] u64),
-    /// A card that was measured at this speed. The node stores the result in a separate file.
+    /// Sets the card's measured write latency. The node stores that measurement in a separate file.
     Card {
         /// Median time of small writes.
         p50_ms: u64,

@@ -148,7 +148,7 @@ fn runs(signal: LightSignal) -> Vec<usize> {
 fn no_signal_resembles_a_firmware_error_code() {
     for signal in LightSignal::ALL.iter().copied() {
         let runs = runs(signal);
-        // The firmware flashes a few times, long ones first, and is then dark for two seconds.
+        // A firmware error code consists of a few flashes, long ones first, followed by two seconds of darkness.
         let mut group = Vec::new();
         for pair in runs.chunks_exact(2) {
             group.push(pair[0]);
@@ -200,7 +200,7 @@ fn shutdown_signal_is_mostly_lit() {
 }
 
 #[test]
-fn brightness_dims_signals_and_zero_hides_all_but_identify() {
+fn brightness_setting_dims_every_signal() {
     for signal in LightSignal::ALL.iter().copied() {
         let status = |brightness| Light {
             brightness,
@@ -236,7 +236,7 @@ fn working_signal_brightens_with_the_call_rate() {
 }
 
 #[test]
-fn each_replica_has_a_pixel_in_its_functions_colour() {
+fn replica_pixel_shows_the_colour_of_its_function() {
     let at = |ms| frame(&busy(LightSignal::Joined), Duration::from_millis(ms)).strip;
     let colour = |n: usize| Rgb::for_function(&format!("function-{n}"));
     assert_eq!(

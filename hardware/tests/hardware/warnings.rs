@@ -124,7 +124,7 @@ fn unset_clock_is_reported_after_two_minutes() {
 }
 
 #[test]
-fn voltage_dip_is_reported_with_its_age_for_a_day() {
+fn voltage_dip_warning_lasts_for_24_hours() {
     let mut pi = Pi::with(&[("sys/class/hwmon/hwmon1/in0_lcrit_alarm", "1\n")]);
     pi.poll();
     write(
@@ -176,7 +176,7 @@ fn warnings_are_sorted_by_severity() {
 }
 
 #[test]
-fn every_code_has_a_test_case_and_a_unique_name() {
+fn every_warning_code_has_a_test_case_and_a_unique_name() {
     let raised: BTreeSet<Code> = CASES.iter().map(|(_, code, _)| *code).collect();
     assert_eq!(raised, Code::ALL.iter().copied().collect());
     let names: BTreeSet<&str> = Code::ALL.iter().map(|code| code.as_str()).collect();

@@ -8,7 +8,7 @@ use crate::{
     warnings::size,
 };
 
-/// Returns whether the node is a virtual Pi, and notes that it lacks this part if so.
+/// Returns whether the node is a virtual Pi. If so, also adds a note that there is no hardware to test.
 fn is_virtual(facts: &Facts, findings: &mut Findings) -> bool {
     if facts.virtual_board.is_some() {
         findings.note(message!(
@@ -58,7 +58,7 @@ pub(super) fn power(facts: &Facts, findings: &mut Findings) {
             "This board or its kernel cannot detect a weak power supply."
         ));
     }
-    // The warning rules report a supply that is or was too weak.
+    // Always pass here, because the warning rules separately report a power supply that is or was too weak.
     findings.pass(
         match (facts.machine.readings.power.is_low(), facts.stressed_for) {
             (true, Some(_)) => message!(

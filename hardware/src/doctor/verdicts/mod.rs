@@ -1,6 +1,7 @@
-//! Turns the facts of a self-test into its report, without I/O.
+//! Builds the self-test report from the measurements, without I/O.
 //!
-//! Each part has one function that describes what was measured. The ordinary [`warnings`] are then added to their parts.
+//! Each tested part, such as the card or the clock, has one function that describes what was measured. The node's
+//! regular [`warnings`] are then added to the parts that they concern.
 
 mod machine;
 mod services;
@@ -15,7 +16,7 @@ use api::{
 use super::{CardTest, DockerTest, Facts};
 use crate::{Code, Warning, WarningContext, warnings};
 
-/// Describes one part.
+/// A function that records the findings for one tested part, such as the card or the clock.
 type Describe = fn(&Facts, &mut Findings);
 
 const PARTS: [(Part, Describe); 9] = [
@@ -85,9 +86,10 @@ pub fn report(facts: &Facts) -> Report {
             };
             let (sentence, fix) = (problem.sentence.clone(), problem.fix.clone());
             match problem.code {
-                // Every access point has this limit.
+                // Every access point has this limit, so report it as a note instead of a problem.
                 Code::AccessPointLimit => findings.note(sentence),
-                // The usual sentence contains the address.
+                // The warning's usual text contains the IP address, which must not appear in a report that may be
+                // published.
                 Code::AddressInUse => findings.problem(
                     verdict,
                     message!(
@@ -133,7 +135,7 @@ pub fn report(facts: &Facts) -> Report {
     }
 }
 
-/// Applies the rules that also produce the node's everyday warnings.
+/// Returns the hardware warnings, using the same rules as a node does in normal operation.
 fn problems(facts: &Facts) -> Vec<Warning> {
     if facts.virtual_board.is_some() {
         return Vec::new();

@@ -121,7 +121,8 @@ pub(super) fn clock(facts: &Facts, findings: &mut Findings) {
     };
     if facts.virtual_board.is_none() {
         match facts.machine.readings.clock {
-            // The warning rules allow time servers two minutes after a start, but this test reports what it finds.
+            // The warning rules tolerate an unset clock for two minutes after boot, to give time servers a chance. The
+            // self-test reports it even during that period.
             Clock::NotSet | Clock::Restored if facts.machine.readings.uptime_s <= 120 => {
                 findings.warn(
                     message!("doctor.clock-not-set-yet", "The clock has not been set yet."),
@@ -147,7 +148,7 @@ pub(super) fn clock(facts: &Facts, findings: &mut Findings) {
         ));
     };
     let offset = Duration::from_millis(ahead_ms.unsigned_abs());
-    // The leader read its clock at an unknown point in the round trip.
+    // Allow an extra half round trip, because the leader read its clock at an unknown point during the request.
     if offset <= CLOCK_TOLERANCE + round_trip / 2 {
         return findings.pass(message!(
             "doctor.clock-agrees",
@@ -252,7 +253,7 @@ pub(super) fn memory_limits(facts: &Facts, findings: &mut Findings) {
     }
 }
 
-/// Returns the configured lights. The default light is omitted on machines that cannot be expected to have it.
+/// Returns the configured lights. A missing default light is omitted unless the machine is a real Pi.
 fn lamps(facts: &Facts) -> Vec<&(String, Option<RedactedText>)> {
     let LightTest::Blinked { lamps, .. } = &facts.light else {
         return Vec::new();

@@ -1,4 +1,5 @@
-//! Drives the eight APA102 pixels of a Blinkt! by bit-banging, because its two pins are not on the SPI bus.
+//! Drives the eight APA102 pixels of a Blinkt! LED strip. It uses bit-banging, because the strip's two pins are not on
+//! the SPI bus.
 
 use api::nodes::light::PIXELS;
 
@@ -15,7 +16,7 @@ const DIMMER: u8 = 7;
 /// The number of trailing clock pulses that shift the data to the last pixel. One pixel variant needs more than 32.
 pub const END_CLOCKS: usize = 36;
 
-/// A Blinkt! on the header. It cannot be detected.
+/// A Blinkt! LED strip on the GPIO header. There is no way to detect whether one is connected.
 pub struct Blinkt {
     pins: Box<dyn Pins>,
     shown: Option<[Rgb; PIXELS]>,

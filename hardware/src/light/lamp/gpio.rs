@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn gpio_led_is_on_at_any_nonzero_level_and_off_after_drop() {
+    fn gpio_led_is_on_at_any_nonzero_brightness() {
         let pins = Recorder::default();
         let mut lamp = Gpio::new(Box::new(pins.clone()), false);
         lamp.show(&level(3)).unwrap();

@@ -22,7 +22,7 @@ pub struct Led {
     /// The value for full brightness, which is 1 if the LED cannot be dimmed.
     max_brightness: u32,
     inverted: bool,
-    /// The file that stores the original trigger, so that it can be restored even after a crash.
+    /// The file that stores the LED's original kernel trigger, so that the trigger can be restored even after a crash.
     trigger_backup: PathBuf,
     original_trigger: String,
 }
@@ -53,7 +53,7 @@ impl Led {
             .split_whitespace()
             .find_map(|word| word.strip_prefix('[')?.strip_suffix(']'))
             .unwrap_or("none");
-        // Prefer the backup, because a crashed process leaves its own trigger behind.
+        // Prefer the saved trigger. After a crash, the current trigger is the one that Bramble set, not the original.
         let original_trigger = files::text(&trigger_backup).unwrap_or_else(|| current_trigger.to_owned());
         let led = Self {
             name: name.to_owned(),
@@ -144,7 +144,8 @@ mod tests {
         root
     }
 
-    /// Reads a fake sysfs attribute. Writes do not truncate it, so the end of a longer, earlier value remains.
+    /// Reads a fake sysfs attribute. Writes do not truncate the file, so the result may end with leftovers of a longer,
+    /// earlier value.
     fn attribute(root: &tempfile::TempDir, led: &str, file: &str) -> String {
         fs::read_to_string(root.path().join("sys/class/leds").join(led).join(file)).unwrap()
     }
@@ -202,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn an_inverted_led_is_lit_by_zero() {
+    fn inverted_led_is_turned_on_by_writing_zero() {
         let root = leds(&["ACT"], "1");
         let mut led = Led::onboard(root.path(), true).unwrap();
         assert_eq!(attribute(&root, "ACT", "brightness"), "1");
@@ -211,10 +212,11 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_polarity_in_the_device_tree_is_corrected() {
+    fn wrong_led_polarity_in_the_device_tree_is_corrected() {
         const HIGH: u8 = 0;
         const LOW: u8 = 1;
-        // The board, the line and flag in its tree, the `inverted` setting, and the value that lights the LED.
+        // Each case lists the board, the LED's GPIO line and polarity in the device tree, the `inverted` setting, and
+        // the value that turns the LED on.
         for (board, line, flag, inverted, lit) in [
             ("5-model-b", 9, LOW, false, "0"),
             ("5-model-b", 9, LOW, true, "0"),

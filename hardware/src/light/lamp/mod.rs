@@ -1,7 +1,7 @@
-//! Drivers for the hardware that displays frames.
+//! Drivers for the lamps (LEDs and LED strips) that display status light frames.
 //!
 //! A lamp shows one frame at a time and has no timer of its own, so the light freezes if the process hangs or dies.
-//! Dropping a lamp turns it off or returns it to the kernel.
+//! Dropping a lamp turns it off, or hands control of it back to the kernel.
 
 use std::{error::Error, io, path::Path};
 

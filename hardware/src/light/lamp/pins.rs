@@ -9,7 +9,7 @@ use std::path::Path;
 use super::LightError;
 use crate::files;
 
-/// A group of output pins, which are idle when opened and when released.
+/// A group of output pins. They are set to their idle level when opened and when released.
 pub trait Pins: Send {
     /// Sets the level of each pin, in the order in which they were opened. `true` is high.
     ///
@@ -149,7 +149,8 @@ impl Drop for Lines {
     }
 }
 
-/// Finds the chip behind the header, among chips given by path, label and number of lines.
+/// Returns the path of the GPIO chip that drives the pin header. Each entry in `chips` is a path, a label and a line
+/// count.
 fn header_chip<P>(chips: &[(P, String, u32)]) -> Option<&P> {
     chips
         .iter()
@@ -231,7 +232,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn registers_are_used_only_where_the_kernel_offers_them() {
+    fn gpio_registers_are_used_only_if_dev_gpiomem_exists() {
         assert!(has_registers(tree(&[("dev/gpiomem", "")]).path()));
         assert!(has_registers(tree(&[("dev/gpiomem0", "")]).path()));
         assert!(!has_registers(

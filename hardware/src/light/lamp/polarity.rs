@@ -20,11 +20,12 @@ pub(super) fn is_reversed(root: &Path, name: &str) -> bool {
         // Both Raspberry Pi's and Bramble's device trees declare the LED active low, but it is active high
         // (raspberrypi/linux#6783).
         "pi-5" | "pi-500" => (9, false),
-        // The line is called STATUS_LED_N. A tree that was made for the 3 B+ declares it active high.
+        // The GPIO line, STATUS_LED_N, is active low. A device tree made for the Pi 3 B+ wrongly declares it active
+        // high.
         "pi-zero-2w" => (29, true),
         _ => return false,
     };
-    // Current trees declare both LEDs active low.
+    // If the device tree cannot be read, assume active low, which is what current trees declare for both boards.
     let declared = declared(root, name).unwrap_or(Wiring {
         line,
         is_active_low: true,
